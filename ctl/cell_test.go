@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/internal/cli"
+	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/devcell"
 	"strake/internal/errs"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/internal/cli"
+	"strake/ctl/internal/commands/cli"
 )
 
 type shown struct {

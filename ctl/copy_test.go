@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/ctl/internal/volumecmd"
+	"strake/ctl/internal/commands/volumecmd"
 	"strake/internal/skiptest"
 )
 

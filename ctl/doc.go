@@ -16,5 +16,6 @@
 //
 // I4. SIGTERM and SIGINT end every verb in good order; a daemon exits 0 then.
 //
-// The framework is in internal/cli, and the commands are in the packages beside it.
+// The commands and their framework, cli, are in internal/commands. The other packages of
+// internal are the programs behind them, and import no command.
 package ctl

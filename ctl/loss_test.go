@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/internal/cli"
-	"strake/ctl/internal/volumecmd"
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/commands/volumecmd"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )

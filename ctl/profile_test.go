@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/internal/cli"
+	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/profile"
 	"strake/ctl/internal/replay"
 )

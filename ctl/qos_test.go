@@ -11,8 +11,8 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/activity"
-	"strake/ctl/internal/cli"
-	"strake/ctl/internal/qoscmd"
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/commands/qoscmd"
 )
 
 // asked runs a verb that must succeed and reads its JSON.

@@ -18,7 +18,7 @@ import (
 	"strake/client/archive"
 	"strake/client/checkpoint"
 	"strake/client/dataset"
-	"strake/ctl/internal/cli"
+	"strake/ctl/internal/commands/cli"
 	"strake/meta/backup"
 	"strake/meta/replica/logstore"
 	"strake/meta/state"

@@ -62,7 +62,7 @@ var mayImport = map[string][]string{
 	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "ctl/bench/", "e2e/"},
 }
 
-const module = "strake/"
+const module, commands = "strake/", "ctl/internal/commands/"
 
 // ruleImportsPointDown: each import of this module stands in the table.
 func ruleImportsPointDown(t *tree) (bad []string) {
@@ -91,6 +91,8 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			case !mine || to == f.dir || to == "internal/planted": // another module, or a test of its own package
 			case !ok:
 				bad = append(bad, t.at(s, "%s has no line in the table of imports", f.dir))
+			case strings.HasPrefix(to, commands) && f.dir != "ctl" && !strings.HasPrefix(f.dir, commands):
+				bad = append(bad, t.at(s, "the library %s imports the command package %s", f.dir, to))
 			case to == "internal/tidy":
 				bad = append(bad, t.at(s, "%s imports %s, which nothing may", f.dir, to))
 			case !slices.ContainsFunc(allowed, func(a string) bool { return a == to || strings.HasPrefix(to+"/", a) && strings.HasSuffix(a, "/") }):

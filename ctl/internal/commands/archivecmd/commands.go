@@ -1,0 +1,115 @@
+package archivecmd
+
+import (
+	"io"
+	"os"
+	"runtime/debug"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"strake/client/archive"
+	"strake/client/s3"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/layout"
+)
+
+// memoryLimit keeps the garbage of a long transfer from doubling the memory of its buffers.
+const memoryLimit = 420 << 20
+
+type app struct{ *cli.App }
+
+// Commands returns the package's top-level commands.
+func Commands(shared *cli.App) []*cobra.Command {
+	a := &app{shared}
+	return []*cobra.Command{
+		cli.Group("archive", "copy snapshots, tags and checkpoints to an S3 store and back", a.create(), a.list(), a.verify(), a.restore(), a.cat(), a.remove()),
+		cli.Group("policy", "have the cell snapshot, archive and evict by itself", a.policySet(), a.policyList(), a.policyRemove()),
+		a.stage(),
+	}
+}
+
+// withStore completes a command whose arguments include one S3 URL, in any position. run gets
+// the store and the other arguments.
+func withStore(c *cobra.Command, run func(c *cobra.Command, store *archive.Store, args []string) error) *cobra.Command {
+	var cfg s3.Config
+	cli.S3Flags(c, &cfg)
+	c.Flags().StringVar(&cfg.Encryption, "sse", "", "server-side encryption of what it writes: AES256, aws:kms or aws:kms:dsse (default: the profile's)")
+	c.Flags().StringVar(&cfg.KMSKeyID, "sse-kms-key-id", "", "KMS key for that encryption (default: the profile's, or the bucket's)")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var urls, rest []string
+		for _, arg := range args {
+			if s3.IsURL(arg) {
+				urls = append(urls, arg)
+			} else {
+				rest = append(rest, arg)
+			}
+		}
+		if len(urls) != 1 {
+			return cli.Usagef("expected one store, written as s3://BUCKET/PREFIX")
+		}
+		store, err := archive.Open(urls[0], cfg)
+		if err != nil {
+			return cli.InvalidAsUsage(err)
+		}
+		defer store.Close()
+		return run(c, store, rest)
+	}
+	return c
+}
+
+// phases shows a progress bar for each phase of a transfer.
+type phases struct {
+	app   *app
+	bar   *cli.Progress
+	phase string
+	done  int64
+}
+
+func (p *phases) update(phase string, done, total int64) {
+	if phase != p.phase {
+		p.finish()
+		p.bar, p.phase, p.done = p.app.NewProgress(phase, total), phase, 0
+	}
+	p.bar.Add(max(done-p.done, 0))
+	p.done = max(done, p.done)
+}
+
+func (p *phases) finish() {
+	if p.bar != nil {
+		p.bar.Finish()
+	}
+	p.bar, p.phase = nil, ""
+}
+
+// withProgress runs a transfer under progress bars, and within memoryLimit.
+func withProgress[R any](a *app, transfer func(archive.Progress) (R, error)) (R, error) {
+	p := &phases{app: a}
+	defer p.finish()
+	defer limitMemory()()
+	return transfer(p.update)
+}
+
+func limitMemory() (undo func()) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return func() {}
+	}
+	previous := debug.SetMemoryLimit(memoryLimit)
+	return func() { debug.SetMemoryLimit(previous) }
+}
+
+func sizeText(n int64) string { return layout.SizeText(uint64(n)) }
+
+// qualified adds the tenant to a name from a result, which omits only default.
+func qualified(name string) string {
+	if strings.Contains(name, "/") {
+		return name
+	}
+	return layout.DefaultTenant + "/" + name
+}
+
+func printWarning(w io.Writer, r archive.Result) {
+	if r.Warning != "" {
+		cli.PrintWarnings(w, []string{r.Warning})
+	}
+}

@@ -1,0 +1,212 @@
+package archivecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/client/archive"
+	"strake/client/s3"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+const policyHelp = `Create or replace a volume's policy. The cell then takes a snapshot auto-DATE-TIME in every period,
+archives each, keeps the newest, and evicts the volume's tags that nobody has opened for a while.
+A snapshot is not removed before it is archived.
+
+Settings that you omit return to their defaults. If that or a lower number would delete snapshots
+or archives, the command needs --yes.
+
+--s3-credentials is a file on every chunk server, in the format of ~/.aws/credentials. The cell stores
+only its path. It may also set addressing_style, server_side_encryption and sse_kms_key_id.
+A policy with a store also lets the cell stage that tenant's tags from the store.`
+
+func (a *app) policySet() *cobra.Command {
+	var p client.Policy
+	var yes bool
+	c := &cobra.Command{
+		Use: "set VOLUME", Short: "create or replace a volume's policy", Long: policyHelp, Args: cli.ExactArgs(1),
+		Example: "  strake policy set train --every 30m --keep 4 --to s3://backup/cell1 --s3-credentials /etc/strake/s3 --keep-archives 48\n" +
+			"  strake policy set imagenet --evict-after 14d --to s3://archive/datasets --s3-credentials /etc/strake/s3",
+		RunE: func(c *cobra.Command, args []string) error {
+			if p.Volume = a.policyName(args[0]); p.URL != "" {
+				u, err := s3.ParseURL(p.URL)
+				if err != nil {
+					return cli.Usage(err)
+				}
+				p.URL = u.Dir().String()
+			}
+			if p.Endpoint != "" {
+				u, err := s3.ParseEndpoint(p.Endpoint)
+				if err != nil {
+					return cli.Usage(err)
+				}
+				p.Endpoint = u.String()
+			}
+			return a.WithVolume(c.Context(), "set policy", p.Volume, func(ctx context.Context, cell *client.Cell) error {
+				return a.setPolicy(ctx, cell, p, yes)
+			})
+		},
+	}
+	f := c.Flags()
+	f.BoolVar(&yes, "yes", false, "confirm that the new retention deletes snapshots or archives")
+	f.DurationVar(&p.Every, "every", 0, "time between snapshots")
+	f.IntVar(&p.Keep, "keep", 0, "number of snapshots to keep on flash")
+	f.StringVar(&p.URL, "to", "", "store for the archives, s3://BUCKET/PREFIX")
+	f.IntVar(&p.KeepArchives, "keep-archives", 0, "number of archives to keep (default: as --keep)")
+	f.DurationVar(&p.EvictAfter, "evict-after", 0, "evict tags that were not opened for this long, such as 14d")
+	f.StringVar(&p.CredentialsFile, "s3-credentials", "", "absolute path of the credentials file on the chunk servers")
+	f.StringVar(&p.Profile, "profile", "", "profile in that file (default: default)")
+	f.StringVar(&p.Endpoint, "endpoint", "", "S3 server, http[s]://HOST[:PORT] (default: the file's endpoint_url, or Amazon S3)")
+	f.StringVar(&p.Region, "region", "", "S3 region (default: the file's, or us-east-1)")
+	return c
+}
+
+// policyName applies --tenant to the name instead of the connection, because the cell refuses
+// policies to callers who are confined to a tenant.
+func (a *app) policyName(name string) string {
+	if a.TenantFlagGiven() {
+		return a.AsAdministrator(name)
+	}
+	return name
+}
+
+// adminHint explains the refusal for an administrator whose environment names a tenant.
+func (a *app) adminHint(err error) error {
+	if errs.KindOf(err) != errs.PermissionDenied || a.Config.Tenant == "" {
+		return err
+	}
+	return &errs.Error{Kind: errs.PermissionDenied, Cause: err, Hint: "ask an administrator; if you are one, add --tenant " + a.Config.Tenant}
+}
+
+func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy, yes bool) error {
+	effect, err := archive.PreviewPolicy(ctx, cell, p)
+	if err != nil {
+		return cli.InvalidAsUsage(a.adminHint(err))
+	}
+	old, _ := cell.Policy(ctx, p.Volume) // zero if there is none
+	loss := lossText(effect)
+	if loss != "" && !yes {
+		keep := "raise --keep and --keep-archives"
+		if old.Every > 0 {
+			keep = "repeat the current settings (" + strings.Join(settingsOf(old, client.Policy{}), " ") + ")"
+		}
+		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "it would delete %s", loss).WithHint("%s, or add --yes", keep)
+	}
+	if err := cell.SetPolicy(ctx, p); err != nil {
+		return cli.InvalidAsUsage(err)
+	}
+	notes := a.NewNotes()
+	if loss != "" {
+		notes.Add("the policy of " + qualified(p.Volume) + " now deletes " + loss)
+	}
+	if dropped := settingsOf(old, p); len(dropped) > 0 {
+		notes.Add("these settings of the previous policy no longer apply: " + strings.Join(dropped, " "))
+	}
+	if effect.StoreError != nil {
+		notes.Add("the policy is set, but the cell could not check its store: " + effect.StoreError.Error())
+	}
+	return a.Print(p, func(w io.Writer) { printPolicies(w, []client.Policy{p}) })
+}
+
+func lossText(e archive.PolicyEffect) string {
+	var parts []string
+	if e.Snapshots > 0 {
+		parts = append(parts, layout.CountText(e.Snapshots, "snapshot", "snapshots"))
+	}
+	if e.Archives > 0 {
+		parts = append(parts, layout.CountText(e.Archives, "archive", "archives"))
+	} else if e.Archives < 0 {
+		parts = append(parts, fmt.Sprintf("any archives beyond the new limit (the store could not be listed: %v)", e.StoreError))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// settingsOf returns the flags for the schedule, store and retention that p sets and except does not.
+func settingsOf(p, except client.Policy) (flags []string) {
+	add := func(only bool, flag string, value any) {
+		if only {
+			flags = append(flags, fmt.Sprintf("--%s %v", flag, value))
+		}
+	}
+	add(p.Every > 0 && except.Every == 0, "every", p.Every)
+	add(p.Keep > 0 && except.Keep == 0, "keep", p.Keep)
+	add(p.URL != "" && except.URL == "", "to", p.URL)
+	add(p.KeepArchives > 0 && except.KeepArchives == 0, "keep-archives", p.KeepArchives)
+	add(p.EvictAfter > 0 && except.EvictAfter == 0, "evict-after", p.EvictAfter)
+	return flags
+}
+
+func (a *app) policyList() *cobra.Command {
+	return &cobra.Command{
+		Use: "ls", Short: "list the policies, their newest archives and their problems", Args: cli.ExactArgs(0), Example: "  strake policy ls",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var prefix string
+			if a.TenantFlagGiven() { // as in policyName
+				prefix, a.Config.Tenant = a.Tenant()+"/", ""
+			}
+			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
+				list, err := cell.Policies(ctx)
+				if err != nil {
+					return a.adminHint(err)
+				}
+				list = slices.DeleteFunc(list, func(p client.Policy) bool { return !strings.HasPrefix(qualified(p.Volume), prefix) })
+				return a.Print(map[string]any{"policies": cli.OrEmpty(list)}, func(w io.Writer) { printPolicies(w, list) })
+			})
+		},
+	}
+}
+
+func printPolicies(w io.Writer, list []client.Policy) {
+	if len(list) == 0 {
+		fmt.Fprintln(w, "no policies; create one: strake policy set VOLUME --every 1h --keep 24")
+		return
+	}
+	var rows [][]string
+	var problems []string
+	for _, p := range list {
+		row := []string{p.Volume, "-", "-", cmp.Or(p.URL, "-"), "-", "-", "-"}
+		if p.Every > 0 {
+			row[1], row[2] = p.Every.String(), strconv.Itoa(p.Keep)
+		}
+		if p.Every > 0 && p.URL != "" {
+			row[4] = strconv.Itoa(max(p.Keep, p.KeepArchives))
+		}
+		if p.EvictAfter > 0 {
+			row[5] = p.EvictAfter.String()
+		}
+		if !p.ArchivedAt.IsZero() {
+			row[6] = p.ArchivedAt.Format(time.DateTime)
+		}
+		if rows = append(rows, row); p.Problem != "" {
+			problems = append(problems, p.Volume+": "+p.Problem)
+		}
+	}
+	cli.Table(w, []string{"VOLUME", "EVERY", "KEEP", "STORE", "KEEP ARCHIVES", "EVICT AFTER", "NEWEST ARCHIVE (UTC)"}, rows)
+	cli.PrintWarnings(w, problems)
+}
+
+func (a *app) policyRemove() *cobra.Command {
+	return &cobra.Command{
+		Use: "rm VOLUME", Short: "remove a volume's policy; its snapshots and archives stay", Args: cli.ExactArgs(1), Example: "  strake policy rm train",
+		RunE: func(c *cobra.Command, args []string) error {
+			name := a.policyName(args[0])
+			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
+				if err := cell.RemovePolicy(ctx, name); err != nil {
+					return a.adminHint(err)
+				}
+				return a.Print(map[string]string{"removed": name}, func(w io.Writer) { fmt.Fprintf(w, "removed the policy of %s\n", qualified(name)) })
+			})
+		},
+	}
+}

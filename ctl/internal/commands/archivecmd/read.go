@@ -1,0 +1,116 @@
+package archivecmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client/archive"
+	"strake/client/dataset"
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/commands/datasetcmd"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+func (a *app) list() *cobra.Command {
+	return withStore(&cobra.Command{
+		Use: "ls s3://BUCKET/PREFIX [VOLUME|TENANT/]", Short: "list the archives in a store",
+		Args:    func(c *cobra.Command, args []string) error { return cli.ExactArgs(min(max(len(args), 1), 2))(c, args) },
+		Long:    "List the archives of all volumes, of one tenant or of one volume, oldest first. It needs no cell.\nIf you act for a tenant, the default is that tenant's archives.",
+		Example: "  strake archive ls s3://backup/cell1\n  strake archive ls s3://backup/cell1 train",
+	}, func(c *cobra.Command, store *archive.Store, args []string) error {
+		pattern, tenant := a.FullName(strings.Join(args, "")), a.ConfinedTo()
+		if pattern == "" && tenant != "" {
+			pattern = tenant + "/"
+		}
+		list, err := store.List(c.Context(), pattern)
+		if err != nil {
+			return err
+		}
+		for i := range list {
+			list[i].Name = nameFor(tenant, list[i].Name)
+		}
+		return a.Print(map[string]any{"archives": cli.OrEmpty(list)}, func(w io.Writer) { printArchives(w, store, list) })
+	})
+}
+
+// nameFor returns a name from a result as a caller must type it who is confined to a tenant, or to none.
+func nameFor(tenant, name string) string {
+	if tenant == "" || tenant == layout.DefaultTenant {
+		return name
+	}
+	return qualified(name)
+}
+
+func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
+	if len(list) == 0 {
+		fmt.Fprintf(w, "no archives; create one: strake archive create VOLUME@SNAPSHOT %s\n", store.URL())
+		return
+	}
+	header := []string{"NAME", "STATE", "KIND", "SIZE", "DATA", "TAKEN (UTC)", "DIGEST", "CELL", "ONLY COPY"}
+	var rows [][]string
+	var problems []string
+	for _, info := range list {
+		row := []string{info.Name, info.State}
+		if info.State == archive.StateComplete {
+			row = append(row, info.Kind, sizeText(info.Size), sizeText(info.Content), info.TakenAt.Format(time.DateTime), fmt.Sprintf("%.12s", cmp.Or(info.Digest, "-")), cmp.Or(info.Cell, "-"))
+			if info.Evicted {
+				row = append(row, "maybe") // only the tag's cell knows whether it is still evicted
+			}
+		}
+		if info.Damaged {
+			row[1] = "damaged"
+		}
+		if info.Problem != "" {
+			problems = append(problems, info.Problem)
+		}
+		rows = append(rows, append(row, slices.Repeat([]string{"-"}, len(header)-len(row))...))
+	}
+	cli.Table(w, header, rows)
+	cli.PrintWarnings(w, problems)
+}
+
+func (a *app) verify() *cobra.Command {
+	return withStore(&cobra.Command{
+		Use: "verify NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "download an archive and check its SHA-256", Args: cli.ExactArgs(2),
+		Long:    "Compare every block of an archive with its SHA-256, and the whole with its digest. It needs no cell.\nDamaged objects are recorded in the store, so that new archives do not share them.",
+		Example: "  strake archive verify train@monday s3://backup/cell1",
+	}, func(c *cobra.Command, store *archive.Store, args []string) error {
+		r, err := withProgress(a, func(p archive.Progress) (archive.Result, error) {
+			return store.Verify(c.Context(), a.FullName(args[0]), p)
+		})
+		if err != nil {
+			return err
+		}
+		r.Name = nameFor(a.ConfinedTo(), r.Name)
+		return a.Print(r, func(w io.Writer) { fmt.Fprintf(w, "%s is intact: %s of data\n", r.Name, sizeText(r.Content)) })
+	})
+}
+
+func (a *app) cat() *cobra.Command {
+	return withStore(&cobra.Command{
+		Use: "cat NAME@TAG s3://BUCKET/PREFIX PATH", Short: "write a file of an archived dataset to standard output", Args: cli.ExactArgs(3),
+		Long:    "Download one file of an archived dataset, and only the parts of the index that lead to it. It needs no cell.",
+		Example: "  strake archive cat imagenet@v1 s3://archive/datasets train/n01/1.jpg > 1.jpg",
+	}, func(c *cobra.Command, store *archive.Store, args []string) error {
+		r, err := store.NewReader(c.Context(), a.FullName(args[0]))
+		if err != nil {
+			return err
+		}
+		d, err := dataset.Open(c.Context(), r, dataset.Options{Name: args[0]})
+		if err != nil {
+			return err
+		}
+		err = datasetcmd.Cat(c.Context(), a.App, d, args[1])
+		if strings.Contains(errs.HintOf(err), "dataset ls") { // that needs the tag on flash
+			return &errs.Error{Kind: errs.KindOf(err), Cause: err, Hint: "check the path; to list the files, stage or restore the tag, then run `strake dataset ls`"}
+		}
+		return err
+	})
+}

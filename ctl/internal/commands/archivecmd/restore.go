@@ -1,0 +1,148 @@
+package archivecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/client/archive"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+const restoreHelp = `Copy an archive into a cell. If the volume does not exist, it is created with the snapshot and its
+content. If it exists, it gains the snapshot and is otherwise unchanged; "strake snapshot rollback" or
+"strake volume clone" then makes that writable. A checkpoint is saved under its run and step,
+and becomes the run's most recent, even if the run has higher steps.
+
+Nothing appears under the name until all data has matched its SHA-256. To resume after an
+interruption, run the same command again; a checkpoint starts over.
+
+--all restores each volume's newest archive, then all tags and checkpoints. It takes no name, or a VOLUME
+or TENANT/. It continues after a failure, lists what it could not restore, and then exits with 1.
+
+--salvage restores what is intact in a damaged archive, as NAME@SNAPSHOT.salvaged. Unreadable ranges
+become zeros and are listed, and the exit code is then 1.`
+
+func (a *app) restore() *cobra.Command {
+	var o archive.RestoreOptions
+	var tier cli.Tier
+	var all, salvage bool
+	c := withStore(&cobra.Command{
+		Use: "restore NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "copy an archive into a cell", Long: restoreHelp,
+		Args: func(c *cobra.Command, args []string) error {
+			if all && len(args) < 2 {
+				return nil // withStore asks for the store
+			}
+			return cli.ExactArgs(2)(c, args)
+		},
+		Example: "  strake archive restore train@monday s3://backup/cell1\n  strake archive restore train@monday s3://backup/cell1 --as copy\n" +
+			"  strake archive restore --all s3://backup/cell1",
+	}, func(c *cobra.Command, store *archive.Store, args []string) error {
+		if (o.K == 0) != (o.M == 0) {
+			return cli.Usagef("--k and --m must be given together, e.g. --k 4 --m 2")
+		}
+		if all && (salvage || o.As != "") {
+			return cli.Usagef("--salvage and --as apply to one archive, and not to --all")
+		}
+		o.Tier = tier.String()
+		return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
+			if all {
+				return a.restoreAll(ctx, cell, store, strings.Join(args, ""), o)
+			} else if salvage {
+				return a.salvage(ctx, cell, store, args[0], o)
+			}
+			r, err := withProgress(a, func(p archive.Progress) (archive.Result, error) {
+				o.Progress = p
+				return store.Restore(ctx, cell, args[0], o)
+			})
+			if err != nil {
+				return err
+			}
+			return a.Print(r, func(w io.Writer) { printRestored(w, r) })
+		})
+	})
+	c.Flags().BoolVar(&all, "all", false, "restore each volume's newest archive, and all tags and checkpoints")
+	c.Flags().BoolVar(&salvage, "salvage", false, "continue past unreadable ranges, and list them")
+	c.Flags().StringVar(&o.As, "as", "", "name in the cell, VOLUME[@SNAPSHOT] or a run (default: the archive's)")
+	c.Flags().IntVar(&o.K, "k", 0, "data shards (default: those of the existing volume, or as for volume create)")
+	c.Flags().IntVar(&o.M, "m", 0, "parity shards")
+	c.Flags().Var(&tier, "tier", "devices to store a new volume on: hot or warm; an existing volume keeps its tier")
+	c.Flags().StringVar(&o.Class, "class", "", "class of its writes (default: the volume's)")
+	return a.WithMetrics(c)
+}
+
+func printRestored(w io.Writer, r archive.Result) {
+	if r.Existed {
+		fmt.Fprintf(w, "the cell already has %s, with the same data\n", r.Name)
+	} else {
+		fmt.Fprintf(w, "restored %s: %s of data\n", r.Name, sizeText(r.Content))
+	}
+	printWarning(w, r)
+}
+
+// salvage fails after it has printed a result with gaps.
+func (a *app) salvage(ctx context.Context, cell *client.Cell, store *archive.Store, name string, o archive.RestoreOptions) error {
+	r, err := withProgress(a, func(p archive.Progress) (archive.Salvaged, error) {
+		o.Progress = p
+		return store.Salvage(ctx, cell, name, o)
+	})
+	if err != nil {
+		return err
+	}
+	err = a.Print(r, func(w io.Writer) {
+		printRestored(w, r.Result)
+		for _, s := range r.Unreadable {
+			fmt.Fprintf(w, "unreadable: %d bytes at %d\n", s.Bytes, s.Offset)
+		}
+	})
+	var lost int64
+	for _, s := range r.Unreadable {
+		lost += s.Bytes
+	}
+	if err != nil || lost == 0 {
+		return err
+	}
+	return errs.New(errs.Corrupt, "salvage "+name, "%s has zeros for %s in %s that can't be read", r.Name, sizeText(lost), layout.CountText(len(r.Unreadable), "range", "ranges")).
+		WithHint("check the copy before you use it, with fsck or `strake dataset verify`")
+}
+
+// failedRestore is an archive that --all could not restore.
+type failedRestore struct {
+	Name    string `json:"name"`
+	Kind    string `json:"kind"` // of the error
+	Message string `json:"message"`
+	Hint    string `json:"hint"`
+}
+
+// restoreAll prints each success at once, and the failures at the end.
+func (a *app) restoreAll(ctx context.Context, cell *client.Cell, store *archive.Store, pattern string, o archive.RestoreOptions) error {
+	defer limitMemory()()
+	bars := &phases{app: a}
+	o.Progress = bars.update
+	restored, failed := []archive.Result{}, []failedRestore{}
+	err := store.RestoreAll(ctx, cell, pattern, o, func(r archive.Result, err error) {
+		bars.finish()
+		if err != nil {
+			failed = append(failed, failedRestore{r.Name, errs.KindOf(err).String(), err.Error(), errs.HintOf(err)})
+		} else if restored = append(restored, r); !a.JSON() {
+			printRestored(a.Out, r)
+		}
+	})
+	if len(restored)+len(failed) == 0 {
+		return err
+	}
+	return cmp.Or(a.Print(map[string]any{"restored": restored, "failed": failed}, func(w io.Writer) {
+		for _, f := range failed {
+			if cli.Hanging(w, "failed: ", f.Message); f.Hint != "" {
+				cli.Hanging(w, "  try: ", f.Hint)
+			}
+		}
+	}), err)
+}

@@ -1,0 +1,168 @@
+package benchcmd
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/ctl/bench"
+	"strake/ctl/bench/cases"
+	"strake/ctl/bench/report"
+	"strake/ctl/bench/worker"
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/devcell"
+	"strake/internal/errs"
+	"strake/internal/identity"
+)
+
+const (
+	benchSize = cli.Size(512 << 20) // of the working set
+	benchSeed = 1
+
+	cacheUsage = "where reads come from: cold (the disk, verified) or warm (the servers' caches)"
+
+	// plainInShell are the characters that mean nothing to a shell.
+	plainInShell = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=+,./:@%"
+)
+
+func (a *app) benchCommand() *cobra.Command {
+	var o bench.Options
+	var list bool
+	c := &cobra.Command{
+		Use: "bench", Short: "measure throughput, latency and CPU time against a bare TCP baseline", Args: cli.ExactArgs(0),
+		Long: `Benchmark a cell. Without --cell, a temporary cell of one metadata server and six chunk
+servers, each a local process, is started and removed at the end. Each case runs right
+after its ceiling, a baseline of bare TCP between two processes: on a busy machine the
+ratio is more reliable than the rate. CPU time is the total of all processes.
+
+With --cache cold, reads bypass the servers' caches, the kernel's counters must confirm that
+they came from the disk, and each case is also compared with direct reads of a bare file.
+
+--list prints the case names. --case takes names and patterns such as 'randread-*'.
+The default, all, leaves out the slow cases: limping-* and gap-* slow down or kill a server,
+aged-* read a volume after random overwrites, and large-* read ten times --size.`,
+		Example: "  strake bench --case seqread-4m --seconds 5\n  strake bench --case 'randread-*,degraded-randread-*' --repeat 5 -o json\n" +
+			"  strake bench --cache cold --dir /mnt/nvme --size 1GiB --case 'seqread-4m,aged-*seqread-4m'\n" +
+			"  strake bench --case seqread-4m --clients 16\n  strake bench --cell 10.0.0.1:7400 --volume bench --case all",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if list {
+				names := cases.Names()
+				return a.Print(names, func(w io.Writer) { fmt.Fprintln(w, strings.Join(names, "\n")) })
+			}
+			r, err := a.bench(cmd, o)
+			if err != nil {
+				return err
+			}
+			return a.Print(r, func(w io.Writer) { r.Text(w) })
+		},
+	}
+	benchFlags(c, &o)
+	c.Flags().StringVar(&o.Cache, "cache", bench.Warm, cacheUsage)
+	c.Flags().BoolVar(&list, "list", false, "list the cases without running them")
+	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchReplay(), a.benchWorker())
+	return c
+}
+
+// benchFlags are the flags that the bench and its report share.
+func benchFlags(c *cobra.Command, o *bench.Options) {
+	f := c.Flags()
+	f.StringVar(&o.Cases, "case", "all", "names and patterns, comma-separated (see strake bench --list), or all: every case but limping-*, gap-*, aged-* and large-*")
+	f.Float64Var(&o.Seconds, "seconds", 5, "duration of each run of a case")
+	f.IntVar(&o.Repeat, "repeat", 1, "runs per case; results show the median, minimum and maximum")
+	f.IntVar(&o.Clients, "clients", 1, "number of concurrent client processes")
+	f.IntVar(&o.Depth, "depth", 0, "queue depth of the cases that have none in their name (default: each case's own)")
+	f.DurationVar(&o.Idle, "idle", time.Minute, "how long the aged volume is idle before the aged-idle-* cases")
+	bytes := benchSize
+	f.Var(&bytes, "size", "working set for reads, written once beforehand; writes use half of it")
+	f.Uint64Var(&o.Seed, "seed", benchSeed, "random seed for the order of offsets")
+	f.IntVar(&o.K, "k", 0, "data shards (default: the cell's default, 4 with six servers)")
+	f.IntVar(&o.M, "m", 0, "parity shards (default: the cell's default, 2 with six servers)")
+	f.IntVar(&o.Chunkds, "chunkds", 6, "chunk servers in the temporary cell")
+	f.IntVar(&o.Metas, "metas", 1, "metadata servers in the temporary cell: 1, 3 or 5")
+	f.StringVar(&o.Dir, "dir", "", "data directory of the temporary cell (default: the system's temporary directory)")
+	f.StringVar(&o.Emulate, "emulate-device", "", "throttle the temporary cell's devices: read=60MiB,write=60MiB,iops=4000,latency=100us")
+	f.StringVar(&o.Volume, "volume", "", "with --cell: the volume to create, measure and remove")
+	f.BoolVar(&o.Overwrite, "yes", false, "overwrite the volume if it exists")
+	f.StringVar(&o.Profile, "profile", "", "write CPU profiles of the clients to this directory")
+	_ = f.MarkHidden("profile")
+	c.PreRun = func(*cobra.Command, []string) { o.Size = int64(bytes) }
+}
+
+// bench measures as the flags say; the global --cell names a cell that is there.
+func (a *app) bench(cmd *cobra.Command, o bench.Options) (*report.Result, error) {
+	if err := a.benchOptions(cmd, &o); err != nil {
+		return nil, err
+	}
+	o.Cache = strings.ToLower(strings.TrimSpace(o.Cache))
+	r, err := bench.Run(cmd.Context(), o)
+	return r, cli.InvalidAsUsage(err)
+}
+
+// benchOptions completes what the flags say by what every bench needs.
+func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
+	if err := a.RefuseTrace(); err != nil {
+		return err
+	}
+	binary, err := os.Executable()
+	if err != nil {
+		return errs.As(err, errs.Unavailable, "locate the strake executable")
+	}
+	if o.Chunkds < 2 || o.Chunkds > devcell.MaxServers {
+		return cli.Usagef("--chunkds %d: must be from 2 to %d", o.Chunkds, devcell.MaxServers)
+	}
+	credentials := identity.None // a throwaway cell has no TLS
+	if cmd.Flags().Changed("cell") {
+		o.Cell, credentials = a.Config.Cell, a.Config.Credentials
+	}
+	if err := os.Setenv(identity.Variable, credentials); err != nil { // also for the worker processes
+		return errs.As(err, errs.InvalidArgument, "pass on the credentials")
+	}
+	o.Binary, o.Version, o.Commit, o.Progress = binary, a.Program.Version, a.Program.Commit, a.benchProgress()
+	o.Command = "strake " + shellWords(os.Args[1:])
+	return nil
+}
+
+// shellWords writes arguments so that a shell reads them back as they are.
+func shellWords(args []string) string {
+	words := make([]string, 0, len(args))
+	for _, a := range args {
+		if strings.Trim(a, plainInShell) != "" || a == "" {
+			a = "'" + strings.ReplaceAll(a, "'", `'\''`) + "'"
+		}
+		words = append(words, a)
+	}
+	return strings.Join(words, " ")
+}
+
+// benchProgress tells on stderr what runs and what came out; nothing with -o json.
+func (a *app) benchProgress() func(bench.Event) {
+	if a.JSON() {
+		return func(bench.Event) {}
+	}
+	return func(e bench.Event) {
+		switch {
+		case e.Run == 0:
+			fmt.Fprintf(a.Err, "%s ...\n", e.Case)
+		case e.Figures == nil:
+			fmt.Fprintf(a.Err, "%-34s %d/%d ...\n", e.Case, e.Run, e.Of)
+		default:
+			fmt.Fprintf(a.Err, "%-34s %d/%d  %8.1f MiB/s  %9.0f IOPS  p50 %.0f us  p99 %.0f us  %.2f of the ceiling\n",
+				e.Case, e.Run, e.Of, e.Figures.MiBPerS, e.Figures.IOPS, e.Figures.P50, e.Figures.P99, e.Figures.RatioToCeiling)
+		}
+	}
+}
+
+// benchWorker is the other end of the bench: the process that makes the load.
+func (a *app) benchWorker() *cobra.Command {
+	return &cobra.Command{
+		Use: "worker", Short: "generate the load that the benchmark requests on stdin", Args: cli.ExactArgs(0), Hidden: true,
+		Example: "  strake bench worker",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return worker.Serve(cmd.Context(), cmd.InOrStdin(), a.Out)
+		},
+	}
+}

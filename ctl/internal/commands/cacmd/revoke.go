@@ -1,0 +1,122 @@
+package cacmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/proto/pb"
+	"strake/proto/rpc"
+)
+
+const chunkWarning = "the shards of a revoked chunk server are unavailable until they are rebuilt, or it joins again under a new name"
+
+func (a *app) revokeCommand() *cobra.Command {
+	var yes, all bool
+	var tenant string
+	c := &cobra.Command{
+		Use: "revoke ROLE/NAME|KEY-ID", Short: "revoke certificates, permanently", Args: cli.ExactArgs(1),
+		Long: `Revoke all certificates with a role and name, or with one key. Servers end the holder's
+connections within seconds. A revoked name cannot be used again; a machine whose key was
+revoked can join again under its name.
+
+If users of several tenants have the name, give --tenant or --all-tenants. The cell accepts a
+name that it has never seen. Drain a chunk server first if you can: revoking it makes its
+shards unavailable.`,
+		Example: "  strake ca revoke client/alice --yes\n  strake ca revoke client/ci --tenant vision --yes",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cli.HideTokens(args[0]) != args[0] {
+				return errs.New(errs.InvalidArgument, "revoke", "that is a join token, not ROLE/NAME or a key ID").
+					WithHint("to cancel a token, use it up with `strake login --credentials DIR` and delete DIR")
+			}
+			subject, err := identity.ParseSubject(args[0])
+			if err != nil {
+				return errs.Wrap(err, "revoke %s", args[0])
+			}
+			if cmd.Flags().Changed("tenant") {
+				if subject, err = identity.ParseSubject(subject + "/" + strings.TrimSpace(tenant)); err != nil {
+					return cli.Usagef("--tenant takes the name of one tenant, and goes with client/NAME")
+				}
+			}
+			return a.withCell(cmd.Context(), func(ctx context.Context, meta *rpc.Meta) error {
+				return errs.Wrap(a.revoke(ctx, meta, subject, all, yes), "revoke %s", subject)
+			})
+		},
+	}
+	c.Flags().BoolVar(&yes, "yes", false, "confirm that the holders lose access")
+	c.Flags().StringVar(&tenant, "tenant", "", "revoke client/NAME only in this tenant")
+	c.Flags().BoolVar(&all, "all-tenants", false, "revoke client/NAME even if several tenants have such a user")
+	c.MarkFlagsMutuallyExclusive("tenant", "all-tenants")
+	return c
+}
+
+func (a *app) revoke(ctx context.Context, meta *rpc.Meta, subject string, all, yes bool) error {
+	parts, whose := strings.Split(subject, "/"), "its holders"
+	tenants, known, err := tenantsOf(ctx, meta, strings.Join(parts[:min(2, len(parts))], "/"))
+	switch {
+	case err != nil:
+		return err
+	case parts[0] == identity.Chunk.String():
+		a.Warnf("%s", chunkWarning)
+	case parts[0] != identity.Client.String():
+	case len(parts) == 3:
+		known = slices.Contains(tenants, parts[2])
+	case len(tenants) > 1 && !all:
+		return errs.New(errs.Conflict, "", "users of several tenants have this name: %s", strings.Join(tenants, ", ")).
+			WithHint("choose one with --tenant, or give --all-tenants")
+	default:
+		whose = "its holders in every tenant"
+	}
+	if !yes {
+		return errs.New(errs.InvalidArgument, "", "%s would lose access at once and for good, with any writes that they have not flushed", whose).WithHint("repeat with --yes")
+	}
+	if _, err := pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RevokeCertificates(ctx, &pb.RevokeCertificatesRequest{Subject: subject}); err != nil {
+		return err
+	}
+	if !known {
+		a.Infof("check the spelling: the cell cannot tell whether such a certificate exists")
+	}
+	return a.Print(map[string]any{"revoked": subject}, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", subject) })
+}
+
+// tenantsOf returns the tenants of the known holders of a ROLE/NAME, and whether there are holders.
+func tenantsOf(ctx context.Context, meta *rpc.Meta, name string) (tenants []string, known bool, err error) {
+	if own := meta.Pool().Policy().Credentials; own == nil || !own.Identity().Is(identity.Admin) {
+		return nil, false, nil // the audit log should show the refusal of what the caller came for
+	}
+	reply, err := pb.NewTrustClient(meta.Leader()).ListHolders(ctx, &pb.ListHoldersRequest{Name: name})
+	if errs.KindOf(err) == errs.Version { // an older cell knows none
+		return nil, false, nil
+	}
+	for _, h := range reply.GetHolders() {
+		tenants = append(tenants, h.GetTenants()...)
+	}
+	slices.Sort(tenants)
+	return slices.Compact(tenants), len(reply.GetHolders()) > 0, err
+}
+
+func (a *app) revokedCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "revoked", Short: "list the revoked names and keys", Args: cli.ExactArgs(0), Example: "  strake ca revoked",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.withCell(cmd.Context(), func(ctx context.Context, meta *rpc.Meta) error {
+				reply, err := pb.NewTrustClient(meta.Leader()).GetTrust(ctx, &pb.GetTrustRequest{})
+				if err != nil {
+					return errs.Wrap(err, "list the revocations")
+				}
+				return a.Print(map[string]any{"revoked": cli.OrEmpty(reply.GetRevoked())}, func(w io.Writer) {
+					for _, subject := range reply.GetRevoked() {
+						fmt.Fprintln(w, subject)
+					}
+				})
+			})
+		},
+	}
+}

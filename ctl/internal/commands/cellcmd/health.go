@@ -1,0 +1,62 @@
+package cellcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+	"strake/internal/network"
+	"strake/proto/rpc"
+)
+
+// healthTimeout bounds one question.
+const healthTimeout = 3 * time.Second
+
+// defaultDaemons is where a host's daemons answer unless told otherwise: a
+// metadata server, and the control plane of a chunk server.
+var defaultDaemons = []string{cli.DefaultCell, "127.0.0.1:8410"}
+
+func (a *app) healthCommand() *cobra.Command {
+	var ready bool
+	c := &cobra.Command{
+		Use: "health [ADDRESS]", Short: "check one daemon's liveness or readiness; exit 0 if it passes, else 1", Args: cobra.MaximumNArgs(1),
+		Long: `Check one daemon, for container probes and load balancers. ADDRESS is a metadata server's
+address or a chunk server's control address. Without it, the default ports of this host are
+tried and one must pass. For the health of the whole cell, use strake status.`,
+		Example: "  strake health\n  strake health --ready 127.0.0.1:7400",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			question := rpc.Alive
+			if ready {
+				question = rpc.Ready
+			}
+			if len(args) == 0 {
+				args = defaultDaemons
+			}
+			addr, err := askAny(cmd.Context(), network.Policy{Network: a.Program.Network}, args, question)
+			if err != nil {
+				return err
+			}
+			return a.Print(map[string]any{"address": addr, "ok": true}, func(w io.Writer) { fmt.Fprintf(w, "%s is OK\n", addr) })
+		},
+	}
+	c.Flags().BoolVar(&ready, "ready", false, "check readiness: the daemon has joined its cell, has caught up and is serving")
+	return c
+}
+
+// askAny asks each daemon; the first that says yes is enough. The error is the
+// last one's.
+func askAny(ctx context.Context, policy network.Policy, addresses []string, question string) (addr string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	for _, addr := range addresses {
+		if err = rpc.CheckHealth(ctx, policy, addr, question); err == nil {
+			return addr, nil
+		}
+	}
+	return "", errs.As(err, errs.Unavailable, "health")
+}

@@ -1,0 +1,136 @@
+package cellcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/layout"
+)
+
+func (a *app) scrubCommand() *cobra.Command {
+	return cli.Group("scrub", "verify all stored data", a.scrubStart(), a.scrubStatus())
+}
+
+func (a *app) scrubStart() *cobra.Command {
+	var deep bool
+	c := &cobra.Command{
+		Use: "start", Short: "start a scrub on every device now", Args: cli.ExactArgs(0),
+		Example: "  strake scrub start\n  strake scrub start --deep",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.scrub(cmd.Context(), true, deep) },
+	}
+	c.Flags().BoolVar(&deep, "deep", false, "also recompute and compare parity")
+	return c
+}
+
+func (a *app) scrubStatus() *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "show scrub progress, schedule and findings", Args: cli.ExactArgs(0),
+		Example: "  strake scrub status\n  strake scrub status -o json",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.scrub(cmd.Context(), false, false) },
+	}
+}
+
+func (a *app) scrub(ctx context.Context, start, deep bool) error {
+	return a.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
+		list, err := cell.Scrub(ctx, start, deep)
+		if err != nil {
+			return err
+		}
+		text := scrubText
+		if start {
+			text = scrubStartText
+		}
+		return a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) { text(w, list) })
+	})
+}
+
+// scrubStartText tells where a cycle begins, and where none does.
+func scrubStartText(w io.Writer, list []client.ScrubInfo) {
+	var begun, queued int
+	for i := range list {
+		switch d := &list[i]; {
+		case d.Error != "":
+			fmt.Fprintf(w, "! server %d did not answer: %s\n", d.Server, d.Error)
+		case d.Failed:
+			fmt.Fprintf(w, "! device %d has failed\n", d.Device)
+		case d.Queued:
+			queued++
+		default:
+			begun++
+		}
+	}
+	if begun > 0 || queued == 0 {
+		fmt.Fprintf(w, "scrub started on %s\n", layout.CountText(begun, "device", "devices"))
+	}
+	if queued > 0 {
+		fmt.Fprintf(w, "a scrub is already running on %s: it speeds up, and the new one starts after it\n", layout.CountText(queued, "device", "devices"))
+	}
+	fmt.Fprintln(w, "\ncheck progress:  strake scrub status")
+}
+
+func scrubText(w io.Writer, list []client.ScrubInfo) {
+	var rows [][]string
+	for i := range list {
+		rows = append(rows, scrubRow(&list[i]))
+	}
+	cli.Table(w, []string{"SERVER", "DEVICE", "STATE", "PROGRESS", "ETA", "LAST FINISHED", "NEXT DUE", "FOUND", "SKIPPED"}, rows)
+	fmt.Fprintln(w, "\nSKIPPED counts since each server's start; its log says why shards were skipped.")
+	for i := range list {
+		for _, f := range list[i].Findings {
+			mark := "!"
+			if f.Outcome != "" {
+				mark = f.Outcome + ":"
+			}
+			fmt.Fprintf(w, "\n%s shard %d/%d on device %d at %d: %s\n", mark, f.Segment, f.Shard, f.Device, f.Offset, f.Message)
+		}
+		if late := list[i].LateSeconds; late > 0 {
+			fmt.Fprintf(w, "\n! the scrub of device %d is behind schedule: its cycle will end %v late\n", list[i].Device, time.Duration(late)*time.Second)
+		}
+		if list[i].Error != "" {
+			fmt.Fprintf(w, "\n! server %d: %s\n", list[i].Server, list[i].Error)
+		}
+	}
+}
+
+func scrubRow(d *client.ScrubInfo) []string {
+	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
+	if d.Error != "" {
+		return []string{number(d.Server), "-", "no answer", "-", "-", "-", "-", "-", "-"}
+	}
+	state, progress, eta, next := "running", "-", "-", "-"
+	switch {
+	case d.Failed:
+		state = "failed"
+	case !d.Running:
+		state, next = "idle", timeOr(d.NextAt, "on demand")
+	case d.TotalShards == 0:
+		state = "starting"
+	default:
+		progress = fmt.Sprintf("%d/%d shards, %s of %s", d.Shards, d.TotalShards, layout.SizeText(d.Bytes), layout.SizeText(d.TotalBytes))
+	}
+	if d.Running && d.Deep {
+		state += " (deep)"
+	}
+	if d.ETASeconds > 0 {
+		eta = (time.Duration(d.ETASeconds) * time.Second).String()
+	}
+	if d.Queued {
+		next = "after this one"
+	}
+	return []string{number(d.Server), number(d.Device), state, progress, eta, timeOr(d.FinishedAt, "-"), next, number(d.Found), number(d.Skipped)}
+}
+
+// timeOr returns a time for people, or a word for the zero time.
+func timeOr(t time.Time, none string) string {
+	if t.IsZero() {
+		return none
+	}
+	return t.Local().Format(time.DateTime)
+}

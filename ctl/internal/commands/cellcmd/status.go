@@ -1,0 +1,170 @@
+package cellcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/ctl/internal/commands/cacmd"
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/commands/qoscmd"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// statusTimeout is long enough for a leader election, and short enough for a monitoring check.
+const statusTimeout = 7 * time.Second
+
+// healthExit is the exit code of `strake status` by health.
+var healthExit = map[string]int{"healthy": 0, "degraded": 1, "at-risk": 2}
+
+func (a *app) statusCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "show the health of the cell; exit 0 healthy, 1 degraded, 2 data at risk", Args: cli.ExactArgs(0),
+		Long: `Show the health of the cell, its problems and its warnings.
+
+Exit codes:
+  0  healthy; there may be warnings, such as a shared file system or a cell on one host
+  1  degraded: a problem is listed, or no metadata server could be reached
+  2  data is at risk or lost, or the metadata servers have no quorum`,
+		Example: "  strake status\n  strake status --cell 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), statusTimeout)
+			defer cancel()
+			err := a.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
+				s, err := cell.Status(ctx)
+				if err != nil {
+					return err
+				}
+				a.Exit = healthExit[s.Health]
+				return a.Print(s, func(w io.Writer) { statusText(w, s) })
+			})
+			if lost := a.noQuorum(cmd.Context(), err); lost != nil {
+				a.PrintError(lost, a.JSON())
+				a.Exit = healthExit["at-risk"]
+				return nil
+			}
+			return err
+		},
+	}
+}
+
+// noQuorum returns an error that says so if err is due to a cell without a leader, else nil.
+func (a *app) noQuorum(ctx context.Context, err error) error {
+	if errs.KindOf(err) != errs.Unavailable {
+		return nil
+	}
+	lost := client.CheckQuorum(ctx, a.ClientConfig())
+	if lost == nil {
+		return nil
+	}
+	return &errs.Error{Op: lost.Error(), Kind: errs.Unavailable, Cause: err, Hint: errs.HintOf(lost)}
+}
+
+func statusText(w io.Writer, s client.CellStatus) {
+	space := fmt.Sprintf("%s used, %s reserved and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))
+	scope := ""
+	if s.Tenant != "" {
+		scope = s.Tenant + "; the next three lines count only its data"
+		space = fmt.Sprintf("%s used and %s reserved, in a cell of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.TotalBytes))
+	}
+	cli.Pairs(w, [][2]string{
+		{"cell", s.Cell}, {"health", s.Health},
+		{"chunk servers", fmt.Sprintf("%d up, %d down", s.ServersUp, s.ServersDown)},
+		{"tenant", scope},
+		{"volumes", strconv.FormatUint(s.Volumes, 10)},
+		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
+		{"space", space},
+	})
+	tierTable(w, s.Tiers)
+	var rows [][]string
+	for _, m := range s.Members {
+		role := "follower"
+		switch {
+		case m.Leader:
+			role = "leader"
+		case !m.Voter:
+			role = "catching up"
+		}
+		state := "reachable"
+		if !m.Reachable {
+			state = "unreachable"
+		}
+		rows = append(rows, []string{m.Address, role, state, strconv.FormatUint(m.Lag, 10)})
+	}
+	fmt.Fprintln(w)
+	cli.Table(w, []string{"METADATA SERVER", "ROLE", "STATE", "LAG"}, rows)
+	for _, p := range s.Problems {
+		fmt.Fprintln(w)
+		cli.Hanging(w, "! ", p)
+	}
+	cli.PrintWarnings(w, s.Warnings)
+}
+
+func tierTable(w io.Writer, tiers []client.TierStatus) {
+	if len(tiers) == 0 {
+		return
+	}
+	var rows [][]string
+	for _, t := range tiers {
+		rows = append(rows, []string{t.Tier, fmt.Sprint(t.Devices), fmt.Sprint(t.Volumes),
+			layout.SizeText(t.UsedBytes), layout.SizeText(t.ReservedBytes), layout.SizeText(t.OtherBytes), layout.SizeText(t.TotalBytes)})
+	}
+	fmt.Fprintln(w)
+	cli.Table(w, []string{"TIER", "DEVICES", "VOLUMES", "USED", "RESERVED", "OTHER", "TOTAL"}, rows)
+}
+
+func (a *app) serverCommand() *cobra.Command {
+	return cli.Group("server", "chunk servers", a.serverList(), cacmd.JoinCommand(a.App), a.serverDrain(), a.serverUndrain(), a.serverRemove(), qoscmd.CalibrateCommand(a.App))
+}
+
+func (a *app) serverList() *cobra.Command {
+	return &cobra.Command{
+		Use: "ls", Short: "list chunk servers and their devices", Args: cli.ExactArgs(0), Example: "  strake server ls",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				list, err := cell.Servers(ctx)
+				if err != nil {
+					return err
+				}
+				return a.Print(map[string]any{"servers": cli.OrEmpty(list)}, func(w io.Writer) { serverTable(w, list) })
+			})
+		},
+	}
+}
+
+func serverTable(w io.Writer, list []client.ServerInfo) {
+	if len(list) == 0 {
+		fmt.Fprintln(w, "no chunk servers; start one: strake chunkd serve --device DIR --cell HOST:PORT")
+		return
+	}
+	var rows [][]string
+	for _, s := range list {
+		for i, d := range s.Devices {
+			row := []string{"", "", "", "", strconv.FormatUint(d.ID, 10), d.State, layout.SizeText(d.UsedBytes), layout.SizeText(d.ReservedBytes), layout.SizeText(d.TotalBytes), qoscmd.CapacityText(d.Capacity), d.Path}
+			if d.Tier == layout.Warm.String() {
+				row[4] += " (warm)"
+			}
+			if i == 0 {
+				copy(row, []string{strconv.FormatUint(s.ID, 10), s.Address, s.Domain, s.State})
+			}
+			rows = append(rows, row)
+		}
+	}
+	cli.Table(w, []string{"ID", "ADDRESS", "DOMAIN", "STATE", "DEVICE", "DEVICE STATE", "USED", "RESERVED", "TOTAL", "CAPACITY", "PATH"}, rows)
+	for _, s := range list {
+		if s.Drained {
+			fmt.Fprintf(w, "\nserver %d is drained and safe to remove; once it is stopped:  strake server rm %d --yes\n", s.ID, s.ID)
+		}
+		for _, d := range s.Devices {
+			if d.Note != "" {
+				fmt.Fprintf(w, "\n! %s\n", d.Note)
+			}
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package daemoncmd
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"strake/chunkd"
+	"strake/chunkd/janitor"
+	"strake/client"
+	"strake/client/archive/jobs"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/internal/network"
+)
+
+// minCapacity is the least that --capacity takes, in bytes.
+const minCapacity = 128 << 20
+
+func (a *app) chunkdCommand() *cobra.Command {
+	return cli.Group("chunkd", "run chunk servers", a.chunkdServe())
+}
+
+func (a *app) chunkdServe() *cobra.Command {
+	var cfg chunkd.Config
+	var insecure bool
+	var stale []uint
+	var capacity cli.Size
+	upkeep := newUpkeepFlags()
+	c := &cobra.Command{
+		Use: "serve --device DIR", Short: "run a chunk server", Args: cli.ExactArgs(0),
+		Example: "  strake chunkd serve --device /mnt/nvme0 --device /mnt/nvme1 --cell a:7400,b:7400,c:7400 --domain zone1/rack7/host3\n" +
+			"  strake chunkd serve --device /tmp/d0 --emulate-device read=60MiB,write=60MiB,iops=4000,latency=100us",
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			cfg.Cell = a.Config.Cell
+			if cfg.Policy, err = a.ServerPolicy(identity.Chunk, insecure); err != nil {
+				return err
+			}
+			cfg.Logger, cfg.Version = a.Logger(), a.Program.Version
+			if err := upkeep.into(&cfg.Upkeep); err != nil {
+				return cli.Usage(err)
+			}
+			if err := limitCapacity(&cfg, capacity); err != nil {
+				return cli.Usage(err)
+			}
+			for _, id := range stale {
+				cfg.AcceptStale = append(cfg.AcceptStale, uint64(id))
+			}
+			asClient := a.ClientConfig()
+			asClient.Logger = cfg.Logger
+			recoverer := client.NewJanitor(asClient)
+			defer recoverer.Close()
+			cfg.Recoverer = jobs.Server{Janitor: recoverer}
+			return chunkd.Run(cmd.Context(), cfg)
+		},
+	}
+	f := c.Flags()
+	f.StringArrayVar(&cfg.Devices, "device", nil, "device directory; may be repeated")
+	f.BoolVar(&cfg.AllowFormat, "allow-format", false, "format an empty directory even where the cell is missing a device; pass it for one start only")
+	f.UintSliceVar(&stale, "accept-stale", nil, "last resort: use the device with this id although it is an old copy; writes since the copy may be lost")
+	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:7410", "address to listen on for data")
+	f.StringVar(&cfg.Control, "control", "", "address to listen on for control calls (default: the data port + 1000)")
+	f.StringVar(&cfg.Advertise, "advertise", "", "data address to advertise to clients (default: --listen)")
+	f.StringVar(&cfg.AdvertiseControl, "advertise-control", "", "control address to advertise (default: --control)")
+	f.Var((*cli.Tier)(&cfg.Tier), "tier", "tier of all its devices: hot or warm")
+	f.StringVar(&cfg.Domain, "domain", "", "failure domain, zone/rack/host (default: the host's name)")
+	f.StringVar(&cfg.Emulate, "emulate-device", "", "throttle each device: read=60MiB,write=60MiB,iops=4000,latency=100us")
+	f.Var(&capacity, "capacity", "maximum size of each device (default 0: its whole file system)")
+	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
+	f.Var((*qosSwitch)(&cfg.FIFO), "qos", "on: schedule by class, reservation, weight and limit; off: first come, first served")
+	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second after the start, for 'strake reserve'")
+	upkeep.add(f)
+	addTuningFlags(f, &cfg)
+	f.BoolVar(&insecure, network.InsecureFlag, false, "serve peers without TLS, also beyond loopback; they have every right")
+	_ = c.MarkFlagRequired("device")
+	a.OnConfigCheck(c, func(log *slog.Logger) error {
+		if cfg.Logger = log; len(cfg.Devices) == 0 {
+			cfg.Devices = []string{"one that the command line gives"}
+		}
+		return cmp.Or(upkeep.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)))
+	})
+	return a.WithPprof(c)
+}
+
+// limitCapacity applies --capacity.
+func limitCapacity(cfg *chunkd.Config, capacity cli.Size) error {
+	if capacity > 0 && capacity < minCapacity {
+		return errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: too small for the log and the reserve", capacity.String()).
+			WithHint("give at least %dMiB", minCapacity>>20)
+	}
+	if capacity > 0 {
+		cfg.FS = limited(uint64(capacity))
+	}
+	return nil
+}
+
+// upkeepFlags are the paces of a chunk server's own work.
+type upkeepFlags struct {
+	rebuildRate, scrubRate cli.Size // bytes a second
+	scrubCycle             time.Duration
+}
+
+func newUpkeepFlags() *upkeepFlags {
+	return &upkeepFlags{scrubRate: janitor.DefaultScrubRate, scrubCycle: janitor.DefaultScrubCycle}
+}
+
+func (u *upkeepFlags) add(f *pflag.FlagSet) {
+	f.Var(&u.rebuildRate, "rebuild-rate", "maximum rebuild writes per second on this server; 0: spare device capacity. Data without redundancy is exempt")
+	f.Var(&u.scrubRate, "scrub-rate", "bytes per second that 'strake scrub start' reads from each device; does not limit periodic scrubs")
+	f.DurationVar(&u.scrubCycle, "scrub-cycle", u.scrubCycle, "period in which each device is scrubbed once; 0: only on 'strake scrub start'")
+}
+
+// into hands the flags over. Error: InvalidArgument for what can't be.
+func (u *upkeepFlags) into(to *chunkd.Upkeep) error {
+	if u.scrubRate == 0 || u.scrubCycle < 0 || u.scrubCycle > 0 && u.scrubCycle < time.Minute {
+		return errs.New(errs.InvalidArgument, "serve chunks", "a scrub of %s a second in %v", u.scrubRate.String(), u.scrubCycle).
+			WithHint("give --scrub-rate at least 1, and --scrub-cycle at least 1m, or 0 for none")
+	}
+	to.RebuildRate, to.ScrubRate, to.ScrubCycle = int64(u.rebuildRate), int64(u.scrubRate), u.scrubCycle
+	if u.scrubCycle == 0 {
+		to.ScrubCycle = -1 // never
+	}
+	return nil
+}
+
+// qosSwitch is the flag --qos=on|off; it is true when that is off.
+type qosSwitch bool
+
+func (q *qosSwitch) String() string {
+	if *q {
+		return "off"
+	}
+	return "on"
+}
+
+func (*qosSwitch) Type() string { return "on|off" }
+
+func (q *qosSwitch) Set(text string) error {
+	if text != "on" && text != "off" {
+		return cli.Usagef("--qos %s: on or off", text)
+	}
+	*q = text == "off"
+	return nil
+}

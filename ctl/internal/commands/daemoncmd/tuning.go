@@ -1,0 +1,67 @@
+package daemoncmd
+
+import (
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"strake/chunkd"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+	"strake/internal/vfs"
+)
+
+// addTuningFlags adds the flags that fit a chunk server to its machine and drives.
+func addTuningFlags(f *pflag.FlagSet, cfg *chunkd.Config) {
+	t := &cfg.Tuning
+	t.OwnProcess = true
+	f.Var((*cli.Size)(&t.Memory), "memory", "memory for all caches and buffers (default 0: an eighth of the machine's, at most half the container's, at least 512MiB)")
+	f.Var((*readCacheSize)(&t.ReadCache), "read-cache", "the part of --memory that caches hot data; auto: what the rest leaves; 0: no cache")
+	f.Var((*cli.Size)(&t.ChecksumCache), "checksum-cache", "the part of --memory for each device's block checksums (default 0: by its capacity)")
+	f.Var((*cli.Size)(&t.IndexCache), "index-cache", "the part of --memory for each device's index (default 0: by its capacity)")
+	f.IntVar(&t.QueueDepth, "queue-depth", 0, "maximum I/Os in flight at each device (default 0: the drive's queue length, from 64 to 512)")
+	f.IntVar(&cfg.OpenFiles, "open-files", 0, "file descriptors to use for devices and connections (default 0: the process's limit)")
+	t.Engine = string(vfs.EngineAuto)
+	f.Var((*engineName)(&t.Engine), "io-engine", "kernel interface for device reads: io_uring, aio, threads, or auto for the first of these that works")
+}
+
+// engineName is Tuning.Engine as a flag.
+type engineName string
+
+func (*engineName) Type() string { return "string" }
+
+func (e *engineName) String() string { return string(*e) }
+
+func (e *engineName) Set(text string) error {
+	switch kind := vfs.EngineKind(strings.ToLower(strings.TrimSpace(text))); kind {
+	case "", vfs.EngineAuto, vfs.EngineUring, vfs.EngineAIO, vfs.EngineThreads:
+		*e = engineName(kind)
+		return nil
+	}
+	return errs.New(errs.InvalidArgument, "", "unknown I/O engine").WithHint("use auto, io_uring, aio or threads")
+}
+
+// readCacheSize is Tuning.ReadCache as a flag, where auto is the default and 0 is none.
+type readCacheSize int64
+
+func (*readCacheSize) Type() string { return "size" }
+
+func (s *readCacheSize) String() string {
+	if *s == 0 {
+		return "auto"
+	}
+	size := cli.Size(max(*s, 0))
+	return size.String()
+}
+
+func (s *readCacheSize) Set(text string) error {
+	if strings.EqualFold(strings.TrimSpace(text), "auto") {
+		*s = 0
+		return nil
+	}
+	err := (*cli.Size)(s).Set(text)
+	if *s == 0 {
+		*s = -1
+	}
+	return err
+}

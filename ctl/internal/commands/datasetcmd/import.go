@@ -1,0 +1,282 @@
+package datasetcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/client/dataset"
+	"strake/client/dataset/s3input"
+	"strake/client/s3"
+	"strake/ctl/hostio"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/archivename"
+	"strake/internal/errs"
+)
+
+// maxShards bounds the expansion of one range.
+const maxShards = 1 << 20
+
+const importHelp = `Store the union of the sources as one version of a dataset. A source is a directory, whose
+contents are imported; a zip file or a tar file, plain or compressed with gzip, zstd, bzip2 or xz,
+whose members are imported; any other file, which is stored under its name; or - for an archive on
+standard input. s3://BUCKET/KEY is a file if an object has that key, and otherwise the objects below
+it. A range in braces, such as train-{000..127}.tar, names several files.
+
+The volume is created and grown as needed; one that holds other data is refused. If it holds an
+earlier version, only the differences are written. Files that the sources lack are not in the new
+version, unless --base has them. To resume an import that was interrupted, run the same command again.`
+
+func (a *app) importCommand() *cobra.Command {
+	var o dataset.ImportOptions
+	var from sources
+	var tier cli.Tier
+	c := &cobra.Command{
+		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from files, directories, archives, S3 or standard input", Long: importHelp,
+		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar\n" +
+			"  strake dataset import coco@v1 s3://datasets/coco\n" +
+			"  strake dataset import llama@v1 model.safetensors config.json\n" +
+			"  strake dataset import imagenet@v2 --base imagenet@v1 more.zip --exclude __MACOSX",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 || len(args) == 1 && o.Base == "" {
+				return cli.Usagef("expected NAME@TAG and at least one SOURCE")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := wholeName(args[0])
+			if err != nil {
+				return err
+			}
+			if cmd.Flags().Changed("base") {
+				if o.Base, err = wholeName(o.Base); err != nil {
+					return err
+				}
+			}
+			if o.Workers < 1 || o.Workers > dataset.MaxWorkers {
+				return cli.Usagef("--workers must be 1 to %d", dataset.MaxWorkers)
+			}
+			o.Tier = tier.String()
+			var stdin io.Reader
+			if slices.Contains(args[1:], "-") {
+				source, err := hostio.OpenSource(cmd.Context(), "-", hostio.SourceOptions{Stdin: cmd.InOrStdin(), Note: a.NewNotes().Add})
+				if err != nil {
+					return err
+				}
+				defer source.Close()
+				stdin = source.Reader(cmd.Context())
+			}
+			inputs, err := from.parse(cmd.Context(), args[1:], stdin)
+			if err != nil {
+				return err
+			}
+			return a.WithVolume(cmd.Context(), "create dataset", name, func(ctx context.Context, cell *client.Cell) error {
+				return a.runImport(ctx, cell, name, o, inputs, args[1:])
+			})
+		},
+	}
+	f := c.Flags()
+	f.BoolVarP(&o.Dereference, "dereference", "L", false, "import what the symbolic links in a directory point to, instead of the links")
+	f.StringVar(&o.Base, "base", "", "NAME@TAG: keep the files of this version, unless a source has the same name; SOURCE is then optional")
+	f.StringArrayVar(&o.Exclude, "exclude", nil, "leave out the paths that match this pattern, as in .gitignore; may be repeated")
+	f.BoolVar(&from.subdirs, "subdirs", false, "put each directory or archive in a directory named after it, without the archive's suffix")
+	f.IntVar(&o.Workers, "workers", 16, "number of parallel file reads and volume writes")
+	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
+	f.IntVar(&o.M, "m", 0, "parity shards of a new volume")
+	f.Var(&tier, "tier", "devices to store a new volume on: hot or warm")
+	cli.JobFlag(c)
+	f.StringVar(&o.Class, "class", "", "class of its reads and writes (default: the volume's)")
+	f.BoolVar(&o.Overcommit, "overcommit", false, "let the volume's size exceed the capacity of the cell")
+	f.BoolVar(&o.Force, "force", false, "take the volume over from a live writer, which is fenced")
+	cli.S3Flags(c, &from.store)
+	return a.WithMetrics(c)
+}
+
+var (
+	shardRange   = regexp.MustCompile(`^(.*)\{(\d{1,9})\.\.(\d{1,9})\}(.*)$`)
+	otherArchive = regexp.MustCompile(`(?i)\.(7z|rar|z\d\d+|(zip|7z)\.\d+)$`)
+)
+
+// sources turns arguments into inputs.
+type sources struct {
+	subdirs bool
+	store   s3.Config
+	buckets map[string]*s3.Bucket // by name, so that shards share connections
+}
+
+func (s *sources) parse(ctx context.Context, args []string, stdin io.Reader) (inputs []dataset.Input, _ error) {
+	for i, arg := range args {
+		if arg == "-" {
+			if s.subdirs || slices.Index(args, "-") != i {
+				return nil, cli.Usagef("standard input can be a source only once, and not with --subdirs")
+			}
+			inputs = append(inputs, dataset.Tar("standard input", stdin))
+			continue
+		}
+		paths, err := expandRange(arg)
+		if err != nil {
+			return nil, err
+		}
+		for _, path := range paths {
+			in, err := s.input(ctx, path)
+			if err != nil {
+				return nil, err
+			}
+			if abs, err := filepath.Abs(path); s.subdirs && err == nil {
+				in = in.Under(archivename.Trim(filepath.Base(abs)))
+			}
+			inputs = append(inputs, in)
+		}
+	}
+	return inputs, nil
+}
+
+func (s *sources) input(ctx context.Context, path string) (dataset.Input, error) {
+	if !s3.IsURL(path) {
+		return dataset.Path(path), nil
+	}
+	u, err := s3.ParseURL(path)
+	if s.buckets == nil {
+		s.buckets = map[string]*s3.Bucket{}
+	}
+	if err == nil && s.buckets[u.Bucket] == nil {
+		s.buckets[u.Bucket], err = s3.Open(u.Bucket, s.store)
+	}
+	if err != nil {
+		return dataset.Input{}, cli.InvalidAsUsage(err)
+	}
+	return s3input.New(ctx, s.buckets[u.Bucket], u.Key)
+}
+
+// expandRange expands WebDataset's notation for shards, unless a file has that very name.
+func expandRange(arg string) (paths []string, _ error) {
+	m := shardRange.FindStringSubmatch(arg)
+	if _, err := os.Lstat(arg); m == nil || err == nil {
+		return []string{arg}, nil
+	}
+	first, _ := strconv.Atoi(m[2])
+	last, _ := strconv.Atoi(m[3])
+	if last < first || last-first >= maxShards {
+		return nil, cli.Usagef("the range in %q must ascend and have at most %d files", arg, maxShards)
+	}
+	for n := first; n <= last; n++ {
+		paths = append(paths, fmt.Sprintf("%s%0*d%s", m[1], len(m[2]), n, m[4]))
+	}
+	return paths, nil
+}
+
+func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o dataset.ImportOptions, inputs []dataset.Input, sources []string) error {
+	begun, progress := time.Now(), &importProgress{app: a}
+	o.Progress = progress.update
+	r, err := dataset.Import(ctx, cell, name, o, inputs...)
+	progress.endBar()
+	if errors.Is(err, errs.LeaseHeld) {
+		return cli.TakeOverHint(err, "dataset import "+name+" SOURCE...")
+	} else if err != nil {
+		return err
+	}
+	notes := a.NewNotes()
+	if r.Skipped > 0 {
+		notes.Add(fmt.Sprintf("skipped %s that a dataset cannot hold (devices, FIFOs or sockets)", count(r.Skipped, "file")))
+	}
+	if r.ExternalSymlinks > 0 {
+		notes.Add(fmt.Sprintf("stored %s to paths outside the dataset; --dereference imports their targets from a directory", count(r.ExternalSymlinks, "symbolic link")))
+	}
+	if i := slices.IndexFunc(sources, holdsOnlyArchives); i >= 0 {
+		notes.Add(fmt.Sprintf("%s holds only archives, which were stored as they are; to import their members, use a new tag and the source %s",
+			sources[i], filepath.Join(sources[i], "*")))
+	}
+	if i := slices.IndexFunc(sources, otherArchive.MatchString); i >= 0 {
+		notes.Add(sources[i] + " was stored as it is; to import its members, unpack it first")
+	}
+	if len(o.Exclude) > 0 && r.Excluded == 0 {
+		notes.Add("--exclude matched nothing; its patterns apply to paths in the dataset, not on this machine")
+	}
+	result := struct {
+		dataset.ImportResult
+		Seconds float64  `json:"seconds"`
+		Notes   []string `json:"notes,omitempty"`
+	}{r, time.Since(begun).Seconds(), notes.All()}
+	return a.Print(result, func(w io.Writer) {
+		fmt.Fprintf(w, "imported %s: %s, %s, in %.1f s\n", r.Name, count(r.Files, "file"), sizeText(r.Bytes), result.Seconds)
+		if r.KeptFiles > 0 {
+			fmt.Fprintf(w, "wrote %s; %s stayed in place\n", sizeText(r.WrittenBytes), count(r.KeptFiles, "file"))
+		}
+	})
+}
+
+// holdsOnlyArchives reports whether a source is a directory of archives. It ignores hidden files.
+func holdsOnlyArchives(source string) (found bool) {
+	if info, err := os.Stat(source); source == "-" || err != nil || !info.IsDir() {
+		return false // opening a FIFO would block
+	}
+	dir, err := os.Open(source)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	for {
+		entries, err := dir.ReadDir(256)
+		if err != nil {
+			return found && errors.Is(err, io.EOF)
+		}
+		for _, e := range entries {
+			if e.Name()[0] == '.' {
+				continue
+			}
+			if e.IsDir() || !archivename.Match(e.Name()) {
+				return false
+			}
+			found = true
+		}
+	}
+}
+
+func count(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// importProgress shows a bar for each phase.
+type importProgress struct {
+	app  *app
+	bar  *cli.Progress
+	last dataset.Progress
+}
+
+func (p *importProgress) update(now dataset.Progress) {
+	if now.Phase != p.last.Phase {
+		what := "importing"
+		switch now.Phase {
+		case dataset.PhaseScan:
+			what = "scanning the interrupted import"
+		case dataset.PhaseIndex:
+			what = "indexing " + count(now.Files, "file")
+		}
+		p.endBar()
+		p.bar, p.last.Bytes = p.app.NewProgress(what, 0), 0
+	}
+	if now.Bytes > p.last.Bytes {
+		p.bar.Add(now.Bytes - p.last.Bytes)
+	}
+	p.last = now
+}
+
+func (p *importProgress) endBar() {
+	if p.bar != nil {
+		p.bar.Finish()
+		p.bar = nil
+	}
+}

@@ -1,0 +1,181 @@
+package datasetcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/client/agent"
+	"strake/client/dataset"
+	"strake/client/dataset/mount"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+)
+
+const mountHelp = `Mount a dataset, or one of its directories, as a read-only directory tree, and return once it
+works. DIR is created if it does not exist. "umount DIR" ends the mount; without root,
+"fusermount3 -u DIR" does. It needs /dev/fuse, and root or fusermount3.
+
+If an agent for the cell is running, the mount reads through it and shares the node cache.
+Otherwise, or if that is some program's private agent, it reads from the cell directly.
+During an outage reads wait, unless --io-timeout is given.`
+
+type mountOptions struct {
+	name, root, dir, class         string
+	timeout                        time.Duration
+	foreground, direct, allowOther bool
+
+	user mountUser
+}
+
+// mounted is the result of strake mount.
+type mounted struct {
+	Name  string `json:"name"`
+	Path  string `json:"path,omitempty"` // the directory of the dataset that is mounted
+	Dir   string `json:"dir"`
+	Files int64  `json:"files"`
+	Agent bool   `json:"agent"` // it reads through an agent
+	PID   int    `json:"pid"`
+	Log   string `json:"log,omitempty"`
+}
+
+func (a *app) mountCommand() *cobra.Command {
+	var o mountOptions
+	var user string
+	c := &cobra.Command{
+		Use: "mount NAME@TAG[/PATH] DIR", Short: "mount a dataset as a read-only directory tree", Long: mountHelp, Args: cli.ExactArgs(2),
+		Example: "  strake mount imagenet@v1 /mnt/imagenet\n  strake mount imagenet@v1/train /mnt/train\n  umount /mnt/imagenet",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if o.name, o.root, err = splitName(args[0]); err != nil {
+				return err
+			}
+			if o.timeout < 0 {
+				return cli.Usagef("--io-timeout must not be negative")
+			}
+			if o.user, err = parseMountUser(user); err != nil {
+				return err
+			}
+			if o.dir = args[1]; !cmd.Flags().Changed("allow-other") {
+				o.allowOther = os.Geteuid() == 0 && user == ""
+			}
+			if !o.foreground && !cli.InBackground() {
+				return a.StartBackground(cmd.Context())
+			}
+			return a.mount(cmd.Context(), o)
+		},
+	}
+	f := c.Flags()
+	f.BoolVar(&o.foreground, "foreground", false, "keep running until the dataset is unmounted; a signal unmounts it")
+	f.StringVar(&user, "user", "", "UID:GID[,GID...]: root mounts for this user, who owns the files and whose rights and tenant apply")
+	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
+	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts without --user)")
+	f.StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
+	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
+	cli.JobFlag(c)
+	return c
+}
+
+// mount opens the dataset within the timeout, and serves it.
+func (a *app) mount(ctx context.Context, o mountOptions) error {
+	if err := o.user.become(); err != nil {
+		return err
+	}
+	// The context of a direct connection also serves the mount, so it cannot have a deadline.
+	session, cancel := context.WithCancel(ctx)
+	defer cancel()
+	opening, opened := ctx, func() bool { return true }
+	if o.timeout > 0 {
+		var stop func()
+		opening, stop = context.WithTimeout(ctx, o.timeout)
+		defer stop()
+		opened = context.AfterFunc(opening, cancel)
+	}
+	serving := false
+	err := a.openForMount(opening, session, o, func(d *dataset.Dataset, viaAgent bool) error {
+		top, err := d.Resolve(opening, o.root)
+		if serving = err == nil && opened(); !serving {
+			return cmp.Or(err, opening.Err())
+		}
+		return a.serve(ctx, d, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, PID: os.Getpid()})
+	})
+	if !serving && opening.Err() == context.DeadlineExceeded {
+		return errs.As(err, errs.Deadline, "mount %s: timed out after %v", o.name, o.timeout)
+	}
+	return err
+}
+
+// openForMount opens the dataset through an agent if there is one, and runs f. ctx bounds the
+// opening through an agent, and session a direct connection.
+func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(d *dataset.Dataset, viaAgent bool) error) error {
+	if !o.direct && !a.Tracing() { // only its own client can be traced
+		volume, _, _ := strings.Cut(o.name, "@")
+		if err := a.FindCell(ctx, volume); err != nil {
+			return err
+		}
+		options := agent.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "mount"), Class: o.class,
+			SkipPrivate: true, WaitForAgent: true, Logger: a.Logger().With("dataset", o.name)}
+		switch shared, err := agent.OpenShared(ctx, a.NameForAgent(o.name), options); {
+		case err == nil: // the process ends with the mount, which closes the connections
+			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
+			if err != nil {
+				return err
+			}
+			return f(d, true)
+		case !errors.Is(err, agent.ErrNoAgent):
+			return err
+		}
+	}
+	a.WaitForServers = true
+	return a.withDataset(session, o.name, o.class, func(_ context.Context, _ *client.Cell, d *dataset.Dataset) error {
+		return f(d, false)
+	})
+}
+
+// serve mounts d, and returns when it is unmounted or a signal arrives.
+func (a *app) serve(ctx context.Context, d *dataset.Dataset, o mountOptions, result mounted) error {
+	source := path.Join(result.Name, result.Path)
+	log := a.Logger().With("dataset", o.name)
+	var m *mount.Mount
+	ownerOnly := o.user.ids != nil && !o.allowOther
+	err := o.user.asRoot(func() (err error) {
+		m, err = mount.Start(d, o.dir, mount.Options{Name: source, Root: o.root, Timeout: o.timeout,
+			AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	result.Dir = m.Dir()
+	if cli.InBackground() {
+		result.Log = logPath()
+	}
+	err = a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "mounted %s on %s\n", source, m.Dir()) })
+	if err := errors.Join(err, cli.AnnounceReady(result.Log)); err != nil {
+		log.Warn("reporting the mount failed", "err", err)
+	}
+	select {
+	case <-m.Done():
+		return nil
+	case <-ctx.Done():
+		return o.user.asRoot(m.Unmount)
+	}
+}
+
+// logPath returns the file that this user's background mounts log to.
+func logPath() string {
+	dir, err := os.UserCacheDir()
+	if dir = filepath.Join(dir, "strake"); err != nil || os.MkdirAll(dir, 0o700) != nil {
+		return os.DevNull
+	}
+	return filepath.Join(dir, "mount.log")
+}

@@ -1,0 +1,46 @@
+package exportcmd
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/network"
+)
+
+// The refusals come before the kernel or the cell is touched.
+func TestNVMeServeRefusesBadOptions(t *testing.T) {
+	program := cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands}}
+	empty := filepath.Join(t.TempDir(), "hosts")
+	if err := os.WriteFile(empty, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"", cli.ExitUsage, "at least one volume"},
+		{"v --transport fc", cli.ExitUsage, "use tcp or rdma"},
+		{"v --transport rdma", cli.ExitUsage, "loopback"},
+		{"v --driver loop", cli.ExitUsage, "use ublk or nbd"},
+		{"v --multipath-id 16", cli.ExitUsage, "from 1 to 15"},
+		{"v --listen 127.0.0.1:0", cli.ExitUsage, "port"},
+		{"v --allow-host node1", cli.ExitUsage, "show-hostnqn"},
+		{"v --listen 0.0.0.0", cli.ExitFailed, network.InsecureFlag},
+		{"v --listen 0.0.0.0 --allow-host nqn.2026-01.org.example:a", cli.ExitFailed, network.InsecureFlag},
+		{"v --hosts-file " + empty, cli.ExitFailed, "lists no host"},
+		{"v --hosts-file " + empty + ".missing", cli.ExitFailed, "no such file"},
+	} {
+		var stderr strings.Builder
+		code := program.Main(append([]string{"nvme", "serve", "--cell", filepath.Join(t.TempDir(), "unused")}, strings.Fields(c.args)...), io.Discard, &stderr)
+		if code != c.code || !strings.Contains(stderr.String(), c.want) {
+			t.Errorf("%s: exit %d with %q, want %d with %q", c.args, code, &stderr, c.code, c.want)
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package plancmd
+
+import (
+	"bytes"
+	"encoding/json"
+	"math"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"strake/ctl/internal/commands/cli"
+)
+
+const hardware = "--servers 12 --devices 8 --device-size 7.68TB"
+
+func plan(args ...string) (stdout, stderr string, code int) {
+	var out, bad bytes.Buffer
+	program := cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands}}
+	code = program.Main(append([]string{"plan"}, args...), &out, &bad)
+	return out.String(), bad.String(), code
+}
+
+func planJSON(t *testing.T, args string) (r report) {
+	t.Helper()
+	out, bad, code := plan(strings.Fields(args + " -o json")...)
+	if err := json.Unmarshal([]byte(out), &r); err != nil || code != 0 {
+		t.Fatalf("%s: exit %d, %v: %s", args, code, err, bad)
+	}
+	return r
+}
+
+func TestFlagsReachTheModel(t *testing.T) {
+	r := planJSON(t, hardware+" --k 8 --m 2 --link-gbps 100 --write-bandwidth 1GB/s")
+	if r.RawBytes != 737.28e12 || math.Abs(r.UsableBytes-737.28e12*0.95*0.8) > 1 || r.Read.Rate != 150e9 || math.Abs(r.Write.Rate-76.8e9) > 1 {
+		t.Errorf("%+v", r)
+	}
+	base := planJSON(t, hardware)
+	if faster := planJSON(t, hardware+" --rebuild-share 20 --fill 35%"); math.Abs(4*faster.RebuildServer.Seconds/base.RebuildServer.Seconds-1) > 1e-9 {
+		t.Errorf("half the data at twice the share takes %v, against %v", faster.RebuildServer, base.RebuildServer)
+	}
+	if worse := planJSON(t, hardware+" --afr 2"); math.Abs(worse.LossNew.PerYear/base.LossNew.PerYear-8) > 0.01 {
+		t.Errorf("twice the failures lose %g, against %g", worse.LossNew.PerYear, base.LossNew.PerYear)
+	}
+}
+
+func TestTheManualShowsTheRealOutput(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/sizing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, _, _ := plan(strings.Fields(hardware)...); !strings.Contains(string(page), "$ strake plan "+hardware+"\n"+out+"```") {
+		t.Errorf("docs/sizing.md lacks:\n%s", out)
+	}
+}
+
+func TestWarnings(t *testing.T) {
+	for args, want := range map[string]string{
+		"--servers 6 --devices 1 --device-size 1T":                          "takes 7 servers",
+		hardware + " --fill 90":                                             "no room",
+		"--servers 100 --devices 12 --device-size 4T":                       "--shard-length 256MiB",
+		"--servers 100000 --devices 64 --device-size 1PiB --k 16 --afr 100": "several cells",
+	} {
+		if got := planJSON(t, args).Warnings; !strings.Contains(strings.Join(got, "\n"), want) {
+			t.Errorf("%s: %q, want %q", args, got, want)
+		}
+	}
+}
+
+func TestImpossibleCellsAreUsageErrors(t *testing.T) {
+	if _, bad, code := plan(); code != 2 || !strings.Contains(bad, "required") {
+		t.Errorf("no flags: exit %d: %s", code, bad)
+	}
+	for _, flag := range []string{"--servers=5", "--servers=-1", "--servers=100001", "--devices=65", "--device-size=7680", "--device-size=8Tb",
+		"--read-bandwidth=6", "--link-gbps=NaN", "--link-gbps=0", "--k=260", "--m=0", "--shard-length=100MiB", "--fill=0.7", "--fill=96",
+		"--afr=NaN", "--afr=0", "--rebuild-share=0.1", "--rebuild-share=101", "--rebuild-after=-1s"} {
+		name, _, _ := strings.Cut(flag, "=")
+		if out, bad, code := plan(append(strings.Fields(hardware), flag)...); code != 2 || out != "" || !strings.Contains(bad, name) {
+			t.Errorf("%s: exit %d: %s", flag, code, bad)
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package qoscmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/layout"
+)
+
+func (a *app) serverCalibrate() *cobra.Command {
+	var most time.Duration
+	c := &cobra.Command{
+		Use: "calibrate [ID]", Short: "measure the device performance of one server, or of all", Args: cobra.MaximumNArgs(1),
+		Long: `Measure each device's read and write rates, with large requests and with 4 KiB blocks. It takes
+at most ten seconds. Client I/O has priority during the measurement and counts toward the result.
+Reservations are admitted against the results; server ls shows them and their age.`,
+		Example: "  strake server calibrate\n  strake server calibrate 3 --for 2s",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var id uint64
+			if len(args) > 0 {
+				var err error
+				if id, err = cli.ParseID("server", args[0]); err != nil {
+					return err
+				}
+			}
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				list, err := cell.Calibrate(ctx, id, most)
+				if err != nil {
+					return err
+				}
+				return a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) { calibrationTable(w, list) })
+			})
+		},
+	}
+	c.Flags().DurationVar(&most, "for", 8*time.Second, "maximum duration of the measurement, up to 8s")
+	return c
+}
+
+func calibrationTable(w io.Writer, list []client.Calibration) {
+	var rows [][]string
+	for _, d := range list {
+		row := []string{strconv.FormatUint(d.Server, 10), strconv.FormatUint(d.Device, 10)}
+		if d.Error != "" {
+			rows = append(rows, append(row, d.Error))
+			continue
+		}
+		rows = append(rows, append(row, layout.SizeText(d.ReadBytes)+"/s", layout.SizeText(d.WriteBytes)+"/s", fmt.Sprintf("%d/s", d.ReadOps), fmt.Sprintf("%d/s", d.WriteOps),
+			(time.Duration(d.TookMs)*time.Millisecond).String()))
+	}
+	cli.Table(w, []string{"SERVER", "DEVICE", "READS", "WRITES", "4 KIB READS", "4 KIB WRITES", "TOOK"}, rows)
+}
+
+// CapacityText is what a device was measured to do, how, and how long ago.
+func CapacityText(c *client.DeviceCapacity) string {
+	if c == nil {
+		return "not measured"
+	}
+	return fmt.Sprintf("%s (%s, %v ago)", RateText(c.Rate), c.How, c.Age)
+}

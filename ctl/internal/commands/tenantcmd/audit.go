@@ -1,0 +1,60 @@
+package tenantcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/ctl/internal/commands/cli"
+	"strake/meta/state"
+)
+
+func (a *app) audit() *cobra.Command {
+	var q client.AuditQuery
+	c := &cobra.Command{
+		Use: "audit", Short: "show who made administrative calls, and with what result", Args: cli.ExactArgs(0),
+		Long: `Show the audit log: administrative calls to the metadata service, opens that can overwrite
+data, and refused calls of any kind. A tenant sees its own, and what administrators did to it.
+The cell keeps the newest 1,000 successful and 1,000 failed calls of
+each tenant, and ten times as many of each role. To archive the log, poll it with --after.`,
+		Example: "  strake audit\n  strake audit --tenant vision --failed\n  strake audit --after 4711 --most 1000 -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if q.Most < 1 || q.Most > state.MaxPage {
+				return cli.Usagef("--most %d: must be from 1 to %d", q.Most, state.MaxPage)
+			}
+			if q.After == 0 && cmd.Flags().Changed("after") {
+				q.After = math.MaxUint64 // selects the oldest; to the cell, 0 means the newest
+			}
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				list, err := cell.Audit(ctx, q)
+				if err != nil {
+					return err
+				}
+				return a.Print(map[string]any{"entries": cli.OrEmpty(list)}, func(w io.Writer) { auditTable(w, list) })
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&q.Tenant, "tenant", "", "show only calls that were made as this tenant or concern it")
+	f.BoolVar(&q.Failed, "failed", false, "show only calls that failed or were refused")
+	f.Uint64Var(&q.After, "after", 0, "show the entries after this ID instead of the newest; 0 starts at the oldest")
+	f.Uint32Var(&q.Most, "most", 50, "number of entries to show")
+	return c
+}
+
+func auditTable(w io.Writer, list []client.AuditEntry) {
+	var rows [][]string
+	for _, e := range list {
+		if e.Skipped > 0 {
+			e.Result += fmt.Sprintf(" (after %d not recorded)", e.Skipped)
+		}
+		rows = append(rows, []string{fmt.Sprint(e.ID), e.At.Local().Format(time.DateTime), e.Caller, cmp.Or(e.Tenant, "-"), cmp.Or(e.From, "-"), e.Call, e.Result, e.Arguments})
+	}
+	cli.Table(w, []string{"ID", "TIME", "CALLER", "TENANT", "FROM", "CALL", "RESULT", "ARGUMENTS"}, rows)
+}
