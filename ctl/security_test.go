@@ -210,7 +210,7 @@ func TestJoinTokens(t *testing.T) {
 		c.refused("late", "login --token "+late, "permission-denied", "expired")
 
 		c.refused("alice", "ca token --role admin --name alice", "permission-denied", "client/alice may not")
-		c.refused("0", "ca token --role client --name bob", "invalid-argument", "--tenant NAME")
+		c.refused("0", "ca token --role client --name bob", "invalid-argument", "exactly one tenant")
 		c.refused(identity.None, "volume ls", "unauthenticated", "requires a certificate")
 		c.refused("other", "volume ls", "unauthenticated", "not signed by a trusted CA")
 		if _, err := os.Stat(filepath.Join(c.dir, "alice", "client", "ca.key")); err == nil {

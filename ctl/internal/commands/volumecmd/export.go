@@ -39,7 +39,7 @@ holes exceed 16 GiB; -o json includes it unless --no-sha256 is given.
 
 --salvage copies what is left of a volume that has lost more shards than parity covers. Unreadable
 ranges become zeros and are listed by their offset in the volume. If part of the log is unreadable,
-blocks are as they were before that part. Blocks that had no data then, or whose map page is lost,
+blocks are as they were before that part. Blocks without readable data from then, or a map page,
 come from the newest stripe that survives, and may be out of date.
 An incomplete copy is kept, and the exit code is 1.`,
 		Example: "  strake volume export train train.img\n  strake volume export train - --bytes 1GiB | tar x\n  strake volume export train rest.img --salvage",
