@@ -138,6 +138,8 @@ func TestAPodStartsOnAFileSystemThatWasDamagedOrCannotGrow(t *testing.T) {
 	if problem := n.problem(v); problem != "ResizeFailed" {
 		t.Errorf("the node reports %q", problem)
 	}
+	_, err := n.NodeExpandVolume(t.Context(), &spec.NodeExpandVolumeRequest{VolumeId: v.id, VolumePath: n.target(v)})
+	wantCode(t, err, codes.FailedPrecondition, "resize2fs") // after any other error, kubelet does not start the pod
 	if strings.Contains(n.must("dumpe2fs", "-h", n.devices()[0].Device), "with errors") {
 		t.Error("the file system was not checked")
 	}

@@ -262,8 +262,8 @@ func (n *node) NodeExpandVolume(ctx context.Context, r *spec.NodeExpandVolumeReq
 	if err == nil && isDevice(r.VolumePath) {
 		err = n.changeViews("--set-capacity", device)
 	} else if err == nil {
-		// The pod's own path may be read-only.
-		err = n.growFileSystem(device, cmp.Or(r.StagingTargetPath, r.VolumePath))
+		// The pod's own path may be read-only. After any error but a conflict, kubelet would not start the pod.
+		err = errs.As(n.growFileSystem(device, cmp.Or(r.StagingTargetPath, r.VolumePath)), errs.Conflict, "")
 	}
 	return &spec.NodeExpandVolumeResponse{CapacityBytes: device.Size}, err
 }
