@@ -34,5 +34,6 @@ func login(ctx context.Context, c *session, p struct {
 	defer meta.Close()
 	meta.Tenant = c.cell.Tenant()
 	r, err := pb.NewTrustClient(meta.Leader()).GetUserCertificate(ctx, &pb.GetUserCertificateRequest{User: c.peer.user, PublicKey: p.PublicKey})
-	return map[string]string{"certificate": string(r.GetCertificate()), "cas": string(identity.EncodeCertificates(own.CAs()...))}, err
+	return map[string]string{"certificate": string(r.GetCertificate()), "cas": string(identity.EncodeCertificates(own.CAs()...)),
+		"addresses": meta.Whereabouts()}, err // the user may have no access to the agent's etcd
 }

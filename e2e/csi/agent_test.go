@@ -2,6 +2,7 @@ package csi
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"strings"
 	"syscall"
@@ -10,6 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"strake/client"
+	"strake/internal/discovery"
+	"strake/internal/discovery/etcdtest"
 )
 
 func TestAPodReachesTheAgentOnlyAsItsTenant(t *testing.T) {
@@ -54,4 +57,27 @@ func TestAPodReachesTheAgentOnlyAsItsTenant(t *testing.T) {
 	check(t, err)
 	v = inline("vision", "dataset", "images@v1", "class", "inference")
 	wantCode(t, n.publish(v, n.target(v), true), codes.PermissionDenied, "class")
+}
+
+func TestAPodsCommandsDoNotNeedTheAgentsEtcd(t *testing.T) {
+	needDevices(t)
+	w := newWorld(t, true)
+	n := w.newNode("a")
+	w.importDataset("vision/images@v1")
+	secrets := t.TempDir()
+	cert, key, err := etcdtest.Certificate(secrets)
+	check(t, err)
+	url := etcdtest.Start(t, "https", "--cert-file", cert, "--key-file", key).URL("prod") + "?ca=" + cert
+	at, err := discovery.Parse(url)
+	check(t, err)
+	listed, err := discovery.Register(at, w.cluster.Cell, slog.New(slog.DiscardHandler))
+	check(t, err)
+	defer listed.Close()
+	n.container("agent", "agent", "serve", "--tenant-sockets", "/run/strake-agent/tenants", "--cell", url)
+	v := inline("vision", "agent", "true")
+	w.await("the agent serves the tenant", func() bool { return n.publish(v, n.target(v), false) == nil })
+	out := n.must("unshare", "--mount", "sh", "-c", `mount -t tmpfs hidden "$0" && STRAKE_AGENT="$1/agent.sock" "$2" volume ls`, secrets, n.target(v), n.strake)
+	if !strings.Contains(out, "images") {
+		t.Errorf("the pod lists %s", out)
+	}
 }

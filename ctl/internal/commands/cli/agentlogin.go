@@ -86,7 +86,7 @@ func askAgent(ctx context.Context, o agent.Options, publicKey []byte) (_ identit
 		return identity.Files{}, "", err
 	}
 	defer conn.Close()
-	var r struct{ Certificate, CAs string }
+	var r struct{ Certificate, CAs, Addresses string }
 	err = conn.Call(ctx, "login", map[string][]byte{"public_key": publicKey}, &r)
-	return identity.Files{CA: []byte(r.CAs), Cert: []byte(r.Certificate)}, conn.Agent.Cell, err
+	return identity.Files{CA: []byte(r.CAs), Cert: []byte(r.Certificate)}, cmp.Or(r.Addresses, conn.Agent.Cell), err
 }
