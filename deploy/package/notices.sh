@@ -12,7 +12,7 @@ done)
 files=$(echo "$packages" | sort -u | while IFS='|' read -r module root dir; do
   found=
   while [ ${#dir} -ge ${#root} ]; do
-    for file in "$dir"/LICEN[CS]E* "$dir"/[Ll]icense* "$dir"/COPYING* "$dir"/NOTICE* "$dir"/PATENTS; do
+    for file in "$dir"/*LICEN[CS]E* "$dir"/[Ll]icense* "$dir"/COPYING* "$dir"/NOTICE* "$dir"/PATENTS; do
       if [ -f "$file" ] && [ "${file##*.}" != go ]; then found=1 && echo "$module${file#"$root"}|$file"; fi
     done
     dir=${dir%/*}
