@@ -24,6 +24,7 @@ PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
 SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
   $(addprefix client/internal/,extent reader/read takeover/recovery writer/write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
+RACE_PACKAGES = $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
 SECONDS ?= 20
 SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
@@ -104,7 +105,10 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 	$(GO) tool staticcheck -tags chromium ./...
 
 race: ## `make test` under the race detector, without its long tests
-	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
+	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(RACE_PACKAGES)
+
+build-race: ## compile what `make race` runs
+	@CGO_ENABLED=1 $(GO) list -race -export -test $(RACE_PACKAGES) >/dev/null
 
 generate: ## the protobuf code and docs/commands.md
 	$(GO) run ./proto/generate

@@ -261,7 +261,11 @@ func TestACleanerAndAWriterOfTheSameBlocksAgree(t *testing.T) {
 		c := start(t, Options{Chunkds: 3, Client: unattended})
 		cell, v := volume(t, c, size, 2, 1)
 		model, relocated := pattern(1, size), uint64(0)
-		for round := range uint64(6) {
+		rounds := uint64(6)
+		if testing.Short() {
+			rounds = 2
+		}
+		for round := range rounds {
 			write(t, v, model, 0) // all of it lies in order, in segments that are sealed then
 			closed(t, v)
 			v = open(t, cell, "v", writing)
