@@ -17,6 +17,7 @@ import (
 // supersede deletes an older generation of the shard and creates the new one. The deletion is safe:
 //  1. A dry run has reconstructed and verified the whole shard from the sources.
 //  2. Generations only increase, so no placement names the old one, now or later, except as lost.
+//  3. The disk answers. One that fails could not store the new shard, and may come back with the old one.
 //
 // refused is the error from create. supersede returns it if there is no older generation.
 func (t *operation) supersede(ctx context.Context, refused error) error {
@@ -25,6 +26,9 @@ func (t *operation) supersede(ctx context.Context, refused error) error {
 		return refused
 	}
 	if err := t.dryRun(ctx); err != nil {
+		return err
+	}
+	if err := t.Device.Store.CheckFile(old); errs.KindOf(err) == errs.Unavailable {
 		return err
 	}
 	if err := t.Device.Store.Delete(old); err != nil {

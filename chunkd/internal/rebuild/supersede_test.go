@@ -5,8 +5,10 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/internal/shardtest"
+	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/frame"
 )
 
 // workFor works on shard 0's store, and finds the others in theirs.
@@ -59,5 +61,21 @@ func TestARebuildThatFailsKeepsNoRoom(t *testing.T) {
 	rot()
 	if kind := rebuildShard0(r, 2); kind == errs.OK || !r.ReadsBack(2) {
 		t.Errorf("a late repeat from damaged sources: %v; the shard reads back: %v", kind, r.ReadsBack(2))
+	}
+}
+
+// failingDisk is a store whose disk refuses calls for now.
+type failingDisk struct{ *store.Store }
+
+func (failingDisk) CheckFile(frame.ShardRef) error {
+	return errs.New(errs.Unavailable, "", "input/output error")
+}
+
+func TestAnOlderGenerationStaysWhileItsDiskFails(t *testing.T) {
+	r := shardtest.New(t)
+	w := workFor(r)
+	w.Device.Store = failingDisk{r.Stores[0]}
+	if got := w.Rebuild(t.Context(), r.Request(0, 3, 1, 2)); errs.Kind(got.Result.Kind) != errs.Unavailable || !r.ReadsBack(1) {
+		t.Fatalf("the rebuild: %v; the older generation reads back: %v", got.Result, r.ReadsBack(1))
 	}
 }
