@@ -88,6 +88,12 @@ def test_dropped_objects_free_what_the_agent_holds(cell, blob):
     assert "open" not in cell.snapshot("blob@dropped")
 
 
+def test_a_new_volume_takes_a_tier_and_reserved_space(cell, name):
+    with pytest.raises(strake.Error, match="warm"):
+        cell.create_volume(name, "1MiB", tier="warm")
+    assert cell.create_volume(name, "1MiB", tier="hot", reserve_space=True)["guaranteed_bytes"] > 0
+
+
 def test_volumes_snapshots_and_tags(cell, name):
     assert cell.create_volume(name, "1 MB")["size_bytes"] == 1003520
     reader = strake.open(name)
