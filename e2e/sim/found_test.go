@@ -51,6 +51,8 @@ var found = []struct {
 	{13000171, "a reader came and went between two plans, and the clone that it had kept from catching up stayed behind"},
 	{13005424, "a clone could not read its origin while servers were down, and never tried to catch up again"},
 	{13008962, "a cleaning left a clone behind without an error, and nothing started another"},
+	{14013466, "a rebuild deleted an intact shard to make it again on the same disk, which was failing for a while"},
+	{14013751, "an origin took the padding of its copies for garbage, and its clones caught up with it, without end"},
 	{330, "a flatten that fitted failed at once, on a report of the room that was about to rise"},
 }
 

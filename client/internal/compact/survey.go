@@ -238,9 +238,7 @@ func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout
 			}
 		}
 		out.Cloned = slices.ContainsFunc(c.holders(s), func(h *pb.HoldingSnapshot) bool { return h.Dependents > 0 })
-		// Each block of a rewritten page may take a whole row again. Catching up the clones starts another
-		// collection, so a rewrite that gains nothing would be repeated for ever.
-		if s.Map && out.Cloned && out.Stored <= out.Live.Bytes()*int64(out.Shards) {
+		if out.Cloned && out.Live > 0 && out.Stored <= c.largestCopy(s, out.Live) {
 			continue
 		}
 		if !inUse[out.ID] && (withPages || !s.Map) {
@@ -248,6 +246,17 @@ func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout
 		}
 	}
 	return list
+}
+
+// largestCopy returns the most that a copy of a segment's live blocks stores: each block of a page may
+// take a whole row, and the data of each view may end in a partial one. Catching up a snapshot's clones
+// starts another collection, so a copy that gains nothing would be repeated for ever.
+func (c *Compactor) largestCopy(s *pb.HeldSegment, live layout.BlockCount) int64 {
+	row := layout.BlockSize * int64(s.Shards)
+	if s.Map {
+		return int64(live) * row
+	}
+	return clean.Needs(live, c.cfg.Writer.Geometry()) + min(int64(s.Holders), int64(live))*row
 }
 
 // exclusive adds up what each snapshot alone refers to. Removing one that is in use frees nothing.
