@@ -11,6 +11,7 @@ done)
 # A package can have a licence of its own, in any directory up to its module's.
 files=$(echo "$packages" | sort -u | while IFS='|' read -r module root dir; do
   found=
+  [ -n "$root" ] || root=$(pwd)/vendor/${module%@*} # go list gives a vendored module no directory
   while [ ${#dir} -ge ${#root} ]; do
     for file in "$dir"/*LICEN[CS]E* "$dir"/[Ll]icense* "$dir"/COPYING* "$dir"/NOTICE* "$dir"/PATENTS; do
       if [ -f "$file" ] && [ "${file##*.}" != go ]; then found=1 && echo "$module${file#"$root"}|$file"; fi
