@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"os"
 	"os/exec"
 	"runtime"
 	"syscall"
@@ -18,14 +19,23 @@ type spawnRequest struct {
 	err chan error
 }
 
-// NewSpawner starts the thread.
+// NewSpawner reserves the thread.
 func NewSpawner() *Spawner {
 	s := &Spawner{requests: make(chan spawnRequest), done: make(chan struct{})}
 	go func() {
 		defer close(s.done)
-		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread() // if the thread ended, so would what other goroutines had started on it
+		var started []*os.Process
 		for r := range s.requests {
-			r.err <- r.cmd.Start()
+			err := r.cmd.Start()
+			if err == nil {
+				started = append(started, r.cmd.Process)
+			}
+			r.err <- err
+		}
+		for _, p := range started {
+			_ = p.Kill() // most have exited
 		}
 	}()
 	return s
@@ -39,7 +49,7 @@ func (s *Spawner) Start(cmd *exec.Cmd, ownGroup bool) error {
 	return <-r.err
 }
 
-// Close ends the thread; whatever it started and still runs is killed.
+// Close kills the processes that the Spawner started and that still run.
 func (s *Spawner) Close() {
 	close(s.requests)
 	<-s.done
