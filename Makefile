@@ -169,7 +169,7 @@ test-compat: ## compare names, commands, RPCs and stored data with each release:
 	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
 	$(GO) test ./e2e/compat -count=1 -timeout 20m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat
 
-e2e: ## cells in containers, through faults, upgrades and lost machines: [SEED=n] [BARS=1]
+e2e: ## cells in containers, through faults, upgrades and lost machines: [SEED=n] [BARS=1 to check timing too]
 	$(GO) test ./e2e/container -count=1 -timeout 40m -v -args -containers $(if $(SEED),-seed=$(SEED)) $(if $(BARS),-bars)
 
 ##@ Search for faults
@@ -195,7 +195,7 @@ linearizable: ## a long history of clients that compete for a volume while serve
 overload: ## ten times the load for 60 s; fails unless throughput is back to 90 % after it
 	$(GO) test ./e2e -run TestAnOverload -count=1 -v -args -overload.seconds=60
 
-simulate-scale: ## the metadata service of a simulated large cell, against its targets: [SERVERS=1000]
+simulate-scale: ## the metadata service of a simulated large cell: [SERVERS=1000]
 	$(GO) test ./e2e/scale -count=1 -timeout 0 -v -args -servers=$(or $(SERVERS),1000)
 
 test-hundred: ## a cell of many chunk server processes, through writes, kills and a rebuild: [SERVERS=100]

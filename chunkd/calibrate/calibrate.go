@@ -55,7 +55,7 @@ type Device struct {
 // device and the scheduler.
 func Run(ctx context.Context, d Device, most time.Duration) (r Result, err error) {
 	begun := time.Now()
-	phase := most / 5 // the fifth for the file's making and what is under way at a phase's end
+	phase := most / 5 // four phases; the rest is for creating the file, and for I/O still in flight
 	trial, err := d.New(fileBytes, func() bool { return time.Since(begun) > phase })
 	if err != nil {
 		return r, err

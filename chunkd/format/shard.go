@@ -57,8 +57,8 @@ const (
 	// FlagUntrimmed: finalized, but what lies beyond the seal may still be in
 	// the data file.
 	FlagUntrimmed ShardFlags = 2
-	// FlagDoubtful: stripes may be missing from the list that once were durable
-	// here (a rotten log, a missing file): the shard can't tell "never".
+	// FlagDoubtful: the list may lack stripes that were durable here (a corrupt log, a missing file), so a
+	// stripe's absence does not prove that it was never written.
 	FlagDoubtful ShardFlags = 4
 )
 

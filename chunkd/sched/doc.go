@@ -14,17 +14,15 @@
 //	    (QoS: and the few that mclock lets run beside it); what waits is bounded.
 //	I2  Do runs fn exactly once, on the caller's goroutine, or returns an error
 //	    and never runs it.
-//	I3  Without contention Do allocates nothing and wakes nobody; with it, it
+//	I3  Without contention Do allocates nothing and wakes no goroutine; with it, it
 //	    allocates nothing once as many have waited before.
 //	I4  Each submitted Ticket is either canceled or has its Ready called exactly once,
 //	    without the mutex. Tickets and calls of Do share one queue.
 //
-// Concurrency. Everything is under one mutex, which is never held while work runs
-// or anybody waits. Turns that have come are handed out under it; the waiter's
-// channel (capacity 1) carries that hand-off. A waiter that gives up takes itself
-// out under the same mutex, and gives a turn back that it was handed in the
-// meantime. No goroutine is started; QoS's timer, which lives only while work
-// waits for a limit, hands out turns on the runtime's.
+// Concurrency. One mutex guards everything, and is never held while work runs or waits. A dispatch slot is
+// granted under it, through the waiter's channel (capacity 1). A waiter that gives up removes itself under the
+// same mutex, and returns a slot that it was granted meanwhile. No goroutine is started: while work waits for
+// a limit, a timer grants the slots.
 //
 // # Design notes
 //

@@ -9,24 +9,19 @@ import (
 	"strake/internal/qos"
 )
 
-// OwnKey is the flow of what a store does by itself. It belongs to background, and
-// to no tenant.
+// OwnKey is the flow of a store's own I/O. It is in the background class, and has no tenant.
 var OwnKey = mclock.Key{Class: layout.ClassBackground}
 
-// TrialKey is the flow of measurements of a device on purpose, of no class and no
-// tenant. They have background's weight; a limit that somebody set for background is
-// none of theirs, else it would be taken for what the device can do.
+// TrialKey is the flow of calibration, which has no class or tenant. It has the background weight, but not the
+// background limit, which would be mistaken for the device's capacity.
 var TrialKey = mclock.Key{Class: layout.ClassDefault}
 
-// Own is a QoS as the device's store sees it (it is a store.Queue). The log, the
-// index and the moves have a flow of their own, with the weight of a class that
-// nobody has set: with background's tenth, writers would wait for the log of what
-// they wrote long after their units had their turns.
+// Own adapts a QoS to store.Queue. The log, the index and the moves share a flow with the default weight. At
+// the background weight, writers would wait for their log records long after their units were dispatched.
 type Own struct{ *QoS }
 
-// UrgentKey is the flow of rebuilds of data that may be lost soon, wherever they read
-// and write: it weighs as much as a class that nobody has set, and what it has reserved
-// on a device (see chunkd) is its floor. Background's limit is none of its.
+// UrgentKey is the flow of rebuilds of data that is close to being lost. It has the default weight and a
+// reservation on each device (see chunkd). The background limit does not apply to it.
 var UrgentKey = mclock.Key{Class: layout.ClassBackground, Tenant: layout.UrgentTenantID}
 
 // NewOwn makes the scheduler of a device and its store.
@@ -46,14 +41,13 @@ func NewOwnWith(opts mclock.Options) Own {
 // Piece is how many bytes one turn should write at most.
 func (q Own) Piece() int { return q.Quantum(true) }
 
-// patience is how long a store waits for a turn. What has the device may wait for a
-// shard that the store is in: see store.Queue.
-const patience = 100 * time.Millisecond
+// dispatchTimeout bounds the store's wait for a dispatch slot. The slot's holder may be waiting for a shard
+// that the store has locked: see store.Queue.
+const dispatchTimeout = 100 * time.Millisecond
 
-// Turn runs work, which writes n bytes to the device, when its turn has come or
-// patience is over.
+// Turn runs work, which writes n bytes, in a dispatch slot or after dispatchTimeout.
 func (q Own) Turn(n int, work func()) {
-	tag := Tag{Class: OwnKey.Class, Tenant: OwnKey.Tenant, Write: true, Bytes: n, Deadline: time.Now().Add(patience)}
+	tag := Tag{Class: OwnKey.Class, Tenant: OwnKey.Tenant, Write: true, Bytes: n, Deadline: time.Now().Add(dispatchTimeout)}
 	if q.Do(context.Background(), tag, work) != nil {
 		work() // late, or too many wait
 	}

@@ -49,16 +49,16 @@ func TestAStoreWaitsForItsTurnAndNotForEver(t *testing.T) {
 			return end
 		}
 		end, from := hold(), time.Now()
-		time.AfterFunc(patience/2, func() { close(end) })
+		time.AfterFunc(dispatchTimeout/2, func() { close(end) })
 		q.Turn(4096, func() {
-			if took := time.Since(from); took != patience/2 {
-				t.Errorf("ran after %v, want it when the device came free, after %v", took, patience/2)
+			if took := time.Since(from); took != dispatchTimeout/2 {
+				t.Errorf("ran after %v, want it when the device came free, after %v", took, dispatchTimeout/2)
 			}
 		})
 		end, from = hold(), time.Now()
 		ran := 0
 		q.Turn(4096, func() { ran++ })
-		if took := time.Since(from); ran != 1 || took > patience {
+		if took := time.Since(from); ran != 1 || took > dispatchTimeout {
 			t.Errorf("ran %d times, after %v, with the device held for ever", ran, took)
 		}
 		close(end)

@@ -59,7 +59,7 @@ func (q *QoS) Do(ctx context.Context, tag Tag, fn func()) error {
 	return nil
 }
 
-// rest waits for as long as the core asks of upkeep.
+// rest delays maintenance for as long as the core says.
 func (q *QoS) rest(ctx context.Context, tag Tag) error {
 	q.mu.Lock()
 	d := q.core.Rest(q.now(), tag.key(), tag.Bytes)

@@ -20,7 +20,7 @@ type Tag struct {
 	Job      qos.JobID // 0 unless the job has a reservation
 	Write    bool
 	Part     bool      // of an operation that an earlier piece stands for
-	Service  bool      // what a client asks for on its own account, such as headers: it has its class's place, and does not bring its latency target into force
+	Service  bool      // internal I/O, such as a list of headers: scheduled in its class, but does not activate the latency target
 	Upkeep   bool      // of a rebuild or a scrub: unless it is urgent, it slows down while a latency target can't be met
 	Bytes    int       // to transfer; a read at most Quantum, a write the longest unit
 	Deadline time.Time // answered Deadline when it can't be done before; zero: none
@@ -50,10 +50,8 @@ type Scheduler interface {
 	Cancel(t *Ticket) bool
 	// TryAdmit admits a write when it need not wait, see Admit.
 	TryAdmit(tag Tag) bool
-	// Admit waits until the payload of a write may be read from its socket: the
-	// place where writers are slowed before they fill memory. Errors are Do's.
-	// Whoever was admitted calls Release with the same tag, once, when the payload
-	// is in memory no longer.
+	// Admit waits until the payload of a write may be read from its socket, which slows writers before they fill
+	// memory. Errors are Do's. After a success, call Release once with the same tag when the payload is freed.
 	Admit(ctx context.Context, tag Tag) error
 	Release(tag Tag)
 	// Free tells whether Do would probably run such work at once.

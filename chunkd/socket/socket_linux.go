@@ -24,7 +24,7 @@ type Socket struct {
 	calls *atomic.Uint64  // system calls of all sockets, counted
 	yield *yield.Yielder
 
-	// The call under way, each way.
+	// The call in progress in each direction.
 	in, out  []byte
 	pieces   net.Buffers
 	vector   *vector
@@ -151,7 +151,7 @@ func (s *Socket) tryWritev(fd uintptr) bool {
 		}
 		s.calls.Add(1)
 		n, errno := transfer(unix.SYS_WRITEV, fd, unsafe.Pointer(s.vector), count)
-		clear(s.vector[:count]) // it keeps nobody's memory alive
+		clear(s.vector[:count]) // drop the references to the caller's memory
 		if errno != 0 {
 			s.written.err = asError(errno)
 			return errno != unix.EAGAIN

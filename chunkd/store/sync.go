@@ -99,7 +99,7 @@ func (s *Store) syncShards(shards []*shardtable.Shard) error {
 		sh.SyncMu.Lock()
 		defer sh.SyncMu.Unlock()
 	}
-	// A sync that failed while this one waited took the dirty files along, so nothing would be left to fail on.
+	// A sync that failed while this one waited has cleared the dirty files, so this one would report success.
 	if err := s.dev.Err(); err != nil {
 		return err
 	}

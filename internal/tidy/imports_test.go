@@ -92,7 +92,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			case !ok:
 				bad = append(bad, t.at(s, "%s has no line in the table of imports", f.dir))
 			case strings.HasPrefix(to, commands) && f.dir != "ctl" && !strings.HasPrefix(f.dir, commands):
-				bad = append(bad, t.at(s, "the library %s imports the command package %s", f.dir, to))
+				bad = append(bad, t.at(s, "the library %s imports the command package %s: move what they share out of ctl/internal/commands", f.dir, to))
 			case to == "internal/tidy":
 				bad = append(bad, t.at(s, "%s imports %s, which nothing may", f.dir, to))
 			case !slices.ContainsFunc(allowed, func(a string) bool { return a == to || strings.HasPrefix(to+"/", a) && strings.HasSuffix(a, "/") }):

@@ -101,7 +101,7 @@ func ruleFilesAreShort(t *tree) (bad []string) {
 // largePackages may exceed the limits of a package, for the given reason.
 var largePackages = map[string]string{
 	"meta/state":                  "one state machine: each command may touch any record",
-	"meta/state/internal/catalog": "its records and their indexes, which change together",
+	"meta/state/internal/catalog": "its records and their indexes, which change together; separate because codec, table and tenant import them",
 }
 
 // rulePackagesAreSmall limits the files and lines of a package, without its tests.
@@ -113,7 +113,7 @@ func rulePackagesAreSmall(t *tree) (bad []string) {
 	}
 	for dir := range files {
 		if largePackages[dir] == "" && (files[dir] > maxPackageFiles || lines[dir] > maxPackageLines) {
-			bad = append(bad, fmt.Sprintf("%s: %d files and %d lines, at most %d and %d are allowed: split it by job", dir, files[dir], lines[dir], maxPackageFiles, maxPackageLines))
+			bad = append(bad, fmt.Sprintf("%s: %d files and %d lines, at most %d and %d are allowed: split it by job, or list it in largePackages with a reason", dir, files[dir], lines[dir], maxPackageFiles, maxPackageLines))
 		}
 	}
 	return bad

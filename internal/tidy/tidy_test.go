@@ -66,6 +66,8 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"a large package", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxPackageLines), rulePackagesAreSmall, "4001 lines"},
 		{"work put off", "ctl/x.go", "package ctl\n\n// " + unfinishedMark + ": later\n", ruleNothingIsPutOff, unfinishedMark},
 		{"a private term", "chunkd/store/x.go", "package store\n\n// A sync is under\n// way.\n", ruleCommentsUseStandardTerms, "in flight"},
+		{"a private term as a name", "chunkd/errand/x.go", "package errand\n\nvar Patience int\n", ruleCommentsUseStandardTerms, "timeout"},
+		{"a private term as a file name", "chunkd/errand/upkeep.go", "package errand\n", ruleCommentsUseStandardTerms, "maintenance"},
 		{"a library exits", "ctl/x.go", "package ctl\nimport \"os\"\nfunc f() { os.Exit(1) }\n", ruleOnlyMainExits, "only main exits"},
 		{"a bug in the simulator", "e2e/sim/x.go", "package sim\nvar _ = planted.Is(planted.X)\n", ruleBugsArePlantedOnce, "in the simulator"},
 		{"a bug that is not planted", "internal/planted/bugs.go", "package planted\nconst X = 1\n", ruleBugsArePlantedOnce, "in 0 packages"},

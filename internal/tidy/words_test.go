@@ -41,18 +41,29 @@ var standardTerms = map[string]string{
 }
 
 // plainPackages matches the packages in which a misread comment can lose data.
-var plainPackages = regexp.MustCompile(`^(chunkd|chunkd/(server|internal/rebuild)|(chunkd/store|client/internal/writer/write|meta/state)(/.*)?)$`)
+var plainPackages = regexp.MustCompile(`^(chunkd|client/internal/(writer|takeover)|meta/state)(/.*)?$`)
 
-// ruleCommentsUseStandardTerms matches only lower case, because some released names have these words.
+// ruleCommentsUseStandardTerms also checks file names and identifiers.
 func ruleCommentsUseStandardTerms(t *tree) (bad []string) {
-	banned := regexp.MustCompile(`\b(` + strings.Join(slices.Sorted(maps.Keys(standardTerms)), "|") + `)\b`)
+	banned := regexp.MustCompile(`(?i)\b(` + strings.Join(slices.Sorted(maps.Keys(standardTerms)), "|") + `)\b`)
+	check := func(at ast.Node, text string) {
+		for _, word := range banned.FindAllString(text, -1) {
+			if word != "Upkeep" { // a released name
+				bad = append(bad, t.at(at, "%q: use a standard term, such as %q", word, standardTerms[strings.ToLower(word)]))
+			}
+		}
+	}
 	for _, f := range t.product() {
 		if !plainPackages.MatchString(f.dir) {
 			continue
 		}
+		check(f.ast, f.path)
 		for _, group := range f.ast.Comments {
-			for _, word := range banned.FindAllString(strings.Join(strings.Fields(group.Text()), " "), -1) {
-				bad = append(bad, t.at(group, "%q: use a standard term, such as %q", word, standardTerms[word]))
+			check(group, strings.Join(strings.Fields(group.Text()), " "))
+		}
+		for n := range ast.Preorder(f.ast) {
+			if name, ok := n.(*ast.Ident); ok && standardTerms[strings.ToLower(name.Name)] != "" {
+				check(n, name.Name)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 const hugeFrom = 64 << 20
 
 // Make returns n zero values of a type without pointers. Pages take memory once they are written.
-// They are freed when owner becomes unreachable, so whoever uses the slice must keep owner alive.
+// They are freed when owner becomes unreachable, so users of the slice must keep owner alive.
 // If the kernel refuses the mapping, the values come from the heap.
 func Make[T, O any](owner *O, n int) []T {
 	size := n * int(unsafe.Sizeof(*new(T)))

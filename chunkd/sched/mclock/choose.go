@@ -2,10 +2,9 @@ package mclock
 
 import "time"
 
-// Next gives the request to run now, nil when none may. wait is then the time
-// after which to ask again although nothing was enqueued or done; 0: no need. A
-// request with Late set is not to be run. After each of the other calls Next is
-// to be asked until it gives nil.
+// Next returns the request to dispatch, or nil. With nil, a wait above 0 says when to call again even if
+// nothing else happens. A request with Late set must not be run. After any other call, call Next until it
+// returns nil.
 func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 	if c.waiting == 0 {
 		c.watch(now, false)
@@ -42,19 +41,17 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 	return r, 0
 }
 
-// promote lets flows whose limit has come take part.
+// promote makes the flows eligible whose limit tags are due.
 func (c *Core) promote(now time.Duration) {
 	for f, at := c.heaps[byLimit].top(); f != nil && at <= int64(now); f, at = c.heaps[byLimit].top() {
 		c.place(now, f)
 	}
 }
 
-// urgent gives a flow that may run beside all that the width allows: one of a
-// class with a latency target, once nothing of the rest has come or gone for as
-// long as that target. Else a width of one and one write that takes a second
-// would hold up everybody. A lone request whose turn is the next anyway does not wait at all:
-// it takes nothing from anybody, and may be served from memory or beside the others.
-// wait is when to ask again.
+// urgent returns a flow that may be dispatched beyond the width, or else when to ask again. Its class must
+// have a latency target, and no other request may have started or ended for that long. Without this, one slow
+// write would block everything at a width of one. A single request that is next in order does not wait at all,
+// since it overtakes nothing.
 func (c *Core) urgent(now time.Duration) (f *flow, wait time.Duration) {
 	f, _ = c.heaps[byUrgency].top()
 	if f == nil || c.extra >= extraWidth {
@@ -66,9 +63,8 @@ func (c *Core) urgent(now time.Duration) (f *flow, wait time.Duration) {
 	return f, 0
 }
 
-// stuckFrom is from when on the requests within the width wait for nothing but themselves.
-// Those beside it are given their time first, else they would make room for the next of their
-// kind for ever.
+// stuckFrom returns the time from which the requests within the width count as stuck. It allows time for those
+// beyond the width, each of which would otherwise justify the next.
 func (c *Core) stuckFrom(now time.Duration) time.Duration {
 	return now + time.Duration(c.extra)*c.target
 }

@@ -60,9 +60,8 @@ func (c *Core) ParamsOf(k Key) Params {
 	return c.classes[k.Class].params
 }
 
-// adopt changes a flow's parameters. What it got ahead of its limit, or by its
-// reservation, stays on its account: parts of cell-wide figures change each second, and
-// each change would let one piece more through. So does what it has saved of its limit.
+// adopt changes a flow's parameters, and carries over its debt and credit. Shares of cell-wide rates change
+// every second, and a reset would let an extra piece through each time.
 func (c *Core) adopt(now time.Duration, f *flow, p Params) {
 	if f.params == p {
 		c.place(now, f) // the class's target may be another
@@ -116,8 +115,8 @@ func (c *Core) forget(now time.Duration) {
 	c.drop(func(f *flow) bool { return f.forgettable(now, c.behind) })
 }
 
-// retarget finds the smallest latency target in use and the longest quantum that
-// takes no more than half of it; while nobody has a target quanta are long.
+// retarget finds the smallest latency target in use, and the longest quantum that takes at most half of it.
+// Without a target, quanta have their maximum size.
 func (c *Core) retarget(now time.Duration) {
 	c.target, c.quick, c.targeted = bulkTarget, false, now
 	for i := range c.classes {
@@ -137,10 +136,8 @@ func (c *Core) retarget(now time.Duration) {
 	}
 }
 
-// tooLong tells whether a quantum of n bytes would break the target. Costs are learnt
-// from a saturated device alone; one that a few callers keep busy, each with a long
-// piece, is never that: there a quantum is too long also when it was seen to take longer
-// than the target with nothing beside it, or at best.
+// tooLong reports whether a quantum of n bytes would miss the target. Costs are measured only under
+// saturation, which a few callers with long pieces never reach, so it checks observed latencies too.
 func (c *Core) tooLong(kind, n int) bool {
 	l := &c.latencies[kind][sizeOf(n)]
 	target := c.pieceTarget(n)
@@ -162,9 +159,8 @@ func (c *Core) pieceTarget(n int) time.Duration {
 	return c.target
 }
 
-// untried tells whether no piece of n bytes was seen yet, and the longest that was would
-// break the target if all its time went with its bytes. Quanta grow as they prove quick:
-// the first burst of long ones would fill a slow device for a hundred targets.
+// untried reports whether no piece of n bytes has been measured, and the longest measured piece would miss the
+// target if scaled to n. Quanta grow step by step, because a burst of long ones would block a slow device.
 func (c *Core) untried(kind, n int) bool {
 	for size := sizeOf(n); size >= 0; size-- {
 		if l := &c.latencies[kind][size]; l.seen > 0 {
@@ -177,8 +173,8 @@ func (c *Core) untried(kind, n int) bool {
 // reprieveAfter is how long a size that was found slow is not tried again.
 const reprieveAfter = time.Second
 
-// reprieve forgets what is known of pieces twice as long as a quantum that just ended, if
-// that is old and this one speaks against it. Else one stall would rule them out for ever.
+// reprieve discards old measurements of pieces twice as long as the finished one, if it contradicts them.
+// Otherwise one stall would rule that size out for ever.
 func (c *Core) reprieve(now time.Duration, r *Request, lat *latency) {
 	lat.at = now
 	kind := kindOf(r.Write)
@@ -190,11 +186,10 @@ func (c *Core) reprieve(now time.Duration, r *Request, lat *latency) {
 	}
 }
 
-// cutInVain tells whether a quantum of n bytes is slow for being an operation, not for its
-// bytes: at the rate at which the device did pieces as long or longer, they take no more
-// than half of the target. Shorter ones would be as slow, and more. What a longer piece
-// took is out of date once a shorter one takes longer. Of reads only upkeep's tell: other
-// quick ones may have come from the page cache.
+// cutInVain reports whether the time of an n-byte quantum is mostly fixed cost, so that splitting it would not
+// help. That is so if n bytes take at most half of the target at the rate of pieces at least that long. A
+// longer piece's time is stale once a shorter one is slower. Only maintenance reads count, since others may
+// have hit a cache.
 func (c *Core) cutInVain(kind, n int) bool {
 	var shorter time.Duration
 	for long := n; long <= MaxWrite; long *= 2 {

@@ -16,14 +16,13 @@ const (
 )
 
 const (
-	// floorShare: of so many parts of the device one goes by weight, whatever is
-	// reserved.
+	// At least 1/floorShare of the device's time is shared by weight, whatever is reserved.
 	floorShare = 20
 	// extraWidth is how many requests of classes with a latency target may run
 	// beside the width, see urgent.
 	extraWidth = 4
-	// retargetEvery is how often target and quanta are found anew at least, while they are
-	// a class's: it may be in use no longer, and the device never saturated.
+	// retargetEvery is how often the target and quanta are recomputed while a class sets them, to notice that it
+	// has become idle.
 	retargetEvery = 100 * time.Millisecond
 	// rebaseAt keeps P tags from overflowing.
 	rebaseAt = 1 << 60
@@ -49,7 +48,7 @@ type Core struct {
 	width            width
 	costs            costs
 	latencies        [2][sizes]latency
-	direct           [sizes]latency // of the reads of upkeep alone
+	direct           [sizes]latency // of maintenance reads
 	crowding         crowding
 	target           time.Duration // smallest of the classes in use
 	quick            bool          // one of them has a target
@@ -160,9 +159,8 @@ func (c *Core) use(now time.Duration, class layout.Class) {
 	}
 }
 
-// refuseLate counts a refusal. Where what the device takes is too long by itself, that
-// estimate ages with each, so that one bad moment can't refuse work for ever; a queue
-// or a limit passes by itself.
+// refuseLate counts a refusal. If the estimated device time alone caused it, the estimate decays, so that one
+// stall cannot cause refusals for ever.
 func (c *Core) refuseLate(now time.Duration, r *Request, f *flow, lat *latency) {
 	f.root().stat.late++
 	if now+lat.usual > r.Deadline {
@@ -267,13 +265,13 @@ func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 	}
 }
 
-// measure learns from a transfer what the device takes. A list of headers is none: it
-// would pass for a long read that is very quick.
+// measure updates the device model from a transfer. A list of headers must not count: it would look like a
+// very fast long read.
 func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 	lat := c.latency(r)
 	lat.took(took)
 	if r.Upkeep {
-		c.upkept(now, r, took)
+		c.recordMaintenance(now, r, took)
 	}
 	c.width.done(r, took, lat.allowed(c.target, c.quick), lat)
 	c.reprieve(now, r, lat)
@@ -332,8 +330,7 @@ func (c *Core) left(now time.Duration, f *flow) {
 	}
 }
 
-// watch tells the measurements, when all that may run does, whether the device is
-// saturated.
+// watch records whether the device is saturated, once nothing more can be dispatched.
 func (c *Core) watch(now time.Duration, saturated bool) {
 	c.costs.saturated(now, saturated)
 	if saturated {

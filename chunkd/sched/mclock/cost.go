@@ -24,16 +24,14 @@ const (
 )
 
 const (
-	// A lesson is at least so long, and so many requests: three times those under
-	// way at its ends, which are counted in one lesson and were served in another.
-	// Its length varies, because fair queueing mixes sizes in a fixed pattern:
-	// lessons in step with it would all be alike.
+	// A lesson is one sample of saturated time. It has a minimum duration, and at least three times as many
+	// requests as are in flight, since those at its ends straddle two lessons. Its length varies, because fair
+	// queueing mixes sizes in a fixed pattern, and lessons in step with that would all be alike.
 	lessonTime     = 100 * time.Microsecond
 	lessonRequests = 4
 	lessonSpread   = 8
-	// dither is by how much (in eighths) a lesson charges some sizes more and
-	// others less than their cost. A fair mix never changes, and what never comes
-	// apart can't be told apart; shares even out over a few lessons.
+	// dither is by how many eighths a lesson overcharges some sizes and undercharges others. The costs of sizes
+	// can be separated only if their mix varies. Shares even out over a few lessons.
 	dither = 4
 	// learnRate is how much of an error one lesson corrects; maxStep bounds the
 	// factor, so that one odd lesson (a stall) does little harm.

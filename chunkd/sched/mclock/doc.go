@@ -58,7 +58,7 @@
 //	    target; a flow without is in none.
 //	I3  A flow in `limit` is not due before its key; heaps are ordered.
 //	I4  The bytes admitted through a flow's gate are within its bound, or one
-//	    request alone. Whoever waits at the gate could not be admitted.
+//	    request alone. The first request at the gate does not fit.
 //	I5  Requests of one flow are dispatched in the order of arrival.
 //	I6  A job's flow with queued requests is in its parent's heap `jobs`, and in
 //	    `reserve` if it has a reservation. It is in no other heap.

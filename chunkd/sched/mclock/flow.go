@@ -19,9 +19,8 @@ const (
 	// moment ago. It makes up for late timers and for the gap between a reply and
 	// the next request.
 	slack = 10 * time.Millisecond
-	// burst is how far L tags may lag: a load with few requests under way is now at one
-	// device and now at another, and would lose each one's part of its limit in between.
-	// A limit is exceeded by no more than this, once: by 2.5 % over ten seconds.
+	// burst is how far L tags may lag. A shallow load moves from device to device, and would otherwise lose each
+	// device's share of its limit between visits.
 	burst = 250 * time.Millisecond
 	// away: a flow idle for so long comes back without a burst.
 	away = time.Second
@@ -154,8 +153,8 @@ func (f *flow) chargeLimit(now time.Duration, r *Request) {
 	f.limit.advance(f.params.Limit, int64(r.Bytes), r.ops())
 }
 
-// earliest is when a request that is last in the queue runs at best: when the device
-// has done what stands before it, and nothing of other flows, and the limit lets it go.
+// earliest returns the earliest dispatch time of a request at the end of the queue, given the flow's limit and
+// no competing flows.
 func (f *flow) earliest(now time.Duration) time.Duration {
 	free := now + f.queuedCost
 	if f.params.Limit.IsZero() {

@@ -47,8 +47,7 @@ func (c *Core) Passes(k Key, bytes int) bool {
 	return f == nil || f.gate.n == 0 && c.passes(f, bytes)
 }
 
-// Release gives the bytes of an admitted write back, whether it was stored or
-// not. Afterwards Admitted may have somebody.
+// Release frees the bytes of an admitted write, whether it was stored or not. Call Admitted afterwards.
 func (c *Core) Release(k Key, bytes int) {
 	if f := c.flows[k]; f != nil {
 		f.held = max(0, f.held-int64(bytes))

@@ -17,7 +17,7 @@ type (
 // Throughput does not need a larger one: see congested.
 const bulkTarget = time.Millisecond
 
-// Defaults gives the parameters of a class that nobody has set.
+// Defaults returns the default parameters of a class.
 func Defaults(class layout.Class) Params { return qos.Defaults(class) }
 
 func orDefaults(p Params) Params {

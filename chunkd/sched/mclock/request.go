@@ -19,8 +19,8 @@ type Request struct {
 	Job      qos.JobID // 0 unless the job has a reservation
 	Write    bool
 	Part     bool          // a later quantum of an operation that was counted already
-	Service  bool          // what a client asks for on its own account: no sign that its class is in use, nor, but for Upkeep, of what the device takes
-	Upkeep   bool          // of a rebuild or a scrub: it passes the page cache by, see Rest
+	Service  bool          // internal I/O: it does not mark its class as in use, and is measured only with Upkeep
+	Upkeep   bool          // a rebuild or scrub, which bypasses the caches; see Rest
 	Bytes    int           // 0 to MaxBytesOfRequest
 	Deadline time.Duration // when it must be done; 0: never
 	Owner    any           // the shell's; the core never looks

@@ -2,8 +2,7 @@ package mclock
 
 import "time"
 
-// Restraint is what a flow's limit has to do with the time that its work takes. Of
-// several devices the greatest counts.
+// Restraint says whether a flow's limit delays its work. Among several devices the greatest counts.
 type Restraint uint8
 
 // The restraints.
@@ -11,20 +10,18 @@ const (
 	Unlimited Restraint = iota // the flow has no limit
 	Within                     // it has one, and asks for less
 	Throttled                  // its work waits for the limit, or did a moment ago
-	Stuck                      // it has one, but the device ends nobody's work
+	Stuck                      // it has one, but the device completes nothing
 )
 
 const (
 	// heldFor is how long a flow counts as throttled after it was: answers to what
 	// waited are still on their way, and the next request will wait again.
 	heldFor = time.Second
-	// stuck is for how long a device may have work and end none, before a limit is no
-	// reason for waiting any more.
+	// stuck is how long a busy device may complete nothing before a limit no longer explains a delay.
 	stuck = time.Second
 )
 
-// Restraint tells whether a flow's limit explains that its work is slow: only who
-// waits for a flow that is Throttled need not take that for a slow device.
+// Restraint reports whether a flow's limit explains its delay. Only Throttled rules out a slow device.
 func (c *Core) Restraint(now time.Duration, k Key) Restraint {
 	k = k.tenantKey()
 	switch f := c.flows[k]; {

@@ -9,10 +9,9 @@ const (
 	// with (s+l)/s requests, and with twice as many they take 2(s+l), twice as
 	// long as alone: so it is always kept busy, and never more than twice so.
 	congested = 2
-	// patience is how many targets longer than alone a request may take while a
-	// class has a target. It tells for long pieces, of which one keeps the device
-	// as busy as two: a second would double the wait of a small read.
-	patience = 1
+	// slackTargets is by how many targets a request may exceed its unloaded latency while a class has a target. It
+	// matters for long pieces: one keeps the device busy, and a second would double the wait of a small read.
+	slackTargets = 1
 	// roundMin is the fewest completions that the width is judged by.
 	roundMin = 8
 	// probeEvery is how often, while saturated, a few requests run alone to see
@@ -71,7 +70,7 @@ func (w *width) began(r *Request, n int) {
 func (l *latency) allowed(target time.Duration, quick bool) time.Duration {
 	busy := congested * l.alone
 	if quick {
-		busy = min(busy, l.alone+patience*target)
+		busy = min(busy, l.alone+slackTargets*target)
 	}
 	return max(target, busy)
 }

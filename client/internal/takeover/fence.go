@@ -46,10 +46,10 @@ func (r *recoverer) fence(ctx context.Context) (superseded error) {
 	for _, server := range slices.Sorted(maps.Keys(asked)) {
 		answers.Go(func() answer { return r.fenceServer(ctx, server, asked[server]) })
 	}
-	var patience recovery.Patience
+	var grace recovery.Grace
 	for start, missing := r.rt.Now(), len(asked); missing > 0; {
 		// The calls end with ctx, so this wait need not.
-		interval, cancel := r.rt.WithTimeout(context.Background(), recovery.LookEvery)
+		interval, cancel := r.rt.WithTimeout(context.Background(), recovery.PollInterval)
 		for ; missing > 0; missing-- {
 			a, err := answers.Next(interval)
 			if err != nil {
@@ -63,7 +63,7 @@ func (r *recoverer) fence(ctx context.Context) (superseded error) {
 			}
 			a.addTo(byID)
 		}
-		if cancel(); missing > 0 && patience.Over(r.rt.Now().Sub(start), r.in) {
+		if cancel(); missing > 0 && grace.Over(r.rt.Now().Sub(start), r.in) {
 			break
 		}
 	}

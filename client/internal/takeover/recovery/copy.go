@@ -22,7 +22,7 @@ const (
 type copyOf struct {
 	seg     *Segment
 	seq     layout.Seq
-	header  *stripe.Header // nil: nobody can read it
+	header  *stripe.Header // nil: unreadable
 	have    layout.Mask    // shards that have it for sure
 	verdict verdict        // with R2 applied: stands means that it counts
 	blocked []Blocker      // of an undecided one
@@ -73,8 +73,8 @@ func (c *copyOf) add(st Stripe, i layout.ShardIndex) error {
 	return nil
 }
 
-// judge applies R1. Of a copy whose header nobody can read, all parity shards
-// take part and at least one data shard.
+// judge applies R1. If a copy's header is unreadable, its participants are known to include all parity shards
+// and at least one data shard.
 func (c *copyOf) judge() {
 	never := c.seg.shards(func(sh *Shard) bool { return sh.State == Listed && !sh.lists(c.seq) })
 	if c.header == nil {

@@ -17,8 +17,8 @@ type Plan struct {
 	Seals   []stripe.Seal // one for each input segment, in its order; for CloseEpoch
 	Tail    []Tail        // ascending by seq; append again and sync before CloseEpoch
 	Lost    Lost          // with Input.Accept
-	// InPlace are, with Input.Accept, the seals when too few servers are left to copy
-	// the tail to: they hold it where it lies, and shards that lack it are made again.
+	// InPlace are the seals to use, with Input.Accept, if too few servers are left to copy the tail to. They keep
+	// the tail where it is, and the shards that lack it are rebuilt.
 	InPlace []stripe.Seal
 	// Blocked says, with an error, who must come back, and Standing which seq they keep
 	// out of reach that is known to stand; 0: it is not known of any.

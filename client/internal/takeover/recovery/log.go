@@ -163,10 +163,9 @@ func (l *log) latest(seq layout.Seq) (last *copyOf) {
 	return last
 }
 
-// sealed gives the copies of a segment that its seal holds: the prefix of standing
-// ones up to the cut that are whole (R8). One that some participant may lack, and
-// all behind it, are copied instead: else the loss of one more shard could take the
-// only list that names them, and nobody could tell that they don't matter.
+// sealed returns the copies that a segment's seal covers: the prefix of standing, complete copies up to the
+// cut (R8). A copy that some participant may lack, and all after it, are copied instead. Otherwise losing one
+// more shard could destroy the only list that names them, and with it the proof that they are not needed.
 func (l *log) sealed(i int, cut layout.Seq) []*copyOf {
 	copies := l.standing(i, cut)
 	for n, c := range copies {

@@ -3,8 +3,8 @@ package write
 import "time"
 
 const (
-	// Patience is the minimum request timeout after a timeout has proved spurious.
-	Patience = MaxLate / 2
+	// RaisedMinLate is the minimum request timeout after a timeout has proved spurious.
+	RaisedMinLate = MaxLate / 2
 	// raisedFloorFor is how long that minimum applies after the last sign that servers are merely busy.
 	raisedFloorFor = time.Minute
 )
@@ -16,9 +16,9 @@ type requestKey struct {
 }
 
 // timeoutFloor keeps a writer from failing over from one busy server to the next, which costs seals each
-// time. If the request that caused a failover is answered within [Patience] after all, the timeout was
+// time. If the request that caused a failover is answered within [RaisedMinLate] after all, the timeout was
 // spurious (as for TCP in RFC 3522 and RFC 4015). The minimum timeout then rises from [MinLate] to
-// [Patience], and stays there while replies keep taking longer than MinLate.
+// [RaisedMinLate], and stays there while replies keep taking longer than MinLate.
 type timeoutFloor struct {
 	timedOut requestKey // the request that caused the last failover on timeout
 	sentAt   time.Duration
@@ -28,14 +28,14 @@ type timeoutFloor struct {
 // current returns the minimum timeout.
 func (p *timeoutFloor) current(now time.Duration) time.Duration {
 	if now < p.until {
-		return Patience
+		return RaisedMinLate
 	}
 	return MinLate
 }
 
 // staleReply raises the floor if a reply that no longer counts shows that the timeout was spurious.
 func (p *timeoutFloor) staleReply(now time.Duration, o requestKey) {
-	if o == p.timedOut && now-p.sentAt < Patience {
+	if o == p.timedOut && now-p.sentAt < RaisedMinLate {
 		p.until = now + raisedFloorFor
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestPatienceLastsWhileServersAreMerelyBusy(t *testing.T) {
+func TestTheRaisedTimeoutLastsWhileServersAreMerelyBusy(t *testing.T) {
 	c := &Core{timeoutFloor: timeoutFloor{timedOut: requestKey{sync: 7}}}
 	p := &c.timeoutFloor
 	want := func(when string, now, least time.Duration) {
@@ -17,14 +17,14 @@ func TestPatienceLastsWhileServersAreMerelyBusy(t *testing.T) {
 	c.staleReply(MinLate, requestKey{sync: 8}, none)
 	c.staleReply(MinLate, requestKey{sync: 7}, serverFailed)
 	want("another's answer came, and the connection broke", MinLate, MinLate)
-	c.staleReply(Patience, requestKey{sync: 7}, none)
-	want("the answer took as long as patience would", Patience, MinLate)
-	p.sentAt = Patience
-	c.staleReply(Patience+MinLate, requestKey{sync: 7}, shardGone)
-	want("the time-out was spurious", raisedFloorFor, Patience)
+	c.staleReply(RaisedMinLate, requestKey{sync: 7}, none)
+	want("the answer took as long as the raised timeout would", RaisedMinLate, MinLate)
+	p.sentAt = RaisedMinLate
+	c.staleReply(RaisedMinLate+MinLate, requestKey{sync: 7}, shardGone)
+	want("the time-out was spurious", raisedFloorFor, RaisedMinLate)
 	p.answered(raisedFloorFor, raisedFloorFor-time.Millisecond)
 	want("answers were quick", 2*raisedFloorFor-1, MinLate)
 	p.answered(raisedFloorFor, raisedFloorFor-5*MinLate)
-	want("one was slow", 2*raisedFloorFor-1, Patience)
+	want("one was slow", 2*raisedFloorFor-1, RaisedMinLate)
 	want("and none since", 2*raisedFloorFor, MinLate)
 }

@@ -66,13 +66,13 @@ func TestUpkeepGivesWayOnlyWhileATargetSuffers(t *testing.T) {
 	if _, stalled := s.upkeep(3*time.Second, 3*ms); stalled > 2./crowdedShare {
 		t.Errorf("stalls take %.2f of the time beside inference", stalled)
 	}
-	if rate, _ := s.upkeep(2*time.Second, 10*ms); rate < 0.95*leastUpkeep {
+	if rate, _ := s.upkeep(2*time.Second, 10*ms); rate < 0.95*minMaintenanceRate {
 		t.Errorf("%.0f bytes a second are below the floor", rate)
 	}
-	if err := s.SetClass(s.now, layout.ClassBackground, Params{Reservation: Rate{Bytes: 8 * leastUpkeep}}); err != nil {
+	if err := s.SetClass(s.now, layout.ClassBackground, Params{Reservation: Rate{Bytes: 8 * minMaintenanceRate}}); err != nil {
 		t.Fatal(err)
 	}
-	if rate, _ := s.upkeep(time.Second, 1500*time.Microsecond); rate < 0.95*8*leastUpkeep {
+	if rate, _ := s.upkeep(time.Second, 1500*time.Microsecond); rate < 0.95*8*minMaintenanceRate {
 		t.Errorf("%.0f bytes a second are below its reservation", rate)
 	}
 	s.upkeep(time.Second, 0)

@@ -1,0 +1,33 @@
+package recovery
+
+import "time"
+
+const (
+	// PollInterval is how often recovery checks whether it can continue without the missing replies.
+	PollInterval = 100 * time.Millisecond
+	// minGrace is the least time to wait for late replies once the others suffice.
+	minGrace = 500 * time.Millisecond
+)
+
+// Grace bounds the wait for late fence replies. A stalled server would delay every recovery by a whole call
+// timeout, although up to m silent shards of a segment do not affect the result
+// (docs/architecture.md#recovery). A reply can save copying the tail, so once the replies suffice, the rest
+// get as long again, and at least minGrace. Use one for each round of fences; the zero value is ready.
+type Grace struct{ until time.Duration }
+
+// Over reports whether to continue with the replies so far. since is the time since the fences were sent. It
+// returns false while the replies decide nothing.
+func (p *Grace) Over(since time.Duration, in Input) bool {
+	if since < p.until {
+		return false
+	}
+	if _, err := Decide(in); err != nil {
+		p.until = 0
+		return false
+	}
+	if p.until == 0 {
+		p.until = since + max(minGrace, since)
+		return false
+	}
+	return true
+}
