@@ -1,6 +1,9 @@
 package memfs
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // A write's bytes are kept until its file is synced (content.pending), and nobody
 // looks at them afterwards. So their memory serves the next writes: with a sync
@@ -11,8 +14,14 @@ const (
 	longSpare = 1 << 20 // bytes; a longer one is not kept
 )
 
-// copyOf returns a copy of p, in a spare buffer if one is long enough.
+// longZeros stands in for the zeros that every store fills its log with. It is too long to become a spare.
+var longZeros [longSpare + 1]byte
+
+// copyOf returns a read-only copy of p, in a spare buffer if one is long enough.
 func (m *FS) copyOf(p []byte) []byte {
+	if bytes.HasPrefix(longZeros[:], p) {
+		return longZeros[:len(p)]
+	}
 	for i, b := range m.spare {
 		if cap(b) >= len(p) {
 			m.spare = slices.Delete(m.spare, i, i+1)
