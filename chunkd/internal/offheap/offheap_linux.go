@@ -13,14 +13,20 @@ const hugeFrom = 64 << 20
 // Make returns n zero values of a type without pointers. Pages take memory once they are written.
 // They are freed when owner becomes unreachable, so users of the slice must keep owner alive.
 // If the kernel refuses the mapping, the values come from the heap.
-func Make[T, O any](owner *O, n int) []T {
+func Make[T, O any](owner *O, n int) []T { return mapped[T](owner, n, unix.MADV_HUGEPAGE) }
+
+// MakeSparse is Make for a table that is filled at scattered places. It uses no huge pages, with which
+// each place would cost 2 MiB, and the time to clear them.
+func MakeSparse[T, O any](owner *O, n int) []T { return mapped[T](owner, n, unix.MADV_NOHUGEPAGE) }
+
+func mapped[T, O any](owner *O, n, advice int) []T {
 	size := n * int(unsafe.Sizeof(*new(T)))
 	memory, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 	if err != nil {
 		return make([]T, n)
 	}
 	if size >= hugeFrom {
-		_ = unix.Madvise(memory, unix.MADV_HUGEPAGE) // only a hint
+		_ = unix.Madvise(memory, advice) // only a hint
 	}
 	runtime.AddCleanup(owner, func(memory []byte) { _ = unix.Munmap(memory) }, memory)
 	return unsafe.Slice((*T)(unsafe.Pointer(&memory[0])), n)

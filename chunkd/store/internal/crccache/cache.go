@@ -47,7 +47,7 @@ type Cache struct {
 func New(bytes int64) *Cache {
 	n := int(max(1, bytes/int64(unsafe.Sizeof([spanWays]span{})+1)))
 	c := &Cache{}
-	c.sets, c.hands = offheap.Make[[spanWays]span](c, n), offheap.Make[uint8](c, n)
+	c.sets, c.hands = offheap.MakeSparse[[spanWays]span](c, n), offheap.MakeSparse[uint8](c, n)
 	return c
 }
 
