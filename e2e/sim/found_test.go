@@ -53,6 +53,7 @@ var found = []struct {
 	{13008962, "a cleaning left a clone behind without an error, and nothing started another"},
 	{14013466, "a rebuild deleted an intact shard to make it again on the same disk, which was failing for a while"},
 	{14013751, "an origin took the padding of its copies for garbage, and its clones caught up with it, without end"},
+	{15002512, "compactions that freed nothing were repeated, and their open segments took the room of a write"},
 	{330, "a flatten that fitted failed at once, on a report of the room that was about to rise"},
 }
 

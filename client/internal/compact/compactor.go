@@ -44,12 +44,14 @@ type Compactor struct {
 
 	measured map[uint64]measure                     // by data segment
 	pages    map[uint64]map[layout.SegmentID]uint64 // by snapshot: its blocks in each map segment
+	packed   map[uint64]layout.BlockCount           // see notePacked
 	avoid    []layout.ServerID                      // that failed in the last round
 }
 
 // New returns a Compactor. It does nothing in the background.
 func New(cfg Config) *Compactor {
-	return &Compactor{cfg: cfg, lease: cfg.Writer.Lease(), measured: map[uint64]measure{}, pages: map[uint64]map[layout.SegmentID]uint64{}}
+	return &Compactor{cfg: cfg, lease: cfg.Writer.Lease(), measured: map[uint64]measure{}, pages: map[uint64]map[layout.SegmentID]uint64{},
+		packed: map[uint64]layout.BlockCount{}}
 }
 
 // refresh makes the listing valid for a version of the volume.

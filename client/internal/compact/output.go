@@ -28,8 +28,9 @@ type output struct {
 	copies bool // of data blocks; otherwise map pages
 
 	segments []*fill.Segment
-	seals    []stripe.Seal      // of segments, with the stripes that were written
-	end      layout.ShardOffset // of the last segment, and its last seq
+	seals    []stripe.Seal       // of segments, with the stripes that were written
+	blocks   []layout.BlockCount // in those stripes
+	end      layout.ShardOffset  // of the last segment, and its last seq
 	lastSeq  layout.Seq
 }
 
@@ -48,6 +49,7 @@ func (o *output) room(least layout.BlockCount, seqs seqRange) (layout.BlockCount
 		}
 		g := granted[0]
 		o.segments = append(o.segments, o.caller.Fill(&session.Segment{ID: g.ID, Geometry: g.Geometry, Length: g.Length, Shards: g.Shards}))
+		o.blocks = append(o.blocks, 0)
 		o.seals, o.end, o.lastSeq = append(o.seals, stripe.NewSeal(g.ID, g.Geometry)), 0, 0
 	}
 	return o.left(), nil
@@ -73,6 +75,7 @@ func (o *output) write(i int, h *stripe.Header, payload [][]byte) error {
 	err := o.segments[i].Append(o.ctx, h, payload)
 	if err == nil {
 		o.seals[i].Add(h)
+		o.blocks[i] += layout.BlockCount(h.Blocks)
 	}
 	return err
 }

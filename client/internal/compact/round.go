@@ -45,7 +45,28 @@ func (c *Compactor) Compact(ctx context.Context, plan Round) (moved int64, err e
 	for _, mv := range r.result.Moves {
 		moved += mv.From.Count.Bytes()
 	}
+	r.notePacked()
 	return moved, nil
+}
+
+// notePacked remembers the blocks in each segment that the round wrote, if it freed nothing. What
+// looks like garbage in them is padding, which another round would only write again.
+func (r *round) notePacked() {
+	var freed int64
+	for _, s := range r.segments {
+		if slices.Contains(r.Victims, layout.SegmentID(s.Id)) {
+			freed += int64(s.Stored)
+		}
+	}
+	seals, blocks := slices.Concat(r.data.seals, r.pages.seals), slices.Concat(r.data.blocks, r.pages.blocks)
+	for _, s := range seals {
+		for _, shard := range s.Shards {
+			freed -= int64(shard.Length)
+		}
+	}
+	for i := 0; i < len(seals) && freed <= 0; i++ {
+		r.packed[uint64(seals[i].Segment)] = blocks[i]
+	}
 }
 
 func (c *Compactor) newRound(ctx context.Context, plan Round) *round {

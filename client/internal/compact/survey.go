@@ -25,6 +25,7 @@ type Request struct {
 	Version     uint64
 	Data, Pages []extent.SegmentLive // the head's
 	Least       int64                // bytes of garbage that are not worth measuring
+	Geometry    layout.Geometry      // the widest that copies can get now
 	Busy        bool                 // the application writes: do not measure what that changes again
 }
 
@@ -78,6 +79,12 @@ func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error)
 		err = c.measurePages(ctx)
 	}
 	s.Segments, s.Exclusive = c.compactable(s.InUse, head, withPages), c.exclusive(g)
+	for i := range s.Segments {
+		seg := &s.Segments[i]
+		if blocks, ok := c.packed[uint64(seg.ID)]; ok && seg.Live >= blocks && seg.Shards >= r.Geometry.Shards() {
+			seg.Stored = min(seg.Stored, clean.Needs(seg.Live, r.Geometry))
+		}
+	}
 	if garbage, _ := clean.Garbage(s.Segments, g); garbage <= c.mapCost(r.Pages, g) {
 		s.Segments = nil
 	}
@@ -102,6 +109,7 @@ func (c *Compactor) forgetGone() {
 		snapshots[s.Id] = true
 	}
 	maps.DeleteFunc(c.measured, func(id uint64, _ measure) bool { return !segments[id] })
+	maps.DeleteFunc(c.packed, func(id uint64, _ layout.BlockCount) bool { return !segments[id] })
 	maps.DeleteFunc(c.pages, func(id uint64, _ map[layout.SegmentID]uint64) bool { return !snapshots[id] })
 }
 
