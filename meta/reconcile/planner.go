@@ -73,6 +73,9 @@ type try struct {
 	// task that runs has left its shard so. See Incomplete.
 	incomplete layout.Mask
 	holes      bool
+	// suspects are the devices that those shards have left. One that has damaged a shard should not get
+	// another of the segment before the first is whole: the one device could then cost it two.
+	suspects []layout.DeviceID
 }
 
 // New makes the Planner of a term that begins.
@@ -141,6 +144,9 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 			p.cleaning.ended[c.Volume] = true
 		}
 		delete(p.tries, k)
+		if r, is := t.(Rebuild); is && was.incomplete.Without(r.Shard) != 0 {
+			p.tries[k] = try{suspects: was.suspects, ended: now}
+		}
 		return
 	}
 	if !was.recalled {

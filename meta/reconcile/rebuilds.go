@@ -54,6 +54,9 @@ func (pl *plan) turnedUrgent(t *Rebuild) bool {
 func (p *Planner) Incomplete(t Rebuild) {
 	was := p.tries[t.key()]
 	was.holes = true
+	if t.Device != t.Old.Device && !slices.Contains(was.suspects, t.Old.Device) {
+		was.suspects = append(was.suspects, t.Old.Device)
+	}
 	p.tries[t.key()] = was
 }
 
@@ -232,6 +235,17 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
 // the tier: if the volume's has no place, the other is used until it has.
 func (b *builder) elsewhere(t *Rebuild, s *state.Segment, failures int) (layout.DeviceID, bool) {
 	req := b.substitution(s, t)
+	if suspects := b.pl.p.tries[t.key()].suspects; len(suspects) > 0 {
+		safer := req
+		safer.AvoidDevices = slices.Concat(req.AvoidDevices, suspects)
+		if device, ok := b.substitute(safer, t, failures); ok {
+			return device, true
+		}
+	}
+	return b.substitute(req, t, failures)
+}
+
+func (b *builder) substitute(req placement.Substitution, t *Rebuild, failures int) (layout.DeviceID, bool) {
 	for range layout.Tiers {
 		if device, err := b.placerNow().Substitute(req, rand.NewPCG(uint64(t.Segment), uint64(t.Shard)<<32+uint64(failures))); err == nil {
 			return device, true
