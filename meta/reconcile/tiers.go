@@ -48,7 +48,8 @@ func (pl *plan) moveToTiers() {
 		left -= len(page) + 1
 		for i := range page {
 			s := &page[i]
-			if off := pl.view.OffTier(s, v.Tier); off != 0 && (s.Unsealed() || pl.view.Needed(s)) {
+			// A move in flight may have begun for the volume's previous tier.
+			if off := pl.view.OffTier(s, v.Tier); (off != 0 || pl.p.Rebuilds(s.ID)) && (s.Unsealed() || pl.view.Needed(s)) {
 				if !slices.Contains(t.again, v.ID) {
 					t.again = append(t.again, v.ID)
 				}
