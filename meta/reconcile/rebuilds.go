@@ -227,6 +227,9 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
 	}
 	d, _ := b.pl.view.Device(t.Device)
 	t.Server = d.Server
+	if v, _ := b.pl.view.Volume(s.Volume); v.Tier != d.Tier {
+		b.pl.p.tiering.revisit(v.ID)
+	}
 	return true
 }
 

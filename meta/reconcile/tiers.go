@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	// tierScanEvery is the time between scans of all volumes. They find shards that a rebuild
-	// has put on another tier for lack of room.
+	// tierScanEvery is the time between scans of all volumes, which find whatever no event has announced.
 	tierScanEvery = 10 * time.Minute
 	// tierRetry is the pause before the volumes that still have shards to move are scanned again.
 	tierRetry = 250 * time.Millisecond
@@ -29,6 +28,13 @@ type tiering struct {
 	after layout.SegmentID  // where it continues in the first of them
 	again []layout.VolumeID // in which it has found shards to move
 	busy  bool              // some of these are moving
+}
+
+// revisit includes a volume in the next pass.
+func (t *tiering) revisit(id layout.VolumeID) {
+	if !slices.Contains(t.again, id) {
+		t.again = append(t.again, id)
+	}
 }
 
 // TierChanged has all volumes scanned at the next plan.
@@ -50,9 +56,7 @@ func (pl *plan) moveToTiers() {
 			s := &page[i]
 			// A move in flight may have begun for the volume's previous tier.
 			if off := pl.view.OffTier(s, v.Tier); (off != 0 || pl.p.Rebuilds(s.ID)) && (s.Unsealed() || pl.view.Needed(s)) {
-				if !slices.Contains(t.again, v.ID) {
-					t.again = append(t.again, v.ID)
-				}
+				t.revisit(v.ID)
 				if !b.moveToTier(s, off) {
 					return
 				}
