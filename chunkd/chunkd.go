@@ -174,6 +174,8 @@ func (s *Server) serve() {
 	for _, d := range s.devices {
 		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched, Engine: d.engine})
 	}
+	reporter := s.latencyReporter()
+	cfg.Protected = reporter.Counter
 	s.plane = server.New(cfg)
 	s.calibrations = newCalibrations(s.measurables)
 	s.classes = newClasses(s.plane, s.calibrations.of)
@@ -200,6 +202,7 @@ func (s *Server) serve() {
 		s.done.Go(func() { p.run(ctx) })
 	}
 	s.done.Go(func() { s.heartbeats(ctx) })
+	s.done.Go(func() { reporter.Run(ctx) })
 	s.done.Go(func() { s.keepCredentials(ctx) })
 	if s.cfg.Tuning.OwnProcess {
 		s.done.Go(func() { steady.Run(ctx, len(s.devices), s.blocksMoved) })

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/chunkd/internal/protect"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/server"
@@ -42,7 +43,10 @@ type workOn struct {
 }
 
 // done holds work totals. Read cache hits are reported as served, but are not demand on the device.
-type done struct{ served, hits, waiting qos.Rate }
+type done struct {
+	served, hits, waiting qos.Rate
+	throttled             time.Duration
+}
 
 // since returns the rates over the seconds since was. wanted is the served work plus the queued work.
 func (d done) since(was done, seconds float64) (served, hits, wanted qos.Rate) {
@@ -86,10 +90,11 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 			served, hits, wanted := s.since(before[k], seconds)
 			if k.tenant == 0 {
 				total = total.Plus(served)
-			} else if c.active[k] = !wanted.IsZero(); !c.own[k] {
+			} else if c.active[k] = !wanted.IsZero(); !c.own[k] && (wanted.IsZero() || c.known[k.class].Params.Limit.IsZero()) {
 				continue
 			}
-			r.Demands = append(r.Demands, &pb.ClassDemand{Device: uint64(d.Device), Class: uint32(k.class), Tenant: uint32(k.tenant), Served: rateOut(served.Plus(hits)), Wanted: rateOut(wanted)})
+			r.Demands = append(r.Demands, &pb.ClassDemand{Device: uint64(d.Device), Class: uint32(k.class), Tenant: uint32(k.tenant), Served: rateOut(served.Plus(hits)), Wanted: rateOut(wanted),
+				Throttled: s.throttled > before[k].throttled})
 		}
 		if capacity := c.capacity(d, total, now); capacity != nil {
 			r.Capacities = append(r.Capacities, capacity)
@@ -108,7 +113,7 @@ func (c *classes) sumUp(d server.DeviceStats) {
 			k := workOn{d.Device, f.Class, tenant}
 			s := c.before[k]
 			s.served = s.served.Plus(qos.Rate{Bytes: int64(f.ReadBytes + f.WroteBytes), Ops: int64(f.Reads + f.Writes)})
-			s.hits = s.hits.Plus(f.Hits)
+			s.hits, s.throttled = s.hits.Plus(f.Hits), s.throttled+f.Throttled
 			s.waiting = s.waiting.Plus(qos.Rate{Bytes: f.QueuedBytes + f.HeldBytes, Ops: int64(f.Waiting + f.AtGate)})
 			c.before[k] = s
 		}
@@ -183,8 +188,22 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 	c.share(want, own, jobs)
 	for _, d := range c.plane.Stats() {
 		want[workOn{d.Device, sched.UrgentKey.Class, sched.UrgentKey.Tenant}] = urgent(c.capacities[d.Device])
+		overrideLimits(want, d.Device, r.FlowLimits)
 	}
 	return cmp.Or(c.apply(want), c.jobs.apply(c.plane, jobs))
+}
+
+// overrideLimits replaces a device's shares of limits by those that the leader regulates.
+func overrideLimits(want map[workOn]qos.Params, device layout.DeviceID, limits []*pb.FlowLimit) {
+	for _, l := range limits {
+		k := workOn{device, layout.Class(l.Class), layout.TenantID(l.Tenant)}
+		p, ok := want[k]
+		if !ok {
+			p = paramsOf(want, workOn{device, k.class, 0})
+		}
+		p.Limit = rateIn(l.Limit)
+		want[k] = limitAbove(p)
+	}
 }
 
 // A device reserves 1/urgentPart of its bandwidth for urgent rebuilds, whose data is close to being lost.
@@ -344,6 +363,16 @@ func (c *classes) setParams(k workOn, p qos.Params) error {
 func rateIn(r *pb.Rate) mclock.Rate { return mclock.Rate{Bytes: r.GetBytes(), Ops: r.GetOps()} }
 
 func classIn(p *pb.QosClass) qos.Class {
-	return qos.Class{Number: layout.Class(p.Number), Name: p.Name, DSCP: int64(p.Dscp), SLO: qos.SLO{P99: time.Duration(p.SloNs), Bytes: p.SloBytes},
+	return qos.Class{Number: layout.Class(p.Number), Name: p.Name, DSCP: int64(p.Dscp), SLO: qos.SLO{P99: time.Duration(p.SloNs), Bytes: p.SloBytes, Enforce: p.Enforce},
 		Params: qos.Params{Reservation: rateIn(p.Reservation), Limit: rateIn(p.Limit), Weight: int(p.Weight), Target: time.Duration(p.TargetNs)}}
+}
+
+func (s *Server) latencyReporter() *protect.Reporter {
+	r := &protect.Reporter{Server: s.id, Counter: &protect.Counter{}, Leader: pb.NewObjectivesClient(s.meta.Leader())}
+	for _, d := range s.devices {
+		if q, ok := d.sched.(*sched.QoS); ok {
+			r.Devices = append(r.Devices, q)
+		}
+	}
+	return r
 }

@@ -28,6 +28,8 @@ type (
 	DeviceFigures   = admin.DeviceFigures
 	DeviceFill      = admin.DeviceFill
 	DeviceInfo      = admin.DeviceInfo
+	Enforcement     = admin.Enforcement
+	Slowdown        = admin.Slowdown
 	Event           = admin.Event
 	Explanation     = admin.Explanation
 	Finding         = admin.Finding

@@ -377,6 +377,11 @@ func (q *QoS) ResetFlow(k mclock.Key) {
 	q.change(func(now time.Duration) error { q.core.ResetFlow(now, k); return nil })
 }
 
+// SetCeiling is mclock.Core.SetCeiling.
+func (q *QoS) SetCeiling(class layout.Class, work int64) {
+	q.change(func(now time.Duration) error { q.core.SetCeiling(now, class, work); return nil })
+}
+
 func (q *QoS) change(do func(now time.Duration) error) error {
 	q.mu.Lock()
 	defer q.unlock()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"strake/chunkd/internal/access"
+	"strake/chunkd/internal/protect"
 	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -63,6 +64,8 @@ type Config struct {
 	Logger  *slog.Logger   // nil: no log lines
 	// Yield makes bulk work yield the CPU while a class with a latency target uses a device. It may be nil.
 	Yield *yield.Yielder
+	// Protected counts the requests of classes with an enforced objective. It may be nil.
+	Protected *protect.Counter
 }
 
 // Counters count what happened since the start.
@@ -85,16 +88,17 @@ type Server struct {
 	log      *slog.Logger
 	Counters Counters
 
-	pool     buffers
-	yield    *yield.Yielder
-	memory   *budget
-	requests sync.Pool // of *request
-	batches  sync.Pool // of *batch
-	volumes  volumes
-	slos     slos
-	dscp     [256]atomic.Uint32                  // by class
-	known    atomic.Pointer[[256]bool]           // the cell's classes; nil until SetClasses
-	jobs     atomic.Pointer[map[mclock.Key]bool] // jobs with a reservation
+	pool      buffers
+	yield     *yield.Yielder
+	memory    *budget
+	requests  sync.Pool // of *request
+	batches   sync.Pool // of *batch
+	volumes   volumes
+	slos      slos
+	protected *protect.Counter
+	dscp      [256]atomic.Uint32                  // by class
+	known     atomic.Pointer[[256]bool]           // the cell's classes; nil until SetClasses
+	jobs      atomic.Pointer[map[mclock.Key]bool] // jobs with a reservation
 
 	ctx    context.Context // canceled by Close to abort waits for memory and the schedulers
 	cancel context.CancelFunc
@@ -109,7 +113,7 @@ type Server struct {
 // New makes a server; Serve starts it.
 func New(cfg Config) *Server {
 	s := &Server{cell: cfg.Cell, id: cfg.Server, yield: cfg.Yield, devices: newDevices(cfg.Devices, cfg.FIFO, cfg.Yield), limits: cfg.Limits.orDefaults(), log: cfg.Logger,
-		accepts: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{}}
+		protected: cfg.Protected, accepts: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{}}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -122,8 +123,32 @@ func (c *conn) recordOutcome(r *request, err error) {
 	switch now := time.Now(); errs.KindOf(err) {
 	case errs.OK:
 		c.srv.slos[r.Class].recordOutcome(n, r.received, now, false)
+		c.countProtected(r, n, now, false)
 		c.srv.volumes.of(r.volume(), now).count(r, n, now)
-	case errs.Deadline, errs.Overloaded, errs.Unavailable, errs.NoSpace, errs.Corrupt, errs.Internal:
+	case errs.Deadline, errs.Overloaded:
+		c.countProtected(r, n, now, true) // slowing others does not help against the failures below
+		fallthrough
+	case errs.Unavailable, errs.NoSpace, errs.Corrupt, errs.Internal:
 		c.srv.slos[r.Class].recordOutcome(n, r.received, now, true)
+	}
+}
+
+// countProtected counts a request of n bytes if its class's objective is enforced. If the request has met
+// that so far, its reply asks the client to check it too.
+func (c *conn) countProtected(r *request, n int, now time.Time, refused bool) {
+	goal := c.srv.slos[r.Class].goal.Load()
+	if goal == nil || !goal.Enforce {
+		return
+	}
+	var requests, late int64
+	switch {
+	case goal.Bytes > 0 && int64(n) > goal.Bytes:
+	case refused || now.Sub(r.received) > goal.P99:
+		requests, late = 1, 1
+	default:
+		requests, r.reply.Objective = 1, goal.P99
+	}
+	if requests > 0 || r.Late > 0 {
+		c.srv.protected.Add(r.Class, cmp.Or(r.Tenant, layout.DefaultTenantID), requests, late, int64(r.Late))
 	}
 }

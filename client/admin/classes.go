@@ -30,6 +30,7 @@ type Class struct {
 	SLOBytes    int64         `json:"slo_bytes"` // the objective is for requests of at most that; 0: any
 	Changed     uint64        `json:"changed"`   // the version of these settings; 0 for the built-in ones
 	DSCP        uint32        `json:"dscp"`      // marks the packets of its data connections, 0 to 63; 0: unmarked
+	Enforce     bool          `json:"enforce"`   // classes of lower weight are slowed to keep the SLO
 }
 
 // Classes lists the cell's classes, ordered by number.
@@ -75,7 +76,14 @@ func (c *Client) AddClass(ctx context.Context, class Class) (Class, error) {
 func (c *Client) setClass(ctx context.Context, op string, class Class, add bool) (Class, error) {
 	request := &pb.SetClassRequest{Command: c.session.NewCommand(), Add: add, KnowsDscp: true, Class: &pb.QosClass{Number: class.Number, Name: class.Name,
 		Reservation: rateToPB(class.Reservation), Limit: rateToPB(class.Limit), Weight: class.Weight, TargetNs: int64(class.Target),
-		SloNs: int64(class.SLO), SloBytes: class.SLOBytes, Dscp: class.DSCP, Changed: class.Changed}}
+		SloNs: int64(class.SLO), SloBytes: class.SLOBytes, Dscp: class.DSCP, Changed: class.Changed, Enforce: class.Enforce}}
+	if !add && !class.Enforce && class.SLO != 0 { // older servers refuse the field, so it is set only if needed
+		was, err := c.Class(ctx, class.Name)
+		if err != nil {
+			return Class{}, errs.Wrap(err, "%s", op)
+		}
+		request.StopEnforcing = was.Enforce
+	}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.SetClass, request)
 	return classOf(r.GetClass()), err
 }
@@ -91,7 +99,7 @@ func (c *Client) RemoveClass(ctx context.Context, name string) error {
 func classOf(p *pb.QosClass) Class {
 	return Class{Number: p.GetNumber(), Name: p.GetName(), Builtin: p.GetBuiltin(), Weight: p.GetWeight(), Reservation: rateFromPB(p.GetReservation()),
 		Limit: rateFromPB(p.GetLimit()), Target: time.Duration(p.GetTargetNs()), SLO: time.Duration(p.GetSloNs()), SLOBytes: p.GetSloBytes(), Changed: p.GetChanged(),
-		DSCP: p.GetDscp()}
+		DSCP: p.GetDscp(), Enforce: p.GetEnforce()}
 }
 
 func rateToPB(r Rate) *pb.Rate { return &pb.Rate{Bytes: r.Bytes, Ops: r.Ops} }

@@ -23,8 +23,9 @@ const (
 // SLO is what a class's users are promised: 99 of 100 requests of at most so many
 // bytes take no longer. The zero value promises nothing.
 type SLO struct {
-	P99   time.Duration
-	Bytes int64 // 0: of any size
+	P99     time.Duration
+	Bytes   int64 // 0: of any size
+	Enforce bool  // classes of lower weight are slowed to keep it
 }
 
 // Check refuses what can't be meant. Errors: InvalidArgument.
@@ -32,6 +33,8 @@ func (s SLO) Check() error {
 	switch {
 	case s == SLO{}:
 		return nil
+	case s.P99 == 0 && s.Enforce:
+		return refuse("there is no latency objective to enforce").WithHint("give one, such as --slo 2ms")
 	case s.P99 < MinSLO || s.P99 > MaxSLO:
 		return refuse("latency objective %v, want %v to %v", s.P99, MinSLO, MaxSLO)
 	case s.Bytes < 0 || s.Bytes > MaxSLOBytes:

@@ -100,6 +100,9 @@ var methods = map[string]Policy{
 	"Meta/Status":           {meta, members, Allowed, routine},
 	"Meta/UndeleteVolume":   {meta, users, OwnVolume, audited},
 
+	"Objectives/ListEnforcements": {meta, admins, Refused, routine},
+	"Objectives/ReportLatency":    {meta, chunk, Refused, routine},
+
 	"Space/GetCellSettings":         {meta, users, Allowed, routine},
 	"Space/GetImportAdmission":      {meta, users, OwnVolume, routine},
 	"Space/GetSnapshotMap":          {meta, users, OwnVolume, routine},

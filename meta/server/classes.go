@@ -30,13 +30,17 @@ func (s *Server) SetClass(ctx context.Context, r *pb.SetClassRequest) (*pb.SetCl
 	if err := record.Class().Params.CheckLimit(); err != nil {
 		return nil, errs.Wrap(err, "set class %s", record.Name)
 	}
-	if !r.GetKnowsDscp() && record.DSCP == 0 { // a released client drops the field
-		view, err := s.store.Read(ctx)
-		if err != nil {
-			return nil, err
-		}
-		was, _ := view.ClassByName(record.Name) // the state machine refuses an unknown class
+	view, err := s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Released clients drop the fields that they do not know.
+	was, _ := view.ClassByName(record.Name) // the state machine refuses an unknown class
+	if !r.GetKnowsDscp() && record.DSCP == 0 {
 		record.DSCP = was.DSCP
+	}
+	if was.Enforce && record.SLONs != 0 && !r.GetStopEnforcing() {
+		record.Enforce = true
 	}
 	cmd := state.SetClass{ID: state.CommandID(r.GetCommand()), Class: record, Add: r.GetAdd(), Seen: r.GetClass().GetChanged()}
 	if !record.Reserved().IsZero() {

@@ -89,6 +89,7 @@ type Request struct {
 	Job      qos.JobID // not in the header: it selects the connection, whose hello has it
 	Token    layout.TokenHandle
 	Deadline time.Duration // from receipt; 0: none; kept in whole µs, at most 71 minutes
+	Late     uint16        // replies on this connection that missed their Objective, since the previous request
 	Meta     int           // bytes that follow the header
 	Payload  int           // bytes that follow meta
 }
@@ -108,8 +109,11 @@ type Reply struct {
 	Throttled   bool   // and it does, or did in the last second
 	DSCP        uint8  // how the server marks the connection's packets, and the client should too
 	Quick       bool   // a class with a latency target uses the device
-	Meta        int
-	Payload     int
+	// Objective is the enforced objective that the request has met at the server, or 0. The client counts the
+	// reply in Request.Late if it took longer by its own clock.
+	Objective time.Duration
+	Meta      int
+	Payload   int
 }
 
 // Encode writes the header for a frame with the given meta into b[:HeaderLen].
@@ -119,7 +123,7 @@ func (r *Request) Encode(b, meta []byte) {
 	r.Meta = len(meta)
 	putCommon(b, byte(r.Kind), r.Meta, r.Payload, r.ID)
 	b[12], b[13] = byte(r.Class), byte(r.Flags)
-	le.PutUint16(b[14:], 0)
+	le.PutUint16(b[14:], r.Late)
 	le.PutUint64(b[24:], uint64(r.Epoch))
 	le.PutUint64(b[32:], uint64(r.Acked))
 	le.PutUint64(b[40:], uint64(r.Flushed))
@@ -154,7 +158,8 @@ func (r *Reply) Encode(b, meta []byte) {
 	le.PutUint32(b[36:], micros(r.Service))
 	le.PutUint32(b[40:], uint32(r.Generation))
 	le.PutUint32(b[44:], r.Load)
-	clear(b[48:60])
+	le.PutUint32(b[48:], micros(r.Objective))
+	clear(b[52:60])
 	putCRC(b, meta)
 }
 
@@ -170,7 +175,7 @@ func DecodeRequest(b []byte) (Request, error) {
 	}
 	le := binary.LittleEndian
 	return Request{
-		Kind: Kind(kind), Class: layout.Class(b[12]), Flags: Flags(b[13]), ID: le.Uint64(b[16:]),
+		Kind: Kind(kind), Class: layout.Class(b[12]), Flags: Flags(b[13]), Late: le.Uint16(b[14:]), ID: le.Uint64(b[16:]),
 		Epoch: layout.Epoch(le.Uint64(b[24:])), Acked: layout.Seq(le.Uint64(b[32:])), Flushed: layout.Seq(le.Uint64(b[40:])),
 		Tenant: layout.TenantID(le.Uint32(b[48:])), Token: layout.TokenHandle(le.Uint32(b[52:])),
 		Deadline: time.Duration(le.Uint32(b[56:])) * time.Microsecond,
@@ -195,6 +200,7 @@ func DecodeReply(b []byte) (Reply, error) {
 		Incarnation: layout.Incarnation(le.Uint64(b[24:])),
 		Queue:       time.Duration(le.Uint32(b[32:])) * time.Microsecond,
 		Service:     time.Duration(le.Uint32(b[36:])) * time.Microsecond,
+		Objective:   time.Duration(le.Uint32(b[48:])) * time.Microsecond,
 		Generation:  layout.Generation(le.Uint32(b[40:])), Load: le.Uint32(b[44:]),
 		Reading: b[13]&readingFlag != 0, Limited: b[13]&limitedFlag != 0, Throttled: b[13]&throttledFlag != 0, Quick: b[13]&quickFlag != 0,
 		Meta: int(le.Uint32(b[4:])), Payload: int(le.Uint32(b[8:])),

@@ -77,7 +77,7 @@ func (x SessionEvent_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionEvent_Kind.Descriptor instead.
 func (SessionEvent_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38, 0}
+	return file_meta_proto_rawDescGZIP(), []int{39, 0}
 }
 
 type RebalanceRequest_Change int32
@@ -126,7 +126,7 @@ func (x RebalanceRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RebalanceRequest_Change.Descriptor instead.
 func (RebalanceRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126, 0}
+	return file_meta_proto_rawDescGZIP(), []int{127, 0}
 }
 
 type ChangeDevicesRequest_Change int32
@@ -178,7 +178,7 @@ func (x ChangeDevicesRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeDevicesRequest_Change.Descriptor instead.
 func (ChangeDevicesRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129, 0}
+	return file_meta_proto_rawDescGZIP(), []int{130, 0}
 }
 
 type PeekRequest struct {
@@ -1999,6 +1999,7 @@ type HeartbeatReply struct {
 	NowUnixMs     int64                  `protobuf:"varint,30,opt,name=now_unix_ms,json=nowUnixMs,proto3" json:"now_unix_ms,omitempty"` // the leader's clock, by which block tokens expire
 	Jobs          []*JobKey              `protobuf:"bytes,31,rep,name=jobs,proto3" json:"jobs,omitempty"`                               // all that have a reservation; sent together with classes
 	JobShares     []*JobShare            `protobuf:"bytes,32,rep,name=job_shares,json=jobShares,proto3" json:"job_shares,omitempty"`    // of this server's devices, where a job has had work lately
+	FlowLimits    []*FlowLimit           `protobuf:"bytes,33,rep,name=flow_limits,json=flowLimits,proto3" json:"flow_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2106,6 +2107,13 @@ func (x *HeartbeatReply) GetJobs() []*JobKey {
 func (x *HeartbeatReply) GetJobShares() []*JobShare {
 	if x != nil {
 		return x.JobShares
+	}
+	return nil
+}
+
+func (x *HeartbeatReply) GetFlowLimits() []*FlowLimit {
+	if x != nil {
+		return x.FlowLimits
 	}
 	return nil
 }
@@ -2233,7 +2241,7 @@ func (x *Rate) GetOps() int64 {
 
 // ClassDemand is what a class asked of a device since the last heartbeat, a second:
 // what was served and what waits.
-// With a tenant it is that tenant's alone, told of those that have shares of their own.
+// With a tenant it is that tenant's alone, reported for those that have shares of their own, or a limit.
 type ClassDemand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Device        uint64                 `protobuf:"varint,1,opt,name=device,proto3" json:"device,omitempty"`
@@ -2241,6 +2249,7 @@ type ClassDemand struct {
 	Wanted        *Rate                  `protobuf:"bytes,3,opt,name=wanted,proto3" json:"wanted,omitempty"`
 	Served        *Rate                  `protobuf:"bytes,4,opt,name=served,proto3" json:"served,omitempty"`
 	Tenant        uint32                 `protobuf:"varint,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Throttled     bool                   `protobuf:"varint,6,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2310,6 +2319,74 @@ func (x *ClassDemand) GetTenant() uint32 {
 	return 0
 }
 
+func (x *ClassDemand) GetThrottled() bool {
+	if x != nil {
+		return x.Throttled
+	}
+	return false
+}
+
+// FlowLimit is a tenant's limit in a class on every device. It replaces the limits of ClassShare.
+type FlowLimit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Class         uint32                 `protobuf:"varint,1,opt,name=class,proto3" json:"class,omitempty"`
+	Tenant        uint32                 `protobuf:"varint,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Limit         *Rate                  `protobuf:"bytes,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowLimit) Reset() {
+	*x = FlowLimit{}
+	mi := &file_meta_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowLimit) ProtoMessage() {}
+
+func (x *FlowLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowLimit.ProtoReflect.Descriptor instead.
+func (*FlowLimit) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *FlowLimit) GetClass() uint32 {
+	if x != nil {
+		return x.Class
+	}
+	return 0
+}
+
+func (x *FlowLimit) GetTenant() uint32 {
+	if x != nil {
+		return x.Tenant
+	}
+	return 0
+}
+
+func (x *FlowLimit) GetLimit() *Rate {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
 // ClassShare is a device's part of a class's cell-wide figures; with a tenant, of what
 // that tenant's jobs reserved in it, and of the tenant's own limit.
 type ClassShare struct {
@@ -2325,7 +2402,7 @@ type ClassShare struct {
 
 func (x *ClassShare) Reset() {
 	*x = ClassShare{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2414,7 @@ func (x *ClassShare) String() string {
 func (*ClassShare) ProtoMessage() {}
 
 func (x *ClassShare) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2427,7 @@ func (x *ClassShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassShare.ProtoReflect.Descriptor instead.
 func (*ClassShare) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ClassShare) GetDevice() uint64 {
@@ -2400,7 +2477,7 @@ type JobKey struct {
 
 func (x *JobKey) Reset() {
 	*x = JobKey{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2489,7 @@ func (x *JobKey) String() string {
 func (*JobKey) ProtoMessage() {}
 
 func (x *JobKey) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2502,7 @@ func (x *JobKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobKey.ProtoReflect.Descriptor instead.
 func (*JobKey) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobKey) GetClass() uint32 {
@@ -2462,7 +2539,7 @@ type JobDemand struct {
 
 func (x *JobDemand) Reset() {
 	*x = JobDemand{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2551,7 @@ func (x *JobDemand) String() string {
 func (*JobDemand) ProtoMessage() {}
 
 func (x *JobDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2564,7 @@ func (x *JobDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDemand.ProtoReflect.Descriptor instead.
 func (*JobDemand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JobDemand) GetDevice() uint64 {
@@ -2530,7 +2607,7 @@ type JobShare struct {
 
 func (x *JobShare) Reset() {
 	*x = JobShare{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2542,7 +2619,7 @@ func (x *JobShare) String() string {
 func (*JobShare) ProtoMessage() {}
 
 func (x *JobShare) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2555,7 +2632,7 @@ func (x *JobShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobShare.ProtoReflect.Descriptor instead.
 func (*JobShare) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JobShare) GetDevice() uint64 {
@@ -2592,7 +2669,7 @@ type DeviceCapacity struct {
 
 func (x *DeviceCapacity) Reset() {
 	*x = DeviceCapacity{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2681,7 @@ func (x *DeviceCapacity) String() string {
 func (*DeviceCapacity) ProtoMessage() {}
 
 func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2694,7 @@ func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCapacity.ProtoReflect.Descriptor instead.
 func (*DeviceCapacity) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeviceCapacity) GetDevice() uint64 {
@@ -2660,14 +2737,15 @@ type QosClass struct {
 	SloBytes      int64                  `protobuf:"varint,8,opt,name=slo_bytes,json=sloBytes,proto3" json:"slo_bytes,omitempty"` // 0: of any size
 	Changed       uint64                 `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"`                   // log index of the last change; a change is refused when it is another
 	Builtin       bool                   `protobuf:"varint,10,opt,name=builtin,proto3" json:"builtin,omitempty"`
-	Dscp          uint32                 `protobuf:"varint,11,opt,name=dscp,proto3" json:"dscp,omitempty"` // marks the packets of the class's data connections; 0: unmarked
+	Dscp          uint32                 `protobuf:"varint,11,opt,name=dscp,proto3" json:"dscp,omitempty"`       // marks the packets of the class's data connections; 0: unmarked
+	Enforce       bool                   `protobuf:"varint,12,opt,name=enforce,proto3" json:"enforce,omitempty"` // classes of lower weight are slowed to keep the objective
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QosClass) Reset() {
 	*x = QosClass{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2757,7 @@ func (x *QosClass) String() string {
 func (*QosClass) ProtoMessage() {}
 
 func (x *QosClass) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2770,7 @@ func (x *QosClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QosClass.ProtoReflect.Descriptor instead.
 func (*QosClass) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *QosClass) GetNumber() uint32 {
@@ -2772,6 +2850,13 @@ func (x *QosClass) GetDscp() uint32 {
 	return 0
 }
 
+func (x *QosClass) GetEnforce() bool {
+	if x != nil {
+		return x.Enforce
+	}
+	return false
+}
+
 type ListServersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2780,7 +2865,7 @@ type ListServersRequest struct {
 
 func (x *ListServersRequest) Reset() {
 	*x = ListServersRequest{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +2877,7 @@ func (x *ListServersRequest) String() string {
 func (*ListServersRequest) ProtoMessage() {}
 
 func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +2890,7 @@ func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersRequest.ProtoReflect.Descriptor instead.
 func (*ListServersRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 type ListServersReply struct {
@@ -2817,7 +2902,7 @@ type ListServersReply struct {
 
 func (x *ListServersReply) Reset() {
 	*x = ListServersReply{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +2914,7 @@ func (x *ListServersReply) String() string {
 func (*ListServersReply) ProtoMessage() {}
 
 func (x *ListServersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +2927,7 @@ func (x *ListServersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersReply.ProtoReflect.Descriptor instead.
 func (*ListServersReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListServersReply) GetServers() []*Server {
@@ -2863,7 +2948,7 @@ type OpenSessionRequest struct {
 
 func (x *OpenSessionRequest) Reset() {
 	*x = OpenSessionRequest{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2960,7 @@ func (x *OpenSessionRequest) String() string {
 func (*OpenSessionRequest) ProtoMessage() {}
 
 func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2973,7 @@ func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionRequest.ProtoReflect.Descriptor instead.
 func (*OpenSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *OpenSessionRequest) GetCommand() uint64 {
@@ -2924,7 +3009,7 @@ type OpenSessionReply struct {
 
 func (x *OpenSessionReply) Reset() {
 	*x = OpenSessionReply{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3021,7 @@ func (x *OpenSessionReply) String() string {
 func (*OpenSessionReply) ProtoMessage() {}
 
 func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3034,7 @@ func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionReply.ProtoReflect.Descriptor instead.
 func (*OpenSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OpenSessionReply) GetSession() uint64 {
@@ -2992,7 +3077,7 @@ type KeepSessionRequest struct {
 
 func (x *KeepSessionRequest) Reset() {
 	*x = KeepSessionRequest{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3089,7 @@ func (x *KeepSessionRequest) String() string {
 func (*KeepSessionRequest) ProtoMessage() {}
 
 func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3017,7 +3102,7 @@ func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionRequest.ProtoReflect.Descriptor instead.
 func (*KeepSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *KeepSessionRequest) GetSession() uint64 {
@@ -3059,7 +3144,7 @@ type JobStall struct {
 
 func (x *JobStall) Reset() {
 	*x = JobStall{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3156,7 @@ func (x *JobStall) String() string {
 func (*JobStall) ProtoMessage() {}
 
 func (x *JobStall) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3169,7 @@ func (x *JobStall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStall.ProtoReflect.Descriptor instead.
 func (*JobStall) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *JobStall) GetJob() string {
@@ -3115,7 +3200,7 @@ type SessionEvent struct {
 
 func (x *SessionEvent) Reset() {
 	*x = SessionEvent{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3212,7 @@ func (x *SessionEvent) String() string {
 func (*SessionEvent) ProtoMessage() {}
 
 func (x *SessionEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3225,7 @@ func (x *SessionEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvent.ProtoReflect.Descriptor instead.
 func (*SessionEvent) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SessionEvent) GetId() uint64 {
@@ -3196,7 +3281,7 @@ type KeepSessionReply struct {
 
 func (x *KeepSessionReply) Reset() {
 	*x = KeepSessionReply{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3293,7 @@ func (x *KeepSessionReply) String() string {
 func (*KeepSessionReply) ProtoMessage() {}
 
 func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3306,7 @@ func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionReply.ProtoReflect.Descriptor instead.
 func (*KeepSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *KeepSessionReply) GetEvents() []*SessionEvent {
@@ -3255,7 +3340,7 @@ type CloseSessionRequest struct {
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3267,7 +3352,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3280,7 +3365,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CloseSessionRequest) GetSession() uint64 {
@@ -3305,7 +3390,7 @@ type CloseSessionReply struct {
 
 func (x *CloseSessionReply) Reset() {
 	*x = CloseSessionReply{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3402,7 @@ func (x *CloseSessionReply) String() string {
 func (*CloseSessionReply) ProtoMessage() {}
 
 func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3415,7 @@ func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionReply.ProtoReflect.Descriptor instead.
 func (*CloseSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 type Volume struct {
@@ -3384,7 +3469,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3396,7 +3481,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3409,7 +3494,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Volume) GetId() uint64 {
@@ -3726,7 +3811,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +3823,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +3836,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Loss) GetEpoch() uint64 {
@@ -3806,7 +3891,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3818,7 +3903,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3831,7 +3916,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CreateVolumeRequest) GetCommand() uint64 {
@@ -3907,7 +3992,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3919,7 +4004,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3932,7 +4017,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CreateVolumeReply) GetVolume() *Volume {
@@ -3960,7 +4045,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3972,7 +4057,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3985,7 +4070,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetVolumeRequest) GetTenant() string {
@@ -4018,7 +4103,7 @@ type GetVolumeReply struct {
 
 func (x *GetVolumeReply) Reset() {
 	*x = GetVolumeReply{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4030,7 +4115,7 @@ func (x *GetVolumeReply) String() string {
 func (*GetVolumeReply) ProtoMessage() {}
 
 func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4043,7 +4128,7 @@ func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeReply.ProtoReflect.Descriptor instead.
 func (*GetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetVolumeReply) GetVolume() *Volume {
@@ -4065,7 +4150,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4077,7 +4162,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4090,7 +4175,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -4131,7 +4216,7 @@ type ListVolumesReply struct {
 
 func (x *ListVolumesReply) Reset() {
 	*x = ListVolumesReply{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4143,7 +4228,7 @@ func (x *ListVolumesReply) String() string {
 func (*ListVolumesReply) ProtoMessage() {}
 
 func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4156,7 +4241,7 @@ func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesReply.ProtoReflect.Descriptor instead.
 func (*ListVolumesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListVolumesReply) GetVolumes() []*Volume {
@@ -4189,7 +4274,7 @@ type ResizeVolumeRequest struct {
 
 func (x *ResizeVolumeRequest) Reset() {
 	*x = ResizeVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4201,7 +4286,7 @@ func (x *ResizeVolumeRequest) String() string {
 func (*ResizeVolumeRequest) ProtoMessage() {}
 
 func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4214,7 +4299,7 @@ func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ResizeVolumeRequest) GetCommand() uint64 {
@@ -4282,7 +4367,7 @@ type ResizeVolumeReply struct {
 
 func (x *ResizeVolumeReply) Reset() {
 	*x = ResizeVolumeReply{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4379,7 @@ func (x *ResizeVolumeReply) String() string {
 func (*ResizeVolumeReply) ProtoMessage() {}
 
 func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4392,7 @@ func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeReply.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ResizeVolumeReply) GetVolume() *Volume {
@@ -4330,7 +4415,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4342,7 +4427,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4355,7 +4440,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RemoveVolumeRequest) GetCommand() uint64 {
@@ -4401,7 +4486,7 @@ type RemoveVolumeReply struct {
 
 func (x *RemoveVolumeReply) Reset() {
 	*x = RemoveVolumeReply{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4498,7 @@ func (x *RemoveVolumeReply) String() string {
 func (*RemoveVolumeReply) ProtoMessage() {}
 
 func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4511,7 @@ func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeReply.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 type UndeleteVolumeRequest struct {
@@ -4441,7 +4526,7 @@ type UndeleteVolumeRequest struct {
 
 func (x *UndeleteVolumeRequest) Reset() {
 	*x = UndeleteVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4453,7 +4538,7 @@ func (x *UndeleteVolumeRequest) String() string {
 func (*UndeleteVolumeRequest) ProtoMessage() {}
 
 func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4466,7 +4551,7 @@ func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *UndeleteVolumeRequest) GetCommand() uint64 {
@@ -4507,7 +4592,7 @@ type UndeleteVolumeReply struct {
 
 func (x *UndeleteVolumeReply) Reset() {
 	*x = UndeleteVolumeReply{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4604,7 @@ func (x *UndeleteVolumeReply) String() string {
 func (*UndeleteVolumeReply) ProtoMessage() {}
 
 func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4617,7 @@ func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeReply.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *UndeleteVolumeReply) GetVolume() *Volume {
@@ -4582,7 +4667,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4594,7 +4679,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4607,7 +4692,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Snapshot) GetId() uint64 {
@@ -4796,7 +4881,7 @@ type CreateSnapshotsRequest struct {
 
 func (x *CreateSnapshotsRequest) Reset() {
 	*x = CreateSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4808,7 +4893,7 @@ func (x *CreateSnapshotsRequest) String() string {
 func (*CreateSnapshotsRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4821,7 +4906,7 @@ func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CreateSnapshotsRequest) GetCommand() uint64 {
@@ -4854,7 +4939,7 @@ type CreateSnapshotsReply struct {
 
 func (x *CreateSnapshotsReply) Reset() {
 	*x = CreateSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4866,7 +4951,7 @@ func (x *CreateSnapshotsReply) String() string {
 func (*CreateSnapshotsReply) ProtoMessage() {}
 
 func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4879,7 +4964,7 @@ func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CreateSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -4902,7 +4987,7 @@ type AnswerBarrierRequest struct {
 
 func (x *AnswerBarrierRequest) Reset() {
 	*x = AnswerBarrierRequest{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4914,7 +4999,7 @@ func (x *AnswerBarrierRequest) String() string {
 func (*AnswerBarrierRequest) ProtoMessage() {}
 
 func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4927,7 +5012,7 @@ func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierRequest.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AnswerBarrierRequest) GetSession() uint64 {
@@ -4973,7 +5058,7 @@ type AnswerBarrierReply struct {
 
 func (x *AnswerBarrierReply) Reset() {
 	*x = AnswerBarrierReply{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4985,7 +5070,7 @@ func (x *AnswerBarrierReply) String() string {
 func (*AnswerBarrierReply) ProtoMessage() {}
 
 func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4998,7 +5083,7 @@ func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierReply.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 type ListSnapshotsRequest struct {
@@ -5015,7 +5100,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5027,7 +5112,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5040,7 +5125,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListSnapshotsRequest) GetTenant() string {
@@ -5096,7 +5181,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5108,7 +5193,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5121,7 +5206,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -5157,7 +5242,7 @@ type GetSnapshotRequest struct {
 
 func (x *GetSnapshotRequest) Reset() {
 	*x = GetSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5169,7 +5254,7 @@ func (x *GetSnapshotRequest) String() string {
 func (*GetSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5182,7 +5267,7 @@ func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetSnapshotRequest) GetTenant() string {
@@ -5224,7 +5309,7 @@ type GetSnapshotReply struct {
 
 func (x *GetSnapshotReply) Reset() {
 	*x = GetSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5236,7 +5321,7 @@ func (x *GetSnapshotReply) String() string {
 func (*GetSnapshotReply) ProtoMessage() {}
 
 func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5249,7 +5334,7 @@ func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotReply.ProtoReflect.Descriptor instead.
 func (*GetSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetSnapshotReply) GetSnapshot() *Snapshot {
@@ -5278,7 +5363,7 @@ type RemoveSnapshotRequest struct {
 
 func (x *RemoveSnapshotRequest) Reset() {
 	*x = RemoveSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5290,7 +5375,7 @@ func (x *RemoveSnapshotRequest) String() string {
 func (*RemoveSnapshotRequest) ProtoMessage() {}
 
 func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5303,7 +5388,7 @@ func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RemoveSnapshotRequest) GetCommand() uint64 {
@@ -5342,7 +5427,7 @@ type RemoveSnapshotReply struct {
 
 func (x *RemoveSnapshotReply) Reset() {
 	*x = RemoveSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5354,7 +5439,7 @@ func (x *RemoveSnapshotReply) String() string {
 func (*RemoveSnapshotReply) ProtoMessage() {}
 
 func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5367,7 +5452,7 @@ func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotReply.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 type OpenSnapshotRequest struct {
@@ -5383,7 +5468,7 @@ type OpenSnapshotRequest struct {
 
 func (x *OpenSnapshotRequest) Reset() {
 	*x = OpenSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5395,7 +5480,7 @@ func (x *OpenSnapshotRequest) String() string {
 func (*OpenSnapshotRequest) ProtoMessage() {}
 
 func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5408,7 +5493,7 @@ func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *OpenSnapshotRequest) GetSession() uint64 {
@@ -5456,7 +5541,7 @@ type OpenSnapshotReply struct {
 
 func (x *OpenSnapshotReply) Reset() {
 	*x = OpenSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5468,7 +5553,7 @@ func (x *OpenSnapshotReply) String() string {
 func (*OpenSnapshotReply) ProtoMessage() {}
 
 func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5481,7 +5566,7 @@ func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotReply.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *OpenSnapshotReply) GetOpen() *OpenVolumeReply {
@@ -5508,7 +5593,7 @@ type CloseSnapshotRequest struct {
 
 func (x *CloseSnapshotRequest) Reset() {
 	*x = CloseSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5520,7 +5605,7 @@ func (x *CloseSnapshotRequest) String() string {
 func (*CloseSnapshotRequest) ProtoMessage() {}
 
 func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5533,7 +5618,7 @@ func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CloseSnapshotRequest) GetSession() uint64 {
@@ -5558,7 +5643,7 @@ type CloseSnapshotReply struct {
 
 func (x *CloseSnapshotReply) Reset() {
 	*x = CloseSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5570,7 +5655,7 @@ func (x *CloseSnapshotReply) String() string {
 func (*CloseSnapshotReply) ProtoMessage() {}
 
 func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5583,7 +5668,7 @@ func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotReply.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 type CloneVolumeRequest struct {
@@ -5601,7 +5686,7 @@ type CloneVolumeRequest struct {
 
 func (x *CloneVolumeRequest) Reset() {
 	*x = CloneVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +5698,7 @@ func (x *CloneVolumeRequest) String() string {
 func (*CloneVolumeRequest) ProtoMessage() {}
 
 func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +5711,7 @@ func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CloneVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CloneVolumeRequest) GetCommand() uint64 {
@@ -5687,7 +5772,7 @@ type CloneVolumeReply struct {
 
 func (x *CloneVolumeReply) Reset() {
 	*x = CloneVolumeReply{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5699,7 +5784,7 @@ func (x *CloneVolumeReply) String() string {
 func (*CloneVolumeReply) ProtoMessage() {}
 
 func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5712,7 +5797,7 @@ func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeReply.ProtoReflect.Descriptor instead.
 func (*CloneVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CloneVolumeReply) GetVolume() *Volume {
@@ -5734,7 +5819,7 @@ type RollbackVolumeRequest struct {
 
 func (x *RollbackVolumeRequest) Reset() {
 	*x = RollbackVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5746,7 +5831,7 @@ func (x *RollbackVolumeRequest) String() string {
 func (*RollbackVolumeRequest) ProtoMessage() {}
 
 func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5759,7 +5844,7 @@ func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RollbackVolumeRequest) GetCommand() uint64 {
@@ -5800,7 +5885,7 @@ type RollbackVolumeReply struct {
 
 func (x *RollbackVolumeReply) Reset() {
 	*x = RollbackVolumeReply{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5812,7 +5897,7 @@ func (x *RollbackVolumeReply) String() string {
 func (*RollbackVolumeReply) ProtoMessage() {}
 
 func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5825,7 +5910,7 @@ func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeReply.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RollbackVolumeReply) GetVolume() *Volume {
@@ -5855,7 +5940,7 @@ type HoldTagRequest struct {
 
 func (x *HoldTagRequest) Reset() {
 	*x = HoldTagRequest{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5867,7 +5952,7 @@ func (x *HoldTagRequest) String() string {
 func (*HoldTagRequest) ProtoMessage() {}
 
 func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5880,7 +5965,7 @@ func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagRequest.ProtoReflect.Descriptor instead.
 func (*HoldTagRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *HoldTagRequest) GetTenant() string {
@@ -5927,7 +6012,7 @@ type HoldTagReply struct {
 
 func (x *HoldTagReply) Reset() {
 	*x = HoldTagReply{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5939,7 +6024,7 @@ func (x *HoldTagReply) String() string {
 func (*HoldTagReply) ProtoMessage() {}
 
 func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5952,7 +6037,7 @@ func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagReply.ProtoReflect.Descriptor instead.
 func (*HoldTagReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HoldTagReply) GetSnapshot() *Snapshot {
@@ -5975,7 +6060,7 @@ type MarkTagReadyRequest struct {
 
 func (x *MarkTagReadyRequest) Reset() {
 	*x = MarkTagReadyRequest{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5987,7 +6072,7 @@ func (x *MarkTagReadyRequest) String() string {
 func (*MarkTagReadyRequest) ProtoMessage() {}
 
 func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6000,7 +6085,7 @@ func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyRequest.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *MarkTagReadyRequest) GetSnapshot() uint64 {
@@ -6046,7 +6131,7 @@ type MarkTagReadyReply struct {
 
 func (x *MarkTagReadyReply) Reset() {
 	*x = MarkTagReadyReply{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6058,7 +6143,7 @@ func (x *MarkTagReadyReply) String() string {
 func (*MarkTagReadyReply) ProtoMessage() {}
 
 func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6071,7 +6156,7 @@ func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyReply.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 type Placement struct {
@@ -6085,7 +6170,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6097,7 +6182,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6110,7 +6195,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Placement) GetDevice() uint64 {
@@ -6152,7 +6237,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6164,7 +6249,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6177,7 +6262,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Segment) GetId() uint64 {
@@ -6263,7 +6348,7 @@ type ServerAddress struct {
 
 func (x *ServerAddress) Reset() {
 	*x = ServerAddress{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6275,7 +6360,7 @@ func (x *ServerAddress) String() string {
 func (*ServerAddress) ProtoMessage() {}
 
 func (x *ServerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6288,7 +6373,7 @@ func (x *ServerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerAddress.ProtoReflect.Descriptor instead.
 func (*ServerAddress) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ServerAddress) GetServer() uint64 {
@@ -6333,7 +6418,7 @@ type Root struct {
 
 func (x *Root) Reset() {
 	*x = Root{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6345,7 +6430,7 @@ func (x *Root) String() string {
 func (*Root) ProtoMessage() {}
 
 func (x *Root) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6358,7 +6443,7 @@ func (x *Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Root.ProtoReflect.Descriptor instead.
 func (*Root) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Root) GetNumber() uint64 {
@@ -6414,7 +6499,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6426,7 +6511,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6439,7 +6524,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Cut) GetBeforeEpoch() uint64 {
@@ -6467,7 +6552,7 @@ type OpenVolumeRequest struct {
 
 func (x *OpenVolumeRequest) Reset() {
 	*x = OpenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6479,7 +6564,7 @@ func (x *OpenVolumeRequest) String() string {
 func (*OpenVolumeRequest) ProtoMessage() {}
 
 func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6492,7 +6577,7 @@ func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*OpenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *OpenVolumeRequest) GetSession() uint64 {
@@ -6530,7 +6615,7 @@ type OpenVolumeReply struct {
 
 func (x *OpenVolumeReply) Reset() {
 	*x = OpenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6542,7 +6627,7 @@ func (x *OpenVolumeReply) String() string {
 func (*OpenVolumeReply) ProtoMessage() {}
 
 func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6555,7 +6640,7 @@ func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeReply.ProtoReflect.Descriptor instead.
 func (*OpenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *OpenVolumeReply) GetVolume() *Volume {
@@ -6613,7 +6698,7 @@ type Ancestor struct {
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6625,7 +6710,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6638,7 +6723,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Ancestor) GetVolume() uint64 {
@@ -6680,7 +6765,7 @@ type AcquireLeaseRequest struct {
 
 func (x *AcquireLeaseRequest) Reset() {
 	*x = AcquireLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6692,7 +6777,7 @@ func (x *AcquireLeaseRequest) String() string {
 func (*AcquireLeaseRequest) ProtoMessage() {}
 
 func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6705,7 +6790,7 @@ func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseRequest.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AcquireLeaseRequest) GetCommand() uint64 {
@@ -6792,7 +6877,7 @@ type AcquireLeaseReply struct {
 
 func (x *AcquireLeaseReply) Reset() {
 	*x = AcquireLeaseReply{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6804,7 +6889,7 @@ func (x *AcquireLeaseReply) String() string {
 func (*AcquireLeaseReply) ProtoMessage() {}
 
 func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6817,7 +6902,7 @@ func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseReply.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *AcquireLeaseReply) GetEpoch() uint64 {
@@ -6876,7 +6961,7 @@ type ReleaseLeaseRequest struct {
 
 func (x *ReleaseLeaseRequest) Reset() {
 	*x = ReleaseLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6888,7 +6973,7 @@ func (x *ReleaseLeaseRequest) String() string {
 func (*ReleaseLeaseRequest) ProtoMessage() {}
 
 func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6901,7 +6986,7 @@ func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ReleaseLeaseRequest) GetCommand() uint64 {
@@ -6954,7 +7039,7 @@ type ReleaseLeaseReply struct {
 
 func (x *ReleaseLeaseReply) Reset() {
 	*x = ReleaseLeaseReply{}
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6966,7 +7051,7 @@ func (x *ReleaseLeaseReply) String() string {
 func (*ReleaseLeaseReply) ProtoMessage() {}
 
 func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6979,7 +7064,7 @@ func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseReply.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{90}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 type AllocateSegmentsRequest struct {
@@ -7002,7 +7087,7 @@ type AllocateSegmentsRequest struct {
 
 func (x *AllocateSegmentsRequest) Reset() {
 	*x = AllocateSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7014,7 +7099,7 @@ func (x *AllocateSegmentsRequest) String() string {
 func (*AllocateSegmentsRequest) ProtoMessage() {}
 
 func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7027,7 +7112,7 @@ func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{91}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AllocateSegmentsRequest) GetCommand() uint64 {
@@ -7124,7 +7209,7 @@ type AllocateSegmentsReply struct {
 
 func (x *AllocateSegmentsReply) Reset() {
 	*x = AllocateSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7136,7 +7221,7 @@ func (x *AllocateSegmentsReply) String() string {
 func (*AllocateSegmentsReply) ProtoMessage() {}
 
 func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7149,7 +7234,7 @@ func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsReply.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{92}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AllocateSegmentsReply) GetSegments() []*Segment {
@@ -7178,7 +7263,7 @@ type SealSegmentsRequest struct {
 
 func (x *SealSegmentsRequest) Reset() {
 	*x = SealSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7190,7 +7275,7 @@ func (x *SealSegmentsRequest) String() string {
 func (*SealSegmentsRequest) ProtoMessage() {}
 
 func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7203,7 +7288,7 @@ func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*SealSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{93}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SealSegmentsRequest) GetCommand() uint64 {
@@ -7242,7 +7327,7 @@ type SealSegmentsReply struct {
 
 func (x *SealSegmentsReply) Reset() {
 	*x = SealSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7254,7 +7339,7 @@ func (x *SealSegmentsReply) String() string {
 func (*SealSegmentsReply) ProtoMessage() {}
 
 func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7267,7 +7352,7 @@ func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsReply.ProtoReflect.Descriptor instead.
 func (*SealSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{94}
+	return file_meta_proto_rawDescGZIP(), []int{95}
 }
 
 type CloseEpochRequest struct {
@@ -7286,7 +7371,7 @@ type CloseEpochRequest struct {
 
 func (x *CloseEpochRequest) Reset() {
 	*x = CloseEpochRequest{}
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7298,7 +7383,7 @@ func (x *CloseEpochRequest) String() string {
 func (*CloseEpochRequest) ProtoMessage() {}
 
 func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7311,7 +7396,7 @@ func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochRequest.ProtoReflect.Descriptor instead.
 func (*CloseEpochRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{95}
+	return file_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *CloseEpochRequest) GetCommand() uint64 {
@@ -7378,7 +7463,7 @@ type CloseEpochReply struct {
 
 func (x *CloseEpochReply) Reset() {
 	*x = CloseEpochReply{}
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7390,7 +7475,7 @@ func (x *CloseEpochReply) String() string {
 func (*CloseEpochReply) ProtoMessage() {}
 
 func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7403,7 +7488,7 @@ func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochReply.ProtoReflect.Descriptor instead.
 func (*CloseEpochReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{96}
+	return file_meta_proto_rawDescGZIP(), []int{97}
 }
 
 type RecordRootRequest struct {
@@ -7424,7 +7509,7 @@ type RecordRootRequest struct {
 
 func (x *RecordRootRequest) Reset() {
 	*x = RecordRootRequest{}
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7436,7 +7521,7 @@ func (x *RecordRootRequest) String() string {
 func (*RecordRootRequest) ProtoMessage() {}
 
 func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7449,7 +7534,7 @@ func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootRequest.ProtoReflect.Descriptor instead.
 func (*RecordRootRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{97}
+	return file_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RecordRootRequest) GetCommand() uint64 {
@@ -7531,7 +7616,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7543,7 +7628,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7556,7 +7641,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{98}
+	return file_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Compaction) GetShared() []*Seal {
@@ -7619,7 +7704,7 @@ type SnapshotMap struct {
 
 func (x *SnapshotMap) Reset() {
 	*x = SnapshotMap{}
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7631,7 +7716,7 @@ func (x *SnapshotMap) String() string {
 func (*SnapshotMap) ProtoMessage() {}
 
 func (x *SnapshotMap) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7644,7 +7729,7 @@ func (x *SnapshotMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotMap.ProtoReflect.Descriptor instead.
 func (*SnapshotMap) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{99}
+	return file_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SnapshotMap) GetSnapshot() uint64 {
@@ -7670,7 +7755,7 @@ type RecordRootReply struct {
 
 func (x *RecordRootReply) Reset() {
 	*x = RecordRootReply{}
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7682,7 +7767,7 @@ func (x *RecordRootReply) String() string {
 func (*RecordRootReply) ProtoMessage() {}
 
 func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7695,7 +7780,7 @@ func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootReply.ProtoReflect.Descriptor instead.
 func (*RecordRootReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{100}
+	return file_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RecordRootReply) GetRetired() []uint64 {
@@ -7717,7 +7802,7 @@ type RequestMoveRequest struct {
 
 func (x *RequestMoveRequest) Reset() {
 	*x = RequestMoveRequest{}
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7729,7 +7814,7 @@ func (x *RequestMoveRequest) String() string {
 func (*RequestMoveRequest) ProtoMessage() {}
 
 func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7742,7 +7827,7 @@ func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveRequest.ProtoReflect.Descriptor instead.
 func (*RequestMoveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{101}
+	return file_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RequestMoveRequest) GetSession() uint64 {
@@ -7783,7 +7868,7 @@ type RequestMoveReply struct {
 
 func (x *RequestMoveReply) Reset() {
 	*x = RequestMoveReply{}
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7795,7 +7880,7 @@ func (x *RequestMoveReply) String() string {
 func (*RequestMoveReply) ProtoMessage() {}
 
 func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7808,7 +7893,7 @@ func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveReply.ProtoReflect.Descriptor instead.
 func (*RequestMoveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{102}
+	return file_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RequestMoveReply) GetGranted() bool {
@@ -7834,7 +7919,7 @@ type GetSegmentsRequest struct {
 
 func (x *GetSegmentsRequest) Reset() {
 	*x = GetSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7846,7 +7931,7 @@ func (x *GetSegmentsRequest) String() string {
 func (*GetSegmentsRequest) ProtoMessage() {}
 
 func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7859,7 +7944,7 @@ func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*GetSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{103}
+	return file_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GetSegmentsRequest) GetIds() []uint64 {
@@ -7879,7 +7964,7 @@ type GetSegmentsReply struct {
 
 func (x *GetSegmentsReply) Reset() {
 	*x = GetSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7891,7 +7976,7 @@ func (x *GetSegmentsReply) String() string {
 func (*GetSegmentsReply) ProtoMessage() {}
 
 func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7904,7 +7989,7 @@ func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsReply.ProtoReflect.Descriptor instead.
 func (*GetSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{104}
+	return file_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GetSegmentsReply) GetSegments() []*Segment {
@@ -7932,7 +8017,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7944,7 +8029,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7957,7 +8042,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{105}
+	return file_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListSegmentsRequest) GetVolume() uint64 {
@@ -7994,7 +8079,7 @@ type ListSegmentsReply struct {
 
 func (x *ListSegmentsReply) Reset() {
 	*x = ListSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8006,7 +8091,7 @@ func (x *ListSegmentsReply) String() string {
 func (*ListSegmentsReply) ProtoMessage() {}
 
 func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8019,7 +8104,7 @@ func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsReply.ProtoReflect.Descriptor instead.
 func (*ListSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{106}
+	return file_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListSegmentsReply) GetSegments() []*Segment {
@@ -8069,7 +8154,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8081,7 +8166,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8094,7 +8179,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{107}
+	return file_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ShardReport) GetShard() *ShardRef {
@@ -8139,7 +8224,7 @@ type DeviceReport struct {
 
 func (x *DeviceReport) Reset() {
 	*x = DeviceReport{}
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8151,7 +8236,7 @@ func (x *DeviceReport) String() string {
 func (*DeviceReport) ProtoMessage() {}
 
 func (x *DeviceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8164,7 +8249,7 @@ func (x *DeviceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceReport.ProtoReflect.Descriptor instead.
 func (*DeviceReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{108}
+	return file_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *DeviceReport) GetDevice() uint64 {
@@ -8206,7 +8291,7 @@ type ReportShardsRequest struct {
 
 func (x *ReportShardsRequest) Reset() {
 	*x = ReportShardsRequest{}
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8218,7 +8303,7 @@ func (x *ReportShardsRequest) String() string {
 func (*ReportShardsRequest) ProtoMessage() {}
 
 func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8231,7 +8316,7 @@ func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsRequest.ProtoReflect.Descriptor instead.
 func (*ReportShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{109}
+	return file_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ReportShardsRequest) GetSession() uint64 {
@@ -8263,7 +8348,7 @@ type ReportShardsReply struct {
 
 func (x *ReportShardsReply) Reset() {
 	*x = ReportShardsReply{}
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8275,7 +8360,7 @@ func (x *ReportShardsReply) String() string {
 func (*ReportShardsReply) ProtoMessage() {}
 
 func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8288,7 +8373,7 @@ func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsReply.ProtoReflect.Descriptor instead.
 func (*ReportShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110}
+	return file_meta_proto_rawDescGZIP(), []int{111}
 }
 
 type CheckShardsRequest struct {
@@ -8304,7 +8389,7 @@ type CheckShardsRequest struct {
 
 func (x *CheckShardsRequest) Reset() {
 	*x = CheckShardsRequest{}
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8316,7 +8401,7 @@ func (x *CheckShardsRequest) String() string {
 func (*CheckShardsRequest) ProtoMessage() {}
 
 func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8329,7 +8414,7 @@ func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsRequest.ProtoReflect.Descriptor instead.
 func (*CheckShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{111}
+	return file_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *CheckShardsRequest) GetServer() uint64 {
@@ -8380,7 +8465,7 @@ type CheckShardsReply struct {
 
 func (x *CheckShardsReply) Reset() {
 	*x = CheckShardsReply{}
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8392,7 +8477,7 @@ func (x *CheckShardsReply) String() string {
 func (*CheckShardsReply) ProtoMessage() {}
 
 func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8405,7 +8490,7 @@ func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsReply.ProtoReflect.Descriptor instead.
 func (*CheckShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{112}
+	return file_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *CheckShardsReply) GetLeftovers() []*ShardRef {
@@ -8454,7 +8539,7 @@ type StrayShard struct {
 
 func (x *StrayShard) Reset() {
 	*x = StrayShard{}
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8466,7 +8551,7 @@ func (x *StrayShard) String() string {
 func (*StrayShard) ProtoMessage() {}
 
 func (x *StrayShard) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8479,7 +8564,7 @@ func (x *StrayShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrayShard.ProtoReflect.Descriptor instead.
 func (*StrayShard) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113}
+	return file_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *StrayShard) GetShard() *ShardRef {
@@ -8506,7 +8591,7 @@ type OfferShardRequest struct {
 
 func (x *OfferShardRequest) Reset() {
 	*x = OfferShardRequest{}
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8518,7 +8603,7 @@ func (x *OfferShardRequest) String() string {
 func (*OfferShardRequest) ProtoMessage() {}
 
 func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8531,7 +8616,7 @@ func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardRequest.ProtoReflect.Descriptor instead.
 func (*OfferShardRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{114}
+	return file_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *OfferShardRequest) GetServer() uint64 {
@@ -8556,7 +8641,7 @@ type OfferShardReply struct {
 
 func (x *OfferShardReply) Reset() {
 	*x = OfferShardReply{}
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8568,7 +8653,7 @@ func (x *OfferShardReply) String() string {
 func (*OfferShardReply) ProtoMessage() {}
 
 func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8581,7 +8666,7 @@ func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardReply.ProtoReflect.Descriptor instead.
 func (*OfferShardReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115}
+	return file_meta_proto_rawDescGZIP(), []int{116}
 }
 
 type ExplainVolumeRequest struct {
@@ -8594,7 +8679,7 @@ type ExplainVolumeRequest struct {
 
 func (x *ExplainVolumeRequest) Reset() {
 	*x = ExplainVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8606,7 +8691,7 @@ func (x *ExplainVolumeRequest) String() string {
 func (*ExplainVolumeRequest) ProtoMessage() {}
 
 func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8619,7 +8704,7 @@ func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116}
+	return file_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ExplainVolumeRequest) GetTenant() string {
@@ -8648,7 +8733,7 @@ type ExplainVolumeReply struct {
 
 func (x *ExplainVolumeReply) Reset() {
 	*x = ExplainVolumeReply{}
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8660,7 +8745,7 @@ func (x *ExplainVolumeReply) String() string {
 func (*ExplainVolumeReply) ProtoMessage() {}
 
 func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8673,7 +8758,7 @@ func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeReply.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{117}
+	return file_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ExplainVolumeReply) GetVolume() *Volume {
@@ -8716,7 +8801,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8728,7 +8813,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8741,7 +8826,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118}
+	return file_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Finding) GetBad() bool {
@@ -8784,7 +8869,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8796,7 +8881,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8809,7 +8894,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119}
+	return file_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Blocked) GetServer() uint64 {
@@ -8854,7 +8939,7 @@ type ReportBlockedRequest struct {
 
 func (x *ReportBlockedRequest) Reset() {
 	*x = ReportBlockedRequest{}
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8866,7 +8951,7 @@ func (x *ReportBlockedRequest) String() string {
 func (*ReportBlockedRequest) ProtoMessage() {}
 
 func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8879,7 +8964,7 @@ func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ReportBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120}
+	return file_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ReportBlockedRequest) GetSession() uint64 {
@@ -8932,7 +9017,7 @@ type ReportBlockedReply struct {
 
 func (x *ReportBlockedReply) Reset() {
 	*x = ReportBlockedReply{}
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8944,7 +9029,7 @@ func (x *ReportBlockedReply) String() string {
 func (*ReportBlockedReply) ProtoMessage() {}
 
 func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8957,7 +9042,7 @@ func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedReply.ProtoReflect.Descriptor instead.
 func (*ReportBlockedReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{121}
+	return file_meta_proto_rawDescGZIP(), []int{122}
 }
 
 type BackupRequest struct {
@@ -8968,7 +9053,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8980,7 +9065,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8993,7 +9078,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122}
+	return file_meta_proto_rawDescGZIP(), []int{123}
 }
 
 type BackupPart struct {
@@ -9005,7 +9090,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9017,7 +9102,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9030,7 +9115,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123}
+	return file_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -9048,7 +9133,7 @@ type RebuildStatusRequest struct {
 
 func (x *RebuildStatusRequest) Reset() {
 	*x = RebuildStatusRequest{}
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9060,7 +9145,7 @@ func (x *RebuildStatusRequest) String() string {
 func (*RebuildStatusRequest) ProtoMessage() {}
 
 func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9073,7 +9158,7 @@ func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebuildStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124}
+	return file_meta_proto_rawDescGZIP(), []int{125}
 }
 
 type RebuildStatusReply struct {
@@ -9102,7 +9187,7 @@ type RebuildStatusReply struct {
 
 func (x *RebuildStatusReply) Reset() {
 	*x = RebuildStatusReply{}
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9114,7 +9199,7 @@ func (x *RebuildStatusReply) String() string {
 func (*RebuildStatusReply) ProtoMessage() {}
 
 func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9127,7 +9212,7 @@ func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusReply.ProtoReflect.Descriptor instead.
 func (*RebuildStatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{125}
+	return file_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RebuildStatusReply) GetLostShards() uint64 {
@@ -9266,7 +9351,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9278,7 +9363,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9291,7 +9376,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126}
+	return file_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RebalanceRequest) GetCommand() uint64 {
@@ -9326,7 +9411,7 @@ type RebalanceReply struct {
 
 func (x *RebalanceReply) Reset() {
 	*x = RebalanceReply{}
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9338,7 +9423,7 @@ func (x *RebalanceReply) String() string {
 func (*RebalanceReply) ProtoMessage() {}
 
 func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9351,7 +9436,7 @@ func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceReply.ProtoReflect.Descriptor instead.
 func (*RebalanceReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127}
+	return file_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RebalanceReply) GetRunning() bool {
@@ -9436,7 +9521,7 @@ type DeviceFill struct {
 
 func (x *DeviceFill) Reset() {
 	*x = DeviceFill{}
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9448,7 +9533,7 @@ func (x *DeviceFill) String() string {
 func (*DeviceFill) ProtoMessage() {}
 
 func (x *DeviceFill) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9461,7 +9546,7 @@ func (x *DeviceFill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceFill.ProtoReflect.Descriptor instead.
 func (*DeviceFill) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128}
+	return file_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *DeviceFill) GetDevice() uint64 {
@@ -9505,7 +9590,7 @@ type ChangeDevicesRequest struct {
 
 func (x *ChangeDevicesRequest) Reset() {
 	*x = ChangeDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9517,7 +9602,7 @@ func (x *ChangeDevicesRequest) String() string {
 func (*ChangeDevicesRequest) ProtoMessage() {}
 
 func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9530,7 +9615,7 @@ func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129}
+	return file_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ChangeDevicesRequest) GetCommand() uint64 {
@@ -9577,7 +9662,7 @@ type ChangeDevicesReply struct {
 
 func (x *ChangeDevicesReply) Reset() {
 	*x = ChangeDevicesReply{}
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9589,7 +9674,7 @@ func (x *ChangeDevicesReply) String() string {
 func (*ChangeDevicesReply) ProtoMessage() {}
 
 func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9602,7 +9687,7 @@ func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesReply.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{130}
+	return file_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
@@ -9622,7 +9707,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9634,7 +9719,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9647,7 +9732,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131}
+	return file_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RemoveServerRequest) GetServer() uint64 {
@@ -9674,7 +9759,7 @@ type RemoveServerReply struct {
 
 func (x *RemoveServerReply) Reset() {
 	*x = RemoveServerReply{}
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9686,7 +9771,7 @@ func (x *RemoveServerReply) String() string {
 func (*RemoveServerReply) ProtoMessage() {}
 
 func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9699,7 +9784,7 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{132}
+	return file_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RemoveServerReply) GetRevoked() []string {
@@ -9726,7 +9811,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9738,7 +9823,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9751,7 +9836,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{133}
+	return file_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListEventsRequest) GetAfter() uint64 {
@@ -9777,7 +9862,7 @@ type ListEventsReply struct {
 
 func (x *ListEventsReply) Reset() {
 	*x = ListEventsReply{}
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9789,7 +9874,7 @@ func (x *ListEventsReply) String() string {
 func (*ListEventsReply) ProtoMessage() {}
 
 func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9802,7 +9887,7 @@ func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsReply.ProtoReflect.Descriptor instead.
 func (*ListEventsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{134}
+	return file_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListEventsReply) GetEvents() []*Event {
@@ -9825,7 +9910,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9837,7 +9922,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9850,7 +9935,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{135}
+	return file_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Event) GetId() uint64 {
@@ -9896,7 +9981,7 @@ type ListClassesRequest struct {
 
 func (x *ListClassesRequest) Reset() {
 	*x = ListClassesRequest{}
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9908,7 +9993,7 @@ func (x *ListClassesRequest) String() string {
 func (*ListClassesRequest) ProtoMessage() {}
 
 func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9921,7 +10006,7 @@ func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesRequest.ProtoReflect.Descriptor instead.
 func (*ListClassesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{136}
+	return file_meta_proto_rawDescGZIP(), []int{137}
 }
 
 type ListClassesReply struct {
@@ -9934,7 +10019,7 @@ type ListClassesReply struct {
 
 func (x *ListClassesReply) Reset() {
 	*x = ListClassesReply{}
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9946,7 +10031,7 @@ func (x *ListClassesReply) String() string {
 func (*ListClassesReply) ProtoMessage() {}
 
 func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9959,7 +10044,7 @@ func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesReply.ProtoReflect.Descriptor instead.
 func (*ListClassesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{137}
+	return file_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListClassesReply) GetClasses() []*QosClass {
@@ -9981,14 +10066,15 @@ type SetClassRequest struct {
 	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
 	Class         *QosClass              `protobuf:"bytes,2,opt,name=class,proto3" json:"class,omitempty"`
 	Add           bool                   `protobuf:"varint,3,opt,name=add,proto3" json:"add,omitempty"`
-	KnowsDscp     bool                   `protobuf:"varint,30,opt,name=knows_dscp,json=knowsDscp,proto3" json:"knows_dscp,omitempty"` // false: a DSCP of 0 keeps the class's mark
+	KnowsDscp     bool                   `protobuf:"varint,30,opt,name=knows_dscp,json=knowsDscp,proto3" json:"knows_dscp,omitempty"`             // false: a DSCP of 0 keeps the class's mark
+	StopEnforcing bool                   `protobuf:"varint,31,opt,name=stop_enforcing,json=stopEnforcing,proto3" json:"stop_enforcing,omitempty"` // false: an objective stays enforced, because released clients drop that field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10000,7 +10086,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10013,7 +10099,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{138}
+	return file_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SetClassRequest) GetCommand() uint64 {
@@ -10044,6 +10130,13 @@ func (x *SetClassRequest) GetKnowsDscp() bool {
 	return false
 }
 
+func (x *SetClassRequest) GetStopEnforcing() bool {
+	if x != nil {
+		return x.StopEnforcing
+	}
+	return false
+}
+
 type SetClassReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Class         *QosClass              `protobuf:"bytes,1,opt,name=class,proto3" json:"class,omitempty"`
@@ -10053,7 +10146,7 @@ type SetClassReply struct {
 
 func (x *SetClassReply) Reset() {
 	*x = SetClassReply{}
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10065,7 +10158,7 @@ func (x *SetClassReply) String() string {
 func (*SetClassReply) ProtoMessage() {}
 
 func (x *SetClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10078,7 +10171,7 @@ func (x *SetClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassReply.ProtoReflect.Descriptor instead.
 func (*SetClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{139}
+	return file_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *SetClassReply) GetClass() *QosClass {
@@ -10098,7 +10191,7 @@ type RemoveClassRequest struct {
 
 func (x *RemoveClassRequest) Reset() {
 	*x = RemoveClassRequest{}
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10110,7 +10203,7 @@ func (x *RemoveClassRequest) String() string {
 func (*RemoveClassRequest) ProtoMessage() {}
 
 func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10123,7 +10216,7 @@ func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassRequest.ProtoReflect.Descriptor instead.
 func (*RemoveClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{140}
+	return file_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *RemoveClassRequest) GetCommand() uint64 {
@@ -10148,7 +10241,7 @@ type RemoveClassReply struct {
 
 func (x *RemoveClassReply) Reset() {
 	*x = RemoveClassReply{}
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10160,7 +10253,7 @@ func (x *RemoveClassReply) String() string {
 func (*RemoveClassReply) ProtoMessage() {}
 
 func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10173,7 +10266,7 @@ func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassReply.ProtoReflect.Descriptor instead.
 func (*RemoveClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{141}
+	return file_meta_proto_rawDescGZIP(), []int{142}
 }
 
 type Reservation struct {
@@ -10196,7 +10289,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10208,7 +10301,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10221,7 +10314,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{142}
+	return file_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Reservation) GetId() uint64 {
@@ -10319,7 +10412,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10331,7 +10424,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10344,7 +10437,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{143}
+	return file_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ReserveRequest) GetCommand() uint64 {
@@ -10384,7 +10477,7 @@ type ReserveReply struct {
 
 func (x *ReserveReply) Reset() {
 	*x = ReserveReply{}
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10396,7 +10489,7 @@ func (x *ReserveReply) String() string {
 func (*ReserveReply) ProtoMessage() {}
 
 func (x *ReserveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10409,7 +10502,7 @@ func (x *ReserveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveReply.ProtoReflect.Descriptor instead.
 func (*ReserveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{144}
+	return file_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ReserveReply) GetReservation() *Reservation {
@@ -10479,7 +10572,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10491,7 +10584,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10504,7 +10597,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{145}
+	return file_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RenewReservationRequest) GetCommand() uint64 {
@@ -10537,7 +10630,7 @@ type RenewReservationReply struct {
 
 func (x *RenewReservationReply) Reset() {
 	*x = RenewReservationReply{}
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10549,7 +10642,7 @@ func (x *RenewReservationReply) String() string {
 func (*RenewReservationReply) ProtoMessage() {}
 
 func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10562,7 +10655,7 @@ func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationReply.ProtoReflect.Descriptor instead.
 func (*RenewReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{146}
+	return file_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *RenewReservationReply) GetReservation() *Reservation {
@@ -10582,7 +10675,7 @@ type EndReservationRequest struct {
 
 func (x *EndReservationRequest) Reset() {
 	*x = EndReservationRequest{}
-	mi := &file_meta_proto_msgTypes[147]
+	mi := &file_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10594,7 +10687,7 @@ func (x *EndReservationRequest) String() string {
 func (*EndReservationRequest) ProtoMessage() {}
 
 func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[147]
+	mi := &file_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10607,7 +10700,7 @@ func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationRequest.ProtoReflect.Descriptor instead.
 func (*EndReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{147}
+	return file_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *EndReservationRequest) GetCommand() uint64 {
@@ -10632,7 +10725,7 @@ type EndReservationReply struct {
 
 func (x *EndReservationReply) Reset() {
 	*x = EndReservationReply{}
-	mi := &file_meta_proto_msgTypes[148]
+	mi := &file_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10644,7 +10737,7 @@ func (x *EndReservationReply) String() string {
 func (*EndReservationReply) ProtoMessage() {}
 
 func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[148]
+	mi := &file_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10657,7 +10750,7 @@ func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationReply.ProtoReflect.Descriptor instead.
 func (*EndReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{148}
+	return file_meta_proto_rawDescGZIP(), []int{149}
 }
 
 type ListReservationsRequest struct {
@@ -10669,7 +10762,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_meta_proto_msgTypes[149]
+	mi := &file_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10681,7 +10774,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[149]
+	mi := &file_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10694,7 +10787,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{149}
+	return file_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListReservationsRequest) GetJob() string {
@@ -10717,7 +10810,7 @@ type ListReservationsReply struct {
 
 func (x *ListReservationsReply) Reset() {
 	*x = ListReservationsReply{}
-	mi := &file_meta_proto_msgTypes[150]
+	mi := &file_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10729,7 +10822,7 @@ func (x *ListReservationsReply) String() string {
 func (*ListReservationsReply) ProtoMessage() {}
 
 func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[150]
+	mi := &file_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10742,7 +10835,7 @@ func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsReply.ProtoReflect.Descriptor instead.
 func (*ListReservationsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{150}
+	return file_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListReservationsReply) GetReservations() []*Reservation {
@@ -10791,7 +10884,7 @@ type FlattenVolumeRequest struct {
 
 func (x *FlattenVolumeRequest) Reset() {
 	*x = FlattenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[151]
+	mi := &file_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10803,7 +10896,7 @@ func (x *FlattenVolumeRequest) String() string {
 func (*FlattenVolumeRequest) ProtoMessage() {}
 
 func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[151]
+	mi := &file_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10816,7 +10909,7 @@ func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{151}
+	return file_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *FlattenVolumeRequest) GetTenant() string {
@@ -10849,7 +10942,7 @@ type FlattenVolumeReply struct {
 
 func (x *FlattenVolumeReply) Reset() {
 	*x = FlattenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[152]
+	mi := &file_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10861,7 +10954,7 @@ func (x *FlattenVolumeReply) String() string {
 func (*FlattenVolumeReply) ProtoMessage() {}
 
 func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[152]
+	mi := &file_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10874,7 +10967,7 @@ func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeReply.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{152}
+	return file_meta_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *FlattenVolumeReply) GetVolume() *Volume {
@@ -10895,7 +10988,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[153]
+	mi := &file_meta_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10907,7 +11000,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[153]
+	mi := &file_meta_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10920,7 +11013,7 @@ func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest_Item.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest_Item) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57, 0}
+	return file_meta_proto_rawDescGZIP(), []int{58, 0}
 }
 
 func (x *CreateSnapshotsRequest_Item) GetTenant() string {
@@ -11123,7 +11216,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
 	"\bwrite_ns\x18\x03 \x01(\x04R\awriteNs\x12\x1e\n" +
-	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xab\x03\n" +
+	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xe2\x03\n" +
 	"\x0eHeartbeatReply\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\x12\x1f\n" +
@@ -11138,7 +11231,9 @@ const file_meta_proto_rawDesc = "" +
 	"\vnow_unix_ms\x18\x1e \x01(\x03R\tnowUnixMs\x12%\n" +
 	"\x04jobs\x18\x1f \x03(\v2\x11.strake.v1.JobKeyR\x04jobs\x122\n" +
 	"\n" +
-	"job_shares\x18  \x03(\v2\x13.strake.v1.JobShareR\tjobShares\"i\n" +
+	"job_shares\x18  \x03(\v2\x13.strake.v1.JobShareR\tjobShares\x125\n" +
+	"\vflow_limits\x18! \x03(\v2\x14.strake.v1.FlowLimitR\n" +
+	"flowLimits\"i\n" +
 	"\rRefusedDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -11146,13 +11241,18 @@ const file_meta_proto_rawDesc = "" +
 	"\x04hint\x18\x04 \x01(\tR\x04hint\".\n" +
 	"\x04Rate\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x10\n" +
-	"\x03ops\x18\x02 \x01(\x03R\x03ops\"\xa5\x01\n" +
+	"\x03ops\x18\x02 \x01(\x03R\x03ops\"\xc3\x01\n" +
 	"\vClassDemand\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x14\n" +
 	"\x05class\x18\x02 \x01(\rR\x05class\x12'\n" +
 	"\x06wanted\x18\x03 \x01(\v2\x0f.strake.v1.RateR\x06wanted\x12'\n" +
 	"\x06served\x18\x04 \x01(\v2\x0f.strake.v1.RateR\x06served\x12\x16\n" +
-	"\x06tenant\x18\x05 \x01(\rR\x06tenant\"\xac\x01\n" +
+	"\x06tenant\x18\x05 \x01(\rR\x06tenant\x12\x1c\n" +
+	"\tthrottled\x18\x06 \x01(\bR\tthrottled\"`\n" +
+	"\tFlowLimit\x12\x14\n" +
+	"\x05class\x18\x01 \x01(\rR\x05class\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\rR\x06tenant\x12%\n" +
+	"\x05limit\x18\x03 \x01(\v2\x0f.strake.v1.RateR\x05limit\"\xac\x01\n" +
 	"\n" +
 	"ClassShare\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x14\n" +
@@ -11177,7 +11277,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
 	"\x04rate\x18\x02 \x01(\v2\x0f.strake.v1.RateR\x04rate\x12\x13\n" +
 	"\x05age_s\x18\x03 \x01(\x04R\x04ageS\x12\x10\n" +
-	"\x03how\x18\x04 \x01(\tR\x03how\"\xc1\x02\n" +
+	"\x03how\x18\x04 \x01(\tR\x03how\"\xdb\x02\n" +
 	"\bQosClass\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -11190,7 +11290,8 @@ const file_meta_proto_rawDesc = "" +
 	"\achanged\x18\t \x01(\x04R\achanged\x12\x18\n" +
 	"\abuiltin\x18\n" +
 	" \x01(\bR\abuiltin\x12\x12\n" +
-	"\x04dscp\x18\v \x01(\rR\x04dscp\"\x14\n" +
+	"\x04dscp\x18\v \x01(\rR\x04dscp\x12\x18\n" +
+	"\aenforce\x18\f \x01(\bR\aenforce\"\x14\n" +
 	"\x12ListServersRequest\"?\n" +
 	"\x10ListServersReply\x12+\n" +
 	"\aservers\x18\x01 \x03(\v2\x11.strake.v1.ServerR\aservers\"^\n" +
@@ -11795,13 +11896,14 @@ const file_meta_proto_rawDesc = "" +
 	"\x12ListClassesRequest\"[\n" +
 	"\x10ListClassesReply\x12-\n" +
 	"\aclasses\x18\x01 \x03(\v2\x13.strake.v1.QosClassR\aclasses\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\x87\x01\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xae\x01\n" +
 	"\x0fSetClassRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12)\n" +
 	"\x05class\x18\x02 \x01(\v2\x13.strake.v1.QosClassR\x05class\x12\x10\n" +
 	"\x03add\x18\x03 \x01(\bR\x03add\x12\x1d\n" +
 	"\n" +
-	"knows_dscp\x18\x1e \x01(\bR\tknowsDscp\":\n" +
+	"knows_dscp\x18\x1e \x01(\bR\tknowsDscp\x12%\n" +
+	"\x0estop_enforcing\x18\x1f \x01(\bR\rstopEnforcing\":\n" +
 	"\rSetClassReply\x12)\n" +
 	"\x05class\x18\x01 \x01(\v2\x13.strake.v1.QosClassR\x05class\"B\n" +
 	"\x12RemoveClassRequest\x12\x18\n" +
@@ -11942,7 +12044,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 154)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 155)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -11973,383 +12075,386 @@ var file_meta_proto_goTypes = []any{
 	(*RefusedDevice)(nil),               // 26: strake.v1.RefusedDevice
 	(*Rate)(nil),                        // 27: strake.v1.Rate
 	(*ClassDemand)(nil),                 // 28: strake.v1.ClassDemand
-	(*ClassShare)(nil),                  // 29: strake.v1.ClassShare
-	(*JobKey)(nil),                      // 30: strake.v1.JobKey
-	(*JobDemand)(nil),                   // 31: strake.v1.JobDemand
-	(*JobShare)(nil),                    // 32: strake.v1.JobShare
-	(*DeviceCapacity)(nil),              // 33: strake.v1.DeviceCapacity
-	(*QosClass)(nil),                    // 34: strake.v1.QosClass
-	(*ListServersRequest)(nil),          // 35: strake.v1.ListServersRequest
-	(*ListServersReply)(nil),            // 36: strake.v1.ListServersReply
-	(*OpenSessionRequest)(nil),          // 37: strake.v1.OpenSessionRequest
-	(*OpenSessionReply)(nil),            // 38: strake.v1.OpenSessionReply
-	(*KeepSessionRequest)(nil),          // 39: strake.v1.KeepSessionRequest
-	(*JobStall)(nil),                    // 40: strake.v1.JobStall
-	(*SessionEvent)(nil),                // 41: strake.v1.SessionEvent
-	(*KeepSessionReply)(nil),            // 42: strake.v1.KeepSessionReply
-	(*CloseSessionRequest)(nil),         // 43: strake.v1.CloseSessionRequest
-	(*CloseSessionReply)(nil),           // 44: strake.v1.CloseSessionReply
-	(*Volume)(nil),                      // 45: strake.v1.Volume
-	(*Loss)(nil),                        // 46: strake.v1.Loss
-	(*CreateVolumeRequest)(nil),         // 47: strake.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),           // 48: strake.v1.CreateVolumeReply
-	(*GetVolumeRequest)(nil),            // 49: strake.v1.GetVolumeRequest
-	(*GetVolumeReply)(nil),              // 50: strake.v1.GetVolumeReply
-	(*ListVolumesRequest)(nil),          // 51: strake.v1.ListVolumesRequest
-	(*ListVolumesReply)(nil),            // 52: strake.v1.ListVolumesReply
-	(*ResizeVolumeRequest)(nil),         // 53: strake.v1.ResizeVolumeRequest
-	(*ResizeVolumeReply)(nil),           // 54: strake.v1.ResizeVolumeReply
-	(*RemoveVolumeRequest)(nil),         // 55: strake.v1.RemoveVolumeRequest
-	(*RemoveVolumeReply)(nil),           // 56: strake.v1.RemoveVolumeReply
-	(*UndeleteVolumeRequest)(nil),       // 57: strake.v1.UndeleteVolumeRequest
-	(*UndeleteVolumeReply)(nil),         // 58: strake.v1.UndeleteVolumeReply
-	(*Snapshot)(nil),                    // 59: strake.v1.Snapshot
-	(*CreateSnapshotsRequest)(nil),      // 60: strake.v1.CreateSnapshotsRequest
-	(*CreateSnapshotsReply)(nil),        // 61: strake.v1.CreateSnapshotsReply
-	(*AnswerBarrierRequest)(nil),        // 62: strake.v1.AnswerBarrierRequest
-	(*AnswerBarrierReply)(nil),          // 63: strake.v1.AnswerBarrierReply
-	(*ListSnapshotsRequest)(nil),        // 64: strake.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),          // 65: strake.v1.ListSnapshotsReply
-	(*GetSnapshotRequest)(nil),          // 66: strake.v1.GetSnapshotRequest
-	(*GetSnapshotReply)(nil),            // 67: strake.v1.GetSnapshotReply
-	(*RemoveSnapshotRequest)(nil),       // 68: strake.v1.RemoveSnapshotRequest
-	(*RemoveSnapshotReply)(nil),         // 69: strake.v1.RemoveSnapshotReply
-	(*OpenSnapshotRequest)(nil),         // 70: strake.v1.OpenSnapshotRequest
-	(*OpenSnapshotReply)(nil),           // 71: strake.v1.OpenSnapshotReply
-	(*CloseSnapshotRequest)(nil),        // 72: strake.v1.CloseSnapshotRequest
-	(*CloseSnapshotReply)(nil),          // 73: strake.v1.CloseSnapshotReply
-	(*CloneVolumeRequest)(nil),          // 74: strake.v1.CloneVolumeRequest
-	(*CloneVolumeReply)(nil),            // 75: strake.v1.CloneVolumeReply
-	(*RollbackVolumeRequest)(nil),       // 76: strake.v1.RollbackVolumeRequest
-	(*RollbackVolumeReply)(nil),         // 77: strake.v1.RollbackVolumeReply
-	(*HoldTagRequest)(nil),              // 78: strake.v1.HoldTagRequest
-	(*HoldTagReply)(nil),                // 79: strake.v1.HoldTagReply
-	(*MarkTagReadyRequest)(nil),         // 80: strake.v1.MarkTagReadyRequest
-	(*MarkTagReadyReply)(nil),           // 81: strake.v1.MarkTagReadyReply
-	(*Placement)(nil),                   // 82: strake.v1.Placement
-	(*Segment)(nil),                     // 83: strake.v1.Segment
-	(*ServerAddress)(nil),               // 84: strake.v1.ServerAddress
-	(*Root)(nil),                        // 85: strake.v1.Root
-	(*Cut)(nil),                         // 86: strake.v1.Cut
-	(*OpenVolumeRequest)(nil),           // 87: strake.v1.OpenVolumeRequest
-	(*OpenVolumeReply)(nil),             // 88: strake.v1.OpenVolumeReply
-	(*Ancestor)(nil),                    // 89: strake.v1.Ancestor
-	(*AcquireLeaseRequest)(nil),         // 90: strake.v1.AcquireLeaseRequest
-	(*AcquireLeaseReply)(nil),           // 91: strake.v1.AcquireLeaseReply
-	(*ReleaseLeaseRequest)(nil),         // 92: strake.v1.ReleaseLeaseRequest
-	(*ReleaseLeaseReply)(nil),           // 93: strake.v1.ReleaseLeaseReply
-	(*AllocateSegmentsRequest)(nil),     // 94: strake.v1.AllocateSegmentsRequest
-	(*AllocateSegmentsReply)(nil),       // 95: strake.v1.AllocateSegmentsReply
-	(*SealSegmentsRequest)(nil),         // 96: strake.v1.SealSegmentsRequest
-	(*SealSegmentsReply)(nil),           // 97: strake.v1.SealSegmentsReply
-	(*CloseEpochRequest)(nil),           // 98: strake.v1.CloseEpochRequest
-	(*CloseEpochReply)(nil),             // 99: strake.v1.CloseEpochReply
-	(*RecordRootRequest)(nil),           // 100: strake.v1.RecordRootRequest
-	(*Compaction)(nil),                  // 101: strake.v1.Compaction
-	(*SnapshotMap)(nil),                 // 102: strake.v1.SnapshotMap
-	(*RecordRootReply)(nil),             // 103: strake.v1.RecordRootReply
-	(*RequestMoveRequest)(nil),          // 104: strake.v1.RequestMoveRequest
-	(*RequestMoveReply)(nil),            // 105: strake.v1.RequestMoveReply
-	(*GetSegmentsRequest)(nil),          // 106: strake.v1.GetSegmentsRequest
-	(*GetSegmentsReply)(nil),            // 107: strake.v1.GetSegmentsReply
-	(*ListSegmentsRequest)(nil),         // 108: strake.v1.ListSegmentsRequest
-	(*ListSegmentsReply)(nil),           // 109: strake.v1.ListSegmentsReply
-	(*ShardReport)(nil),                 // 110: strake.v1.ShardReport
-	(*DeviceReport)(nil),                // 111: strake.v1.DeviceReport
-	(*ReportShardsRequest)(nil),         // 112: strake.v1.ReportShardsRequest
-	(*ReportShardsReply)(nil),           // 113: strake.v1.ReportShardsReply
-	(*CheckShardsRequest)(nil),          // 114: strake.v1.CheckShardsRequest
-	(*CheckShardsReply)(nil),            // 115: strake.v1.CheckShardsReply
-	(*StrayShard)(nil),                  // 116: strake.v1.StrayShard
-	(*OfferShardRequest)(nil),           // 117: strake.v1.OfferShardRequest
-	(*OfferShardReply)(nil),             // 118: strake.v1.OfferShardReply
-	(*ExplainVolumeRequest)(nil),        // 119: strake.v1.ExplainVolumeRequest
-	(*ExplainVolumeReply)(nil),          // 120: strake.v1.ExplainVolumeReply
-	(*Finding)(nil),                     // 121: strake.v1.Finding
-	(*Blocked)(nil),                     // 122: strake.v1.Blocked
-	(*ReportBlockedRequest)(nil),        // 123: strake.v1.ReportBlockedRequest
-	(*ReportBlockedReply)(nil),          // 124: strake.v1.ReportBlockedReply
-	(*BackupRequest)(nil),               // 125: strake.v1.BackupRequest
-	(*BackupPart)(nil),                  // 126: strake.v1.BackupPart
-	(*RebuildStatusRequest)(nil),        // 127: strake.v1.RebuildStatusRequest
-	(*RebuildStatusReply)(nil),          // 128: strake.v1.RebuildStatusReply
-	(*RebalanceRequest)(nil),            // 129: strake.v1.RebalanceRequest
-	(*RebalanceReply)(nil),              // 130: strake.v1.RebalanceReply
-	(*DeviceFill)(nil),                  // 131: strake.v1.DeviceFill
-	(*ChangeDevicesRequest)(nil),        // 132: strake.v1.ChangeDevicesRequest
-	(*ChangeDevicesReply)(nil),          // 133: strake.v1.ChangeDevicesReply
-	(*RemoveServerRequest)(nil),         // 134: strake.v1.RemoveServerRequest
-	(*RemoveServerReply)(nil),           // 135: strake.v1.RemoveServerReply
-	(*ListEventsRequest)(nil),           // 136: strake.v1.ListEventsRequest
-	(*ListEventsReply)(nil),             // 137: strake.v1.ListEventsReply
-	(*Event)(nil),                       // 138: strake.v1.Event
-	(*ListClassesRequest)(nil),          // 139: strake.v1.ListClassesRequest
-	(*ListClassesReply)(nil),            // 140: strake.v1.ListClassesReply
-	(*SetClassRequest)(nil),             // 141: strake.v1.SetClassRequest
-	(*SetClassReply)(nil),               // 142: strake.v1.SetClassReply
-	(*RemoveClassRequest)(nil),          // 143: strake.v1.RemoveClassRequest
-	(*RemoveClassReply)(nil),            // 144: strake.v1.RemoveClassReply
-	(*Reservation)(nil),                 // 145: strake.v1.Reservation
-	(*ReserveRequest)(nil),              // 146: strake.v1.ReserveRequest
-	(*ReserveReply)(nil),                // 147: strake.v1.ReserveReply
-	(*RenewReservationRequest)(nil),     // 148: strake.v1.RenewReservationRequest
-	(*RenewReservationReply)(nil),       // 149: strake.v1.RenewReservationReply
-	(*EndReservationRequest)(nil),       // 150: strake.v1.EndReservationRequest
-	(*EndReservationReply)(nil),         // 151: strake.v1.EndReservationReply
-	(*ListReservationsRequest)(nil),     // 152: strake.v1.ListReservationsRequest
-	(*ListReservationsReply)(nil),       // 153: strake.v1.ListReservationsReply
-	(*FlattenVolumeRequest)(nil),        // 154: strake.v1.FlattenVolumeRequest
-	(*FlattenVolumeReply)(nil),          // 155: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 156: strake.v1.CreateSnapshotsRequest.Item
-	(*ErrorDetail)(nil),                 // 157: strake.v1.ErrorDetail
-	(*Geometry)(nil),                    // 158: strake.v1.Geometry
-	(*Seal)(nil),                        // 159: strake.v1.Seal
-	(*ShardRef)(nil),                    // 160: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 161: strake.v1.ShardSeal
+	(*FlowLimit)(nil),                   // 29: strake.v1.FlowLimit
+	(*ClassShare)(nil),                  // 30: strake.v1.ClassShare
+	(*JobKey)(nil),                      // 31: strake.v1.JobKey
+	(*JobDemand)(nil),                   // 32: strake.v1.JobDemand
+	(*JobShare)(nil),                    // 33: strake.v1.JobShare
+	(*DeviceCapacity)(nil),              // 34: strake.v1.DeviceCapacity
+	(*QosClass)(nil),                    // 35: strake.v1.QosClass
+	(*ListServersRequest)(nil),          // 36: strake.v1.ListServersRequest
+	(*ListServersReply)(nil),            // 37: strake.v1.ListServersReply
+	(*OpenSessionRequest)(nil),          // 38: strake.v1.OpenSessionRequest
+	(*OpenSessionReply)(nil),            // 39: strake.v1.OpenSessionReply
+	(*KeepSessionRequest)(nil),          // 40: strake.v1.KeepSessionRequest
+	(*JobStall)(nil),                    // 41: strake.v1.JobStall
+	(*SessionEvent)(nil),                // 42: strake.v1.SessionEvent
+	(*KeepSessionReply)(nil),            // 43: strake.v1.KeepSessionReply
+	(*CloseSessionRequest)(nil),         // 44: strake.v1.CloseSessionRequest
+	(*CloseSessionReply)(nil),           // 45: strake.v1.CloseSessionReply
+	(*Volume)(nil),                      // 46: strake.v1.Volume
+	(*Loss)(nil),                        // 47: strake.v1.Loss
+	(*CreateVolumeRequest)(nil),         // 48: strake.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),           // 49: strake.v1.CreateVolumeReply
+	(*GetVolumeRequest)(nil),            // 50: strake.v1.GetVolumeRequest
+	(*GetVolumeReply)(nil),              // 51: strake.v1.GetVolumeReply
+	(*ListVolumesRequest)(nil),          // 52: strake.v1.ListVolumesRequest
+	(*ListVolumesReply)(nil),            // 53: strake.v1.ListVolumesReply
+	(*ResizeVolumeRequest)(nil),         // 54: strake.v1.ResizeVolumeRequest
+	(*ResizeVolumeReply)(nil),           // 55: strake.v1.ResizeVolumeReply
+	(*RemoveVolumeRequest)(nil),         // 56: strake.v1.RemoveVolumeRequest
+	(*RemoveVolumeReply)(nil),           // 57: strake.v1.RemoveVolumeReply
+	(*UndeleteVolumeRequest)(nil),       // 58: strake.v1.UndeleteVolumeRequest
+	(*UndeleteVolumeReply)(nil),         // 59: strake.v1.UndeleteVolumeReply
+	(*Snapshot)(nil),                    // 60: strake.v1.Snapshot
+	(*CreateSnapshotsRequest)(nil),      // 61: strake.v1.CreateSnapshotsRequest
+	(*CreateSnapshotsReply)(nil),        // 62: strake.v1.CreateSnapshotsReply
+	(*AnswerBarrierRequest)(nil),        // 63: strake.v1.AnswerBarrierRequest
+	(*AnswerBarrierReply)(nil),          // 64: strake.v1.AnswerBarrierReply
+	(*ListSnapshotsRequest)(nil),        // 65: strake.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),          // 66: strake.v1.ListSnapshotsReply
+	(*GetSnapshotRequest)(nil),          // 67: strake.v1.GetSnapshotRequest
+	(*GetSnapshotReply)(nil),            // 68: strake.v1.GetSnapshotReply
+	(*RemoveSnapshotRequest)(nil),       // 69: strake.v1.RemoveSnapshotRequest
+	(*RemoveSnapshotReply)(nil),         // 70: strake.v1.RemoveSnapshotReply
+	(*OpenSnapshotRequest)(nil),         // 71: strake.v1.OpenSnapshotRequest
+	(*OpenSnapshotReply)(nil),           // 72: strake.v1.OpenSnapshotReply
+	(*CloseSnapshotRequest)(nil),        // 73: strake.v1.CloseSnapshotRequest
+	(*CloseSnapshotReply)(nil),          // 74: strake.v1.CloseSnapshotReply
+	(*CloneVolumeRequest)(nil),          // 75: strake.v1.CloneVolumeRequest
+	(*CloneVolumeReply)(nil),            // 76: strake.v1.CloneVolumeReply
+	(*RollbackVolumeRequest)(nil),       // 77: strake.v1.RollbackVolumeRequest
+	(*RollbackVolumeReply)(nil),         // 78: strake.v1.RollbackVolumeReply
+	(*HoldTagRequest)(nil),              // 79: strake.v1.HoldTagRequest
+	(*HoldTagReply)(nil),                // 80: strake.v1.HoldTagReply
+	(*MarkTagReadyRequest)(nil),         // 81: strake.v1.MarkTagReadyRequest
+	(*MarkTagReadyReply)(nil),           // 82: strake.v1.MarkTagReadyReply
+	(*Placement)(nil),                   // 83: strake.v1.Placement
+	(*Segment)(nil),                     // 84: strake.v1.Segment
+	(*ServerAddress)(nil),               // 85: strake.v1.ServerAddress
+	(*Root)(nil),                        // 86: strake.v1.Root
+	(*Cut)(nil),                         // 87: strake.v1.Cut
+	(*OpenVolumeRequest)(nil),           // 88: strake.v1.OpenVolumeRequest
+	(*OpenVolumeReply)(nil),             // 89: strake.v1.OpenVolumeReply
+	(*Ancestor)(nil),                    // 90: strake.v1.Ancestor
+	(*AcquireLeaseRequest)(nil),         // 91: strake.v1.AcquireLeaseRequest
+	(*AcquireLeaseReply)(nil),           // 92: strake.v1.AcquireLeaseReply
+	(*ReleaseLeaseRequest)(nil),         // 93: strake.v1.ReleaseLeaseRequest
+	(*ReleaseLeaseReply)(nil),           // 94: strake.v1.ReleaseLeaseReply
+	(*AllocateSegmentsRequest)(nil),     // 95: strake.v1.AllocateSegmentsRequest
+	(*AllocateSegmentsReply)(nil),       // 96: strake.v1.AllocateSegmentsReply
+	(*SealSegmentsRequest)(nil),         // 97: strake.v1.SealSegmentsRequest
+	(*SealSegmentsReply)(nil),           // 98: strake.v1.SealSegmentsReply
+	(*CloseEpochRequest)(nil),           // 99: strake.v1.CloseEpochRequest
+	(*CloseEpochReply)(nil),             // 100: strake.v1.CloseEpochReply
+	(*RecordRootRequest)(nil),           // 101: strake.v1.RecordRootRequest
+	(*Compaction)(nil),                  // 102: strake.v1.Compaction
+	(*SnapshotMap)(nil),                 // 103: strake.v1.SnapshotMap
+	(*RecordRootReply)(nil),             // 104: strake.v1.RecordRootReply
+	(*RequestMoveRequest)(nil),          // 105: strake.v1.RequestMoveRequest
+	(*RequestMoveReply)(nil),            // 106: strake.v1.RequestMoveReply
+	(*GetSegmentsRequest)(nil),          // 107: strake.v1.GetSegmentsRequest
+	(*GetSegmentsReply)(nil),            // 108: strake.v1.GetSegmentsReply
+	(*ListSegmentsRequest)(nil),         // 109: strake.v1.ListSegmentsRequest
+	(*ListSegmentsReply)(nil),           // 110: strake.v1.ListSegmentsReply
+	(*ShardReport)(nil),                 // 111: strake.v1.ShardReport
+	(*DeviceReport)(nil),                // 112: strake.v1.DeviceReport
+	(*ReportShardsRequest)(nil),         // 113: strake.v1.ReportShardsRequest
+	(*ReportShardsReply)(nil),           // 114: strake.v1.ReportShardsReply
+	(*CheckShardsRequest)(nil),          // 115: strake.v1.CheckShardsRequest
+	(*CheckShardsReply)(nil),            // 116: strake.v1.CheckShardsReply
+	(*StrayShard)(nil),                  // 117: strake.v1.StrayShard
+	(*OfferShardRequest)(nil),           // 118: strake.v1.OfferShardRequest
+	(*OfferShardReply)(nil),             // 119: strake.v1.OfferShardReply
+	(*ExplainVolumeRequest)(nil),        // 120: strake.v1.ExplainVolumeRequest
+	(*ExplainVolumeReply)(nil),          // 121: strake.v1.ExplainVolumeReply
+	(*Finding)(nil),                     // 122: strake.v1.Finding
+	(*Blocked)(nil),                     // 123: strake.v1.Blocked
+	(*ReportBlockedRequest)(nil),        // 124: strake.v1.ReportBlockedRequest
+	(*ReportBlockedReply)(nil),          // 125: strake.v1.ReportBlockedReply
+	(*BackupRequest)(nil),               // 126: strake.v1.BackupRequest
+	(*BackupPart)(nil),                  // 127: strake.v1.BackupPart
+	(*RebuildStatusRequest)(nil),        // 128: strake.v1.RebuildStatusRequest
+	(*RebuildStatusReply)(nil),          // 129: strake.v1.RebuildStatusReply
+	(*RebalanceRequest)(nil),            // 130: strake.v1.RebalanceRequest
+	(*RebalanceReply)(nil),              // 131: strake.v1.RebalanceReply
+	(*DeviceFill)(nil),                  // 132: strake.v1.DeviceFill
+	(*ChangeDevicesRequest)(nil),        // 133: strake.v1.ChangeDevicesRequest
+	(*ChangeDevicesReply)(nil),          // 134: strake.v1.ChangeDevicesReply
+	(*RemoveServerRequest)(nil),         // 135: strake.v1.RemoveServerRequest
+	(*RemoveServerReply)(nil),           // 136: strake.v1.RemoveServerReply
+	(*ListEventsRequest)(nil),           // 137: strake.v1.ListEventsRequest
+	(*ListEventsReply)(nil),             // 138: strake.v1.ListEventsReply
+	(*Event)(nil),                       // 139: strake.v1.Event
+	(*ListClassesRequest)(nil),          // 140: strake.v1.ListClassesRequest
+	(*ListClassesReply)(nil),            // 141: strake.v1.ListClassesReply
+	(*SetClassRequest)(nil),             // 142: strake.v1.SetClassRequest
+	(*SetClassReply)(nil),               // 143: strake.v1.SetClassReply
+	(*RemoveClassRequest)(nil),          // 144: strake.v1.RemoveClassRequest
+	(*RemoveClassReply)(nil),            // 145: strake.v1.RemoveClassReply
+	(*Reservation)(nil),                 // 146: strake.v1.Reservation
+	(*ReserveRequest)(nil),              // 147: strake.v1.ReserveRequest
+	(*ReserveReply)(nil),                // 148: strake.v1.ReserveReply
+	(*RenewReservationRequest)(nil),     // 149: strake.v1.RenewReservationRequest
+	(*RenewReservationReply)(nil),       // 150: strake.v1.RenewReservationReply
+	(*EndReservationRequest)(nil),       // 151: strake.v1.EndReservationRequest
+	(*EndReservationReply)(nil),         // 152: strake.v1.EndReservationReply
+	(*ListReservationsRequest)(nil),     // 153: strake.v1.ListReservationsRequest
+	(*ListReservationsReply)(nil),       // 154: strake.v1.ListReservationsReply
+	(*FlattenVolumeRequest)(nil),        // 155: strake.v1.FlattenVolumeRequest
+	(*FlattenVolumeReply)(nil),          // 156: strake.v1.FlattenVolumeReply
+	(*CreateSnapshotsRequest_Item)(nil), // 157: strake.v1.CreateSnapshotsRequest.Item
+	(*ErrorDetail)(nil),                 // 158: strake.v1.ErrorDetail
+	(*Geometry)(nil),                    // 159: strake.v1.Geometry
+	(*Seal)(nil),                        // 160: strake.v1.Seal
+	(*ShardRef)(nil),                    // 161: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 162: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	8,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
 	6,   // 1: strake.v1.StatusReply.tiers:type_name -> strake.v1.TierStatus
-	33,  // 2: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
+	34,  // 2: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
 	14,  // 3: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
 	13,  // 4: strake.v1.Server.devices:type_name -> strake.v1.Device
 	18,  // 5: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
 	20,  // 6: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
-	157, // 7: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
+	158, // 7: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
 	13,  // 8: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
 	13,  // 9: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
 	13,  // 10: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
 	28,  // 11: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
-	33,  // 12: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
+	34,  // 12: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
 	24,  // 13: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
 	15,  // 14: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
-	31,  // 15: strake.v1.HeartbeatRequest.job_demands:type_name -> strake.v1.JobDemand
-	34,  // 16: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
-	29,  // 17: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
+	32,  // 15: strake.v1.HeartbeatRequest.job_demands:type_name -> strake.v1.JobDemand
+	35,  // 16: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
+	30,  // 17: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
 	26,  // 18: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
-	30,  // 19: strake.v1.HeartbeatReply.jobs:type_name -> strake.v1.JobKey
-	32,  // 20: strake.v1.HeartbeatReply.job_shares:type_name -> strake.v1.JobShare
-	27,  // 21: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
-	27,  // 22: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
-	27,  // 23: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
-	27,  // 24: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
-	30,  // 25: strake.v1.JobDemand.key:type_name -> strake.v1.JobKey
-	27,  // 26: strake.v1.JobDemand.wanted:type_name -> strake.v1.Rate
-	27,  // 27: strake.v1.JobDemand.served:type_name -> strake.v1.Rate
-	30,  // 28: strake.v1.JobShare.key:type_name -> strake.v1.JobKey
-	27,  // 29: strake.v1.JobShare.reservation:type_name -> strake.v1.Rate
-	27,  // 30: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
-	27,  // 31: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
-	27,  // 32: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
-	16,  // 33: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
-	40,  // 34: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
-	0,   // 35: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
-	41,  // 36: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	40,  // 37: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
-	158, // 38: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
-	46,  // 39: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	158, // 40: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	45,  // 41: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	45,  // 42: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	45,  // 43: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	45,  // 44: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	45,  // 45: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	156, // 46: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	59,  // 47: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	59,  // 48: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	59,  // 49: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	59,  // 50: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
-	88,  // 51: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	59,  // 52: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	45,  // 53: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	45,  // 54: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	59,  // 55: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	59,  // 56: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	158, // 57: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	82,  // 58: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	159, // 59: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	45,  // 60: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	85,  // 61: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	86,  // 62: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	83,  // 63: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	84,  // 64: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	89,  // 65: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	83,  // 66: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	88,  // 67: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	83,  // 68: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	84,  // 69: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	159, // 70: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	159, // 71: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	85,  // 72: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	159, // 73: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	101, // 74: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
-	159, // 75: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
-	159, // 76: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
-	159, // 77: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
-	102, // 78: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
-	83,  // 79: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	84,  // 80: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	83,  // 81: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	84,  // 82: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	160, // 83: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	110, // 84: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	111, // 85: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	160, // 86: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	160, // 87: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	160, // 88: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	160, // 89: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	116, // 90: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	160, // 91: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	161, // 92: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	116, // 93: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	45,  // 94: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	121, // 95: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	122, // 96: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 97: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	131, // 98: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 99: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	138, // 100: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	34,  // 101: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	34,  // 102: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	34,  // 103: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	27,  // 104: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	27,  // 105: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	27,  // 106: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
-	145, // 107: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	145, // 108: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	27,  // 109: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	27,  // 110: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	27,  // 111: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	33,  // 112: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	145, // 113: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	145, // 114: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	27,  // 115: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	33,  // 116: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	27,  // 117: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	45,  // 118: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 119: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 120: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 121: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 122: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 123: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 124: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 125: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	35,  // 126: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	37,  // 127: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	39,  // 128: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	43,  // 129: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	47,  // 130: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	49,  // 131: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	51,  // 132: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	53,  // 133: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	55,  // 134: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	57,  // 135: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	60,  // 136: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	62,  // 137: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	64,  // 138: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	66,  // 139: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	68,  // 140: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	70,  // 141: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	72,  // 142: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	74,  // 143: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	76,  // 144: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	154, // 145: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	78,  // 146: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	80,  // 147: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	87,  // 148: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	90,  // 149: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	92,  // 150: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	94,  // 151: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	96,  // 152: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	98,  // 153: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	100, // 154: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	104, // 155: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	106, // 156: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	108, // 157: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	112, // 158: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	114, // 159: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	117, // 160: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	127, // 161: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	129, // 162: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	132, // 163: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	134, // 164: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	132, // 165: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	134, // 166: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	136, // 167: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	139, // 168: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	141, // 169: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	143, // 170: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	146, // 171: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	148, // 172: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	150, // 173: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	152, // 174: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	119, // 175: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	123, // 176: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	125, // 177: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 178: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 179: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 180: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 181: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 182: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 183: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	25,  // 184: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	36,  // 185: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	38,  // 186: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	42,  // 187: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	44,  // 188: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	48,  // 189: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	50,  // 190: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	52,  // 191: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	54,  // 192: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	56,  // 193: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	58,  // 194: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	61,  // 195: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	63,  // 196: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	65,  // 197: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	67,  // 198: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	69,  // 199: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	71,  // 200: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	73,  // 201: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	75,  // 202: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	77,  // 203: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	155, // 204: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	79,  // 205: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	81,  // 206: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	88,  // 207: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	91,  // 208: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	93,  // 209: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	95,  // 210: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	97,  // 211: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	99,  // 212: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	103, // 213: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	105, // 214: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	107, // 215: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	109, // 216: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	113, // 217: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	115, // 218: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	118, // 219: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	128, // 220: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	130, // 221: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	133, // 222: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	135, // 223: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	133, // 224: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	135, // 225: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	137, // 226: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	140, // 227: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	142, // 228: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	144, // 229: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	147, // 230: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	149, // 231: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	151, // 232: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	153, // 233: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	120, // 234: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	124, // 235: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	126, // 236: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	178, // [178:237] is the sub-list for method output_type
-	119, // [119:178] is the sub-list for method input_type
-	119, // [119:119] is the sub-list for extension type_name
-	119, // [119:119] is the sub-list for extension extendee
-	0,   // [0:119] is the sub-list for field type_name
+	31,  // 19: strake.v1.HeartbeatReply.jobs:type_name -> strake.v1.JobKey
+	33,  // 20: strake.v1.HeartbeatReply.job_shares:type_name -> strake.v1.JobShare
+	29,  // 21: strake.v1.HeartbeatReply.flow_limits:type_name -> strake.v1.FlowLimit
+	27,  // 22: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
+	27,  // 23: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
+	27,  // 24: strake.v1.FlowLimit.limit:type_name -> strake.v1.Rate
+	27,  // 25: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
+	27,  // 26: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
+	31,  // 27: strake.v1.JobDemand.key:type_name -> strake.v1.JobKey
+	27,  // 28: strake.v1.JobDemand.wanted:type_name -> strake.v1.Rate
+	27,  // 29: strake.v1.JobDemand.served:type_name -> strake.v1.Rate
+	31,  // 30: strake.v1.JobShare.key:type_name -> strake.v1.JobKey
+	27,  // 31: strake.v1.JobShare.reservation:type_name -> strake.v1.Rate
+	27,  // 32: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
+	27,  // 33: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
+	27,  // 34: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
+	16,  // 35: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
+	41,  // 36: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
+	0,   // 37: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
+	42,  // 38: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
+	41,  // 39: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
+	159, // 40: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	47,  // 41: strake.v1.Volume.losses:type_name -> strake.v1.Loss
+	159, // 42: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	46,  // 43: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	46,  // 44: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	46,  // 45: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	46,  // 46: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	46,  // 47: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	157, // 48: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	60,  // 49: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	60,  // 50: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	60,  // 51: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	60,  // 52: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	89,  // 53: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	60,  // 54: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	46,  // 55: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	46,  // 56: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	60,  // 57: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	60,  // 58: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	159, // 59: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	83,  // 60: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	160, // 61: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	46,  // 62: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	86,  // 63: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	87,  // 64: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	84,  // 65: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	85,  // 66: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	90,  // 67: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	84,  // 68: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	89,  // 69: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	84,  // 70: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	85,  // 71: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	160, // 72: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	160, // 73: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	86,  // 74: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	160, // 75: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	102, // 76: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
+	160, // 77: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
+	160, // 78: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
+	160, // 79: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
+	103, // 80: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
+	84,  // 81: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	85,  // 82: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	84,  // 83: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	85,  // 84: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	161, // 85: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	111, // 86: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	112, // 87: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	161, // 88: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	161, // 89: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	161, // 90: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	161, // 91: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	117, // 92: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	161, // 93: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	162, // 94: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	117, // 95: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	46,  // 96: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	122, // 97: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	123, // 98: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 99: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	132, // 100: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 101: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	139, // 102: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	35,  // 103: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	35,  // 104: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	35,  // 105: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	27,  // 106: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	27,  // 107: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	27,  // 108: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	146, // 109: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	146, // 110: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	27,  // 111: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	27,  // 112: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	27,  // 113: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	34,  // 114: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	146, // 115: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	146, // 116: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	27,  // 117: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	34,  // 118: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	27,  // 119: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	46,  // 120: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 121: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 122: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 123: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 124: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 125: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 126: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 127: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	36,  // 128: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	38,  // 129: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	40,  // 130: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	44,  // 131: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	48,  // 132: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	50,  // 133: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	52,  // 134: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	54,  // 135: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	56,  // 136: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	58,  // 137: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	61,  // 138: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	63,  // 139: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	65,  // 140: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	67,  // 141: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	69,  // 142: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	71,  // 143: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	73,  // 144: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	75,  // 145: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	77,  // 146: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	155, // 147: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	79,  // 148: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	81,  // 149: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	88,  // 150: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	91,  // 151: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	93,  // 152: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	95,  // 153: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	97,  // 154: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	99,  // 155: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	101, // 156: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	105, // 157: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	107, // 158: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	109, // 159: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	113, // 160: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	115, // 161: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	118, // 162: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	128, // 163: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	130, // 164: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	133, // 165: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	135, // 166: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	133, // 167: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	135, // 168: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	137, // 169: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	140, // 170: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	142, // 171: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	144, // 172: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	147, // 173: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	149, // 174: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	151, // 175: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	153, // 176: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	120, // 177: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	124, // 178: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	126, // 179: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 180: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 181: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 182: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 183: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 184: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 185: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	25,  // 186: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	37,  // 187: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	39,  // 188: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	43,  // 189: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	45,  // 190: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	49,  // 191: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	51,  // 192: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	53,  // 193: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	55,  // 194: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	57,  // 195: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	59,  // 196: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	62,  // 197: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	64,  // 198: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	66,  // 199: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	68,  // 200: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	70,  // 201: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	72,  // 202: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	74,  // 203: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	76,  // 204: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	78,  // 205: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	156, // 206: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	80,  // 207: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	82,  // 208: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	89,  // 209: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	92,  // 210: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	94,  // 211: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	96,  // 212: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	98,  // 213: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	100, // 214: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	104, // 215: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	106, // 216: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	108, // 217: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	110, // 218: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	114, // 219: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	116, // 220: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	119, // 221: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	129, // 222: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	131, // 223: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	134, // 224: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	136, // 225: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	134, // 226: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	136, // 227: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	138, // 228: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	141, // 229: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	143, // 230: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	145, // 231: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	148, // 232: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	150, // 233: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	152, // 234: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	154, // 235: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	121, // 236: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	125, // 237: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	127, // 238: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	180, // [180:239] is the sub-list for method output_type
+	121, // [121:180] is the sub-list for method input_type
+	121, // [121:121] is the sub-list for extension type_name
+	121, // [121:121] is the sub-list for extension extendee
+	0,   // [0:121] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -12364,7 +12469,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   154,
+			NumMessages:   155,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

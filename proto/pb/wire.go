@@ -28,6 +28,7 @@ var reports = map[string]bool{
 	Meta_Peek_FullMethodName: true, Meta_RegisterServer_FullMethodName: true, Meta_Heartbeat_FullMethodName: true,
 	Meta_CheckDevices_FullMethodName: true, Meta_OpenSession_FullMethodName: true, Meta_KeepSession_FullMethodName: true,
 	Meta_ReportShards_FullMethodName: true, Meta_ReportBlocked_FullMethodName: true, Space_ReportSpace_FullMethodName: true,
+	Objectives_ReportLatency_FullMethodName: true,
 }
 
 // CallOptions have every call of a connection name this program's version, and the cell

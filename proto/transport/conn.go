@@ -43,6 +43,7 @@ type conn struct {
 	send      sender
 	recv      receiver
 	presented presented
+	late      lateReplies
 
 	mu       sync.Mutex
 	err      error       // why it ended; guarded by mu, as is all to the blank line
@@ -97,7 +98,7 @@ func (c *conn) Submit(call *Call) error {
 		c.mu.Unlock()
 		return err
 	}
-	f.call, f.out, f.in = call, out, in
+	f.call, f.out, f.in, f.start = call, out, in, c.late.start()
 	f.state.Store(waiting)
 	call.Err, call.ReplyMeta = nil, call.ReplyMeta[:0]
 	c.queue = append(c.queue, f)

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"sync/atomic"
+	"time"
 
 	"strake/proto/frame"
 )
@@ -16,9 +17,10 @@ const (
 // flight is a connection's side of one call. It stays with its Call, so that a
 // Call that is used again needs no new one.
 type flight struct {
-	call    *Call  // nil once canceled; changes under all three locks of the connection
-	id      uint64 // guarded by conn.mu
-	out, in int    // payload bytes it has in flight; fixed while it flies
+	call    *Call     // nil once canceled; changes under all three locks of the connection
+	id      uint64    // guarded by conn.mu
+	out, in int       // payload bytes it has in flight; fixed while it flies
+	start   time.Time // see lateReplies; guarded by conn.mu
 
 	state  atomic.Uint32 // rises under sender.mu
 	header [frame.HeaderLen]byte

@@ -160,6 +160,7 @@ func (c *conn) begin(f *flight, reply *frame.Reply, meta []byte) error {
 // finish ends a call whose reply is complete.
 func (c *conn) finish(f *flight, reply *frame.Reply) {
 	c.mu.Lock()
+	c.late.replied(f.start, reply.Objective)
 	call := c.take(f)
 	c.mu.Unlock()
 	c.counters.calls.Add(1)

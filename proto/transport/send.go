@@ -150,6 +150,7 @@ func (c *conn) refill() bool {
 	}
 	c.mu.Unlock()
 	for _, f := range s.batch {
+		f.call.Request.Late = c.late.take()
 		f.encode()
 		f.state.Store(sending)
 	}

@@ -54,7 +54,7 @@ type Flusher interface {
 // after Done it may be used again (which saves its allocation).
 type Call struct {
 	// Set by the caller.
-	Request frame.Request // ID, Meta, Payload are set by the connection
+	Request frame.Request // ID, Late, Meta, Payload are set by the connection
 	Meta    []byte        // encoded body
 	Payload [][]byte      // sent after meta; not changed until Done
 	Into    [][]byte      // the reply's payload goes here; its length must match unless it is an error

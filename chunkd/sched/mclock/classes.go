@@ -104,7 +104,7 @@ func (c *Core) newFlow(now time.Duration, k Key) *flow {
 		c.stat.refused++
 		return nil
 	}
-	f := &flow{key: k, params: c.ParamsOf(k), limit: tag{now, now}, idleSince: now - slack - 1, throttledFrom: -1, jobs: heap{which: byTurn}}
+	f := &flow{key: k, params: c.ParamsOf(k), limit: tag{now, now}, paced: unpaced, idleSince: now - slack - 1, throttledFrom: -1, jobs: heap{which: byTurn}}
 	c.flows[k] = f
 	c.order = append(c.order, f)
 	return f

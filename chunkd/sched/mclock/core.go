@@ -62,6 +62,7 @@ type Core struct {
 
 type class struct {
 	params   Params
+	ceiling  int64         // see SetCeiling
 	used     bool          // ever
 	lastUsed time.Duration // while used
 }
@@ -178,6 +179,7 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 			c.owed += r.cost
 		}
 	} else {
+		c.pace(now, f, r)
 		served := f.p
 		if least, p := c.heaps[byWeight].top(); least != nil {
 			served = min(served, p) // an urgent flow runs ahead of its turn: time does not
@@ -221,7 +223,7 @@ func (c *Core) place(now time.Duration, f *flow) {
 		return
 	}
 	c.placeReserved(f)
-	if at := f.limit.at(); !f.params.Limit.IsZero() && at > now {
+	if at := f.eligibleAt(); at > now {
 		c.heaps[byWeight].drop(f)
 		c.heaps[byUrgency].drop(f)
 		c.heaps[byLimit].set(f, int64(at))

@@ -45,6 +45,7 @@ type flow struct {
 	held        int64         // bytes admitted through the gate and not released
 
 	reserve, limit tag
+	paced          time.Duration // start tag under its class's ceiling
 	p              int64         // virtual start tag
 	backlog        int           // queued requests, with those of its jobs
 	running        int           // likewise

@@ -25,7 +25,7 @@ const (
 func (c *Core) Restraint(now time.Duration, k Key) Restraint {
 	k = k.tenantKey()
 	switch f := c.flows[k]; {
-	case c.ParamsOf(k).Limit.IsZero():
+	case c.ParamsOf(k).Limit.IsZero() && c.ceilingOf(k) == 0:
 		return Unlimited
 	case c.running > 0 && now-c.movedAt >= stuck:
 		return Stuck

@@ -160,5 +160,5 @@ func (c *Core) Free(now time.Duration, k Key) bool {
 		return false
 	}
 	f := c.flows[k.tenantKey()]
-	return f == nil || f.params.Limit.IsZero() || f.limit.at() <= now
+	return f == nil || f.eligibleAt() <= now
 }

@@ -13,7 +13,7 @@ func (l *Sample) Objectives() []Attainment {
 	for _, number := range slices.Sorted(maps.Keys(l.Classes)) {
 		classes = append(classes, l.Classes[number].Class)
 	}
-	return Attainments(classes, l.Servers)
+	return Enforced(Attainments(classes, l.Servers), l.Enforcements)
 }
 
 // sloMissed is the part of requests that an objective lets take longer.
@@ -33,6 +33,8 @@ type Attainment struct {
 	Met      bool    `json:"met"` // over the hour
 
 	Silent []uint64 `json:"silent_servers,omitempty"` // their requests are not counted
+
+	Enforcement *client.Enforcement `json:"enforcement,omitempty"`
 }
 
 // Attainments sums the servers' counts up.

@@ -89,6 +89,8 @@ type Sample struct {
 	Classes map[uint32]BookedClass
 	Volumes map[uint64]string
 	heirs   map[uint64]uint64 // a volume's id, by those that it had before rollbacks
+
+	Enforcements []client.Enforcement
 }
 
 // TakeSample asks the cell for everything that rates are made of.
@@ -113,6 +115,11 @@ func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
 		l.Volumes[v.ID] = v.Name
 		for _, id := range v.FormerIDs {
 			l.heirs[id] = v.ID
+		}
+	}
+	if slices.ContainsFunc(classes, func(c client.Class) bool { return c.Enforce }) {
+		if l.Enforcements, err = cell.Enforcements(ctx); err != nil {
+			return nil, err
 		}
 	}
 	l.Servers, err = cell.Figures(ctx)

@@ -16,6 +16,7 @@ import (
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/journal"
+	"strake/meta/internal/objective"
 	"strake/meta/internal/plan"
 	"strake/meta/internal/repair"
 	"strake/meta/internal/session"
@@ -57,6 +58,7 @@ type Leader struct {
 	Orphans    *repair.Orphans
 	Rebuilder  *repair.Rebuilder
 	Shares     *share.Controller
+	Objectives *objective.Service
 	Journal    journal.Journal
 	Relocated  atomic.Uint64 // bytes that garbage collection has moved on this server's orders
 
@@ -89,6 +91,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Orphans = repair.NewOrphans(store, l.Alive, l.Planner)
 	l.Rebuilder = &repair.Rebuilder{Store: store, Alive: l.Alive, Chunks: l.Chunks, Planner: l.Planner, Orphans: l.Orphans, Timeout: t.RebuildCall, Poll: t.Control}
 	l.Shares = share.New(store, l.Alive)
+	l.Objectives = objective.New(store, &l.Journal)
 	return l
 }
 
@@ -106,6 +109,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 	l.Moves.Begin(l.rt.Now())
 	l.Rebuilder.Meter.Begin()
 	l.Shares.Begin()
+	l.Objectives.Begin()
 	for _, srv := range view.Servers() {
 		if !srv.Up {
 			l.noteDown(srv.ID)

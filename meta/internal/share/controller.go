@@ -18,6 +18,7 @@ import (
 type Controller struct {
 	*Table
 	jobs  *jobs
+	flows *flows
 	store *consensus.Store
 	alive *fleet.Liveness
 	log   *slog.Logger
@@ -27,13 +28,16 @@ type Controller struct {
 
 // New returns a Controller with an empty Table.
 func New(store *consensus.Store, alive *fleet.Liveness) *Controller {
-	return &Controller{newTable(store.Runtime), &jobs{}, store, alive, store.Log, task.NewSemaphore(store.Runtime, 1)}
+	ctl := &Controller{newTable(store.Runtime), &jobs{}, &flows{}, store, alive, store.Log, task.NewSemaphore(store.Runtime, 1)}
+	ctl.Begin()
+	return ctl
 }
 
 // Begin starts a term.
 func (ctl *Controller) Begin() {
 	ctl.Table.Begin()
 	ctl.jobs.reset()
+	ctl.flows.reset()
 }
 
 // Heartbeat takes the demand from a heartbeat. It adds the devices' shares to the reply, and the
@@ -46,7 +50,7 @@ func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.Hear
 	if !ctl.knows(srv.Devices) && !ctl.knows(ctl.dividable(nil, view, srv)) {
 		ctl.divideShares(view) // to a server, no shares mean no reservation and no limit
 	}
-	reply.Shares = ctl.of(srv.Devices)
+	reply.Shares, reply.FlowLimits = ctl.of(srv.Devices), ctl.flows.heartbeat(srv.Devices, r)
 	ctl.jobs.heartbeat(view, srv.Devices, r, reply)
 }
 
@@ -74,7 +78,9 @@ func (ctl *Controller) divideShares(view *state.View) {
 	for _, srv := range view.Servers() {
 		devices = ctl.dividable(devices, view, &srv)
 	}
-	ctl.divide(ctl.withTenantLimits(view, claims(view, ctl.jobs.unused)), devices)
+	all := ctl.withTenantLimits(view, claims(view, ctl.jobs.unused))
+	ctl.divide(all, devices)
+	ctl.flows.regulate(ctl.rt.Now(), all, len(devices))
 }
 
 // Tick divides the claims, and ends the reservations that have expired.

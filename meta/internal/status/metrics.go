@@ -19,6 +19,7 @@ type metrics struct {
 	tenants                                              tenantMetrics
 	applied, leading, volumes, segments, servers         *prometheus.Desc
 	reserved, served, capacity, reservations, reservable *prometheus.Desc
+	slowed, outOfReach                                   *prometheus.Desc
 	delivered, stalled                                   *prometheus.Desc
 	space, cleaned, blocked                              *prometheus.Desc
 }
@@ -37,6 +38,8 @@ func (rp *Reporter) Metrics() prometheus.Collector {
 		reserved:     desc("reservation_per_second", "Rate reserved for a job.", "reservation", "class", "tenant", "unit"),
 		delivered:    desc("reservation_delivered_per_second", "Cell-wide rate of the I/O that names a reservation's job.", "reservation", "class", "tenant", "unit"),
 		stalled:      desc("reservation_stall_seconds_total", "Time that a reservation's job has reported waiting for data.", "reservation", "class", "tenant"),
+		slowed:       desc("class_slowed_ratio", "Part of its earlier rate that a class gives up for the latency objective of another.", "class", "protected"),
+		outOfReach:   desc("slo_out_of_reach", "1 if slowing other classes does not meet an enforced objective, else 0.", "class"),
 		served:       desc("reservation_class_served_per_second", "Cell-wide rate served to a tenant in a class in which it has a reservation.", "class", "tenant", "unit"),
 		capacity:     desc("capacity_per_second", "Measured capacity of the cell without its largest server.", "unit"),
 		reservations: desc("reserved_per_second", "Sum of all reservations, including those of classes.", "unit"),
@@ -50,7 +53,7 @@ func (rp *Reporter) Metrics() prometheus.Collector {
 
 // Describe implements prometheus.Collector.
 func (f *metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{f.applied, f.leading, f.volumes, f.segments, f.servers, f.reserved, f.served, f.delivered, f.stalled, f.capacity, f.reservations, f.reservable, f.space, f.cleaned, f.blocked} {
+	for _, d := range []*prometheus.Desc{f.applied, f.leading, f.volumes, f.segments, f.servers, f.reserved, f.served, f.delivered, f.stalled, f.capacity, f.reservations, f.reservable, f.space, f.cleaned, f.blocked, f.slowed, f.outOfReach} {
 		ch <- d
 	}
 	for _, d := range append(f.tenants.all(), f.cell.all...) {
@@ -79,6 +82,7 @@ func (f *metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge(f.leading, 1)
 	f.leader(view, gauge)
 	f.jobs(ch, view)
+	f.objectives(view, gauge)
 	f.tenants.collect(view, f.s.Space.Garbage, gauge)
 }
 
@@ -126,5 +130,19 @@ func (f *metrics) jobs(ch chan<- prometheus.Metric, view *state.View) {
 		ch <- prometheus.MustNewConstMetric(f.delivered, prometheus.GaugeValue, float64(job.Delivered.Bytes), r.Job, class.Name, tenant, "bytes")
 		ch <- prometheus.MustNewConstMetric(f.delivered, prometheus.GaugeValue, float64(job.Delivered.Ops), r.Job, class.Name, tenant, "operations")
 		ch <- prometheus.MustNewConstMetric(f.stalled, prometheus.CounterValue, job.Stall.Seconds(), r.Job, class.Name, tenant)
+	}
+}
+
+// objectives exports what the enforced objectives cost.
+func (f *metrics) objectives(view *state.View, gauge func(d *prometheus.Desc, v float64, labels ...string)) {
+	for _, e := range f.s.Objectives.Enforcements(view) {
+		var outOfReach float64
+		if e.State == qos.OutOfReach {
+			outOfReach = 1
+		}
+		gauge(f.outOfReach, outOfReach, e.Class)
+		for _, s := range e.Slowed {
+			gauge(f.slowed, 1-float64(s.Work)/float64(max(1, s.Before)), s.Class, e.Class)
+		}
 	}
 }

@@ -128,7 +128,7 @@ func ClassRecordIn(c *pb.QosClass) (state.ClassRecord, error) {
 	}
 	return state.ClassRecord{Number: number, Name: c.GetName(), ReservedBytes: c.GetReservation().GetBytes(), ReservedOps: c.GetReservation().GetOps(),
 		LimitBytes: c.GetLimit().GetBytes(), LimitOps: c.GetLimit().GetOps(), Weight: c.GetWeight(), TargetNs: c.GetTargetNs(),
-		SLONs: c.GetSloNs(), SLOBytes: c.GetSloBytes(), DSCP: int64(c.GetDscp())}, nil
+		SLONs: c.GetSloNs(), SLOBytes: c.GetSloBytes(), DSCP: int64(c.GetDscp()), Enforce: c.GetEnforce()}, nil
 }
 
 func RateIn(r *pb.Rate) qos.Rate { return qos.Rate{Bytes: r.GetBytes(), Ops: r.GetOps()} }

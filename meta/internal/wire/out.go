@@ -121,7 +121,7 @@ func SnapshotOut(view *state.View, f *state.Frozen) *pb.Snapshot {
 func ClassOut(r state.ClassRecord) *pb.QosClass {
 	return &pb.QosClass{Number: uint32(r.Number), Name: r.Name, Reservation: &pb.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps},
 		Limit: &pb.Rate{Bytes: r.LimitBytes, Ops: r.LimitOps}, Weight: r.Weight, TargetNs: r.TargetNs, SloNs: r.SLONs, SloBytes: r.SLOBytes,
-		Dscp: uint32(r.DSCP), Changed: r.Changed, Builtin: qos.IsBuiltin(r.Number)}
+		Dscp: uint32(r.DSCP), Enforce: r.Enforce, Changed: r.Changed, Builtin: qos.IsBuiltin(r.Number)}
 }
 
 func ClassesOut(view *state.View) (list []*pb.QosClass) {

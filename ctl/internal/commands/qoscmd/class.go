@@ -80,13 +80,17 @@ func dscpText(c client.Class) string {
 }
 
 func sloText(c client.Class) string {
-	switch {
-	case c.SLO == 0:
+	if c.SLO == 0 {
 		return "-"
-	case c.SLOBytes == 0:
-		return fmt.Sprintf("p99 %v", c.SLO)
 	}
-	return fmt.Sprintf("p99 %v up to %s", c.SLO, layout.SizeText(uint64(c.SLOBytes)))
+	text := fmt.Sprintf("p99 %v", c.SLO)
+	if c.SLOBytes > 0 {
+		text += " up to " + layout.SizeText(uint64(c.SLOBytes))
+	}
+	if c.Enforce {
+		text += ", enforced"
+	}
+	return text
 }
 
 func (a *app) classShow() *cobra.Command {
@@ -126,6 +130,7 @@ type classFlags struct {
 	reserve, limit, sloSize      cli.Size
 	target, slo                  time.Duration
 	dscp                         dscpValue
+	enforce                      bool
 }
 
 func (o *classFlags) add(f *pflag.FlagSet) {
@@ -138,6 +143,7 @@ func (o *classFlags) add(f *pflag.FlagSet) {
 	f.DurationVar(&o.target, "target", 0, "target device latency per request while the class is active; 0: none")
 	f.DurationVar(&o.slo, "slo", 0, "latency objective (SLO) for 99% of requests; 0: none")
 	f.Var(&o.sloSize, "slo-size", "largest request size that the objective applies to; 0: all sizes")
+	f.BoolVar(&o.enforce, "enforce", false, "slow the classes of lower weight while the objective is missed; =false ends that")
 	f.Var(&o.dscp, "dscp", "mark the class's packets with this code point: 0 to 63, or a name such as EF, AF21 or CS1; 0: unmarked")
 }
 
@@ -155,7 +161,12 @@ func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) (given bool) {
 	set("limit", func() { c.Limit.Bytes = int64(o.limit) })
 	set("limit-iops", func() { c.Limit.Ops = o.limitOps })
 	set("target", func() { c.Target = o.target })
-	set("slo", func() { c.SLO = o.slo })
+	set("slo", func() {
+		if c.SLO = o.slo; c.SLO == 0 {
+			c.SLOBytes, c.Enforce = 0, false
+		}
+	})
+	set("enforce", func() { c.Enforce = o.enforce })
 	set("slo-size", func() { c.SLOBytes = int64(o.sloSize) })
 	set("dscp", func() { c.DSCP = uint32(o.dscp) })
 	return given
@@ -175,7 +186,7 @@ func (a *app) classSet() *cobra.Command {
 	c := &cobra.Command{
 		Use: "set CLASS", Short: "change a class; chunk servers apply it within a second", Args: cli.ExactArgs(1),
 		Long:    "Change the given settings and keep the others. Chunk servers apply them within a second.",
-		Example: "  strake class set inference --slo 2ms --slo-size 64KiB\n  strake class set checkpoint --limit 2GiB --weight 40\n  strake class set inference --dscp AF41",
+		Example: "  strake class set inference --slo 2ms --slo-size 64KiB --enforce\n  strake class set checkpoint --limit 2GiB --weight 40\n  strake class set inference --dscp AF41",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.check(cmd.Flags(), "set class "+args[0]); err != nil {
 				return err

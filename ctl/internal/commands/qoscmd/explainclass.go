@@ -18,7 +18,7 @@ import (
 
 // reason is one thing that makes a class slow, with figures.
 type reason struct {
-	What  string `json:"what"` // queue, device, gate, throttled, refused, server, network, collector, lease
+	What  string `json:"what"` // queue, device, gate, throttled, refused, server, network, collector, lease, objective, slowed
 	Where string `json:"where,omitempty"`
 	Text  string `json:"text"`
 	rank  float64
@@ -62,6 +62,7 @@ func (a *app) explainClass() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				e.enforcements(now.Enforcements)
 				e.leases(volumes)
 				return a.Print(e, func(w io.Writer) { e.text(w) })
 			})
@@ -101,7 +102,9 @@ func explain(class client.Class, r *activity.Rates) Explanation {
 	} else if c.ServiceP99 > 0 {
 		add(c.ServiceP99, "device", "", "most of its time is at the devices: p99 %.0f us, after %.0f us in the queue", c.ServiceP99, c.QueueP99)
 	}
-	if c.Throttled > busyPart {
+	if c.Throttled > busyPart && class.Limit == (client.Rate{}) {
+		add(1e6*c.Throttled, "throttled", "", "a tenant's limit or another class's objective throttled it %.0f%% of the time", 100*c.Throttled)
+	} else if c.Throttled > busyPart {
 		add(1e6*c.Throttled, "throttled", "", "its limit (%s) throttled it %.0f%% of the time", RateText(class.Limit), 100*c.Throttled)
 	}
 	if c.GateMean > max(c.QueueP99, c.ServiceP99) {
@@ -122,6 +125,22 @@ func explain(class client.Class, r *activity.Rates) Explanation {
 
 func (e *Explanation) sort() {
 	slices.SortStableFunc(e.Reasons, func(a, b reason) int { return int(min(max(b.rank-a.rank, -1), 1)) })
+}
+
+// enforcements names the objectives that the class is slowed for, and what its own costs.
+func (e *Explanation) enforcements(list []client.Enforcement) {
+	for _, en := range list {
+		if en.Class == e.Class.Class {
+			for _, note := range activity.EnforcementNotes(en) {
+				e.Reasons = append(e.Reasons, reason{What: "objective", Text: note})
+			}
+		}
+		for _, s := range en.Slowed {
+			if s.Class == e.Class.Class {
+				e.Reasons = append(e.Reasons, reason{What: "slowed", Text: activity.SlowdownText(s, en.Class), rank: 5e6})
+			}
+		}
+	}
 }
 
 // maxLeased bounds the volumes that are asked for what their writer waits for.

@@ -27,13 +27,14 @@ type ClassRecord struct {
 	SLOBytes      int64        `cbor:"10,keyasint,omitempty"`
 	Changed       uint64       `cbor:"11,keyasint,omitempty"` // log index of its last change; 0: an unchanged built-in
 	DSCP          int64        `cbor:"12,keyasint,omitempty" since:"9"`
+	Enforce       bool         `cbor:"13,keyasint,omitempty" since:"10"`
 }
 
 // RecordOf returns a class's record; Changed stays 0.
 func RecordOf(c qos.Class) ClassRecord {
 	return ClassRecord{Number: c.Number, Name: c.Name, ReservedBytes: c.Params.Reservation.Bytes, ReservedOps: c.Params.Reservation.Ops,
 		LimitBytes: c.Params.Limit.Bytes, LimitOps: c.Params.Limit.Ops, Weight: int64(c.Params.Weight), TargetNs: int64(c.Params.Target),
-		SLONs: int64(c.SLO.P99), SLOBytes: c.SLO.Bytes, DSCP: c.DSCP}
+		SLONs: int64(c.SLO.P99), SLOBytes: c.SLO.Bytes, DSCP: c.DSCP, Enforce: c.SLO.Enforce}
 }
 
 // Reserved returns the class's own reservation, which excludes those of its jobs.
@@ -42,7 +43,7 @@ func (r ClassRecord) Reserved() qos.Rate { return qos.Rate{Bytes: r.ReservedByte
 // Class returns the class of a record.
 func (r ClassRecord) Class() qos.Class {
 	weight := int(min(max(r.Weight, math.MinInt32), math.MaxInt32)) // clamp, so that overflow cannot make it valid
-	return qos.Class{Number: r.Number, Name: r.Name, DSCP: r.DSCP, SLO: qos.SLO{P99: time.Duration(r.SLONs), Bytes: r.SLOBytes},
+	return qos.Class{Number: r.Number, Name: r.Name, DSCP: r.DSCP, SLO: qos.SLO{P99: time.Duration(r.SLONs), Bytes: r.SLOBytes, Enforce: r.Enforce},
 		Params: qos.Params{Reservation: qos.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps}, Limit: qos.Rate{Bytes: r.LimitBytes, Ops: r.LimitOps},
 			Weight: weight, Target: time.Duration(r.TargetNs)}}
 }

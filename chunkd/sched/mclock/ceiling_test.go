@@ -1,0 +1,25 @@
+package mclock
+
+import (
+	"testing"
+	"time"
+
+	"strake/internal/layout"
+	"strake/internal/qos"
+)
+
+func TestACeilingSparesReservationsAndUrgentRebuilds(t *testing.T) {
+	job, rest, other, urgent := reading(jobOf(1), 16), reading(jobOf(0), 16), reading(flowOf(one, 2), 16), reading(flowOf(one, layout.UrgentTenantID), 16)
+	d := withJobs(t, []int64{300}, job, rest, other, urgent)
+	d.core.SetCeiling(0, one, qos.Work(Rate{Ops: 100}))
+	d.warmed(time.Second, 4*time.Second)
+	for l, want := range map[*load]float64{job: 350, rest: 50, other: 100, urgent: 500} {
+		within(t, "operations of "+l.String(), float64(l.ops)/4, want, 0.05)
+	}
+	if got := d.core.Restraint(d.now, other.Key); got != Throttled {
+		t.Errorf("the restraint is %d, so clients would take the device for slow", got)
+	}
+	d.core.SetCeiling(d.now, one, 0)
+	d.warmed(time.Second, 4*time.Second)
+	within(t, "operations without the ceiling", float64(other.ops)/4, 700.0/3, 0.05)
+}

@@ -1,0 +1,50 @@
+package activity
+
+import (
+	"fmt"
+
+	"strake/client"
+	"strake/internal/layout"
+	"strake/internal/qos"
+)
+
+// Enforced adds their enforcements to a list of objectives, and returns it.
+func Enforced(list []Attainment, enforcements []client.Enforcement) []Attainment {
+	for i := range list {
+		for _, e := range enforcements {
+			if e.Class == list[i].Class {
+				list[i].Enforcement = &e
+			}
+		}
+	}
+	return list
+}
+
+// Notes says what enforcing the objective costs now, and whether it fails.
+func (a Attainment) Notes() []string {
+	if a.Enforcement == nil {
+		return nil
+	}
+	return EnforcementNotes(*a.Enforcement)
+}
+
+// EnforcementNotes is Attainment.Notes for an enforcement.
+func EnforcementNotes(e client.Enforcement) (notes []string) {
+	switch {
+	case e.State == qos.OutOfReach:
+		notes = append(notes, fmt.Sprintf("the objective of %s is out of reach: %.1f%% of its requests are late, and other classes are slowed only as far as "+
+			"that helps; check its clients and their network, or raise --slo", e.Class, 100*e.Late))
+	case e.State == qos.Watching && e.Late > sloMissed:
+		notes = append(notes, fmt.Sprintf("%.1f%% of the recent requests of %s were late, and no class of lower weight has work to slow", 100*e.Late, e.Class))
+	}
+	for _, s := range e.Slowed {
+		notes = append(notes, SlowdownText(s, e.Class))
+	}
+	return notes
+}
+
+// SlowdownText says how far a class is slowed for another.
+func SlowdownText(s client.Slowdown, protected string) string {
+	return fmt.Sprintf("%s is slowed for %s, from %s to %s on %s", s.Class, protected, qos.BytesText(s.Before), qos.BytesText(s.Rate),
+		layout.CountText(s.Servers, "server", "servers"))
+}

@@ -1,0 +1,160 @@
+package inprocess
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
+)
+
+func changeClass(t *testing.T, cell *client.Cell, name string, change func(*client.Class)) {
+	t.Helper()
+	class := got[client.Class](t)(cell.Class(t.Context(), name))
+	change(&class)
+	succeeds(t, errOf(cell.SetClass(t.Context(), class)))
+}
+
+// sharedBus is the device of emulatedReads for a whole cell. A read is slow while the cell does more
+// than busRate of them, which no single scheduler can see.
+type sharedBus struct {
+	vfs.File
+	mu    sync.Mutex
+	reads []time.Time // in the last tenth of a second
+}
+
+const busRate = 450
+
+func (b *sharedBus) ReadAt(p []byte, _ int64) (int, error) {
+	b.mu.Lock()
+	for b.reads = append(b.reads, time.Now()); time.Since(b.reads[0]) > time.Second/10; {
+		b.reads = b.reads[1:]
+	}
+	took := time.Millisecond
+	if len(b.reads) > busRate/10 {
+		took *= 4
+	}
+	b.mu.Unlock()
+	time.Sleep(took)
+	return len(p), nil
+}
+
+// filled returns a closed 2+1 volume of jobVolume bytes.
+func filled(t *testing.T, cell *client.Cell, name string) string {
+	create(t, cell, name, jobVolume, 2, 1)
+	v := open(t, cell, name, writing)
+	write(t, v, pattern(1, jobVolume), 0)
+	closed(t, v)
+	return name
+}
+
+// readUntil reads pieces in the background, from the offsets that next returns. The function that it
+// returns measures the bytes a second.
+func readUntil(ctx context.Context, group *sync.WaitGroup, v *client.Volume, depth int, next func(n int64) int64) func(time.Duration) float64 {
+	var reads atomic.Int64
+	for range depth {
+		group.Go(func() {
+			for p, err := make([]byte, jobPiece), error(nil); err == nil && ctx.Err() == nil; {
+				_, err = v.ReadAtContext(ctx, p, next(reads.Add(1))%jobVolume)
+			}
+		})
+	}
+	return func(d time.Duration) float64 {
+		before := reads.Load()
+		time.Sleep(d)
+		return float64(reads.Load()-before) * jobPiece / d.Seconds()
+	}
+}
+
+func startOnBus(t *testing.T) *Cell {
+	bus := &sharedBus{}
+	return start(t, Options{Chunkds: 3, Direct: true, Disk: func(int) (vfs.FS, error) { return emulatedReads{memfs.New(memfs.Options{}), bus}, nil }})
+}
+
+func TestAnEnforcedObjectiveSlowsTrainingWhileInferenceRuns(t *testing.T) {
+	long(t)
+	bubble(t, func(t *testing.T) {
+		const objective = 3 * time.Millisecond
+		cell := startOnBus(t).Dial()
+		name := filled(t, cell, "v")
+		inference := open(t, cell, name, client.OpenOptions{Class: "inference"})
+		lateOf := func(reads int64) (late int) {
+			for n := range reads {
+				began := time.Now()
+				succeeds(t, errOf(inference.ReadAt(make([]byte, 16<<10), n*37*jobPiece%jobVolume)))
+				if time.Since(began) > objective {
+					late++
+				}
+				time.Sleep(8 * time.Millisecond)
+			}
+			return late
+		}
+		changeClass(t, cell, "inference", func(c *client.Class) { c.SLO, c.Enforce = objective, true })
+		time.Sleep(slow * time.Second)
+		ctx, stop := context.WithCancel(t.Context())
+		var group sync.WaitGroup
+		defer group.Wait()
+		defer stop()
+		rate := readUntil(ctx, &group, open(t, cell, name, client.OpenOptions{}), 4, func(n int64) int64 { return n * 37 * jobPiece })
+		alone := rate(time.Second)
+		if late := lateOf(300); late < 10 {
+			t.Fatalf("only %d reads were late at first, so the bus is not crowded", late)
+		}
+		if late := lateOf(300); late > 30 {
+			t.Errorf("%d of 300 reads are still late", late)
+		}
+		list := got[[]client.Enforcement](t)(cell.Enforcements(ctx))
+		if len(list) != 1 || list[0].State != "slowing" || list[0].Slowed[0].Class != "training" || list[0].Slowed[0].Rate > list[0].Slowed[0].Before/2 {
+			t.Errorf("enforcements: %+v", list)
+		}
+		time.Sleep(3 * time.Second)
+		if after := rate(time.Second); after < busRate*jobPiece {
+			t.Errorf("once inference is idle, training reads %.0f bytes a second, and %.0f before", after, alone)
+		}
+	})
+}
+
+func TestAReaderThatMovesFromDeviceToDeviceGetsItsLimit(t *testing.T) {
+	long(t)
+	bubble(t, func(t *testing.T) {
+		const limit = mib
+		cell := startOnBus(t).Dial()
+		v := open(t, cell, filled(t, cell, "v"), client.OpenOptions{})
+		changeClass(t, cell, "training", func(c *client.Class) { c.Limit.Bytes = limit })
+		time.Sleep(slow * 2 * time.Second)
+		ctx, stop := context.WithCancel(t.Context())
+		var group sync.WaitGroup
+		defer group.Wait()
+		defer stop()
+		rate := readUntil(ctx, &group, v, 1, func(n int64) int64 { return jobVolume - n*jobPiece%jobVolume }) // backwards, so without read-ahead
+		time.Sleep(10 * time.Second)
+		part := rate(30*time.Second) / limit
+		if t.Logf("it gets %.3f of its limit", part); part < 0.9 || part > 1.05 {
+			t.Error("want 0.9 to 1.05")
+		}
+	})
+}
+
+// On fake time only the network takes any, so the servers find every request on time.
+func TestClientsReportRepliesThatTheNetworkMadeLate(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		cell := start(t, Options{Chunkds: 3, Direct: true, Network: slowNetwork()}).Dial()
+		v := open(t, cell, filled(t, cell, "v"), client.OpenOptions{Class: "inference"})
+		for objective, want := range map[time.Duration]float64{400 * time.Microsecond: 1, 5 * time.Millisecond: 0} {
+			changeClass(t, cell, "inference", func(c *client.Class) { c.SLO, c.Enforce = objective, true })
+			time.Sleep(slow * 3 * time.Second)
+			for n := range int64(200) {
+				succeeds(t, errOf(v.ReadAt(make([]byte, 4096), n*37*jobPiece%jobVolume)))
+				time.Sleep(10 * time.Millisecond)
+			}
+			if e := got[[]client.Enforcement](t)(cell.Enforcements(t.Context()))[0]; e.Late < want-0.1 || e.Late > want+0.1 {
+				t.Errorf("with an objective of %v: %+v, want a late share of %v", objective, e, want)
+			}
+			time.Sleep(time.Second) // the last reports
+		}
+	})
+}

@@ -1,0 +1,14 @@
+// Package feedback decides how far to slow other classes so that one class keeps its latency objective
+// (docs/qos.md#enforce-an-objective). It is pure: time is an argument.
+//
+// A [Controller] steers the share of late requests. Each late request lowers a ceiling by a fixed factor and
+// each timely one raises it a little, so the ceiling settles where that share is on budget. The reports of all
+// servers are pooled, because one server sees too few requests to estimate a 99th percentile.
+//
+// # Invariants
+//
+//   - A class is slowed only while the classes of lower weight are at their floors, or too small to matter.
+//   - No ceiling is below its floor. The floor is high unless the servers themselves have measured a miss.
+//   - A tenant that still misses the objective with every class at its floor stops holding them there.
+//   - Ceilings apply only on servers at which the objective was missed.
+package feedback
