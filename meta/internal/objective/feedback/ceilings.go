@@ -14,7 +14,7 @@ const (
 	deepest            = 32
 	deepestUnconfirmed = 4
 	// A large cut goes on to the next class unless it has reached 1/significant of the work.
-	significant = 4
+	significant = 8
 )
 
 // Ceiling bounds the work a second of each tenant of a class, on each device.
@@ -93,6 +93,7 @@ func (c *Controller) measureLoads(now time.Duration) {
 // cut lowers the ceiling of the lowest class that has work to give up.
 func (c *Controller) cut(now time.Duration, factor float64, large bool) {
 	var total, reached int64
+	engaged := c.debt == engageAt
 	for _, cl := range c.lower {
 		total += cl.load.Work
 	}
@@ -100,7 +101,13 @@ func (c *Controller) cut(now time.Duration, factor float64, large bool) {
 		if cl.load.Work == 0 || cl.level() <= c.floor(cl) {
 			continue
 		}
-		cl.Work, cl.bound, c.debt = max(c.floor(cl), int64(float64(cl.level())*factor)), now, 0
+		if cl.Work == 0 && !engaged {
+			return
+		}
+		if cl.Work == 0 || large {
+			c.debt = 0
+		}
+		cl.Work, cl.bound = max(c.floor(cl), int64(float64(cl.level())*factor)), now
 		if large {
 			c.settled = now + settleTime
 		}

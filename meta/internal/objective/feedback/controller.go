@@ -13,18 +13,21 @@ const (
 	// allowed is the share of requests that an objective lets be late, and budget the share to steer to.
 	// The margin is for chance, and for requests that wait in the application behind a late one.
 	allowed = 0.01
-	budget  = 0.004
-	// engageAt is by how many late requests the objective must be missed before anything is slowed.
+	budget  = 0.006
+	// engageAt is by how many late requests the objective must be missed before one more class is slowed.
 	engageAt = 3
+	// confirmAt is the same for a miss by the servers' own clocks to count as confirmed.
+	confirmAt = 1.5
 
 	// Changes of a ceiling are natural logarithms of its factor.
-	gain     = 0.1   // for one late request, while requests are few
-	firstCut = 0.15  // the most after a step that met the objective: a single stall makes many requests late
-	maxCut   = 1.1   // the most otherwise
-	largeCut = 0.3   // after this much, the controller waits for the effect
-	drift    = 0.002 // the least raise in a step, so that a trickle of requests cannot hold a ceiling down
+	gain      = 0.1   // for one late request, while requests are few
+	firstCut  = 0.15  // the most after a step that met the objective: a single stall makes many requests late
+	maxCut    = 1.1   // the most otherwise
+	steepness = 0.45  // for each factor of e by which two steps in a row have missed the objective
+	largeCut  = 0.3   // after this much, the controller waits for the effect
+	drift     = 0.002 // the least raise in a step, so that a trickle of requests cannot hold a ceiling down
 	// calmRun is the number of timely requests in a row that shows that there is room to spare.
-	calmRun = 3 / budget
+	calmRun = 4.5 / budget
 
 	// settleTime is how long a new ceiling takes to reach the servers and show in their reports.
 	settleTime = 3 * qos.ReportInterval / 2
@@ -64,11 +67,13 @@ type Controller struct {
 
 	began, stepped, settled time.Duration
 
-	debt      float64 // late requests beyond those allowed, while nothing is slowed
-	calm      float64 // requests since the last late one
-	missed    bool    // in the previous step
-	confirmed bool    // the servers' own clocks have shown a miss since slowing began
-	recent    tally   // of all tenants, decaying
+	debt       float64 // late requests beyond those allowed
+	serverDebt float64 // the same by the servers' clocks
+	excess     float64 // by what factor the previous step missed the objective, if more than one request was late
+	calm       float64 // requests since the last late one
+	missed     bool    // in the previous step
+	confirmed  bool    // the servers' own clocks have shown a miss since slowing began
+	recent     tally   // of all tenants, decaying
 }
 
 type server struct {
@@ -119,44 +124,45 @@ func (c *Controller) step(now time.Duration) {
 	maps.DeleteFunc(c.servers, func(_ layout.ServerID, s *server) bool { return now-s.heard > memory })
 	c.measureLoads(now)
 	sum, expected := c.pool(now)
+	c.serverDebt = min(max(0, c.serverDebt+sum.serverLate-allowed*sum.requests), confirmAt)
+	c.confirmed = c.confirmed || c.serverDebt == confirmAt
 	stale := c.stepped < c.settled
 	if c.stepped = now; stale {
 		return
 	}
-	missedBefore := c.missed
-	c.missed = sum.late > max(expected, allowed*sum.requests)
-	c.confirmed = c.confirmed || sum.serverLate > max(1, allowed*sum.requests)
 	if c.calm += sum.requests; sum.late > 0 {
 		c.calm = 0
 	}
-	if !c.slowing() && !c.engage(sum, expected) {
-		return
-	}
-	change := gain * (expected - sum.late) / max(1, 2*expected)
-	switch {
-	case c.calm > calmRun:
-		c.raise(math.Exp(gain))
-	case change >= 0:
-		c.raise(math.Exp(max(change, drift)))
-	case !missedBefore:
-		c.cut(now, math.Exp(max(change, -firstCut)), false)
-	case change > -largeCut:
-		c.cut(now, math.Exp(change), false)
-	default:
-		c.cut(now, math.Exp(max(change, -maxCut)), true)
-	}
-}
-
-// engage reports whether to begin slowing.
-func (c *Controller) engage(sum tally, expected float64) bool {
 	c.debt = min(max(0, c.debt+sum.late-max(expected, allowed*sum.requests)), engageAt)
-	if c.debt == 0 {
+	switch change := c.change(sum, expected); {
+	case c.debt == 0 && !c.slowing():
 		c.confirmed = false
 		for _, s := range c.servers {
 			s.involved = false
 		}
+	case change >= 0:
+		c.raise(math.Exp(change))
+	default:
+		c.cut(now, math.Exp(change), change <= -largeCut)
 	}
-	return c.debt == engageAt
+}
+
+// change returns by how much a step's requests should move a ceiling.
+func (c *Controller) change(sum tally, expected float64) float64 {
+	missedBefore, excessBefore, tolerated := c.missed, c.excess, max(expected, allowed*sum.requests)
+	if c.missed, c.excess = sum.late > tolerated, 0; sum.late > 1 {
+		c.excess = sum.late / tolerated
+	}
+	change := gain * (expected - sum.late) / max(1, 2*expected)
+	switch {
+	case c.calm > calmRun:
+		return gain
+	case change >= 0:
+		return max(change, drift)
+	case !missedBefore:
+		return max(change, -firstCut)
+	}
+	return max(min(change, -steepness*math.Log(max(1, min(c.excess, excessBefore)))), -maxCut)
 }
 
 // Status describes a Controller.

@@ -224,3 +224,13 @@ func TestOnlyTheServersInvolvedAreSlowed(t *testing.T) {
 		c.want("the number of servers", float64(c.Status(c.now).Servers), servers-2, servers-2)
 	})
 }
+
+func TestTrainingIsNotSlowedBetweenCheckpointsWhileTheObjectiveIsKept(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		c.tenants[0] = func(bulk float64) float64 { return 0.003 + crowded(bulk-full) }
+		c.wanted[low] = full
+		c.run(10 * time.Second)
+		c.wanted[low] = 0
+		c.want("the rate", c.run(30 * time.Second).mean[high], 0.98*full, full+1)
+	})
+}
