@@ -62,6 +62,7 @@ const (
 // Methods with a result called fresh set it when the call made the server suspect. The
 // caller then starts a probe. Health is safe for concurrent use.
 type Health struct {
+	Queues   Queues
 	suspects atomic.Int32 // lets a read skip the lock when no server is suspect
 
 	mu      sync.Mutex

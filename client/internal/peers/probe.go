@@ -45,7 +45,7 @@ func (s *Peers) Probe(t Target, device layout.DeviceID, shard frame.ShardRef, at
 				continue
 			}
 			now := s.Session.RT.Now()
-			if s.Health.probed(t.Server, len(into), now.Sub(begun), now) {
+			if s.Health.probed(t.Server, len(into), now.Sub(begun)-call.Reply.Queue, now) {
 				return
 			}
 			n = 0

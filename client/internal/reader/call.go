@@ -211,6 +211,7 @@ func (f *fetcher) cancel(ctx context.Context, id int) {
 	}
 	suspect := false
 	switch health, now := f.peers.Health, f.rt.Now(); {
+	case now.Sub(c.sentAt) < health.Queues.Usual(f.class, now): // it may have been queued
 	case c.late:
 		suspect = health.Overtaken(c.to.Server, c.req.Bytes(), now.Sub(c.sentAt), now)
 	case ctx.Err() == context.DeadlineExceeded && !f.peers.RecentlyThrottled(f.class, now):

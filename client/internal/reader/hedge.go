@@ -35,7 +35,7 @@ func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 		return
 	}
 	health := f.peers.Health
-	granted, suspect, again := health.MayHedge(c.to.Server, c.req.Bytes(), c.sentAt, now)
+	granted, suspect, again := f.mayHedge(c, now)
 	if !granted {
 		c.lateAt = now.Add(again)
 		return
@@ -54,6 +54,16 @@ func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 	if !health.Suspect(c.to.Server) { // otherwise the requests replace that server's share
 		health.Spend(f.extra - before)
 	}
+}
+
+// mayHedge is Health.MayHedge, except that a wait which the class's queues explain does not make a server
+// unresponsive, and so gives no hedge beyond the budget.
+func (f *fetcher) mayHedge(c *shardCall, now time.Time) (granted, suspect bool, again time.Duration) {
+	health := f.peers.Health
+	if left := health.Queues.Usual(f.class, now) - now.Sub(c.sentAt); left > 0 {
+		return health.MayRetry(c.to.Server), false, left
+	}
+	return health.MayHedge(c.to.Server, c.req.Bytes(), c.sentAt, now)
 }
 
 // stillLate handles a call that hedging could not replace. If its shard has moved, the

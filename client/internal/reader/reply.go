@@ -38,6 +38,7 @@ func (f *fetcher) noteHealth(c *shardCall, kind errs.Kind) {
 	}
 	switch {
 	case kind == errs.OK && !c.Reply.Throttled:
+		health.Queues.Note(f.class, c.Reply.Queue, now)
 		if health.Answered(c.to.Server, c.req.Bytes(), now.Sub(c.sentAt), c.Reply.Queue, now) {
 			f.probe(c)
 		}
