@@ -54,6 +54,7 @@ type Core struct {
 	quick            bool          // one of them has a target
 	targeted         time.Duration // when these were found
 	quanta           [2]int        // of reads and writes
+	slowedUntil      time.Duration // see WritesSlowed
 
 	stat coreStat
 	// Refusals are made once, because under overload there are many.
@@ -173,6 +174,7 @@ func (c *Core) refuseLate(now time.Duration, r *Request, f *flow, lat *latency) 
 // request's own, or its parent.
 func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 	r.cost = c.costs.of(r.Write, r.Bytes)
+	c.noteSlowed(now, f.root(), r)
 	if reserved {
 		f.root().stat.reserved++
 		if f, _ := c.heaps[byWeight].top(); f != nil {
@@ -228,6 +230,9 @@ func (c *Core) place(now time.Duration, f *flow) {
 		c.heaps[byUrgency].drop(f)
 		c.heaps[byLimit].set(f, int64(at))
 		f.throttled(now, true)
+		if at > f.paced {
+			f.stat.limitWaits++
+		}
 		return
 	}
 	c.heaps[byLimit].drop(f)

@@ -28,6 +28,10 @@ const (
 	catchUp = 100 * time.Millisecond
 	// forgiven: a flow idle for so long comes back without debts by weight.
 	forgiven = 100 * time.Millisecond
+	// maxCredit bounds the device time that a flow may make up for after gaps in its queue, and creditPart is how
+	// many quarters of each request's cost that credit pays.
+	maxCredit  = 100 * time.Millisecond
+	creditPart = 3
 	// weightScale is the precision of P tags.
 	weightScale = 256
 )
@@ -47,6 +51,7 @@ type flow struct {
 	reserve, limit tag
 	paced          time.Duration // start tag under its class's ceiling
 	p              int64         // virtual start tag
+	credit         int64         // virtual time that it has missed in short gaps
 	backlog        int           // queued requests, with those of its jobs
 	running        int           // likewise
 	idleSince      time.Duration // while running and backlog are both 0
@@ -123,7 +128,7 @@ func (f *flow) forgettable(now, behind time.Duration) bool {
 }
 
 // activate prepares the tags of a flow whose queue was empty. Time that it was
-// idle gives no credit beyond slack and burst.
+// idle gives no credit beyond slack, burst and maxCredit.
 func (f *flow) activate(now, behind time.Duration, virtual int64) {
 	floor := now
 	if f.running > 0 || now-f.idleSince <= slack {
@@ -132,6 +137,9 @@ func (f *flow) activate(now, behind time.Duration, virtual int64) {
 	f.reserve.raise(floor - behind)
 	if f.running == 0 && now-f.idleSince > away {
 		f.limit.raise(now)
+		f.credit = 0
+	} else if f.p > 0 { // a shallow load moves from device to device, and would lose its turns between visits
+		f.credit = min(f.credit+max(0, virtual-f.p), int64(maxCredit)*weightScale/int64(f.params.Weight))
 	}
 	f.limit.raise(now - burst)
 	if f.running == 0 && now-f.idleSince > forgiven {
@@ -146,7 +154,9 @@ func (f *flow) charge(now time.Duration, r *Request, reserved bool, cost int64) 
 		f.reserve.advance(f.params.Reservation, int64(r.Bytes), r.ops())
 	}
 	f.chargeLimit(now, r)
-	f.p += cost * weightScale / int64(f.params.Weight)
+	cost = cost * weightScale / int64(f.params.Weight)
+	paid := min(f.credit, cost*creditPart/4)
+	f.p, f.credit = f.p+cost-paid, f.credit-paid
 }
 
 func (f *flow) chargeLimit(now time.Duration, r *Request) {

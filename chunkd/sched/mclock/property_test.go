@@ -265,3 +265,46 @@ func randomMix(t *testing.T, rnd *rand.Rand) {
 		}
 	}
 }
+
+// Each load has 8 reads in flight on six devices, so it often has nothing queued at one.
+func TestShallowLoadsGetTheirWeights(t *testing.T) {
+	var cores [6]*Core
+	for i := range cores {
+		cores[i] = New(Options{MaxWidth: 1})
+	}
+	random, served := rand.New(rand.NewPCG(1, 1)), map[layout.Class]float64{}
+	var ready []*Request
+	for range 8 {
+		ready = append(ready, &Request{Class: layout.ClassTraining, Bytes: MaxQuantum}, &Request{Class: layout.ClassCheckpoint, Bytes: MaxQuantum})
+	}
+	for now := time.Duration(0); now < time.Minute; now += step {
+		for _, r := range ready {
+			if err := cores[random.IntN(len(cores))].Enqueue(now, r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ready = nil
+		for _, c := range cores {
+			if r, _ := c.Next(now); r != nil {
+				c.Next(now)
+				c.Done(now+step, r, step)
+				ready = append(ready, r)
+				served[r.Class]++
+			}
+		}
+	}
+	within(t, "the ratio of weights 2:1", served[layout.ClassTraining]/served[layout.ClassCheckpoint], 2, 0.1)
+}
+
+// The leader raises a limit's shares while a flow waits for them, and must not do so for a ceiling.
+func TestAWaitForACeilingIsNoWaitForTheLimit(t *testing.T) {
+	for ceiling, want := range map[int64]bool{0: true, 4 * mib: false} {
+		d := newDisk(t, Options{}, &load{Key: flowOf(one, 1), bytes: 256 << 10, depth: 4, write: true})
+		d.set(one, Params{Limit: Rate{Bytes: 16 * mib}})
+		d.core.SetCeiling(d.now, one, ceiling)
+		d.warmed(time.Second, time.Second)
+		if f := d.core.Stats().Flows[0]; f.Throttled == 0 || (f.LimitWaits > 1) != want || d.core.WritesSlowed(d.now) == want {
+			t.Errorf("ceiling %d: throttled for %v, %d waits for the limit, writes slowed: %v", ceiling, f.Throttled, f.LimitWaits, d.core.WritesSlowed(d.now))
+		}
+	}
+}

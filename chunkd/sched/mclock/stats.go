@@ -65,6 +65,7 @@ type FlowStats struct {
 	Gated                 uint64        // had to wait at the gate
 	GateTime              time.Duration // that those waited there; Queue begins after it
 	Throttled             time.Duration
+	LimitWaits            uint64        // grows while it is throttled by its limit, as opposed to a ceiling
 	DeviceTime            time.Duration // the cost of what was served
 	Waiting, Running      int
 	AtGate                int
@@ -97,6 +98,7 @@ type coreStat struct {
 type flowStat struct {
 	reads, writes, readBytes, wroteBytes uint64
 	reserved, late, refused, gated       uint64
+	limitWaits                           uint64
 	throttled, deviceTime, gateTime      time.Duration
 	queue, service                       Histogram
 	hits                                 Rate
@@ -145,7 +147,7 @@ func (c *Core) Stats() Stats {
 		s.Flows = append(s.Flows, FlowStats{Key: f.key, Params: f.params, Reads: t.reads, Writes: t.writes, ReadBytes: t.readBytes,
 			WroteBytes: t.wroteBytes, Reserved: t.reserved, Late: t.late, Refused: t.refused, Gated: t.gated, GateTime: t.gateTime, Throttled: t.throttled,
 			DeviceTime: t.deviceTime, Waiting: f.backlog, Running: f.running, AtGate: f.gate.n, HeldBytes: f.held, QueuedBytes: f.queuedBytes,
-			Hits: t.hits, Queue: t.queue, Service: t.service})
+			LimitWaits: t.limitWaits, Hits: t.hits, Queue: t.queue, Service: t.service})
 	}
 	c.addJobs(&s, parents)
 	return s
