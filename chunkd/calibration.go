@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"strake/chunkd/calibrate"
+	"strake/chunkd/internal/disk"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/qos"
 	"strake/proto/pb"
 )
 
@@ -37,8 +37,8 @@ type measurable struct {
 
 // calibrated is a device's measured capacity and the time of the measurement.
 type calibrated struct {
-	rate qos.Rate
-	at   time.Time
+	*disk.Estimate // only the heartbeat goroutine uses it
+	at             time.Time
 }
 
 // trial creates a scratch file for measuring the device.
@@ -120,7 +120,8 @@ func (c *calibrations) end(id layout.DeviceID, r calibrate.Result, err error) {
 	defer c.mu.Unlock()
 	delete(c.running, id)
 	if err == nil {
-		c.found[id] = calibrated{r.Rate(), time.Now()}
+		rates := disk.Work{disk.ReadBytes: float64(r.ReadBytes), disk.WriteBytes: float64(r.WriteBytes), disk.ReadOps: float64(r.ReadOps), disk.WriteOps: float64(r.WriteOps)}
+		c.found[id] = calibrated{disk.NewEstimate(rates), time.Now()}
 	}
 }
 

@@ -180,6 +180,7 @@ func (s *Server) serve() {
 	s.calibrations = newCalibrations(s.measurables)
 	s.classes = newClasses(s.plane, s.calibrations.of)
 	for i, d := range cfg.Devices {
+		s.classes.disks[d.ID] = s.devices[i].disk
 		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs})
 	}
 	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
@@ -216,7 +217,7 @@ func (s *Server) serve() {
 func (s *Server) measurables() (list []measurable) {
 	for _, d := range s.devices {
 		if id := d.store.Superblock().Device; d.store.Err() == nil {
-			list = append(list, measurable{id, calibrate.Device{New: d.trial, Sched: s.plane.Sched(id)}})
+			list = append(list, measurable{id, calibrate.Device{New: d.trial, Sched: s.plane.Sched(id), Disk: d.disk}})
 		}
 	}
 	return list

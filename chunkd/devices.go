@@ -13,6 +13,7 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/internal/bounded"
+	"strake/chunkd/internal/disk"
 	"strake/chunkd/internal/sizing"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
@@ -44,6 +45,7 @@ type device struct {
 	// Found before the store is opened.
 	capacity int64
 	depth    int
+	disk     disk.Disk // unknown for an emulated device
 	engine   *vfs.Engine
 	sizes    sizing.Device
 
@@ -202,6 +204,9 @@ func (d *device) open(id identity, cfg *Config) error {
 	} else {
 		q := sched.NewOwnWith(mclock.Options{MaxWidth: d.depth})
 		d.sched, opts.Queue = q.QoS, q
+		if d.disk.WriteCache {
+			opts.FlushEarly = q.WritesSlowed
+		}
 	}
 	st, err := store.Open(d.fs, format.Superblock{Cell: id.cell, UUID: d.super.UUID}, opts)
 	if err != nil {

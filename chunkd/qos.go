@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/chunkd/internal/disk"
 	"strake/chunkd/internal/protect"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
@@ -29,6 +30,7 @@ type classes struct {
 	active     map[workOn]bool            // tenants that had work between the last two heartbeats
 	own        map[workOn]bool            // tenants with shares of their own
 	jobs       jobs
+	disks      map[layout.DeviceID]disk.Disk
 	peaks      map[layout.DeviceID]peak
 	capacities map[layout.DeviceID]qos.Rate            // measured capacity of each device
 	names      atomic.Pointer[map[layout.Class]string] // read by name, from any goroutine
@@ -45,7 +47,7 @@ type workOn struct {
 // done holds work totals. Read cache hits are reported as served, but are not demand on the device.
 type done struct {
 	served, hits, waiting qos.Rate
-	throttled             time.Duration
+	limitWaits            uint64
 }
 
 // since returns the rates over the seconds since was. wanted is the served work plus the queued work.
@@ -65,6 +67,7 @@ type peak struct {
 
 func newClasses(plane *server.Server, found func(layout.DeviceID) (calibrated, bool)) *classes {
 	c := &classes{plane: plane, found: found, known: map[layout.Class]qos.Class{}, set: map[workOn]qos.Params{}, before: map[workOn]done{}, peaks: map[layout.DeviceID]peak{}, capacities: map[layout.DeviceID]qos.Rate{}}
+	c.disks = map[layout.DeviceID]disk.Disk{}
 	c.publish()
 	return c
 }
@@ -94,9 +97,10 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 				continue
 			}
 			r.Demands = append(r.Demands, &pb.ClassDemand{Device: uint64(d.Device), Class: uint32(k.class), Tenant: uint32(k.tenant), Served: rateOut(served.Plus(hits)), Wanted: rateOut(wanted),
-				Throttled: s.throttled > before[k].throttled})
+				Throttled: s.limitWaits > before[k].limitWaits})
 		}
 		if capacity := c.capacity(d, total, now); capacity != nil {
+			capacity.Disk = c.disks[d.Device].ID
 			r.Capacities = append(r.Capacities, capacity)
 			c.capacities[d.Device] = rateIn(capacity.Rate)
 		}
@@ -113,7 +117,7 @@ func (c *classes) sumUp(d server.DeviceStats) {
 			k := workOn{d.Device, f.Class, tenant}
 			s := c.before[k]
 			s.served = s.served.Plus(qos.Rate{Bytes: int64(f.ReadBytes + f.WroteBytes), Ops: int64(f.Reads + f.Writes)})
-			s.hits, s.throttled = s.hits.Plus(f.Hits), s.throttled+f.Throttled
+			s.hits, s.limitWaits = s.hits.Plus(f.Hits), s.limitWaits+f.LimitWaits
 			s.waiting = s.waiting.Plus(qos.Rate{Bytes: f.QueuedBytes + f.HeldBytes, Ops: int64(f.Waiting + f.AtGate)})
 			c.before[k] = s
 		}
@@ -134,7 +138,8 @@ func (c *classes) capacity(d server.DeviceStats, total qos.Rate, now time.Time) 
 		c.peaks[d.Device] = p
 	}
 	if f, ok := c.found(d.Device); ok {
-		return &pb.DeviceCapacity{Device: uint64(d.Device), Rate: rateOut(f.rate), How: "calibrated", AgeS: uint64(now.Sub(f.at).Seconds())}
+		f.Observe(now, c.disks[d.Device].Totals(), d.Waiting > 0 && d.Running >= d.Width)
+		return &pb.DeviceCapacity{Device: uint64(d.Device), Rate: rateOut(f.Rate()), How: "calibrated", Corrected: f.Corrected(), AgeS: uint64(now.Sub(f.at).Seconds())}
 	}
 	out := &pb.DeviceCapacity{Device: uint64(d.Device), Rate: rateOut(p.rate), How: "peak"}
 	if !p.at.IsZero() {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/chunkd/internal/disk"
 	"strake/chunkd/internal/sizing"
 	"strake/chunkd/readcache"
 	"strake/chunkd/sched"
@@ -72,8 +73,8 @@ func (d *device) survey(cfg *Config) (err error) {
 		d.capacity = int64(u.Total)
 	}
 	d.depth = cfg.Tuning.QueueDepth
-	if st := (unix.Stat_t{}); d.depth == 0 && cfg.Emulate == "" && unix.Stat(d.dir, &st) == nil {
-		d.depth = sizing.QueueDepth(os.DirFS("/"), st.Dev)
+	if st := (unix.Stat_t{}); cfg.Emulate == "" && unix.Stat(d.dir, &st) == nil {
+		d.depth, d.disk = cmp.Or(d.depth, sizing.QueueDepth(os.DirFS("/"), st.Dev)), disk.Find(os.DirFS("/"), st.Dev)
 	}
 	d.depth = cmp.Or(d.depth, sched.DefaultWidth)
 	d.engine, err = cfg.Tuning.newEngine()

@@ -36,6 +36,7 @@ type (
 	Loss            = admin.Loss
 	MemberStatus    = admin.MemberStatus
 	MoveOptions     = admin.MoveOptions
+	QoSChange       = admin.QoSChange
 	Rate            = admin.Rate
 	RebalanceChange = admin.RebalanceChange
 	RebalanceInfo   = admin.RebalanceInfo

@@ -14,7 +14,7 @@ import (
 // Errors: ErrCorrupt if more than m units of a stripe are corrupt, ErrUnavailable if
 // their servers stay unreachable for 10 s, ErrDeadline, ErrOutOfRange, ErrClosed.
 func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, error) {
-	return v.h.Reader.Read(ctx, v.h.Reader.Class, off, p)
+	return v.h.Reader.Read(ctx, v.h.Class(), off, p)
 }
 
 // ReadIn is like ReadAtContext, but uses the named QoS class for this read. Extent map
@@ -30,7 +30,7 @@ func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) 
 
 // Readv reads into several buffers, one after another, from off.
 func (v *Volume) Readv(ctx context.Context, bufs [][]byte, off int64) (int, error) {
-	return v.h.Reader.Read(ctx, v.h.Reader.Class, off, bufs...)
+	return v.h.Reader.Read(ctx, v.h.Class(), off, bufs...)
 }
 
 // MaxBatchRanges is the most ranges that one call of ReadBatch takes.
@@ -51,7 +51,7 @@ type Range struct {
 // Errors: ErrOutOfRange if a range is not entirely within the volume, ErrTooLarge for more
 // than MaxBatchRanges ranges, and those of ReadAtContext.
 func (v *Volume) ReadBatch(ctx context.Context, ranges []Range) error {
-	return reader.ReadBatch(ctx, &v.h.Reader, v.h.Reader.Class, ranges)
+	return reader.ReadBatch(ctx, &v.h.Reader, v.h.Class(), ranges)
 }
 
 // ReadBatchIn is like ReadBatch, but uses the named QoS class; "" is the handle's class.

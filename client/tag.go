@@ -140,7 +140,7 @@ func (c *Cell) DiffWith(ctx context.Context, from, to string, o DiffOptions, cha
 
 func (c *Cell) tags() digest.Tags {
 	return digest.Tags{Session: c.session, Headers: c.volumes.Log, Open: func(ctx context.Context, id uint64, class layout.Class) (digest.Volume, error) {
-		h, err := c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Id: id}, volume.Flow{Class: class, Job: c.cfg.Job})
+		h, err := c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Id: id}, volume.Flow{Class: class, Job: c.cfg.Job, Unlimited: class == layout.ClassBackground})
 		return mapped{&Volume{c, h}}, err
 	}}
 }

@@ -36,13 +36,13 @@ func (v *Volume) writeAt(ctx context.Context, p []byte, off int64, durable bool)
 	if err = v.writable("write "+v.h.Name, off, int64(len(p))); err == nil {
 		n, err = v.h.Writer.WriteAt(ctx, p, off, durable)
 	}
-	v.h.Stats.End(v.h.Class, TraceWrite, off, n, began, err)
+	v.h.Stats.End(v.h.Class(), TraceWrite, off, n, began, err)
 	return n, err
 }
 
 // WriteAsync begins a write of at most 16 MiB and returns at once, unless the
-// memory cap is reached or edge blocks must be read first. p is copied before it
-// returns.
+// memory cap or the volume's rate limit is reached, or edge blocks must be read first. p is
+// copied before it returns.
 func (v *Volume) WriteAsync(p []byte, off int64) *Completion {
 	op, began := "write "+v.h.Name, v.h.Stats.Begin()
 	err := v.writable(op, off, int64(len(p)))
@@ -51,14 +51,14 @@ func (v *Volume) WriteAsync(p []byte, off int64) *Completion {
 			WithHint("at most %d; WriteAt takes any length", writer.MaxPiece)
 	}
 	if err != nil || len(p) == 0 {
-		v.h.Stats.Tally(v.h.Class).End(TraceWrite, len(p), began, err)
+		v.h.Stats.Tally(v.h.Class()).End(TraceWrite, len(p), began, err)
 		return (*Completion)(writer.Finished(err))
 	}
 	done := v.h.Writer.WriteAsync(p, off, began)
 	if n := len(p); v.cell.cfg.Trace != nil { // tracing does I/O, and a write ends under the volume's lock
 		go func() {
 			<-done.Done()
-			v.h.Stats.EndTrace(v.h.Class, TraceWrite, off, n, began, done.Err())
+			v.h.Stats.EndTrace(v.h.Class(), TraceWrite, off, n, began, done.Err())
 		}()
 	}
 	return (*Completion)(done)
@@ -111,7 +111,7 @@ func (v *Volume) clear(ctx context.Context, op string, off, n int64, kind stripe
 	if err == nil {
 		err = errs.Wrap(v.h.Writer.Clear(ctx, off, n, kind), "%s: %d bytes at %d", op, n, off)
 	}
-	v.h.Stats.End(v.h.Class, TraceClear, off, int(n), began, err)
+	v.h.Stats.End(v.h.Class(), TraceClear, off, int(n), began, err)
 	return err
 }
 
@@ -125,7 +125,7 @@ func (v *Volume) Flush(ctx context.Context) error {
 	v.h.Stats.Flushes.Add(1)
 	began := v.h.Stats.Begin()
 	err := errs.Wrap(v.h.Writer.Flush(ctx), "%s", op)
-	v.h.Stats.End(v.h.Class, TraceFlush, 0, 0, began, err)
+	v.h.Stats.End(v.h.Class(), TraceFlush, 0, 0, began, err)
 	return err
 }
 

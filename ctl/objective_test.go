@@ -18,6 +18,15 @@ func TestAnObjectiveStaysEnforcedUntilThatIsEnded(t *testing.T) {
 			t.Errorf("%s: want enforced to be %v:\n%s", line, enforced, out)
 		}
 	}
+	want("slo", true) // in a new cell
+	suggested := func() bool {
+		out, _, _ := run(strings.Fields("doctor --cell " + cell + configFlag(t, ""))...)
+		return strings.Contains(out, "--enforce")
+	}
+	before := suggested()
+	if want("class set inference --slo 0", false); before || !suggested() {
+		t.Error("the doctor must suggest an enforced objective if and only if there is none")
+	}
 	refusedAll(t, cell, []refusal{{"class set inference --enforce", "invalid-argument", "no latency objective"}})
 	want("class set inference --slo 2ms --slo-size 64KiB --enforce", true)
 	want("class set inference --weight 500", true)
@@ -37,4 +46,23 @@ func TestAnObjectiveStaysEnforcedUntilThatIsEnded(t *testing.T) {
 	want("class set inference --enforce", true)
 	want("class set inference --slo 0", false)
 	want("class set inference --slo 2ms", false)
+}
+
+func TestAVolumesClassAndLimitsOutlastARollback(t *testing.T) {
+	t.Parallel()
+	cell := devTest(t, 2)
+	var out string
+	for _, line := range []string{"volume create v --size 1MiB", "snapshot create v@s", "volume set v --class inference --limit 2MiB",
+		"volume set v --limit-iops 50", "snapshot rollback v@s --yes", "volume show v"} {
+		out = runOK(t, line+" --cell "+cell)
+	}
+	if !strings.Contains(out, "inference") || !strings.Contains(out, "2 MiB/s and 50 ops/s") {
+		t.Errorf("the settings are missing:\n%s", out)
+	}
+	refusedAll(t, cell, []refusal{
+		{"volume set v --limit 100", "invalid-argument", "at least 256 KiB/s"},
+		{"volume set v --limit-iops -1", "invalid-argument", "negative"},
+		{"volume set v --class fast", "invalid-argument", "no class"},
+		{"volume set w --limit 0", "not-found", "no volume"},
+	})
 }

@@ -34,12 +34,12 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	t.Parallel()
 	cell, dir := devTest(t, 2), t.TempDir()
 	var class client.Class
+	asked(t, cell, &class, "class", "set", "inference", "--slo", "0")
 	asked(t, cell, &class, "class", "add", "nightly", "--weight", "30", "--slo", "10s")
 	if class.Number < 16 || class.Weight != 30 || class.SLO != 10*time.Second {
 		t.Fatalf("%+v", class)
 	}
-	asked(t, cell, &class, "class", "set", "nightly", "--slo-size", "1MiB")
-	if class.Weight != 30 || class.SLOBytes != 1<<20 {
+	if asked(t, cell, &class, "class", "set", "nightly", "--slo-size", "1MiB"); class.Weight != 30 || class.SLOBytes != 1<<20 {
 		t.Errorf("%+v, want what was not given kept", class)
 	}
 	in, trace := filepath.Join(dir, "in"), filepath.Join(dir, "trace")

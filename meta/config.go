@@ -46,6 +46,8 @@ type Config struct {
 
 	// RenewExpired has the server renew certificates that have expired, to revive a cell.
 	RenewExpired bool
+	// NoObjective forms a cell without the default latency objective, as earlier releases did.
+	NoObjective bool
 
 	Policy      network.Policy
 	Logger      *slog.Logger

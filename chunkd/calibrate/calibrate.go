@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/chunkd/internal/disk"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/internal/layout"
@@ -49,6 +50,8 @@ type Device struct {
 	// New makes a file of so many bytes, or fewer once enough says so.
 	New   func(size int64, enough func() bool) (File, error)
 	Sched sched.Scheduler
+	// Disk, if known, adds the work of others on the same disk, such as devices that are measured at the same time.
+	Disk disk.Disk
 }
 
 // Run measures for at most so long, or until ctx ends. Errors: NoSpace, those of the
@@ -95,14 +98,14 @@ func (m *meter) measure(before error, r run) (bytes, ops int64, err error) {
 	if err := m.ctx.Err(); err != nil {
 		return 0, 0, err
 	}
-	was, begun := m.moved(r.write), time.Now()
+	begun, was, onDisk := time.Now(), m.moved(r.write), m.onDisk(r.write)
 	own, err := m.pieces(r, begun.Add(m.length))
 	if err == nil && r.write {
 		err = m.trial.Sync()
 	}
-	now, seconds := m.moved(r.write), max(time.Since(begun), time.Microsecond).Seconds()
+	now, nowOnDisk, seconds := m.moved(r.write), m.onDisk(r.write), max(time.Since(begun), time.Microsecond).Seconds()
 	// A scheduler that counts nothing leaves what was done here.
-	bytes, ops = max(own*int64(r.piece), now.Bytes-was.Bytes), max(own, now.Ops-was.Ops)
+	bytes, ops = max(own*int64(r.piece), now.Bytes-was.Bytes, nowOnDisk.Bytes-onDisk.Bytes), max(own, now.Ops-was.Ops, nowOnDisk.Ops-onDisk.Ops)
 	return int64(float64(bytes) / seconds), int64(float64(ops) / seconds), err
 }
 
@@ -116,6 +119,14 @@ func (m *meter) moved(write bool) (sum mclock.Rate) {
 		}
 	}
 	return sum
+}
+
+func (m *meter) onDisk(write bool) mclock.Rate {
+	w := m.dev.Disk.Totals()
+	if write {
+		return mclock.Rate{Bytes: int64(w[disk.WriteBytes]), Ops: int64(w[disk.WriteOps])}
+	}
+	return mclock.Rate{Bytes: int64(w[disk.ReadBytes]), Ops: int64(w[disk.ReadOps])}
 }
 
 // pieces has workers do the phase's pieces until it is over, and gives how many.

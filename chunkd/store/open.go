@@ -93,6 +93,7 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 		return nil, err
 	}
 	dev := device.New()
+	dev.FlushEarly = opts.FlushEarly
 	s := &Store{
 		opts: opts, logger: opts.Logger.With("device", sb.UUID.String()), dev: dev, lock: lock,
 		data:  dev.Guard(fsys, device.DataTraffic, nil),

@@ -25,3 +25,23 @@ func TestASyncThatQueuedBehindAFailedOneFails(t *testing.T) {
 	s.table.Unpin(queued[0])
 	is(t, s.Close(), errs.Unavailable)
 }
+
+func TestEarlyFlushesAreOptionalAndTheirErrorsFailTheDevice(t *testing.T) {
+	const unit = 256 << 10
+	fault, early := vfs.NewFault(newMem()), false
+	s := opened(t, formatted(t, fault))
+	s.dev.FlushEarly = func() bool { return early }
+	ok(t, s.Create(testSpec(1)))
+	fault.Hook(func(op vfs.Op) error {
+		if op.Kind == vfs.OpSync {
+			return errors.New("medium error")
+		}
+		return nil
+	})
+	ok(t, s.Append(unitOf(1, 5, 1, 0, unit)))
+	early = true
+	is(t, s.Append(unitOf(1, 5, 2, unit, unit)), errs.Unavailable)
+	fault.Heal()
+	is(t, s.Sync(5, s.Incarnation(), []frame.ShardRef{testRef(1)}), errs.Unavailable) // the first unit may be lost
+	is(t, s.Close(), errs.Unavailable)
+}

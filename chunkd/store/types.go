@@ -25,6 +25,9 @@ type Options struct {
 	Cache            *readcache.Cache // of hot data, shared by a server's stores; nil: none
 	Queue            Queue            // schedules the store's own writes; nil: they run immediately
 	Yield            *yield.Yielder   // while Yield.Asked, removed files are freed in steps; may be nil
+	// FlushEarly reports whether to flush the drive's write cache after every few writes. Many drives serve no
+	// reads during a flush, which takes tens of milliseconds if the cache is full. It may be nil.
+	FlushEarly func() bool
 	// Registered is the incarnation that the cell has on record. Open chooses a higher one.
 	Registered layout.Incarnation
 	// OpenFiles is how many file descriptors the store should stay within, at least

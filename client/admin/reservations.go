@@ -30,6 +30,10 @@ type Reservation struct {
 	// Stall is how long the job's processes have reported waiting for data. It restarts from
 	// zero when the metadata leader changes.
 	Stall time.Duration `json:"stall_ns"`
+
+	// CheckpointBytes a second are reserved for the job's I/O in the class checkpoint, in addition to Rate.
+	CheckpointBytes     int64 `json:"checkpoint_bytes_per_s,omitempty"`
+	CheckpointDelivered Rate  `json:"checkpoint_delivered,omitzero"`
 }
 
 // Admission reports whether a reservation fits, and why.
@@ -60,13 +64,17 @@ type DeviceCapacity struct {
 	Rate   Rate          `json:"rate"`
 	Age    time.Duration `json:"age_ns"`
 	How    string        `json:"how"` // calibrated, scheduler or peak
+	// Disk is equal for devices that share one. Rate is then that of the whole disk, which counts once.
+	Disk string `json:"disk,omitempty"`
+	// Corrected means that observed work has changed the calibrated rate.
+	Corrected bool `json:"corrected,omitempty"`
 }
 
 func capacityFromPB(p *pb.DeviceCapacity) *DeviceCapacity {
 	if p == nil {
 		return nil
 	}
-	return &DeviceCapacity{p.GetDevice(), rateFromPB(p.GetRate()), time.Duration(p.GetAgeS()) * time.Second, p.GetHow()}
+	return &DeviceCapacity{p.GetDevice(), rateFromPB(p.GetRate()), time.Duration(p.GetAgeS()) * time.Second, p.GetHow(), p.GetDisk(), p.GetCorrected()}
 }
 
 func capacitiesFromPB(list []*pb.DeviceCapacity) (out []DeviceCapacity) {
@@ -90,8 +98,12 @@ func (c *Client) Reserve(ctx context.Context, r Reservation, dry bool) (Admissio
 		return Admission{}, errs.Wrap(err, "%s", op)
 	}
 	request := &pb.ReserveRequest{Command: c.session.NewCommand(), DryRun: dry,
-		Reservation: &pb.Reservation{Job: r.Job, Class: r.Class, Tenant: r.Tenant, Tier: uint32(tier), Rate: rateToPB(r.Rate), TtlMs: uint64(r.TTL.Milliseconds())}}
+		Reservation: &pb.Reservation{Job: r.Job, Class: r.Class, Tenant: r.Tenant, Tier: uint32(tier), Rate: rateToPB(r.Rate), TtlMs: uint64(r.TTL.Milliseconds()),
+			CheckpointBytes: r.CheckpointBytes}}
 	a, err := session.Call(ctx, c.session, op, pb.MetaClient.Reserve, request)
+	if err == nil && a.GetReservation().GetCheckpointBytes() != r.CheckpointBytes {
+		err = errs.New(errs.Version, op, "the metadata servers have left out the bandwidth for checkpoints").WithHint("upgrade them, remove the reservation, and make it again")
+	}
 	return Admission{Reservation: reservationOf(a.GetReservation()), Fits: a.GetFits(), Capacity: rateFromPB(a.GetCapacity()),
 		Reserved: rateFromPB(a.GetReserved()), Short: rateFromPB(a.GetShort()), Expected: time.Duration(a.GetExpectedMs()) * time.Millisecond,
 		Devices: capacitiesFromPB(a.GetDevices()), Unmeasured: int(a.GetUnmeasured())}, err
@@ -129,5 +141,6 @@ func (c *Client) Reservations(ctx context.Context, job string) ([]Reservation, C
 func reservationOf(p *pb.Reservation) Reservation {
 	return Reservation{ID: p.GetId(), Job: p.GetJob(), Class: p.GetClass(), Tenant: p.GetTenant(), Rate: rateFromPB(p.GetRate()), TTL: time.Duration(p.GetTtlMs()) * time.Millisecond,
 		Left: time.Duration(p.GetLeftMs()) * time.Millisecond, Served: rateFromPB(p.GetServed()), Tier: layout.Tier(p.GetTier()).String(),
-		Bound: p.GetBound(), Delivered: rateFromPB(p.GetDelivered()), Stall: time.Duration(p.GetStallNs())}
+		Bound: p.GetBound(), Delivered: rateFromPB(p.GetDelivered()), Stall: time.Duration(p.GetStallNs()),
+		CheckpointBytes: p.GetCheckpointBytes(), CheckpointDelivered: rateFromPB(p.GetCheckpointDelivered())}
 }

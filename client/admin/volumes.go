@@ -72,6 +72,8 @@ type VolumeInfo struct {
 	// Health is healthy, degraded, at-risk or lost, by the worst segment that it or its snapshots
 	// need. It is empty if the call does not determine it; Client.Volume and Volumes do.
 	Health string `json:"health,omitempty"`
+	// Limit is the rate limit that SetVolumeQoS has set.
+	Limit Rate `json:"limit,omitzero"`
 }
 
 // Loss records a data loss that an operator accepted during recovery.
@@ -286,7 +288,7 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 		K: int(v.GetGeometry().GetK()), M: int(v.GetGeometry().GetM()), Class: session.VolumeClass(v),
 		State: v.State, Holder: v.Holder, Epoch: v.Epoch, Segments: v.Segments, Unsealed: v.Unsealed,
 		StoredBytes: v.StoredBytes, ReservedBytes: v.ReservedBytes, MapRoot: v.RootNumber, Undecided: v.Undecided, Blocked: v.Blocked,
-		Health: v.Health, Lost: v.Lost, LostHint: v.LostHint, Tier: layout.Tier(v.Tier).String(), OffTierBytes: v.OffTierBytes,
+		Health: v.Health, Lost: v.Lost, LostHint: v.LostHint, Tier: layout.Tier(v.Tier).String(), OffTierBytes: v.OffTierBytes, Limit: rateFromPB(v.Limit),
 	}
 	for _, l := range v.Losses {
 		info.Losses = append(info.Losses, Loss{l.Epoch, l.Cut, l.By, time.Unix(int64(l.AtUnix), 0).UTC()})

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -325,6 +326,10 @@ func TestSharedReadsAcrossARestartOfTheAgent(t *testing.T) {
 		n.must(shared.ReadBatch(t.Context(), []client.Range{{Offset: e.Offset, Buf: got[:9]}, {Offset: e.Offset + 9, Buf: got[9:]}}))
 		if !bytes.Equal(got, files["c"]) {
 			t.Fatal("wrong data")
+		}
+		n.must(shared.sendStall(t.Context(), 2*time.Second))
+		if got := n.metric("strake_agent_stall_seconds_total", unnamedJob); got != 2 {
+			t.Errorf("the agent has %v seconds of stall, want 2", got)
 		}
 		n.restart()
 	}

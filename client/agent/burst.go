@@ -52,6 +52,7 @@ func bufferCheckpointRank(ctx context.Context, c *session, p struct {
 	if c.server.burst != nil {
 		part, err := c.server.burst.Create(ctx, burst.ID{Tenant: c.tenant, Save: p.Name, Rank: p.Rank}, p.Size)
 		if result.Buffered = err == nil; result.Buffered {
+			part.Job = c.cell.Job()
 			result.Handle.Handle, err = c.hold(part)
 		}
 		if result.Buffered || ctx.Err() != nil {

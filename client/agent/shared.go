@@ -30,6 +30,7 @@ type Shared struct {
 	reads   chan struct{} // one element for each read in progress
 	idle    chan *lane
 	lanes   atomic.Int32 // idle or in use
+	stalled atomic.Int64 // nanoseconds that the agent has not been told of
 }
 
 // lane is a connection with the dataset open and a buffer registered.
@@ -103,6 +104,28 @@ func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) error {
 			return err
 		}
 	}
+}
+
+// ReportStall adds to the job's stall time. It blocks for at most a second. What the agent has not accepted by
+// then is added to the next report.
+func (s *Shared) ReportStall(d time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if d = min(d+time.Duration(s.stalled.Swap(0)), maxStallReport); s.sendStall(ctx, d) != nil {
+		s.stalled.Add(int64(d))
+	}
+}
+
+// sendStall uses a connection of its own, because all lanes are busy just when reads stall.
+func (s *Shared) sendStall(ctx context.Context, d time.Duration) error {
+	quiet := s.options
+	quiet.Logger = nil
+	conn, err := Dial(ctx, quiet)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return conn.Call(ctx, "stall", map[string]float64{"seconds": d.Seconds()}, &none{})
 }
 
 // take returns an idle lane or a new one. If the snapshot has been removed, it stays

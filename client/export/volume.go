@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/stall"
 )
 
 // Options say how a volume is exported.
@@ -46,6 +47,7 @@ type Volume struct {
 	handle atomic.Pointer[client.Volume]
 	logged atomic.Int64 // when a failed request was last logged, in Unix nanoseconds
 	full   spaceWait
+	stalls *stall.Meter // nil without a job; other writes than FUA are usually write-back, and do not count
 
 	proof    leaseProof
 	troubles troubles
@@ -73,6 +75,9 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volu
 	v := &Volume{cell: cell, name: name, opts: o, reopening: make(chan struct{}, 1), fenced: make(chan struct{})}
 	v.full.turn = make(chan struct{}, 1)
 	v.proof.origin, v.proof.asking = start, make(chan struct{}, 1)
+	if cell.Job() != "" {
+		v.stalls = stall.New(cell.ReportStall)
+	}
 	v.use(h)
 	return v, nil
 }
@@ -105,6 +110,7 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
 	if len(p) == 0 {
 		return v.Err()
 	}
+	defer v.stalls.Begin().End()
 	return v.do(ctx, func(ctx context.Context, h *client.Volume) error {
 		if err := v.admitRead(ctx, h); err != nil {
 			return err
@@ -116,6 +122,9 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
 
 // Write implements Disk.
 func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) error {
+	if fua {
+		defer v.stalls.Begin().End()
+	}
 	return v.change(ctx, true, func(ctx context.Context, h *client.Volume) (err error) {
 		start := time.Now()
 		if fua || v.opts.WriteThrough {
@@ -136,6 +145,7 @@ func (v *Volume) Flush(ctx context.Context) error {
 	if v.opts.ReadOnly {
 		return nil
 	}
+	defer v.stalls.Begin().End()
 	return v.change(ctx, false, func(ctx context.Context, h *client.Volume) error { return h.Flush(ctx) })
 }
 
@@ -185,6 +195,7 @@ func (v *Volume) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Ext
 // Close flushes the volume and releases its lease. If the export was fenced, it
 // returns the reason.
 func (v *Volume) Close(ctx context.Context) error {
+	defer v.stalls.Flush()
 	var err error
 	if v.opts.Reconnect {
 		err = v.Flush(ctx) // reopens the volume if the session expired while it was idle

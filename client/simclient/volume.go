@@ -80,7 +80,7 @@ func (v *Volume) Err() error { return v.h.Writer.Err() }
 // Read fills buf with the blocks from first on.
 func (v *Volume) Read(buf []byte, first layout.BlockNumber) error {
 	return v.c.timed(func(ctx context.Context) error {
-		_, err := v.h.Reader.Read(ctx, v.h.Class, int64(first)*layout.BlockSize, buf)
+		_, err := v.h.Reader.Read(ctx, v.h.Class(), int64(first)*layout.BlockSize, buf)
 		return err
 	})
 }

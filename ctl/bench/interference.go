@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -232,7 +233,7 @@ func (i *interference) describe() {
 		return
 	}
 	r.Cell.K, r.Cell.M = i.geometry()
-	r.Cell.Sync, r.Cell.PageCache, r.Cell.Emulated = "fdatasync on flush", "warm", i.Emulate
+	r.Cell.Sync, r.Cell.PageCache, r.Cell.Emulated = "fdatasync on flush", cmp.Or(i.Cache, Warm), i.Emulate
 	r.Cell.ChunkServers, r.Cell.Counted = len(i.target.servers), i.target.counted
 	r.Machine, r.Run = thisMachine(), i.runInfo()
 }

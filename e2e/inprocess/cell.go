@@ -67,6 +67,8 @@ type Options struct {
 	MetaDisk func(server int) (vfs.FS, error)
 	// Recoverer extends what chunk servers do for the leader, as package client/archive/jobs does.
 	Recoverer func(*client.Janitor) chunkd.Recoverer
+	// NoObjective forms a cell without the default latency objective, as earlier releases did.
+	NoObjective bool
 	// BeforeChunkds is called once the metadata servers have started.
 	BeforeChunkds func(*Cell)
 	// Timing replaces the quick times of the metadata service.

@@ -126,7 +126,7 @@ func TestTheDigestOfAThinVolumeReadsOnlyItsData(t *testing.T) {
 func TestVersion1DigestsOpenTheirTagsUnlessAmbiguous(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		// The leader cannot raise the state's version while a member is down.
-		c := start(t, Options{Chunkds: 3, Metas: 3, BeforeChunkds: func(c *Cell) {
+		c := start(t, Options{Chunkds: 3, Metas: 3, NoObjective: true, BeforeChunkds: func(c *Cell) {
 			c.Dial() // which waits until the cell has formed
 			if err := c.Metas[2].Stop(); err != nil {
 				t.Fatal(err)

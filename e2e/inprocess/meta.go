@@ -67,7 +67,7 @@ func (m *Meta) Start() {
 
 func (m *Meta) start() error {
 	cfg := meta.Config{
-		Policy: m.Policy, Listen: m.address, FS: m.disk, ShardLength: m.cell.o.ShardLength,
+		Policy: m.Policy, Listen: m.address, FS: m.disk, ShardLength: m.cell.o.ShardLength, NoObjective: m.cell.o.NoObjective,
 		Timing: m.cell.o.Timing, Raft: quickRaft, Logger: m.cell.logger("meta " + m.address),
 	}
 	if len(m.peers) > 1 || m.peers[0] != m.address {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"strake/client"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
@@ -75,11 +77,25 @@ func startOnBus(t *testing.T) *Cell {
 	return start(t, Options{Chunkds: 3, Direct: true, Disk: func(int) (vfs.FS, error) { return emulatedReads{memfs.New(memfs.Options{}), bus}, nil }})
 }
 
+// gaugeOf returns the first series of a metric.
+func gaugeOf(t *testing.T, m *Meta, name string) float64 {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(m.server.Figures())
+	for _, family := range sure(registry.Gather()) {
+		if family.GetName() == name {
+			return family.Metric[0].GetGauge().GetValue()
+		}
+	}
+	t.Fatalf("there is no metric %s", name)
+	return 0
+}
+
 func TestAnEnforcedObjectiveSlowsTrainingWhileInferenceRuns(t *testing.T) {
 	long(t)
 	bubble(t, func(t *testing.T) {
 		const objective = 3 * time.Millisecond
-		cell := startOnBus(t).Dial()
+		c := startOnBus(t)
+		cell := c.Dial()
 		name := filled(t, cell, "v")
 		inference := open(t, cell, name, client.OpenOptions{Class: "inference"})
 		lateOf := func(reads int64) (late int) {
@@ -111,6 +127,7 @@ func TestAnEnforcedObjectiveSlowsTrainingWhileInferenceRuns(t *testing.T) {
 		if len(list) != 1 || list[0].State != "slowing" || list[0].Slowed[0].Class != "training" || list[0].Slowed[0].Rate > list[0].Slowed[0].Before/2 {
 			t.Errorf("enforcements: %+v", list)
 		}
+		wantRatio(t, "the metric", gaugeOf(t, c.Metas[0], "strake_class_slowed_ratio"), 0.5, 1)
 		time.Sleep(3 * time.Second)
 		if after := rate(time.Second); after < busRate*jobPiece {
 			t.Errorf("once inference is idle, training reads %.0f bytes a second, and %.0f before", after, alone)

@@ -18,3 +18,6 @@ const (
 	Slowing    = "slowing"
 	OutOfReach = "out-of-reach" // slowing does not meet it
 )
+
+// DefaultObjective returns the objective that the class inference has in a new cell.
+func DefaultObjective() SLO { return SLO{P99: 5 * time.Millisecond, Bytes: 64 << 10, Enforce: true} }

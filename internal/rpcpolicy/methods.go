@@ -131,4 +131,7 @@ var methods = map[string]Policy{
 	"Trust/RestoreRevocations": {meta, chunk, Refused, audited},
 	"Trust/RevokeCertificates": {meta, admins, Refused, audited},
 	"Trust/RotateCA":           {meta, admins, Refused, audited},
+
+	"VolumeQos/GetVolumeShares": {meta, users, ByRequest | OwnSession, routine},
+	"VolumeQos/SetVolumeQos":    {meta, users, OwnVolume | ByRequest, audited},
 }

@@ -63,6 +63,8 @@ type Options struct {
 	ShardLength int64
 	Logger      *slog.Logger
 	Timing      Timing
+	// NoObjective forms a cell without the default latency objective, as earlier releases did.
+	NoObjective bool
 	// Policy has the server's credentials. With RenewExpired, it renews expired certificates.
 	Policy       network.Policy
 	RenewExpired bool
@@ -119,6 +121,9 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 			return
 		}
 		s.audit.Enable() // a new cell has no older release to roll back to
+		if !s.opts.NoObjective {
+			defer s.leader.Objectives.ProtectInference(ctx)()
+		}
 	}
 	if s.opts.Pool != nil {
 		s.opts.Pool.Bind(uint64(s.store.View().Cell().ID))

@@ -14,6 +14,7 @@ import (
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterTiersServer(to, tiers{s: s})
+	pb.RegisterVolumeQosServer(to, volumeQoS{s: s})
 	pb.RegisterSpaceServer(to, spaceService{s: s})
 	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage, s.issuer.CancelTokens))
 	pb.RegisterObjectivesServer(to, s.leader.Objectives)

@@ -40,7 +40,8 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	if _, ok := view.Session(id); !ok { // its end is applied, but has not reached the table yet
 		return nil, session.ErrEnded(id)
 	}
-	return &pb.KeepSessionReply{Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(s.leader.Reports.ToVacate(view, id))}, nil
+	return &pb.KeepSessionReply{Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(s.leader.Reports.ToVacate(view, id)),
+		QosChanges: view.VolumeQoSChanges()}, nil
 }
 
 // CloseSession implements pb.MetaServer.

@@ -98,6 +98,7 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 	kept := t.takeSnapshot(old, name, AutomaticSnapshot, old.LastSeq, c.AtUnix, r)
 	v := t.branch(f, max(old.Epoch, f.Epoch))
 	v.Tenant, v.Name, v.Class, v.Family = old.Tenant, old.Name, old.Class, old.FamilyID()
+	v.LimitBytes, v.LimitOps = old.LimitBytes, old.LimitOps
 	old.Removed, old.Purged, old.Undecided = true, true, ""
 	t.PutVolume(old)
 	t.PutVolume(v)

@@ -115,7 +115,7 @@ func (c RemoveClass) apply(t *machine, r *Result) error {
 		return user == nil
 	})
 	if user != nil {
-		return errs.New(errs.Busy, op, "it is the default of volume %s", user.FullName()).WithHint("first remove the volumes of the class permanently (--now)")
+		return errs.New(errs.Busy, op, "it is the default of volume %s", user.FullName()).WithHint("first give its volumes another class (`strake volume set --class`), or remove them permanently (--now)")
 	}
 	for _, res := range t.Reservations {
 		if res.Class == was.Number {

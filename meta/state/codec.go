@@ -109,6 +109,7 @@ var kinds = [1 << 8]kind{
 	TypeAdoptShards:      of[AdoptShards](),
 	TypeMarkBadParity:    of[MarkBadParity](),
 	TypeMoveVolume:       of[MoveVolume](),
+	TypeSetVolumeQoS:     of[SetVolumeQoS](),
 	TypeUpdateTables:     of[UpdateTables](),
 	TypeEvictTag:         of[EvictTag](),
 	TypeCancelEviction:   of[CancelEviction](),

@@ -76,6 +76,7 @@ func samples() []Command {
 		CancelEviction{Tag: 1, Epoch: 2},
 		AdoptSnapshot{Snapshot: 1, Volume: "v", Name: "s", Stage: true},
 		MoveVolume{Volume: ref, Tier: layout.Warm, Overcommit: true},
+		SetVolumeQoS{Volume: ref, Class: 1, SetBytes: true, LimitBytes: 1 << 20, SetOps: true, LimitOps: 5},
 		RetireTenant{Tenant: "t"},
 		UpdateTables{ID: 1, Seen: 2, Rows: []Row{{Key: []byte("t/k"), Value: []byte{3}}}, Needs: 9, Also: Encode(CloseSession{Session: 4})},
 	}

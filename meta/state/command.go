@@ -61,6 +61,7 @@ const (
 	TypeMoveVolume       Type = 52
 	TypeRetireTenant     Type = 53
 	TypeCompactSnapshots Type = 54
+	TypeSetVolumeQoS     Type = 55
 )
 
 // Command is one of this package's command structs, passed by value.

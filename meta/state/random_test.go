@@ -74,7 +74,9 @@ func (g *commander) next(v *View) Command {
 func (g *commander) administer(v *View, vol Volume) Command {
 	retire := RetireTenant{Tenant: []string{vol.Tenant, "unused"}[g.rnd.Intn(2)]}
 	switch g.rnd.Intn(9) {
-	case 0, 1:
+	case 0:
+		return SetVolumeQoS{Volume: VolumeRef{ID: vol.ID}, Class: layout.Class(g.rnd.Intn(6)), SetOps: true, LimitOps: int64(g.id % 3)}
+	case 1:
 		return MoveVolume{Volume: VolumeRef{ID: vol.ID}, Tier: layout.Tier(g.rnd.Intn(2))}
 	case 2, 3:
 		c := UpdateTables{ID: g.id, Seen: v.RowsChanged(), Rows: []Row{{Key: []byte{'x', byte(g.rnd.Intn(4))}, Value: make([]byte, g.rnd.Intn(3))}}}

@@ -33,6 +33,7 @@ const (
 	SessionEvent_LEASE_LOST  SessionEvent_Kind = 2 // another writer took the volume
 	SessionEvent_BARRIER     SessionEvent_Kind = 3 // flush and answer (snapshots)
 	SessionEvent_COLLECT     SessionEvent_Kind = 4 // space is short: measure the volume's garbage, and report it
+	SessionEvent_WAKE        SessionEvent_Kind = 5 // only ends the wait, because another field of the reply has changed
 )
 
 // Enum value maps for SessionEvent_Kind.
@@ -43,6 +44,7 @@ var (
 		2: "LEASE_LOST",
 		3: "BARRIER",
 		4: "COLLECT",
+		5: "WAKE",
 	}
 	SessionEvent_Kind_value = map[string]int32{
 		"NONE":        0,
@@ -50,6 +52,7 @@ var (
 		"LEASE_LOST":  2,
 		"BARRIER":     3,
 		"COLLECT":     4,
+		"WAKE":        5,
 	}
 )
 
@@ -2662,7 +2665,9 @@ type DeviceCapacity struct {
 	Device        uint64                 `protobuf:"varint,1,opt,name=device,proto3" json:"device,omitempty"`
 	Rate          *Rate                  `protobuf:"bytes,2,opt,name=rate,proto3" json:"rate,omitempty"`
 	AgeS          uint64                 `protobuf:"varint,3,opt,name=age_s,json=ageS,proto3" json:"age_s,omitempty"`
-	How           string                 `protobuf:"bytes,4,opt,name=how,proto3" json:"how,omitempty"` // calibrated, scheduler or peak
+	How           string                 `protobuf:"bytes,4,opt,name=how,proto3" json:"how,omitempty"`              // calibrated, scheduler or peak
+	Disk          string                 `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`            // equal for devices that share one, and rate is then the whole disk's; empty: unknown
+	Corrected     bool                   `protobuf:"varint,6,opt,name=corrected,proto3" json:"corrected,omitempty"` // observed work has changed the calibrated rate
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2723,6 +2728,20 @@ func (x *DeviceCapacity) GetHow() string {
 		return x.How
 	}
 	return ""
+}
+
+func (x *DeviceCapacity) GetDisk() string {
+	if x != nil {
+		return x.Disk
+	}
+	return ""
+}
+
+func (x *DeviceCapacity) GetCorrected() bool {
+	if x != nil {
+		return x.Corrected
+	}
+	return false
 }
 
 type QosClass struct {
@@ -3273,8 +3292,9 @@ func (x *SessionEvent) GetRoot() bool {
 type KeepSessionReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*SessionEvent        `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"` // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
-	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`       // as in HeartbeatReply
+	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"`                    // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
+	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`                          // as in HeartbeatReply
+	QosChanges    uint64                 `protobuf:"varint,4,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"` // counts the changes of any volume's class or limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3328,6 +3348,13 @@ func (x *KeepSessionReply) GetMembers() []string {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *KeepSessionReply) GetQosChanges() uint64 {
+	if x != nil {
+		return x.QosChanges
+	}
+	return 0
 }
 
 type CloseSessionRequest struct {
@@ -3463,6 +3490,8 @@ type Volume struct {
 	GuaranteedBytes    uint64                 `protobuf:"varint,71,opt,name=guaranteed_bytes,json=guaranteedBytes,proto3" json:"guaranteed_bytes,omitempty"`            // reserved for its whole size; 0: no reservation
 	EmergencyUntilUnix uint64                 `protobuf:"varint,72,opt,name=emergency_until_unix,json=emergencyUntilUnix,proto3" json:"emergency_until_unix,omitempty"` // it may use the emergency reserve until then; 0: it may not
 	Health             string                 `protobuf:"bytes,73,opt,name=health,proto3" json:"health,omitempty"`                                                      // healthy, degraded, at-risk or lost, its snapshots included; set where lost is
+	Limit              *Rate                  `protobuf:"bytes,74,opt,name=limit,proto3" json:"limit,omitempty"`                                                        // of all clients together; absent: none
+	QosChanges         uint64                 `protobuf:"varint,75,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`                           // as in KeepSessionReply, when class and limit were read
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3796,6 +3825,20 @@ func (x *Volume) GetHealth() string {
 		return x.Health
 	}
 	return ""
+}
+
+func (x *Volume) GetLimit() *Rate {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
+func (x *Volume) GetQosChanges() uint64 {
+	if x != nil {
+		return x.QosChanges
+	}
+	return 0
 }
 
 type Loss struct {
@@ -10270,21 +10313,23 @@ func (*RemoveClassReply) Descriptor() ([]byte, []int) {
 }
 
 type Reservation struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Job           string                 `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
-	Class         string                 `protobuf:"bytes,3,opt,name=class,proto3" json:"class,omitempty"`
-	Rate          *Rate                  `protobuf:"bytes,4,opt,name=rate,proto3" json:"rate,omitempty"` // cell-wide
-	TtlMs         uint64                 `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	LeftMs        uint64                 `protobuf:"varint,6,opt,name=left_ms,json=leftMs,proto3" json:"left_ms,omitempty"`     // until it ends unless it is renewed, as the leader counts
-	Served        *Rate                  `protobuf:"bytes,7,opt,name=served,proto3" json:"served,omitempty"`                    // what its tenant's work in the class gets now, cell-wide
-	Tenant        string                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`                    // whose work it is for; empty: the tenant default
-	Delivered     *Rate                  `protobuf:"bytes,30,opt,name=delivered,proto3" json:"delivered,omitempty"`             // the part of served that names the job
-	StallNs       uint64                 `protobuf:"varint,31,opt,name=stall_ns,json=stallNs,proto3" json:"stall_ns,omitempty"` // reported by the job's processes to this leader
-	Bound         bool                   `protobuf:"varint,32,opt,name=bound,proto3" json:"bound,omitempty"`                    // I/O has named the job lately
-	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`                      // whose capacity it is admitted against
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Id                  uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Job                 string                 `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
+	Class               string                 `protobuf:"bytes,3,opt,name=class,proto3" json:"class,omitempty"`
+	Rate                *Rate                  `protobuf:"bytes,4,opt,name=rate,proto3" json:"rate,omitempty"` // cell-wide
+	TtlMs               uint64                 `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	LeftMs              uint64                 `protobuf:"varint,6,opt,name=left_ms,json=leftMs,proto3" json:"left_ms,omitempty"`                             // until it ends unless it is renewed, as the leader counts
+	Served              *Rate                  `protobuf:"bytes,7,opt,name=served,proto3" json:"served,omitempty"`                                            // what its tenant's work in the class gets now, cell-wide
+	Tenant              string                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`                                            // whose work it is for; empty: the tenant default
+	Delivered           *Rate                  `protobuf:"bytes,30,opt,name=delivered,proto3" json:"delivered,omitempty"`                                     // the part of served that names the job
+	StallNs             uint64                 `protobuf:"varint,31,opt,name=stall_ns,json=stallNs,proto3" json:"stall_ns,omitempty"`                         // reported by the job's processes to this leader
+	Bound               bool                   `protobuf:"varint,32,opt,name=bound,proto3" json:"bound,omitempty"`                                            // I/O has named the job lately
+	CheckpointBytes     int64                  `protobuf:"varint,33,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"` // a second, in the class checkpoint, in addition to rate
+	CheckpointDelivered *Rate                  `protobuf:"bytes,34,opt,name=checkpoint_delivered,json=checkpointDelivered,proto3" json:"checkpoint_delivered,omitempty"`
+	Tier                uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"` // whose capacity it is admitted against
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Reservation) Reset() {
@@ -10392,6 +10437,20 @@ func (x *Reservation) GetBound() bool {
 		return x.Bound
 	}
 	return false
+}
+
+func (x *Reservation) GetCheckpointBytes() int64 {
+	if x != nil {
+		return x.CheckpointBytes
+	}
+	return 0
+}
+
+func (x *Reservation) GetCheckpointDelivered() *Rate {
+	if x != nil {
+		return x.CheckpointDelivered
+	}
+	return nil
 }
 
 func (x *Reservation) GetTier() uint32 {
@@ -11272,12 +11331,14 @@ const file_meta_proto_rawDesc = "" +
 	"\bJobShare\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
 	"\x03key\x18\x02 \x01(\v2\x11.strake.v1.JobKeyR\x03key\x121\n" +
-	"\vreservation\x18\x03 \x01(\v2\x0f.strake.v1.RateR\vreservation\"t\n" +
+	"\vreservation\x18\x03 \x01(\v2\x0f.strake.v1.RateR\vreservation\"\xa6\x01\n" +
 	"\x0eDeviceCapacity\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
 	"\x04rate\x18\x02 \x01(\v2\x0f.strake.v1.RateR\x04rate\x12\x13\n" +
 	"\x05age_s\x18\x03 \x01(\x04R\x04ageS\x12\x10\n" +
-	"\x03how\x18\x04 \x01(\tR\x03how\"\xdb\x02\n" +
+	"\x03how\x18\x04 \x01(\tR\x03how\x12\x12\n" +
+	"\x04disk\x18\x05 \x01(\tR\x04disk\x12\x1c\n" +
+	"\tcorrected\x18\x06 \x01(\bR\tcorrected\"\xdb\x02\n" +
 	"\bQosClass\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -11312,30 +11373,32 @@ const file_meta_proto_rawDesc = "" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"7\n" +
 	"\bJobStall\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
-	"\bstall_ns\x18\x02 \x01(\x04R\astallNs\"\xfb\x01\n" +
+	"\bstall_ns\x18\x02 \x01(\x04R\astallNs\"\x85\x02\n" +
 	"\fSessionEvent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x120\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1c.strake.v1.SessionEvent.KindR\x04kind\x12\x16\n" +
 	"\x06server\x18\x03 \x01(\x04R\x06server\x12\x16\n" +
 	"\x06volume\x18\x04 \x01(\x04R\x06volume\x12\x18\n" +
 	"\abarrier\x18\x05 \x01(\x04R\abarrier\x12\x12\n" +
-	"\x04root\x18\x06 \x01(\bR\x04root\"K\n" +
+	"\x04root\x18\x06 \x01(\bR\x04root\"U\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04NONE\x10\x00\x12\x0f\n" +
 	"\vSERVER_DOWN\x10\x01\x12\x0e\n" +
 	"\n" +
 	"LEASE_LOST\x10\x02\x12\v\n" +
 	"\aBARRIER\x10\x03\x12\v\n" +
-	"\aCOLLECT\x10\x04\"u\n" +
+	"\aCOLLECT\x10\x04\x12\b\n" +
+	"\x04WAKE\x10\x05\"\x96\x01\n" +
 	"\x10KeepSessionReply\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\x12\x16\n" +
 	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\tR\amembers\"\\\n" +
+	"\amembers\x18\x03 \x03(\tR\amembers\x12\x1f\n" +
+	"\vqos_changes\x18\x04 \x01(\x04R\n" +
+	"qosChanges\"\\\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xc8\n" +
-	"\n" +
+	"\x11CloseSessionReply\"\x90\v\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11389,7 +11452,10 @@ const file_meta_proto_rawDesc = "" +
 	"\x0eoff_tier_bytes\x183 \x01(\x04R\foffTierBytes\x12)\n" +
 	"\x10guaranteed_bytes\x18G \x01(\x04R\x0fguaranteedBytes\x120\n" +
 	"\x14emergency_until_unix\x18H \x01(\x04R\x12emergencyUntilUnix\x12\x16\n" +
-	"\x06health\x18I \x01(\tR\x06health\"m\n" +
+	"\x06health\x18I \x01(\tR\x06health\x12%\n" +
+	"\x05limit\x18J \x01(\v2\x0f.strake.v1.RateR\x05limit\x12\x1f\n" +
+	"\vqos_changes\x18K \x01(\x04R\n" +
+	"qosChanges\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
@@ -11909,7 +11975,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x12RemoveClassRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x12\n" +
-	"\x10RemoveClassReply\"\xcf\x02\n" +
+	"\x10RemoveClassReply\"\xbe\x03\n" +
 	"\vReservation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +
@@ -11921,7 +11987,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x06tenant\x18\b \x01(\tR\x06tenant\x12-\n" +
 	"\tdelivered\x18\x1e \x01(\v2\x0f.strake.v1.RateR\tdelivered\x12\x19\n" +
 	"\bstall_ns\x18\x1f \x01(\x04R\astallNs\x12\x14\n" +
-	"\x05bound\x18  \x01(\bR\x05bound\x12\x12\n" +
+	"\x05bound\x18  \x01(\bR\x05bound\x12)\n" +
+	"\x10checkpoint_bytes\x18! \x01(\x03R\x0fcheckpointBytes\x12B\n" +
+	"\x14checkpoint_delivered\x18\" \x01(\v2\x0f.strake.v1.RateR\x13checkpointDelivered\x12\x12\n" +
 	"\x04tier\x182 \x01(\rR\x04tier\"}\n" +
 	"\x0eReserveRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x128\n" +
@@ -12253,208 +12321,210 @@ var file_meta_proto_depIdxs = []int32{
 	41,  // 39: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
 	159, // 40: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
 	47,  // 41: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	159, // 42: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	46,  // 43: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	46,  // 44: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	46,  // 45: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	46,  // 46: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	46,  // 47: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	157, // 48: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	60,  // 49: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	60,  // 50: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	60,  // 51: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	60,  // 52: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
-	89,  // 53: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	60,  // 54: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	46,  // 55: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	46,  // 56: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	60,  // 57: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	60,  // 58: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	159, // 59: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	83,  // 60: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	160, // 61: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	46,  // 62: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	86,  // 63: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	87,  // 64: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	84,  // 65: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	85,  // 66: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	90,  // 67: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	84,  // 68: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	89,  // 69: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	84,  // 70: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	85,  // 71: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	160, // 72: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	160, // 73: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	86,  // 74: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	160, // 75: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	102, // 76: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
-	160, // 77: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
-	160, // 78: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
-	160, // 79: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
-	103, // 80: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
-	84,  // 81: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	85,  // 82: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	84,  // 83: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	85,  // 84: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	161, // 85: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	111, // 86: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	112, // 87: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	161, // 88: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	161, // 89: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	161, // 90: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	161, // 91: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	117, // 92: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	161, // 93: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	162, // 94: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	117, // 95: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	46,  // 96: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	122, // 97: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	123, // 98: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 99: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	132, // 100: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 101: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	139, // 102: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	35,  // 103: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	35,  // 104: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	35,  // 105: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	27,  // 106: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	27,  // 107: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	27,  // 108: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
-	146, // 109: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	146, // 110: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	27,  // 111: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	27,  // 112: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	27,  // 113: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	34,  // 114: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	146, // 115: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	146, // 116: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	27,  // 117: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	34,  // 118: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	27,  // 119: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	46,  // 120: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 121: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 122: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 123: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 124: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 125: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 126: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 127: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	36,  // 128: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	38,  // 129: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	40,  // 130: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	44,  // 131: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	48,  // 132: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	50,  // 133: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	52,  // 134: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	54,  // 135: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	56,  // 136: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	58,  // 137: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	61,  // 138: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	63,  // 139: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	65,  // 140: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	67,  // 141: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	69,  // 142: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	71,  // 143: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	73,  // 144: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	75,  // 145: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	77,  // 146: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	155, // 147: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	79,  // 148: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	81,  // 149: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	88,  // 150: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	91,  // 151: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	93,  // 152: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	95,  // 153: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	97,  // 154: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	99,  // 155: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	101, // 156: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	105, // 157: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	107, // 158: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	109, // 159: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	113, // 160: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	115, // 161: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	118, // 162: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	128, // 163: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	130, // 164: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	133, // 165: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	135, // 166: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	133, // 167: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	135, // 168: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	137, // 169: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	140, // 170: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	142, // 171: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	144, // 172: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	147, // 173: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	149, // 174: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	151, // 175: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	153, // 176: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	120, // 177: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	124, // 178: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	126, // 179: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 180: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 181: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 182: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 183: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 184: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 185: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	25,  // 186: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	37,  // 187: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	39,  // 188: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	43,  // 189: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	45,  // 190: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	49,  // 191: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	51,  // 192: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	53,  // 193: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	55,  // 194: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	57,  // 195: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	59,  // 196: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	62,  // 197: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	64,  // 198: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	66,  // 199: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	68,  // 200: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	70,  // 201: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	72,  // 202: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	74,  // 203: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	76,  // 204: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	78,  // 205: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	156, // 206: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	80,  // 207: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	82,  // 208: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	89,  // 209: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	92,  // 210: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	94,  // 211: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	96,  // 212: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	98,  // 213: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	100, // 214: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	104, // 215: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	106, // 216: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	108, // 217: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	110, // 218: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	114, // 219: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	116, // 220: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	119, // 221: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	129, // 222: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	131, // 223: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	134, // 224: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	136, // 225: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	134, // 226: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	136, // 227: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	138, // 228: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	141, // 229: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	143, // 230: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	145, // 231: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	148, // 232: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	150, // 233: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	152, // 234: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	154, // 235: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	121, // 236: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	125, // 237: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	127, // 238: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	180, // [180:239] is the sub-list for method output_type
-	121, // [121:180] is the sub-list for method input_type
-	121, // [121:121] is the sub-list for extension type_name
-	121, // [121:121] is the sub-list for extension extendee
-	0,   // [0:121] is the sub-list for field type_name
+	27,  // 42: strake.v1.Volume.limit:type_name -> strake.v1.Rate
+	159, // 43: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	46,  // 44: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	46,  // 45: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	46,  // 46: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	46,  // 47: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	46,  // 48: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	157, // 49: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	60,  // 50: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	60,  // 51: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	60,  // 52: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	60,  // 53: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	89,  // 54: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	60,  // 55: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	46,  // 56: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	46,  // 57: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	60,  // 58: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	60,  // 59: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	159, // 60: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	83,  // 61: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	160, // 62: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	46,  // 63: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	86,  // 64: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	87,  // 65: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	84,  // 66: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	85,  // 67: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	90,  // 68: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	84,  // 69: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	89,  // 70: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	84,  // 71: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	85,  // 72: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	160, // 73: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	160, // 74: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	86,  // 75: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	160, // 76: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	102, // 77: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
+	160, // 78: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
+	160, // 79: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
+	160, // 80: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
+	103, // 81: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
+	84,  // 82: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	85,  // 83: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	84,  // 84: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	85,  // 85: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	161, // 86: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	111, // 87: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	112, // 88: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	161, // 89: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	161, // 90: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	161, // 91: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	161, // 92: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	117, // 93: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	161, // 94: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	162, // 95: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	117, // 96: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	46,  // 97: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	122, // 98: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	123, // 99: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 100: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	132, // 101: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 102: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	139, // 103: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	35,  // 104: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	35,  // 105: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	35,  // 106: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	27,  // 107: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	27,  // 108: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	27,  // 109: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	27,  // 110: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
+	146, // 111: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	146, // 112: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	27,  // 113: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	27,  // 114: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	27,  // 115: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	34,  // 116: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	146, // 117: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	146, // 118: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	27,  // 119: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	34,  // 120: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	27,  // 121: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	46,  // 122: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 123: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 124: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 125: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 126: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 127: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 128: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 129: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	36,  // 130: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	38,  // 131: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	40,  // 132: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	44,  // 133: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	48,  // 134: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	50,  // 135: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	52,  // 136: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	54,  // 137: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	56,  // 138: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	58,  // 139: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	61,  // 140: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	63,  // 141: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	65,  // 142: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	67,  // 143: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	69,  // 144: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	71,  // 145: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	73,  // 146: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	75,  // 147: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	77,  // 148: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	155, // 149: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	79,  // 150: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	81,  // 151: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	88,  // 152: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	91,  // 153: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	93,  // 154: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	95,  // 155: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	97,  // 156: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	99,  // 157: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	101, // 158: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	105, // 159: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	107, // 160: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	109, // 161: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	113, // 162: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	115, // 163: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	118, // 164: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	128, // 165: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	130, // 166: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	133, // 167: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	135, // 168: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	133, // 169: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	135, // 170: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	137, // 171: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	140, // 172: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	142, // 173: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	144, // 174: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	147, // 175: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	149, // 176: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	151, // 177: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	153, // 178: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	120, // 179: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	124, // 180: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	126, // 181: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 182: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 183: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 184: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 185: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 186: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 187: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	25,  // 188: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	37,  // 189: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	39,  // 190: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	43,  // 191: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	45,  // 192: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	49,  // 193: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	51,  // 194: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	53,  // 195: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	55,  // 196: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	57,  // 197: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	59,  // 198: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	62,  // 199: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	64,  // 200: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	66,  // 201: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	68,  // 202: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	70,  // 203: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	72,  // 204: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	74,  // 205: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	76,  // 206: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	78,  // 207: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	156, // 208: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	80,  // 209: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	82,  // 210: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	89,  // 211: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	92,  // 212: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	94,  // 213: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	96,  // 214: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	98,  // 215: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	100, // 216: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	104, // 217: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	106, // 218: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	108, // 219: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	110, // 220: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	114, // 221: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	116, // 222: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	119, // 223: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	129, // 224: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	131, // 225: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	134, // 226: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	136, // 227: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	134, // 228: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	136, // 229: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	138, // 230: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	141, // 231: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	143, // 232: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	145, // 233: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	148, // 234: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	150, // 235: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	152, // 236: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	154, // 237: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	121, // 238: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	125, // 239: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	127, // 240: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	182, // [182:241] is the sub-list for method output_type
+	123, // [123:182] is the sub-list for method input_type
+	123, // [123:123] is the sub-list for extension type_name
+	123, // [123:123] is the sub-list for extension extendee
+	0,   // [0:123] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }

@@ -14,6 +14,7 @@ import (
 
 	"strake/client/dataset"
 	"strake/internal/errs"
+	"strake/internal/stall"
 )
 
 const (
@@ -31,6 +32,7 @@ type fileSystem struct {
 	timeout  time.Duration   // of each request; 0 is none
 	ahead    *readAhead
 	timedOut timeouts
+	stalls   *stall.Meter
 	log      *slog.Logger
 	owner    fuse.Owner
 	// noOpen is set before the first request if the kernel can open files by itself.

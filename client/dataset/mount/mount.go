@@ -17,6 +17,7 @@ import (
 
 	"strake/client/dataset"
 	"strake/internal/errs"
+	"strake/internal/stall"
 )
 
 const (
@@ -46,6 +47,8 @@ type Options struct {
 	OwnerOnly bool
 	// Logger reports the cause of each EIO. Nil discards it.
 	Logger *slog.Logger
+	// Stalls, if not nil, receives the time in which at least one request was waiting.
+	Stalls interface{ ReportStall(time.Duration) }
 }
 
 // Mount is a mounted dataset.
@@ -70,6 +73,9 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	fs := newFileSystem(ctx, v, o)
+	if o.Stalls != nil {
+		fs.stalls = stall.New(o.Stalls.ReportStall)
+	}
 	server, err := fuse.NewServer(fs, dir, mountOptions(o))
 	if err != nil {
 		cancel()
@@ -80,6 +86,7 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 	m := &Mount{dir: dir, done: make(chan struct{})}
 	go func() {
 		defer close(m.done)
+		defer fs.stalls.Flush()
 		defer fs.ahead.running.Wait()
 		defer cancel()
 		server.Serve()

@@ -356,3 +356,19 @@ func BenchmarkRead1MiB(b *testing.B) {
 		})
 	}
 }
+
+type stallSum struct{ atomic.Int64 }
+
+func (s *stallSum) ReportStall(d time.Duration) { s.Add(int64(d)) }
+
+func TestAMountReportsItsStallTime(t *testing.T) {
+	d, _ := importTar(t, 2, func(w *tar.Writer) { addFile(w, "a", random(5)) })
+	var stalls stallSum
+	m, err := Start(d, t.TempDir(), Options{Stalls: &stalls})
+	must(t, err)
+	_, err = os.ReadFile(filepath.Join(m.Dir(), "a"))
+	must(t, errors.Join(err, m.Unmount()))
+	if <-m.Done(); stalls.Load() <= 0 {
+		t.Error("a read from the cell took no time")
+	}
+}

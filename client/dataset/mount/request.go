@@ -32,6 +32,7 @@ func (f *fileSystem) run(in *fuse.InHeader, serve func(context.Context) error) f
 	}
 	ctx, cancel := withTimeout(f.ctx, f.timeout)
 	defer cancel()
+	defer f.stalls.Begin().End()
 	pid := in.Pid
 	defer time.AfterFunc(killInterval, func() { cancelIfKilled(ctx, cancel, pid) }).Stop()
 	err := serve(ctx)

@@ -100,7 +100,7 @@ type Config struct {
 	Log       *slog.Logger
 	Volume    layout.VolumeID
 	Geometry  layout.Geometry
-	Class     layout.Class // the writer's
+	Class     func() layout.Class // the writer's
 	Catalog   Catalog
 	Space     Space
 	Compactor Compactor

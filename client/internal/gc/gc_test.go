@@ -49,7 +49,8 @@ func newModel(live ...layout.BlockCount) *model {
 }
 
 func (m *model) start(interval time.Duration) *Collector {
-	return Start(Config{Policy: Policy{Interval: interval}, RT: task.Real, Log: slog.New(slog.DiscardHandler), Volume: 1, Geometry: geometry,
+	return Start(Config{Class: func() layout.Class { return layout.ClassDefault },
+		Policy: Policy{Interval: interval}, RT: task.Real, Log: slog.New(slog.DiscardHandler), Volume: 1, Geometry: geometry,
 		Catalog: m, Space: m, Map: m, Reader: m, Writer: m, Buffers: &buffer.Pool{},
 		OthersReading: func(time.Time) bool { return m.readers }, RoundDone: func(Round) {}})
 }

@@ -24,7 +24,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Vol
 		return false
 	}
 	var found compact.Survey
-	outdated, err := c.cfg.Compactor.CatchUp(ctx, info.SnapshotsStamp, c.cfg.Class)
+	outdated, err := c.cfg.Compactor.CatchUp(ctx, info.SnapshotsStamp, c.cfg.Class())
 	if outdated {
 		return true
 	}

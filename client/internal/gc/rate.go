@@ -34,7 +34,7 @@ func (c *Collector) pause(ctx context.Context, r *round, bytes int64) error {
 // wait behind them in the background class.
 func (c *Collector) class(r *round) layout.Class {
 	if r.urgent {
-		return c.cfg.Class
+		return c.cfg.Class()
 	}
 	return layout.ClassBackground
 }

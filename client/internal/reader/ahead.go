@@ -64,7 +64,7 @@ func (a *readAhead) begin(rd *Reader, off int64, n int) {
 	r := layout.Range{Start: first, Count: layout.Blocks(off+int64(n)) - layout.BlockCount(first)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	next := a.detector.Read(r, ahead.StartOf(rd.Class), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())), layout.Blocks(busy))
+	next := a.detector.Read(r, ahead.StartOf(rd.Class()), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())), layout.Blocks(busy))
 	for next.Count > 0 && !a.closed {
 		room := ahead.Chunk - layout.BlockCount(next.Start)%ahead.Chunk
 		one := layout.Range{Start: next.Start, Count: min(next.Count, room)}
@@ -145,7 +145,7 @@ func (a *readAhead) close() {
 func (rd *Reader) fetchAhead(c *aheadChunk) {
 	defer c.buf.Release()
 	defer close(c.done)
-	r, ctx := newRequest(rd.Class), rd.Shared.session.Context()
+	r, ctx := newRequest(rd.Class()), rd.Shared.session.Context()
 	defer r.free()
 	if c.err = rd.Map.Resolve(ctx, &r.plan, c.r); c.err != nil {
 		return
@@ -153,7 +153,7 @@ func (rd *Reader) fetchAhead(c *aheadChunk) {
 	for _, m := range r.plan.Copies {
 		m.Buf.Release()
 	}
-	if c.err = rd.Fetch(ctx, rd.Class, buffer.Vec{c.buf.Bytes[:c.r.Count.Bytes()]}, r.plan.Pieces); c.err != nil {
+	if c.err = rd.Fetch(ctx, rd.Class(), buffer.Vec{c.buf.Bytes[:c.r.Count.Bytes()]}, r.plan.Pieces); c.err != nil {
 		return
 	}
 	c.from = slices.Clone(r.plan.Pieces)
@@ -193,7 +193,7 @@ func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
 // handle's class: the read is in another class, or its deadline is near.
 func (rd *Reader) hurried(ctx context.Context, r *request) bool {
 	end, ok := ctx.Deadline()
-	return r.class != rd.Class || ok && end.Sub(rd.Shared.rt.Now()) < peers.DefaultLate
+	return r.class != rd.Class() || ok && end.Sub(rd.Shared.rt.Now()) < peers.DefaultLate
 }
 
 // fetched reports whether the prefetch has ended.

@@ -18,7 +18,7 @@ func TestAReadInAHurryDoesNotWaitForWhatIsFetchedInAnotherClass(t *testing.T) {
 	defer cancel()
 	late, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
-	v := &Reader{Class: layout.ClassTraining, Shared: &Shared{rt: task.Real}}
+	v := &Reader{Class: func() layout.Class { return layout.ClassTraining }, Shared: &Shared{rt: task.Real}}
 	for _, c := range []struct {
 		name    string
 		ctx     context.Context

@@ -76,7 +76,7 @@ func (rd *Reader) readRound(ctx context.Context, class layout.Class, ranges []Ra
 	r := newRequest(class)
 	defer r.free()
 	var shared []Copy
-	n := 0
+	n, bytes := 0, 0
 	for ; n < min(len(ranges), roundRanges) && r.dest.size() < roundBytes*max(1, int(rd.K)); n++ {
 		off, p := ranges[n].Offset, ranges[n].Buf
 		if overlap := min(r.end-off, int64(len(p))); overlap > 0 {
@@ -85,7 +85,11 @@ func (rd *Reader) readRound(ctx context.Context, class layout.Class, ranges []Ra
 		}
 		if len(p) > 0 {
 			r.add(off, p)
+			bytes += len(p)
 		}
+	}
+	if err := rd.waitForLimit(ctx, bytes, n); err != nil {
+		return nil, err
 	}
 	if err := rd.fill(ctx, r); err != nil {
 		return nil, err

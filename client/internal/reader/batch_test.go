@@ -35,7 +35,8 @@ func newMemoryReader(blocks int) (*Reader, *memoryMap) {
 	s := session.New(task.Real, nil, session.Config{})
 	closed := peers.New(s, nil, nil)
 	closed.Close() // no read-ahead starts
-	return &Reader{Shared: &Shared{rt: s.RT, session: s, peers: closed, buffers: &m.buffers}, Stats: &stats.Recorder{}, Map: m, Name: "v", K: 2}, m
+	return &Reader{Class: func() layout.Class { return layout.ClassDefault },
+		Shared: &Shared{rt: s.RT, session: s, peers: closed, buffers: &m.buffers}, Stats: &stats.Recorder{}, Map: m, Name: "v", K: 2}, m
 }
 
 func (m *memoryMap) Size() int64                             { return int64(len(m.data)) }

@@ -9,6 +9,7 @@ import (
 	"strake/client/internal/buffer"
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
+	"strake/client/internal/throttle"
 	"strake/client/stats"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -51,7 +52,8 @@ type Reader struct {
 	Map    Map
 	ID     layout.VolumeID
 	Name   string
-	Class  layout.Class // of read-ahead and ReadBlocks
+	Class  func() layout.Class // of read-ahead and ReadBlocks
+	Limit  *throttle.Volume    // of Read and ReadBatch; may be nil
 	Tenant layout.TenantID
 	Job    qos.JobID
 	K      uint8 // the volume's data shards
@@ -103,6 +105,9 @@ func (rd *Reader) read(ctx context.Context, class layout.Class, off int64, bufs 
 	if n == 0 {
 		return 0, nil
 	}
+	if err := rd.waitForLimit(ctx, n, 1); err != nil {
+		return 0, errs.Wrap(err, "read %s", rd.Name)
+	}
 	r := newRequest(class)
 	defer r.free()
 	for left := n; left > 0; bufs = bufs[1:] {
@@ -121,10 +126,21 @@ func (rd *Reader) read(ctx context.Context, class layout.Class, off int64, bufs 
 	return n, eof
 }
 
+func (rd *Reader) waitForLimit(ctx context.Context, bytes, ops int) error {
+	if !rd.Limit.Limited() {
+		return nil
+	}
+	err := rd.Limit.Wait(ctx, qos.Rate{Bytes: int64(bytes), Ops: int64(ops)})
+	if rd.closed.Load() {
+		return rd.errClosed()
+	}
+	return err
+}
+
 // ReadBlocks reads whole blocks for the library's own use. It neither counts as a read nor
 // triggers read-ahead, and it works after Close.
 func (rd *Reader) ReadBlocks(ctx context.Context, buf []byte, first layout.BlockNumber) error {
-	r := newRequest(rd.Class)
+	r := newRequest(rd.Class())
 	defer r.free()
 	r.add(layout.BlockCount(first).Bytes(), buf)
 	return rd.fill(ctx, r)

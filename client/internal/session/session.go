@@ -45,12 +45,13 @@ type Writer interface {
 
 // Config configures a Session. Every field is optional.
 type Config struct {
-	Owner   string          // names the client in messages
-	Tenant  string          // confines the session; Open replaces it by the tenant that the cell confines it to
-	Janitor bool            // other clients may take this session's leases without force
-	Log     *slog.Logger    // receives operational events
-	Waiting func(Waiting)   // receives reports of blocked calls
-	Writers func() []Writer // lists the volumes that are open for writing
+	Owner      string               // names the client in messages
+	Tenant     string               // confines the session; Open replaces it by the tenant that the cell confines it to
+	Janitor    bool                 // other clients may take this session's leases without force
+	Log        *slog.Logger         // receives operational events
+	Waiting    func(Waiting)        // receives reports of blocked calls
+	Writers    func() []Writer      // lists the volumes that are open for writing
+	QoSChanged func(changes uint64) // receives the cell's count of changes to volumes' classes and limits
 
 	WaitForServers bool // see RideOut
 }
@@ -175,6 +176,9 @@ func (s *Session) keepAlive() error {
 		case errs.OK:
 			if s.Conn != nil {
 				s.Conn.Learn(r.Members)
+			}
+			if s.QoSChanged != nil {
+				s.QoSChanged(r.QosChanges)
 			}
 			for _, e := range r.Events {
 				s.deliver(e)

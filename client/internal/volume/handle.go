@@ -12,6 +12,7 @@ import (
 	"strake/client/internal/gc"
 	"strake/client/internal/reader"
 	"strake/client/internal/takeover"
+	"strake/client/internal/throttle"
 	"strake/client/internal/volmap"
 	"strake/client/internal/writer"
 	"strake/client/internal/writer/write"
@@ -27,7 +28,6 @@ import (
 type Handle struct {
 	ID       layout.VolumeID
 	Name     string
-	Class    layout.Class
 	Snapshot *pb.Snapshot // nil for a volume
 
 	Stats  stats.Recorder
@@ -37,6 +37,8 @@ type Handle struct {
 	GC     *gc.Collector  // nil when read-only
 
 	set    *Set
+	asked  layout.Class // 0: it follows the volume's
+	qos    *throttle.Volume
 	closed atomic.Bool   // Close has begun
 	done   chan struct{} // closed when Close has finished
 	err    error         // set before done is closed
@@ -44,45 +46,54 @@ type Handle struct {
 
 // Flow says how the chunk servers schedule a handle's I/O.
 type Flow struct {
-	Class layout.Class // 0 is the volume's default
-	Job   string       // "" is none
+	Class     layout.Class // 0 is the volume's default
+	Job       string       // "" is none
+	Unlimited bool         // the volume's rate limit does not apply to its reads
 }
 
 // newHandle returns a handle whose map is not loaded yet.
 func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, flow Flow) *Handle {
-	s.Session.NoteClass(layout.Class(v.Class), cmp.Or(v.ClassName, layout.Class(v.Class).String()))
 	n := layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}
 	if snapshot != nil {
 		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}
 	}
-	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), Class: cmp.Or(flow.Class, layout.Class(v.Class)), Snapshot: snapshot, set: s, done: make(chan struct{})}
+	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), asked: flow.Class, qos: s.qos.Hold(v), Snapshot: snapshot, set: s, done: make(chan struct{})}
 	h.Stats = stats.Recorder{Meter: s.cfg.Meter, Trace: s.cfg.Trace, ID: h.ID, Name: h.Name, ClassName: s.Session.ClassName}
 	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage, Reopen: h.reopenSnapshot}, v)
 	tenant := cmp.Or(s.Session.Tenant, v.Tenant)
-	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class,
+	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class, Limit: h.qos,
 		Tenant: layout.TenantOf(tenant), Job: qos.JobOf(tenant, flow.Job), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil}
+	if flow.Unlimited {
+		h.Reader.Limit = nil
+	}
 	return h
 }
 
+// Class returns the class of the handle's I/O. It can change while the handle is open.
+func (h *Handle) Class() layout.Class { return cmp.Or(h.asked, h.qos.Class()) }
+
 // load gets the handle's block tokens, checks the class that the caller asked for, and calls
 // loadMap. If all succeeds, the tokens are renewed until unload.
-func (h *Handle) load(ctx context.Context, asked layout.Class, loadMap func() error) error {
+func (h *Handle) load(ctx context.Context, loadMap func() error) error {
 	tokens := h.set.Session.Tokens
 	if err := tokens.Hold(ctx, h.ID); err != nil {
+		h.set.qos.Release(h.qos)
 		return err
 	}
-	err := tokens.CheckClass(h.ID, asked)
+	err := tokens.CheckClass(h.ID, h.asked)
 	if err == nil {
 		err = loadMap()
 	}
 	if err != nil {
 		tokens.Release(h.ID)
+		h.set.qos.Release(h.qos)
 	}
 	return err
 }
 
 func (h *Handle) unload() {
 	h.Map.Close()
+	h.set.qos.Release(h.qos)
 	h.set.Session.Tokens.Release(h.ID)
 }
 
@@ -97,7 +108,7 @@ func (h *Handle) ReadClass(ctx context.Context, name string) (layout.Class, erro
 
 // Fetch reads an extent from the chunk servers, in the handle's class.
 func (h *Handle) Fetch(ctx context.Context, dst []byte, e extent.Extent) error {
-	return h.Reader.Fetch(ctx, h.Class, buffer.Vec{dst}, []reader.Piece{{Extent: e}})
+	return h.Reader.Fetch(ctx, h.Class(), buffer.Vec{dst}, []reader.Piece{{Extent: e}})
 }
 
 func (h *Handle) readPage(ctx context.Context, dst []byte, where extent.Extent) error {
@@ -123,7 +134,7 @@ func (h *Handle) reopenSnapshot(ctx context.Context) (*pb.OpenVolumeReply, error
 // startWriter starts the writer and the garbage collector.
 func (h *Handle) startWriter(g takeover.Grant) {
 	s := h.set
-	cfg := writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: h.Map, Class: h.Class, Job: h.Reader.Job,
+	cfg := writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: h.Map, Class: h.Class, Limit: h.qos, Job: h.Reader.Job,
 		Peers: s.peers, Shared: s.writing, Buffers: s.cfg.Buffers, Stats: &h.Stats, ReadBlocks: h.Reader.ReadBlocks,
 		MemoryCap: s.cfg.MemoryCap, MapHeaders: s.cfg.MapHeaders, CloseHeaders: s.cfg.CloseHeaders}
 	if s.cfg.OnAction != nil {

@@ -21,7 +21,7 @@ func (s *Set) OpenReader(ctx context.Context, n layout.VolumeName, flow Flow) (*
 		return nil, err
 	}
 	h := s.newHandle(view.Volume, nil, flow)
-	return h, h.load(ctx, flow.Class, func() error { return h.Map.Follow(ctx, view) })
+	return h, h.load(ctx, func() error { return h.Map.Follow(ctx, view) })
 }
 
 // OpenDamaged is OpenReader for a volume whose log may be unreadable or undecidable. In that
@@ -33,7 +33,7 @@ func (s *Set) OpenDamaged(ctx context.Context, n layout.VolumeName, flow Flow) (
 	}
 	h = s.newHandle(view.Volume, nil, flow)
 	viewErr := err
-	err = h.load(ctx, flow.Class, func() error {
+	err = h.load(ctx, func() error {
 		err, stuck := viewErr, errs.KindOf(viewErr) == errs.Undecided
 		if err == nil {
 			err = h.Map.Follow(ctx, view)
@@ -80,7 +80,7 @@ func (s *Set) openSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest,
 			return nil, err
 		}
 		h := s.newHandle(r.Open.Volume, r.Snapshot, flow)
-		err = h.load(ctx, flow.Class, func() error { return load(h.Map, ctx, r.Open, layout.Seq(r.Snapshot.Seq)) })
+		err = h.load(ctx, func() error { return load(h.Map, ctx, r.Open, layout.Seq(r.Snapshot.Seq)) })
 		if err == nil {
 			return h, nil
 		}
@@ -121,7 +121,7 @@ func (s *Set) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, f
 		return nil, err
 	}
 	h := s.newHandle(g.View.Volume, nil, flow)
-	if err := h.load(ctx, flow.Class, func() error { return h.Map.LoadForWriting(ctx, g.View, g.Last) }); err != nil {
+	if err := h.load(ctx, func() error { return h.Map.LoadForWriting(ctx, g.View, g.Last) }); err != nil {
 		g.Return(ctx)
 		return nil, err
 	}
@@ -163,6 +163,7 @@ func (s *Set) Collect(ctx context.Context, id layout.VolumeID) (gc.Report, error
 // for servers that are down, because the recovery that asks has done so.
 func (s *Set) Below(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (recovery.Below, error) {
 	h := s.newHandle(view.Volume, nil, Flow{})
+	defer s.qos.Release(h.qos)
 	defer h.Map.Close()
 	h.Reader.Salvage = true
 	return h.Map.Below(ctx, covers, view)

@@ -12,6 +12,7 @@ import (
 	"strake/client/internal/reader"
 	"strake/client/internal/session"
 	"strake/client/internal/takeover"
+	"strake/client/internal/throttle"
 	"strake/client/internal/volmap"
 	"strake/client/internal/writer"
 	"strake/client/internal/writer/write"
@@ -53,6 +54,7 @@ type Set struct {
 	reading *reader.Shared
 	writing *writer.Shared
 	maps    volmap.Budget
+	qos     *throttle.Volumes
 	done    chan struct{} // closed when Close or Abandon has finished
 	err     error         // set before done is closed
 
@@ -71,7 +73,8 @@ func NewSet(p *peers.Peers, cfg Config) *Set {
 	s.reading.SharedBuffers = cfg.SharedBuffers
 	s.Takeover = &takeover.Manager{Session: s.Session, Catalog: s.Log, Chunks: p, Builder: p.Builder, Coders: p.Coders, RecoverApart: cfg.RecoverApart,
 		Reserve: func(n layout.VolumeName) (func(), error) { return s.reserve("take the volume over", n, false) }}
-	s.Session.Writers = s.sessionWriters
+	s.qos = throttle.NewVolumes(s.Session)
+	s.Session.Writers, s.Session.QoSChanged = s.sessionWriters, s.qos.Changed
 	s.Session.Start()
 	return s
 }

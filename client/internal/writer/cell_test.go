@@ -206,7 +206,8 @@ func (c *memCell) open(t *testing.T, epoch layout.Epoch) *Writer {
 	if err := m.LoadForWriting(t.Context(), view, last); err != nil {
 		t.Fatal(err)
 	}
-	w := New(Config{Lease: session.Lease{Session: s, Volume: 1, Epoch: epoch}, View: view, LastSeq: last, Map: m,
+	w := New(Config{Class: func() layout.Class { return layout.ClassDefault },
+		Lease: session.Lease{Session: s, Volume: 1, Epoch: epoch}, View: view, LastSeq: last, Map: m,
 		Peers: c, Shared: NewShared(build.New(&erasure.Set{}), nil, 2), Buffers: &buffer.Pool{}, Stats: &stats.Recorder{},
 		ReadBlocks: func(ctx context.Context, buf []byte, first layout.BlockNumber) error {
 			return c.readBlocks(ctx, m, buf, first)

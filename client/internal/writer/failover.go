@@ -27,7 +27,7 @@ func (w *Writer) requestMove(c core, server layout.ServerID) {
 // does not even answer a ping is left without the budget. mayMove pings at most once, because
 // that takes long if the server is unresponsive.
 func (w *Writer) mayMove(server layout.ServerID) (granted bool, retry time.Duration) {
-	unlimited := w.cfg.Peers.Unlimited(w.cfg.Class, w.rt.Now())
+	unlimited := w.cfg.Peers.Unlimited(w.cfg.Class(), w.rt.Now())
 	if unlimited {
 		if granted, retry = w.budgetedMove(server); granted {
 			return true, 0
@@ -54,7 +54,7 @@ func (w *Writer) budgetedMove(server layout.ServerID) (granted bool, retry time.
 }
 
 func (w *Writer) askThrottled(server layout.ServerID) (throttled, unresponsive bool) {
-	return w.cfg.Peers.AskThrottled(w.ctx, peers.Flow{Server: server, Class: w.cfg.Class, Tenant: w.tenant})
+	return w.cfg.Peers.AskThrottled(w.ctx, peers.Flow{Server: server, Class: w.cfg.Class(), Tenant: w.tenant})
 }
 
 // ping tells the core, in the background, whether a server answers at all.

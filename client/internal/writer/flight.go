@@ -119,8 +119,8 @@ func (c *appendCall) replied() {
 	w, to, err := f.w, f.core, c.Err
 	reply := write.Reply{Seq: f.s.Seq(), Copy: f.s.Copy, Shard: c.shard, Incarnation: c.Reply.Incarnation}
 	if c.Reply.Kind != 0 {
-		w.cfg.Peers.NoteReply(w.cfg.Class, &c.Reply, w.rt.Now())
-		w.cfg.Stats.Tally(w.cfg.Class).Reply(c.Reply.Queue, c.Reply.Throttled)
+		w.cfg.Peers.NoteReply(c.Request.Class, &c.Reply, w.rt.Now())
+		w.cfg.Stats.Tally(c.Request.Class).Reply(c.Reply.Queue, c.Reply.Throttled)
 	}
 	w.outstanding.ended(c.sent)
 	if f.left.Add(-1) == 0 {
@@ -187,6 +187,6 @@ func (c *syncCall) replied() {
 
 // request returns the header of a request to a chunk server.
 func (w *Writer) request(kind frame.Kind) frame.Request {
-	return frame.Request{Kind: kind, Class: w.cfg.Class, Tenant: w.tenant, Job: w.cfg.Job, Epoch: w.cfg.Lease.Epoch,
+	return frame.Request{Kind: kind, Class: w.cfg.Class(), Tenant: w.tenant, Job: w.cfg.Job, Epoch: w.cfg.Lease.Epoch,
 		Acked: layout.Seq(w.acked.Load()), Flushed: layout.Seq(w.flushed.Load())}
 }

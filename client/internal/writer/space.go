@@ -10,58 +10,29 @@ import (
 	"strake/internal/task"
 )
 
-const (
-	// throttleBurst is how much unused time a throttle saves up, so that it does not delay an
-	// application that writes less than the limit.
-	throttleBurst = 100 * time.Millisecond
-	// throttleStep is the longest sleep, after which a write sees a new limit.
-	throttleStep = 20 * time.Millisecond
-)
-
-// throttle admits the application's writes in order, at a limited rate. The writer's lock guards it.
-type throttle struct {
-	limit    int64 // bytes a second; 0: none
-	queued   int64 // bytes of all writes so far
-	admitted int64 // how many of them may start
-	updated  time.Duration
-}
-
-// advance admits what the time since the last call allows.
-func (t *throttle) advance(now time.Duration) {
-	if t.limit == 0 {
-		t.admitted = t.queued
-	} else {
-		earned := float64(t.limit) * min(now-t.updated, time.Second).Seconds()
-		t.admitted = min(t.admitted+int64(earned), t.queued+int64(float64(t.limit)*throttleBurst.Seconds()))
-	}
-	t.updated = now
-}
+// throttleStep is the longest sleep, after which a write sees a new limit.
+const throttleStep = 20 * time.Millisecond
 
 // SetWriteLimit slows the application's writes to so many bytes a second. 0 ends that.
 func (w *Writer) SetWriteLimit(limit int64) {
 	w.m.Lock()
 	defer w.m.Unlock()
-	w.throttle.advance(w.now())
-	w.throttle.limit = limit
+	w.throttle.SetRate(w.now(), limit)
 	w.throttled.Store(limit > 0)
 }
 
 // waitForThrottle blocks until the writes before this one, of n bytes, have had their time.
 func (w *Writer) waitForThrottle(ctx context.Context, n int64) error {
-	defer w.cfg.Stats.Tally(w.cfg.Class).PacedSince(w.cfg.Stats.Begin())
+	defer w.cfg.Stats.Tally(w.cfg.Class()).PacedSince(w.cfg.Stats.Begin())
 	t := &w.throttle
 	w.m.Lock()
-	t.advance(w.now())
-	position := t.queued
-	t.queued += n
-	for t.admitted < position && w.err == nil {
-		wait := time.Duration(float64(position-t.admitted) / float64(t.limit) * float64(time.Second))
+	position := t.Take(w.now(), n) - n
+	for wait := t.Delay(w.now(), position); wait > 0 && w.err == nil; wait = t.Delay(w.now(), position) {
 		w.m.Unlock()
 		if err := w.rt.Sleep(ctx, min(max(wait, time.Millisecond), throttleStep)); err != nil {
 			return errs.Wrap(err, "wait for garbage collection to make room")
 		}
 		w.m.Lock()
-		t.advance(w.now())
 	}
 	w.m.Unlock()
 	return nil

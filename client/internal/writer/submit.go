@@ -74,7 +74,7 @@ func (w *Writer) WaitForMemory(ctx context.Context) error {
 	}
 	room := w.room.next()
 	w.m.Unlock()
-	defer w.cfg.Stats.Tally(w.cfg.Class).PacedSince(w.cfg.Stats.Begin())
+	defer w.cfg.Stats.Tally(w.cfg.Class()).PacedSince(w.cfg.Stats.Begin())
 	if err := w.rt.Wait(ctx, room); err != nil {
 		return errs.Wrap(err, "wait for memory: %s are not flushed yet", layout.SizeText(uint64(w.cfg.MemoryCap)))
 	}

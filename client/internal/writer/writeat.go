@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/proto/stripe"
 )
 
@@ -47,7 +48,7 @@ func (w *Writer) WriteAt(ctx context.Context, p []byte, off int64, durable bool)
 // WriteAsync copies p, at most MaxPiece bytes, and submits it. The meter counts the write when
 // it ends, with its time from began.
 func (w *Writer) WriteAsync(p []byte, off int64, began time.Time) *Completion {
-	done := &Completion{done: make(chan struct{}), unwaited: true, tally: w.cfg.Stats.Tally(w.cfg.Class), began: began, bytes: len(p)}
+	done := &Completion{done: make(chan struct{}), unwaited: true, tally: w.cfg.Stats.Tally(w.cfg.Class()), began: began, bytes: len(p)}
 	w.begin(w.ctx, p, off, false, done)
 	return done
 }
@@ -61,6 +62,9 @@ func (w *Writer) begin(ctx context.Context, p []byte, off int64, durable bool, d
 
 // copyAndSubmit copies p into whole blocks, whose edges it reads if p is not aligned.
 func (w *Writer) copyAndSubmit(ctx context.Context, p []byte, off int64, durable bool, done *Completion) error {
+	if err := w.waitForLimit(ctx, len(p)); err != nil {
+		return err
+	}
 	head := int(off % layout.BlockSize)
 	r := layout.Range{Start: layout.BlockNumber(off / layout.BlockSize), Count: layout.Blocks(int64(head + len(p)))}
 	aligned := head == 0 && len(p)%layout.BlockSize == 0
@@ -85,6 +89,14 @@ func (w *Writer) copyAndSubmit(ctx context.Context, p []byte, off int64, durable
 		buf.Release()
 	}
 	return err
+}
+
+func (w *Writer) waitForLimit(ctx context.Context, bytes int) error {
+	if !w.cfg.Limit.Limited() {
+		return nil
+	}
+	defer w.cfg.Stats.Tally(w.cfg.Class()).PacedSince(w.cfg.Stats.Begin())
+	return w.cfg.Limit.Wait(ctx, qos.Rate{Bytes: int64(bytes), Ops: 1})
 }
 
 // readEdges reads the first and the last block of an unaligned write of n bytes.

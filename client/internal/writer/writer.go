@@ -8,6 +8,7 @@ import (
 	"strake/client/internal/buffer"
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
+	"strake/client/internal/throttle"
 	"strake/client/internal/volmap"
 	"strake/client/internal/writer/write"
 	"strake/client/stats"
@@ -40,7 +41,8 @@ type Config struct {
 	View    *pb.OpenVolumeReply // the volume after recovery
 	LastSeq layout.Seq          // where its log ends
 	Map     *volmap.Map         // loaded by LoadForWriting
-	Class   layout.Class
+	Class   func() layout.Class
+	Limit   *throttle.Volume // may be nil
 	Job     qos.JobID
 
 	Peers   Peers
@@ -89,8 +91,8 @@ type Writer struct {
 	refused  error          // why the last allocation failed, or nil
 	actions  []write.Action // scratch
 	scratch  [1]stripe.Range
-	throttle throttle
-	discards bool // were submitted since the last map checkpoint began
+	throttle throttle.Bucket // for lack of space
+	discards bool            // were submitted since the last map checkpoint began
 
 	locks       rangeLock
 	checkpoints checkpointer

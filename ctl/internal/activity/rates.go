@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/layout"
 )
 
 // ClassRate is what a class got between two samples, on every device or on one.
@@ -348,6 +349,9 @@ func Booked(c client.Class, jobs []client.Reservation) BookedClass {
 			b.Jobs++
 			b.ByJobs.Bytes += r.Rate.Bytes
 			b.ByJobs.Ops += r.Rate.Ops
+		} else if r.CheckpointBytes > 0 && c.Number == uint32(layout.ClassCheckpoint) {
+			b.Jobs++
+			b.ByJobs.Bytes += r.CheckpointBytes
 		}
 	}
 	return b

@@ -29,9 +29,10 @@ type Cell struct {
 	Chosen  bool  // it is configured, and not just the default
 	Skipped error // why it was not asked
 
-	Members []Member
-	Leader  error    // why the leader did not report the status
-	Trouble []string // the problems in the status
+	Members     []Member
+	Leader      error    // why the leader did not report the status
+	Trouble     []string // the problems in the status
+	Unprotected bool     // no class has an enforced latency objective
 
 	Servers    []Server // chunk servers that are up
 	ServersErr error
@@ -78,6 +79,7 @@ func AskCell(ctx context.Context, address string, policy network.Policy) Cell {
 	if c.askMembers(ctx, meta, addresses); c.Answers() {
 		c.askLeader(ctx, meta)
 		c.dialServers(ctx, meta, policy)
+		c.askObjectives(ctx, meta)
 	}
 	return c
 }
@@ -156,6 +158,16 @@ func (c *Cell) dialServers(ctx context.Context, meta *rpc.Meta, policy network.P
 		})
 	}
 	_ = group.Wait()
+}
+
+func (c *Cell) askObjectives(ctx context.Context, meta *rpc.Meta) {
+	if c.ServersErr != nil { // there is no leader, or the credentials could not change a class
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	reply, err := pb.NewMetaClient(meta.Leader()).ListClasses(ctx, &pb.ListClassesRequest{})
+	c.Unprotected = err == nil && !slices.ContainsFunc(reply.GetClasses(), (*pb.QosClass).GetEnforce)
 }
 
 func dial(ctx context.Context, policy network.Policy, addresses ...string) error {

@@ -13,6 +13,7 @@ import (
 	"strake/client/agent"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 const (
@@ -55,6 +56,10 @@ func (e *Exam) checkCell(_ context.Context, f *findings) {
 	case len(c.Trouble) > 0:
 		first, _, _ := strings.Cut(c.Trouble[0], "\n")
 		f.add(Warning, "the cell is not healthy: %s", first).fix("strake status")
+	}
+	if slo := qos.DefaultObjective(); c.Unprotected {
+		f.add(Warning, "no latency objective is enforced, so training and checkpoints can slow inference down").
+			fix("strake class set inference --slo %v --slo-size %dKiB --enforce", slo.P99, slo.Bytes>>10)
 	}
 	checkServers(f, c)
 }

@@ -33,6 +33,7 @@ const (
 // Request is what a job's directives ask for.
 type Request struct {
 	Rate       client.Rate `json:"rate"`
+	Checkpoint int64       `json:"checkpoint_bytes_per_s,omitempty"`
 	Class      string      `json:"class,omitempty"`
 	Tier       string      `json:"tier,omitempty"`
 	Datasets   []string    `json:"datasets,omitempty"` // [tenant/]volume@tag
@@ -76,6 +77,9 @@ func ParseRequest(script io.Reader) (Request, error) {
 	}
 	if len(p.seen) == 0 {
 		return Request{}, errs.New(errs.InvalidArgument, "", "the script has no %s settings before its first command", directive).WithHint(example)
+	}
+	if p.Checkpoint > 0 && (p.Rate == client.Rate{} || p.Class == layout.ClassCheckpoint.String()) {
+		return Request{}, errs.New(errs.InvalidArgument, "", "checkpoint-bandwidth needs bandwidth or iops in another class").WithHint(example)
 	}
 	return p.Request, nil
 }
@@ -179,10 +183,9 @@ func (r *Request) set(key, value string) (err error) {
 	lower := strings.ToLower(value)
 	switch key {
 	case "bandwidth":
-		r.Rate.Bytes, err = within(layout.ParseRate, value, 1, qos.MaxBytes)
-		if err == nil && r.Rate.Bytes < minBareRate && !strings.ContainsFunc(value, unicode.IsLetter) {
-			err = errors.New("give it a unit, as in 2GiB/s")
-		}
+		r.Rate.Bytes, err = parseBandwidth(value)
+	case "checkpoint-bandwidth":
+		r.Checkpoint, err = parseBandwidth(value)
 	case "iops":
 		r.Rate.Ops, err = within(layout.ParseOpsRate, value, 1, qos.MaxOps)
 	case "scratch":
@@ -207,9 +210,17 @@ func (r *Request) set(key, value string) (err error) {
 			}
 		}
 	default:
-		err = errors.New("unknown key; use bandwidth, iops, class, tier, dataset, prefetch or scratch")
+		err = errors.New("unknown key; use bandwidth, iops, checkpoint-bandwidth, class, tier, dataset, prefetch or scratch")
 	}
 	return err
+}
+
+func parseBandwidth(text string) (int64, error) {
+	n, err := within(layout.ParseRate, text, 1, qos.MaxBytes)
+	if err == nil && n < minBareRate && !strings.ContainsFunc(text, unicode.IsLetter) {
+		err = errors.New("give it a unit, as in 2GiB/s")
+	}
+	return n, err
 }
 
 func within(parse func(string) (int64, error), text string, least, most int64) (int64, error) {

@@ -174,3 +174,12 @@ func TestAUserFromWhomSlurmHidesJobsIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckpointBandwidthAddsToAReservation(t *testing.T) {
+	if r, err := ParseRequest(strings.NewReader(fullDirective + " checkpoint-bandwidth=1GiB/s")); err != nil || r.Checkpoint != 1<<30 {
+		t.Errorf("%+v, %v", r, err)
+	}
+	if _, err := ParseRequest(strings.NewReader("#STRAKE checkpoint-bandwidth=1GiB/s")); errs.KindOf(err) != errs.InvalidArgument {
+		t.Errorf("without a reservation: %v", err)
+	}
+}

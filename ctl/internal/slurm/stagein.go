@@ -209,7 +209,7 @@ func reserve(ctx context.Context, cell *client.Cell, p Plan) error {
 	if p.Rate == (client.Rate{}) {
 		return nil
 	}
-	want := client.Reservation{Job: p.Job, Tenant: p.Tenant, Class: p.Class, Tier: p.Tier, Rate: p.Rate, TTL: reservationTTL}
+	want := client.Reservation{Job: p.Job, Tenant: p.Tenant, Class: p.Class, Tier: p.Tier, Rate: p.Rate, CheckpointBytes: p.Checkpoint, TTL: reservationTTL}
 	// A waiting job makes dry runs, because refusals would fill the audit log.
 	_, _, err := cell.Reservations(ctx, p.Job)
 	if errs.KindOf(err) == errs.NotFound {
@@ -231,12 +231,13 @@ func reserve(ctx context.Context, cell *client.Cell, p Plan) error {
 
 func checkFits(ctx context.Context, cell *client.Cell, want client.Reservation) error {
 	a, err := cell.Reserve(ctx, want, true)
+	total := qos.Rate(want.Rate).Plus(qos.Rate{Bytes: want.CheckpointBytes})
 	switch capacity := qos.Rate(a.Capacity); {
 	case err != nil || a.Fits:
 		return err
-	case !qos.Short(qos.Rate(want.Rate), capacity, qos.Rate{}).IsZero(): // servers may yet come back
-		return errs.New(errs.NoSpace, "", "%v is more than the cell's whole capacity of %s", qos.Rate(want.Rate), capacity.Either())
+	case !qos.Short(total, capacity, qos.Rate{}).IsZero(): // servers may yet come back
+		return errs.New(errs.NoSpace, "", "%v is more than the cell's whole capacity of %s", total, capacity.Either())
 	default:
-		return errs.New(errs.NoSpace, "", "%v is requested, and %s is free", qos.Rate(want.Rate), qos.Free(capacity, qos.Rate(a.Reserved)).Either())
+		return errs.New(errs.NoSpace, "", "%v is requested, and %s is free", total, qos.Free(capacity, qos.Rate(a.Reserved)).Either())
 	}
 }

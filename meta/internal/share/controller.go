@@ -3,6 +3,7 @@ package share
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -17,18 +18,20 @@ import (
 // Controller keeps a Table up to date, and admits reservations.
 type Controller struct {
 	*Table
-	jobs  *jobs
-	flows *flows
-	store *consensus.Store
-	alive *fleet.Liveness
-	log   *slog.Logger
+	jobs    *jobs
+	flows   *flows
+	volumes *volumes
+	store   *consensus.Store
+	alive   *fleet.Liveness
+	log     *slog.Logger
 
 	reserving *task.Semaphore // held while a reservation is checked and committed
+	boosted   time.Time       // only Tick uses it
 }
 
 // New returns a Controller with an empty Table.
 func New(store *consensus.Store, alive *fleet.Liveness) *Controller {
-	ctl := &Controller{newTable(store.Runtime), &jobs{}, &flows{}, store, alive, store.Log, task.NewSemaphore(store.Runtime, 1)}
+	ctl := &Controller{newTable(store.Runtime), &jobs{}, &flows{}, &volumes{}, store, alive, store.Log, task.NewSemaphore(store.Runtime, 1), time.Time{}}
 	ctl.Begin()
 	return ctl
 }
@@ -86,7 +89,13 @@ func (ctl *Controller) divideShares(view *state.View) {
 // Tick divides the claims, and ends the reservations that have expired.
 func (ctl *Controller) Tick(ctx context.Context) {
 	view := ctl.store.View()
+	ctl.volumes.expire(ctl.rt.Now())
 	ctl.jobs.divide(view, ctl.alive.Up)
+	if now := ctl.rt.Now(); now.Sub(ctl.boosted) >= regulateEvery {
+		ctl.boosted = now
+		ctl.jobs.boost()
+		ctl.boost()
+	}
 	ctl.divideShares(view)
 	for _, r := range view.Reservations() {
 		if ctl.left(r) > 0 {

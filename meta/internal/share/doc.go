@@ -4,7 +4,8 @@
 // by the demand that heartbeats report. [Controller] admits reservations against the measured
 // capacity, and ends them when their TTL runs out. A new leader starts every TTL again.
 //
-// Once a tenant waits for a limit, package regulate replaces the division of that limit by demand.
+// Once a tenant waits for a limit, package regulate replaces the division of that limit by demand. It also raises
+// a reservation that falls short. The limits of single volumes are divided among sessions, not devices.
 //
 // The leader checks a reservation against its class's limit, so two simultaneous requests
 // can exceed that limit. The state machine guards the capacity.

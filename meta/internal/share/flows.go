@@ -2,7 +2,6 @@ package share
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -98,8 +97,8 @@ func (t *flows) regulate(now time.Time, claims []claim, devices int) {
 		if due {
 			f.Step(f.takeUsage(limit, t.beats), elapsed.Seconds(), devices)
 		}
-		if part := func(n int64) int64 { return int64(math.Ceil(float64(n) * f.Fraction)) }; f.Fraction > 0 {
-			t.replies = append(t.replies, &pb.FlowLimit{Class: who.class, Tenant: who.tenant, Limit: &pb.Rate{Bytes: part(limit.Bytes), Ops: part(limit.Ops)}})
+		if f.Fraction > 0 {
+			t.replies = append(t.replies, &pb.FlowLimit{Class: who.class, Tenant: who.tenant, Limit: wire.RateOut(scaled(limit, f.Fraction))})
 		}
 	}
 	if due {
@@ -112,7 +111,7 @@ func (t *flows) regulate(now time.Time, claims []claim, devices int) {
 func (f *flow) takeUsage(limit qos.Rate, beats map[layout.DeviceID]int64) regulate.Usage {
 	highest, changed := limit, false
 	for _, was := range f.limits {
-		highest, changed = qos.Rate{Bytes: max(highest.Bytes, was.Bytes), Ops: max(highest.Ops, was.Ops)}, changed || !limit.Near(was)
+		highest, changed = higher(highest, was), changed || !limit.Near(was)
 	}
 	if f.limits = [2]qos.Rate{limit, cmp.Or(f.limits[0], limit)}; changed {
 		limit = highest

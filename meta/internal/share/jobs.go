@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/meta/internal/share/regulate"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -34,10 +35,17 @@ type jobTables struct {
 	version uint64 // the QoSChanged that the next four reflect
 	keys    []*pb.JobKey
 	byKey   map[jobKey]*job
-	byID    map[state.ReservationID]*job
+	byID    map[partID]*job
 	byName  map[string]*job
 
-	uses map[layout.DeviceID]map[*job]*use
+	uses    map[layout.DeviceID]map[*job]*use
+	boosted []*job // get a share of every device; at most maxBoosted
+}
+
+// partID names a reservation's part in one class.
+type partID struct {
+	id    state.ReservationID
+	class layout.Class
 }
 
 type jobKey struct {
@@ -50,16 +58,18 @@ type job struct {
 	first state.ReservationID
 	rate  qos.Rate // zero once the reservation has ended
 	stall time.Duration
+	boost regulate.Boost
 
 	// The sums over its devices at the last tick.
-	devices        int
-	wanted, served qos.Rate
+	devices int
+	served  qos.Rate
+	load    load
 }
 
 // use is a job's work on one device.
 type use struct {
-	wanted qos.Rate // smoothed
 	served qos.Rate // in the last heartbeat
+	recent usage
 	share  qos.Rate
 	idle   int // heartbeats since it was reported
 }
@@ -75,13 +85,13 @@ func (t *jobTables) follow(view *state.View) {
 	if view.QoSChanged() <= t.version {
 		return
 	}
-	was := t.byKey
+	was, last := t.byKey, state.ReservationID(0)
 	for _, j := range was {
 		j.rate = qos.Rate{}
 	}
 	t.version, t.keys = view.QoSChanged(), nil
-	t.byKey, t.byID, t.byName = map[jobKey]*job{}, map[state.ReservationID]*job{}, map[string]*job{}
-	for _, r := range view.Reservations() {
+	t.byKey, t.byID, t.byName = map[jobKey]*job{}, map[partID]*job{}, map[string]*job{}
+	for _, r := range view.ReservationsByClass() {
 		k := jobKey{claimant{r.Class, layout.TenantOf(r.Tenant)}, qos.JobOf(r.Tenant, r.Job)}
 		j := t.byKey[k] // "name" and "tenant/name" are one job
 		if j == nil {
@@ -91,7 +101,10 @@ func (t *jobTables) follow(view *state.View) {
 			t.byKey[k], t.keys = j, append(t.keys, j.key)
 		}
 		j.rate = j.rate.Plus(r.Rate())
-		t.byID[r.ID], t.byName[qos.JobName(r.Tenant, r.Job)] = j, j
+		if t.byID[partID{r.ID, r.Class}] = j; r.ID == last {
+			continue // stall time belongs to the first part
+		}
+		t.byName[qos.JobName(r.Tenant, r.Job)], last = j, r.ID
 		if t.byName[r.Job] == nil {
 			t.byName[r.Job] = j
 		}
@@ -110,11 +123,19 @@ func (t *jobs) heartbeat(view *state.View, own []layout.DeviceID, r *pb.Heartbea
 	for _, d := range r.GetJobDemands() {
 		demands[layout.DeviceID(d.GetDevice())] = append(demands[layout.DeviceID(d.GetDevice())], d)
 	}
+	add := func(device layout.DeviceID, j *job, share qos.Rate) {
+		if share = boosted(share, j.rate, j.boost); !share.IsZero() {
+			reply.JobShares = append(reply.JobShares, &pb.JobShare{Device: uint64(device), Key: j.key, Reservation: wire.RateOut(share)})
+		}
+	}
 	for _, device := range own {
 		t.heard(device, demands[device])
 		for j, u := range t.uses[device] {
-			if !u.share.IsZero() {
-				reply.JobShares = append(reply.JobShares, &pb.JobShare{Device: uint64(device), Key: j.key, Reservation: wire.RateOut(u.share)})
+			add(device, j, u.share)
+		}
+		for _, j := range t.boosted {
+			if t.uses[device][j] == nil {
+				add(device, j, qos.Rate{})
 			}
 		}
 	}
@@ -129,14 +150,14 @@ func (t *jobTables) heard(device layout.DeviceID, demands []*pb.JobDemand) {
 		k := d.GetKey()
 		if j := t.byKey[jobKey{claimant{layout.Class(k.GetClass()), layout.TenantID(k.GetTenant())}, qos.JobID(k.GetId())}]; j != nil {
 			u := t.useOf(device, j)
-			u.wanted, u.served, u.idle = u.wanted.Toward(wire.RateIn(d.GetWanted())), wire.RateIn(d.GetServed()), 0
+			u.recent, u.served, u.idle = u.recent.toward(d.GetWanted(), d.GetServed()), wire.RateIn(d.GetServed()), 0
 		}
 	}
 	for j, u := range t.uses[device] {
 		if u.idle > idleBeats || j.rate.IsZero() {
 			delete(t.uses[device], j)
 		} else if u.idle > 0 {
-			u.wanted, u.served = u.wanted.Toward(qos.Rate{}), qos.Rate{}
+			u.recent, u.served = u.recent.toward(nil, nil), qos.Rate{}
 		}
 	}
 }
@@ -175,10 +196,11 @@ func (t *jobs) divide(view *state.View, up func(layout.ServerID) bool) {
 }
 
 func (j *job) divide(uses []*use) {
-	j.devices, j.wanted, j.served = len(uses), qos.Rate{}, qos.Rate{}
+	j.devices, j.served, j.load = len(uses), qos.Rate{}, load{}
 	wanted := make([]qos.Rate, len(uses))
 	for i, u := range uses {
-		wanted[i], j.wanted, j.served = u.wanted, j.wanted.Plus(u.wanted), j.served.Plus(u.served)
+		wanted[i], j.served = u.recent.wanted, j.served.Plus(u.served)
+		j.load.add(u.recent)
 	}
 	for i, share := range j.rate.Divide(wanted) {
 		uses[i].share = share
@@ -190,7 +212,7 @@ func (j *job) divide(uses []*use) {
 func (t *jobs) unused(r state.Reservation) qos.Rate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	j := t.byID[r.ID]
+	j := t.byID[partID{r.ID, r.Class}]
 	if j == nil {
 		return r.Rate()
 	}
@@ -200,7 +222,7 @@ func (t *jobs) unused(r state.Reservation) qos.Rate {
 		}
 		return min(1, float64(wanted)/float64(reserved))
 	}
-	steps := unusedSteps - int64(math.Ceil(unusedSteps*max(used(j.wanted.Bytes, j.rate.Bytes), used(j.wanted.Ops, j.rate.Ops))))
+	steps := unusedSteps - int64(math.Ceil(unusedSteps*max(used(j.load.wanted.Bytes, j.rate.Bytes), used(j.load.wanted.Ops, j.rate.Ops))))
 	part := func(n int64) int64 { return (n*steps + unusedSteps - 1) / unusedSteps } // up, as 0 would leave the unit out
 	return qos.Rate{Bytes: part(r.Bytes), Ops: part(r.Ops)}
 }
@@ -221,7 +243,7 @@ func (t *jobs) status(view *state.View, r state.Reservation) JobStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.follow(view)
-	if j := t.byID[r.ID]; j != nil {
+	if j := t.byID[partID{r.ID, r.Class}]; j != nil {
 		return JobStatus{j.devices > 0, j.served, j.stall}
 	}
 	return JobStatus{}

@@ -41,7 +41,8 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest, confin
 	}
 	capacity, devices, unmeasured := ctl.Capacity(view, tier, ctl.alive.Up)
 	cmd := state.Reserve{ID: state.CommandID(r.GetCommand()), CapacityBytes: capacity.Bytes, CapacityOps: capacity.Ops, Joint: true,
-		Reservation: state.Reservation{Job: want.GetJob(), Class: class.Number, Bytes: want.GetRate().GetBytes(), Ops: want.GetRate().GetOps(), TTLNs: int64(ttl), Tenant: want.GetTenant(), Tier: tier}}
+		Reservation: state.Reservation{Job: want.GetJob(), Class: class.Number, Bytes: want.GetRate().GetBytes(), Ops: want.GetRate().GetOps(), TTLNs: int64(ttl), Tenant: want.GetTenant(), Tier: tier,
+			CheckpointBytes: want.GetCheckpointBytes()}}
 	if cmd.Reservation.Tenant == layout.DefaultTenant {
 		cmd.Reservation.Tenant = "" // one spelling, so that retries are equal
 	}
@@ -49,8 +50,10 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest, confin
 		return nil, err
 	}
 	repeat, err := view.Repeats(cmd)
-	if err == nil && !repeat {
-		err = withinLimit(view, class, cmd.Reservation)
+	for _, part := range cmd.Reservation.ByClass() {
+		if err == nil && !repeat {
+			err = withinLimit(view, part)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -85,12 +88,13 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest, confin
 // withinLimit refuses a job with which its tenant would have more reserved in a class than
 // the class's limit, or that leaves out a unit which is limited. Chunk servers put what was
 // admitted before a limit, so reserving would be a way past it. Error: InvalidArgument.
-func withinLimit(view *state.View, class state.ClassRecord, want state.Reservation) error {
+func withinLimit(view *state.View, want state.Reservation) error {
+	class, _ := view.ClassByNumber(want.Class)
 	if err := want.Rate().CheckUnits(class.Class().Params.Limit); err != nil {
 		return errs.Wrap(err, "reserve for job %s in class %s", want.Job, class.Name)
 	}
 	has := class.Reserved()
-	for _, r := range view.Reservations() {
+	for _, r := range view.ReservationsByClass() {
 		if r.Class == want.Class && r.Tenant == want.Tenant {
 			has = has.Plus(r.Rate())
 		}
@@ -189,7 +193,12 @@ func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error
 func (ctl *Controller) ReservationOut(view *state.View, r state.Reservation) *pb.Reservation {
 	class, _ := view.ClassByNumber(r.Class)
 	job := ctl.Job(view, r)
-	return &pb.Reservation{Id: uint64(r.ID), Job: r.Job, Class: class.Name, Rate: &pb.Rate{Bytes: r.Bytes, Ops: r.Ops},
+	out := &pb.Reservation{Id: uint64(r.ID), Job: r.Job, Class: class.Name, Rate: &pb.Rate{Bytes: r.Bytes, Ops: r.Ops},
 		TtlMs: uint64(time.Duration(r.TTLNs).Milliseconds()), LeftMs: uint64(max(0, ctl.left(r).Milliseconds())), Served: wire.RateOut(ctl.Served(r.Class, layout.TenantOf(r.Tenant))),
 		Tenant: cmp.Or(r.Tenant, layout.DefaultTenant), Tier: uint32(r.Tier), Delivered: wire.RateOut(job.Delivered), StallNs: uint64(job.Stall), Bound: job.Bound}
+	if r.CheckpointBytes > 0 {
+		saves := ctl.Job(view, r.ByClass()[1])
+		out.CheckpointBytes, out.CheckpointDelivered, out.Bound = r.CheckpointBytes, wire.RateOut(saves.Delivered), job.Bound || saves.Bound
+	}
+	return out
 }

@@ -9,6 +9,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/internal/task"
+	"strake/meta/internal/share/regulate"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
@@ -37,10 +38,16 @@ type device struct {
 // usage is a claimant's work on a device, smoothed.
 type usage struct{ wanted, served qos.Rate }
 
+func (u usage) toward(wanted, served *pb.Rate) usage {
+	return usage{u.wanted.Toward(wire.RateIn(wanted)), u.served.Toward(wire.RateIn(served))}
+}
+
 // division is a claimant's parts, in the order of Table.among.
 type division struct {
-	claimant
+	claim
 	parts []part
+	load  load
+	boost regulate.Boost
 }
 
 // part is a reservation and a limit, of the whole cell or of one device.
@@ -90,8 +97,7 @@ func (s *Table) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {
 			continue
 		}
 		on := s.device(id).usage
-		was := on[who]
-		on[who] = usage{was.wanted.Toward(wire.RateIn(d.GetWanted())), was.served.Toward(wire.RateIn(d.GetServed()))}
+		on[who] = on[who].toward(d.GetWanted(), d.GetServed())
 	}
 	for _, c := range r.GetCapacities()[:min(len(r.GetCapacities()), state.MaxServerDevices)] {
 		if slices.Contains(own, layout.DeviceID(c.GetDevice())) {
@@ -105,10 +111,10 @@ func (s *Table) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {
 func (s *Table) divide(claims []claim, ids []layout.DeviceID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	before := map[claimant][]part{}
+	before := map[claimant]division{}
 	if slices.Equal(s.among, ids) {
 		for _, d := range s.parts {
-			before[d.claimant] = d.parts
+			before[d.claimant] = d
 		}
 	}
 	devices := s.keepOnly(claims, ids)
@@ -118,18 +124,21 @@ func (s *Table) divide(claims []claim, ids []layout.DeviceID) {
 		if c.reservation.IsZero() && c.limit.IsZero() {
 			continue
 		}
+		var sum load
 		for i, d := range devices {
-			wanted[i] = d.usage[c.key()].wanted
+			u := d.usage[c.key()]
+			wanted[i] = u.wanted
+			sum.add(u)
 		}
 		reservation, limit := c.reservation.Divide(wanted), c.limit.Divide(wanted)
 		parts := make([]part, len(devices))
 		for i := range parts {
 			parts[i] = part{reservation[i], limit[i]}
 		}
-		if old := before[c.claimant]; slices.EqualFunc(old, parts, near) && adds(c, old) {
+		if old := before[c.claimant].parts; slices.EqualFunc(old, parts, near) && adds(c, old) {
 			parts = old
 		}
-		s.parts = append(s.parts, division{c.claimant, parts})
+		s.parts = append(s.parts, division{c, parts, sum, before[c.claimant].boost})
 	}
 }
 
@@ -206,6 +215,7 @@ func (s *Table) of(own []layout.DeviceID) (list []*pb.ClassShare) {
 		}
 		for _, d := range s.parts {
 			p, m := d.parts[at], &messages[len(list)]
+			p.reservation = boosted(p.reservation, d.reservation, d.boost)
 			m.reservation.Bytes, m.reservation.Ops, m.limit.Bytes, m.limit.Ops = p.reservation.Bytes, p.reservation.Ops, p.limit.Bytes, p.limit.Ops
 			m.Device, m.Class, m.Tenant, m.Reservation, m.Limit = uint64(id), uint32(d.class), uint32(d.tenant), &m.reservation, &m.limit
 			list = append(list, &m.ClassShare)
@@ -237,40 +247,6 @@ func (s *Table) left(r state.Reservation) time.Duration {
 	return time.Duration(r.TTLNs) - s.rt.Now().Sub(was.at)
 }
 
-// Capacity returns the measured capacity of a tier without its largest server. Slow and draining
-// devices do not count.
-func (s *Table) Capacity(view *state.View, tier layout.Tier, up func(layout.ServerID) bool) (total qos.Rate, devices []*pb.DeviceCapacity, unmeasured int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var largest qos.Rate
-	for _, srv := range view.Servers() {
-		var sum qos.Rate
-		for _, id := range srv.Devices {
-			d, _ := view.Device(id)
-			if d.State != state.DeviceUp || d.Tier != tier || !up(srv.ID) {
-				continue
-			}
-			c, ok := s.capacities[id]
-			if !ok {
-				unmeasured++
-				continue
-			}
-			devices = append(devices, c)
-			sum = sum.Plus(wire.RateIn(c.GetRate()))
-		}
-		total = total.Plus(sum)
-		largest = qos.Rate{Bytes: max(largest.Bytes, sum.Bytes), Ops: max(largest.Ops, sum.Ops)}
-	}
-	return qos.Rate{Bytes: total.Bytes - largest.Bytes, Ops: total.Ops - largest.Ops}, devices, unmeasured
-}
-
-// CapacityOf returns a device's measured capacity, or nil.
-func (s *Table) CapacityOf(id layout.DeviceID) *pb.DeviceCapacity {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.capacities[id]
-}
-
 // claimant is a class, or one tenant in a class.
 type claimant struct {
 	class  layout.Class
@@ -295,7 +271,7 @@ func claims(view *state.View, rateOf func(state.Reservation) qos.Rate) (list []c
 		p := record.Class().Params
 		list = append(list, claim{claimant{record.Number, 0}, part{p.Reservation, p.Limit}})
 	}
-	for _, r := range view.Reservations() {
+	for _, r := range view.ReservationsByClass() {
 		who := claimant{r.Class, layout.TenantOf(r.Tenant)}
 		i := slices.IndexFunc(list, func(c claim) bool { return c.claimant == who })
 		if i < 0 {

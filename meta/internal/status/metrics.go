@@ -111,7 +111,7 @@ func (f *metrics) leader(view *state.View, gauge func(d *prometheus.Desc, v floa
 		tenant layout.TenantID
 	}
 	exported := map[claimant]bool{}
-	for _, r := range view.Reservations() {
+	for _, r := range view.ReservationsByClass() {
 		class, _ := view.ClassByNumber(r.Class)
 		tenant := cmp.Or(r.Tenant, layout.DefaultTenant)
 		both(f.reserved, r.Rate(), r.Job, class.Name, tenant)
@@ -124,7 +124,7 @@ func (f *metrics) leader(view *state.View, gauge func(d *prometheus.Desc, v floa
 
 // jobs exports what each reservation's job gets.
 func (f *metrics) jobs(ch chan<- prometheus.Metric, view *state.View) {
-	for _, r := range view.Reservations() {
+	for _, r := range view.ReservationsByClass() {
 		class, _ := view.ClassByNumber(r.Class)
 		tenant, job := cmp.Or(r.Tenant, layout.DefaultTenant), f.s.Shares.Job(view, r)
 		ch <- prometheus.MustNewConstMetric(f.delivered, prometheus.GaugeValue, float64(job.Delivered.Bytes), r.Job, class.Name, tenant, "bytes")

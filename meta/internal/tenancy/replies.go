@@ -35,7 +35,7 @@ func (c *call) filter(reply proto.Message) {
 func (c *call) filterVolume(v *pb.Volume) {
 	if v.Tenant != c.tenant { // that of a shared tag; its present state is not shared
 		*v = pb.Volume{Id: v.Id, Tenant: v.Tenant, Name: v.Name, SizeBytes: v.SizeBytes, Geometry: v.Geometry,
-			Class: v.Class, ClassName: v.ClassName, RootNumber: v.RootNumber, Covers: v.Covers}
+			Class: v.Class, ClassName: v.ClassName, Limit: v.Limit, QosChanges: v.QosChanges, RootNumber: v.RootNumber, Covers: v.Covers}
 	}
 	if class, ok := c.view.ClassByNumber(c.class(layout.Class(v.Class))); ok {
 		v.Class, v.ClassName = uint32(class.Number), class.Name

@@ -11,6 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -98,6 +99,24 @@ func (c *call) createVolume(r *pb.CreateVolumeRequest) error {
 		return c.errClass()
 	}
 	return c.checkTarget(r.Tenant)
+}
+
+func (c *call) setVolumeQoS(r *pb.SetVolumeQosRequest) error {
+	if class := layout.Class(r.Class); class != 0 && c.class(class) != class {
+		return c.errClass()
+	}
+	return nil
+}
+
+func (c *call) getVolumeShares(r *pb.GetVolumeSharesRequest) error {
+	if len(r.Demands) > qos.MaxShareVolumes {
+		return nil // the handler refuses it
+	}
+	r.Demands = slices.DeleteFunc(r.Demands, func(d *pb.VolumeDemand) bool {
+		_, ok := Access(c.view, c.tenant, layout.VolumeID(d.GetVolume()))
+		return !ok
+	})
+	return nil
 }
 
 func (c *call) listVolumes(r *pb.ListVolumesRequest) error {
@@ -201,6 +220,9 @@ func (c *call) reserve(r *pb.ReserveRequest) error {
 		return nil // the handler refuses it
 	}
 	if class, err := c.view.ClassByName(want.Class); err == nil && c.class(class.Number) != class.Number {
+		return c.errClass()
+	}
+	if want.CheckpointBytes != 0 && c.class(layout.ClassCheckpoint) != layout.ClassCheckpoint {
 		return c.errClass()
 	}
 	others := slices.DeleteFunc(c.view.Reservations(), func(has state.Reservation) bool {

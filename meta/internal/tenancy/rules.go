@@ -55,6 +55,10 @@ func byRequest(c *call, request proto.Message) error {
 		return c.reportShards(r)
 	case *pb.ReserveRequest:
 		return c.reserve(r)
+	case *pb.SetVolumeQosRequest:
+		return c.setVolumeQoS(r)
+	case *pb.GetVolumeSharesRequest:
+		return c.getVolumeShares(r)
 	case *pb.StagingRequest:
 		return c.stageTag(r)
 	}

@@ -31,7 +31,7 @@ func volumeState(v *state.Volume) string {
 func VolumeOut(view *state.View, v *state.Volume) *pb.Volume {
 	out := &pb.Volume{
 		Id: uint64(v.ID), Tenant: v.Tenant, Name: v.Name, SizeBytes: v.SizeBytes, Geometry: GeometryOut(v.Geometry),
-		Class: uint32(v.Class), Epoch: uint64(v.Epoch), HolderSession: uint64(v.Holder),
+		Epoch: uint64(v.Epoch), HolderSession: uint64(v.Holder),
 		Segments: v.Segments, StoredBytes: view.StoredByFamily(v), ReservedBytes: v.ReservedBytes,
 		LiveBytes: v.Root.Live * layout.BlockSize, InheritedBytes: (v.Root.Live - min(v.Root.Live, v.Root.Own)) * layout.BlockSize,
 		GarbageBytes: v.Garbage(), FrozenSeq: uint64(view.FrozenSeq(v.ID)), Flattening: v.Flattening,
@@ -43,9 +43,7 @@ func VolumeOut(view *state.View, v *state.Volume) *pb.Volume {
 		of, _ := view.Volume(origin.Volume)
 		out.OriginName = layout.VolumeName{Tenant: of.Tenant, Volume: of.Name, Snapshot: origin.Name}.String()
 	}
-	if c, ok := view.ClassByNumber(v.Class); ok {
-		out.ClassName = c.Name
-	}
+	AddQoS(out, view, v)
 	for _, id := range view.FormerIDs(v) {
 		out.FormerIds = append(out.FormerIds, uint64(id))
 	}
@@ -56,6 +54,16 @@ func VolumeOut(view *state.View, v *state.Volume) *pb.Volume {
 		out.Holder = holder.Owner
 	}
 	return out
+}
+
+// AddQoS adds a volume's class and limit to its description.
+func AddQoS(out *pb.Volume, view *state.View, v *state.Volume) {
+	number, limit := view.QoSOf(v)
+	class, _ := view.ClassByNumber(number)
+	out.Class, out.ClassName, out.QosChanges = uint32(number), class.Name, view.VolumeQoSChanges()
+	if !limit.IsZero() {
+		out.Limit = RateOut(limit)
+	}
 }
 
 func SealOut(s *state.Seal) *pb.Seal {

@@ -27,8 +27,10 @@ type Device struct {
 	failure        atomic.Pointer[errs.Error]
 	Failed         chan struct{} // closed by the first failure that is not Close
 	once           sync.Once
-	releaseReserve func() bool // releases the ballast; reports whether to retry the call
-	CloseIdle      func()      // closes idle files
+	releaseReserve func() bool  // releases the ballast; reports whether to retry the call
+	CloseIdle      func()       // closes idle files
+	FlushEarly     func() bool  // see store.Options; may be nil
+	unflushed      atomic.Int64 // bytes of direct writes since the last early flush
 
 	Written                     [traffics]atomic.Uint64
 	Read, Syncs, Copies, Copied atomic.Uint64

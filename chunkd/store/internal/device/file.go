@@ -2,6 +2,7 @@ package device
 
 import (
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"strake/internal/vfs"
@@ -12,6 +13,9 @@ type file struct {
 	vfs.File
 	fsys  *FS
 	dirty atomic.Int64 // bytes written since the last Sync or StartWriteback
+	// The kernel reports a failed write to only one sync. So an early flush holds syncing exclusively until its
+	// error is latched, and no Sync can succeed in between.
+	syncing sync.RWMutex
 }
 
 // Unguarded returns the file that an FS wraps. The caller must check Device.Err and count its own reads.
@@ -89,8 +93,24 @@ func (f *file) WriteDirect(p []byte, off int64, durable bool) (n int, err error)
 	f.fsys.dev.Written[f.fsys.kind].Add(uint64(n))
 	if durable {
 		err = f.fsys.dev.synced(err)
+	} else if err == nil {
+		err = f.flushEarly(n)
 	}
 	return n, err
+}
+
+// earlyFlushBytes is little enough for a drive to flush in a fraction of a millisecond.
+const earlyFlushBytes = 256 << 10
+
+// flushEarly counts a direct write, and empties the drive's write cache if that is due.
+func (f *file) flushEarly(n int) error {
+	d := f.fsys.dev
+	if d.FlushEarly == nil || d.unflushed.Add(int64(n)) < earlyFlushBytes || !d.FlushEarly() || !f.syncing.TryLock() {
+		return nil
+	}
+	defer f.syncing.Unlock()
+	d.unflushed.Store(0)
+	return d.synced(f.File.Sync())
 }
 
 // WriteScattered is for vfs.WriteScattered.
@@ -105,6 +125,8 @@ func (f *file) WriteScattered(extents []vfs.Extent) error {
 }
 
 func (f *file) Sync() error {
+	f.syncing.RLock()
+	defer f.syncing.RUnlock()
 	if drop, err := f.fsys.dropped(); drop {
 		return err
 	}

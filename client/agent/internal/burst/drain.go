@@ -68,7 +68,7 @@ func (p *Part) drain(ctx context.Context) error {
 	}
 	finished, err := checkpoint.RankFinished(ctx, cell, p.Save, p.Rank)
 	if err == nil && !finished {
-		err = p.copy(ctx, cell)
+		err = p.copy(ctx, cell.ForJob(p.Job, ""))
 	}
 	if errors.Is(err, errLost) && state == checkpoint.Buffered { // an earlier state cannot be abandoned yet
 		p.buffer.cfg.Log.Error("giving up a buffered checkpoint", "checkpoint", p.Save, "rank", p.Rank, "err", err)

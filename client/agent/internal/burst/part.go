@@ -16,6 +16,9 @@ import (
 
 // Part is one rank's data. Its methods are safe for concurrent use.
 type Part struct {
+	// Job is whose reservation the drain uses. Set it before Close. It is not stored.
+	Job string
+
 	buffer   *Buffer
 	path     string // without the extension
 	reserved int64  // of the buffer's space

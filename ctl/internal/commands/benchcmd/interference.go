@@ -32,7 +32,7 @@ quality of service. A bare TCP echo alongside the same aggressors is the control
 at a fixed rate, and latency is measured from each operation's scheduled start.
 
 Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggressors, ", ") + `.`,
-		Example: "  strake bench interference --seconds 5\n  strake bench interference --pairs 'inference-*:checkpoint-writes' --repeat 5 -o json",
+		Example: "  strake bench interference --seconds 5\n  strake bench interference --emulate-device= --cache cold\n  strake bench interference --pairs 'inference-*:checkpoint-writes' --repeat 5 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := a.throwaway(cmd, &o, bytes); err != nil {
 				return err
@@ -48,6 +48,7 @@ Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggre
 	f := c.Flags()
 	f.Float64Var(&o.Seconds, "seconds", 5, "duration of each measurement window")
 	f.IntVar(&o.Repeat, "repeat", 1, "runs per pair; results show the median, minimum and maximum")
+	f.StringVar(&o.Cache, "cache", bench.Warm, "warm, or cold for servers without a read cache, which needs a disk")
 	f.StringVar(&pairs, "pairs", "", "VICTIM:AGGRESSOR patterns, comma-separated (default: all)")
 	f.Var(&bytes, "size", "size of the volume that the victims read, written once beforehand")
 	f.Uint64Var(&o.Seed, "seed", benchSeed, "random seed for the order of offsets")

@@ -101,12 +101,13 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		opened = context.AfterFunc(opening, cancel)
 	}
 	serving := false
-	err := a.openForMount(opening, session, o, func(d *dataset.Dataset, viaAgent bool) error {
+	err := a.openForMount(opening, session, o, func(d *dataset.Dataset, from source) error {
+		_, viaAgent := from.(*agent.Shared)
 		top, err := d.Resolve(opening, o.root)
 		if serving = err == nil && opened(); !serving {
 			return cmp.Or(err, opening.Err())
 		}
-		return a.serve(ctx, d, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, PID: os.Getpid()})
+		return a.serve(ctx, d, from, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, PID: os.Getpid()})
 	})
 	if !serving && opening.Err() == context.DeadlineExceeded {
 		return errs.As(err, errs.Deadline, "mount %s: timed out after %v", o.name, o.timeout)
@@ -114,9 +115,12 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 	return err
 }
 
+// source is the agent or the cell that a mount reads from.
+type source interface{ ReportStall(time.Duration) }
+
 // openForMount opens the dataset through an agent if there is one, and runs f. ctx bounds the
 // opening through an agent, and session a direct connection.
-func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(d *dataset.Dataset, viaAgent bool) error) error {
+func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(*dataset.Dataset, source) error) error {
 	if !o.direct && !a.Tracing() { // only its own client can be traced
 		volume, _, _ := strings.Cut(o.name, "@")
 		if err := a.FindCell(ctx, volume); err != nil {
@@ -130,26 +134,26 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(
 			if err != nil {
 				return err
 			}
-			return f(d, true)
+			return f(d, shared)
 		case !errors.Is(err, agent.ErrNoAgent):
 			return err
 		}
 	}
 	a.WaitForServers = true
-	return a.withDataset(session, o.name, o.class, func(_ context.Context, _ *client.Cell, d *dataset.Dataset) error {
-		return f(d, false)
+	return a.withDataset(session, o.name, o.class, func(_ context.Context, cell *client.Cell, d *dataset.Dataset) error {
+		return f(d, cell)
 	})
 }
 
 // serve mounts d, and returns when it is unmounted or a signal arrives.
-func (a *app) serve(ctx context.Context, d *dataset.Dataset, o mountOptions, result mounted) error {
+func (a *app) serve(ctx context.Context, d *dataset.Dataset, from source, o mountOptions, result mounted) error {
 	source := path.Join(result.Name, result.Path)
 	log := a.Logger().With("dataset", o.name)
 	var m *mount.Mount
 	ownerOnly := o.user.ids != nil && !o.allowOther
 	err := o.user.asRoot(func() (err error) {
 		m, err = mount.Start(d, o.dir, mount.Options{Name: source, Root: o.root, Timeout: o.timeout,
-			AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log})
+			AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log, Stalls: from})
 		return err
 	})
 	if err != nil {

@@ -62,5 +62,9 @@ func CapacityText(c *client.DeviceCapacity) string {
 	if c == nil {
 		return "not measured"
 	}
-	return fmt.Sprintf("%s (%s, %v ago)", RateText(c.Rate), c.How, c.Age)
+	text := fmt.Sprintf("%s (%s, %v ago)", RateText(c.Rate), c.How, c.Age)
+	if c.Corrected {
+		text += ", corrected by observed work"
+	}
+	return text
 }

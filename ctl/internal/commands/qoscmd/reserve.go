@@ -23,7 +23,7 @@ func (a *app) reserveCommand() *cobra.Command {
 
 func (a *app) reserveCreate() *cobra.Command {
 	r := client.Reservation{}
-	var bandwidth cli.Size
+	var bandwidth, checkpoints cli.Size
 	var tier cli.Tier
 	var dry bool
 	c := &cobra.Command{
@@ -35,7 +35,7 @@ capacity, minus one server and existing reservations. Rates are measured at the 
 writes include parity. Repeating the same request for the same job succeeds.`,
 		Example: "  strake reserve create job-4711 --class training --bandwidth 8GiB --ttl 2h\n  strake reserve create job-4711 --class inference --iops 20000 --ttl 24h --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.Job, r.Rate.Bytes, r.Tier = args[0], int64(bandwidth), tier.String()
+			r.Job, r.Rate.Bytes, r.CheckpointBytes, r.Tier = args[0], int64(bandwidth), int64(checkpoints), tier.String()
 			if err := cmp.Or(checkRate(qos.Rate(r.Rate)), checkTTL(r.TTL)); err != nil {
 				return err
 			}
@@ -60,6 +60,7 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 	f.StringVar(&r.Class, "class", "training", "class of the job's reads and writes")
 	f.Var(&tier, "tier", "tier of the job's volumes, whose devices must have the capacity: hot or warm")
 	f.Var(&bandwidth, "bandwidth", "bytes per second")
+	f.Var(&checkpoints, "checkpoint-bandwidth", "additional bytes per second for the job's checkpoints, including parity")
 	f.Int64Var(&r.Rate.Ops, "iops", 0, "operations per second")
 	f.DurationVar(&r.TTL, "ttl", time.Hour, "time until the reservation expires unless it is renewed")
 	f.BoolVar(&dry, "dry-run", false, "report whether it would fit, without reserving")
@@ -106,7 +107,7 @@ func admissionText(w io.Writer, a client.Admission, dry bool) {
 		said = "would not fit"
 	}
 	free := qos.Free(qos.Rate(a.Capacity), qos.Rate(a.Reserved))
-	cli.Pairs(w, [][2]string{{"job", a.Reservation.Job}, {"reservation", RateText(a.Reservation.Rate) + " " + said},
+	cli.Pairs(w, [][2]string{{"job", a.Reservation.Job}, {"reservation", reservedText(a.Reservation) + " " + said},
 		{"capacity minus one server", RateText(a.Capacity)}, {"reserved", RateText(a.Reserved)}, {"free capacity", RateText(client.Rate(free))}})
 	if dry {
 		fmt.Fprintln(w)
@@ -116,8 +117,13 @@ func admissionText(w io.Writer, a client.Admission, dry bool) {
 
 // capacityLines returns how devices were measured.
 func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int) {
-	for i := range devices {
-		fmt.Fprintf(w, "  device %d: %s\n", devices[i].Device, CapacityText(&devices[i]))
+	first := map[string]uint64{} // by disk
+	for _, d := range devices {
+		text := CapacityText(&d)
+		if first[d.Disk] = cmp.Or(first[d.Disk], d.Device); d.Disk != "" && first[d.Disk] != d.Device {
+			text += fmt.Sprintf("; on the disk of device %d, which counts once", first[d.Disk])
+		}
+		fmt.Fprintf(w, "  device %d: %s\n", d.Device, text)
 	}
 	if unmeasured > 0 {
 		fmt.Fprintf(w, "  %s as zero capacity: run `strake server calibrate`\n", layout.CountText(unmeasured, "unmeasured device counts", "unmeasured devices count"))
@@ -150,7 +156,7 @@ func (a *app) reserveList() *cobra.Command {
 func reservationTable(w io.Writer, list []client.Reservation, c client.Capacity) {
 	var rows [][]string
 	for _, r := range list {
-		rows = append(rows, []string{r.Job, r.Tenant, r.Class, RateText(r.Rate), r.Left.Round(time.Second).String(), RateText(r.Served), deliveredText(r, "-"), stallText(r)})
+		rows = append(rows, []string{r.Job, r.Tenant, r.Class, reservedText(r), r.Left.Round(time.Second).String(), RateText(r.Served), deliveredText(r, "-"), stallText(r)})
 	}
 	cli.Table(w, []string{"JOB", "TENANT", "CLASS", "RESERVED", "LEFT", "CURRENT RATE", "DELIVERED", "STALL"}, rows)
 	fmt.Fprintf(w, "\ncapacity minus one server: %s\n", RateText(c.Total))
@@ -201,7 +207,7 @@ func findReservation(ctx context.Context, cell *client.Cell, job string) (client
 }
 
 func reservationText(w io.Writer, r client.Reservation) {
-	cli.Pairs(w, [][2]string{{"job", r.Job}, {"tenant", r.Tenant}, {"class", r.Class}, {"reserved", RateText(r.Rate)},
+	cli.Pairs(w, [][2]string{{"job", r.Job}, {"tenant", r.Tenant}, {"class", r.Class}, {"reserved", reservedText(r)},
 		{"delivered", deliveredText(r, "no I/O names this job; set STRAKE_JOB or --job")}, {"stall time", stallText(r)},
 		{"left", fmt.Sprintf("%v of %v", r.Left.Round(time.Second), r.TTL)},
 		{"tenant's current rate in the class", RateText(r.Served)}})
@@ -212,10 +218,23 @@ func deliveredText(r client.Reservation, unbound string) string {
 	switch {
 	case !r.Bound:
 		return unbound
+	case r.CheckpointDelivered.Bytes > 0:
+		return withCheckpoints(qos.BytesText(r.Delivered.Bytes), r.CheckpointDelivered.Bytes)
 	case r.Delivered == client.Rate{}:
 		return "idle"
 	}
 	return RateText(r.Delivered)
+}
+
+func reservedText(r client.Reservation) string {
+	return withCheckpoints(RateText(r.Rate), r.CheckpointBytes)
+}
+
+func withCheckpoints(rate string, bytes int64) string {
+	if bytes == 0 {
+		return rate
+	}
+	return rate + " + " + qos.BytesText(bytes) + " for checkpoints"
 }
 
 func stallText(r client.Reservation) string { return r.Stall.Round(time.Millisecond).String() }

@@ -194,7 +194,7 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"name", v.Name}, {"id", strconv.FormatUint(v.ID, 10)},
 		{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(v.Size)), v.Size)},
 		{"geometry", fmt.Sprintf("%d+%d: up to %d of a segment's %d servers may be lost", v.K, v.M, v.M, v.K+v.M)},
-		{"class", v.Class}, {"tier", tierText(v)}, {"state", v.State}, {"health", v.Health}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
+		{"class", v.Class}, {"limit", limitText(v)}, {"tier", tierText(v)}, {"state", v.State}, {"health", v.Health}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
 		{"epoch", strconv.FormatUint(v.Epoch, 10)},
 		{"segments", fmt.Sprintf("%d (%d unsealed)", v.Segments, v.Unsealed)},
 		{"live", liveText(v)},

@@ -1,9 +1,10 @@
-// Package regulate delivers a cell-wide limit to any access pattern. It is pure.
+// Package regulate delivers a cell-wide limit or reservation to any access pattern. It is pure.
 //
 // Dividing a limit by past demand fails a stream that moves on to other devices, and a shallow queue that
 // uses only a few at a time. So every device gets the same fraction of the limit, whatever it served before,
 // and a [Regulator] adjusts that fraction until the cell-wide rate matches the limit. The fractions add up to
 // more than one, so a load that suddenly spreads exceeds its limit. It then repays the excess.
+// A [Boost] does the same for a reservation that its shares by demand do not deliver.
 package regulate
 
 import "math"

@@ -53,6 +53,19 @@ func (t *Tables) Class(n layout.Class) (ClassRecord, bool) {
 // QoSChanged is the log index of the last change of a class or reservation.
 func (v *View) QoSChanged() uint64 { return v.t.QoSChanged }
 
+// VolumeQoSChanges counts the changes of any volume's class or limit.
+func (v *View) VolumeQoSChanges() uint64 { return v.t.Last.VolumeQoS }
+
+// QoSOf returns a volume's class and limit. A branch from before a rollback has those of the current one.
+func (v *View) QoSOf(vol *Volume) (layout.Class, qos.Rate) {
+	if vol.Purged {
+		if head, ok := v.VolumeByName(vol.Tenant, vol.Name); ok && head.FamilyID() == vol.FamilyID() {
+			return v.QoSOf(&head)
+		}
+	}
+	return vol.Class, qos.Rate{Bytes: vol.LimitBytes, Ops: vol.LimitOps}
+}
+
 // ReservationID identifies a reservation. IDs are never reused.
 type ReservationID uint64
 
@@ -69,10 +82,23 @@ type Reservation struct {
 	Renewed uint64      `cbor:"7,keyasint,omitempty"`
 	Tenant  string      `cbor:"8,keyasint,omitempty" since:"4"`  // empty: the tenant "default"
 	Tier    layout.Tier `cbor:"20,keyasint,omitempty" since:"9"` // whose capacity it is admitted against
+	// CheckpointBytes are reserved in the class checkpoint, in addition.
+	CheckpointBytes int64 `cbor:"21,keyasint,omitempty" since:"10"`
 }
 
-// Rate returns the reserved rate.
-func (r Reservation) Rate() qos.Rate { return qos.Rate{Bytes: r.Bytes, Ops: r.Ops} }
+// Rate returns the reserved rate, checkpoints included.
+func (r Reservation) Rate() qos.Rate { return qos.Rate{Bytes: r.Bytes + r.CheckpointBytes, Ops: r.Ops} }
+
+// ByClass splits the reservation into one for each class that it covers, its own class first.
+func (r Reservation) ByClass() []Reservation {
+	if r.CheckpointBytes == 0 {
+		return []Reservation{r}
+	}
+	saves := r
+	saves.Class, saves.Bytes, saves.Ops = layout.ClassCheckpoint, r.CheckpointBytes, 0
+	r.CheckpointBytes, saves.CheckpointBytes = 0, 0
+	return []Reservation{r, saves}
+}
 
 // CheckRequested validates a reservation request.
 func CheckRequested(r Reservation) error {
@@ -83,7 +109,6 @@ func CheckRequested(r Reservation) error {
 	if err := CheckTier(op, r.Tier); err != nil {
 		return err
 	}
-	params := qos.Params{Reservation: r.Rate()}
 	if r.Tenant != "" {
 		if err := layout.CheckName("tenant", r.Tenant); err != nil {
 			return errs.As(err, errs.InvalidArgument, "%s", op)
@@ -94,11 +119,15 @@ func CheckRequested(r Reservation) error {
 		return errs.New(errs.InvalidArgument, op, "the number and the renewal time cannot be set by the caller")
 	case r.Class == layout.ClassDefault:
 		return errs.New(errs.InvalidArgument, op, "no class").WithHint("--class inference")
-	case params.Reservation.IsZero():
+	case r.Class == layout.ClassCheckpoint && r.CheckpointBytes != 0:
+		return errs.New(errs.InvalidArgument, op, "it has two rates for the class checkpoint").WithHint("leave --checkpoint-bandwidth out")
+	case r.Bytes == 0 && r.Ops == 0:
 		return errs.New(errs.InvalidArgument, op, "neither bytes nor operations").WithHint("--bandwidth 1GiB or --iops 5000")
 	}
-	if err := params.Check(); err != nil {
-		return errs.As(err, errs.InvalidArgument, "%s", op)
+	for _, part := range r.ByClass() {
+		if err := (qos.Params{Reservation: part.Rate()}).Check(); err != nil {
+			return errs.As(err, errs.InvalidArgument, "%s", op)
+		}
 	}
 	return CheckTTL(op, r.TTLNs)
 }
@@ -206,6 +235,14 @@ func CheckQoS(t *Tables) error {
 
 // Reservations returns all reservations by id.
 func (v *View) Reservations() []Reservation { return slices.Clone(v.t.Reservations) }
+
+// ReservationsByClass returns the parts of all reservations. See Reservation.ByClass.
+func (v *View) ReservationsByClass() (list []Reservation) {
+	for _, r := range v.t.Reservations {
+		list = append(list, r.ByClass()...)
+	}
+	return list
+}
 
 // Reservation returns a job's reservation. Error: NotFound.
 func (v *View) Reservation(job string) (Reservation, error) {

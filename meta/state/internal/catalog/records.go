@@ -204,6 +204,9 @@ type Volume struct {
 	// KeptUntil is the highest Retired that a compaction gave a segment which it kept for clones.
 	KeptUntil layout.Seq `cbor:"52,keyasint,omitempty" since:"10"`
 
+	LimitBytes int64 `cbor:"53,keyasint,omitempty" since:"10"` // per second, of all clients together; 0: none
+	LimitOps   int64 `cbor:"54,keyasint,omitempty" since:"10"`
+
 	Segments      uint64 `cbor:"-"` // segments that are neither dropped nor deleted
 	Unsealed      uint64 `cbor:"-"` // of these, allocated or open
 	StoredBytes   uint64 `cbor:"-"` // in sealed segments, parity included

@@ -1,0 +1,66 @@
+// Package disk finds the disk under a device's directory, and estimates its capacity from the kernel's counters.
+// Those include the work of every device and program on the disk, and exclude the page cache.
+package disk
+
+import (
+	"fmt"
+	"io/fs"
+	"path"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const sectorBytes = 512
+
+// The indexes of Work.
+const (
+	ReadBytes = iota
+	WriteBytes
+	ReadOps
+	WriteOps
+)
+
+// Work is a disk's totals, or its rates per second.
+type Work [4]float64
+
+// Disk is a whole block device, or a file system that has none. The zero value is an unknown disk.
+type Disk struct {
+	ID         string // unique among machines; empty if unknown
+	WriteCache bool   // it has a volatile one, which a sync must flush
+	root       fs.FS
+	stat       string
+}
+
+// Find returns the disk of a device number. root is the machine's root directory.
+func Find(root fs.FS, device uint64) Disk {
+	number := fmt.Sprintf("%d:%d", unix.Major(device), unix.Minor(device))
+	dir := "sys/dev/block/" + number
+	if target, err := fs.ReadLink(root, dir); err == nil && readText(root, dir+"/partition") != "" {
+		dir = path.Join(path.Dir(dir), target, "..")
+		number = readText(root, dir+"/dev")
+	}
+	d := Disk{root: root, stat: dir + "/stat", WriteCache: readText(root, dir+"/queue/write_cache") == "write back"}
+	if boot := readText(root, "proc/sys/kernel/random/boot_id"); boot != "" && number != "" {
+		d.ID = boot + "/" + number
+	}
+	return d
+}
+
+// Totals returns what the disk has done so far, or zero if the kernel does not count it.
+func (d Disk) Totals() (w Work) {
+	if d.root == nil {
+		return w
+	}
+	var skip float64
+	if _, err := fmt.Sscan(readText(d.root, d.stat), &w[ReadOps], &skip, &w[ReadBytes], &skip, &w[WriteOps], &skip, &w[WriteBytes]); err != nil {
+		return Work{}
+	}
+	w[ReadBytes], w[WriteBytes] = w[ReadBytes]*sectorBytes, w[WriteBytes]*sectorBytes
+	return w
+}
+
+func readText(root fs.FS, name string) string {
+	text, _ := fs.ReadFile(root, name) // empty if there is none
+	return strings.TrimSpace(string(text))
+}
