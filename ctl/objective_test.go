@@ -59,6 +59,11 @@ func TestAVolumesClassAndLimitsOutlastARollback(t *testing.T) {
 	if !strings.Contains(out, "inference") || !strings.Contains(out, "2 MiB/s and 50 ops/s") {
 		t.Errorf("the settings are missing:\n%s", out)
 	}
+	for _, line := range []string{"explain volume v", "explain class inference --window 100ms"} {
+		if out := runOK(t, line+" --cell "+cell); !strings.Contains(out, "2 MiB/s and 50 ops/s") {
+			t.Errorf("%s does not name the limit:\n%s", line, out)
+		}
+	}
 	refusedAll(t, cell, []refusal{
 		{"volume set v --limit 100", "invalid-argument", "at least 256 KiB/s"},
 		{"volume set v --limit-iops -1", "invalid-argument", "negative"},

@@ -137,6 +137,16 @@ func jobsHaveTwoNames(t *testing.T, cell string) {
 	}
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "slurm.lab.1")
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "vision/slurm.lab.2")
+
+	var a client.Admission
+	runOK(t, "reserve create lab/early --bandwidth 1KiB --cell "+cell) // of the default tenant, as there is no such tenant yet
+	runOK(t, "tenant create lab --cell "+cell)
+	refusedAll(t, cell, []refusal{{"reserve show early --tenant lab", "not-found", "no reservation"}})
+	if asked(t, cell, &a, "reserve", "create", "lab/run", "--bandwidth", "1KiB"); a.Reservation.Tenant != "lab" {
+		t.Errorf("lab/run is reserved as %+v", a.Reservation)
+	}
+	runOK(t, "reserve rm lab/early --cell "+cell)
+	runOK(t, "reserve rm lab/run --cell "+cell)
 }
 
 // refusalsAreForPeople wants rates with their units, and classes by their names.

@@ -76,13 +76,17 @@ func (s *slo) kept(minutes int, now time.Time) (sum Kept) {
 	return sum
 }
 
-// SetSLO sets a class's latency objective. The zero value removes it.
+// SetSLO sets a class's latency objective. The zero value removes it. A different objective starts with empty windows.
 func (s *Server) SetSLO(class layout.Class, goal qos.SLO) {
+	o, next := &s.slos[class], &goal
 	if goal == (qos.SLO{}) {
-		s.slos[class].goal.Store(nil)
-		return
+		next = nil
 	}
-	s.slos[class].goal.Store(&goal)
+	if was := o.goal.Swap(next); was != nil && (was.P99 != goal.P99 || was.Bytes != goal.Bytes) {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		clear(o.minutes[:])
+	}
 }
 
 // SLOStats describes how well a class meets its objective.

@@ -69,6 +69,10 @@ func TestAStatusTellsClassesVolumesAndObjectives(t *testing.T) {
 	if len(got.Slos) != 1 || got.Slos[0].Judged != 1 || got.Slos[0].Judged_5M != 1 || got.Slos[0].Late != 0 {
 		t.Errorf("objectives: %v", got.Slos)
 	}
+	c.SetSLO(layout.ClassInference, qos.SLO{P99: time.Minute})
+	if s := c.SLOs(time.Now())[0]; s.Hour.Judged != 0 || s.All.Judged != 1 {
+		t.Errorf("a new objective starts with %+v, want empty windows and the same total", s)
+	}
 	c.SetSLO(layout.ClassInference, qos.SLO{})
 	if len(c.SLOs(time.Now())) != 0 {
 		t.Error("an objective that was taken away is told")

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"strake/internal/errs"
@@ -73,8 +74,12 @@ func (c Reserve) repeats(t *catalog.Tables) (bool, error) {
 	want := c.Reservation
 	want.ID, want.Renewed = was.ID, was.Renewed
 	if was != want {
-		class, _ := t.Class(was.Class)
-		return false, errs.New(errs.Conflict, "reserve for job "+want.Job, "it has %v in class %s of tenant %s for %v", was.Rate(), class.Name, cmp.Or(was.Tenant, layout.DefaultTenant), time.Duration(was.TTLNs)).
+		var parts []string
+		for _, part := range was.ByClass() {
+			class, _ := t.Class(part.Class)
+			parts = append(parts, part.Rate().String()+" in class "+class.Name)
+		}
+		return false, errs.New(errs.Conflict, "reserve for job "+want.Job, "it has %s of tenant %s for %v", strings.Join(parts, " and "), cmp.Or(was.Tenant, layout.DefaultTenant), time.Duration(was.TTLNs)).
 			WithHint("`strake reserve rm %s` ends that one; `strake reserve renew` extends its TTL", want.Job)
 	}
 	return true, nil

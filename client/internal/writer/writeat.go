@@ -34,7 +34,11 @@ func (w *Writer) WriteAt(ctx context.Context, p []byte, off int64, durable bool)
 		at += size
 	}
 	for i, piece := range pieces {
-		if err := w.Await(ctx, piece.done); err != nil {
+		wait := ctx
+		if piece.done.finished.Load() {
+			wait = context.Background() // its own error says more than that of ctx
+		}
+		if err := w.Await(wait, piece.done); err != nil {
 			for _, rest := range pieces[i+1:] {
 				w.stopWaiting(rest.done)
 			}

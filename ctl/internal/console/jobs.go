@@ -46,7 +46,7 @@ func jobsView(p *page) any {
 	view.Unbound = slices.ContainsFunc(view.Rows, func(j job) bool { return !j.Bound })
 	for _, j := range all {
 		if j.Tier != "warm" {
-			view.Reserved += j.Rate.Bytes
+			view.Reserved += j.Rate.Bytes + j.CheckpointBytes
 		}
 		if j.Stall > 0 {
 			view.Stalled++

@@ -41,8 +41,9 @@ type Options struct {
 	Verbose bool
 	Version string
 	Network network.Network // of the servers; nil: TCP
-	// ReserveBytes is that of chunkd.Config.
+	// ReserveBytes and Calibrate are those of chunkd.Config.
 	ReserveBytes int64
+	Calibrate    bool
 	// Agent, if not nil, configures an agent. The cell fills in its address and its socket.
 	Agent *agent.Config
 }
@@ -89,7 +90,7 @@ func Start(ctx context.Context, o Options, log *slog.Logger, progress func(forma
 func (d *Cell) startChunkds(ctx context.Context, devices []string, o Options, log *slog.Logger, progress func(format string, args ...any)) error {
 	progress("starting %d chunk servers", len(devices))
 	for i, dir := range devices {
-		s, err := chunkd.Start(ctx, chunkd.Config{ReserveBytes: o.ReserveBytes, Cell: d.Address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
+		s, err := chunkd.Start(ctx, chunkd.Config{ReserveBytes: o.ReserveBytes, Calibrate: o.Calibrate, Cell: d.Address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
 			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: jobs.Server{Janitor: d.janitor}, Logger: log, Version: o.Version,
 			Policy: network.Policy{Network: o.Network}, FS: sharedBy(len(devices))})
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/meta/internal/session"
 	"strake/meta/internal/wire"
 	"strake/meta/placement"
@@ -42,6 +43,7 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 	e.conditions(own, &o.placement)
 	e.damage(d.lost)
 	e.writer()
+	e.limit()
 	e.losses()
 	reply.Findings, reply.Healthy = slices.Concat(e.bad, e.warnings, e.good), len(e.bad) == 0
 	return reply
@@ -194,6 +196,12 @@ func (e *explanation) writer() {
 		return
 	}
 	e.well("it has no writer")
+}
+
+func (e *explanation) limit() {
+	if limit := (qos.Rate{Bytes: e.v.LimitBytes, Ops: e.v.LimitOps}); !limit.IsZero() {
+		e.well("it is limited to %v", limit)
+	}
 }
 
 // losses lists the losses that operators have accepted.

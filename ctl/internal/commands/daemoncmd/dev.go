@@ -52,6 +52,7 @@ is deleted on exit unless --keep or --dir is given; start it with the same --dir
 	f.StringVar(&o.Listen, "listen", cli.DefaultCell, "address of the metadata server; loopback only")
 	f.StringVar(&o.Metrics, "metrics", "", cli.LoopbackMetrics)
 	f.StringVar(&consoleAt, "console", "", "address of the web console, on loopback, or off (default: "+console.DefaultAddress+", or a free port if that is in use)")
+	f.BoolVar(&o.Calibrate, "calibrate", o.Network == nil, "measure the disk for a second after the start, for 'strake reserve'")
 	f.BoolVar(&o.Verbose, "verbose", false, "print the servers' logs")
 	cache.Add(f)
 	a.OnConfigCheck(c, func(*slog.Logger) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/layout"
+	"strake/internal/task"
 )
 
 func (a *app) serverCalibrate() *cobra.Command {
@@ -35,12 +37,30 @@ Reservations are admitted against the results; server ls shows them and their ag
 				if err != nil {
 					return err
 				}
+				awaitReported(ctx, cell, list)
 				return a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) { calibrationTable(w, list) })
 			})
 		},
 	}
 	c.Flags().DurationVar(&most, "for", 8*time.Second, "maximum duration of the measurement, up to 8s")
 	return c
+}
+
+// reportBackoff bounds the wait for the heartbeats that carry a calibration.
+var reportBackoff = task.Backoff{First: 100 * time.Millisecond, Max: 100 * time.Millisecond, Timeout: 2 * time.Second}
+
+// awaitReported waits until the leader has the results, so that the next command is admitted against them.
+func awaitReported(ctx context.Context, cell *client.Cell, results []client.Calibration) {
+	_ = reportBackoff.Retry(ctx, task.Real, func() (bool, error) { // the calibration itself has succeeded
+		_, capacity, err := cell.Reservations(ctx, "")
+		known := map[uint64]uint64{}
+		for _, d := range capacity.Devices {
+			known[d.Device] = uint64(d.Rate.Bytes)
+		}
+		return err == nil && slices.ContainsFunc(results, func(r client.Calibration) bool {
+			return r.Error == "" && known[r.Device] != min(r.ReadBytes, r.WriteBytes)
+		}), nil
+	})
 }
 
 func calibrationTable(w io.Writer, list []client.Calibration) {

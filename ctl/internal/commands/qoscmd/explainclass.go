@@ -14,6 +14,7 @@ import (
 	"strake/ctl/internal/activity"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/qos"
 )
 
 // reason is one thing that makes a class slow, with figures.
@@ -146,11 +147,11 @@ func (e *Explanation) enforcements(list []client.Enforcement) {
 // maxLeased bounds the volumes that are asked for what their writer waits for.
 const maxLeased = 64
 
-// leased explains the volumes of a class that somebody has, or that nobody can have.
+// leased explains the volumes of a class that have a writer or a limit, or cannot be opened.
 func leased(ctx context.Context, cell *client.Cell, class string) (list []client.Explanation, err error) {
 	volumes, err := cell.Volumes(ctx, "", false)
 	for _, v := range volumes {
-		if v.Class != class || v.State == "idle" || v.State == "lost" || v.State == "removed" || len(list) == maxLeased {
+		if v.Class != class || v.State == "idle" && v.Limit == (client.Rate{}) || v.State == "lost" || v.State == "removed" || len(list) == maxLeased {
 			continue
 		}
 		one, err := cell.ExplainVolume(ctx, v.Name)
@@ -181,6 +182,8 @@ func (e *Explanation) leases(volumes []client.Explanation) {
 			add(1e3*float64(b.Ms), "server", name, "its writer %s has waited for server %d at %s for %d ms: %s", v.Volume.Holder, b.Server, b.Address, b.Ms, b.Reason)
 		case b != nil:
 			add(1e3*float64(b.Ms), "server", name, "its writer %s has waited for a segment to write to for %d ms: %s", v.Volume.Holder, b.Ms, b.Reason)
+		case v.Volume.Limit != client.Rate{}:
+			add(0, "throttled", name, "it is limited to %v; requests wait for that in their clients, which the figures above leave out", qos.Rate(v.Volume.Limit))
 		}
 	}
 	e.sort()

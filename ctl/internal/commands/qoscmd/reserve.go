@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,7 +43,7 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 			}
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				if !cmd.Flags().Changed("tenant") {
-					r.Tenant = cmp.Or(cell.Tenant(), r.Tenant)
+					r.Tenant = cmp.Or(cell.Tenant(), tenantIn(ctx, cell, r.Job), r.Tenant)
 				}
 				r.Job = unusedJob(ctx, cell, r)
 				got, err := cell.Reserve(ctx, r, dry)
@@ -65,6 +67,17 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 	f.DurationVar(&r.TTL, "ttl", time.Hour, "time until the reservation expires unless it is renewed")
 	f.BoolVar(&dry, "dry-run", false, "report whether it would fit, without reserving")
 	return c
+}
+
+// tenantIn returns the tenant of a name TENANT/JOB, or "" if there is no such tenant.
+func tenantIn(ctx context.Context, cell *client.Cell, job string) string {
+	if name, _, ok := strings.Cut(job, "/"); ok {
+		tenants, _ := cell.Tenants(ctx) // Reserve reports an outage
+		if slices.ContainsFunc(tenants, func(t client.TenantInfo) bool { return t.Name == name }) {
+			return name
+		}
+	}
+	return ""
 }
 
 // unusedJob returns the job's name, with its tenant in front if another tenant has the bare name
@@ -124,6 +137,9 @@ func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int)
 			text += fmt.Sprintf("; on the disk of device %d, which counts once", first[d.Disk])
 		}
 		fmt.Fprintf(w, "  device %d: %s\n", d.Device, text)
+	}
+	if slices.ContainsFunc(devices, func(d client.DeviceCapacity) bool { return d.How != "calibrated" }) {
+		fmt.Fprintln(w, "  a device that is not calibrated is judged by its work so far, which may be far too low: run `strake server calibrate`")
 	}
 	if unmeasured > 0 {
 		fmt.Fprintf(w, "  %s as zero capacity: run `strake server calibrate`\n", layout.CountText(unmeasured, "unmeasured device counts", "unmeasured devices count"))
@@ -188,8 +204,11 @@ func findReservation(ctx context.Context, cell *client.Cell, job string) (client
 		return client.Reservation{}, errs.New(errs.InvalidArgument, "", "the job's name is empty").WithHint("`strake reserve ls` lists the jobs")
 	}
 	list, _, missing := cell.Reservations(ctx, job)
-	if missing == nil {
+	if len(list) > 0 {
 		return list[0], nil
+	}
+	if missing == nil { // it is another tenant's
+		missing = errs.New(errs.NotFound, "", "job %s has no reservation", job).WithHint("`strake reserve ls` lists the jobs")
 	}
 	if errs.KindOf(missing) != errs.NotFound {
 		return client.Reservation{}, missing

@@ -11,6 +11,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/activity"
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/qos"
 )
 
 func (a *app) sloCommand() *cobra.Command {
@@ -56,6 +57,8 @@ func sloTable(w io.Writer, list []activity.Attainment) {
 			met = "no requests"
 		case !o.Met:
 			met = "MISSED"
+		case o.Enforcement != nil && o.Enforcement.State == qos.OutOfReach:
+			met = "met at the servers, out of reach now"
 		}
 		kept5m, burn5m := windowText(o.Judged5m, o.Kept5m, o.Burn5m)
 		kept1h, burn1h := windowText(o.Judged1h, o.Kept1h, o.Burn1h)
