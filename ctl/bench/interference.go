@@ -14,7 +14,8 @@ import (
 
 const (
 	// leadIn is how long an aggressor runs before its victim is looked at.
-	leadIn = 500 * time.Millisecond
+	leadIn         = 500 * time.Millisecond
+	protectedClass = "inference"
 	// The geometry of the matrix: one server of six can be drained.
 	matrixK, matrixM = 3, 2
 	// matrixWrites is what all devices of the matrix take in a second, in bytes.
@@ -150,6 +151,9 @@ func (b *bench) startVictim(ctx context.Context, v cases.Case, volume string) (*
 // shares the first one's, so that both feel the same of the machine.
 func (i *interference) beside(ctx context.Context, name, volume string, run int) error {
 	for n, v := range i.matrix.Victims[name] {
+		if err := i.enforce(ctx, v.Class == protectedClass); err != nil {
+			return err
+		}
 		a, err := i.newAggressor(name, volume, i.victims[v.Name])
 		if err != nil {
 			return err
@@ -175,6 +179,17 @@ func (i *interference) beside(ctx context.Context, name, volume string, run int)
 	return nil
 }
 
+// enforce turns the cell's default objective on or off. It is off for a victim of another class, which would
+// otherwise begin under the ceilings of the previous window.
+func (i *interference) enforce(ctx context.Context, on bool) error {
+	class, err := i.target.cell.Class(ctx, protectedClass)
+	if on = on && !i.off && class.SLO > 0; err == nil && class.Enforce != on {
+		class.Enforce = on
+		_, err = i.target.cell.SetClass(ctx, class)
+	}
+	return err
+}
+
 func (i *interference) modeName() string {
 	if i.off {
 		return "qos off: "
@@ -192,7 +207,9 @@ func (i *interference) window(ctx context.Context, hands worker.Group, a aggress
 			err = e
 		}
 	}()
-	time.Sleep(leadIn)
+	if a != (idle{}) {
+		time.Sleep(leadIn)
+	}
 	orders := []worker.Request{{Do: worker.DoRun, Seconds: i.Seconds}, i.echo}
 	meter := i.target.with(append(a.pids(), hands[0].PID())) // not the control, which runs in only one of the cells
 	before, err := meter.Read()

@@ -24,7 +24,7 @@ var (
 const qosSettling = 3
 
 // A sweep divides the limit by sweepFactor in each step, down to sweepEnd MiB/s.
-const sweepFactor, sweepEnd = 1.7, 40
+const sweepFactor, sweepEnd = 2, 40
 
 // onDisk starts six chunk servers on the disk of the temporary directory, without read caches.
 func onDisk(b *testing.B) *promises {

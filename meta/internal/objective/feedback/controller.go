@@ -13,7 +13,7 @@ const (
 	// allowed is the share of requests that an objective lets be late, and budget the share to steer to.
 	// The margin is for chance, and for requests that wait in the application behind a late one.
 	allowed = 0.01
-	budget  = 0.006
+	budget  = 0.004
 	// engageAt is by how many late requests the objective must be missed before one more class is slowed.
 	engageAt = 3
 	// confirmAt is the same for a miss by the servers' own clocks to count as confirmed.
@@ -27,7 +27,7 @@ const (
 	largeCut  = 0.3   // after this much, the controller waits for the effect
 	drift     = 0.002 // the least raise in a step, so that a trickle of requests cannot hold a ceiling down
 	// calmRun is the number of timely requests in a row that shows that there is room to spare.
-	calmRun = 4.5 / budget
+	calmRun = 3 / budget
 
 	// settleTime is how long a new ceiling takes to reach the servers and show in their reports.
 	settleTime = 3 * qos.ReportInterval / 2
