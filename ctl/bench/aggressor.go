@@ -81,6 +81,7 @@ func (a *loader) begin(ctx context.Context) (err error) {
 	}
 	orders := []worker.Request{{Do: worker.DoOpen, Job: &j}}
 	if a.load.Clean {
+		j.Size -= j.Size / 4 / worker.BodyBytes * worker.BodyBytes // its first round runs to the end, long after a default window
 		orders = []worker.Request{{Do: worker.DoFill, Job: &j}, {Do: worker.DoOpen, Job: &j}}
 	}
 	for _, o := range orders {
