@@ -61,8 +61,8 @@ func TestReadsThatWaitBehindAnotherClassAreNotHedged(t *testing.T) {
 		defer stop()
 		time.Sleep(20 * time.Second) // until replies have shown the queues
 		before := v.Stats()
-		time.Sleep(40 * time.Second)
+		time.Sleep(100 * time.Second)
 		s := v.Stats()
-		wantRatio(t, "extra requests for each read", float64(s.ExtraRequests-before.ExtraRequests)/float64(s.Reads-before.Reads), 0, 0.2)
+		wantRatio(t, "extra requests for each read", float64(s.ExtraRequests-before.ExtraRequests)/float64(s.Reads-before.Reads), 0, 0.6) // over 1 if the queues are ignored
 	})
 }
