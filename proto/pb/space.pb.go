@@ -229,11 +229,12 @@ type ReportSpaceReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Room          uint64                 `protobuf:"varint,1,opt,name=room,proto3" json:"room,omitempty"`                                     // that the volume may still take, counting segments that are being deleted
 	Headroom      uint64                 `protobuf:"varint,2,opt,name=headroom,proto3" json:"headroom,omitempty"`                             // space is short while the room is less than this
-	Collect       bool                   `protobuf:"varint,3,opt,name=collect,proto3" json:"collect,omitempty"`                               // space is short, and this volume has a large share of the garbage
+	Collect       bool                   `protobuf:"varint,3,opt,name=collect,proto3" json:"collect,omitempty"`                               // space is short, and this volume's garbage is needed now
 	Shortage      uint64                 `protobuf:"varint,4,opt,name=shortage,proto3" json:"shortage,omitempty"`                             // not 0 while writes wait for other volumes: return all unused space
 	Reclaiming    bool                   `protobuf:"varint,5,opt,name=reclaiming,proto3" json:"reclaiming,omitempty"`                         // for a waiting writer: space is being freed elsewhere
 	DataShards    uint32                 `protobuf:"varint,6,opt,name=data_shards,json=dataShards,proto3" json:"data_shards,omitempty"`       // that the servers which are up allow a new segment
 	DownPermille  uint32                 `protobuf:"varint,7,opt,name=down_permille,json=downPermille,proto3" json:"down_permille,omitempty"` // of the tier's space, on devices that are down
+	Unpaced       bool                   `protobuf:"varint,8,opt,name=unpaced,proto3" json:"unpaced,omitempty"`                               // with collect: its share of the garbage is too small to slow its writes for
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -315,6 +316,13 @@ func (x *ReportSpaceReply) GetDownPermille() uint32 {
 		return x.DownPermille
 	}
 	return 0
+}
+
+func (x *ReportSpaceReply) GetUnpaced() bool {
+	if x != nil {
+		return x.Unpaced
+	}
+	return false
 }
 
 type ListHeldSegmentsRequest struct {
@@ -1077,7 +1085,7 @@ const file_space_proto_rawDesc = "" +
 	"\fvolume_stamp\x18\x0e \x01(\x04R\vvolumeStamp\"A\n" +
 	"\rSnapshotSpace\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xde\x01\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xf8\x01\n" +
 	"\x10ReportSpaceReply\x12\x12\n" +
 	"\x04room\x18\x01 \x01(\x04R\x04room\x12\x1a\n" +
 	"\bheadroom\x18\x02 \x01(\x04R\bheadroom\x12\x18\n" +
@@ -1088,7 +1096,8 @@ const file_space_proto_rawDesc = "" +
 	"reclaiming\x12\x1f\n" +
 	"\vdata_shards\x18\x06 \x01(\rR\n" +
 	"dataShards\x12#\n" +
-	"\rdown_permille\x18\a \x01(\rR\fdownPermille\"G\n" +
+	"\rdown_permille\x18\a \x01(\rR\fdownPermille\x12\x18\n" +
+	"\aunpaced\x18\b \x01(\bR\aunpaced\"G\n" +
 	"\x17ListHeldSegmentsRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"\x8e\x02\n" +

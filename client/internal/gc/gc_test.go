@@ -255,3 +255,14 @@ func TestLiveBlocksInOpenSegmentsCountAsNeeded(t *testing.T) {
 		t.Errorf("victims %v though there is less garbage than live data", r.victims)
 	}
 }
+
+func TestAVolumeWithLittleGarbageCollectsInAShortageButIsNotSlowed(t *testing.T) {
+	for _, unpaced := range []bool{false, true} {
+		c := &Collector{cfg: Config{Writer: newModel()}}
+		c.pressure.ReportSpaceReply = &pb.ReportSpaceReply{Room: 1 << 20, Headroom: 8 << 20, Collect: true, Unpaced: unpaced}
+		c.pressure.pace.Wrote(4096, 3*4096)
+		if c.limitWrites(&round{live: 4096, gain: 256 << 10}); (c.limit == 0) != unpaced {
+			t.Errorf("with unpaced = %t, writes are limited to %d bytes a second", unpaced, c.limit)
+		}
+	}
+}

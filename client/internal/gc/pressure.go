@@ -107,7 +107,7 @@ func (c *Collector) limitWrites(r *round) {
 	p.pace.Wrote(consumed.Payload-p.consumed.Payload, consumed.Stored-p.consumed.Stored)
 	p.consumed = consumed
 	var limit int64
-	if p.GetCollect() && r.gain > 0 {
+	if p.GetCollect() && !p.GetUnpaced() && r.gain > 0 {
 		limit = p.pace.Limit(r.live, r.gain, int64(p.Room), int64(p.Headroom))
 	}
 	c.setLimit(limit)

@@ -92,7 +92,8 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 	refusing := refusing(limits, v)
 	began := stuck && g.extendShortage(refusing.scope)
 	reply.Shortage = g.shortageOf(v)
-	reply.Collect = reply.Collect || own.reclaimable > 0 && (own.waiting || reply.Shortage != 0)
+	reply.Unpaced = !reply.Collect && own.reclaimable > 0 && (own.waiting || reply.Shortage != 0)
+	reply.Collect = reply.Collect || reply.Unpaced
 	g.mu.Unlock()
 	if began {
 		g.wakeWriters(view, []scope{refusing.scope}, 0)
