@@ -204,20 +204,26 @@ func BenchmarkTrain(b *testing.B) {
 	for _, model := range []string{"unet3d", "retinanet"} {
 		for _, limit := range []int64{0, 200, 100, 50} {
 			b.Run(fmt.Sprintf("%s/limit-%d", model, limit), func(b *testing.B) {
-				t, err := newTarget(b.Context(), Options{Binary: binary, Chunkds: 6, Cache: Cold, Dir: b.TempDir()})
-				succeed(b, err)
-				defer func() { succeed(b, t.close()) }()
-				if p := (&promises{bench: bench{target: t}}); limit > 0 {
-					p.set(b, "inference", func(c *client.Class) { c.Enforce = false })
-					p.set(b, "checkpoint", func(c *client.Class) { c.Limit.Bytes = limit * cases.MiB })
-				}
-				r, err := train.Run(b.Context(), train.Cell{Address: t.address, Evict: t.evict, DeviceBytes: t.deviceBytes},
-					train.Options{Model: model, Ranks: 1, Size: 2 * cases.GiB, Seconds: *qosSeconds, Progress: func(string) {}})
-				succeed(b, err)
-				b.ReportMetric(r.AUMixed, "utilization")
-				b.ReportMetric(r.InferenceP99US/1000, "p99-ms")
-				b.ReportMetric(r.Checkpoint, "checkpoint-MiB/s")
+				succeed(b, InTemporaryCell(b.Context(), Options{Binary: binary, Chunkds: 6, Dir: b.TempDir()}, func(cell train.Cell) error {
+					trainIn(b, cell, model, limit)
+					return nil
+				}))
 			})
 		}
 	}
+}
+
+func trainIn(b *testing.B, cell train.Cell, model string, limit int64) {
+	conn, err := client.Dial(b.Context(), client.Config{Addresses: cell.Address})
+	succeed(b, err)
+	defer conn.Close()
+	if p := (&promises{bench: bench{target: &target{cell: conn}}}); limit > 0 {
+		p.set(b, "inference", func(c *client.Class) { c.Enforce = false })
+		p.set(b, "checkpoint", func(c *client.Class) { c.Limit.Bytes = limit * cases.MiB })
+	}
+	r, err := train.Run(b.Context(), cell, train.Options{Model: model, Ranks: 1, Size: 2 * cases.GiB, Seconds: *qosSeconds, Progress: func(string) {}})
+	succeed(b, err)
+	b.ReportMetric(r.AUMixed, "utilization")
+	b.ReportMetric(r.InferenceP99US/1000, "p99-ms")
+	b.ReportMetric(r.Checkpoint, "checkpoint-MiB/s")
 }

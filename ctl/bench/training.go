@@ -10,8 +10,10 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"strake/ctl/bench/cases"
 	"strake/ctl/bench/host"
 	"strake/ctl/bench/train"
+	"strake/ctl/bench/worker"
 	"strake/internal/errs"
 )
 
@@ -28,7 +30,46 @@ func InTemporaryCell(ctx context.Context, o Options, measure func(train.Cell) er
 	if err != nil {
 		return err
 	}
-	return errors.Join(measure(train.Cell{Address: t.address, Evict: t.evict, DeviceBytes: t.deviceBytes}), t.close())
+	launcher := worker.NewLauncher(o.Binary)
+	defer launcher.Close()
+	b := &bench{Options: Options{Size: inferenceSet, Seed: 1, Cache: Cold, Progress: func(Event) {}}, target: t, launcher: launcher, filled: map[string]bool{}}
+	return errors.Join(measure(train.Cell{Address: t.address, Evict: t.evict, DeviceBytes: t.deviceBytes, Inference: b.inference}), t.close())
+}
+
+// inferenceSet is the size of the volume that the inference client reads.
+const inferenceSet = 128 * cases.MiB
+
+// inference implements train.Cell.Inference with the first victim of the interference matrix.
+func (b *bench) inference(ctx context.Context) (func(done <-chan struct{}) (float64, error), error) {
+	volume, err := b.readVolume(ctx)
+	if err != nil {
+		return nil, err
+	}
+	victim, err := b.startVictim(ctx, cases.Victims()[0], volume)
+	if err != nil {
+		return nil, err
+	}
+	return func(done <-chan struct{}) (float64, error) {
+		defer victim.Stop()
+		var windows []*worker.Measurement
+		for running := true; running; {
+			r, err := victim.Do(ctx, worker.Request{Do: worker.DoRun, Seconds: 1})
+			if err != nil {
+				return 0, err
+			}
+			windows = append(windows, r.Tally)
+			select {
+			case <-done:
+				running = false
+			default:
+			}
+		}
+		s, err := newSample(windows)
+		if err != nil {
+			return 0, err
+		}
+		return s.P99, nil
+	}, nil
 }
 
 // evict drops a temporary cell's files from the page cache.

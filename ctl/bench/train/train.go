@@ -29,6 +29,10 @@ type Cell struct {
 	Evict func() error
 	// DeviceBytes returns how much its chunk servers have read from block devices.
 	DeviceBytes func() uint64
+	// Inference, if set, prepares an inference client in another process, where it does not wait
+	// behind the job's goroutines. The function that it returns must be called once: it reads
+	// until done is closed, and returns the p99 latency in microseconds.
+	Inference func(context.Context) (run func(done <-chan struct{}) (float64, error), err error)
 }
 
 // Options describe a run.
@@ -165,11 +169,16 @@ func (j *job) measure(ctx context.Context, r *Result, epochBytes float64) error 
 	var mixed timing
 	done := make(chan struct{})
 	group, ctx := errgroup.WithContext(ctx)
+	serve := func(done <-chan struct{}) (float64, error) {
+		return serveInference(ctx, j.cell, int64(epochBytes), done)
+	}
+	if j.cell.Inference != nil {
+		if serve, err = j.cell.Inference(ctx); err != nil {
+			return err
+		}
+	}
 	group.Go(func() (err error) { r.Checkpoint, err = saveRepeatedly(ctx, j.cell, j.Size/4, done); return err })
-	group.Go(func() (err error) {
-		r.InferenceP99US, err = serveInference(ctx, j.cell, int64(epochBytes), done)
-		return err
-	})
+	group.Go(func() (err error) { r.InferenceP99US, err = serve(done); return err })
 	group.Go(func() (err error) {
 		defer close(done)
 		mixed, err = j.phase(ctx, "training beside checkpoints and inference")
