@@ -116,15 +116,13 @@ func (s *Server) KeepCredentials(ctx context.Context) { s.issuer.Run(ctx) }
 // Lead runs the controllers until ctx ends. The first leader of a cell forms it.
 func (s *Server) Lead(ctx context.Context, term uint64) {
 	if s.store.View().Cell().ID == 0 {
-		if err := s.store.Form(ctx, s.opts.ShardLength); err != nil {
+		if err := s.store.Form(ctx, s.opts.ShardLength, !s.opts.NoObjective); err != nil {
 			s.opts.Logger.Error("forming the cell failed", "err", err)
 			return
 		}
 		s.audit.Enable() // a new cell has no older release to roll back to
-		if !s.opts.NoObjective {
-			defer s.leader.Objectives.ProtectInference(ctx)()
-		}
 	}
+	defer s.leader.Objectives.ProtectInference(ctx)()
 	if s.opts.Pool != nil {
 		s.opts.Pool.Bind(uint64(s.store.View().Cell().ID))
 	}

@@ -105,11 +105,19 @@ func (s *Store) CheckVersion(ctx context.Context, cmd state.Command) error {
 // formRetry is the delay between two attempts to record the cell.
 const formRetry = 100 * time.Millisecond
 
-// Form gives a new cell its identity. If an earlier leader's command was committed
+// WantsObjective reports whether a cell was formed to have the default latency objective. Such a cell has an even
+// ID, and all others, including those of every earlier release, have odd ones. The ID carries this because
+// it is committed with the cell itself, and because members of any version can store it.
+func WantsObjective(id layout.CellID) bool { return id != 0 && id%2 == 0 }
+
+// Form gives a new cell its identity; see WantsObjective. If an earlier leader's command was committed
 // first, that one stands.
-func (s *Store) Form(ctx context.Context, shardLength int64) error {
+func (s *Store) Form(ctx context.Context, shardLength int64, wantsObjective bool) error {
 	for {
 		id := layout.CellID(s.Runtime.Uint64()>>1 | 1) // never 0, nor all ones
+		if wantsObjective {
+			id = max(id-1, 2)
+		}
 		err := s.Do(ctx, state.FormCell{Cell: id, ShardLength: layout.ShardOffset(shardLength)})
 		if cell := s.View().Cell().ID; err == nil || cell != 0 {
 			s.Log.Info("cell formed", "cell", fmt.Sprintf("%016x", uint64(cell)))

@@ -38,7 +38,7 @@ func New(t *testing.T, servers int) *consensus.Store {
 		Dial: func(addr string) (grpc.ClientConnInterface, error) {
 			return nil, errs.New(errs.Unavailable, "", "%s is unreachable", addr)
 		}}
-	err := s.Form(t.Context(), 0)
+	err := s.Form(t.Context(), 0, false)
 	for i := range byte(servers) {
 		device := state.DeviceReport{UUID: layout.UUID{2, i + 1}, Path: "/mnt/a", Total: 1 << 30, Incarnation: 5}
 		err = cmp.Or(err, s.Do(t.Context(), state.RegisterServer{UUID: layout.UUID{1, i + 1}, DataAddress: fmt.Sprintf("host%d:1", i+1), Devices: []state.DeviceReport{device}}))
