@@ -31,6 +31,8 @@ type Shared struct {
 	idle    chan *lane
 	lanes   atomic.Int32 // idle or in use
 	stalled atomic.Int64 // nanoseconds that the agent has not been told of
+	// reporter holds the connection for stall reports, or nil, unless a report is in progress. Close closes it.
+	reporter chan *Conn
 }
 
 // lane is a connection with the dataset open and a buffer registered.
@@ -44,7 +46,8 @@ type lane struct {
 // OpenShared opens a dataset through a running agent. Errors: those of Dial and of the open method.
 func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 	s := &Shared{options: o, open: wire.Open{Name: name, Dataset: true},
-		reads: make(chan struct{}, sharedConnections), idle: make(chan *lane, sharedConnections)}
+		reads: make(chan struct{}, sharedConnections), idle: make(chan *lane, sharedConnections), reporter: make(chan *Conn, 1)}
+	s.reporter <- nil
 	defer noticeWait(ctx, o, name)()
 	l, err := s.connect(ctx)
 	if err != nil {
@@ -58,9 +61,7 @@ func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 
 func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
 	l = &lane{count: &s.lanes}
-	quiet := s.options
-	quiet.Logger = nil // a read may wait for more than one request
-	if l.conn, err = Dial(ctx, quiet); err != nil {
+	if l.conn, err = s.dial(ctx); err != nil {
 		return nil, err
 	}
 	if err = l.conn.Call(ctx, "open", s.open, &l.handle); err == nil {
@@ -72,6 +73,12 @@ func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
 	}
 	s.lanes.Add(1)
 	return l, nil
+}
+
+func (s *Shared) dial(ctx context.Context) (*Conn, error) {
+	quiet := s.options
+	quiet.Logger = nil // a read may wait for more than one request
+	return Dial(ctx, quiet)
 }
 
 // Size returns the snapshot's size in bytes.
@@ -117,15 +124,28 @@ func (s *Shared) ReportStall(d time.Duration) {
 }
 
 // sendStall uses a connection of its own, because all lanes are busy just when reads stall.
-func (s *Shared) sendStall(ctx context.Context, d time.Duration) error {
-	quiet := s.options
-	quiet.Logger = nil
-	conn, err := Dial(ctx, quiet)
-	if err != nil {
+func (s *Shared) sendStall(ctx context.Context, d time.Duration) (err error) {
+	var conn *Conn
+	var open bool
+	select {
+	case conn, open = <-s.reporter:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if !open {
+		return errs.Closed
+	}
+	defer func() { s.reporter <- conn }()
+	report := map[string]float64{"seconds": d.Seconds()}
+	if conn != nil {
+		if err = conn.Call(ctx, "stall", report, nil); !errors.Is(err, errDisconnected) {
+			return err
+		}
+	}
+	if conn, err = s.dial(ctx); err != nil { // the first report, or the agent has restarted
 		return err
 	}
-	defer conn.Close()
-	return conn.Call(ctx, "stall", map[string]float64{"seconds": d.Seconds()}, &none{})
+	return conn.Call(ctx, "stall", report, nil)
 }
 
 // take returns an idle lane or a new one. If the snapshot has been removed, it stays
@@ -154,6 +174,12 @@ func (s *Shared) take(ctx context.Context) (*lane, error) {
 func (s *Shared) Close() error {
 	for len(s.idle) > 0 {
 		(<-s.idle).close()
+	}
+	if conn, open := <-s.reporter; open {
+		close(s.reporter)
+		if conn != nil {
+			_ = conn.Close()
+		}
 	}
 	return nil
 }
