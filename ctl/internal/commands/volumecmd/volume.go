@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -155,20 +156,29 @@ func volumeTable(w io.Writer, list []client.VolumeInfo, removed bool) {
 		fmt.Fprintln(w, "no volumes; create one: strake volume create NAME --size 10GiB")
 		return
 	}
+	limited := slices.ContainsFunc(list, func(v client.VolumeInfo) bool { return v.Limit != client.Rate{} })
 	var rows [][]string
 	for _, v := range list {
 		if removed {
 			rows = append(rows, []string{v.Name, strconv.FormatUint(v.ID, 10), layout.SizeText(uint64(v.Size)), layout.SizeText(v.StoredBytes), v.RemovedAt.Format("2006-01-02 15:04:05")})
 			continue
 		}
-		rows = append(rows, []string{v.Name, layout.SizeText(uint64(v.Size)), fmt.Sprintf("%d+%d", v.K, v.M), v.Class,
-			v.State, liveColumn(v), layout.SizeText(v.StoredBytes), cmp.Or(v.Health, "-"), v.Holder})
+		row := []string{v.Name, layout.SizeText(uint64(v.Size)), fmt.Sprintf("%d+%d", v.K, v.M), v.Class,
+			v.State, liveColumn(v), layout.SizeText(v.StoredBytes), cmp.Or(v.Health, "-"), v.Holder}
+		if limited {
+			row = slices.Insert(row, len(row)-1, cmp.Or(limitText(v), "-"))
+		}
+		rows = append(rows, row)
 	}
 	if removed {
 		cli.Table(w, []string{"NAME", "ID", "SIZE", "STORED", "REMOVED (UTC)"}, rows)
 		return
 	}
-	cli.Table(w, []string{"NAME", "SIZE", "GEOMETRY", "CLASS", "STATE", "LIVE", "STORED", "HEALTH", "WRITER"}, rows)
+	header := []string{"NAME", "SIZE", "GEOMETRY", "CLASS", "STATE", "LIVE", "STORED", "HEALTH", "WRITER"}
+	if limited { // the writer stays last, because it is long and may be empty
+		header = slices.Insert(header, len(header)-1, "LIMIT")
+	}
+	cli.Table(w, header, rows)
 }
 
 func (a *app) volumeShow() *cobra.Command {

@@ -40,3 +40,16 @@ func TestANarrowGeometryThatNobodyAskedForIsExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestTheListShowsLimitsOnlyIfAVolumeHasOne(t *testing.T) {
+	list := []client.VolumeInfo{{Name: "free"}, {Name: "slow", Limit: client.Rate{Bytes: 200 << 20, Ops: 5000}}}
+	var without, with bytes.Buffer
+	volumeTable(&without, list[:1], false)
+	volumeTable(&with, list, false)
+	if strings.Contains(without.String(), "LIMIT") {
+		t.Errorf("without a limit:\n%s", &without)
+	}
+	if out := with.String(); !strings.Contains(out, "LIMIT") || !strings.Contains(out, limitText(list[1])) {
+		t.Errorf("with a limit:\n%s", out)
+	}
+}
