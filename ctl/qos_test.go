@@ -80,6 +80,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	if again.Reservation.ID != got.Reservation.ID || got.Reserved.Bytes != 4096 {
 		t.Errorf("an equal repeat gives %+v, the first %+v", again, got)
 	}
+	onlyCheckpointsAreReserved(t, cell)
 	refusalsAreForPeople(t, cell)
 	reservationShowsItsJobsReads(t, cell)
 	jobsHaveTwoNames(t, cell)
@@ -99,6 +100,17 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	}
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "speech/job-1")
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "job-1")
+}
+
+// onlyCheckpointsAreReserved gives --checkpoint-bandwidth without another rate.
+func onlyCheckpointsAreReserved(t *testing.T, cell string) {
+	t.Helper()
+	var a client.Admission
+	asked(t, cell, &a, "reserve", "create", "saver", "--checkpoint-bandwidth", "4KiB")
+	if r := a.Reservation; r.Class != "checkpoint" || r.Rate.Bytes != 4096 || r.CheckpointBytes != 0 {
+		t.Errorf("got %+v, want 4 KiB/s in the class checkpoint", r)
+	}
+	runOK(t, "reserve rm saver --cell "+cell)
 }
 
 // reservationShowsItsJobsReads exports a volume for job-1 until the leader has heard of it.

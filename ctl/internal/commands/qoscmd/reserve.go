@@ -38,6 +38,9 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 		Example: "  strake reserve create job-4711 --class training --bandwidth 8GiB --ttl 2h\n  strake reserve create job-4711 --class inference --iops 20000 --ttl 24h --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Job, r.Rate.Bytes, r.CheckpointBytes, r.Tier = args[0], int64(bandwidth), int64(checkpoints), tier.String()
+			if r.Rate == (client.Rate{}) { // a stored reservation needs a rate in its own class
+				r.Class, r.Rate.Bytes, r.CheckpointBytes = layout.ClassCheckpoint.String(), r.CheckpointBytes, 0
+			}
 			if err := cmp.Or(checkRate(qos.Rate(r.Rate)), checkTTL(r.TTL)); err != nil {
 				return err
 			}
@@ -98,7 +101,7 @@ func unusedJob(ctx context.Context, cell *client.Cell, want client.Reservation) 
 // checkRate calls a rate that no cell would reserve wrong usage.
 func checkRate(r qos.Rate) error {
 	if r.IsZero() || r.Ops < 0 || r.Bytes > qos.MaxBytes || r.Ops > qos.MaxOps {
-		return cli.Usagef("--bandwidth or --iops is required: more than 0, at most %v", qos.Rate{Bytes: qos.MaxBytes, Ops: qos.MaxOps})
+		return cli.Usagef("--bandwidth, --iops or --checkpoint-bandwidth is required: more than 0, at most %v", qos.Rate{Bytes: qos.MaxBytes, Ops: qos.MaxOps})
 	}
 	return nil
 }
