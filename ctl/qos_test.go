@@ -95,7 +95,13 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	if len(r.Servers) != 2 || len(r.Classes) == 0 {
 		t.Errorf("%+v", r)
 	}
-	for range 2 { // another tenant may use the same name
+	tenantsShareAJobName(t, cell)
+}
+
+// tenantsShareAJobName reserves job-1 for another tenant too, and removes both.
+func tenantsShareAJobName(t *testing.T, cell string) {
+	t.Helper()
+	for range 2 {
 		asked(t, cell, &client.Admission{}, "reserve", "create", "job-1", "--tenant", "speech", "--bandwidth", "4KiB")
 	}
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "speech/job-1")

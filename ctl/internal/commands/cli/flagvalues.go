@@ -48,7 +48,8 @@ func acceptSpellings(f *pflag.Flag) {
 			f.DefValue = "0" // help omits a zero default only in this form
 		}
 	case kind == "size" && isRate(f.Name):
-		canonical = canonicalRate
+		f.Value = &rateValue{lenient: lenient{f.Value, canonicalRate}}
+		return
 	case kind == "bool":
 		canonical = canonicalSwitch("true", "false")
 	case kind == "on|off":

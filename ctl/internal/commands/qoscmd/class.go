@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -191,6 +192,7 @@ func (a *app) classSet() *cobra.Command {
 			if err := o.check(cmd.Flags(), "set class "+args[0]); err != nil {
 				return err
 			}
+			a.WarnOfTinyRates(cmd.Flags())
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				c, err := cell.Class(ctx, args[0])
 				if err != nil {
@@ -202,12 +204,23 @@ func (a *app) classSet() *cobra.Command {
 				if c, err = cell.SetClass(ctx, c); err != nil {
 					return err
 				}
+				if o.enforce {
+					a.warnIfLowest(ctx, cell, c)
+				}
 				return a.Print(c, func(w io.Writer) { classText(w, c) })
 			})
 		},
 	}
 	o.add(c.Flags())
 	return c
+}
+
+// warnIfLowest warns if there is no class to slow for the objective of c.
+func (a *app) warnIfLowest(ctx context.Context, cell *client.Cell, c client.Class) {
+	list, err := cell.Classes(ctx) // the change has succeeded, so an error only costs the warning
+	if err == nil && !slices.ContainsFunc(list, func(other client.Class) bool { return other.Weight < c.Weight }) {
+		a.Warnf("no class has a lower weight than %s, so --enforce slows nothing; raise its --weight", c.Name)
+	}
 }
 
 func (a *app) classAdd() *cobra.Command {
@@ -218,11 +231,15 @@ func (a *app) classAdd() *cobra.Command {
 			if err := o.check(cmd.Flags(), "add class "+args[0]); err != nil {
 				return err
 			}
+			a.WarnOfTinyRates(cmd.Flags())
 			c := client.Class{Name: args[0], Weight: o.weight}
 			o.into(cmd.Flags(), &c)
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) (err error) {
 				if c, err = cell.AddClass(ctx, c); err != nil {
 					return err
+				}
+				if o.enforce {
+					a.warnIfLowest(ctx, cell, c)
 				}
 				return a.Print(c, func(w io.Writer) { classText(w, c) })
 			})

@@ -44,9 +44,12 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 			if err := cmp.Or(checkRate(qos.Rate(r.Rate)), checkTTL(r.TTL)); err != nil {
 				return err
 			}
+			a.WarnOfTinyRates(cmd.Flags())
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				if !cmd.Flags().Changed("tenant") {
 					r.Tenant = cmp.Or(cell.Tenant(), tenantIn(ctx, cell, r.Job), r.Tenant)
+				} else {
+					a.warnOfUnknownTenant(ctx, cell, r.Tenant)
 				}
 				r.Job = unusedJob(ctx, cell, r)
 				got, err := cell.Reserve(ctx, r, dry)
@@ -70,6 +73,17 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 	f.DurationVar(&r.TTL, "ttl", time.Hour, "time until the reservation expires unless it is renewed")
 	f.BoolVar(&dry, "dry-run", false, "report whether it would fit, without reserving")
 	return c
+}
+
+// warnOfUnknownTenant only warns, because a reservation may precede its tenant.
+func (a *app) warnOfUnknownTenant(ctx context.Context, cell *client.Cell, name string) {
+	if name == "" || a.ConfinedTo() != "" { // a confined caller sees no other tenant
+		return
+	}
+	tenants, err := cell.Tenants(ctx) // Reserve reports an outage
+	if err == nil && !slices.ContainsFunc(tenants, func(t client.TenantInfo) bool { return t.Name == name }) {
+		a.Warnf("there is no tenant %s yet; `strake tenant ls` lists the tenants", name)
+	}
 }
 
 // tenantIn returns the tenant of a name TENANT/JOB, or "" if there is no such tenant.

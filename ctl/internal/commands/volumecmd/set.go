@@ -50,6 +50,7 @@ Only an administrator can release it.`,
 			if s.class = strings.TrimSpace(s.class); s.class == "" && given("class") {
 				return cli.Usagef("--class is empty; `strake class ls` lists the classes")
 			}
+			a.WarnOfTinyRates(cmd.Flags())
 			if given("emergency-reserve") {
 				args[0] = a.AsAdministrator(args[0])
 			}
