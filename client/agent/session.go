@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 	wire "strake/proto/agent"
 )
 
@@ -205,8 +206,12 @@ func (c *session) receiveHeader(r *request) bool {
 // execute runs a request under its deadline.
 func (c *session) execute(ctx context.Context, r *request) error {
 	if r.TimeoutMS != 0 {
+		withTimeout := context.WithTimeout
+		if r.Flags&wire.ExcludeLimit != 0 {
+			withTimeout = iotimeout.With
+		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(r.TimeoutMS)*time.Millisecond)
+		ctx, cancel = withTimeout(ctx, time.Duration(r.TimeoutMS)*time.Millisecond)
 		defer cancel()
 	}
 	began := time.Now()

@@ -8,6 +8,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 	"strake/internal/task"
 	wire "strake/proto/agent"
 )
@@ -31,6 +32,8 @@ type Shared struct {
 	idle    chan *lane
 	lanes   atomic.Int32 // idle or in use
 	stalled atomic.Int64 // nanoseconds that the agent has not been told of
+	// timedOut says that the last read ran out of time, so that those behind it did not wait for a limit.
+	timedOut atomic.Bool
 	// reporter holds the connection for stall reports, or nil, unless a report is in progress. Close closes it.
 	reporter chan *Conn
 }
@@ -88,18 +91,24 @@ func (s *Shared) Size() int64 { return s.size }
 func (s *Shared) Cached() bool { return s.cached }
 
 // ReadBatch is like client.Volume.ReadBatch.
-func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) error {
+func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) (err error) {
+	resume := iotimeout.Pause(ctx) // the reads ahead of this one may be waiting for the volume's limit
 	select {
 	case s.reads <- struct{}{}:
-		defer func() { <-s.reads }()
+		resume(s.timedOut.Load())
 	case <-ctx.Done():
+		resume(true)
 		return ctx.Err()
 	}
+	defer func() {
+		s.timedOut.Store(errors.Is(err, errs.Deadline) || err != nil && task.Expired(ctx, task.Real))
+		<-s.reads
+	}()
 	defer noticeWait(ctx, s.options, s.open.Name)()
 	for began := time.Now(); ; {
 		l, err := s.take(ctx)
 		if err == nil {
-			if err = l.read(ctx, ranges); !errors.Is(err, errDisconnected) {
+			if err = s.read(ctx, l, ranges); !errors.Is(err, errDisconnected) {
 				s.idle <- l
 				return err
 			}
@@ -191,12 +200,17 @@ func (l *lane) close() {
 }
 
 // read copies ranges out of the shared buffer, in as many requests as its size requires.
-func (l *lane) read(ctx context.Context, ranges []client.Range) error {
+func (s *Shared) read(ctx context.Context, l *lane, ranges []client.Range) error {
 	var body []byte
 	var targets [][]byte
 	used := 0
-	send := func() error {
-		_, _, err := l.conn.Do(ctx, wire.Request{Op: wire.OpRead, Handle: l.handle.Handle, Buffer: l.buffer.Number}, body)
+	request := wire.Request{Op: wire.OpRead, Handle: l.handle.Handle, Buffer: l.buffer.Number}
+	send := func() (err error) {
+		if iotimeout.Has(ctx) {
+			err = s.doExcludingLimit(ctx, l.conn, request, body)
+		} else {
+			_, _, err = l.conn.Do(ctx, request, body)
+		}
 		for i, from := 0, l.buffer.Bytes; err == nil && i < len(targets); i++ {
 			from = from[copy(targets[i], from):]
 		}

@@ -10,6 +10,9 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
+	"strake/internal/task"
+	wire "strake/proto/agent"
 )
 
 const (
@@ -88,4 +91,40 @@ func askWhy(ctx context.Context, o Options, name string) string {
 		return "the agent does not answer: " + err.Error()
 	}
 	return cmp.Or(result.Reason, "the agent gave no reason")
+}
+
+// doExcludingLimit is Do for a context of package iotimeout. Only the agent knows when a request waits for the volume's
+// limit, so it runs the clock, and this side only checks that the agent still answers.
+func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Request, body []byte) (err error) {
+	resume := iotimeout.Pause(ctx)
+	defer func() { resume(errors.Is(err, errs.Deadline)) }()
+	deadline, _ := ctx.Deadline()
+	interval := max(time.Until(deadline)/2, replyGrace)
+	watching, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	greeting, stopGreeting := context.WithCancel(context.Background()) // its timeouts must run during the pause
+	defer stopGreeting()
+	defer time.AfterFunc(interval, func() { stop(s.awaitSilence(greeting, interval)) }).Stop()
+	r.Flags |= wire.ExcludeLimit
+	if _, _, err = conn.Do(watching, r, body); ctx.Err() == nil && watching.Err() != nil {
+		return context.Cause(watching) // even after a reply, because the connection may be closed
+	}
+	return err
+}
+
+// awaitSilence greets the agent at an interval, until it takes that long to answer or ctx ends.
+func (s *Shared) awaitSilence(ctx context.Context, interval time.Duration) error {
+	for {
+		limited, cancel := context.WithTimeout(ctx, interval)
+		conn, err := s.dial(limited)
+		cancel()
+		if err == nil {
+			_ = conn.Close()
+		} else if errors.Is(err, errDisconnected) && errors.Is(err, errs.Deadline) {
+			return err
+		}
+		if err := task.Real.Sleep(ctx, interval); err != nil {
+			return err
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/iotimeout"
 	"strake/internal/task"
 )
 
@@ -36,7 +37,7 @@ func (v *Volume) do(ctx context.Context, request func(context.Context, *client.V
 func (v *Volume) retry(ctx context.Context, request func(context.Context, *client.Volume) error) error {
 	if v.opts.IOTimeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, v.opts.IOTimeout)
+		ctx, cancel = iotimeout.With(ctx, v.opts.IOTimeout)
 		defer cancel()
 	}
 	waited := false

@@ -23,7 +23,8 @@ type Options struct {
 	WriteThrough bool
 	// Class is the QoS class; "" is the volume's own.
 	Class string
-	// IOTimeout bounds each request. With 0, requests wait until the servers are back.
+	// IOTimeout bounds each request, apart from its wait for the volume's rate limit. With 0,
+	// requests wait until the servers are back.
 	IOTimeout time.Duration
 	// WaitForSpace repeats a change that fails with ErrNoSpace, until IOTimeout if that is set.
 	WaitForSpace bool

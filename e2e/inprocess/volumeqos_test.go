@@ -131,3 +131,24 @@ func TestADiskReportsTheTimeInWhichItsReadsWait(t *testing.T) {
 		wantRatio(t, "seconds of stall", reservation(t, admin, "run").Stall.Seconds(), 3.8, 4.1)
 	})
 }
+
+func TestWaitingForAVolumesLimitDoesNotTimeAnExportOut(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 3})
+		cell := c.Dial()
+		create(t, cell, "v", mib, 2, 1)
+		setQoS(t, cell, "v", client.QoSChange{LimitBytes: new(int64(mib / 4))})
+		d, p := exported(t, cell, export.Options{IOTimeout: time.Second}), pattern(1, mib)
+		succeeds(t, d.Write(t.Context(), p, 0, true))
+		succeeds(t, d.Read(t.Context(), p, 0))
+
+		impatient := exported(t, cell, export.Options{ReadOnly: true, IOTimeout: time.Second})
+		KillAll(c.Chunkds...)
+		began := time.Now()
+		fails(t, "a read in an outage", impatient.Read(t.Context(), p, 0), client.ErrDeadline, client.ErrUnavailable)
+		wantRatio(t, "seconds for the limit and then the timeout", time.Since(began).Seconds(), 4.8, 5.2)
+		for _, s := range c.Chunkds {
+			s.Restart()
+		}
+	})
+}

@@ -47,6 +47,8 @@ const (
 	Concurrent Flags = 1 << iota
 	// Stall adds the request's duration to the job's stall time.
 	Stall
+	// ExcludeLimit stops the clock of TimeoutMS while the request waits for the volume's rate limit.
+	ExcludeLimit
 )
 
 // Classes returns the QoS classes that every connection starts with, indexed by their

@@ -10,6 +10,7 @@ import (
 
 	"strake/client/dataset"
 	"strake/client/internal/ahead"
+	"strake/internal/iotimeout"
 	"strake/internal/layout"
 )
 
@@ -165,12 +166,14 @@ func (a *readAhead) take(ctx context.Context, key chunkKey) *chunk {
 	if c == nil {
 		return nil
 	}
+	resume := iotimeout.Pause(ctx) // the prefetch has its own timeout, and may wait for the volume's limit
 	select {
 	case <-c.done:
-		if c.err == nil {
+		if resume(c.err != nil); c.err == nil {
 			return c
 		}
 	case <-ctx.Done():
+		resume(true)
 	}
 	a.release(c, 0)
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 )
 
 const (
@@ -50,7 +51,7 @@ func (f *fileSystem) run(in *fuse.InHeader, serve func(context.Context) error) f
 
 func withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if timeout > 0 {
-		return context.WithTimeout(ctx, timeout)
+		return iotimeout.With(ctx, timeout)
 	}
 	return context.WithCancel(ctx)
 }

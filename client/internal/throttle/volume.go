@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/proto/pb"
@@ -44,14 +45,18 @@ func (v *Volume) Class() layout.Class { return layout.Class(v.class.Load()) }
 // Limited reports whether Wait may block. A nil Volume has no limit.
 func (v *Volume) Limited() bool { return v != nil && v.limited.Load() }
 
-// Wait blocks until the limit allows some work, or the volume is closed.
+// Wait blocks until the limit allows some work, or the volume is closed. That time does not count towards an I/O timeout.
 func (v *Volume) Wait(ctx context.Context, work qos.Rate) error {
 	s := v.all.session
 	position, first := v.take(work)
 	if first {
 		v.all.wake()
 	}
-	for delay := v.delay(position); delay > 0 && s.Context().Err() == nil; delay = v.delay(position) {
+	delay := v.delay(position)
+	if delay > 0 {
+		defer iotimeout.Pause(ctx)(false)
+	}
+	for ; delay > 0 && s.Context().Err() == nil; delay = v.delay(position) {
 		if err := s.RT.Sleep(ctx, min(max(delay, time.Millisecond), maxSleep)); err != nil {
 			v.refund(work)
 			return errs.Wrap(err, "wait for the volume's rate limit")

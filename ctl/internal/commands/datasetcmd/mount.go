@@ -20,6 +20,7 @@ import (
 	"strake/client/dataset/mount"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 )
 
 const mountHelp = `Mount a dataset, or one of its directories, as a read-only directory tree, and return once it
@@ -96,8 +97,9 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 	opening, opened := ctx, func() bool { return true }
 	if o.timeout > 0 {
 		var stop func()
-		opening, stop = context.WithTimeout(ctx, o.timeout)
+		opening, stop = iotimeout.With(ctx, o.timeout)
 		defer stop()
+		session = iotimeout.Share(session, opening)
 		opened = context.AfterFunc(opening, cancel)
 	}
 	serving := false

@@ -70,7 +70,7 @@ To attach a volume that is named ls, write "strake attach -- ls".`,
 	c.Flags().BoolVar(&foreground, "foreground", false, "serve the device in this process, as a service manager expects")
 	diskFlags(c, &disk)
 	onFullFlag(c, &onFull)
-	c.Flag("io-timeout").Usage = "fail a request that has waited this long for servers, space or a rate limit (default: wait)"
+	c.Flag("io-timeout").Usage = "fail a request that has waited this long for servers or space (default: wait)"
 	c.AddCommand(a.attachListCommand())
 	return c
 }

@@ -94,7 +94,7 @@ func diskFlags(c *cobra.Command, o *export.Options) {
 	f.BoolVar(&o.Force, "force", false, "take the volume from its current writer, whose I/O then fails")
 	f.StringVar(&o.Class, "class", "", "QoS class of the I/O (default: the volume's)")
 	cli.JobFlag(c)
-	f.DurationVar(&o.IOTimeout, "io-timeout", 0, "fail a request that has waited this long for servers or a rate limit (default: wait)")
+	f.DurationVar(&o.IOTimeout, "io-timeout", 0, "fail a request that has waited this long for servers (default: wait)")
 }
 
 func listenNBD(ctx context.Context, policy network.Policy, address string) (net.Listener, error) {

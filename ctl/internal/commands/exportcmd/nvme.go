@@ -79,7 +79,7 @@ connect to both. One is active. The other takes over when the active one dies.`,
 	f.StringVar(&o.Driver, "driver", "", "block driver behind the target, ublk or nbd (default: ublk if this kernel can resize its devices, else nbd)")
 	cli.JobFlag(c)
 	f.StringVar(&o.Class, "class", "", "QoS class of the I/O (default: the volume's)")
-	f.DurationVar(&o.IOTimeout, "io-timeout", 0, "fail a request that has waited this long for servers, space or a rate limit (default: wait without limit)")
+	f.DurationVar(&o.IOTimeout, "io-timeout", 0, "fail a request that has waited this long for servers or space (default: wait without limit)")
 	onFullFlag(c, &o.OnFull)
 	f.BoolVar(&o.Force, "force", false, "take the volumes over from their current writers")
 	f.BoolVar(&o.insecure, network.InsecureFlag, false, "listen beyond loopback without authenticating hosts")
