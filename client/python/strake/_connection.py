@@ -14,7 +14,7 @@ import socket
 import struct
 import threading
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import _signals, _wait, errors
@@ -107,45 +107,85 @@ class Connection:
         undo gets the reply if the request succeeds after it was abandoned.
         """
         wait, using = _wait.current(), _signals.thread.using
+        try:
+            self._enter(wait, using)
+            number = self._start(op, body, handle, buffer, flags, qos, fd, wait)
+            return self._result(self._finish(number, wait, undo))
+        finally:
+            _signals.thread.using = using
+
+    def pipeline(
+        self, op: int, bodies: Iterable[bytes], handle: int, buffer: int, window: int, take: Callable[[bytes], None],
+    ) -> None:
+        """Send a request for each body, with up to window in flight, and pass their replies to take in order.
+
+        A request is sent only after take has returned for the one that is window places before it.
+        """
+        wait, using = _wait.current(), _signals.thread.using
+        sent: collections.deque[int] = collections.deque()
+        try:
+            self._enter(wait, using)
+            for body in bodies:
+                if len(sent) == window:
+                    take(self._result(self._finish(sent.popleft(), wait))[1])
+                sent.append(self._start(op, body, handle, buffer, CONCURRENT, 0, -1, wait))
+            while sent:
+                take(self._result(self._finish(sent.popleft(), wait))[1])
+        except BaseException as error:
+            if not isinstance(error, errors.Error):  # an interruption may have left a request out of sent
+                self.close()
+            for number in sent:
+                self._abandon(number, None)
+            raise
+        finally:
+            _signals.thread.using = using
+
+    def _enter(self, wait: Wait, using: tuple[object, ...]) -> None:
+        """Mark the connection as used by this thread, and do what must precede a request."""
         if self in using:
             raise errors.BusyError(
                 f"{wait.what}: a signal handler has interrupted another call on the same file",
                 "set a flag in the handler, and use the file after the handler has returned",
             )
-        try:
-            _signals.thread.using = *using, self
-            if self._abandoned and self.alive:
-                self._guarded(False, self._await, None, wait)
-            if self._deferred:
-                self._run_deferred(wait)
-            status, value, reply = self._exchange(op, body, handle, buffer, flags, qos, fd, wait, undo)
-        finally:
-            _signals.thread.using = using
-        if status == _CANCELED:  # the agent is shutting down
-            self.close()
-            raise _disconnected(sent=True)
-        if status:
-            raise errors._decode(reply)
-        return value, reply
+        _signals.thread.using = *using, self
+        if self._abandoned and self.alive:
+            self._guarded(False, self._await, None, wait)
+        if self._deferred:
+            self._run_deferred(wait)
 
-    def _exchange(
-        self, op: int, body: bytes, handle: int, buffer: int, flags: int, qos: int, fd: int, wait: Wait,
-        undo: Callable[[Reply], None] | None = None,
-    ) -> Reply:
+    def _start(self, op: int, body: bytes, handle: int, buffer: int, flags: int, qos: int, fd: int, wait: Wait) -> int:
+        """Send a request, and return its number."""
         if not self.alive:
             raise _disconnected(sent=False)
         number = next(self._ids) & 0xFFFFFFFF
         message = _REQUEST.pack(len(body), number, op, flags, handle, buffer, qos, wait.milliseconds(), 0) + body
         self._guarded(False, self._send, message, fd, wait)
+        return number
+
+    def _finish(self, number: int, wait: Wait, undo: Callable[[Reply], None] | None = None) -> Reply:
         try:
             reply: Reply = self._guarded(True, self._await, number, wait)
         except errors.DeadlineError:
-            with self._lock:
-                if number in self._replies:
-                    return self._replies.pop(number)
-                self._abandoned[number] = undo
+            if late := self._abandon(number, undo):
+                return late
             raise
         return reply
+
+    def _abandon(self, number: int, undo: Callable[[Reply], None] | None) -> Reply | None:
+        """Stop waiting for a reply. If it has arrived, return it."""
+        with self._lock:
+            if number not in self._replies:
+                self._abandoned[number] = undo
+            return self._replies.pop(number, None)
+
+    def _result(self, reply: Reply) -> tuple[int, bytes]:
+        status, value, body = reply
+        if status == _CANCELED:  # the agent is shutting down
+            self.close()
+            raise _disconnected(sent=True)
+        if status:
+            raise errors._decode(body)
+        return value, body
 
     def _guarded(self, sent: bool, step: Callable[..., Any], *args: Any) -> Any:
         """Run a step that uses the socket, and close the connection if it fails other than by its deadline."""
@@ -316,7 +356,7 @@ class Connection:
         while True:
             try:
                 op, body, buffer = self._deferred.popleft()
-                self._exchange(op, body, 0, buffer, CONCURRENT, 0, -1, wait)
+                self._finish(self._start(op, body, 0, buffer, CONCURRENT, 0, -1, wait), wait)
             except (IndexError, Disconnected):
                 return
 

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import operator
 import os
 import struct
+import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, overload
 
-from . import _heap, errors
+from . import _heap, _loans, errors
 from ._buffer import Buffer, bytes_of, locate
 from ._cell import Cell, Record, resolve
 from ._connection import CONCURRENT, MAX_RANGES, READ_SAMPLES, SCRATCH_BYTES, STALL, Connection
@@ -19,6 +21,11 @@ from ._handle import Handle
 from ._values import StrPath, inner_path
 
 _ITERATION_BATCH = 64
+# A large batch of bytes objects is read in pieces. Each is copied while the next ones are read, and while
+# it is still in the processor's cache.
+_PIECE_BYTES = 4 << 20
+_PIECES_IN_FLIGHT = 2
+_FIRST_SAMPLES = 64  # how many a first batch reads to learn their size
 
 
 @dataclass(frozen=True)
@@ -40,12 +47,26 @@ def _entry(record: Record) -> Entry:
     return Entry(**{field.name: record[field.name] for field in fields(Entry) if field.name in record})
 
 
+def _encode(numbers: Sequence[int], at: int, room: int) -> bytes:
+    return struct.pack(f"<{len(numbers) + 2}Q", at, room, *numbers)
+
+
+def _lengths(reply: bytes) -> Sequence[int]:
+    return struct.unpack(f"<{len(reply) // 8}Q", reply)
+
+
+def _cut(view: memoryview, lengths: Sequence[int]) -> list[memoryview]:
+    return [view[end - length:end] for end, length in zip(itertools.accumulate(lengths), lengths)]
+
+
 class Dataset:
     """The regular files of `dataset@tag` as a sequence of bytes, in the order of their names.
 
     qos is the QoS class, and timeout bounds the opening and each later call, in seconds. A Dataset
     can be pickled and used after a fork.
     """
+
+    _mean = 0  # the bytes of a sample in the last batch
 
     def __init__(
         self, name: StrPath, *, qos: str | None = None, timeout: float | None = None, cell: Cell | str | None = None,
@@ -146,15 +167,12 @@ class Dataset:
     def read_batch(
         self, indices: Iterable[int], into: Any = None, *, stall: bool = False,
     ) -> list[bytes] | list[memoryview]:
-        """Read many files with one request.
+        """Read many files at once.
 
         With into, store them back to back in that buffer and return views of it. stall counts
-        the request's duration as time that training waited for data.
+        the call's duration as time that training waited for data.
         """
-        self._handle.check_open()
-        numbers = [self._number(index) for index in indices]
-        flags = CONCURRENT | (STALL if stall else 0)
-        batches = [numbers[first:first + MAX_RANGES] for first in range(0, len(numbers), MAX_RANGES)]
+        batches, flags = self._split(indices), CONCURRENT | (STALL if stall else 0)
         if into is None:
             with self._handle.bounded("read"):
                 return [sample for batch in batches for sample in self._read_bytes(batch, flags)]
@@ -163,18 +181,68 @@ class Dataset:
         with self._handle.bounded("read"):
             for batch in batches:
                 lengths += self._read_into(batch, view[sum(lengths):], flags)
-        return [view[end - length:end] for end, length in zip(itertools.accumulate(lengths), lengths)]
+        return _cut(view, lengths)
+
+    def read_views(self, indices: Iterable[int], *, stall: bool = False) -> list[memoryview]:
+        """Like read_batch, but return memoryviews, which saves a copy.
+
+        They stay valid for as long as they, or arrays and tensors made from them, exist.
+        """
+        batches, flags = self._split(indices), CONCURRENT | (STALL if stall else 0)
+        with self._handle.bounded("read"):
+            return [sample for batch in batches for sample in self._read_views(batch, flags)]
+
+    def _split(self, indices: Iterable[int]) -> list[list[int]]:
+        """Check indices, and group them into requests."""
+        self._handle.check_open()
+        numbers = [self._number(index) for index in indices]
+        return [numbers[first:first + MAX_RANGES] for first in range(0, len(numbers), MAX_RANGES)]
 
     def _request(
         self, connection: Connection, handle: int, numbers: Sequence[int], buffer: Buffer, at: int, room: int,
         flags: int,
     ) -> Sequence[int]:
         """Read files into a buffer, and return their lengths."""
-        body = struct.pack(f"<{len(numbers) + 2}Q", at, room, *numbers)
-        reply = self._handle.send(connection, handle, READ_SAMPLES, body, buffer, flags)[1]
-        return struct.unpack(f"<{len(numbers)}Q", reply)
+        _, reply = self._handle.send(connection, handle, READ_SAMPLES, _encode(numbers, at, room), buffer, flags)
+        return _lengths(reply)
 
     def _read_bytes(self, numbers: Sequence[int], flags: int) -> list[bytes]:
+        if not self._mean and len(numbers) > _FIRST_SAMPLES:
+            return self._read_bytes(numbers[:_FIRST_SAMPLES], flags) + self._read_bytes(numbers[_FIRST_SAMPLES:], flags)
+        samples, mean = None, self._mean
+        if mean <= _PIECE_BYTES and len(numbers) * mean > 2 * _PIECE_BYTES:
+            _heap.expect(len(numbers) * mean)
+            count = _PIECE_BYTES // mean
+            with contextlib.suppress(errors.TooLargeError):  # some files are far larger than the mean
+                samples = self._read_pieces([numbers[at:at + count] for at in range(0, len(numbers), count)], flags)
+        samples = samples or self._read_whole(numbers, flags)
+        self._mean = max(1, sum(map(len, samples)) // len(samples))
+        return samples
+
+    def _read_pieces(self, pieces: Sequence[Sequence[int]], flags: int) -> list[bytes]:
+        room = SCRATCH_BYTES // _PIECES_IN_FLIGHT
+        places = range(0, room * _PIECES_IN_FLIGHT, room)
+
+        def request(connection: Connection, handle: int) -> list[bytes]:
+            samples: list[bytes] = []
+            scratch, taken, began = connection.take_scratch(), itertools.cycle(places), time.monotonic()
+
+            def take(reply: bytes) -> None:
+                ends = list(itertools.accumulate(_lengths(reply), initial=next(taken)))
+                samples.extend([scratch[start:end] for start, end in zip(ends, ends[1:])])
+
+            bodies = (_encode(piece, at, room) for piece, at in zip(pieces, itertools.cycle(places)))
+            try:
+                connection.pipeline(READ_SAMPLES, bodies, handle, connection.buffer_number(scratch), len(places), take)
+            finally:
+                connection.return_scratch(scratch)
+            if flags & STALL:  # the flag would count the requests that overlap several times
+                connection.call("stall", {"seconds": time.monotonic() - began})
+            return samples
+
+        return self._handle.run(request)
+
+    def _read_whole(self, numbers: Sequence[int], flags: int) -> list[bytes]:
         def request(connection: Connection, handle: int) -> list[bytes]:
             scratch = connection.take_scratch()
             try:
@@ -192,7 +260,23 @@ class Dataset:
             entry = self._handle.call("dataset.lookup", sample=numbers[0])
             return [self._handle.read(entry["offset"], entry["size"])]
         half = len(numbers) // 2
-        return self._read_bytes(numbers[:half], flags) + self._read_bytes(numbers[half:], flags)
+        return self._read_whole(numbers[:half], flags) + self._read_whole(numbers[half:], flags)
+
+    def _read_views(self, numbers: Sequence[int], flags: int) -> list[memoryview]:
+        def request(connection: Connection, handle: int) -> list[memoryview]:
+            scratch = connection.take_scratch()
+            view = _loans.lend(connection, scratch)
+            return _cut(view, self._request(connection, handle, numbers, scratch, 0, SCRATCH_BYTES, flags))
+
+        try:
+            if _loans.available():
+                return self._handle.run(request)
+        except errors.TooLargeError:
+            pass
+        if len(numbers) == 1 or not _loans.available():
+            return [memoryview(bytearray(sample)) for sample in self._read_bytes(numbers, flags)]
+        half = len(numbers) // 2
+        return self._read_views(numbers[:half], flags) + self._read_views(numbers[half:], flags)
 
     def _read_into(self, numbers: Sequence[int], view: memoryview, flags: int) -> Sequence[int]:
         if shared := locate(view):

@@ -1,6 +1,7 @@
 import os
 import subprocess
 import sys
+import unittest.mock
 from pathlib import Path
 
 import fsspec
@@ -35,7 +36,68 @@ def test_batches_of_any_size(pets, make):
 
 def test_samples_larger_than_the_scratch_buffer(pets, monkeypatch):
     monkeypatch.setattr("strake._dataset.SCRATCH_BYTES", 80_000)
-    assert strake.Dataset(pets)[:] == CONTENTS
+    assert strake.Dataset(pets)[:] == strake.Dataset(pets).read_views(range(len(FILES))) == CONTENTS
+
+
+@pytest.mark.parametrize("room", [64 << 20, 200_000])  # with less, some pieces do not fit
+def test_a_large_batch_is_read_in_pieces(pets, monkeypatch, room):
+    monkeypatch.setattr("strake._dataset._PIECE_BYTES", 100_000)
+    monkeypatch.setattr("strake._dataset.SCRATCH_BYTES", room)
+    pipeline, calls = strake._connection.Connection.pipeline, []
+    monkeypatch.setattr("strake._connection.Connection.pipeline", lambda *args: calls.append(pipeline(*args)))
+    ds, indices = strake.Dataset(pets), [*range(len(FILES)), 8, 8, 10] * 9
+    for stall in False, True:
+        assert ds.read_batch(indices, stall=stall) == [CONTENTS[i] for i in indices]
+    assert len(calls) == (2 if room > 200_000 else 0)
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt(), strake.Error("failed")])
+def test_an_interrupted_batch_leaves_no_reply_for_the_next(pets, monkeypatch, error):
+    monkeypatch.setattr("strake._dataset._PIECE_BYTES", 250_000)
+    ds = strake.Dataset(pets)
+    assert ds[8] == CONTENTS[8]
+    with monkeypatch.context() as patch, pytest.raises(type(error)):
+        patch.setattr("strake._dataset._lengths", unittest.mock.Mock(side_effect=error))
+        ds.read_batch([8] * 10)
+    assert ds[:] == CONTENTS
+    assert not ds._handle._open[0]._replies
+
+
+def address(view):
+    return numpy.frombuffer(view, "uint8").ctypes.data
+
+
+def test_the_memory_of_views_is_reused_only_after_the_last_of_them(pets):
+    ds = strake.Dataset(pets)
+    first = ds.read_views([8, 1, 9])
+    assert first == [CONTENTS[8], b"", CONTENTS[9]]
+    at, kept = address(first[0]), numpy.frombuffer(first[2], "uint8")[10:]
+    del first
+    assert ds.read_batch([10, 10]) == ds.read_views([10, 10]) == [CONTENTS[10]] * 2
+    assert kept.tobytes() == CONTENTS[9][10:]
+    del kept
+    assert address(ds.read_views([0])[0]) == at
+
+
+def test_keeping_a_view_of_every_batch_takes_few_descriptors(pets):
+    ds = strake.Dataset(pets)
+    before = len(os.listdir("/proc/self/fd"))
+    kept = [ds.read_views([i % len(ds)])[0] for i in range(200)]
+    assert len(os.listdir("/proc/self/fd")) - before <= 2 * strake._loans.MAX_LOANS
+    ds.close()
+    assert kept == [CONTENTS[i % len(FILES)] for i in range(200)]
+
+
+def test_a_forked_child_keeps_the_views_that_its_parent_drops(pets):
+    ds = strake.Dataset(pets)
+    views, (wait, go) = ds.read_views([9]), os.pipe()
+    if (child := os.fork()) == 0:
+        os.read(wait, 1)
+        os._exit(views != [CONTENTS[9]])
+    del views
+    assert ds.read_views([10]) == [CONTENTS[10]]
+    os.write(go, b".")
+    assert os.waitpid(child, 0)[1] == 0
 
 
 @pytest.mark.parametrize("error, request_", [
@@ -44,6 +106,7 @@ def test_samples_larger_than_the_scratch_buffer(pets, monkeypatch):
     (strake.InvalidArgumentError, lambda ds: strake.Dataset("pets")),
     (IndexError, lambda ds: ds[len(ds)]),
     (IndexError, lambda ds: ds.name(-len(ds) - 1)),
+    (IndexError, lambda ds: ds.read_views([0, len(ds)])),
     (TypeError, lambda ds: ds[1.0]),
     (FileNotFoundError, lambda ds: ds.read("train/missing")),
     (strake.InvalidArgumentError, lambda ds: ds.read("train")),

@@ -188,3 +188,23 @@ def test_report_stalls_shows_the_loaders_attributes(cell):
     loader = DataLoader(range(8), 4)
     wrapped = pickle.loads(pickle.dumps(report_stalls(loader)))
     assert (wrapped.dataset, wrapped.batch_size, len(wrapped.sampler), len(list(wrapped))) == (range(8), 4, 8, 2)
+
+
+def first_byte_and_sample(sample):
+    return type(sample).__name__, torch.frombuffer(sample, dtype=torch.uint8)[0], sample
+
+
+@pytest.mark.filterwarnings("error::UserWarning:torch")
+@pytest.mark.parametrize("workers", [0, 2])
+def test_a_transform_can_take_views(pets, workers):
+    want = [content for path, content in FILES.items() if path.startswith("train/")]
+    batches = list(DataLoader(Dataset(f"{pets}/train", first_byte_and_sample, views=True), 2, num_workers=workers))
+    assert {kind for kinds, _, _ in batches for kind in kinds} == {"memoryview"}
+    assert [int(first) for _, firsts, _ in batches for first in firsts] == [content[0] for content in want]
+    assert [sample for _, _, samples in batches for sample in samples] == want
+
+
+def test_views_never_reach_the_loader(pets):
+    assert type(Dataset(pets, views=True)[0]) is bytes
+    sample = Dataset(f"{pets}/shards", dict, group=True, views=True)[1]
+    assert pickle.loads(pickle.dumps(sample)) == {"__key__": "shards/b", "cls": b"2", "jpg": b"picture b"}

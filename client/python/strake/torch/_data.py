@@ -33,7 +33,7 @@ _being_timed = contextvars.ContextVar("strake_being_timed", default=False)
 
 
 class Dataset(BatchedDataset):
-    """The files of `dataset@tag`, or of `dataset@tag/directory`. A DataLoader reads each batch with one request.
+    """The files of `dataset@tag`, or of `dataset@tag/directory`. A DataLoader reads each batch at once.
 
     A sample is a file's bytes, passed through transform. With group, files that differ only
     after the first dot of their name form one sample, as in WebDataset: a dict from extensions
@@ -44,16 +44,20 @@ class Dataset(BatchedDataset):
     are those of torchvision's ImageFolder. Unless extensions is given, that selects the images; if
     the classes hold something else, it selects all files that are not hidden. follow_links makes
     samples of linked files and directories, and is the default with labels.
+
+    With views, transform gets memoryviews instead of bytes, which saves a copy. See Dataset.read_views.
     """
+
+    _views = False  # for a dataset that an earlier release has pickled
 
     def __init__(
         self, name: StrPath, transform: Callable[[Any], Any] | None = None, *, labels: bool = False,
         group: bool = False, extensions: Iterable[str] | None = None,
         target_transform: Callable[[int], Any] | None = None, follow_links: bool | None = None,
-        qos: str | None = None, timeout: float | None = None, cell: Cell | str | None = None,
+        qos: str | None = None, timeout: float | None = None, cell: Cell | str | None = None, views: bool = False,
     ) -> None:
         self._strake_cell, tag, self.root = resolve(name, cell)
-        self.transform, self.target_transform = transform, target_transform
+        self.transform, self.target_transform, self._views = transform, target_transform, views
         self.extensions = None if extensions is None else endings_of(extensions)
         self.classes: list[str] = []
         self.class_to_idx: dict[str, int] = {}
@@ -165,11 +169,15 @@ class Dataset(BatchedDataset):
     def _read(self, indices: Sequence[int]) -> list[Any]:
         located = [self._locate(index) for index in indices]
         numbers = itertools.chain.from_iterable(self._numbers[self._span(at)] for at, _ in located)
-        data = iter(self.files.read_batch(numbers, stall=get_worker_info() is None and not _being_timed.get()))
+        views = self._views and self.transform is not None
+        read = self.files.read_views if views else self.files.read_batch
+        data = iter(read(numbers, stall=get_worker_info() is None and not _being_timed.get()))
         items = []
         for at, label in located:
             sample = next(data) if self._groups is None else self._groups.sample(at, data)
             item = transformed(self.transform, sample, lambda: self._path(at))
+            if views:
+                item = _without_views(item)
             if self.classes:
                 item = item, label if self.target_transform is None else self.target_transform(label)
             items.append(item)
@@ -226,6 +234,15 @@ class Dataset(BatchedDataset):
         listed = enumerate(self.files.names(first, max(wanted, default=-1) + 1), first)
         names = {number: path for number, path in listed if number in wanted}
         return {self._linked.get(p) or names[self._numbers[p]]: at for at, p in enumerate(positions)}
+
+
+def _without_views(item: Any) -> Any:
+    """Replace the memoryviews that a transform passed on by bytes. A DataLoader cannot collate or pickle them."""
+    if isinstance(item, memoryview):
+        return bytes(item)
+    if type(item) is dict:
+        return {key: _without_views(value) for key, value in item.items()}
+    return tuple(map(_without_views, item)) if type(item) is tuple else item
 
 
 class report_stalls(Generic[T]):

@@ -58,7 +58,7 @@ class Groups:
     def files(self, index: int) -> slice:
         return slice(self._bounds[index], self._bounds[index + 1])
 
-    def sample(self, index: int, data: Iterator[bytes]) -> dict[str, Any]:
+    def sample(self, index: int, data: Iterator[bytes | memoryview]) -> dict[str, Any]:
         """Make a sample of the next contents in data."""
         key = self._keys[self._key_bounds[index]:self._key_bounds[index + 1]].decode()
         return {"__key__": key, **{self._fields[field]: next(data) for field in self._field_of[self.files(index)]}}
