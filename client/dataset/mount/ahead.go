@@ -9,20 +9,15 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/client/dataset"
-	"strake/client/internal/ahead"
 	"strake/internal/iotimeout"
-	"strake/internal/layout"
 )
 
 const (
 	chunkBytes = 1 << 20
-	// maxChunks bounds the memory of all streams, and aheadWidth sets the window of one to 8 MiB.
-	maxChunks  = 64
-	aheadWidth = 4
+	// maxChunks bounds the memory of all streams.
+	maxChunks = 64
 	// chunkIdle is how long a chunk that nobody reads is safe from eviction.
 	chunkIdle = 2 * time.Second
-	// maxFollowed bounds the files whose streams are remembered.
-	maxFollowed = 256
 )
 
 // readAhead reads files, and prefetches for sequential readers. The kernel cannot do that: its
@@ -33,9 +28,9 @@ type readAhead struct {
 	running sync.WaitGroup
 	buffers sync.Pool
 
-	mu     sync.Mutex
-	files  map[uint64]*ahead.Detector // guarded by mu
-	chunks map[chunkKey]*chunk        // guarded by mu
+	mu      sync.Mutex
+	streams *streams            // guarded by mu
+	chunks  map[chunkKey]*chunk // guarded by mu
 }
 
 type chunkKey struct {
@@ -56,7 +51,7 @@ type chunk struct {
 }
 
 func newReadAhead(d *dataset.Dataset, begin func() (context.Context, context.CancelFunc)) *readAhead {
-	return &readAhead{data: d, begin: begin, files: map[uint64]*ahead.Detector{}, chunks: map[chunkKey]*chunk{},
+	return &readAhead{data: d, begin: begin, streams: newStreams(), chunks: map[chunkKey]*chunk{},
 		buffers: sync.Pool{New: func() any { return new([chunkBytes]byte) }}}
 }
 
@@ -94,28 +89,10 @@ func (a *readAhead) readThrough(ctx context.Context, file dataset.Entry, p []byt
 
 // follow records a read, and starts the prefetches that should follow it.
 func (a *readAhead) follow(file dataset.Entry, offset int64, n int) {
-	// The kernel splits a random read of 1 MiB into up to five requests, which are no stream.
-	// Those at the start of a file are likely to be one.
-	start := ahead.Start{After: 7, First: 2 * ahead.Chunk}
-	if offset < 2*chunkBytes {
-		start.After = 4
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.files[file.ID] == nil {
-		for id := range a.files {
-			if len(a.files) < maxFollowed {
-				break
-			}
-			delete(a.files, id)
-		}
-		a.files[file.ID] = new(ahead.Detector)
-	}
-	read := layout.Range{Start: layout.BlockNumber(offset / layout.BlockSize), Count: layout.Blocks(int64(n))}
-	next := a.files[file.ID].Read(read, start, aheadWidth, layout.BlockNumber(layout.Blocks(file.Size)), 0)
-	from := int64(next.Start) * layout.BlockSize
-	for i := (from + chunkBytes - 1) / chunkBytes; i*chunkBytes < min(from+next.Count.Bytes(), file.Size); i++ {
-		a.prefetch(file, chunkKey{file.ID, i})
+	for key := range a.streams.read(file, offset, n) {
+		a.prefetch(file, key)
 	}
 }
 

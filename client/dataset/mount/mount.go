@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,8 +27,10 @@ const (
 	maxBackground = 64
 	// maxInflightBytes bounds the buffers of all requests.
 	maxInflightBytes = 256 << 20
-	// readAheadKiB is also what the kernel reads around each page fault in a mapped file.
-	readAheadKiB = 256
+	// defaultReadAhead is small, because the kernel also reads that much around each page fault.
+	defaultReadAhead = 256 << 10
+	// userReadAhead is the kernel's limit, which only root can lift.
+	userReadAhead = 128 << 10
 )
 
 // Options configure Start.
@@ -40,6 +43,9 @@ type Options struct {
 	// Timeout, if positive, fails a request with EIO once it has waited that long. Without one, a
 	// request waits as long as the dataset's Source does, unless its process is killed.
 	Timeout time.Duration
+	// ReadAhead is how many bytes the kernel reads ahead, and around each page fault in a mapped file: a
+	// multiple of 4 KiB, up to 1 MiB. 0 is 256 KiB. Without root, it is at most 128 KiB.
+	ReadAhead int64
 	// AllowOther lets other users read the files whose modes permit it.
 	AllowOther bool
 	// OwnerOnly closes the top directory to all but root and the process's real user. It is for a
@@ -61,6 +67,9 @@ type Mount struct {
 // Without root it needs fusermount3 or fusermount. d must stay readable until Done.
 func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 	op := "mount on " + dir
+	if o.ReadAhead < 0 || o.ReadAhead > maxRead || o.ReadAhead%blockSize != 0 {
+		return nil, errs.New(errs.InvalidArgument, op, "the read-ahead is %d bytes", o.ReadAhead).WithHint("use a multiple of 4KiB, up to 1MiB")
+	}
 	v, err := newView(d, o)
 	if err == nil {
 		dir, err = prepare(dir)
@@ -94,7 +103,9 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 	if err := server.WaitMount(); err != nil {
 		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "%s", op)
 	}
-	raiseReadAhead(dir)
+	if err := setReadAhead(dir, cmp.Or(o.ReadAhead, defaultReadAhead)); err != nil && o.ReadAhead > userReadAhead {
+		o.Logger.Warn("the read-ahead stays at 128 KiB: raising it needs root and a writable /sys", "err", err)
+	}
 	return m, nil
 }
 
@@ -106,7 +117,7 @@ func mountOptions(o Options) *fuse.MountOptions {
 	return &fuse.MountOptions{
 		Name: "strake", FsName: o.Name, Options: options, AllowOther: o.AllowOther,
 		DirectMount: true, DirectMountFlags: unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV,
-		MaxWrite: maxRead, MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
+		MaxWrite: maxRead, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
 		DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: true,
 		ExtraCapabilities: fuse.CAP_ASYNC_DIO, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
 		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn),
@@ -137,14 +148,14 @@ func prepare(dir string) (string, error) {
 	return filepath.EvalSymlinks(dir)
 }
 
-// raiseReadAhead lifts the kernel's limit of 128 KiB for this mount. Only root may, and the
-// mount works without it.
-func raiseReadAhead(dir string) {
+// setReadAhead sets the kernel's window for this mount, also beyond userReadAhead.
+func setReadAhead(dir string, bytes int64) error {
 	var st unix.Stat_t
-	if unix.Stat(dir, &st) == nil {
-		setting := fmt.Sprintf("/sys/class/bdi/%d:%d/read_ahead_kb", unix.Major(st.Dev), unix.Minor(st.Dev))
-		_ = os.WriteFile(setting, []byte(strconv.Itoa(readAheadKiB)), 0)
+	if err := unix.Stat(dir, &st); err != nil {
+		return err
 	}
+	setting := fmt.Sprintf("/sys/class/bdi/%d:%d/read_ahead_kb", unix.Major(st.Dev), unix.Minor(st.Dev))
+	return os.WriteFile(setting, []byte(strconv.FormatInt(bytes>>10, 10)), 0)
 }
 
 // Dir returns the absolute path of the mount point.

@@ -20,6 +20,7 @@ import (
 	"strake/client"
 	"strake/client/dataset"
 	"strake/e2e/inprocess"
+	"strake/internal/errs"
 	"strake/internal/skiptest"
 )
 
@@ -150,20 +151,25 @@ func TestMount(t *testing.T) {
 	}
 }
 
-func TestAPageFaultFetchesLittle(t *testing.T) {
+// fetchedByAPageFault reads 8 KiB of the mapped file "tokens", unmounts, and returns the bytes that this fetched.
+func fetchedByAPageFault(t *testing.T, m *Mount, src *source) int64 {
 	if _, err := exec.LookPath("python3"); err != nil {
 		skiptest.Missing(t, "%v", err)
 	}
-	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "tokens", random(8<<20)) })
-	m := start(t, d)
 	_, err := os.Stat(m.Dir() + "/tokens") // loads the index
 	must(t, err)
 	src.bytes.Store(0)
 	const script = "import mmap, sys; f = open(sys.argv[1]); mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ)[4 << 20:(4 << 20) + 8192]"
 	must(t, exec.Command("python3", "-c", script, m.Dir()+"/tokens").Run())
 	must(t, m.Unmount())
-	if <-m.Done(); src.bytes.Load() > 256<<10 {
-		t.Errorf("a read of 8 KiB fetched %d KiB", src.bytes.Load()>>10)
+	<-m.Done()
+	return src.bytes.Load()
+}
+
+func TestAPageFaultFetchesLittle(t *testing.T) {
+	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "tokens", random(8<<20)) })
+	if got := fetchedByAPageFault(t, start(t, d), src); got > 256<<10 {
+		t.Errorf("a read of 8 KiB fetched %d KiB", got>>10)
 	}
 }
 
@@ -192,6 +198,50 @@ func TestSequentialReadersShareLargePrefetches(t *testing.T) {
 	}
 	if a.running.Wait(); src.reads.Load() > 64 || src.bytes.Load() > 50<<20 {
 		t.Errorf("reading 48 MiB took %d requests for %d MiB", src.reads.Load(), src.bytes.Load()>>20)
+	}
+}
+
+// memcpy may copy each tensor of a mapped model from its end, and a page fault then asks for 132 KiB.
+func TestBackwardCopiesArePrefetchedOnce(t *testing.T) {
+	const tensor, step = 16 << 20, 132 << 10
+	data := random(3*tensor + 5000)
+	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "model", data) })
+	a := newReadAhead(d, func() (context.Context, context.CancelFunc) { return context.WithCancel(t.Context()) })
+	file, err := d.File(t.Context(), 0)
+	must(t, err)
+	src.reads.Store(0)
+	src.bytes.Store(0)
+	for first := 0; first < len(data); first += tensor {
+		for end := min(first+tensor, len(data)); end > first; end -= step {
+			at := max(first, end-step)
+			buf := make([]byte, end-at)
+			result, err := a.read(t.Context(), file, buf, int64(at))
+			must(t, err)
+			got, _ := result.Bytes(buf)
+			if result.Done(); !bytes.Equal(got, data[at:end]) {
+				t.Fatalf("other data at %d", at)
+			}
+		}
+	}
+	if a.running.Wait(); src.reads.Load() > 130 || src.bytes.Load() > 50<<20 {
+		t.Errorf("reading 48 MiB took %d requests for %d MiB", src.reads.Load(), src.bytes.Load()>>20)
+	}
+}
+
+func TestTheKernelsReadAheadCanBeChosen(t *testing.T) {
+	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "tokens", random(8<<20)) })
+	for _, window := range []int64{16 << 10, 1 << 20} {
+		if window > 128<<10 && os.Geteuid() != 0 {
+			skiptest.Missing(t, "raising the window needs root")
+		}
+		if got := fetchedByAPageFault(t, startWith(t, d, Options{ReadAhead: window}), src); got < window || got >= 2*window {
+			t.Errorf("with a window of %d KiB, a page fault fetched %d KiB", window>>10, got>>10)
+		}
+	}
+	for _, window := range []int64{-4096, 1000, 2 << 20} {
+		if _, err := Start(d, t.TempDir(), Options{ReadAhead: window}); !errors.Is(err, errs.InvalidArgument) {
+			t.Errorf("a window of %d bytes: got %v", window, err)
+		}
 	}
 }
 

@@ -34,6 +34,7 @@ During an outage reads wait, unless --io-timeout is given.`
 type mountOptions struct {
 	name, root, dir, class         string
 	timeout                        time.Duration
+	readAhead                      cli.Size
 	foreground, direct, allowOther bool
 
 	user mountUser
@@ -63,6 +64,9 @@ func (a *app) mountCommand() *cobra.Command {
 			if o.timeout < 0 {
 				return cli.Usagef("--io-timeout must not be negative")
 			}
+			if o.readAhead > 128<<10 && os.Geteuid() != 0 && !cli.InBackground() {
+				a.Warnf("without root, --read-ahead is at most 128KiB")
+			}
 			if o.user, err = parseMountUser(user); err != nil {
 				return err
 			}
@@ -82,6 +86,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts without --user)")
 	f.StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
+	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault: 1MiB for models, 16KiB for random access to mapped files (default 256KiB)")
 	cli.JobFlag(c)
 	return c
 }
@@ -154,7 +159,7 @@ func (a *app) serve(ctx context.Context, d *dataset.Dataset, from source, o moun
 	var m *mount.Mount
 	ownerOnly := o.user.ids != nil && !o.allowOther
 	err := o.user.asRoot(func() (err error) {
-		m, err = mount.Start(d, o.dir, mount.Options{Name: source, Root: o.root, Timeout: o.timeout,
+		m, err = mount.Start(d, o.dir, mount.Options{Name: source, Root: o.root, Timeout: o.timeout, ReadAhead: int64(o.readAhead),
 			AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log, Stalls: from})
 		return err
 	})
