@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"strake/chunkd/internal/access"
-	"strake/chunkd/socket"
+	"strake/chunkd/internal/socket"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"

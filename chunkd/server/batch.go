@@ -29,6 +29,7 @@ type batch struct {
 	held  []*buffer // returned to the pool after the write
 	bytes int
 	owed  int64 // bytes of the memory budget to release after the write
+	begun bool  // tryFlush has written a part, and still holds conn.writing
 }
 
 // fits reports whether the slab has room for n more bytes.
@@ -96,7 +97,7 @@ func (b *batch) clear() {
 	}
 	clear(b.runs)
 	b.memory.release(b.owed)
-	b.slab, b.used, b.taken, b.bytes, b.owed = nil, 0, 0, 0, 0
+	b.slab, b.used, b.taken, b.bytes, b.owed, b.begun = nil, 0, 0, 0, 0, false
 	b.runs, b.held = b.runs[:0], b.held[:0]
 }
 

@@ -1,13 +1,14 @@
 package server
 
 import (
+	"errors"
 	"net"
 	"sync"
 	"time"
 
 	"strake/chunkd/internal/access"
+	"strake/chunkd/internal/socket"
 	"strake/chunkd/sched"
-	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -38,6 +39,7 @@ type conn struct {
 	starting []*request      // reads that are prepared, see startReads
 	tickets  []*sched.Ticket // scratch space for startReads, as is ios
 	ios      []*vfs.Read
+	replace  func() // goes on with serve on another goroutine, see startReadsInline
 
 	// writing is held across socket writes, so that frames from different goroutines do not interleave. If the
 	// peer stops reading, the write deadline bounds how long it is held.
@@ -50,18 +52,35 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c.marker = network.NewMarker(nc)
 	c.in = input{nc: nc, sock: c.sock, pool: &s.pool, copied: &s.Counters.CopiedBytes, idle: s.limits.Idle, received: time.Now()}
 	c.out = batch{pool: &s.pool, memory: s.memory}
-	c.reads.conn, c.reads.write = c, c.reads.writeReplies
+	c.reads.conn, c.reads.start, c.reads.write = c, c.reads.startReplies, c.reads.writeReplies
+	c.replace = c.resume
 	return c
 }
 
-// serve answers requests until the peer disconnects or is idle, an error occurs, or the server drains. It
-// returns after all of the connection's goroutines have exited.
-func (c *conn) serve() (err error) {
-	defer func() { c.end(err) }()
+// errReplaced says that another goroutine has taken the connection over. This one must not touch it.
+var errReplaced = errors.New("another goroutine serves the connection")
+
+// serve answers requests until the peer disconnects or is idle, an error occurs, or the server drains.
+func (c *conn) serve() {
 	if err := tlsconn.ConfirmCleartext(c.nc); err != nil {
-		return err
+		c.end(err)
+		return
 	}
+	c.resume()
+}
+
+// resume runs the connection to its end, unless this goroutine is replaced.
+func (c *conn) resume() {
+	if err := c.answerRequests(); err != errReplaced {
+		c.end(err)
+	}
+}
+
+func (c *conn) answerRequests() error {
 	for {
+		if len(c.starting) > 0 && c.out.bytes == 0 && !c.in.complete() && !c.startReadsInline() {
+			return errReplaced
+		}
 		if !c.in.complete() || c.out.full() {
 			if err := c.flush(&c.out); err != nil {
 				return err
@@ -148,7 +167,9 @@ func (c *conn) flush(b *batch) error {
 		return nil
 	}
 	defer b.clear()
-	c.writing.Lock()
+	if !b.begun {
+		c.writing.Lock()
+	}
 	defer c.writing.Unlock()
 	now := time.Now()
 	if limit := c.srv.limits.Write; c.deadline.Sub(now) < limit/2 {
@@ -166,6 +187,22 @@ func (c *conn) flush(b *batch) error {
 		c.nc.Close()
 	}
 	return err
+}
+
+// tryFlush writes as much of a batch as it can without waiting, and reports whether that was all. If not,
+// flush must follow.
+func (c *conn) tryFlush(b *batch) bool {
+	if !c.writing.TryLock() {
+		return false
+	}
+	b.cut()
+	if rest := c.sock.TryWritev(b.runs); len(rest) > 0 {
+		b.runs, b.begun = rest, true
+		return false
+	}
+	c.writing.Unlock()
+	b.clear()
+	return true
 }
 
 // end waits for the requests in flight and closes the connection. Their replies are sent only in a drain.

@@ -23,7 +23,8 @@
 // Request handling. Each connection has one goroutine, which reads all available bytes into one buffer and
 // handles the requests in order. It serves cache hits and small appends inline, without allocating. When no
 // complete request is left in the buffer, it submits the other reads to their devices in one batch and sends
-// the inline replies in one write.
+// the inline replies in one write. On a busy device it makes the submitting system call itself. If the drive
+// stalls that call, a new goroutine takes the connection over: see startReadsInline.
 //
 // All other requests are handed over to run asynchronously. Each holds one of the connection's
 // Limits.ConnRequests request slots. A read has no goroutine: see reading. A Sync, a List and the sync of a

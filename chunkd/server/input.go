@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/socket"
+	"strake/chunkd/internal/socket"
 	"strake/internal/errs"
 	"strake/proto/frame"
 )

@@ -10,10 +10,10 @@ import (
 )
 
 // reads tracks a connection's reads that were handed over and are not yet answered. Each holds a request slot.
-// One writer goroutine sends the replies in batches, and exits when no finished read is left. A peer that
-// receives slowly therefore blocks neither a device nor its engine.
+// One writer at a time sends the replies in batches: see startReplies.
 type reads struct {
 	conn  *conn
+	start func() // startReplies, bound once
 	write func() // writeReplies, bound once
 
 	mu      sync.Mutex // guards all below
@@ -21,7 +21,7 @@ type reads struct {
 	done    []*request
 	spare   []*request // the previous done, for reuse
 	aborted bool
-	writing bool // the writer goroutine is running
+	writing bool // there is a writer
 	// One timer serves the deadlines of all active reads, so that a read does not have to set one.
 	timer *time.Timer
 	due   time.Time // when it fires; zero: it is not set
@@ -99,58 +99,30 @@ func (s *reads) stop() {
 	}
 }
 
-// finished queues a read for its reply. If no writer is running, it returns one, which the caller must run.
-func (s *reads) finished(r *request) (write func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	n := len(s.active) - 1
-	last := s.active[n]
-	s.active[r.place], last.place = last, r.place
-	s.active[n], s.active = nil, s.active[:n]
-	s.done = append(s.done, r)
-	if s.writing {
-		return nil
-	}
-	s.writing = true
-	s.conn.jobs.Add(1)
-	return s.write
-}
-
-// take returns the finished reads. If it returns nil, the writer must exit.
-func (s *reads) take() []*request {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	clear(s.spare)
-	s.done, s.spare = s.spare[:0], s.done
-	s.writing = len(s.spare) > 0
-	if !s.writing {
-		return nil
-	}
-	return s.spare
-}
-
-func (s *reads) writeReplies() {
-	c := s.conn
-	defer c.jobs.Done()
-	out := c.srv.getBatch()
-	defer c.srv.putBatch(out)
-	for list := s.take(); list != nil; list = s.take() {
-		for _, r := range list {
-			_ = c.replyToRead(r, out) // a failed write closes the connection, which ends it
-			c.srv.putRequest(r)
-		}
-		_ = c.flush(out)
-		for range list {
-			<-c.slots
-			c.jobs.Done()
-		}
-	}
-}
-
 // startReads submits the reads in c.starting, with one scheduler call and one engine call per device.
-func (c *conn) startReads() {
+func (c *conn) startReads() { c.submitReads(c.dispatchReads()) }
+
+// startReadsInline is like startReads, but lets the last device's engine use this goroutine. If that drive
+// stalls, the engine replaces the goroutine, and the result is false.
+func (c *conn) startReadsInline() (kept bool) {
+	dev, ios := c.dispatchReads(), c.ios
+	if len(ios) == 0 {
+		return true
+	}
+	c.ios = nil
+	if !dev.engine().SubmitInline(c.replace, ios...) {
+		return false
+	}
+	clear(ios)
+	c.ios = ios[:0]
+	return true
+}
+
+// dispatchReads does the work of startReads, but leaves the reads for the last device in c.ios.
+func (c *conn) dispatchReads() (dev *device) {
 	for rest := c.starting; len(rest) > 0; {
-		dev, others := rest[0].dev, rest[:0]
+		others := rest[:0]
+		dev = rest[0].dev
 		for _, r := range rest {
 			if r.dev != dev {
 				others = append(others, r)
@@ -159,12 +131,23 @@ func (c *conn) startReads() {
 			c.tickets = r.claimParts(c.tickets)
 			r.release(nil)
 		}
-		c.ios = dev.submitTogether(c.tickets, c.ios)
+		c.ios = dev.dispatchTogether(c.tickets, c.ios)
 		clear(c.tickets)
-		c.tickets, rest = c.tickets[:0], others
+		if c.tickets, rest = c.tickets[:0], others; len(rest) > 0 {
+			c.submitReads(dev)
+		}
 	}
 	clear(c.starting)
 	c.starting = c.starting[:0]
+	return dev
+}
+
+func (c *conn) submitReads(dev *device) {
+	if len(c.ios) > 0 {
+		dev.engine().Submit(c.ios...)
+	}
+	clear(c.ios)
+	c.ios = c.ios[:0]
 }
 
 // plug collects a device's reads while a connection submits a batch of tickets.
@@ -187,9 +170,9 @@ func (d *device) submit(io *vfs.Read) {
 	}
 }
 
-// submitTogether submits tickets to the scheduler, and passes the reads that are dispatched immediately to the
-// engine as one batch. It takes ownership of the empty slice room, and returns another for reuse.
-func (d *device) submitTogether(tickets []*sched.Ticket, room []*vfs.Read) []*vfs.Read {
+// dispatchTogether submits tickets to the scheduler, and returns the reads that are dispatched immediately, for
+// the caller to pass to the engine. It takes ownership of the empty slice room.
+func (d *device) dispatchTogether(tickets []*sched.Ticket, room []*vfs.Read) []*vfs.Read {
 	d.plug.mu.Lock()
 	d.plug.holders++
 	d.plug.mu.Unlock()
@@ -199,11 +182,7 @@ func (d *device) submitTogether(tickets []*sched.Ticket, room []*vfs.Read) []*vf
 	batch := d.plug.held
 	d.plug.held = room
 	d.plug.mu.Unlock()
-	if len(batch) > 0 {
-		d.engine().Submit(batch...)
-	}
-	clear(batch)
-	return batch[:0]
+	return batch
 }
 
 // maxLookups bounds the goroutines that open data files and read the index for one device.

@@ -113,6 +113,31 @@ func TestAStalledDriveHoldsUpOnlyItsOwnReads(t *testing.T) {
 	}
 }
 
+// Short replies are sent by the engine's goroutine, which must hand over those that a full socket cuts off.
+func TestAPeerThatDoesNotReceiveHoldsUpNoOtherAndLosesNothing(t *testing.T) {
+	const reads, length = 60, 240 << 10 // more than the sockets hold
+	s := openStore(t, onDisk(t))
+	data := sealedShard(t, s, ref(9, 0), 17)
+	c := start(t, Limits{}, s)
+	slow, other := c.connect(t), c.connect(t)
+	at := func(offset, length int) []byte {
+		return readMeta(ref(9, 0), frame.ReadRange{Offset: layout.ShardOffset(offset), Length: uint32(length)})
+	}
+	for i := range reads {
+		slow.send(frame.Request{Kind: frame.Read, ID: uint64(1000 + i)}, at(i<<18, length), nil)
+		for offset := i<<18 + length; offset < (i+1)<<18; offset += 4096 {
+			if _, _, got := other.call(frame.Request{Kind: frame.Read}, at(offset, 4096), nil); !bytes.Equal(got, data[offset:][:4096]) {
+				t.Fatalf("the other peer got %d wrong bytes", len(got))
+			}
+		}
+	}
+	for range reads {
+		if rep, _, got := slow.receive(); !bytes.Equal(got, data[(rep.ID-1000)<<18:][:length]) {
+			t.Fatalf("reply %d has %d wrong bytes, and the status %v", rep.ID, len(got), rep.Status)
+		}
+	}
+}
+
 func TestQueuedReadsEndWithTheirConnection(t *testing.T) {
 	for name, end := range map[string]func(*cluster, *peer){
 		"the peer leaves": func(_ *cluster, p *peer) { p.nc.Close() },

@@ -186,11 +186,13 @@ func (s *Server) start(nc net.Conn) {
 	c := newConn(s, nc)
 	s.conns[c] = struct{}{}
 	s.Counters.Connections.Add(1)
-	s.running.Go(func() { c.serve() })
+	s.running.Add(1) // until ended, which may run on another goroutine
+	go c.serve()
 }
 
 // ended unregisters a connection and logs why it ended, unless the peer closed it cleanly.
 func (s *Server) ended(c *conn, err error) {
+	defer s.running.Done()
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()

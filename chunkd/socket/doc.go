@@ -1,9 +1,34 @@
-// Package socket reads and writes the data connections that a chunk server serves.
+// Package socket keeps released names.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// Reads and writes of a socket that never wait are made without telling the Go scheduler:
-// telling it wakes its watchdog thread when the process was idle, as it is between two
-// small requests, and lets it take the processor away in the middle of a large copy.
-// Waiting is left to the poller. Other streams than sockets are used as they are.
+// Deprecated: the chunk server no longer uses this package.
 package socket
+
+import (
+	"net"
+	"sync/atomic"
+
+	"strake/chunkd/internal/socket"
+	"strake/internal/yield"
+)
+
+// Socket makes a connection's transfers. One goroutine reads and one writes at a time.
+type Socket struct {
+	_     [0]func() // not comparable, as in the releases
+	inner *socket.Socket
+}
+
+// New returns a Socket that adds its system calls to calls. y may be nil.
+func New(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *Socket {
+	return &Socket{inner: socket.New(nc, calls, y)}
+}
+
+// Read reads once, as net.Conn does.
+func (s *Socket) Read(p []byte) (int, error) { return s.inner.Read(p) }
+
+// Write writes all of p.
+func (s *Socket) Write(p []byte) error { return s.inner.Write(p) }
+
+// Writev writes all pieces, and may change their list.
+func (s *Socket) Writev(pieces net.Buffers) error { return s.inner.Writev(pieces) }

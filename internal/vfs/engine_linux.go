@@ -14,7 +14,8 @@ type EngineKind string
 
 // The kinds of Engine. The empty kind is EngineAuto.
 const (
-	// EngineAuto is io_uring, or Linux AIO where that is refused, or else EngineThreads.
+	// EngineAuto is Linux AIO, or io_uring where that is refused, or else EngineThreads. Only
+	// Linux AIO supports SubmitInline: io_uring completes a read through the thread that submitted it.
 	EngineAuto  EngineKind = "auto"
 	EngineUring EngineKind = "io_uring"
 	EngineAIO   EngineKind = "aio"
@@ -36,8 +37,8 @@ type Read struct {
 	Buf  []byte
 	Off  int64
 	// Done gets what ReadDirect would return. It runs on another goroutine and must not block.
-	// It may return work that does, which the Engine starts once the reads that completed together
-	// with this one are done.
+	// It may return more work, which runs once the reads that completed together with this one are
+	// done, and must not block either.
 	Done func(n int, err error) (then func())
 
 	op       kio.Op
@@ -56,10 +57,11 @@ type Engine struct {
 func NewEngine(kind EngineKind) (*Engine, error) {
 	switch kind {
 	case "", EngineAuto:
-		for _, kind := range []EngineKind{EngineUring, EngineAIO} {
-			if e, err := NewEngine(kind); err == nil {
-				return e, nil
-			}
+		if kio.AIOAllowed() {
+			return lazyEngine(EngineAIO, aioOrUring), nil
+		}
+		if e, err := NewEngine(EngineUring); err == nil {
+			return e, nil
 		}
 		return NewEngine(EngineThreads)
 	case EngineUring:
@@ -78,14 +80,29 @@ func newEngine(kind EngineKind, newQueue func() (*kio.Queue, error)) (*Engine, e
 		return nil, errs.New(errs.InvalidArgument, "start the "+string(kind)+" engine", "%v", err).
 			WithHint("use the engine `auto`, which falls back to what the kernel and the container's seccomp profile allow")
 	}
-	e := &Engine{kind: kind, queues: []func() *kio.Queue{func() *kio.Queue { return first }}}
-	for len(e.queues) < min(runtime.GOMAXPROCS(0)/2, maxQueues) {
+	e := lazyEngine(kind, newQueue)
+	e.queues[0] = func() *kio.Queue { return first }
+	return e, nil
+}
+
+// lazyEngine makes its queues on first use, because all programs of a host share fs.aio-max-nr.
+func lazyEngine(kind EngineKind, newQueue func() (*kio.Queue, error)) *Engine {
+	e := &Engine{kind: kind}
+	for range min(max(runtime.GOMAXPROCS(0)/2, 1), maxQueues) {
 		e.queues = append(e.queues, sync.OnceValue(func() *kio.Queue {
-			q, _ := newQueue() // the first queue takes its share
+			q, _ := newQueue() // the first queue takes its share, or else blocking calls do
 			return q
 		}))
 	}
-	return e, nil
+	return e
+}
+
+// aioOrUring makes a queue even if fs.aio-max-nr is used up.
+func aioOrUring() (*kio.Queue, error) {
+	if q, err := kio.NewAIO(); err == nil {
+		return q, nil
+	}
+	return kio.NewUring()
 }
 
 // Kind is the kernel interface in use, never EngineAuto.
@@ -94,22 +111,34 @@ func (e *Engine) Kind() EngineKind { return e.kind }
 // Submit starts reads as one batch. It never waits for a device.
 func (e *Engine) Submit(reads ...*Read) {
 	var room [64]*kio.Op
-	ops := room[:0]
+	if ops := e.prepare(room[:0], reads); len(ops) > 0 {
+		e.pick().Submit(ops...)
+	}
+}
+
+// SubmitInline is like Submit, but may save a wake-up by making the system call itself. If that waits for
+// the device, replace goes on with the caller's work on a new goroutine, and the result is false.
+func (e *Engine) SubmitInline(replace func(), reads ...*Read) (kept bool) {
+	var room [64]*kio.Op
+	ops := e.prepare(room[:0], reads)
+	return len(ops) == 0 || e.pick().SubmitInline(replace, ops...)
+}
+
+// prepare appends the operations for a queue to ops, and starts the reads that need a goroutine.
+func (e *Engine) prepare(ops []*kio.Op, reads []*Read) []*kio.Op {
 	for _, r := range reads {
 		if r.blocking == nil {
 			r.blocking, r.op.Done = r.block, r.completed
 		}
 		fd, ok := DirectFd(r.File)
-		if !ok || len(e.queues) == 0 || !alignedTo(r.Buf, r.Off, r.File.Sector()) {
+		if !ok || len(e.queues) == 0 || e.queues[0]() == nil || !alignedTo(r.Buf, r.Off, r.File.Sector()) {
 			go r.blocking()
 			continue
 		}
 		r.op.Fd, r.op.Buf, r.op.Off = fd, r.Buf, r.Off
 		ops = append(ops, &r.op)
 	}
-	if len(ops) > 0 {
-		e.pick().Submit(ops...)
-	}
+	return ops
 }
 
 // pick returns the first queue with little load, or else the least loaded. A light load thus
@@ -135,7 +164,8 @@ func (r *Read) completed(n int, errno syscall.Errno) (then func()) {
 	case errno == syscall.EIO: // the drive has already retried
 		return r.Done(0, errno)
 	case n < len(r.Buf):
-		return r.blocking
+		go r.blocking()
+		return nil
 	}
 	return r.Done(n, nil)
 }

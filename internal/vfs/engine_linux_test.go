@@ -148,7 +148,7 @@ func TestAutoFallsBackWhereAnEngineIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		call          uint32
 		refused, next vfs.EngineKind
-	}{{unix.SYS_IO_URING_SETUP, vfs.EngineUring, vfs.EngineAIO}, {unix.SYS_IO_SETUP, vfs.EngineAIO, vfs.EngineThreads}} {
+	}{{unix.SYS_IO_SETUP, vfs.EngineAIO, vfs.EngineUring}, {unix.SYS_IO_URING_SETUP, vfs.EngineUring, vfs.EngineThreads}} {
 		if err := refuseOnThisThread(c.call); err != nil {
 			skiptest.Missing(t, "no seccomp: %v", err)
 		}

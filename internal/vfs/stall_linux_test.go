@@ -23,7 +23,7 @@ import (
 // The environment of the process that reads the stalled drive.
 const stalledDirEnv, stalledWayEnv = "STRAKE_TEST_STALLED_DIR", "STRAKE_TEST_STALLED_WAY"
 
-var stalledWays = []string{"ReadAt", "ReadDirect", string(vfs.EngineUring), string(vfs.EngineAIO)}
+var stalledWays = []string{"ReadAt", "ReadDirect", string(vfs.EngineUring), string(vfs.EngineAIO), "inline"}
 
 // TestAStalledDriveDoesNotStopGarbageCollection reads a file whose extent tree is not in memory
 // from ext4 on a drive that does not answer. The kernel then waits even in calls that promise not
@@ -73,6 +73,10 @@ func readStalledDrive(t *testing.T, dir, way string) {
 		t.Fatal(err)
 	}
 	read := map[string]func([]byte, int64) (int, error){"ReadAt": f.ReadAt, "ReadDirect": f.ReadDirect}[way]
+	goesOn := func() {}
+	if way == "inline" {
+		read, goesOn = inlineReader(t, f)
+	}
 	if read == nil {
 		e, err := vfs.NewEngine(vfs.EngineKind(way))
 		if err != nil {
@@ -87,8 +91,36 @@ func readStalledDrive(t *testing.T, dir, way string) {
 	go read(vfs.AlignedBytes(4096), 0)
 	in.Scan()
 	runtime.GC()
+	goesOn()
 	fmt.Println("collected")
 	in.Scan()
+}
+
+// inlineReader returns a read through a busy engine, and a function that waits until the reader or its
+// replacement can do other work.
+func inlineReader(t *testing.T, stalled vfs.File) (read func([]byte, int64) (int, error), goesOn func()) {
+	e, err := vfs.NewEngine(vfs.EngineAIO)
+	if err != nil {
+		t.Fatal(err)
+	}
+	healthy, _ := patterned(t, openOS(t), 1)
+	done, free := make(chan struct{}, 1), make(chan struct{}, 1)
+	notify := func() { free <- struct{}{} }
+	submit := func(f vfs.File, p []byte) {
+		if e.SubmitInline(notify, &vfs.Read{File: f, Buf: p, Done: func(int, error) func() { done <- struct{}{}; return nil }}) {
+			notify()
+		}
+	}
+	last := make(chan struct{})
+	return func(p []byte, _ int64) (int, error) {
+		for range 100 {
+			submit(healthy, p)
+			_, _ = <-done, <-free
+		}
+		close(last)
+		submit(stalled, p)
+		return 0, nil
+	}, func() { _, _ = <-last, <-free }
 }
 
 // stallable is a disk image, served through FUSE so that its reads can be held up.

@@ -81,11 +81,14 @@ var kernelFaults = []fault{
 	{"unchecked limits", "systemctl start strake-chunkd", func(m *fake) {
 		m.put("/etc/systemd/system/multi-user.target.wants/strake-chunkd.service", "")
 	}},
-	{"warning io-uring", "falls back to Linux AIO", func(m *fake) { m.refuse("io_uring") }},
+	{"warning io-uring", "falls back to io_uring", func(m *fake) { m.refuse("aio") }},
 	{"warning io-uring", "blocks a thread", func(m *fake) { m.refuse("io_uring aio") }},
 	{"problem io-uring", "will not start", func(m *fake) { m.refuse("io_uring"); m.Services[1].Engine = "io_uring" }},
 	{"problem io-uring", "auto", func(m *fake) { m.refuse("aio"); m.Services[1].Engine = "aio" }},
-	{"warning io-uring", "only for root", func(m *fake) { m.put("/proc/sys/kernel/io_uring_disabled", "1") }},
+	{"warning io-uring", "only for root", func(m *fake) {
+		m.put("/proc/sys/kernel/io_uring_disabled", "1")
+		m.Services[1].Engine = "io_uring"
+	}},
 	{"problem modules", "lacks nvmet_tcp", func(m *fake) { m.put(modules+"/modules.dep", "kernel/nbd.ko:") }},
 	{"warning modules", "lacks ublk_drv or nbd", func(m *fake) { m.asNode(); m.put(modules+"/modules.dep", "") }},
 	{"warning modules", "/dev/fuse", func(m *fake) { m.asNode(); m.remove("/dev/fuse") }},

@@ -74,25 +74,27 @@ func (e *Exam) checkEngine(_ context.Context, f *findings) {
 	if len(servers) == 0 {
 		return
 	}
-	err, engine := e.TryEngine(vfs.EngineUring), vfs.EngineKind(servers[0].Engine)
-	switch {
-	case engine == vfs.EngineAIO || engine == vfs.EngineThreads:
-		if err := e.TryEngine(engine); err != nil {
-			f.add(Problem, "%v", err).fix("set io-engine to auto")
-		} else {
-			f.add(OK, "io-engine is set to %s, which works", engine)
-		}
-	case err == nil && e.read("/proc/sys/kernel/io_uring_disabled") == "1":
+	engine := vfs.EngineKind(servers[0].Engine)
+	auto := engine == "" || engine == vfs.EngineAuto
+	if auto {
+		engine = vfs.EngineAIO
+	}
+	switch err := e.TryEngine(engine); {
+	case err == nil && auto:
+		f.add(OK, "Linux AIO works")
+	case err == nil && engine == vfs.EngineUring && e.read("/proc/sys/kernel/io_uring_disabled") == "1":
 		f.add(Warning, "io_uring is allowed only for root and the group in kernel.io_uring_group").
 			fix("add the user strake to that group, or: sysctl -w kernel.io_uring_disabled=0")
 	case err == nil:
-		f.add(OK, "io_uring works")
+		f.add(OK, "io-engine is set to %s, which works", engine)
 	case engine == vfs.EngineUring:
 		f.add(Problem, "the chunk server will not start: %v", err).fix("set io-engine to auto, or allow io_uring: " + allow)
-	case e.TryEngine(vfs.EngineAIO) == nil:
-		f.add(Warning, "the chunk server falls back to Linux AIO: %v", err).fix(allow)
+	case !auto:
+		f.add(Problem, "%v", err).fix("set io-engine to auto")
+	case e.TryEngine(vfs.EngineUring) == nil:
+		f.add(Warning, "the chunk server falls back to io_uring, which makes small reads slower: %v", err).fix("raise fs.aio-max-nr")
 	default:
-		f.add(Warning, "neither io_uring nor Linux AIO works, so each read blocks a thread: %v", err).fix("%s; for AIO, raise fs.aio-max-nr", allow)
+		f.add(Warning, "neither Linux AIO nor io_uring works, so each read blocks a thread: %v", err).fix("raise fs.aio-max-nr, or allow io_uring: " + allow)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"runtime"
+	"sync/atomic"
 	"syscall"
 	"unsafe"
 
@@ -38,10 +39,21 @@ const (
 	aioRaiseEvent = 1 // IOCB_FLAG_RESFD
 )
 
+// aioRing is the kernel's struct aio_ring, which is followed by size ioEvents. The kernel maps it at
+// the address that identifies a context.
+type aioRing struct {
+	_, size                            uint32
+	head, tail                         atomic.Uint32
+	magic, _, incompatible, headerSize uint32
+}
+
+const aioRingMagic = 0xa10a10a1
+
 // aioContext is a Linux AIO context. Completions raise an event that Go's poller watches, so
 // waiting for them holds no thread.
 type aioContext struct {
 	id     uintptr
+	ring   *aioRing
 	event  event
 	poller syscall.RawConn // of event, which it keeps open
 }
@@ -55,10 +67,14 @@ func newAIOContext(depth int) (*aioContext, error) {
 	if c.poller, err = file.SyscallConn(); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, uintptr(depth), uintptr(unsafe.Pointer(&c.id)), 0); errno != 0 {
+	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, uintptr(depth), uintptr(unsafe.Pointer(&c.ring)), 0); errno != 0 {
 		return nil, errors.Join(os.NewSyscallError("io_setup", errno), file.Close())
 	}
+	c.id = uintptr(unsafe.Pointer(c.ring))
 	runtime.AddCleanup(c, func(id uintptr) { unix.Syscall(unix.SYS_IO_DESTROY, id, 0, 0) }, c.id)
+	if r := c.ring; r.magic != aioRingMagic || r.incompatible != 0 || uintptr(r.headerSize) != unsafe.Sizeof(*r) {
+		return nil, errors.New("the kernel's AIO ring has an unknown layout")
+	}
 	return c, nil
 }
 
@@ -81,13 +97,18 @@ func (c *aioContext) submit(blocks ...*iocb) (int, syscall.Errno) {
 	return int(n), 0
 }
 
-// collect returns the completions that are ready, in room. It does not wait.
+// ready reports whether there are completions to collect.
+func (c *aioContext) ready() bool { return c.ring.head.Load() != c.ring.tail.Load() }
+
+// collect returns the completions that are ready, in room. It makes no system call. Only one
+// goroutine collects at a time.
 func (c *aioContext) collect(room []ioEvent) []ioEvent {
-	var now unix.Timespec
-	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, c.id, 0, uintptr(len(room)), uintptr(unsafe.Pointer(&room[0])), uintptr(unsafe.Pointer(&now)), 0)
-	if errno != 0 {
-		return room[:0]
+	events := unsafe.Slice((*ioEvent)(unsafe.Add(unsafe.Pointer(c.ring), c.ring.headerSize)), c.ring.size)
+	n, head, tail := 0, c.ring.head.Load(), c.ring.tail.Load()
+	for ; head != tail && n < len(room); n, head = n+1, (head+1)%c.ring.size {
+		room[n] = events[head]
 	}
+	c.ring.head.Store(head)
 	return room[:n]
 }
 
@@ -100,10 +121,20 @@ func (c *aioContext) await(ready func(fd uintptr) bool) {
 
 // aio is the backend for Linux AIO.
 type aio struct {
-	context  *aioContext
-	blocks   [Depth]iocb
-	pointers [Depth]*iocb
-	events   [Depth]ioEvent
+	context     *aioContext
+	blocks      [Depth]iocb
+	pointers    [Depth]*iocb
+	inline      [maxInline]*iocb
+	events      [Depth]ioEvent
+	interrupted atomic.Bool
+	woken       func(fd uintptr) bool // bound once
+}
+
+// AIOAllowed reports whether the kernel has Linux AIO and no policy forbids it. It takes none of fs.aio-max-nr.
+func AIOAllowed() bool {
+	var id uintptr
+	_, _, errno := unix.Syscall(unix.SYS_IO_SETUP, 0, uintptr(unsafe.Pointer(&id)), 0)
+	return errno == unix.EINVAL // a context needs at least one event
 }
 
 // NewAIO returns a Queue that uses Linux AIO.
@@ -112,15 +143,33 @@ func NewAIO() (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newQueue(&aio{context: c}, false), nil
+	a := &aio{context: c}
+	// The event needs no reset: the poller is edge-triggered.
+	a.woken = func(uintptr) bool { return a.interrupted.Swap(false) || c.ready() }
+	return newQueue(a, false), nil
+}
+
+// describe fills the control blocks of slots, and lists them in pointers. A read must not wait for
+// the lock of a file that is being written, because the reads of other files would wait with it.
+func (a *aio) describe(pointers []*iocb, ops *[Depth]*Op, slots []slot) []*iocb {
+	for i, s := range slots {
+		if a.blocks[s] = a.context.describe(ops[s], uint64(s)); !ops[s].Write {
+			a.blocks[s].flags = unix.RWF_NOWAIT
+		}
+		pointers[i] = &a.blocks[s]
+	}
+	return pointers[:len(slots)]
 }
 
 func (a *aio) submit(ops *[Depth]*Op, slots []slot) (int, syscall.Errno) {
-	for i, s := range slots {
-		a.blocks[s] = a.context.describe(ops[s], uint64(s))
-		a.pointers[i] = &a.blocks[s]
-	}
-	return a.context.submit(a.pointers[:len(slots)]...)
+	return a.context.submit(a.describe(a.pointers[:], ops, slots)...)
+}
+
+func (a *aio) prepareInline(ops *[Depth]*Op, slots []slot) { a.describe(a.inline[:], ops, slots) }
+
+func (a *aio) submitInline(n int) int {
+	n, _ = a.context.submit(a.inline[:n]...)
+	return n
 }
 
 func (a *aio) reap(list []completion) []completion {
@@ -130,5 +179,9 @@ func (a *aio) reap(list []completion) []completion {
 	return list
 }
 
-func (a *aio) wait()      { a.context.await(func(fd uintptr) bool { return event(fd).reset() }) }
-func (a *aio) interrupt() { a.context.event.raise() }
+func (a *aio) wait() { a.context.await(a.woken) }
+
+func (a *aio) interrupt() {
+	a.interrupted.Store(true)
+	a.context.event.raise()
+}

@@ -10,7 +10,8 @@
 //	    io_submit are such calls even with RWF_NOWAIT, because the file system may have to read
 //	    an extent tree first. A hidden wait would stop every goroutine at the next garbage
 //	    collection.
-//	I3  Queue.Submit never waits for a device, so a stalled drive holds up only its own Queue.
-//	I4  An idle Queue or Waiter has no goroutine. The garbage collector releases its kernel
-//	    resources.
+//	I3  Queue.Submit never waits for a device, so a stalled drive holds up only its own Queue. A
+//	    caller of Queue.SubmitInline that does wait is replaced by a new goroutine.
+//	I4  A Queue or Waiter that stays idle has no goroutine. The garbage collector releases its
+//	    kernel resources.
 package kio

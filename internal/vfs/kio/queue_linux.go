@@ -17,9 +17,9 @@ type Op struct {
 	Write bool
 	Buf   []byte
 	Off   int64
-	// Done gets the kernel's result, which may be a short count. It runs on the Queue's
-	// goroutine and must not block. It may return work that does, which is started once the
-	// whole batch of completions is done.
+	// Done gets the kernel's result, which may be a short count, or EAGAIN for a read that would
+	// wait for a lock. It runs on the Queue's goroutine and must not block. It may return more work,
+	// which runs once the whole batch of completions is done, and must not block either.
 	Done func(n int, errno syscall.Errno) (then func())
 }
 
@@ -44,8 +44,8 @@ type backend interface {
 	interrupt()
 }
 
-// Queue submits operations in batches and completes them. One goroutine does both, and runs only
-// while there is work. Safe for concurrent use.
+// Queue submits operations in batches and completes them. One goroutine does both, except for what
+// SubmitInline submits, and runs only while there is work. Safe for concurrent use.
 type Queue struct {
 	backend backend
 	// pinned keeps the goroutine on its thread. io_uring delivers a completion through the thread
@@ -57,11 +57,12 @@ type Queue struct {
 	mu       sync.Mutex // guards the fields up to the blank line
 	pending  []*Op
 	running  bool
-	sleeping bool // the goroutine is in backend.wait
+	sleeping bool       // the goroutine is in backend.wait
+	ops      [Depth]*Op // whoever has taken a slot may read its entry without mu
+	free     []slot
+	inline   inline
 
 	// These belong to the goroutine.
-	ops   [Depth]*Op
-	free  []slot
 	batch []slot
 	done  []completion
 	then  []func() // what the Done calls have returned
@@ -70,6 +71,7 @@ type Queue struct {
 func newQueue(b backend, pinned bool) *Queue {
 	q := &Queue{backend: b, pinned: pinned}
 	q.loop = q.run
+	q.inline.backend, _ = b.(inlineBackend)
 	for i := range slot(Depth) {
 		q.free = append(q.free, i)
 	}
@@ -96,28 +98,33 @@ func (q *Queue) Submit(ops ...*Op) {
 	}
 }
 
-// run serves the Queue until it is idle. The goroutine then goes on with the work that the last
-// completion returned, which at low load saves waking another thread for every operation.
+// run serves the Queue until it is idle. It does the work that the last completion of a batch returned
+// itself, which saves waking another thread, but first submits what the completions have queued.
 func (q *Queue) run() {
-	if then := q.serve(); then != nil {
-		then()
-	}
-}
-
-func (q *Queue) serve() (last func()) {
 	if q.pinned {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 	}
-	for q.takeBatch() {
+	var last func()
+	for more := true; more; {
+		if more = q.takeBatch(); more {
+			q.submitBatch()
+		}
 		if last != nil {
-			go last()
+			last()
 		}
-		q.submitBatch()
-		reaped := q.reap()
-		if last = q.startAllButLast(); last == nil && !reaped && q.maySleep() {
-			q.backend.wait()
+		if more {
+			last = q.completeOrWait()
 		}
+	}
+}
+
+// completeOrWait completes what is ready, and returns one piece of the resulting work. If nothing is
+// ready, it waits.
+func (q *Queue) completeOrWait() (last func()) {
+	reaped := q.reap()
+	if last = q.startAllButLast(); last == nil && !reaped && q.maySleep() {
+		q.backend.wait()
 	}
 	return last
 }
@@ -135,21 +142,37 @@ func (q *Queue) startAllButLast() (last func()) {
 	return last
 }
 
-// takeBatch gives free slots to pending operations. It returns false when the Queue is idle.
+// takeBatch gives free slots to pending operations. It returns false when the goroutine must end.
 func (q *Queue) takeBatch() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := min(len(q.pending), len(q.free))
-	q.batch = append(q.batch[:0], q.free[len(q.free)-n:]...)
-	q.free = q.free[:len(q.free)-n]
-	for i, s := range q.batch {
-		q.ops[s] = q.pending[i]
-	}
+	q.batch = q.takeSlots(q.batch[:0], q.pending[:n])
 	left := copy(q.pending, q.pending[n:])
 	clear(q.pending[left:])
 	q.pending = q.pending[:left]
-	q.running, q.sleeping = len(q.free) < Depth, false
+	q.running, q.sleeping = q.needed(), false
 	return q.running
+}
+
+// needed reports whether there are or may soon be completions. mu is held.
+func (q *Queue) needed() bool { return len(q.free) < Depth || q.inline.watched }
+
+// takeSlots puts ops into free slots, which it appends to list. mu is held.
+func (q *Queue) takeSlots(list []slot, ops []*Op) []slot {
+	rest := len(q.free) - len(ops)
+	for i, s := range q.free[rest:] {
+		q.ops[s], list = ops[i], append(list, s)
+	}
+	q.free = q.free[:rest]
+	return list
+}
+
+// freeSlot empties a slot, and returns its operation. mu is held.
+func (q *Queue) freeSlot(s slot) *Op {
+	op := q.ops[s]
+	q.ops[s], q.free = nil, append(q.free, s)
+	return op
 }
 
 func (q *Queue) submitBatch() {
@@ -173,8 +196,9 @@ func (q *Queue) reap() bool {
 }
 
 func (q *Queue) complete(c completion) {
-	op := q.ops[c.slot]
-	q.ops[c.slot], q.free = nil, append(q.free, c.slot)
+	q.mu.Lock()
+	op := q.freeSlot(c.slot)
+	q.mu.Unlock()
 	q.load.Add(-1)
 	if then := op.Done(max(c.result, 0), syscall.Errno(max(-c.result, 0))); then != nil {
 		q.then = append(q.then, then)
@@ -186,6 +210,6 @@ func (q *Queue) complete(c completion) {
 func (q *Queue) maySleep() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.sleeping = len(q.free) < Depth && (len(q.pending) == 0 || len(q.free) == 0)
+	q.sleeping = q.needed() && (len(q.pending) == 0 || len(q.free) == 0)
 	return q.sleeping
 }

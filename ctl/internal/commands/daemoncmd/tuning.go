@@ -22,7 +22,7 @@ func addTuningFlags(f *pflag.FlagSet, cfg *chunkd.Config) {
 	f.IntVar(&t.QueueDepth, "queue-depth", 0, "maximum I/Os in flight at each device (default 0: the drive's queue length, from 64 to 512)")
 	f.IntVar(&cfg.OpenFiles, "open-files", 0, "file descriptors to use for devices and connections (default 0: the process's limit)")
 	t.Engine = string(vfs.EngineAuto)
-	f.Var((*engineName)(&t.Engine), "io-engine", "kernel interface for device reads: io_uring, aio, threads, or auto for the first of these that works")
+	f.Var((*engineName)(&t.Engine), "io-engine", "kernel interface for device reads: aio, io_uring, threads, or auto for the first of these that works")
 }
 
 // engineName is Tuning.Engine as a flag.

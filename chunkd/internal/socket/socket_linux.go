@@ -33,6 +33,7 @@ type Socket struct {
 	readFn   func(fd uintptr) bool // made once, so that a call allocates nothing
 	writeFn  func(fd uintptr) bool
 	writevFn func(fd uintptr) bool
+	onceFn   func(fd uintptr) bool
 }
 
 // moved is what became of a call.
@@ -54,6 +55,7 @@ func New(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *Socket {
 		s.raw, _ = c.SyscallConn()
 	}
 	s.readFn, s.writeFn, s.writevFn = s.tryRead, s.tryWrite, s.tryWritev
+	s.onceFn = func(fd uintptr) bool { s.tryWritev(fd); return true }
 	return s
 }
 
@@ -128,14 +130,30 @@ func (s *Socket) Writev(pieces net.Buffers) error {
 		_, err := pieces.WriteTo(s.nc)
 		return err
 	}
-	s.pieces, s.vector, s.written = pieces, vectors.Get().(*vector), moved{}
-	err := s.raw.Write(s.writevFn)
-	vectors.Put(s.vector)
-	s.pieces, s.vector = nil, nil
-	if err != nil {
+	if _, err := s.writev(pieces, s.writevFn); err != nil {
 		return err
 	}
 	return s.written.err
+}
+
+// CanTry reports whether TryWritev can write anything.
+func (s *Socket) CanTry() bool { return s.raw != nil }
+
+// TryWritev writes as much as the socket takes without waiting, and returns the rest of pieces. It
+// reports no error, because writing the rest does.
+func (s *Socket) TryWritev(pieces net.Buffers) net.Buffers {
+	if s.CanTry() {
+		pieces, _ = s.writev(pieces, s.onceFn)
+	}
+	return pieces
+}
+
+func (s *Socket) writev(pieces net.Buffers, step func(fd uintptr) bool) (rest net.Buffers, err error) {
+	s.pieces, s.vector, s.written = pieces, vectors.Get().(*vector), moved{}
+	err = s.raw.Write(step)
+	vectors.Put(s.vector)
+	rest, s.pieces, s.vector = s.pieces, nil, nil
+	return rest, err
 }
 
 func (s *Socket) tryWritev(fd uintptr) bool {
