@@ -204,7 +204,7 @@ func BenchmarkTrain(b *testing.B) {
 	for _, model := range []string{"unet3d", "retinanet"} {
 		for _, limit := range []int64{0, 200, 100, 50} {
 			b.Run(fmt.Sprintf("%s/limit-%d", model, limit), func(b *testing.B) {
-				succeed(b, InTemporaryCell(b.Context(), Options{Binary: binary, Chunkds: 6, Dir: b.TempDir()}, func(cell train.Cell) error {
+				succeed(b, InTemporaryCell(b.Context(), Options{Binary: binary, Chunkds: 6, Dir: b.TempDir(), Seconds: *qosSeconds, Repeat: 1, Clients: 1, Metas: 1, Size: cases.GiB}, func(cell train.Cell) error {
 					trainIn(b, cell, model, limit)
 					return nil
 				}))
