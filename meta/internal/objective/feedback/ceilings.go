@@ -13,8 +13,11 @@ const (
 	minCeiling         = 4 << 20
 	deepest            = 32
 	deepestUnconfirmed = 4
-	// A large cut goes on to the next class unless it has reached 1/significant of the work.
+	// A large cut goes on to the next class unless it has reached 1/significant of the work, as that was before slowing.
 	significant = 8
+	// lagTime is how long a class may stay above a new ceiling before the next class is slowed too. A reservation
+	// can keep it there for good.
+	lagTime = 2 * time.Second
 )
 
 // Ceiling bounds the work a second of each tenant of a class, on each device.
@@ -28,9 +31,10 @@ type Ceiling struct {
 // class is a class that may be slowed.
 type class struct {
 	Ceiling
-	load  Load          // on the servers involved
-	peak  int64         // load.Busiest, decaying, so that a pause is not taken for the rate
-	bound time.Duration // when it last waited for its ceiling
+	load    Load          // on the servers involved
+	peak    int64         // load.Busiest, decaying, so that a pause is not taken for the rate
+	bound   time.Duration // when it last waited for its ceiling
+	lowered time.Duration // when its ceiling was last cut
 }
 
 func (cl *class) release() { cl.Ceiling = Ceiling{Class: cl.Class} }
@@ -99,6 +103,9 @@ func (c *Controller) cut(now time.Duration, factor float64, large bool) {
 	}
 	for _, cl := range c.lower {
 		if cl.load.Work == 0 || cl.level() <= c.floor(cl) {
+			if cl.Work > 0 && cl.load.Busiest > cl.Work*3/2 && now-cl.lowered < lagTime {
+				return // its last cut has yet to take effect
+			}
 			continue
 		}
 		if cl.Work == 0 && !engaged {
@@ -107,11 +114,11 @@ func (c *Controller) cut(now time.Duration, factor float64, large bool) {
 		if cl.Work == 0 || large {
 			c.debt = 0
 		}
-		cl.Work, cl.bound = max(c.floor(cl), int64(float64(cl.level())*factor)), now
+		cl.Work, cl.bound, cl.lowered = max(c.floor(cl), int64(float64(cl.level())*factor)), now, now
 		if large {
 			c.settled = now + settleTime
 		}
-		if reached += cl.load.Work; !large || reached*significant >= total {
+		if reached += max(cl.load.Work, cl.Before); !large || reached*significant >= total {
 			return
 		}
 	}

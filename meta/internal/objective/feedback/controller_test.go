@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -233,4 +234,28 @@ func TestTrainingIsNotSlowedBetweenCheckpointsWhileTheObjectiveIsKept(t *testing
 		c.wanted[low] = 0
 		c.want("the rate", c.run(30 * time.Second).mean[high], 0.98*full, full+1)
 	})
+}
+
+// Writes that were admitted before a cut go on delaying reads for a while, and a byte of them does more harm than a byte read.
+func TestTrainingIsNotSlowedForACheckpointThatHasNotSlowedDownYet(t *testing.T) {
+	for _, lag := range []int{1, 3, 5} { // reports
+		c, now := New(0, []layout.Class{low, high}), time.Duration(0)
+		writes := slices.Repeat([]int64{90 * mib}, lag)
+		for step := range 100 {
+			now += qos.ReportInterval
+			n, written := Count{Requests: 50}, writes[step]
+			if written > 8*mib {
+				n.Late = 6
+			}
+			loads := map[layout.Class]Load{low: {written, written, step >= lag}, high: {250 * mib, 250 * mib, false}}
+			allowed := int64(90 * mib)
+			for _, ceiling := range c.Report(now, Report{Counts: []Count{n}, Loads: loads}) {
+				if ceiling.Class == high {
+					t.Fatalf("lag %d: training was slowed after %v, with checkpoints at %d MiB/s", lag, now, written/mib)
+				}
+				allowed = min(allowed, ceiling.Work)
+			}
+			writes = append(writes, allowed)
+		}
+	}
 }
