@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"strake/chunkd/internal/access"
@@ -39,7 +40,9 @@ type conn struct {
 	starting []*request      // reads that are prepared, see startReads
 	tickets  []*sched.Ticket // scratch space for startReads, as is ios
 	ios      []*vfs.Read
-	replace  func() // goes on with serve on another goroutine, see startReadsInline
+	// replace goes on with serve on another goroutine: see startReadsInline. It is nil for a stream in memory.
+	// That may run on fake time, which stands still while an engine waits in the kernel for inline reads.
+	replace func()
 
 	// writing is held across socket writes, so that frames from different goroutines do not interleave. If the
 	// peer stops reading, the write deadline bounds how long it is held.
@@ -53,7 +56,9 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c.in = input{nc: nc, sock: c.sock, pool: &s.pool, copied: &s.Counters.CopiedBytes, idle: s.limits.Idle, received: time.Now()}
 	c.out = batch{pool: &s.pool, memory: s.memory}
 	c.reads.conn, c.reads.start, c.reads.write = c, c.reads.startReplies, c.reads.writeReplies
-	c.replace = c.resume
+	if _, ok := network.Raw(nc).(syscall.Conn); ok {
+		c.replace = c.resume
+	}
 	return c
 }
 
@@ -78,7 +83,7 @@ func (c *conn) resume() {
 
 func (c *conn) answerRequests() error {
 	for {
-		if len(c.starting) > 0 && c.out.bytes == 0 && !c.in.complete() && !c.startReadsInline() {
+		if c.replace != nil && len(c.starting) > 0 && c.out.bytes == 0 && !c.in.complete() && !c.startReadsInline() {
 			return errReplaced
 		}
 		if !c.in.complete() || c.out.full() {
