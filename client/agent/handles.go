@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -125,13 +124,10 @@ func (v *volume) describe(number uint32) wire.Handle {
 	return h
 }
 
-// newVolume wraps an open volume. The ID of a snapshot names its last write, so two
-// snapshots have the same ID only if they have the same content.
+// newVolume wraps an open volume.
 func (c *session) newVolume(vol *client.Volume, writable bool) *volume {
-	at := vol.Position()
-	v := &volume{Volume: vol, reader: vol, writable: writable, id: fmt.Sprintf("%s-%d", c.cell.ID(), at.Volume)}
+	v := &volume{Volume: vol, reader: vol, writable: writable, id: idOf(c.cell, vol)}
 	if isSnapshot(vol.Name()) {
-		v.id += fmt.Sprintf("-%d-%d", at.Seq, vol.Size())
 		v.reader = c.server.cache.wrap(c.cell.Tenant(), vol, v.id)
 	}
 	return v

@@ -110,7 +110,8 @@ func (c *session) hello(ctx context.Context, r *request) error {
 	c.cell = c.cell.ForJob(p.Job, "")
 	c.class, c.job = p.Class, c.server.jobs.join(p.Job)
 	return r.setResult(wire.Welcome{Version: wire.Version, Release: cfg.Release, Cell: cfg.Client.Addresses, CellID: c.cell.ID(),
-		PID: os.Getpid(), Cache: c.server.cache.enabled(), Private: cfg.IdleTimeout > 0})
+		PID: os.Getpid(), Cache: c.server.cache.enabled(), Private: cfg.IdleTimeout > 0,
+		Optional: cfg.CacheDir == "" && !c.server.metered.Load()})
 }
 
 type nameParams struct {

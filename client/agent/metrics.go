@@ -12,6 +12,7 @@ import (
 // Collectors returns the agent's Prometheus metrics, and the storage latencies of its
 // connection to the cell. docs/metrics.md lists them.
 func (s *Server) Collectors() []prometheus.Collector {
+	s.metered.Store(true)
 	return []prometheus.Collector{collector{s}, metrics.NewCollector(s.cfg.Client.Meter)}
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"strake/client"
@@ -67,6 +68,7 @@ type Server struct {
 	quotas   quotas
 	jobs     jobs
 	datasets datasets
+	metered  atomic.Bool // somebody reads its metrics
 
 	socketTenants socketTenants
 
@@ -85,6 +87,7 @@ type Server struct {
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, log: cmp.Or(cfg.Client.Logger, slog.New(slog.DiscardHandler)), methods: allMethods(),
 		idle: make(chan struct{}), sessions: map[*session]struct{}{}}
+	s.metered.Store(cfg.Client.Meter != nil || cfg.Client.Trace != nil)
 	s.cfg.Client.Meter, s.cfg.Client.SharedBuffers = cmp.Or(cfg.Client.Meter, &client.Meter{}), true
 	s.cfg.Client.WaitForServers = true // each request has its own deadline
 	var err error

@@ -27,7 +27,7 @@ type Shared struct {
 	options Options
 	open    wire.Open
 	size    int64
-	cached  bool
+	agent   wire.Welcome
 	reads   chan struct{} // one element for each read in progress
 	idle    chan *lane
 	lanes   atomic.Int32 // idle or in use
@@ -57,7 +57,7 @@ func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 		return nil, err
 	}
 	s.size, s.open.ExpectID = l.handle.Size, l.handle.ID
-	s.cached = l.conn.Agent.Cache
+	s.agent = l.conn.Agent
 	s.idle <- l
 	return s, nil
 }
@@ -88,7 +88,7 @@ func (s *Shared) dial(ctx context.Context) (*Conn, error) {
 func (s *Shared) Size() int64 { return s.size }
 
 // Cached reports whether the agent has a node cache. Without one, reading directly is faster.
-func (s *Shared) Cached() bool { return s.cached }
+func (s *Shared) Cached() bool { return s.agent.Cache }
 
 // ReadBatch is like client.Volume.ReadBatch.
 func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) (err error) {

@@ -67,6 +67,8 @@ type Welcome struct {
 	Cache   bool   `json:"cache"`
 	// Private says that a library started the agent, which may end with that library's program.
 	Private bool `json:"private,omitempty"`
+	// Optional says that the agent has no cache and exports no metrics, so nothing is lost by reading around it.
+	Optional bool `json:"optional,omitempty"`
 }
 
 // Open holds the parameters of the open method.

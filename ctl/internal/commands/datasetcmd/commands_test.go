@@ -245,3 +245,48 @@ func TestMountRunsInTheBackgroundUntilUnmounted(t *testing.T) {
 		}
 	}
 }
+
+func TestAMountReadsAroundAnAgentOnlyIfNothingIsLost(t *testing.T) {
+	needFUSE(t)
+	setUp(t, nil)
+	shell(t, makeSource+`strake dataset import other/ds@v1 src/train`)
+	for name, c := range map[string]struct {
+		config  agent.Config
+		metrics bool
+		tenant  string // of the socket
+		flags   string
+		direct  bool
+	}{
+		"plain":          {direct: true},
+		"cache":          {config: agent.Config{CacheDir: t.TempDir(), CacheBytes: 8 << 20}},
+		"metrics":        {metrics: true},
+		"another tenant": {tenant: "other"},
+		"no rights":      {flags: "--credentials /nonexistent"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, want := filepath.Join(os.Getenv("TMPDIR"), strings.Fields(name)[0]), "src"
+			must(t, os.MkdirAll(filepath.Join(dir, c.tenant), 0o700))
+			c.config.Client.Addresses, c.config.Socket = os.Getenv("STRAKE_CELL"), dir+"/agent.sock"
+			if c.tenant != "" {
+				c.config.TenantSockets, want = dir, "src/train"
+			}
+			node, err := agent.Start(t.Context(), c.config)
+			must(t, err)
+			defer node.Close()
+			if c.metrics {
+				node.Collectors()
+			}
+			t.Setenv("STRAKE_AGENT", filepath.Join(dir, c.tenant, "agent.sock"))
+			var m mounted
+			must(t, json.Unmarshal([]byte(shell(t, "strake mount ds@v1 mnt -o json "+c.flags)), &m))
+			defer exec.Command("fusermount3", "-uz", m.Dir).Run()
+			if !m.Agent || m.Direct != c.direct {
+				t.Fatalf("%+v", m)
+			}
+			if c.direct {
+				must(t, node.Close())
+			}
+			shell(t, "diff -r mnt "+want)
+		})
+	}
+}

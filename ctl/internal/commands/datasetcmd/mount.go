@@ -28,7 +28,8 @@ works. DIR is created if it does not exist. "umount DIR" ends the mount; without
 "fusermount3 -u DIR" does. It needs /dev/fuse, and root or fusermount3.
 
 If an agent for the cell is running, the mount reads through it and shares the node cache.
-Otherwise, or if that is some program's private agent, it reads from the cell directly.
+It reads from the cell directly if there is none, if that is some program's private agent,
+or if the agent has neither a cache nor metrics and the user's own rights are enough.
 During an outage reads wait, unless --io-timeout is given.`
 
 type mountOptions struct {
@@ -46,9 +47,11 @@ type mounted struct {
 	Path  string `json:"path,omitempty"` // the directory of the dataset that is mounted
 	Dir   string `json:"dir"`
 	Files int64  `json:"files"`
-	Agent bool   `json:"agent"` // it reads through an agent
-	PID   int    `json:"pid"`
-	Log   string `json:"log,omitempty"`
+	Agent bool   `json:"agent"` // it uses an agent
+	// Direct says that the data comes straight from the cell. With an agent too, that gets only the stall reports.
+	Direct bool   `json:"direct"`
+	PID    int    `json:"pid"`
+	Log    string `json:"log,omitempty"`
 }
 
 func (a *app) mountCommand() *cobra.Command {
@@ -108,13 +111,13 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		opened = context.AfterFunc(opening, cancel)
 	}
 	serving := false
-	err := a.openForMount(opening, session, o, func(d *dataset.Dataset, from source) error {
+	err := a.openForMount(opening, session, o, func(d *dataset.Dataset, from source, direct bool) error {
 		_, viaAgent := from.(*agent.Shared)
 		top, err := d.Resolve(opening, o.root)
 		if serving = err == nil && opened(); !serving {
 			return cmp.Or(err, opening.Err())
 		}
-		return a.serve(ctx, d, from, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, PID: os.Getpid()})
+		return a.serve(ctx, d, from, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, Direct: direct, PID: os.Getpid()})
 	})
 	if !serving && opening.Err() == context.DeadlineExceeded {
 		return errs.As(err, errs.Deadline, "mount %s: timed out after %v", o.name, o.timeout)
@@ -127,7 +130,7 @@ type source interface{ ReportStall(time.Duration) }
 
 // openForMount opens the dataset through an agent if there is one, and runs f. ctx bounds the
 // opening through an agent, and session a direct connection.
-func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(*dataset.Dataset, source) error) error {
+func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(_ *dataset.Dataset, _ source, direct bool) error) error {
 	if !o.direct && !a.Tracing() { // only its own client can be traced
 		volume, _, _ := strings.Cut(o.name, "@")
 		if err := a.FindCell(ctx, volume); err != nil {
@@ -137,19 +140,48 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(
 			SkipPrivate: true, WaitForAgent: true, Logger: a.Logger().With("dataset", o.name)}
 		switch shared, err := agent.OpenShared(ctx, a.NameForAgent(o.name), options); {
 		case err == nil: // the process ends with the mount, which closes the connections
+			if d, cell := a.aroundAgent(ctx, shared, o.name); d != nil {
+				defer a.Release(session, cell.Close)
+				return f(d, shared, true)
+			}
 			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
 			if err != nil {
 				return err
 			}
-			return f(d, shared)
+			return f(d, shared, false)
 		case !errors.Is(err, agent.ErrNoAgent):
 			return err
 		}
 	}
 	a.WaitForServers = true
 	return a.withDataset(session, o.name, o.class, func(_ context.Context, cell *client.Cell, d *dataset.Dataset) error {
-		return f(d, cell)
+		return f(d, cell, true)
 	})
+}
+
+// directTimeout is how long a mount tries to do without its agent. The cell may be out of its reach, as in a container.
+const directTimeout = 2 * time.Second
+
+// aroundAgent opens the agent's dataset directly. It returns nil if the reads must go through the agent.
+func (a *app) aroundAgent(ctx context.Context, shared *agent.Shared, name string) (*dataset.Dataset, *client.Cell) {
+	timeout := directTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	cfg := a.ClientConfig()
+	cfg.Waiting, cfg.WaitForServers = a.Waiting, true
+	cell, vol, err := shared.OpenDirect(ctx, cfg)
+	if err != nil {
+		return nil, nil
+	}
+	d, err := dataset.Open(ctx, vol, dataset.Options{Name: name, CacheBytes: indexCacheBytes})
+	if err != nil {
+		_ = cell.Close() // it has written nothing
+		return nil, nil
+	}
+	return d, cell
 }
 
 // serve mounts d, and returns when it is unmounted or a signal arrives.
