@@ -29,7 +29,7 @@ type device struct {
 	Device
 	sources  sourceStore                 // Store, if it implements sourceStore
 	hit      func(sched.Tag) sched.State // like Sched.State; a QoS also counts a cache hit
-	engine   func() *vfs.Engine
+	engine   func() readEngine
 	plug     plug
 	lookups  lookups
 	writes   latencyEstimate // decides whether appends run inline or in the lane
@@ -40,7 +40,7 @@ type device struct {
 
 func newDevice(d Device, y *yield.Yielder) *device {
 	sources, _ := d.Store.(sourceStore)
-	engine := sync.OnceValue(func() *vfs.Engine {
+	engine := sync.OnceValue(func() readEngine {
 		if d.Engine == nil {
 			d.Engine, _ = vfs.NewEngine(vfs.EngineAuto) // this kind never fails
 		}

@@ -99,6 +99,12 @@ func (s *reads) stop() {
 	}
 }
 
+// readEngine is a vfs.Engine.
+type readEngine interface {
+	Submit(reads ...*vfs.Read)
+	SubmitInline(replace func(), reads ...*vfs.Read) (kept bool)
+}
+
 // startReads submits the reads in c.starting, with one scheduler call and one engine call per device.
 func (c *conn) startReads() { c.submitReads(c.dispatchReads()) }
 

@@ -36,7 +36,7 @@ func TestEveryEngineAndTheCacheReturnWhatWasWritten(t *testing.T) {
 			}
 			s := openStoreWith(t, onDisk(t), cached())
 			data, c := sealedShard(t, s, ref(9, 0), 3), start(t, Limits{ConnRequests: 16}, s)
-			c.devices.all[0].engine = func() *vfs.Engine { return engine }
+			c.devices.all[0].engine = func() readEngine { return engine }
 			p, random := c.connect(t), rand.New(rand.NewPCG(1, 2))
 			var burst []byte
 			wants := map[uint64][]byte{}
@@ -110,6 +110,63 @@ func TestAStalledDriveHoldsUpOnlyItsOwnReads(t *testing.T) {
 		if rep, _, _ := p.receive(); rep.Status != errs.OK {
 			t.Errorf("after the stall: %v", rep.Status)
 		}
+	}
+}
+
+// stallingEngine holds its first inline submission until resume is closed, and replaces the caller meanwhile.
+type stallingEngine struct {
+	readEngine
+	stalled, resume chan struct{}
+}
+
+func (e *stallingEngine) SubmitInline(replace func(), reads ...*vfs.Read) bool {
+	select {
+	case <-e.stalled:
+		return e.readEngine.SubmitInline(replace, reads...)
+	default:
+	}
+	close(e.stalled)
+	go replace()
+	<-e.resume
+	e.Submit(reads...)
+	return false
+}
+
+func TestAConnectionGoesOnWhileItsGoroutineWaitsForADrive(t *testing.T) {
+	s := openStore(t, onDisk(t))
+	data := sealedShard(t, s, ref(9, 0), 1)
+	c := start(t, Limits{}, s)
+	engine := &stallingEngine{c.devices.all[0].engine(), make(chan struct{}), make(chan struct{})}
+	c.devices.all[0].engine = func() readEngine { return engine }
+	p, replies := c.connect(t), make(chan []byte)
+	read := func(block int) {
+		p.send(frame.Request{Kind: frame.Read}, readMeta(ref(9, 0), frame.ReadRange{Offset: layout.ShardOffset(block) * 4096, Length: 4096}), nil)
+	}
+	receive := func() { _, _, got := p.receive(); replies <- got }
+	expect := func(block int) {
+		t.Helper()
+		if !bytes.Equal(<-replies, data[block*4096:][:4096]) {
+			t.Fatalf("the reply is not block %d", block)
+		}
+	}
+	for waits := false; !waits; { // the first reads look their checksums up on another goroutine
+		read(0)
+		go receive()
+		select {
+		case <-replies:
+		case <-engine.stalled:
+			waits = true
+		}
+	}
+	read(1)
+	expect(1)
+	close(engine.resume)
+	go receive()
+	expect(0)
+	for block := range 100 { // only one goroutine may be left reading the requests
+		read(block)
+		go receive()
+		expect(block)
 	}
 }
 
