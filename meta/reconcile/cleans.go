@@ -257,6 +257,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	uncounted := (!v.Counted() || short && v.LastSeq > v.Root.Covers) && v.StoredBytes >= v.RetiredBytes+least
 	dirty := uncounted || garbage >= least && garbage >= v.StoredBytes/share
 	flattening, lost := v.Flattening && !v.Removed, !v.Removed && pl.mayBeReadable(v)
+	scattered := !v.Removed && !short && pl.scattered(v)
 	if v.Purged { // only its snapshots know
 		dirty = v.StoredBytes >= least && pl.compactState(v).movable > 0
 		uncounted = dirty
@@ -264,7 +265,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 		dirty = dirty && short
 	}
 	switch left, cleaned := pl.p.cleaning.left[v.ID]; {
-	case !dirty && !flattening && !lost && !v.Behind:
+	case !dirty && !flattening && !lost && !v.Behind && !scattered:
 		delete(pl.p.cleaning.left, v.ID)
 		return ""
 	case cleaned && left.stands(pl.cleanState(v)) && !(pl.now-left.at >= catchUpRetry && pl.canCatchUp(v)):
@@ -273,10 +274,21 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 		return "its origin was compacted"
 	case flattening:
 		return "it is to be flattened"
-	case !dirty:
+	case !dirty && lost:
 		return "it may no longer need its lost segments"
+	case !dirty:
+		return "random writes have left its blocks out of order"
 	case uncounted:
 		return fmt.Sprintf("the garbage in the %s that it stores has not been counted", layout.SizeText(v.StoredBytes))
 	}
 	return fmt.Sprintf("%s of the %s that it stores may be garbage", layout.SizeText(garbage), layout.SizeText(v.StoredBytes))
+}
+
+// A map page lists some hundreds of runs. With fewer than blocksPerPage blocks for each page, the average run is
+// below 256 KiB. A map of fewer than leastPages is mostly its fixed part.
+const blocksPerPage, leastPages = 16384, 8
+
+// scattered reports whether a volume may have blocks that its collector would reorder.
+func (pl *plan) scattered(v *state.Volume) bool {
+	return v.Root.Pages >= leastPages && v.Root.Own < v.Root.Pages*blocksPerPage && pl.view.FrozenSeq(v.ID) < v.LastSeq
 }

@@ -279,3 +279,15 @@ func TestAVolumeIsFlattenedAndSnapshotsThatGoHaveItCleanedAgain(t *testing.T) {
 		t.Fatalf("handed out %v", n)
 	}
 }
+
+func TestAScatteredVolumeWithoutGarbageIsCleanedOnce(t *testing.T) {
+	w := newWorld(t, DefaultLimits(), 2)
+	id := w.filled("v")
+	v, _ := w.state.View().Volume(id)
+	w.must(state.RecordRoot{Volume: id, Epoch: v.Epoch, Root: state.Root{Number: 1, Covers: v.LastSeq, Page: []byte{1}, Live: 3 * 1024, Own: 3 * 1024, Pages: 10}})
+	w.released(id)
+	w.plans(120)
+	if len(w.cleaned) != 1 || !strings.Contains(w.cleaned[0].Reason, "order") {
+		t.Fatalf("cleaned: %+v", w.cleaned)
+	}
+}
