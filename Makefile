@@ -211,6 +211,10 @@ bench-python: build ## Python against the Go client, and a DataLoader against th
 	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples python3 client/python/bench.py \
 	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
 
+bench-trainer: build ## small files, a stream and a mapped model on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=30000]
+	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_trainer.py \
+	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES))
+
 bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
 	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 30m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
 

@@ -1,0 +1,238 @@
+"""Measures what a trainer sees on each path to its data, in a throwaway cell of six chunk server processes.
+
+Run it with `make bench-trainer`, as root. All reads come from the disk: the servers have no read cache, and
+each run starts with new mounts and with its files evicted from the page cache. The paths take turns, and each
+figure is a median. CPU time is that of the whole machine, so run nothing else. It prints JSON.
+"""
+
+import argparse
+import contextlib
+import functools
+import json
+import mmap
+import multiprocessing
+import os
+import random
+import shutil
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import strake
+from local_cell import command, daemon, wait_until
+
+SERVERS = 6
+WORKERS = 8
+BATCH = 256
+SAMPLE_BYTES = 110_000
+MIB = 1 << 20
+TENSOR_BYTES = 32 * MIB
+DATASET = "trainer@v1"
+
+Load = Callable[[Path], int]  # reads below a directory, and returns the bytes
+Source = Callable[[], contextlib.AbstractContextManager[Path]]  # gives the directory, with cold caches
+
+
+def in_workers(read: Callable[[list[Any]], int], items: list[Any]) -> int:
+    random.Random(1).shuffle(items)
+    with multiprocessing.get_context("fork").Pool(WORKERS) as pool:
+        return sum(pool.imap_unordered(read, [items[i:i + BATCH] for i in range(0, len(items), BATCH)]))
+
+
+def read_files(paths: list[str]) -> int:
+    total = 0
+    for path in paths:
+        with open(path, "rb", buffering=0) as f:
+            total += len(f.read())
+    return total
+
+
+def small_files(top: Path) -> int:
+    return in_workers(read_files, [f"{parent}/{name}" for parent, _, names in os.walk(top / "small") for name in names])
+
+
+@functools.cache
+def worker_dataset() -> strake.Dataset:
+    return strake.Dataset(DATASET)
+
+
+def read_samples(method: str, indices: list[int]) -> int:
+    return sum(map(len, getattr(worker_dataset(), method)(indices)))
+
+
+def samples(method: str, count: int, _: Path) -> int:
+    return in_workers(functools.partial(read_samples, method), list(range(count)))  # the large file sorts last
+
+
+def stream(top: Path, flags: int = 0) -> int:
+    total = 0
+    with open(os.open(top / "weights", os.O_RDONLY | flags), "rb", buffering=0) as f, mmap.mmap(-1, MIB) as buffer:
+        while n := f.readinto(buffer):
+            total += n
+    return total
+
+
+def mapped(top: Path) -> int:
+    """Copy a mapped file tensor by tensor, as safetensors loads a model."""
+    tensor = memoryview(bytearray(TENSOR_BYTES))
+    with open(top / "weights", "rb") as f, mmap.mmap(f.fileno(), 0, access=mmap.ACCESS_COPY) as file:
+        with memoryview(file) as source:
+            for at in range(0, len(source), TENSOR_BYTES):
+                tensor[:] = source[at:at + TENSOR_BYTES]
+        return len(file)
+
+
+@contextlib.contextmanager
+def evicted(top: Path) -> Iterator[Path]:
+    for parent, _, names in os.walk(top):
+        for name in names:
+            with open(f"{parent}/{name}", "rb", buffering=0) as f:
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    yield top
+
+
+@contextlib.contextmanager
+def mounted(point: Path, mount: Callable[[], object]) -> Iterator[Path]:
+    mount()
+    try:
+        yield point
+    finally:
+        subprocess.run(["umount", point], check=True)
+
+
+@contextlib.contextmanager
+def on_ext4(point: Path, data: Path | None = None) -> Iterator[Path]:
+    """Attach the volume and mount it. With data, first format it and copy that in."""
+    command("attach", "trainer-disk")
+    device = "/dev/strake/trainer-disk"
+    try:
+        if data:
+            subprocess.run(["mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", device], check=True)
+        with mounted(point, lambda: subprocess.run(["mount", device, point], check=True)):
+            if data:
+                shutil.copytree(data, point, dirs_exist_ok=True)
+            yield point
+    finally:
+        command("detach", "trainer-disk")
+
+
+def start_cell(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace) -> None:
+    os.environ["STRAKE_CREDENTIALS"] = str(work / "credentials") if options.tls else "none"
+    if options.tls:
+        command("ca", "init")
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        address = os.environ["STRAKE_CELL"] = f"127.0.0.1:{free.getsockname()[1]}"
+    stack.enter_context(daemon("meta", "serve", "--dir", f"{work}/meta", "--listen", address))
+    for i in range(SERVERS):
+        (work / f"device{i}").mkdir()
+        stack.enter_context(daemon(
+            "chunkd", "serve", "--device", f"{work}/device{i}", "--domain", f"z/r/h{i}", "--listen", "127.0.0.1:0",
+            "--control", "127.0.0.1:0", "--read-cache", "0", "--scrub-cycle", "0",
+        ))
+    wait_until(lambda: sum(s["state"] == "up" for s in command("server", "ls")["servers"]) == SERVERS, "all are up")
+    agent = os.environ["STRAKE_AGENT"] = f"{work}/agent.sock"
+    stack.enter_context(daemon("agent", "serve", "--socket", agent))
+    wait_until(lambda: os.path.exists(agent), "the agent is up")
+
+
+def write_data(top: Path, options: argparse.Namespace) -> None:
+    for i in range(options.files):
+        path = top / "small" / str(i // 1000) / f"{i}.jpg"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(os.urandom(SAMPLE_BYTES))
+    with open(top / "weights", "wb") as f:
+        for _ in range(options.tensors):
+            f.write(os.urandom(TENSOR_BYTES))
+
+
+def prepare(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace) -> dict[str, Source]:
+    """Store the same files for each path, and return the paths."""
+    local, point = work / "local", work / "mnt"
+    point.mkdir()
+    write_data(local, options)
+    command("dataset", "import", DATASET, str(local))
+    size = options.files * SAMPLE_BYTES + options.tensors * TENSOR_BYTES
+    command("volume", "create", "trainer-disk", "--size", f"{2 * size // MIB + 256}MiB")
+    with on_ext4(point, local):
+        pass
+
+    def mount(*flags: str) -> Source:
+        return lambda: mounted(point, lambda: command("mount", DATASET, str(point), *flags))
+
+    sources: dict[str, Source] = {
+        "local": lambda: evicted(local), "mount": mount("--direct"), "mount with an agent": mount(),
+        "mount --read-ahead 1MiB": mount("--read-ahead", "1MiB"), "ext4": lambda: on_ext4(point),
+    }
+    if options.other:
+        other = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.other)))
+        shutil.copytree(local, other, dirs_exist_ok=True)
+        sources["other"] = lambda: evicted(other)
+    os.sync()
+    wait_until(lambda: command("dataset", "show", DATASET).get("digest"), "the cell has computed the digest")
+    return sources
+
+
+def busy_seconds() -> float:
+    fields = Path("/proc/stat").read_text().split()
+    return sum(int(fields[i]) for i in (1, 2, 3, 6, 7)) / os.sysconf("SC_CLK_TCK")
+
+
+def measure(load: Load, source: Source) -> dict[str, float]:
+    with source() as top:
+        cpu, began = busy_seconds(), time.perf_counter()
+        mib = load(top) / MIB
+        return {"mib_per_s": mib / (time.perf_counter() - began), "cpu_s_per_gib": (busy_seconds() - cpu) * 1024 / mib}
+
+
+def run_cases(sources: dict[str, Source], options: argparse.Namespace) -> dict[str, dict[str, float]]:
+    loads: dict[str, Load] = {"small files": small_files, "stream": stream, "mapped": mapped}
+    cases = {f"{name}, {path}": (load, source) for name, load in loads.items() for path, source in sources.items()}
+    del cases["small files, mount --read-ahead 1MiB"]
+    cases["stream, mount with O_DIRECT"] = (functools.partial(stream, flags=os.O_DIRECT), sources["mount"])
+    for method in ("read_batch", "read_views"):
+        load = functools.partial(samples, method, options.files)
+        cases[f"small files, {method}"] = (load, lambda: contextlib.nullcontext(Path()))
+    runs: dict[str, list[dict[str, float]]] = {name: [] for name in sorted(cases)}
+    for _ in range(options.rounds):
+        for name, results in runs.items():
+            results.append(measure(*cases[name]))
+            print(f"{name}: {results[-1]['mib_per_s']:.0f} MiB/s", file=sys.stderr)
+    return {
+        name: {key: round(statistics.median(r[key] for r in results), 2) for key in results[0]}
+        for name, results in runs.items()
+    }
+
+
+def go_client(options: argparse.Namespace) -> dict[str, dict[str, float]]:
+    result = command(
+        "bench", "--cell", os.environ["STRAKE_CELL"], "--volume", "trainer-go", "--case", "seqread-4m,randread-128k",
+        "--size", str(options.tensors * TENSOR_BYTES), "--depth", "16", "--seconds", "2",
+        "--repeat", str(options.rounds),
+    )
+    cases = [c for c in result["cases"] if not c["name"].startswith("ceiling")]
+    return {f"Go, {c['name']}": {"mib_per_s": round(c["mib_per_s"])} for c in cases}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--files", type=int, default=30_000, help="files of 110 KB")
+    parser.add_argument("--tensors", type=int, default=32, help="size of the large file, in tensors of 32 MiB")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--tls", action="store_true", help="encrypt all connections")
+    parser.add_argument("--other", metavar="DIR", help="also measure the file system that has this directory")
+    options = parser.parse_args()
+    with contextlib.ExitStack() as stack:
+        work = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        start_cell(stack, work, options)
+        results = run_cases(prepare(stack, work, options), options) | go_client(options)
+    print(json.dumps(results, indent=2))
+
+
+if __name__ == "__main__":
+    main()
