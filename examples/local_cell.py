@@ -13,9 +13,10 @@ from typing import Any
 BINARY = os.environ.get("STRAKE_BIN", "strake")
 
 
-def command(*args: str) -> Any:
+def command(*args: str, **options: Any) -> Any:
     """Run the strake command and return its result."""
-    return json.loads(subprocess.run([BINARY, *args, "-o", "json"], stdout=subprocess.PIPE, check=True).stdout)
+    done = subprocess.run([BINARY, *args, "-o", "json"], stdout=subprocess.PIPE, check=True, **options)
+    return json.loads(done.stdout)
 
 
 def wait_until(condition: Callable[[], object], what: str) -> None:
@@ -27,9 +28,9 @@ def wait_until(condition: Callable[[], object], what: str) -> None:
 
 
 @contextlib.contextmanager
-def daemon(*args: str) -> Iterator[subprocess.Popen[str]]:
+def daemon(*args: str, **options: Any) -> Iterator[subprocess.Popen[str]]:
     """Run the strake command until the with block ends."""
-    with subprocess.Popen([BINARY, *args], stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen([BINARY, *args], stdout=subprocess.PIPE, text=True, **options) as process:
         try:
             yield process
         finally:

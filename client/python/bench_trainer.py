@@ -14,18 +14,21 @@ import multiprocessing
 import os
 import random
 import shutil
+import signal
 import socket
 import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import local_cell
 import strake
-from local_cell import command, daemon, wait_until
+from local_cell import wait_until
 
 SERVERS = 6
 WORKERS = 8
@@ -34,6 +37,13 @@ SAMPLE_BYTES = 110_000
 MIB = 1 << 20
 TENSOR_BYTES = 32 * MIB
 DATASET = "trainer@v1"
+DISK = f"trainer-{os.getpid()}"
+
+# Ctrl-C ends the run between two steps, and reaches no other program: unmounting needs the cell.
+interrupted = threading.Event()
+command = functools.partial(local_cell.command, start_new_session=True)
+daemon = functools.partial(local_cell.daemon, start_new_session=True)
+run = functools.partial(subprocess.run, check=True, start_new_session=True)
 
 Load = Callable[[Path], int]  # reads below a directory, and returns the bytes
 Source = Callable[[], contextlib.AbstractContextManager[Path]]  # gives the directory, with cold caches
@@ -103,23 +113,23 @@ def mounted(point: Path, mount: Callable[[], object]) -> Iterator[Path]:
     try:
         yield point
     finally:
-        subprocess.run(["umount", point], check=True)
+        run(["umount", point])
 
 
 @contextlib.contextmanager
 def on_ext4(point: Path, data: Path | None = None) -> Iterator[Path]:
     """Attach the volume and mount it. With data, first format it and copy that in."""
-    command("attach", "trainer-disk")
-    device = "/dev/strake/trainer-disk"
+    command("attach", DISK)
+    device = f"/dev/strake/{DISK}"
     try:
         if data:
-            subprocess.run(["mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", device], check=True)
-        with mounted(point, lambda: subprocess.run(["mount", device, point], check=True)):
+            run(["mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", device])
+        with mounted(point, lambda: run(["mount", device, point])):
             if data:
                 shutil.copytree(data, point, dirs_exist_ok=True)
             yield point
     finally:
-        command("detach", "trainer-disk")
+        command("detach", DISK)
 
 
 def start_cell(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace) -> None:
@@ -158,7 +168,7 @@ def prepare(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace
     write_data(local, options)
     command("dataset", "import", DATASET, str(local))
     size = options.files * SAMPLE_BYTES + options.tensors * TENSOR_BYTES
-    command("volume", "create", "trainer-disk", "--size", f"{2 * size // MIB + 256}MiB")
+    command("volume", "create", DISK, "--size", f"{2 * size // MIB + 256}MiB")
     with on_ext4(point, local):
         pass
 
@@ -184,6 +194,8 @@ def busy_seconds() -> float:
 
 
 def measure(load: Load, source: Source) -> dict[str, float]:
+    if interrupted.is_set():
+        sys.exit("interrupted")
     with source() as top:
         cpu, began = busy_seconds(), time.perf_counter()
         mib = load(top) / MIB
@@ -219,14 +231,25 @@ def go_client(options: argparse.Namespace) -> dict[str, dict[str, float]]:
     return {f"Go, {c['name']}": {"mib_per_s": round(c["mib_per_s"])} for c in cases}
 
 
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError("it must be at least 1")
+    return int(text)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--files", type=int, default=30_000, help="files of 110 KB")
-    parser.add_argument("--tensors", type=int, default=32, help="size of the large file, in tensors of 32 MiB")
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--files", type=positive, default=30_000, help="files of 110 KB")
+    parser.add_argument("--tensors", type=positive, default=32, help="size of the large file, in tensors of 32 MiB")
+    parser.add_argument("--rounds", type=positive, default=3)
     parser.add_argument("--tls", action="store_true", help="encrypt all connections")
     parser.add_argument("--other", metavar="DIR", help="also measure the file system that has this directory")
     options = parser.parse_args()
+    if options.other and not os.path.isdir(options.other):
+        parser.error(f"--other: {options.other} is not a directory")
+    if os.geteuid() != 0:
+        parser.error("attaching a volume needs root")
+    signal.signal(signal.SIGINT, lambda *_: interrupted.set())
     with contextlib.ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         start_cell(stack, work, options)

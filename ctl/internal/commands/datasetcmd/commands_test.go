@@ -223,7 +223,7 @@ func TestAMountOfADirectoryDoesNotAdoptAPrivateAgent(t *testing.T) {
 func TestMountRunsInTheBackgroundUntilUnmounted(t *testing.T) {
 	needFUSE(t)
 	setUp(t, &agent.Config{})
-	shell(t, makeSource+`if strake mount ds@v9 mnt; then exit 1; fi`)
+	shell(t, makeSource+`if strake mount ds@v9 mnt || strake mount ds@v1 mnt --read-ahead 0; then exit 1; fi`)
 	dir, err := filepath.Abs("mnt")
 	must(t, err)
 	t.Cleanup(func() { exec.Command("fusermount3", "-uz", dir).Run() })

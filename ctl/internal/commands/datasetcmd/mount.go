@@ -67,6 +67,9 @@ func (a *app) mountCommand() *cobra.Command {
 			if o.timeout < 0 {
 				return cli.Usagef("--io-timeout must not be negative")
 			}
+			if o.readAhead == 0 && cmd.Flags().Changed("read-ahead") {
+				return cli.Usagef("--read-ahead must be at least 4KiB, which reads nothing ahead")
+			}
 			if o.readAhead > 128<<10 && os.Geteuid() != 0 && !cli.InBackground() {
 				a.Warnf("without root, --read-ahead is at most 128KiB")
 			}
@@ -89,7 +92,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts without --user)")
 	f.StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
-	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault: 1MiB for models, 16KiB for random access to mapped files (default 256KiB)")
+	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault, in steps of 4KiB: 1MiB for models, 16KiB for random access to mapped files (default 256KiB)")
 	cli.JobFlag(c)
 	return c
 }
