@@ -6,6 +6,7 @@ import (
 
 	"strake/client/internal/volume"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 // Volume is an open volume. Safe for concurrent use.
@@ -41,6 +42,17 @@ func (v *Volume) Refresh(ctx context.Context) error {
 		return errs.New(errs.Closed, "refresh "+v.h.Name, "the volume is closed")
 	}
 	return v.cell.session.RideOut(ctx, "refresh", v.h.Name, func() error { return v.h.Map.Refresh(ctx) })
+}
+
+// CatchUp makes a read-only handle show at least the writes up to a writer's Position, which that
+// writer must have flushed since. Its cost is in proportion to the writes that the handle has not seen, and
+// it does nothing if there are none. Errors: ErrInvalidArgument for another volume's position, ErrCorrupt if
+// the volume does not reach it, and those of Refresh.
+func (v *Volume) CatchUp(ctx context.Context, to Position) error {
+	if to.Volume != uint64(v.h.ID) {
+		return errs.New(errs.InvalidArgument, "catch up with "+v.h.Name, "the position is one of volume %d, not of volume %d", to.Volume, v.h.ID)
+	}
+	return v.cell.session.RideOut(ctx, "catch up with", v.h.Name, func() error { return v.h.Map.CatchUp(ctx, layout.Epoch(to.Epoch), layout.Seq(to.Seq)) })
 }
 
 // Close flushes, writes a map checkpoint if needed, seals the open segments and releases

@@ -54,7 +54,7 @@ func (l *Log) headerLists(ctx context.Context, covers layout.Seq, segments []*pb
 			lists[i].flushed = s.Last
 			lists[i].durable, err = l.sealedHeaders(ctx, s, session.SealFromPB(segments[i].Seal))
 		default:
-			lists[i], err = l.unsealedHeaders(ctx, s)
+			lists[i], err = l.unsealedHeaders(ctx, s, covers)
 		}
 		return errs.Wrap(err, "segment %d", s.ID)
 	})
@@ -97,7 +97,7 @@ func (l *Log) dataHeaders(ctx context.Context, s *session.Segment, seal stripe.S
 
 // verifiedHeaders returns one shard's headers, verified against the digest in the seal.
 func (l *Log) verifiedHeaders(ctx context.Context, s *session.Segment, i layout.ShardIndex, seal stripe.Seal) ([]*stripe.Header, error) {
-	list, err := l.list(ctx, s, i, seal.Last)
+	list, err := l.list(ctx, s, i, 0, seal.Last)
 	if err != nil {
 		return nil, err
 	}
@@ -115,10 +115,10 @@ func (l *Log) verifiedHeaders(ctx context.Context, s *session.Segment, i layout.
 // durably. A stripe that all its participants list is as good as flushed: a recovery keeps
 // it if it keeps those before it. A stripe that a participant may lack counts only if a
 // later header says that it was flushed.
-func (l *Log) unsealedHeaders(ctx context.Context, s *session.Segment) (headerList, error) {
+func (l *Log) unsealedHeaders(ctx context.Context, s *session.Segment, after layout.Seq) (headerList, error) {
 	lists, failed := make([][]*stripe.Header, len(s.Shards)), make([]error, len(s.Shards))
 	_ = l.forEach(ctx, len(lists), len(lists), func(_ context.Context, i int) error {
-		lists[i], failed[i] = l.list(ctx, s, layout.ShardIndex(i), 0)
+		lists[i], failed[i] = l.list(ctx, s, layout.ShardIndex(i), after, 0)
 		return nil
 	})
 	answered := layout.Mask(0)
@@ -163,11 +163,11 @@ func classify(lists [][]*stripe.Header) (out headerList) {
 // listBuffers holds the buffers for List replies. Decoded headers do not refer to them.
 var listBuffers = sync.Pool{New: func() any { return new([listBytes + stripe.MaxLen]byte) }}
 
-// list reads a shard's stripe headers up to seq last, or all of them if last is 0.
-func (l *Log) list(ctx context.Context, s *session.Segment, shard layout.ShardIndex, last layout.Seq) (out []*stripe.Header, err error) {
+// list reads a shard's stripe headers after a seq and up to last, or to the end if last is 0.
+func (l *Log) list(ctx context.Context, s *session.Segment, shard layout.ShardIndex, after, last layout.Seq) (out []*stripe.Header, err error) {
 	buf := listBuffers.Get().(*[listBytes + stripe.MaxLen]byte)
 	defer listBuffers.Put(buf)
-	for from := layout.Seq(1); ; {
+	for from := after + 1; ; {
 		body := frame.ListBody{Shard: s.Ref(shard), From: from, Most: listBytes}
 		call := &transport.Call{Request: frame.Request{Kind: frame.List, Class: layout.ClassInference}, Meta: body.AppendTo(nil), Into: [][]byte{buf[:]}}
 		callCtx, cancel := l.Session.RT.WithTimeout(ctx, listTimeout)

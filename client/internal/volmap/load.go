@@ -31,7 +31,7 @@ func (m *Map) LoadSnapshot(ctx context.Context, view *pb.OpenVolumeReply, last l
 }
 
 func (m *Map) loadAll(ctx context.Context, view *pb.OpenVolumeReply, last layout.Seq) error {
-	r, err := m.cfg.Log.replay(ctx, view)
+	r, err := m.cfg.Log.replay(ctx, view, 0)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (m *Map) LoadPrefix(ctx context.Context, view *pb.OpenVolumeReply) error {
 	for _, a := range view.Ancestors {
 		a.Segments = slices.DeleteFunc(a.Segments, unreadable)
 	}
-	r, err := m.cfg.Log.replay(ctx, view)
+	r, err := m.cfg.Log.replay(ctx, view, 0)
 	if err = cmp.Or(err, ctx.Err()); err == nil {
 		m.install(r.tree)
 	}
@@ -76,7 +76,7 @@ func (m *Map) Below(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeR
 		b.Named = append(b.Named, s.Segment)
 	}
 	sealed := slices.DeleteFunc(slices.Clone(view.Segments), func(s *pb.Segment) bool { return s.Seal == nil })
-	headers, _, err := m.cfg.Log.headersAfter(ctx, covers, &pb.OpenVolumeReply{Segments: sealed})
+	headers, _, err := m.cfg.Log.headersAfter(ctx, covers, 0, &pb.OpenVolumeReply{Segments: sealed})
 	for _, h := range headers {
 		b.Sealed = append(b.Sealed, h.Seq)
 	}
@@ -89,24 +89,17 @@ func (m *Map) install(tree *extent.Map) {
 	m.tree = tree
 }
 
-// Refresh updates the volume's size and, for a read-only handle, replays the log up to what
+// Refresh updates the volume's size and, for a read-only handle, applies the log up to what
 // is durable now. It does nothing for a snapshot.
-func (m *Map) Refresh(ctx context.Context) error {
-	op := "refresh " + m.name.String()
-	if m.closed.Load() {
-		return errClosed(op)
-	}
-	if m.role == immutable {
-		return nil
-	}
-	view, err := m.view(ctx)
-	if err == nil {
-		m.size.Store(int64(view.Volume.SizeBytes))
-	}
-	if err == nil && m.role == following {
-		err = m.Follow(ctx, view)
-	}
-	return errs.Wrap(err, "%s", op)
+func (m *Map) Refresh(ctx context.Context) error { return m.refresh(ctx, false) }
+
+func (m *Map) refresh(ctx context.Context, whole bool) error {
+	return m.withFollower(ctx, "refresh", func(*follower) error {
+		if m.role == immutable {
+			return nil
+		}
+		return m.update(ctx, whole)
+	})
 }
 
 // Reload replaces a map after a read that failed with cause, because its segment is gone. For a
@@ -114,7 +107,7 @@ func (m *Map) Refresh(ctx context.Context) error {
 // returns cause.
 func (m *Map) Reload(ctx context.Context, cause error) error {
 	if m.role != immutable {
-		return m.Refresh(ctx)
+		return m.refresh(ctx, true)
 	}
 	if m.cfg.Reopen == nil || m.closed.Load() {
 		return cause
@@ -133,54 +126,4 @@ func (m *Map) view(ctx context.Context) (*pb.OpenVolumeReply, error) {
 		err = errs.New(errs.NotFound, "", "the volume was removed or rolled back, and the name refers to other data").WithHint("open it again")
 	}
 	return view, err
-}
-
-// Follow loads the map of a volume that another client may be writing.
-//
-// Stripes that were flushed before the view was taken are in segments that it names. Later
-// ones may be in other segments, so the log may have a gap there, and the map ends at it.
-// During the replay a segment may also be freed, or a recovery may cut off a stripe that was
-// not flushed. Follow then tries again with a fresh view. A gap that persists below a seq
-// that was seen flushed is data loss, and an error.
-func (m *Map) Follow(ctx context.Context, view *pb.OpenVolumeReply) error {
-	var first layout.Seq // what the first attempt saw flushed
-	for try := 1; ; try++ {
-		r, err := m.cfg.Log.replay(ctx, view)
-		if try == 1 {
-			first = r.flushed
-		}
-		if err == nil && r.tree.Applied() < min(first, r.flushed) {
-			err = errs.New(errs.Corrupt, "replay the log", "seq %d is missing, and seq %d was flushed", r.tree.Applied()+1, r.flushed)
-		}
-		if err != nil && (try == LoadTries || ctx.Err() != nil) {
-			return err
-		}
-		if err != nil || len(r.unflushed) > 0 {
-			var viewErr error
-			if view, viewErr = m.view(ctx); viewErr != nil {
-				return viewErr
-			}
-		}
-		if err == nil && stillInLog(r.unflushed, view.Segments) {
-			m.install(r.tree)
-			return nil
-		}
-		if try == LoadTries {
-			return errs.New(errs.Busy, "replay the log", "the log after seq %d changed during every attempt to read it", r.flushed)
-		}
-	}
-}
-
-// stillInLog reports whether the log still holds the replayed stripes that are not known to
-// be flushed; unflushed has the last of them in each segment. A recovery keeps what all
-// participants hold in an unsealed segment. A stripe that a seal leaves out may be gone.
-func stillInLog(unflushed map[layout.SegmentID]layout.Seq, segments []*pb.Segment) bool {
-	found := 0
-	for _, s := range segments {
-		last, ok := unflushed[layout.SegmentID(s.Id)]
-		if ok && (s.Seal == nil || layout.Seq(s.Seal.LastSeq) >= last) {
-			found++
-		}
-	}
-	return found == len(unflushed)
 }

@@ -77,21 +77,17 @@ type replayed struct {
 }
 
 // replay builds an extent tree from the newest root and the stripes after it, up to the
-// first that is missing.
-func (l *Log) replay(ctx context.Context, view *pb.OpenVolumeReply) (r replayed, err error) {
+// first that is missing. known is a seq that was flushed before the view was taken, or 0.
+func (l *Log) replay(ctx context.Context, view *pb.OpenVolumeReply, known layout.Seq) (r replayed, err error) {
 	tree, err := rootTree(view.GetRoot())
 	if err != nil {
 		return r, err
 	}
-	headers, flushed, err := l.headersAfter(ctx, tree.Covers(), view)
+	headers, flushed, err := l.headersAfter(ctx, tree.Covers(), known, view)
 	if err != nil {
 		return r, errs.Wrap(err, "replay the log after seq %d", tree.Covers())
 	}
-	var cuts []recovery.Cut
-	for _, k := range view.Cuts {
-		cuts = append(cuts, recovery.Cut{Before: layout.Epoch(k.BeforeEpoch), Seq: layout.Seq(k.Seq)})
-	}
-	headers = recovery.Replay(headers, cuts)
+	headers = recovery.Replay(headers, cutsOf(view))
 	for _, h := range headers {
 		if h.Seq > tree.Applied()+1 {
 			break
@@ -101,6 +97,13 @@ func (l *Log) replay(ctx context.Context, view *pb.OpenVolumeReply) (r replayed,
 		}
 	}
 	return replayed{tree, flushed, recovery.LastOf(headers, flushed, tree.Applied())}, err
+}
+
+func cutsOf(view *pb.OpenVolumeReply) (cuts []recovery.Cut) {
+	for _, k := range view.Cuts {
+		cuts = append(cuts, recovery.Cut{Before: layout.Epoch(k.BeforeEpoch), Seq: layout.Seq(k.Seq)})
+	}
+	return cuts
 }
 
 // rootTree returns the extent tree of a map root, or an empty one if there is no root.
@@ -115,12 +118,12 @@ func rootTree(root *pb.Root) (*extent.Map, error) {
 // headersAfter reads the durable stripe headers after a root, and returns them with the
 // last seq that is known to be flushed. A clone or snapshot also has its ancestors' stripes
 // up to their limits, which were flushed when it was created.
-func (l *Log) headersAfter(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (all []*stripe.Header, flushed layout.Seq, err error) {
+func (l *Log) headersAfter(ctx context.Context, covers, known layout.Seq, view *pb.OpenVolumeReply) (all []*stripe.Header, flushed layout.Seq, err error) {
 	lists, err := l.headerLists(ctx, covers, view.Segments)
 	if err != nil {
 		return nil, 0, err
 	}
-	flushed = covers
+	flushed = max(covers, known)
 	for _, list := range lists {
 		flushed = max(flushed, list.flushed)
 	}

@@ -9,6 +9,7 @@ import (
 	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/proto/pb"
 )
 
@@ -36,6 +37,8 @@ type Map struct {
 	role   role
 	closed atomic.Bool
 
+	follower follower
+
 	mu       sync.Mutex // guards all below
 	tree     *extent.Map
 	overlay  overlay
@@ -51,7 +54,7 @@ type Map struct {
 type role int
 
 const (
-	following role = iota // Refresh replays the log again
+	following role = iota // Refresh and CatchUp read the log
 	writing               // the writer updates it
 	immutable             // a snapshot
 )
@@ -60,6 +63,7 @@ const (
 func New(cfg Config, v *pb.Volume) *Map {
 	m := &Map{cfg: cfg, id: layout.VolumeID(v.Id), name: layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}}
 	m.size.Store(int64(v.SizeBytes))
+	m.follower.updating = task.NewSemaphore(cfg.Log.Session.RT, 1)
 	return m
 }
 

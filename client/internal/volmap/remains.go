@@ -84,7 +84,7 @@ func (l *Log) survivingHeaders(ctx context.Context, s *session.Segment, last lay
 		if down.Has(i) {
 			continue
 		}
-		list, _ := l.list(ctx, s, i, last) // the other shards may have them
+		list, _ := l.list(ctx, s, i, 0, last) // the other shards may have them
 		for _, h := range list {
 			if !seen[h.Seq] {
 				h.CRCs = nil // most of its memory
