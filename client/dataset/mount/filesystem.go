@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path"
 	"syscall"
@@ -14,7 +13,7 @@ import (
 
 	"strake/client/dataset"
 	"strake/internal/errs"
-	"strake/internal/stall"
+	"strake/internal/fusemount"
 )
 
 const (
@@ -28,21 +27,14 @@ const (
 type fileSystem struct {
 	fuse.RawFileSystem
 	view
-	ctx      context.Context // ends with the mount
-	timeout  time.Duration   // of each request; 0 is none
-	ahead    *readAhead
-	timedOut timeouts
-	stalls   *stall.Meter
-	log      *slog.Logger
+	requests *fusemount.Requests
 	owner    fuse.Owner
 	// noOpen is set before the first request if the kernel can open files by itself.
 	noOpen bool
 }
 
 func newFileSystem(ctx context.Context, v view, o Options) *fileSystem {
-	return &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), ctx: ctx, view: v,
-		ahead:   newReadAhead(v.data, func() (context.Context, context.CancelFunc) { return withTimeout(ctx, o.Timeout) }),
-		timeout: o.Timeout, log: o.Logger,
+	return &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), view: v, requests: fusemount.NewRequests(ctx, o.Timeout, o.Stalls, o.Logger),
 		owner: fuse.Owner{Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid())}}
 }
 
@@ -72,7 +64,7 @@ func (f *fileSystem) describe(e dataset.Entry, out *fuse.EntryOut) {
 
 // withNode serves a request with the entry of its node.
 func (f *fileSystem) withNode(in *fuse.InHeader, serve func(context.Context, dataset.Entry) error) fuse.Status {
-	return f.run(in, func(ctx context.Context) error {
+	return f.requests.Run(in, func(ctx context.Context) error {
 		e, err := f.node(ctx, in.NodeId)
 		if err != nil {
 			return err
@@ -143,17 +135,35 @@ func (f *fileSystem) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	var result fuse.ReadResult
 	status := f.withNode(&in.InHeader, func(ctx context.Context, e dataset.Entry) (err error) {
-		read := f.ahead.read
+		read := f.requests.Read
 		if in.Flags&syscall.O_DIRECT != 0 { // the program chooses its own sizes
-			read = f.ahead.readThrough
+			read = f.requests.ReadThrough
 		}
-		result, err = read(ctx, e, buf[:in.Size], int64(in.Offset))
+		result, err = read(ctx, fusemount.File{ID: e.ID, Size: e.Size, Source: &content{f.data, e}}, buf[:in.Size], int64(in.Offset))
 		return err
 	})
 	if status != fuse.OK {
 		return nil, status // go-fuse ignores the status if there is a result
 	}
 	return result, fuse.OK
+}
+
+// content is the fusemount.Source of a file.
+type content struct {
+	data *dataset.Dataset
+	file dataset.Entry
+}
+
+func (c *content) ReadAt(ctx context.Context, p []byte, offset int64) (int, error) {
+	return c.data.ReadAt(ctx, c.file, p, offset)
+}
+
+// Prefetch reads a batch of two halves. For a single range the client would prefetch too, and copy all data once more.
+func (c *content) Prefetch(ctx context.Context, p []byte, offset int64) error {
+	first, second := c.file, c.file
+	first.Offset, first.Size = c.file.Offset+offset, int64(len(p)/2)
+	second.Offset, second.Size = first.Offset+first.Size, int64(len(p))-first.Size
+	return c.data.ReadFiles(ctx, []dataset.Entry{first, second}, [][]byte{p[:first.Size], p[first.Size:]})
 }
 
 func (f *fileSystem) OpenDir(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {

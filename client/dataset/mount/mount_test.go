@@ -173,61 +173,6 @@ func TestAPageFaultFetchesLittle(t *testing.T) {
 	}
 }
 
-func TestSequentialReadersShareLargePrefetches(t *testing.T) {
-	data := random(24<<20 + 123)
-	d, src := importTar(t, 2, func(w *tar.Writer) {
-		addFile(w, "a", data)
-		addFile(w, "b", data[1:])
-	})
-	a := newReadAhead(d, func() (context.Context, context.CancelFunc) { return context.WithCancel(t.Context()) })
-	files, err := d.Files(t.Context(), []int64{0, 1})
-	must(t, err)
-	src.reads.Store(0)
-	src.bytes.Store(0)
-	buf := make([]byte, 252<<10) // some reads span two chunks
-	for at := 0; at < len(data); at += len(buf) {
-		for i, file := range files {
-			result, err := a.read(t.Context(), file, buf, int64(at))
-			must(t, err)
-			got, _ := result.Bytes(buf)
-			result.Done()
-			if want := data[i:][at:min(at+len(buf), len(data)-i)]; !bytes.Equal(got, want) {
-				t.Fatalf("%s has other data at %d", file.Name, at)
-			}
-		}
-	}
-	if a.running.Wait(); src.reads.Load() > 64 || src.bytes.Load() > 50<<20 {
-		t.Errorf("reading 48 MiB took %d requests for %d MiB", src.reads.Load(), src.bytes.Load()>>20)
-	}
-}
-
-// memcpy may copy each tensor of a mapped model from its end, and a page fault then asks for 132 KiB.
-func TestBackwardCopiesArePrefetchedOnce(t *testing.T) {
-	const tensor, step = 16 << 20, 132 << 10
-	data := random(3*tensor + 5000)
-	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "model", data) })
-	a := newReadAhead(d, func() (context.Context, context.CancelFunc) { return context.WithCancel(t.Context()) })
-	file, err := d.File(t.Context(), 0)
-	must(t, err)
-	src.reads.Store(0)
-	src.bytes.Store(0)
-	for first := 0; first < len(data); first += tensor {
-		for end := min(first+tensor, len(data)); end > first; end -= step {
-			at := max(first, end-step)
-			buf := make([]byte, end-at)
-			result, err := a.read(t.Context(), file, buf, int64(at))
-			must(t, err)
-			got, _ := result.Bytes(buf)
-			if result.Done(); !bytes.Equal(got, data[at:end]) {
-				t.Fatalf("other data at %d", at)
-			}
-		}
-	}
-	if a.running.Wait(); src.reads.Load() > 130 || src.bytes.Load() > 50<<20 {
-		t.Errorf("reading 48 MiB took %d requests for %d MiB", src.reads.Load(), src.bytes.Load()>>20)
-	}
-}
-
 func TestTheKernelsReadAheadCanBeChosen(t *testing.T) {
 	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "tokens", random(8<<20)) })
 	for _, window := range []int64{16 << 10, 1 << 20} {

@@ -37,7 +37,7 @@ func TestWaitingForTheVolumesLimitDoesNotTimeARequestOut(t *testing.T) {
 		must(t, err)
 
 		fs := newFileSystem(t.Context(), view{data: d}, Options{Timeout: 100 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
-		defer fs.ahead.running.Wait()
+		defer fs.requests.Close()
 		for at := uint64(0); at < size; at += piece { // the later reads wait for prefetches
 			in := &fuse.ReadIn{InHeader: fuse.InHeader{NodeId: file.ID}, Offset: at, Size: piece}
 			result, status := fs.Read(nil, in, make([]byte, piece))

@@ -8,6 +8,7 @@ import (
 
 	"strake/client/dataset"
 	"strake/internal/errs"
+	"strake/internal/fusemount"
 )
 
 // view is the tree below one directory of a dataset. A node's ID is that of its entry, except
@@ -21,7 +22,7 @@ type view struct {
 }
 
 func newView(d *dataset.Dataset, o Options) (view, error) {
-	ctx, cancel := withTimeout(context.Background(), o.Timeout)
+	ctx, cancel := fusemount.WithTimeout(context.Background(), o.Timeout)
 	defer cancel()
 	top, err := d.Resolve(ctx, o.Root)
 	if err == nil && !top.Mode.IsDir() {

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/ahead"
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/client/internal/peers"
+	"strake/internal/ahead"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )

@@ -12,6 +12,7 @@ import (
 	"strake/client/internal/throttle"
 	"strake/client/stats"
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/internal/task"
@@ -60,6 +61,7 @@ type Reader struct {
 
 	Immutable bool // the handle reads a snapshot
 	Salvage   bool // skip the servers that are down instead of waiting for them
+	Dense     bool // for a data volume of a file system: see files.OpenOptions.Data
 
 	// A handle that is open for writing sends its Epoch with each request, and calls Fenced
 	// when a server knows a newer one. Other handles leave both zero.
@@ -115,9 +117,11 @@ func (rd *Reader) read(ctx context.Context, class layout.Class, off int64, bufs 
 		r.add(off+int64(n-left), p)
 		left -= len(p)
 	}
-	rd.ahead.begin(rd, off, n)
+	if !rd.Dense {
+		rd.ahead.begin(rd, off, n)
+		defer rd.ahead.end(n)
+	}
 	err := rd.fill(ctx, r)
-	rd.ahead.end(n)
 	if err != nil {
 		return 0, errs.Wrap(err, "read %s: %d bytes at %d", rd.Name, n, off)
 	}
@@ -192,6 +196,9 @@ func (rd *Reader) fillOnce(ctx context.Context, r *request) error {
 			r.dest.copyAt(c.Data, at+c.At)
 			rd.Stats.CopiedBytes.Add(uint64(len(c.Data)))
 			c.Buf.Release()
+		}
+		if rd.Dense && len(r.plan.Zeros) > 0 {
+			return errs.As(files.ErrHole, errs.OutOfRange, "")
 		}
 		for _, p := range r.plan.Pieces {
 			r.pieces = append(r.pieces, Piece{p.Extent, at + p.At})

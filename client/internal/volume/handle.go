@@ -29,6 +29,7 @@ type Handle struct {
 	ID       layout.VolumeID
 	Name     string
 	Snapshot *pb.Snapshot // nil for a volume
+	Index    bool         // of a file system
 
 	Stats  stats.Recorder
 	Map    *volmap.Map
@@ -49,6 +50,7 @@ type Flow struct {
 	Class     layout.Class // 0 is the volume's default
 	Job       string       // "" is none
 	Unlimited bool         // the volume's rate limit does not apply to its reads
+	Dense     bool         // see reader.Reader
 }
 
 // newHandle returns a handle whose map is not loaded yet.
@@ -57,12 +59,13 @@ func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, flow Flow) *Handle 
 	if snapshot != nil {
 		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}
 	}
-	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), asked: flow.Class, qos: s.qos.Hold(v), Snapshot: snapshot, set: s, done: make(chan struct{})}
+	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), asked: flow.Class, qos: s.qos.Hold(v), Snapshot: snapshot, Index: v.FileSystemBytes > 0,
+		set: s, done: make(chan struct{})}
 	h.Stats = stats.Recorder{Meter: s.cfg.Meter, Trace: s.cfg.Trace, ID: h.ID, Name: h.Name, ClassName: s.Session.ClassName}
 	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage, Reopen: h.reopenSnapshot}, v)
 	tenant := cmp.Or(s.Session.Tenant, v.Tenant)
 	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class, Limit: h.qos,
-		Tenant: layout.TenantOf(tenant), Job: qos.JobOf(tenant, flow.Job), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil}
+		Tenant: layout.TenantOf(tenant), Job: qos.JobOf(tenant, flow.Job), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil, Dense: flow.Dense}
 	if flow.Unlimited {
 		h.Reader.Limit = nil
 	}

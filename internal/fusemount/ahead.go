@@ -1,4 +1,4 @@
-package mount
+package fusemount
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/client/dataset"
 	"strake/internal/iotimeout"
 )
 
@@ -20,10 +19,24 @@ const (
 	chunkIdle = 2 * time.Second
 )
 
+// File is the content of a file.
+type File struct {
+	ID   uint64 // no other content of the mount has it
+	Size int64
+	Source
+}
+
+// Source reads a file.
+type Source interface {
+	// ReadAt reads len(p) bytes, or fewer at the end.
+	ReadAt(ctx context.Context, p []byte, offset int64) (int, error)
+	// Prefetch reads len(p) bytes, and does not read ahead by itself.
+	Prefetch(ctx context.Context, p []byte, offset int64) error
+}
+
 // readAhead reads files, and prefetches for sequential readers. The kernel cannot do that: its
 // window for read calls is also what it fetches for each page fault, so it is kept small.
 type readAhead struct {
-	data    *dataset.Dataset
 	begin   func() (context.Context, context.CancelFunc) // of a prefetch
 	running sync.WaitGroup
 	buffers sync.Pool
@@ -50,15 +63,15 @@ type chunk struct {
 	users  int // the prefetch, and reads that have not been answered; guarded by readAhead.mu
 }
 
-func newReadAhead(d *dataset.Dataset, begin func() (context.Context, context.CancelFunc)) *readAhead {
-	return &readAhead{data: d, begin: begin, streams: newStreams(), chunks: map[chunkKey]*chunk{},
+func newReadAhead(begin func() (context.Context, context.CancelFunc)) *readAhead {
+	return &readAhead{begin: begin, streams: newStreams(), chunks: map[chunkKey]*chunk{},
 		buffers: sync.Pool{New: func() any { return new([chunkBytes]byte) }}}
 }
 
-// read returns len(p) bytes of a file, or fewer at its end. It uses p for those not prefetched.
-func (a *readAhead) read(ctx context.Context, file dataset.Entry, p []byte, offset int64) (fuse.ReadResult, error) {
+// Read returns len(p) bytes of a file, or fewer at its end. It uses p for those not prefetched.
+func (a *readAhead) Read(ctx context.Context, file File, p []byte, offset int64) (fuse.ReadResult, error) {
 	if file.Size <= chunkBytes || offset >= file.Size {
-		return a.readThrough(ctx, file, p, offset)
+		return a.ReadThrough(ctx, file, p, offset)
 	}
 	p = p[:min(int64(len(p)), file.Size-offset)]
 	a.follow(file, offset, len(p))
@@ -68,11 +81,12 @@ func (a *readAhead) read(ctx context.Context, file dataset.Entry, p []byte, offs
 		n := min(len(p), chunkBytes-at)
 		c := a.take(ctx, chunkKey{file.ID, offset / chunkBytes})
 		if c == nil {
-			if _, err := a.data.ReadAt(ctx, file, p, offset); err != nil {
+			n, err := file.ReadAt(ctx, p, offset)
+			if err != nil {
 				r.Done()
 				return nil, err
 			}
-			r.parts = append(r.parts, p)
+			r.parts, r.size = append(r.parts, p[:n]), r.size-len(p)+n
 			break
 		}
 		r.chunks, r.parts = append(r.chunks, c), append(r.parts, c.buf[at:at+n])
@@ -81,14 +95,14 @@ func (a *readAhead) read(ctx context.Context, file dataset.Entry, p []byte, offs
 	return r, nil
 }
 
-// readThrough is read without prefetching.
-func (a *readAhead) readThrough(ctx context.Context, file dataset.Entry, p []byte, offset int64) (fuse.ReadResult, error) {
-	n, err := a.data.ReadAt(ctx, file, p, offset)
+// ReadThrough is Read without prefetching.
+func (a *readAhead) ReadThrough(ctx context.Context, file File, p []byte, offset int64) (fuse.ReadResult, error) {
+	n, err := file.ReadAt(ctx, p, offset)
 	return fuse.ReadResultData(p[:n]), err
 }
 
 // follow records a read, and starts the prefetches that should follow it.
-func (a *readAhead) follow(file dataset.Entry, offset int64, n int) {
+func (a *readAhead) follow(file File, offset int64, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for key := range a.streams.read(file, offset, n) {
@@ -97,7 +111,7 @@ func (a *readAhead) follow(file dataset.Entry, offset int64, n int) {
 }
 
 // prefetch starts to fetch a chunk, if there is room. The caller holds a.mu.
-func (a *readAhead) prefetch(file dataset.Entry, key chunkKey) {
+func (a *readAhead) prefetch(file File, key chunkKey) {
 	if len(a.chunks) == maxChunks {
 		maps.DeleteFunc(a.chunks, func(_ chunkKey, c *chunk) bool { return c.users == 0 && time.Since(c.began) > chunkIdle })
 	}
@@ -110,7 +124,8 @@ func (a *readAhead) prefetch(file dataset.Entry, key chunkKey) {
 	a.running.Go(func() {
 		ctx, cancel := a.begin()
 		defer cancel()
-		c.err = a.fetch(ctx, file, c) // a reader fetches what has failed, and reports it
+		from := key.index * chunkBytes
+		c.err = file.Prefetch(ctx, c.buf[:min(chunkBytes, file.Size-from)], from) // a reader fetches what has failed, and reports it
 		close(c.done)
 		if c.err != nil {
 			a.release(c, chunkBytes)
@@ -118,17 +133,6 @@ func (a *readAhead) prefetch(file dataset.Entry, key chunkKey) {
 			a.release(c, 0)
 		}
 	})
-}
-
-// fetch reads a chunk as a batch of two halves. For a single range the client would prefetch
-// too, and copy all data once more.
-func (a *readAhead) fetch(ctx context.Context, file dataset.Entry, c *chunk) error {
-	from := c.key.index * chunkBytes
-	n := min(chunkBytes, file.Size-from)
-	first, second := file, file
-	first.Offset, first.Size = file.Offset+from, n/2
-	second.Offset, second.Size = first.Offset+first.Size, n-first.Size
-	return a.data.ReadFiles(ctx, []dataset.Entry{first, second}, [][]byte{c.buf[:first.Size], c.buf[first.Size:]})
 }
 
 // take waits for a chunk, which the caller must release. It returns nil if the chunk is not

@@ -1,10 +1,9 @@
-package mount
+package fusemount
 
 import (
 	"iter"
 
-	"strake/client/dataset"
-	"strake/client/internal/ahead"
+	"strake/internal/ahead"
 	"strake/internal/layout"
 )
 
@@ -35,7 +34,7 @@ func newStreams() *streams {
 }
 
 // read records a read, and yields the chunks to prefetch.
-func (s *streams) read(file dataset.Entry, offset int64, n int) iter.Seq[chunkKey] {
+func (s *streams) read(file File, offset int64, n int) iter.Seq[chunkKey] {
 	return func(yield func(chunkKey) bool) {
 		d := s.of(file.ID)
 		s.remember(chunkKey{file.ID, offset / chunkBytes})

@@ -1,0 +1,169 @@
+package fusemount
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+const (
+	maxRead = 1 << 20
+	// maxBackground is how many read-ahead requests the kernel keeps in flight.
+	maxBackground = 64
+	// maxInflightBytes bounds the buffers of all requests.
+	maxInflightBytes = 256 << 20
+	// defaultReadAhead is small, because the kernel also reads that much around each page fault.
+	defaultReadAhead = 256 << 10
+	// userReadAhead is the kernel's limit, which only root can lift.
+	userReadAhead = 128 << 10
+)
+
+// Options configure Start. Package strake/client/dataset/mount documents those that it shares.
+type Options struct {
+	Name       string
+	ReadAhead  int64
+	AllowOther bool
+	Logger     *slog.Logger
+	// Mutable is for files that can change, so that the kernel must drop what it has cached of them.
+	Mutable  bool
+	Writable bool
+}
+
+// Check refuses options that Start would.
+func (o Options) Check() error {
+	if o.ReadAhead < 0 || o.ReadAhead > maxRead || o.ReadAhead%layout.BlockSize != 0 {
+		return errs.New(errs.InvalidArgument, "", "the read-ahead is %d bytes", o.ReadAhead).WithHint("use a multiple of 4KiB, up to 1MiB")
+	}
+	return nil
+}
+
+// Mount is a mounted file system.
+type Mount struct {
+	dir  string
+	done chan struct{}
+}
+
+// Start mounts fs on dir, which it creates if necessary, and returns when the mount works. It calls ended
+// once, after the last request and before Done is closed, or when it fails.
+func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, error) {
+	op := "mount on " + dir
+	err := o.Check()
+	if err == nil {
+		dir, err = prepare(dir)
+	}
+	if err != nil {
+		ended()
+		return nil, errs.Wrap(err, "%s", op)
+	}
+	server, err := fuse.NewServer(fs, dir, mountOptions(o))
+	if err != nil {
+		ended()
+		return nil, errs.New(errs.Unavailable, op, "%s", strings.TrimSpace(err.Error())).
+			WithHint("it needs /dev/fuse, and either root or fusermount3 (package fuse3) and a directory that you own; " +
+				"without root, --allow-other needs user_allow_other in /etc/fuse.conf")
+	}
+	m := &Mount{dir: dir, done: make(chan struct{})}
+	go func() {
+		defer close(m.done)
+		defer ended()
+		server.Serve()
+	}()
+	if err := server.WaitMount(); err != nil {
+		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "%s", op)
+	}
+	if err := setReadAhead(dir, cmp.Or(o.ReadAhead, defaultReadAhead)); err != nil && o.ReadAhead > userReadAhead {
+		o.Logger.Warn("the read-ahead stays at 128 KiB: raising it needs root and a writable /sys", "err", err)
+	}
+	return m, nil
+}
+
+func mountOptions(o Options) *fuse.MountOptions {
+	m := &fuse.MountOptions{
+		Name: "strake", FsName: o.Name, AllowOther: o.AllowOther, DirectMount: true, DirectMountFlags: unix.MS_NOSUID | unix.MS_NODEV,
+		MaxWrite: maxRead, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
+		DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: !o.Mutable, DisableReadDirPlus: o.Mutable,
+		ExtraCapabilities: fuse.CAP_ASYNC_DIO | fuse.CAP_ATOMIC_O_TRUNC, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
+		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn),
+	}
+	if !o.Writable {
+		m.Options, m.DirectMountFlags = append(m.Options, "ro"), m.DirectMountFlags|unix.MS_RDONLY
+	}
+	if o.AllowOther || o.Mutable {
+		m.Options = append(m.Options, "default_permissions")
+	}
+	return m
+}
+
+// prepare creates and checks a mount point, and returns its absolute path.
+func prepare(dir string) (string, error) {
+	var st, parent unix.Stat_t
+	var fs unix.Statfs_t
+	switch err := unix.Statfs(dir, &fs); { // unlike stat, the kernel never answers this from its cache
+	case err == unix.ENOTCONN:
+		return "", errs.New(errs.Busy, "", "it is still mounted, but the mount's process has ended").WithHint("run `umount %s` or `fusermount3 -u %[1]s` first", dir)
+	case err == nil && fs.Type == unix.FUSE_SUPER_MAGIC && unix.Stat(dir, &st) == nil && unix.Stat(dir+"/..", &parent) == nil && st.Dev != parent.Dev:
+		return "", errs.New(errs.Busy, "", "it is already mounted").WithHint("choose another directory, or run `umount %s` first", dir)
+	}
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		kind := errs.InvalidArgument
+		if errors.Is(err, os.ErrPermission) {
+			kind = errs.PermissionDenied
+		}
+		return "", errs.New(kind, "", "%v", err).WithHint("name a directory that you own")
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(dir)
+}
+
+// setReadAhead sets the kernel's window for this mount, also beyond userReadAhead.
+func setReadAhead(dir string, bytes int64) error {
+	var st unix.Stat_t
+	if err := unix.Stat(dir, &st); err != nil {
+		return err
+	}
+	setting := fmt.Sprintf("/sys/class/bdi/%d:%d/read_ahead_kb", unix.Major(st.Dev), unix.Minor(st.Dev))
+	return os.WriteFile(setting, []byte(strconv.FormatInt(bytes>>10, 10)), 0)
+}
+
+// Dir returns the absolute path of the mount point.
+func (m *Mount) Dir() string { return m.dir }
+
+// Done is closed when the file system is unmounted, by anyone, and its last file is closed.
+func (m *Mount) Done() <-chan struct{} { return m.done }
+
+// Unmount removes the mount from the directory tree. Files that are open stay readable; Done
+// is closed after them.
+func (m *Mount) Unmount() error {
+	select {
+	case <-m.done:
+		return nil
+	default:
+	}
+	err := unix.Unmount(m.dir, unix.MNT_DETACH)
+	if err == unix.EPERM {
+		helper, missing := exec.LookPath("fusermount3")
+		if missing != nil {
+			helper = "fusermount"
+		}
+		var out []byte
+		if out, err = exec.Command(helper, "-u", "-z", m.dir).CombinedOutput(); err != nil {
+			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(out)))
+		}
+	}
+	return errs.As(err, errs.Unavailable, "unmount %s", m.dir)
+}
