@@ -56,6 +56,7 @@ type Server struct {
 	metrics      *telemetry.Endpoint // nil: none
 	grpc         *grpc.Server
 	janitor      *janitor.Janitor
+	stopNames    func() // stops the name servers; may be nil
 
 	stop   context.CancelFunc // ends heartbeats and watchers
 	done   sync.WaitGroup     // all goroutines
@@ -189,6 +190,11 @@ func (s *Server) serve() {
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices, &s.restored})
 	if jobs, ok := s.cfg.Recoverer.(pb.ArchiveJobsServer); ok {
 		pb.RegisterArchiveJobsServer(s.grpc, jobs)
+	}
+	if host, ok := s.cfg.Recoverer.(interface {
+		ServeNames(grpc.ServiceRegistrar) func()
+	}); ok {
+		s.stopNames = host.ServeNames(s.grpc)
 	}
 	rpc.RegisterHealth(s.grpc, s.ready)
 
@@ -331,6 +337,9 @@ func (s *Server) drain(ctx context.Context) {
 			}
 		}
 		return
+	}
+	if s.stopNames != nil { // first, because they write to this server too
+		s.stopNames()
 	}
 	s.metrics.Close()
 	s.janitor.Close()

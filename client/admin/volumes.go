@@ -74,6 +74,8 @@ type VolumeInfo struct {
 	Health string `json:"health,omitempty"`
 	// Limit is the rate limit that SetVolumeQoS has set.
 	Limit Rate `json:"limit,omitzero"`
+	// FileSystem says that it stands for a file system. Size, StoredBytes, ReservedBytes and Health are then those of all of that.
+	FileSystem bool `json:"file_system,omitempty"`
 }
 
 // Loss records a data loss that an operator accepted during recovery.
@@ -87,7 +89,11 @@ type Loss struct {
 // CreateVolume creates a volume. Errors: ErrInvalidArgument (name, size or geometry),
 // ErrExists, ErrNoSpace.
 func (c *Client) CreateVolume(ctx context.Context, name string, o VolumeOptions) (VolumeInfo, error) {
-	op := "create volume " + name
+	return c.createVolume(ctx, "create volume "+name, name, o, &pb.CreateVolumeRequest{})
+}
+
+// createVolume creates a volume, or the file system that kind asks for.
+func (c *Client) createVolume(ctx context.Context, op, name string, o VolumeOptions, kind *pb.CreateVolumeRequest) (VolumeInfo, error) {
 	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
@@ -109,7 +115,7 @@ func (c *Client) CreateVolume(ctx context.Context, name string, o VolumeOptions)
 	}
 	request := &pb.CreateVolumeRequest{Command: c.session.NewCommand(), Tier: uint32(tier), Tenant: n.Tenant, Name: n.Volume,
 		SizeBytes: uint64(o.Size), Geometry: &pb.Geometry{K: uint32(o.K), M: uint32(o.M)}, Class: uint32(class), Overcommit: o.Overcommit,
-		ReserveSpace: o.ReserveSpace}
+		ReserveSpace: o.ReserveSpace, FileSystem: kind.FileSystem, Cache: kind.Cache}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.CreateVolume, request)
 	info := volumeInfo(r.GetVolume())
 	info.Warnings = r.GetWarnings()
@@ -173,7 +179,7 @@ func (c *Client) ResizeVolumeWith(ctx context.Context, name string, o ResizeOpti
 	request := &pb.ResizeVolumeRequest{Tenant: n.Tenant, Name: n.Volume, SizeBytes: uint64(size), Shrink: shrink, Overcommit: o.Overcommit}
 	if was, err := c.Volume(ctx, name); err != nil {
 		return was, err
-	} else if shrink && size < was.Size {
+	} else if shrink && size < was.Size && !was.FileSystem {
 		var info VolumeInfo
 		err := c.truncate(ctx, n, size, func(l session.Lease) (err error) {
 			request.Session, request.Epoch = uint64(l.SessionID), uint64(l.Epoch)
@@ -289,6 +295,9 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 		State: v.State, Holder: v.Holder, Epoch: v.Epoch, Segments: v.Segments, Unsealed: v.Unsealed,
 		StoredBytes: v.StoredBytes, ReservedBytes: v.ReservedBytes, MapRoot: v.RootNumber, Undecided: v.Undecided, Blocked: v.Blocked,
 		Health: v.Health, Lost: v.Lost, LostHint: v.LostHint, Tier: layout.Tier(v.Tier).String(), OffTierBytes: v.OffTierBytes, Limit: rateFromPB(v.Limit),
+	}
+	if info.FileSystem = v.FileSystemBytes != 0; info.FileSystem {
+		info.Size = int64(v.FileSystemBytes)
 	}
 	for _, l := range v.Losses {
 		info.Losses = append(info.Losses, Loss{l.Epoch, l.Cut, l.By, time.Unix(int64(l.AtUnix), 0).UTC()})

@@ -31,6 +31,12 @@ const (
 	RefusedWhileReclaiming      // a write fails for lack of space while other volumes' garbage can be collected
 	SnapshotsKeepGarbage        // segments that snapshots hold are never compacted
 	FreedUnderAClone            // a compaction frees segments before the clones have caught up
+	CommitBeforeFlush           // a node commits extents that it has not flushed; this and all below are in file systems
+	ReplyBeforeLog              // a name server answers a change before it is in the log
+	RetryDoneTwice              // a name server forgets its replies
+	OpenFileFreed               // garbage is discarded though a node has the file open
+	SnapshotFileFreed           // garbage is discarded though a snapshot has it
+	ReplacedServerAnswers       // a name server answers lookups without its lease
 	last
 )
 
@@ -39,10 +45,15 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"delete before proof", "padding not zeroed", "lease by wall clock", "flush error dropped", "what was decided is not looked for",
 	"map root before flush", "barrier answered before flush", "freed while reachable", "an open snapshot freed", "relocation over a newer write",
 	"sync covers later appends", "log freed before the data file is synced", "half-covered segment not replayed", "only the first rot is decoded",
-	"refused while space is reclaimed", "snapshots keep garbage", "freed under a clone"}
+	"refused while space is reclaimed", "snapshots keep garbage", "freed under a clone",
+	"file committed before its flush", "name change answered before its log", "name change done twice", "open file freed", "file of a snapshot freed",
+	"replaced name server answers"}
 
 // String names it.
 func (b Bug) String() string { return names[b] }
+
+// InFileSystem reports whether only a seed with a file system can find it.
+func (b Bug) InFileSystem() bool { return b >= CommitBeforeFlush }
 
 // All lists the bugs.
 func All() (list []Bug) {

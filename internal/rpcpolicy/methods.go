@@ -35,6 +35,12 @@ var methods = map[string]Policy{
 	"Chunk/Scrub":         {chunk, admins | meta, Refused, routine},
 	"Chunk/StatShards":    {chunk, admins | meta, Refused, routine},
 
+	"FileSystems/GetFileSystem":    {meta, users, OwnVolume, routine},
+	"FileSystems/ListFileSystems":  {meta, users, OwnVolume, routine},
+	"FileSystems/RemoveFileSystem": {meta, users, OwnVolume, audited},
+	"FileSystems/ReportFileSystem": {meta, chunk, Refused, routine},
+	"FileSystems/SetDataVolume":    {meta, chunk, Refused, routine},
+
 	"Issuer/CreateJoinToken":  {meta, admins, Refused, audited},
 	"Issuer/InstallCA":        {meta, meta, Refused, audited},
 	"Issuer/Join":             {meta, Anyone, Refused, audited}, // its token authenticates it
@@ -99,6 +105,10 @@ var methods = map[string]Policy{
 	"Meta/SetClass":         {meta, admins, Refused, audited},
 	"Meta/Status":           {meta, members, Allowed, routine},
 	"Meta/UndeleteVolume":   {meta, users, OwnVolume, audited},
+
+	"NameServers/Call":            {chunk, users, Refused, routine}, // the handler checks the secret and the tenant
+	"NameServers/StartNameServer": {chunk, meta, Refused, routine},
+	"NameServers/StopNameServer":  {chunk, meta, Refused, routine},
 
 	"Objectives/ListEnforcements": {meta, admins, Refused, routine},
 	"Objectives/ReportLatency":    {meta, chunk, Refused, routine},

@@ -45,6 +45,6 @@ const (
 
 // Of returns the policy of a method with its full gRPC name.
 func Of(method string) (p Policy, known bool) {
-	p, known = methods[strings.TrimPrefix(method, "/strake.v1.")]
+	p, known = methods[strings.TrimPrefix(strings.TrimPrefix(method, "/strake.v1."), "/strake.files.v1.")]
 	return p, known
 }

@@ -82,6 +82,9 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		if f.test && f.dir == "ctl/internal/console" {
 			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell
 		}
+		if f.test && f.dir == "proto/rpc" {
+			allowed = append(allowed, "internal/files/filespb") // it checks the policy of every service
+		}
 		if f.test && f.dir == "client/archive" {
 			allowed = append(allowed, "chunkd") // the interface through which chunk servers run its jobs
 		}

@@ -63,6 +63,9 @@ func (s *Server) setReserved(ctx context.Context, ref state.VolumeRef, reserve b
 		if settings.Reserved = reserve; was || !reserve {
 			return nil
 		}
+		if err := v.NotInFileSystem("reserve space"); err != nil {
+			return err
+		}
 		if layout.IsScratchVolume(v.Name) { // it is about to be renamed
 			return errs.New(errs.InvalidArgument, "reserve space", "the name is that of a restore's scratch volume")
 		}

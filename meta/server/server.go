@@ -19,6 +19,7 @@ import (
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/issuer"
 	"strake/meta/internal/leader"
+	"strake/meta/internal/nameservers"
 	"strake/meta/internal/status"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tiering"
@@ -84,6 +85,7 @@ type Server struct {
 	status    *status.Reporter
 	admission *admission.Checker
 	tiering   *tiering.Controller
+	names     *nameservers.Controller
 	audit     *audit.Log
 	issuer    *issuer.Service
 	changing  *task.Semaphore // held while a change of devices is checked and committed
@@ -105,7 +107,8 @@ func New(opts Options) *Server {
 	s := &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l), audit: audit.New(store),
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1),
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
-	s.status.Policies = s.tiering
+	s.names = nameservers.New(l, s.status)
+	s.status.Policies, s.status.NameServers = s.tiering, s.names
 	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
 	return s
 }
@@ -130,6 +133,9 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 		var tiering sync.WaitGroup
 		defer tiering.Wait()
 		tiering.Go(func() { s.tiering.Run(ctx) })
+		tiering.Go(func() { s.names.Run(ctx) })
+	} else if len(s.store.View().FileSystems()) > 0 { // its polling would change the histories of the other seeds
+		s.opts.Runtime.Go(func() { s.names.Run(ctx) })
 	}
 	s.leader.Lead(ctx, term)
 }
@@ -140,7 +146,7 @@ func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied
 // Figures returns the server's metrics.
 func (s *Server) Figures() prometheus.Collector {
 	all := prometheus.NewRegistry()
-	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.tiering.Metrics())
+	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.tiering.Metrics(), s.names.Metrics())
 	return all
 }
 

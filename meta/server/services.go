@@ -3,6 +3,7 @@ package server
 import (
 	"google.golang.org/grpc"
 
+	"strake/internal/files/filespb"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tokens"
@@ -22,6 +23,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterIssuerServer(to, s.issuer)
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, archives{s.tiering, s})
+	filespb.RegisterFileSystemsServer(to, s.names)
 	issuer := &tokens.Issuer{Store: s.store}
 	if s.opts.Pool != nil {
 		issuer.Credentials = s.opts.Pool.Policy().Credentials

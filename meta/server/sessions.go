@@ -37,10 +37,17 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 		return nil, err
 	}
 	view := s.store.View()
-	if _, ok := view.Session(id); !ok { // its end is applied, but has not reached the table yet
+	own, ok := view.Session(id)
+	if !ok { // its end is applied, but has not reached the table yet
 		return nil, session.ErrEnded(id)
 	}
-	return &pb.KeepSessionReply{Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(s.leader.Reports.ToVacate(view, id)),
+	var removed []uint64
+	for _, pin := range own.Pins {
+		if f, _ := view.SnapshotByID(pin); f.Removed {
+			removed = append(removed, uint64(pin))
+		}
+	}
+	return &pb.KeepSessionReply{RemovedPins: removed, Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(s.leader.Reports.ToVacate(view, id)),
 		QosChanges: view.VolumeQoSChanges()}, nil
 }
 

@@ -2,8 +2,10 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
@@ -44,10 +46,14 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	if r.GetReserveSpace() {
 		create = s.createReserved
 	}
-	id, err := create(ctx, state.CreateVolume{
+	cmd := state.CreateVolume{
 		ID: state.CommandID(r.GetCommand()), Tenant: r.GetTenant(), Name: r.GetName(), SizeBytes: r.GetSizeBytes(),
 		Geometry: geometry, Class: class, Tier: tier, Overcommit: r.GetOvercommit(),
-	})
+	}
+	if r.GetFileSystem() && cmd.SizeBytes > 0 { // the command refuses 0
+		cmd.SizeBytes, cmd.FileSystem = files.IndexVolumeBytes, state.FileSystem{Bytes: cmd.SizeBytes, Cache: r.GetCache()}
+	}
+	id, err := create(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -92,8 +98,15 @@ func (s *Server) ListVolumes(ctx context.Context, r *pb.ListVolumesRequest) (*pb
 	if r.GetRemoved() {
 		list = view.RemovedVolumes
 	}
-	page, more := list(r.GetTenant(), r.GetAfter(), pageOf(r.GetMost()))
-	return &pb.ListVolumesReply{Volumes: s.status.Volumes(view, page), More: more}, nil
+	for after := r.GetAfter(); ; {
+		page, more := list(r.GetTenant(), after, pageOf(r.GetMost()))
+		if more {
+			after = page[len(page)-1].Tenant + "/" + page[len(page)-1].Name
+		}
+		if page = slices.DeleteFunc(page, func(v state.Volume) bool { return v.IsData() }); len(page) > 0 || !more {
+			return &pb.ListVolumesReply{Volumes: s.status.Volumes(view, page), More: more}, nil
+		}
+	}
 }
 
 // pageOf limits the page size that a caller asked for.
@@ -124,6 +137,11 @@ func (s *Server) ResizeVolume(ctx context.Context, r *pb.ResizeVolumeRequest) (*
 
 // RemoveVolume implements pb.MetaServer.
 func (s *Server) RemoveVolume(ctx context.Context, r *pb.RemoveVolumeRequest) (*pb.RemoveVolumeReply, error) {
+	if v, _ := s.store.View().Resolve(wire.RefIn(r.GetTenant(), r.GetName(), r.GetId())); !v.Removed {
+		if err := v.NotInFileSystem(""); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.endCleaning(ctx, layout.VolumeID(r.GetId())); err != nil {
 		return nil, err
 	}

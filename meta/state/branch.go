@@ -43,6 +43,9 @@ func (c CloneVolume) apply(t *machine, r *Result) error {
 	if c.Origin != 0 && c.Origin != f.ID {
 		return errs.New(errs.NotFound, "clone volume", "there is no snapshot %d", c.Origin)
 	}
+	if err := t.Volume(f.Volume).NotInFileSystem("clone volume"); err != nil {
+		return err
+	}
 	c.Tenant = cmp.Or(c.Tenant, layout.DefaultTenant)
 	if id, taken := t.Names.Get(catalog.NameKey(c.Tenant, c.Name)); taken {
 		return errs.New(errs.AlreadyExists, "clone volume to "+catalog.PathOf(c.Tenant, c.Name), "the name belongs to volume %d", id).WithHint("choose another name")
@@ -74,6 +77,9 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 		return err
 	}
 	op := "roll back volume " + old.FullName()
+	if err := old.NotInFileSystem(op); err != nil {
+		return err
+	}
 	if old.Removed {
 		return errs.New(errs.NotFound, op, "the volume is removed").WithHint("restore it with `strake volume undelete`")
 	}

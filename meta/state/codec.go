@@ -110,6 +110,7 @@ var kinds = [1 << 8]kind{
 	TypeMarkBadParity:    of[MarkBadParity](),
 	TypeMoveVolume:       of[MoveVolume](),
 	TypeSetVolumeQoS:     of[SetVolumeQoS](),
+	TypeRaiseFloor:       of[RaiseFloor](),
 	TypeUpdateTables:     of[UpdateTables](),
 	TypeEvictTag:         of[EvictTag](),
 	TypeCancelEviction:   of[CancelEviction](),

@@ -62,6 +62,7 @@ const (
 	TypeRetireTenant     Type = 53
 	TypeCompactSnapshots Type = 54
 	TypeSetVolumeQoS     Type = 55
+	TypeRaiseFloor       Type = 56
 )
 
 // Command is one of this package's command structs, passed by value.
@@ -171,6 +172,7 @@ type CreateVolume struct {
 	// Overcommit allows a size beyond the cell's capacity.
 	Overcommit bool        `cbor:"7,keyasint,omitempty" since:"8"`
 	Tier       layout.Tier `cbor:"20,keyasint,omitempty" since:"9"`
+	FileSystem FileSystem  `cbor:"21,keyasint,omitempty" since:"10"`
 }
 
 // ResizeVolume changes a volume's size. Growing needs no lease. Shrinking requires Shrink and the lease. The

@@ -87,7 +87,7 @@ func (c AdoptSnapshot) apply(t *machine, r *Result) error {
 		scratch.Name = c.Volume
 		t.PutVolume(scratch)
 	default:
-		if err := t.nameFree("adopt snapshot", head, c.Name); err != nil {
+		if err := cmp.Or(head.NotInFileSystem("adopt snapshot"), t.nameFree("adopt snapshot", head, c.Name)); err != nil {
 			return err
 		}
 		t.MakeBranch(scratch, head)

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state/internal/catalog"
@@ -28,7 +30,7 @@ func (c AcquireLease) apply(t *machine, r *Result) error {
 	if !ok {
 		return errs.New(errs.LeaseLost, op, "session %d has ended", c.Session).WithHint("open a new session")
 	}
-	if err := admitResume(v.Writer, op, c); err != nil {
+	if err := cmp.Or(checkIndexWriter(op, v, session), admitResume(v.Writer, op, c)); err != nil {
 		return err
 	}
 	if v.Holder != 0 && v.Holder != c.Session && !c.Force && !c.Resume && !t.Yields(v.Holder, session) {

@@ -157,6 +157,8 @@ func TestARepeatedCommandGivesItsFirstResultAndChangesNothing(t *testing.T) {
 			switch cmd.Type() {
 			case TypeRegisterServer, TypeFreeSegments, TypeEndReservation, TypeAdoptSnapshot:
 				continue // a new incarnation each time; freeing goes on; what ended or was adopted is gone
+			case TypeRestoreCell:
+				continue // a server applies it once, outside the log
 			case TypeEvictTag:
 				again.Volume = first.Volume // a repeat leaves no branch to collect
 			}

@@ -51,6 +51,9 @@ func (g *commander) next(v *View) Command {
 		return OpenSession{ID: g.id, Owner: "somebody"}
 	}
 	page, _ := v.Volumes("", "", 0)
+	if g.rnd.Intn(60) == 0 {
+		return g.fileSystem(v)
+	}
 	if len(page) < 2 || g.rnd.Intn(40) == 0 {
 		return CreateVolume{ID: g.id, Name: fmt.Sprintf("v%d", g.rnd.Intn(6)), SizeBytes: 1 << 20, Geometry: layout.Geometry{K: uint8(1 + g.rnd.Intn(2)), M: 1}}
 	}
@@ -68,6 +71,24 @@ func (g *commander) next(v *View) Command {
 		return g.tiering(v)
 	}
 	return g.client(v, vol)
+}
+
+// fileSystem draws the commands that only file systems have.
+func (g *commander) fileSystem(v *View) Command {
+	all := v.FileSystems()
+	if len(all) == 0 {
+		return CreateVolume{ID: g.id, Name: "fs", SizeBytes: 1 << 20, Geometry: layout.Geometry{K: 1, M: 1}, FileSystem: FileSystem{Bytes: 2 << 20}}
+	}
+	index, sessions := all[0], v.Sessions()
+	switch newest := sessions[len(sessions)-1]; {
+	case g.rnd.Intn(4) == 0:
+		return CreateVolume{ID: g.id, Name: fmt.Sprint("data", g.rnd.Intn(2)), SizeBytes: 1 << 20, FileSystem: FileSystem{Of: index.ID}}
+	case index.Holder != 0:
+		return RaiseFloor{Volume: index.ID, Epoch: index.Epoch, Seq: index.LastSeq + 1}
+	case layout.IsJob(newest.Owner):
+		return AcquireLease{ID: g.id, Session: newest.ID, Volume: VolumeRef{ID: index.ID}}
+	}
+	return OpenSession{ID: g.id, Owner: layout.JobOwner(layout.NameServerJob, "host")}
 }
 
 // administer draws the rare commands of an administrator.

@@ -36,6 +36,10 @@ func (c CreateSnapshots) apply(t *machine, r *Result) error {
 		if err != nil {
 			return err
 		}
+		if c.Tag && v.IsIndex() {
+			return errs.New(errs.InvalidArgument, "create tag", "%s is a file system, which has snapshots but no tags", v.FullName()).
+				WithHint("use `strake snapshot create`, or import a directory with `strake dataset import`")
+		}
 		key := catalog.SnapshotKey(v.FamilyID(), item.Name)
 		if seen[key] {
 			return errs.New(errs.InvalidArgument, "create snapshots", "%s@%s is named twice", v.FullName(), item.Name).WithHint("name each snapshot once")
@@ -65,6 +69,10 @@ func (i SnapshotItem) resolve(t *machine) (*Volume, error) {
 	switch {
 	case v.Removed:
 		return nil, errs.New(errs.NotFound, op, "the volume is removed").WithHint("restore it with `strake volume undelete`")
+	case v.IsData():
+		return nil, v.NotInFileSystem(op)
+	case v.FileSystem.Cache:
+		return nil, errs.New(errs.InvalidArgument, op, "a cache has no snapshots, because they would keep what it must evict")
 	case v.Holder == 0 && v.Unsealed > 0:
 		return nil, errs.New(errs.Busy, op, "its writer is gone and recovery has not finished").WithHint("retry shortly")
 	case v.Holder != 0 && !v.Closed:
@@ -73,6 +81,8 @@ func (i SnapshotItem) resolve(t *machine) (*Volume, error) {
 		return nil, errs.New(errs.StaleEpoch, op, "%s writes it under epoch %d, not %d", t.Owner(v.Holder), v.Epoch, i.Epoch).WithHint("ask its writer for a barrier")
 	case v.Holder != 0 && i.Seq < v.Root.Covers:
 		return nil, errs.New(errs.StaleEpoch, op, "seq %d, but a newer map root covers seq %d", i.Seq, v.Root.Covers).WithHint("ask its writer for another barrier")
+	case v.Holder != 0 && i.Seq < v.FileSystem.Floor:
+		return nil, errs.New(errs.StaleEpoch, op, "seq %d, but the name server has freed what was dropped before seq %d", i.Seq, v.FileSystem.Floor)
 	}
 	return v, t.nameFree(op, v, i.Name)
 }

@@ -19,7 +19,7 @@ func (c CreateVolume) check() error {
 			return errs.As(err, errs.InvalidArgument, "create volume")
 		}
 	}
-	if err := cmp.Or(catalog.CheckSize(op, c.SizeBytes), catalog.CheckTier(op, c.Tier)); err != nil {
+	if err := cmp.Or(catalog.CheckSize(op, c.SizeBytes), catalog.CheckSize(op, cmp.Or(c.FileSystem.Bytes, c.SizeBytes)), catalog.CheckTier(op, c.Tier)); err != nil {
 		return err
 	}
 	g := c.Geometry
@@ -42,6 +42,9 @@ func (c CreateVolume) apply(t *machine, r *Result) error {
 	if id, taken := t.Names.Get(catalog.NameKey(c.Tenant, c.Name)); taken {
 		return errs.New(errs.AlreadyExists, op, "the name belongs to volume %d", id).WithHint("choose another name")
 	}
+	if c.FileSystem.Of != 0 {
+		return c.createDataVolume(t, op, r)
+	}
 	if err := t.CheckClass(op, c.Class); err != nil {
 		return err
 	}
@@ -49,18 +52,24 @@ func (c CreateVolume) apply(t *machine, r *Result) error {
 	if err != nil {
 		return err
 	}
-	if err := t.CheckCapacity(op, c.SizeBytes, g, c.Tier); err != nil && !c.Overcommit {
+	v := &Volume{Tenant: c.Tenant, Name: c.Name, SizeBytes: c.SizeBytes, Geometry: g, Class: c.Class, Tier: c.Tier, FileSystem: c.FileSystem}
+	if err := t.CheckCapacity(op, v.QuotaBytes(), g, c.Tier); err != nil && !c.Overcommit {
 		return err
 	}
-	if err := tenant.Admit(t.View(), op, c.Tenant, 1, c.SizeBytes); err != nil {
+	if err := tenant.Admit(t.View(), op, c.Tenant, 1, v.QuotaBytes()); err != nil {
 		return err
 	}
+	t.addVolume(v, r)
+	return nil
+}
+
+// addVolume gives a new volume its ID, and records it.
+func (t *machine) addVolume(v *Volume, r *Result) {
 	t.Last.Volume++
-	v := &Volume{ID: t.Last.Volume, Tenant: c.Tenant, Name: c.Name, SizeBytes: c.SizeBytes, Geometry: g, Class: c.Class, Tier: c.Tier, Closed: true}
+	v.ID, v.Closed = t.Last.Volume, true
 	t.PutVolume(v)
 	r.Volume = v.ID
 	r.emit(VolumeCreated{Volume: v.ID})
-	return nil
 }
 
 func (c ResizeVolume) check() error {
@@ -76,6 +85,12 @@ func (c ResizeVolume) apply(t *machine, r *Result) error {
 		return err
 	}
 	op := "resize volume " + v.FullName()
+	if v.IsIndex() {
+		return c.resizeFileSystem(t, v, r)
+	}
+	if err := v.NotInFileSystem(op); err != nil {
+		return err
+	}
 	if c.SizeBytes < v.SizeBytes {
 		if !c.Shrink {
 			return errs.New(errs.InvalidArgument, op, "%d bytes is less than its current %d; data beyond the new size would be lost", c.SizeBytes, v.SizeBytes).
@@ -141,7 +156,7 @@ func (c UndeleteVolume) apply(t *machine, r *Result) error {
 	if id, taken := t.Names.Get(catalog.NameKey(v.Tenant, v.Name)); taken {
 		return errs.New(errs.AlreadyExists, op, "the name is now used by volume %d", id).WithHint("remove that volume first")
 	}
-	if err := tenant.Admit(t.View(), op, v.Tenant, 1, v.SizeBytes); err != nil {
+	if err := tenant.Admit(t.View(), op, v.Tenant, 1, v.QuotaBytes()); err != nil {
 		return err
 	}
 	v.Removed, v.RemovedAtUnix = false, 0
@@ -183,16 +198,23 @@ func (t *machine) checkRemovable(op string, v *Volume, purging bool) error {
 			return errs.New(errs.Busy, op, "its tag %s is held by %s", f.Name, f.Holds[0]).WithHint("release it with `strake tag release`")
 		}
 	}
-	if purging && v.Unsealed > 0 && t.Newest(v.ID) != nil {
+	if !purging {
+		return nil
+	}
+	if v.Unsealed > 0 && t.Newest(v.ID) != nil {
 		return errs.New(errs.Busy, op, "its writer has exited, it is not recovered yet, and it has snapshots").WithHint("retry later")
 	}
-	return nil
+	return t.checkDataVolumesIdle(op, v)
 }
 
 // purge removes the volume's snapshots, and makes its segments deletable unless a clone or reader needs them.
 // It does not visit the segments, so their number does not matter. The volume's record remains until its last
 // segment and snapshot are gone.
 func (t *machine) purge(v *Volume, r *Result) {
+	for _, data := range t.DataVolumes(v.ID) {
+		data.Removed = true
+		t.purge(data, r)
+	}
 	v.Purged, v.Undecided = true, ""
 	t.PutVolume(v)
 	r.emit(VolumePurged{Volume: v.ID})

@@ -32,6 +32,13 @@ func (c SetVolumeQoS) apply(t *machine, r *Result) error {
 	if err = cmp.Or(err, t.CheckClass("", c.Class)); err != nil {
 		return err
 	}
+	if err := v.NotInFileSystem("limit the rate"); err != nil && (c.SetBytes || c.SetOps) {
+		return err
+	}
+	for _, data := range t.DataVolumes(v.ID) {
+		data.Class = cmp.Or(c.Class, data.Class)
+		t.PutVolume(data)
+	}
 	was := *v
 	v.Class = cmp.Or(c.Class, v.Class)
 	if c.SetBytes {

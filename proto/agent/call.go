@@ -32,11 +32,16 @@ type failure struct {
 	Kind    string `json:"kind"`
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
+	Errno int `json:"errno,omitempty"` // of a file system's refusal
 }
 
 // EncodeError returns the body of the reply that reports err.
 func EncodeError(err error) []byte {
-	b, _ := json.Marshal(failure{errs.KindOf(err).String(), err.Error(), errs.HintOf(err)}) // strings always encode
+	f := failure{Kind: errs.KindOf(err).String(), Message: err.Error(), Hint: errs.HintOf(err)}
+	if refusal, ok := err.(interface{ Errno() int }); ok {
+		f.Errno = refusal.Errno()
+	}
+	b, _ := json.Marshal(f) // strings always encode
 	return b
 }
 

@@ -1,4 +1,4 @@
-// Command generate makes the Go code of the protobuf files in proto/pb with Go
+// Command generate makes the Go code of the protobuf files with Go
 // alone: it compiles them with protocompile and hands the result to the
 // protoc-gen-go plugins that go.mod pins. With -check it changes nothing and
 // fails when a committed file is stale.
@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/bufbuild/protocompile"
 	"google.golang.org/protobuf/proto"
@@ -26,11 +27,13 @@ var imported = []string{"common.proto", "meta.proto"}
 
 func main() {
 	check := flag.Bool("check", false, "fail when a committed file is stale, change nothing")
-	dir := flag.String("dir", "proto/pb", "folder of the .proto files")
+	dirs := flag.String("dir", "proto/pb,internal/files/filespb", "folders of the .proto files")
 	flag.Parse()
-	if err := run(*dir, *check); err != nil {
-		fmt.Fprintln(os.Stderr, "generate:", err)
-		os.Exit(1)
+	for dir := range strings.SplitSeq(*dirs, ",") {
+		if err := run(dir, *check); err != nil {
+			fmt.Fprintln(os.Stderr, "generate:", err)
+			os.Exit(1)
+		}
 	}
 }
 
@@ -59,7 +62,8 @@ func compile(dir string) (*pluginpb.CodeGeneratorRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := slices.Concat(imported, slices.DeleteFunc(all, func(name string) bool { return slices.Contains(imported, name) }))
+	first := slices.DeleteFunc(slices.Clone(imported), func(name string) bool { return !slices.Contains(all, name) })
+	files := slices.Concat(first, slices.DeleteFunc(all, func(name string) bool { return slices.Contains(imported, name) }))
 	compiler := protocompile.Compiler{
 		Resolver:       &protocompile.SourceResolver{ImportPaths: []string{dir}},
 		SourceInfoMode: protocompile.SourceInfoStandard,

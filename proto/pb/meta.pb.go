@@ -3292,9 +3292,10 @@ func (x *SessionEvent) GetRoot() bool {
 type KeepSessionReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*SessionEvent        `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"`                    // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
-	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`                          // as in HeartbeatReply
-	QosChanges    uint64                 `protobuf:"varint,4,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"` // counts the changes of any volume's class or limit
+	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"`                              // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
+	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`                                    // as in HeartbeatReply
+	QosChanges    uint64                 `protobuf:"varint,4,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`           // counts the changes of any volume's class or limit
+	RemovedPins   []uint64               `protobuf:"varint,5,rep,packed,name=removed_pins,json=removedPins,proto3" json:"removed_pins,omitempty"` // removed snapshots that it has open; it closes those that it has no handle of
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3355,6 +3356,13 @@ func (x *KeepSessionReply) GetQosChanges() uint64 {
 		return x.QosChanges
 	}
 	return 0
+}
+
+func (x *KeepSessionReply) GetRemovedPins() []uint64 {
+	if x != nil {
+		return x.RemovedPins
+	}
+	return nil
 }
 
 type CloseSessionRequest struct {
@@ -3492,6 +3500,7 @@ type Volume struct {
 	Health             string                 `protobuf:"bytes,73,opt,name=health,proto3" json:"health,omitempty"`                                                      // healthy, degraded, at-risk or lost, its snapshots included; set where lost is
 	Limit              *Rate                  `protobuf:"bytes,74,opt,name=limit,proto3" json:"limit,omitempty"`                                                        // of all clients together; absent: none
 	QosChanges         uint64                 `protobuf:"varint,75,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`                           // as in KeepSessionReply, when class and limit were read
+	FileSystemBytes    uint64                 `protobuf:"varint,76,opt,name=file_system_bytes,json=fileSystemBytes,proto3" json:"file_system_bytes,omitempty"`          // if not 0, it is the index volume of a file system of this size
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3841,6 +3850,13 @@ func (x *Volume) GetQosChanges() uint64 {
 	return 0
 }
 
+func (x *Volume) GetFileSystemBytes() uint64 {
+	if x != nil {
+		return x.FileSystemBytes
+	}
+	return 0
+}
+
 type Loss struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -3928,6 +3944,8 @@ type CreateVolumeRequest struct {
 	Overcommit    bool                   `protobuf:"varint,7,opt,name=overcommit,proto3" json:"overcommit,omitempty"` // allow a size beyond the cell's capacity
 	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
 	ReserveSpace  bool                   `protobuf:"varint,70,opt,name=reserve_space,json=reserveSpace,proto3" json:"reserve_space,omitempty"`
+	FileSystem    bool                   `protobuf:"varint,71,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"` // create a file system of that size
+	Cache         bool                   `protobuf:"varint,72,opt,name=cache,proto3" json:"cache,omitempty"`                             // which evicts its oldest files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4021,6 +4039,20 @@ func (x *CreateVolumeRequest) GetTier() uint32 {
 func (x *CreateVolumeRequest) GetReserveSpace() bool {
 	if x != nil {
 		return x.ReserveSpace
+	}
+	return false
+}
+
+func (x *CreateVolumeRequest) GetFileSystem() bool {
+	if x != nil {
+		return x.FileSystem
+	}
+	return false
+}
+
+func (x *CreateVolumeRequest) GetCache() bool {
+	if x != nil {
+		return x.Cache
 	}
 	return false
 }
@@ -11388,17 +11420,18 @@ const file_meta_proto_rawDesc = "" +
 	"LEASE_LOST\x10\x02\x12\v\n" +
 	"\aBARRIER\x10\x03\x12\v\n" +
 	"\aCOLLECT\x10\x04\x12\b\n" +
-	"\x04WAKE\x10\x05\"\x96\x01\n" +
+	"\x04WAKE\x10\x05\"\xb9\x01\n" +
 	"\x10KeepSessionReply\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\x12\x16\n" +
 	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\x12\x18\n" +
 	"\amembers\x18\x03 \x03(\tR\amembers\x12\x1f\n" +
 	"\vqos_changes\x18\x04 \x01(\x04R\n" +
-	"qosChanges\"\\\n" +
+	"qosChanges\x12!\n" +
+	"\fremoved_pins\x18\x05 \x03(\x04R\vremovedPins\"\\\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\x90\v\n" +
+	"\x11CloseSessionReply\"\xbc\v\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11455,13 +11488,14 @@ const file_meta_proto_rawDesc = "" +
 	"\x06health\x18I \x01(\tR\x06health\x12%\n" +
 	"\x05limit\x18J \x01(\v2\x0f.strake.v1.RateR\x05limit\x12\x1f\n" +
 	"\vqos_changes\x18K \x01(\x04R\n" +
-	"qosChanges\"m\n" +
+	"qosChanges\x12*\n" +
+	"\x11file_system_bytes\x18L \x01(\x04R\x0ffileSystemBytes\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x0e\n" +
 	"\x02by\x18\x04 \x01(\tR\x02by\x12\x17\n" +
-	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\x9a\x02\n" +
+	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\xd1\x02\n" +
 	"\x13CreateVolumeRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11474,7 +11508,10 @@ const file_meta_proto_rawDesc = "" +
 	"overcommit\x18\a \x01(\bR\n" +
 	"overcommit\x12\x12\n" +
 	"\x04tier\x182 \x01(\rR\x04tier\x12#\n" +
-	"\rreserve_space\x18F \x01(\bR\freserveSpace\"Z\n" +
+	"\rreserve_space\x18F \x01(\bR\freserveSpace\x12\x1f\n" +
+	"\vfile_system\x18G \x01(\bR\n" +
+	"fileSystem\x12\x14\n" +
+	"\x05cache\x18H \x01(\bR\x05cache\"Z\n" +
 	"\x11CreateVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"N\n" +

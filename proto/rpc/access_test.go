@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"strake/internal/errs"
+	"strake/internal/files/filespb"
 	"strake/internal/identity"
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
@@ -23,7 +24,7 @@ import (
 
 // methods returns every method of strake's services.
 func methods() (list []string) {
-	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_meta_proto.Package(), func(f protoreflect.FileDescriptor) bool {
+	add := func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
 			s := f.Services().Get(i)
 			for j := range s.Methods().Len() {
@@ -31,7 +32,9 @@ func methods() (list []string) {
 			}
 		}
 		return true
-	})
+	}
+	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_meta_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(filespb.File_names_proto.Package(), add)
 	return list
 }
 

@@ -16,8 +16,8 @@ const (
 	// Collector checks again that it may reorder.
 	stepBytes   = lowSpaceBytes
 	stepExtents = 1 << 16
-	// maxSkip is how many windows of a hole one lookup skips at most.
-	maxSkip = 256
+	// maxSkip is how many blocks of a hole one lookup skips at most: 64 GiB.
+	maxSkip = 1 << 24
 	// A volume is scanned again after one write for every extentsPerWrite extents, so that
 	// scans cost a constant time per write.
 	extentsPerWrite = 8
@@ -176,7 +176,7 @@ func (c *Collector) nextWindow(ctx context.Context, at, end layout.BlockNumber, 
 		case len(list) > 0:
 			at, n = at+layout.BlockNumber(layout.BlockCount(list[0].Start-at)/window*window), 1
 		default:
-			at, n = r.End(), min(2*n, maxSkip)
+			at, n = r.End(), min(2*n, max(1, maxSkip/window))
 		}
 	}
 	return nil, at, errs.Wrap(ctx.Err(), "scan the extent map")

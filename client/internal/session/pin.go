@@ -25,6 +25,27 @@ type pins struct {
 	unpins    uint64                   // how many such calls have started
 }
 
+// hold counts a handle. The caller holds mu.
+func (p *pins) hold(id uint64) {
+	if p.handles == nil {
+		p.handles, p.unpinning = map[uint64]int{}, map[uint64]chan struct{}{}
+	}
+	p.handles[id]++
+}
+
+// releaseUnused releases the pins that have no handle, which a lost message or an outage can leave.
+func (s *Session) releaseUnused(ids []uint64) {
+	p := &s.pins
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, id := range ids {
+		if p.handles[id] == 0 && p.unpinning[id] == nil {
+			p.hold(id)
+			s.Go(func(ctx context.Context) { s.Unpin(ctx, id) })
+		}
+	}
+}
+
 // Pin opens a snapshot and keeps it until a matching call of Unpin.
 //
 // The CloseSnapshot call for another handle may be applied after this OpenSnapshot, even
@@ -40,10 +61,7 @@ func (s *Session) Pin(ctx context.Context, request *pb.OpenSnapshotRequest) (*pb
 	}
 	id := r.Snapshot.Id
 	p.mu.Lock()
-	if p.handles == nil {
-		p.handles, p.unpinning = map[uint64]int{}, map[uint64]chan struct{}{}
-	}
-	p.handles[id]++ // no further CloseSnapshot starts now
+	p.hold(id) // no further CloseSnapshot starts now
 	quiet, inFlight := quiet && unpins == p.unpins, p.unpinning[id]
 	p.mu.Unlock()
 	if quiet {
@@ -79,8 +97,8 @@ func (s *Session) openSnapshot(ctx context.Context, request *pb.OpenSnapshotRequ
 	return r, nil
 }
 
-// Unpin releases one handle of a snapshot. It is best effort, since the end of the
-// session releases the pin too, and it runs even if ctx has ended.
+// Unpin releases one handle of a snapshot. It runs even if ctx has ended. If it
+// fails, releaseUnused repeats it once the snapshot is removed.
 func (s *Session) Unpin(ctx context.Context, id uint64) {
 	p := &s.pins
 	p.mu.Lock()

@@ -184,6 +184,7 @@ func (s *Session) keepAlive() error {
 				s.deliver(e)
 				seen = max(seen, e.Id)
 			}
+			s.releaseUnused(r.RemovedPins)
 			if len(r.Vacate) > 0 {
 				for _, w := range s.Writers() {
 					w.Vacate(SegmentIDs(r.Vacate))

@@ -1,5 +1,5 @@
 // Package annotation stores named strings with volumes, for programs such as the CSI driver.
-// The cell does not interpret them.
+// The cell interprets only the one that marks the restore of a file system.
 //
 // Annotations survive a rollback, and a removal that is undone before the name is used again.
 // A clone, or a new volume with an old name, has none. Those of purged volumes are invisible

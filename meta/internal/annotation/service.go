@@ -49,6 +49,12 @@ func lookUp(view *state.View, tenant, volume, name string) (state.Volume, string
 	return v, "", err
 }
 
+// Value returns an annotation of a volume, or "".
+func Value(view *state.View, v *state.Volume, name string) string {
+	_, value, _ := lookUp(view, v.Tenant, v.Name, name)
+	return value
+}
+
 // visible splits a row's key, and reports whether its volume exists.
 func visible(view *state.View, key string, r row) (*pb.ListAnnotationsReply_Item, bool) {
 	parts := strings.SplitN(key, "/", 3)

@@ -26,7 +26,7 @@ const secondReleaseHint = "give up the writes that wait (strake detach %[1]s --f
 // released returns how much of a reserve a volume may use now.
 func (g *Governor) released(view *state.View, v *state.Volume, reserve int64) int64 {
 	switch s, _ := VolumeSettings.Get(view, Key(v)); {
-	case !s.Emergency(g.store.Runtime.Now()):
+	case !s.Emergency(g.store.Runtime.Now()) && !v.IsIndex(): // removing a file takes a write to the index
 		return 0
 	case s.EmergencyAll:
 		return reserve

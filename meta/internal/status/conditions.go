@@ -25,6 +25,7 @@ const (
 	kindDeviceRefusing        = "device_refusing"
 	kindDeviceUnused          = "device_unused"
 	kindBackupFailing         = "backup_failing"
+	kindNameServerDown        = "name_server_down"
 	kindHostLoss              = "host_loss"
 	kindUnsupportedFileSystem = "unsupported_file_system"
 
@@ -32,6 +33,7 @@ const (
 	kindEmergencyReserve   = "emergency_reserve"
 	kindServerReplaced     = "server_replaced"
 	kindPolicyIncomplete   = "policy_incomplete"
+	kindFilesNearlyFull    = "files_nearly_full"
 	kindNoServers          = "no_servers"
 	kindSingleHost         = "single_host"
 	kindSharedFileSystem   = "shared_file_system"
@@ -42,8 +44,9 @@ const (
 var (
 	problemKinds = []string{kindLost, kindAtRisk, kindDegraded, kindBadShards, kindRebuildStuck, kindRecoveryBlocked, kindWritesBlocked,
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
-		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing}
-	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete}
+		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
+	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
+		kindFilesNearlyFull}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -1,6 +1,8 @@
 package status
 
 import (
+	"slices"
+
 	"strake/internal/layout"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -26,7 +28,15 @@ func (rp *Reporter) addHealth(view *state.View, d damage, v *state.Volume, out *
 	default:
 		out.Health = "healthy"
 	}
+	for _, data := range view.DataVolumes(v.ID) {
+		var part pb.Volume
+		if rp.addHealth(view, d, data, &part); slices.Index(healthOrder, part.Health) > slices.Index(healthOrder, out.Health) {
+			out.Health = part.Health
+		}
+	}
 }
+
+var healthOrder = []string{"healthy", "degraded", "at-risk", "lost"}
 
 func atRiskText(segments int) string {
 	return layout.CountText(segments, "segment has", "segments have") + " no redundancy left"

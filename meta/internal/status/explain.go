@@ -21,9 +21,12 @@ const maxExplained = 1 << 17
 
 // Explain lists what is wrong with a volume, and what is not.
 func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeReply {
+	return rp.explain(view, v, rp.damage(view))
+}
+
+func (rp *Reporter) explain(view *state.View, v state.Volume, d damage) *pb.ExplainVolumeReply {
 	e := &explanation{view: view, up: rp.Alive.Up, v: &v, name: v.FullName()}
 	reply := &pb.ExplainVolumeReply{Volume: wire.VolumeOut(view, &v)}
-	d := rp.damage(view)
 	rp.addHealth(view, d, &v, reply.Volume)
 	if w, ok := rp.Blocked.Of(v.ID, time.Now()); ok {
 		reply.Blocked = e.blocked(w)
@@ -45,6 +48,7 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 	e.writer()
 	e.limit()
 	e.losses()
+	rp.explainData(e, d)
 	reply.Findings, reply.Healthy = slices.Concat(e.bad, e.warnings, e.good), len(e.bad) == 0
 	return reply
 }

@@ -105,7 +105,7 @@ func (rp *Reporter) CheckNewVolume(r *pb.CreateVolumeRequest, g layout.Geometry,
 func (rp *Reporter) CheckNewSize(r *pb.ResizeVolumeRequest) error {
 	view := rp.Store.View()
 	v, err := view.Resolve(wire.RefIn(r.GetTenant(), r.GetName(), 0))
-	if err != nil || r.GetOvercommit() || r.GetSizeBytes() <= v.SizeBytes {
+	if err != nil || r.GetOvercommit() || r.GetSizeBytes() <= v.QuotaBytes() {
 		return nil
 	}
 	return rp.checkSize(view, "resize volume "+r.GetName(), r.GetSizeBytes(), v.Geometry, v.Tier)

@@ -23,9 +23,10 @@ const (
 // Reporter builds reports. It is safe for concurrent use.
 type Reporter struct {
 	*leader.Leader
-	Policies Policies // set before the first report; nil: none
-	surveyor surveyor
-	summary  fleet.Summary[*overview]
+	Policies    Policies    // set before the first report; nil: none
+	NameServers NameServers // may be nil
+	surveyor    surveyor
+	summary     fleet.Summary[*overview]
 }
 
 // New returns a Reporter on a leader's controllers.
@@ -99,6 +100,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		c.problem(kindDegraded, "%s", degradedText(int(r.SegmentsDegraded)))
 	}
 	rp.checkBackups(view, c)
+	rp.checkNameServers(view, c)
 	return c
 }
 

@@ -118,6 +118,12 @@ func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb
 		if err != nil {
 			return err
 		}
+		if v.IsData() {
+			return v.NotInFileSystem("set a policy")
+		}
+		if v.FileSystem.Cache {
+			return errs.New(errs.InvalidArgument, "set the policy of "+p.name(), "a cache has no snapshots")
+		}
 		p.Family = v.FamilyID()
 		old, exists := policies.Get(tx, p.key())
 		if !exists && policies.Count(tx, "") >= maxPolicies {

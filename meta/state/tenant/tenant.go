@@ -70,5 +70,5 @@ func admit(view volumeReader, op, name string, volumes, bytes uint64) error {
 
 // AdmitResize is Admit for a volume that gets another size. Shrinking is always admitted.
 func AdmitResize(view catalog.View, op string, v *catalog.Volume, size uint64) error {
-	return Admit(view, op, v.Tenant, 0, size-min(size, v.SizeBytes))
+	return Admit(view, op, v.Tenant, 0, size-min(size, v.QuotaBytes()))
 }

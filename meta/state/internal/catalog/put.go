@@ -67,6 +67,9 @@ func (t *Tables) unindexVolume(v *Volume) {
 	if v.Holder != 0 {
 		t.Held.Remove(uint64(v.Holder), uint64(v.ID))
 	}
+	if v.FileSystem != (FileSystem{}) {
+		t.fileSystems.Remove(uint64(v.FileSystem.Of), uint64(v.ID))
+	}
 	t.orphaned.Remove(all, uint64(v.ID))
 	t.freeing.Remove(all, uint64(v.ID))
 	if v.Origin != 0 {
@@ -86,6 +89,9 @@ func (t *Tables) indexVolume(v *Volume) {
 	}
 	if v.Holder != 0 {
 		t.Held.Add(uint64(v.Holder), uint64(v.ID))
+	}
+	if v.FileSystem != (FileSystem{}) && !v.Purged {
+		t.fileSystems.Add(uint64(v.FileSystem.Of), uint64(v.ID))
 	}
 	if v.orphaned() {
 		t.orphaned.Add(all, uint64(v.ID))

@@ -207,6 +207,8 @@ type Volume struct {
 	LimitBytes int64 `cbor:"53,keyasint,omitempty" since:"10"` // per second, of all clients together; 0: none
 	LimitOps   int64 `cbor:"54,keyasint,omitempty" since:"10"`
 
+	FileSystem FileSystem `cbor:"55,keyasint,omitempty" since:"10"`
+
 	Segments      uint64 `cbor:"-"` // segments that are neither dropped nor deleted
 	Unsealed      uint64 `cbor:"-"` // of these, allocated or open
 	StoredBytes   uint64 `cbor:"-"` // in sealed segments, parity included

@@ -63,6 +63,7 @@ type Tables struct {
 	Branches    index.Set   // snapshot: the volumes that have it as their Origin
 	Pinned      index.Set   // snapshot: sessions that read it
 	undigested  index.Set   // all: tags without a digest
+	fileSystems index.Set   // index volume: its data volumes; 0: the index volumes; none that is purged
 }
 
 // all is the owner in an index that has only one.
@@ -115,7 +116,7 @@ func New() *Tables {
 func (t *Tables) indexes() []*index.Set {
 	return []*index.Set{&t.ByVolume, &t.Unsealed, &t.Replayed, &t.Held,
 		&t.allocated, &t.unfinalized, &t.deletable, &t.lost, &t.purged, &t.orphaned,
-		&t.Retired, &t.freeing, &t.ofFamily, &t.Branches, &t.Pinned, &t.undigested}
+		&t.Retired, &t.freeing, &t.ofFamily, &t.Branches, &t.Pinned, &t.undigested, &t.fileSystems}
 }
 
 // Clone returns tables that no longer change with t. O(1).

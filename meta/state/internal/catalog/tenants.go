@@ -22,9 +22,10 @@ func (t *Tables) countUsage(v *Volume, one uint64) {
 	u.StoredBytes += one * v.StoredBytes
 	u.ReservedBytes += one * v.ReservedBytes
 	switch {
+	case v.IsData():
 	case !v.Removed:
 		u.Volumes += one
-		u.Bytes += one * v.SizeBytes
+		u.Bytes += one * v.QuotaBytes()
 	case !v.Purged:
 		u.Removed += one
 	}

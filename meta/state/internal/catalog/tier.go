@@ -58,8 +58,12 @@ func (t *Tables) SetTier(ref VolumeRef, tier layout.Tier, overcommit bool) (layo
 	if _, err := t.GeometryFor(op, v.Geometry, tier); err != nil {
 		return 0, err
 	}
-	if err := t.CheckCapacity(op, v.SizeBytes, v.Geometry, tier); err != nil && !overcommit {
+	if err := t.CheckCapacity(op, v.QuotaBytes(), v.Geometry, tier); err != nil && !overcommit {
 		return 0, err
+	}
+	for _, data := range t.DataVolumes(v.ID) {
+		data.Tier = tier
+		t.PutVolume(data)
 	}
 	for _, id := range t.family(v) {
 		branch := t.Volume(id)

@@ -1,0 +1,11 @@
+// Package filesys reads and writes the files of a strake file system, and mounts it. client.Cell creates and
+// removes file systems, and docs/files.md has their guarantees and limits.
+//
+//	fsys, err := filesys.Open(ctx, cell, "runs", filesys.Options{})
+//	f, err := fsys.OpenFile(ctx, "llama/step-100.pt", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+//	_, err = f.WriteAt(ctx, data, 0)
+//	err = f.Close(ctx) // durable, and visible on all nodes
+//
+// Paths begin at the top of the file system. An error is an *fs.PathError, which holds either a syscall.Errno or
+// an error of package client. A call waits for the name server until its context ends.
+package filesys

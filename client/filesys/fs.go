@@ -1,0 +1,209 @@
+package filesys
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/files/node"
+	"strake/internal/files/paths"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+// Options configure Open.
+type Options struct {
+	// Class is the QoS class of its I/O. Default: that of the Cell, or else the file system's.
+	Class string
+	// Logger reports outages, and changes that were lost. Default: none.
+	Logger *slog.Logger
+}
+
+// FS is an open file system, with the rights of the process's user. It counts as one node, and is safe for
+// concurrent use.
+type FS struct {
+	walker paths.Walker
+	cell   *client.Cell
+	name   string
+	log    *slog.Logger
+}
+
+// Open opens a file system, or for reading its snapshot NAME@SNAPSHOT. The Cell must stay open until Close.
+// Errors: client.ErrNotFound, client.ErrInvalidArgument.
+func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, error) {
+	n, err := layout.ParseVolumeNameIn(cell.Tenant(), name)
+	if err != nil {
+		return nil, errs.As(err, errs.InvalidArgument, "open file system")
+	}
+	if o.Class != "" {
+		cell = cell.ForJob(cell.Job(), o.Class)
+	}
+	host, _ := os.Hostname()
+	f := &FS{cell: cell, name: name, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}
+	f.walker.User = paths.User{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid())}
+	groups, _ := os.Getgroups() // without them, it has fewer rights
+	for _, group := range groups {
+		f.walker.User.Groups = append(f.walker.User.Groups, uint32(group))
+	}
+	f.walker.FS, err = node.Open(ctx, node.Config{RT: task.Real, Log: f.log, Cell: cell.FileBackend(), Name: n,
+		Owner: fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())})
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// Close commits the files that are still open, and ends the node's session.
+func (f *FS) Close(ctx context.Context) error { return f.walker.FS.Close(ctx) }
+
+func pathError(op, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &fs.PathError{Op: op, Path: name, Err: err}
+}
+
+// Stat describes a path, and follows symbolic links.
+func (f *FS) Stat(ctx context.Context, name string) (fs.FileInfo, error) {
+	a, err := f.walker.Stat(ctx, name, true)
+	if err != nil {
+		return nil, pathError("stat", name, err)
+	}
+	return info{path.Base(name), a}, nil
+}
+
+// ReadDir returns the names in a directory, in order.
+func (f *FS) ReadDir(ctx context.Context, name string) (names []string, _ error) {
+	for after := ""; ; after = names[len(names)-1] {
+		page, more, err := f.walker.List(ctx, name, after)
+		for _, e := range page {
+			names = append(names, e.Name)
+		}
+		if !more {
+			return names, pathError("readdir", name, err)
+		}
+	}
+}
+
+// Mkdir creates a directory. No umask applies to perm.
+func (f *FS) Mkdir(ctx context.Context, name string, perm fs.FileMode) error {
+	return pathError("mkdir", name, f.walker.Mkdir(ctx, name, uint32(perm.Perm())))
+}
+
+// Remove removes a file, a link or an empty directory.
+func (f *FS) Remove(ctx context.Context, name string) error {
+	return pathError("remove", name, f.walker.Remove(ctx, name))
+}
+
+// Rename moves a file or a directory atomically, and replaces what has the new name.
+func (f *FS) Rename(ctx context.Context, name, to string) error {
+	return pathError("rename", name, f.walker.Rename(ctx, name, to))
+}
+
+// OpenFile opens a regular file as os.OpenFile does. For writing, it fails with EBUSY while another node
+// has the file open for writing.
+func (f *FS) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMode) (*File, error) {
+	h, err := f.walker.Open(ctx, name, flag, uint32(perm.Perm()))
+	if err != nil {
+		return nil, pathError("open", name, err)
+	}
+	return &File{h: h, name: name, flag: flag}, nil
+}
+
+// File is an open file. It is safe for concurrent use.
+type File struct {
+	h      *node.Handle
+	name   string
+	flag   int
+	closed atomic.Bool
+}
+
+// do runs an operation, unless the file is closed or has the access mode that rules it out.
+func (f *File) do(op string, wrongMode int, off int64, run func() error) error {
+	switch {
+	case f.closed.Load() || f.flag&syscall.O_ACCMODE == wrongMode:
+		return pathError(op, f.name, syscall.EBADF)
+	case off < 0:
+		return pathError(op, f.name, syscall.EINVAL)
+	}
+	return pathError(op, f.name, run())
+}
+
+// Size returns the size in bytes: that at the open, with this node's changes.
+func (f *File) Size() int64 {
+	a, _ := f.h.Attr()
+	return int64(a.Size)
+}
+
+// ReadAt is like io.ReaderAt.
+func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
+	err = f.do("read", os.O_WRONLY, off, func() (err error) {
+		n, err = f.h.ReadAt(ctx, p, uint64(off))
+		return err
+	})
+	if err == nil && n < len(p) {
+		return n, io.EOF
+	}
+	return n, err
+}
+
+// WriteAt is like io.WriterAt. With O_APPEND it writes at the end. If the data is lost later, Sync and Close fail.
+func (f *File) WriteAt(ctx context.Context, p []byte, off int64) (n int, err error) {
+	err = f.do("write", os.O_RDONLY, off, func() (err error) {
+		if f.flag&os.O_APPEND != 0 {
+			n, err = f.h.Append(ctx, p)
+		} else {
+			n, err = f.h.WriteAt(ctx, p, uint64(off))
+		}
+		return err
+	})
+	return n, err
+}
+
+// Truncate sets the size.
+func (f *File) Truncate(ctx context.Context, size int64) error {
+	return f.do("truncate", os.O_RDONLY, size, func() error { return f.h.Truncate(ctx, uint64(size)) })
+}
+
+// Sync makes the file durable, and visible on all nodes.
+func (f *File) Sync(ctx context.Context) error {
+	return f.do("sync", -1, 0, func() error { return f.h.Sync(ctx) })
+}
+
+// Close is Sync that also ends the use of the file, even if it fails.
+func (f *File) Close(ctx context.Context) error {
+	if f.closed.Swap(true) {
+		return pathError("close", f.name, syscall.EBADF)
+	}
+	return pathError("close", f.name, f.h.Close(ctx))
+}
+
+// info implements fs.FileInfo.
+type info struct {
+	name string
+	attr node.Attr
+}
+
+func (i info) Name() string       { return i.name }
+func (i info) Size() int64        { return int64(i.attr.Size) }
+func (i info) ModTime() time.Time { return time.Unix(0, i.attr.Mtime) }
+func (i info) IsDir() bool        { return i.attr.Mode&syscall.S_IFMT == syscall.S_IFDIR }
+func (i info) Sys() any           { return nil }
+
+func (i info) Mode() fs.FileMode {
+	if i.IsDir() {
+		return fs.ModeDir | fs.FileMode(i.attr.Mode).Perm()
+	}
+	return fs.FileMode(i.attr.Mode).Perm()
+}

@@ -1,0 +1,44 @@
+package filesys
+
+import (
+	"time"
+
+	"strake/internal/files/mount"
+	"strake/internal/fusemount"
+)
+
+// MountOptions configure FS.Mount.
+type MountOptions struct {
+	ReadOnly bool
+	// Timeout, if positive, fails a request with EIO once it has waited that long.
+	Timeout time.Duration
+	// ReadAhead is how many bytes the kernel reads ahead: a multiple of 4 KiB, up to 1 MiB. 0 is 256 KiB.
+	ReadAhead int64
+	// AllowOther lets other users use the files whose modes permit it.
+	AllowOther bool
+	// OnlyUser, with AllowOther, closes the top directory to all but root and this user.
+	OnlyUser *uint32
+}
+
+// Mount is a mounted file system.
+type Mount struct{ m *fusemount.Mount }
+
+// Mount mounts the file system on dir, which it creates if necessary, and returns when the mount works. Without
+// root it needs fusermount3. The FS must stay open until Done.
+func (f *FS) Mount(dir string, o MountOptions) (*Mount, error) {
+	m, err := mount.Start(f.walker.FS, dir, mount.Options{Timeout: o.Timeout, Stalls: f.cell, OnlyUser: o.OnlyUser,
+		Options: fusemount.Options{Name: f.name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: f.log, Writable: !o.ReadOnly}})
+	if err != nil {
+		return nil, err
+	}
+	return &Mount{m}, nil
+}
+
+// Dir returns the absolute path of the mount point.
+func (m *Mount) Dir() string { return m.m.Dir() }
+
+// Done is closed when the file system is unmounted, by anyone, and its last file is closed.
+func (m *Mount) Done() <-chan struct{} { return m.m.Done() }
+
+// Unmount removes the mount from the directory tree. Files that are open stay usable; Done is closed after them.
+func (m *Mount) Unmount() error { return m.m.Unmount() }

@@ -1,0 +1,101 @@
+package client
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"strake/client/admin"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/server"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// The types of the methods for file systems. Package strake/client/admin documents them, and package
+// strake/client/filesys reads and writes files.
+type (
+	FileSystemOptions       = admin.FileSystemOptions
+	FileSystemInfo          = admin.FileSystemInfo
+	RemoveFileSystemOptions = admin.RemoveFileSystemOptions
+)
+
+// nameServerHeaders is how many stripes make a map checkpoint of an index volume due. A failover replays them.
+const nameServerHeaders = 16 << 10
+
+// FileBackend is for strake's own programs. Applications use package strake/client/filesys.
+func (c *Cell) FileBackend() files.Cell { return fileBackend{c} }
+
+// ServeNames lets a chunk server run name servers, until it calls stop.
+func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
+	host := server.NewHost(func(ctx context.Context) (files.Cell, func(), error) {
+		cfg := j.config()
+		cfg.Owner = ""
+		cfg = NewJanitor(cfg).configAs(layout.NameServerJob)
+		cfg.Tuning.MapHeaders = nameServerHeaders
+		cell, err := Dial(ctx, cfg)
+		if err != nil {
+			return nil, nil, err
+		}
+		return fileBackend{cell.ForJob("", "")}, func() { _ = cell.Close() }, nil // at worst, the session expires
+	}, j.config().withDefaults().Logger)
+	filespb.RegisterNameServersServer(on, host)
+	return host.Close
+}
+
+type fileBackend struct{ cell *Cell }
+
+func (b fileBackend) Open(ctx context.Context, name string, o files.OpenOptions) (files.Volume, error) {
+	v, err := b.cell.Open(ctx, name, OpenOptions{Write: o.Write, dense: o.Data, index: true})
+	if err != nil {
+		return nil, err
+	}
+	return fileVolume{v}, nil
+}
+
+func (b fileBackend) Meta() filespb.FileSystemsClient {
+	return filespb.NewFileSystemsClient(b.cell.session.Leader)
+}
+
+func (b fileBackend) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
+	conn, err := b.cell.session.Conn.Pool().Get(address)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := filespb.NewNameServersClient(conn).Call(ctx, r)
+	return reply, pb.FromStatus(err)
+}
+
+type fileVolume struct{ *Volume }
+
+// Plain is for archives.
+func (v fileVolume) Plain() *Volume { return v.Volume }
+
+func (v fileVolume) ReadAt(ctx context.Context, p []byte, off int64) error {
+	_, err := v.ReadAtContext(ctx, p, off)
+	return err
+}
+
+func (v fileVolume) WriteAt(ctx context.Context, p []byte, off int64) error {
+	_, err := v.WriteAtContext(ctx, p, off)
+	return err
+}
+
+func (v fileVolume) Position() files.Position {
+	p := v.Volume.Position()
+	return files.Position{Epoch: p.Epoch, Seq: p.Seq}
+}
+
+func (v fileVolume) CatchUp(ctx context.Context, to files.Position) error {
+	return v.Volume.CatchUp(ctx, Position{Volume: uint64(v.h.ID), Epoch: to.Epoch, Seq: to.Seq})
+}
+
+func (v fileVolume) Holds(ctx context.Context, off, n int64) (bool, error) {
+	for e, err := range v.Extents(ctx, off, n) {
+		return e == Extent{off, n}, err
+	}
+	return false, nil
+}
+
+func (v fileVolume) Close(ctx context.Context) error { return v.CloseContext(ctx) }

@@ -1,0 +1,256 @@
+package filesystems
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"strake/client"
+	"strake/e2e/inprocess"
+	"strake/internal/files"
+	"strake/internal/files/node"
+)
+
+func TestAJobSeesNoErrorWhenTheNameServerOrItsHostFails(t *testing.T) {
+	inWorld(t, inprocess.Options{Chunkds: 7}, client.FileSystemOptions{}, func(w *world) {
+		a, b := w.node(), w.node()
+		log, model := a.open("log", create), []byte{}
+		host := func() *inprocess.Chunkd {
+			for _, s := range w.Chunkds {
+				if uint64(s.ID()) == w.info().Server {
+					return s
+				}
+			}
+			panic("no host")
+		}
+		for i, fault := range []func(){w.crashNameServer, func() { host().Kill() }, w.crashNameServer} {
+			data := pattern(uint64(i), 5*mib)
+			a.write(log, data, len(model))
+			model = append(model, data...)
+			fault()
+			began := time.Now()
+			b.save("f", data)
+			if took := time.Since(began); took > 10*time.Second {
+				w.t.Errorf("fault %d took %v of fake time", i, took)
+			}
+			fails(w.t, b.trySave("log", nil), syscall.EBUSY)
+			must(w.t, log.Sync(w.ctx))
+			a.sees("f", data)
+			b.sees("log", model)
+		}
+		must(w.t, log.Close(w.ctx))
+		w.check()
+	})
+}
+
+func TestACrashedWriterLeavesItsLastCommitAndItsSpaceComesBack(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a, b, data := w.node(), w.node(), pattern(1, mib+7)
+		h := a.open("f", create)
+		a.write(h, data, 0)
+		must(w.t, h.Sync(w.ctx))
+		a.write(h, pattern(2, 60*mib), 100)
+		time.Sleep(2 * time.Second)
+		a.crash()
+		b.sees("f", data)
+		h = b.open("f", os.O_WRONLY) // it waits for the session to end
+		_, err := h.Append(w.ctx, data)
+		must(w.t, errors.Join(err, h.Close(w.ctx)))
+		w.stores(10 * mib)
+		b.sees("f", append(data, data...))
+		w.check()
+	})
+}
+
+func TestANodeThatWasCutOffReportsWhatItLostAndGoesOn(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a, b := w.node(), w.node()
+		b.save("freed", pattern(1, 8*mib))
+		dirty, clean, reader := a.open("dirty", create), a.open("clean", create), a.open("freed", os.O_RDONLY)
+		a.write(dirty, pattern(2, 5*mib), 0)
+		a.cut.Store(true)
+		must(w.t, b.Remove(w.ctx, "freed"))
+		b.save("dirty", []byte("b"))
+		time.Sleep(2 * time.Minute)
+		a.cut.Store(false)
+		time.Sleep(time.Second)
+		_, err := dirty.WriteAt(w.ctx, []byte("x"), 0)
+		fails(w.t, err, client.ErrLeaseLost)
+		fails(w.t, dirty.Close(w.ctx), client.ErrLeaseLost)
+		_, err = a.readAll(reader)
+		fails(w.t, err, syscall.ESTALE)
+		a.write(clean, []byte("a"), 0)
+		must(w.t, clean.Close(w.ctx))
+		a.sees("dirty", []byte("b"))
+		b.sees("clean", []byte("a"))
+		w.check()
+	})
+}
+
+func TestFilesCanBeRemovedFromAFullCell(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true, Chunkds: 3, DiskBytes: 160 * mib}, client.FileSystemOptions{Overcommit: true}, func(w *world) {
+		a, n, data := w.node(), 0, pattern(1, 8*mib)
+		var err error
+		for ; err == nil; n++ {
+			err = a.trySave(fmt.Sprint(n), data)
+		}
+		if fails(w.t, err, client.ErrNoSpace); n < 8 {
+			w.t.Fatalf("only %d files fit", n)
+		}
+		for i := range 400 { // the index needs new segments
+			must(w.t, a.Mkdir(w.ctx, fmt.Sprint("d", i), 0))
+		}
+		for i := range n - 2 {
+			must(w.t, a.Remove(w.ctx, fmt.Sprint(i)))
+		}
+		w.Within(time.Minute, "a file fits again", func() error { return a.trySave("new", data) })
+		w.node().sees(fmt.Sprint(n-2), data)
+		w.check()
+	})
+}
+
+// call is an operation on the names 0 to 3. A name's state is the inode that it has, or 0.
+type call struct {
+	op       string
+	name, to int
+}
+
+type outcome struct {
+	inode uint64
+	err   error
+}
+
+func step(state, input, output any) (bool, any) {
+	names, c, got := state.([4]uint64), input.(call), output.(outcome)
+	old := names[c.name]
+	switch {
+	case c.op == "mkdir" && old != 0:
+		return got.err == syscall.EEXIST, names
+	case c.op == "mkdir":
+		names[c.name] = got.inode
+	case old == 0:
+		return got.err == syscall.ENOENT, names
+	case c.op == "lookup":
+		return got.inode == old, names
+	case c.op == "rename":
+		names[c.name] = 0
+		names[c.to] = old
+	default:
+		names[c.name] = 0
+	}
+	return got.err == nil, names
+}
+
+func (p *peer) do(c call) (out outcome) {
+	var attr node.Attr
+	switch ctx, name := p.w.ctx, fmt.Sprint(c.name); c.op {
+	case "mkdir":
+		attr, out.err = p.FS.Mkdir(ctx, files.RootInode, name, 0, 0, 0)
+	case "lookup":
+		attr, out.err = p.FS.Lookup(ctx, files.RootInode, name)
+	case "rename":
+		out.err = p.FS.Rename(ctx, files.RootInode, name, files.RootInode, fmt.Sprint(c.to), false)
+	default:
+		out.err = p.FS.Remove(ctx, files.RootInode, name, true)
+	}
+	out.inode = attr.Inode
+	return out
+}
+
+func TestNamesAreLinearizableThroughCrashesAndLostReplies(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		var clock atomic.Int64
+		var running sync.WaitGroup
+		histories := make([][]porcupine.Operation, 4)
+		for i := range histories {
+			p, r := w.node(), rand.New(rand.NewPCG(uint64(i), 1))
+			p.lossy.Store(true)
+			running.Go(func() {
+				for n := range 200 {
+					if i == 0 && n%60 == 30 {
+						running.Go(w.crashNameServer)
+					}
+					c, began := call{[]string{"mkdir", "lookup", "lookup", "rename", "remove"}[r.IntN(5)], r.IntN(4), r.IntN(4)}, clock.Add(1)
+					histories[i] = append(histories[i], porcupine.Operation{ClientId: i, Input: c, Call: began, Output: p.do(c)})
+					histories[i][n].Return = clock.Add(1)
+				}
+			})
+		}
+		running.Wait()
+		var all []porcupine.Operation
+		for _, h := range histories {
+			all = append(all, h...)
+		}
+		if !porcupine.CheckOperations(porcupine.Model{Init: func() any { return [4]uint64{} }, Step: step}, all) {
+			w.t.Fatalf("the history is not linearizable: %v", all)
+		}
+		w.check()
+	})
+}
+
+func TestACacheEvictsItsOldestFiles(t *testing.T) {
+	for name, c := range map[string]struct{ size, disk, least int64 }{"at its size": {20 * mib, 0, 5}, "in a full cell": {1 << 30, 160 * mib, 1}} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, inprocess.Options{Direct: true, Chunkds: 3, DiskBytes: c.disk}, client.FileSystemOptions{Size: c.size, Cache: true, Overcommit: true}, func(w *world) {
+				nodes, kept := []*peer{w.node(), w.node()}, map[int]bool{}
+				count := 12 + int(c.disk/mib/2)
+				for i := range count {
+					nodes[i%2].save("tmp", pattern(uint64(i), 4*mib))
+					must(w.t, nodes[i%2].Rename(w.ctx, "tmp", fmt.Sprint(i)))
+					nodes[1-i%2].sees(fmt.Sprint(i), pattern(uint64(i), 4*mib))
+				}
+				for i := range count {
+					if _, err := nodes[0].Stat(w.ctx, fmt.Sprint(i), true); err == nil {
+						kept[i] = true
+					} else if len(kept) > 0 || err != syscall.ENOENT {
+						w.t.Fatalf("file %d: %v, and older ones are kept: %v", i, err, maps.Keys(kept))
+					}
+				}
+				if n := int64(len(kept)); n < c.least || n*4*mib > c.size || len(kept) == count {
+					w.t.Fatalf("it keeps %d of %d files", n, count)
+				}
+				w.check()
+			})
+		})
+	}
+}
+
+func TestACacheShowsOnlyWholeFiles(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Cache: true}, func(w *world) {
+		a, b := w.node(), w.node()
+		absent := func(nodes ...*peer) {
+			w.t.Helper()
+			for _, p := range nodes {
+				_, err := p.load("f")
+				fails(w.t, err, syscall.ENOENT)
+			}
+		}
+		h := a.open("f", create)
+		absent(a, b)
+		a.write(h, []byte("half"), 0)
+		must(w.t, errors.Join(h.Sync(w.ctx), h.Flush(w.ctx))) // as when a child process closes its copy
+		absent(a, b)
+		a.write(h, []byte("more"), 4)
+		must(w.t, h.Close(w.ctx))
+		b.sees("f", []byte("halfmore"))
+		h = a.open("f", create)
+		must(w.t, h.Flush(w.ctx))
+		a.crash()
+		absent(b)
+		time.Sleep(time.Minute)
+		absent(b)
+		b.save("f", nil)
+		_, err := w.admin.CreateSnapshots(w.ctx, "fs@s")
+		fails(w.t, err, client.ErrInvalidArgument)
+		w.check()
+	})
+}

@@ -1,0 +1,137 @@
+package filesystems
+
+import (
+	"context"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/hanwen/go-fuse/v2/posixtest"
+	"golang.org/x/sys/unix"
+
+	"strake/client"
+	"strake/client/filesys"
+	"strake/e2e/inprocess"
+	"strake/internal/skiptest"
+)
+
+// mounts returns a directory with two mounts of one file system, a and b.
+func mounts(t *testing.T) string {
+	if _, err := exec.LookPath("fusermount3"); err != nil || unix.Access("/dev/fuse", unix.W_OK) != nil {
+		skiptest.Missing(t, "it needs /dev/fuse and fusermount3")
+	}
+	c, dir := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true}), t.TempDir()
+	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", client.FileSystemOptions{Size: 1 << 30})
+	must(t, err)
+	for _, name := range []string{"a", "b"} {
+		fs, err := filesys.Open(t.Context(), c.Dial(), "fs", filesys.Options{})
+		must(t, err)
+		m, err := fs.Mount(filepath.Join(dir, name), filesys.MountOptions{})
+		must(t, err)
+		t.Cleanup(func() {
+			must(t, m.Unmount())
+			<-m.Done()
+			must(t, fs.Close(context.Background()))
+		})
+	}
+	return dir
+}
+
+// notOffered lists the tests of go-fuse that need what a file system does not have.
+var notOffered = map[string]string{
+	"Link": "hard links", "LinkUnlinkRename": "hard links", "XAttr": "extended attributes", "XAttrLarge": "extended attributes",
+	"Tmpfile": "O_TMPFILE", "RenameOpenDir": "fstat of a directory that was removed",
+	"FcntlFlockLocksFile": "a process that conflicts with its own POSIX lock, which it does not on ext4 either",
+}
+
+func TestPOSIX(t *testing.T) {
+	dir := mounts(t)
+	for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
+		if notOffered[name] == "" {
+			t.Run(name, func(t *testing.T) {
+				must(t, os.Mkdir(filepath.Join(dir, "a", name), 0o777))
+				posixtest.All[name](t, filepath.Join(dir, "a", name))
+			})
+		}
+	}
+}
+
+func TestRealProgramsWriteOnOneNodeAndReadOnAnother(t *testing.T) {
+	dir := mounts(t)
+	source, err := filepath.Abs("../../docs")
+	must(t, err)
+	for name, script := range map[string]string{
+		"tar":   `mkdir a/t; tar c -C $S . | tar x -C a/t; diff -r $S b/t; test $(stat -c %Y $S/qos.md) = $(stat -c %Y b/t/qos.md)`,
+		"rsync": `rsync -a $S/ a/r; echo x >> b/r/qos.md; rsync -a --inplace $S/ a/r; diff -r $S b/r; test -z "$(rsync -ai $S/ b/r)"`,
+		"git": `export GIT_CONFIG_GLOBAL=/dev/null; git init -q a/g; cp $S/a*.md a/g; git -C a/g add .; git -C b/g -c user.name=n -c user.email=e commit -qm m
+			git -C a/g gc -q; git -C b/g fsck; test -z "$(git -C a/g status --porcelain)"`,
+		"no cached absence":      `test ! -e b/new; echo 1 > a/new; test $(cat b/new) = 1; echo 2 > a/new; test $(cat b/new) = 2; rm a/new; test ! -e b/new`,
+		"a renamed directory":    `mkdir a/c a/tmp; echo 1 > a/c/f; echo 2 > a/tmp/f; cat b/c/f; mv a/c a/old; mv a/tmp a/c; test $(cat b/c/f) = 2`,
+		"appends":                `for i in 1 2 3; do echo a$i >> a/log; echo b$i >> b/log; done; test "$(xargs < a/log)" = "a1 b1 a2 b2 a3 b3"`,
+		"the same size and time": `echo 1 > a/same; touch -d @5 a/same; cat b/same; echo 2 > a/same; touch -d @5 a/same; test $(cat b/same) = 2`,
+		"direct and sparse": `head -c 9M /dev/urandom > src; dd if=src of=a/big bs=1M seek=100 oflag=direct; dd if=b/big bs=1M skip=100 iflag=direct | cmp - src
+			test $(du -m b/big | cut -f1) = 9; cmp -n 100M b/big /dev/zero; cmp -i 100M:0 b/big src`,
+		"maps": `python3 -c 'import mmap, os
+f = os.open("a/map", os.O_RDWR | os.O_CREAT); os.ftruncate(f, 1 << 20); m = mmap.mmap(f, 0); m[5000:5002] = b"ok"; m.flush()
+m = mmap.mmap(os.open("b/map", os.O_RDONLY), 0, access=mmap.ACCESS_COPY); assert m[4999:5003] == b"\0ok\0"'`,
+		"not offered": `touch a/x; if ln a/x a/y || mkfifo a/p; then exit 1; fi`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			if _, err := exec.LookPath("rsync"); err != nil && name == "rsync" {
+				skiptest.Missing(t, "it needs rsync")
+			}
+			cmd := exec.Command("bash", "-c", `set -euxo pipefail; cd "$0"; S=$1; `+script, dir, source) // a fork may not touch this process's mount
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+		})
+	}
+}
+
+func TestAFileThatIsReplacedByRenamesCanAlwaysBeRead(t *testing.T) {
+	dir := mounts(t)
+	replace := func(i int) {
+		if err := os.WriteFile(dir+"/a/tmp", pattern(uint64(i), 10), 0o644); err != nil || os.Rename(dir+"/a/tmp", dir+"/a/latest") != nil {
+			t.Error(err)
+		}
+	}
+	replace(0)
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	writer.Go(func() {
+		for i := range 100 {
+			replace(i)
+		}
+	})
+	for range 300 {
+		if data, err := os.ReadFile(dir + "/b/latest"); err != nil || len(data) != 10 {
+			t.Fatal(data, err)
+		}
+	}
+}
+
+func TestNodesThatCreateOneFileAtOnceAllSucceed(t *testing.T) {
+	dir := mounts(t)
+	for _, name := range []string{"1", "2", "3", "4", "5"} {
+		var nodes sync.WaitGroup
+		for _, node := range []string{"/a/", "/b/"} {
+			nodes.Go(func() {
+				if err := os.MkdirAll(dir+node+name, 0o755); err != nil {
+					t.Error(err)
+				}
+				if err := os.WriteFile(dir+node+name+"/config", []byte(node), 0o644); err != nil && err.(*os.PathError).Err != syscall.EBUSY {
+					t.Error(err)
+				}
+			})
+		}
+		nodes.Wait()
+		if data, err := os.ReadFile(dir + "/a/" + name + "/config"); err != nil || string(data) != "/a/" && string(data) != "/b/" {
+			t.Fatalf("%q, %v", data, err)
+		}
+	}
+}

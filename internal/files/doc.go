@@ -1,0 +1,21 @@
+// Package files holds what the parts of a file system share: its limits, and what they need of a cell.
+// docs/architecture.md has the design.
+//
+//	filespb  the messages
+//	kv       an ordered map in packed, copy-on-write pages
+//	journal  stores that map on the index volume
+//	names    directories, files, sessions and garbage, as rows of the map; it does no I/O
+//	server   the name server
+//	node     its client, which reads and writes the data
+//	mount    shows a node's file system through FUSE
+//
+// All but mount and server.Host follow the rules of package task.
+//
+// # Invariants
+//
+//	F1  A block of a data volume is written with one content only, and belongs to at most one file.
+//	F2  A granted address is unclaimed, in an extent, garbage, or discarded. It only moves on in that order.
+//	F3  An extent is committed only after its blocks are flushed.
+//	F4  No reply reveals a change of the index before that is flushed.
+//	F5  A read of a block that was discarded fails.
+package files

@@ -1,0 +1,123 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/kv"
+)
+
+// leastPayload is the size of the entries in the log below which replaying them is fast enough, in bytes.
+const leastPayload = 4 << 20
+
+// Journal writes an index volume. One Append and one Checkpoint may run at a time.
+type Journal struct {
+	volume files.Volume
+
+	mu      sync.Mutex // guards all below
+	super   superblock
+	end     Point
+	covered uint64 // the payload before the checkpoint's Point
+}
+
+// Point is the end of a batch.
+type Point struct {
+	Position uint64 // in the log
+	Clock    uint64
+	Seq      uint64 // of the volume: a snapshot from this seq on has the batch
+	payload  uint64 // bytes in the batches up to here, since the Journal's first checkpoint
+}
+
+// Open loads an index volume that is open for writing, and discards what a crash left. Errors: those of Read.
+func Open(ctx context.Context, v files.Volume) (*Journal, *kv.Tree, error) {
+	j, tree, err := load(ctx, v)
+	if err != nil {
+		return nil, nil, err
+	}
+	j.volume, j.end.Clock, j.end.Seq = v, max(j.end.Clock, j.super.clock), v.Position().Seq
+	return j, tree, j.discardUnused(ctx, j.end.Position, j.super.logFrom+areaBytes)
+}
+
+// End returns the end of the last batch.
+func (j *Journal) End() Point {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.end
+}
+
+// Append makes a batch of entries durable. After an error, only the same batch may follow.
+func (j *Journal) Append(ctx context.Context, clock uint64, entries []byte) error {
+	j.mu.Lock()
+	end, from := j.end, j.super.logFrom
+	j.mu.Unlock()
+	b := record{end.Position, clock, entries}.encode()
+	if len(entries) > MaxBatch || end.Position+uint64(len(b))-from > areaBytes/4*3 { // the rest may still be being discarded
+		return errs.New(errs.NoSpace, "", "the index's log is full")
+	}
+	err := inRing(end.Position, uint64(len(b)), func(off int64, skip, n uint64) error { return j.volume.WriteAt(ctx, b[skip:][:n], off) })
+	if err != nil {
+		return err
+	}
+	end = Point{end.Position + uint64(len(b)), clock, j.volume.Position().Seq, end.payload + uint64(len(entries))}
+	if err := j.volume.Flush(ctx); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.end = end
+	return nil
+}
+
+// Due reports whether a checkpoint of the tree is worth its cost: the log takes more space than the tree and than leastLog
+// bytes, or replaying it would take several times as long as reading the tree.
+func (j *Journal) Due(tree *kv.Tree, leastLog uint64) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	size := uint64(tree.Bytes())
+	return j.end.Position-j.super.logFrom > max(leastLog, min(size, areaBytes/8)) || j.end.payload-j.covered > max(leastPayload, size/16)
+}
+
+// Checkpoint stores the tree as of a Point, and discards the log before it.
+func (j *Journal) Checkpoint(ctx context.Context, tree *kv.Tree, at Point) error {
+	j.mu.Lock()
+	old := j.super
+	j.mu.Unlock()
+	next := superblock{logFrom: at.Position, clock: at.Clock, area: 1 - old.area, length: uint64(tree.Bytes())}
+	if next.length > areaBytes {
+		return errs.New(errs.NoSpace, "", "the index has grown to %d bytes", next.length)
+	}
+	if err := j.writeTree(ctx, tree, areaStart(next.area)); err != nil {
+		return err
+	}
+	if err := j.volume.WriteAt(ctx, next.encode(), 0); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	j.super, j.covered = next, at.payload
+	j.mu.Unlock()
+	return cmp.Or(j.discardUnused(ctx, old.logFrom, next.logFrom), j.volume.Flush(ctx))
+}
+
+func (j *Journal) writeTree(ctx context.Context, tree *kv.Tree, off int64) error {
+	var buf []byte
+	for page := range tree.Pages() {
+		if buf = append(buf, page...); len(buf) >= piece {
+			if err := j.volume.WriteAt(ctx, buf[:piece], off); err != nil {
+				return err
+			}
+			buf, off = append(buf[:0], buf[piece:]...), off+piece
+		}
+	}
+	return j.volume.WriteAt(ctx, append(buf, make([]byte, -len(buf)&(files.BlockSize-1))...), off)
+}
+
+// discardUnused discards the other checkpoint area, and a range of the log.
+func (j *Journal) discardUnused(ctx context.Context, from, to uint64) error {
+	if err := j.volume.Discard(ctx, areaStart(1-j.super.area), areaBytes); err != nil { // only the caller changes j.super
+		return err
+	}
+	return inRing(from, to-min(from, to), func(off int64, _, n uint64) error { return j.volume.Discard(ctx, off, int64(n)) })
+}

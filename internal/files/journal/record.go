@@ -1,0 +1,114 @@
+package journal
+
+import (
+	"context"
+	"encoding/binary"
+	"hash/crc32"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+)
+
+const (
+	magic     = "STRAKEFS"
+	headerLen = 40
+	areaBytes = files.IndexVolumeBytes / 4
+	logStart  = 3 * areaBytes
+	// MaxBatch bounds the payload of a batch, in bytes.
+	MaxBatch = 512 << 20
+	// piece is the size of the reads and writes of long runs.
+	piece = 4 << 20
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+type record struct {
+	position, clock uint64
+	payload         []byte
+}
+
+func padded(payload uint64) uint64 { return files.Blocks(headerLen+payload) * files.BlockSize }
+
+func (r record) encode() []byte {
+	b, le := make([]byte, padded(uint64(len(r.payload)))), binary.LittleEndian
+	copy(b, magic)
+	le.PutUint32(b[8:], files.FormatVersion)
+	le.PutUint64(b[16:], r.position)
+	le.PutUint64(b[24:], r.clock)
+	le.PutUint64(b[32:], uint64(len(r.payload)))
+	end := headerLen + copy(b[headerLen:], r.payload)
+	le.PutUint32(b[12:], crc32.Checksum(b[16:end], castagnoli))
+	return b
+}
+
+// readRecord reads a record through peek, which returns the first n bytes of it. ok is false if there is none.
+func readRecord(peek func(n uint64) ([]byte, error)) (r record, ok bool, err error) {
+	b, err := peek(files.BlockSize)
+	if err != nil || string(b[:8]) != magic {
+		return r, false, err
+	}
+	le := binary.LittleEndian
+	if v := le.Uint32(b[8:]); v != files.FormatVersion {
+		return r, false, errs.New(errs.Version, "", "the file system has format version %d, and this program reads version %d", v, files.FormatVersion).
+			WithHint("upgrade strake")
+	}
+	length := le.Uint64(b[32:])
+	if length > MaxBatch {
+		return r, false, nil
+	}
+	if b, err = peek(padded(length)); err != nil {
+		return r, false, err
+	}
+	r = record{le.Uint64(b[16:]), le.Uint64(b[24:]), b[headerLen:][:length]}
+	return r, le.Uint32(b[12:]) == crc32.Checksum(b[16:headerLen+length], castagnoli), nil
+}
+
+// superblock says where the checkpoint and the log are.
+type superblock struct {
+	logFrom, clock uint64
+	area, length   uint64
+}
+
+func areaStart(area uint64) int64 { return int64(1+area) * areaBytes }
+
+func (s superblock) encode() []byte {
+	le := binary.LittleEndian
+	return record{s.logFrom, s.clock, le.AppendUint64(le.AppendUint64(nil, s.area), s.length)}.encode()
+}
+
+func readSuperblock(ctx context.Context, v Reader) (s superblock, err error) {
+	block := make([]byte, files.BlockSize)
+	if err := v.ReadAt(ctx, block, 0); err != nil || [files.BlockSize]byte(block) == [files.BlockSize]byte{} {
+		return s, err
+	}
+	invalid := errs.New(errs.Corrupt, "", "the index volume has no valid superblock")
+	r, ok, err := readRecord(func(n uint64) ([]byte, error) {
+		if n > files.BlockSize {
+			return nil, invalid
+		}
+		return block, nil
+	})
+	if err != nil {
+		return s, err
+	}
+	if ok && len(r.payload) == 16 {
+		s = superblock{r.position, r.clock, binary.LittleEndian.Uint64(r.payload), binary.LittleEndian.Uint64(r.payload[8:])}
+		if s.area <= 1 && s.length <= areaBytes && s.logFrom%files.BlockSize == 0 {
+			return s, nil
+		}
+	}
+	return s, invalid
+}
+
+// inRing calls f for the one or two ranges of the volume that hold n bytes of the log. skip is the bytes before a range.
+func inRing(position, n uint64, f func(off int64, skip, n uint64) error) error {
+	for skip := uint64(0); skip < n; {
+		at := (position + skip) % areaBytes
+		run := min(n-skip, areaBytes-at)
+		if err := f(int64(logStart+at), skip, run); err != nil {
+			return err
+		}
+		skip += run
+	}
+	return nil
+}

@@ -1,0 +1,48 @@
+package files
+
+import (
+	"fmt"
+
+	"strake/internal/layout"
+)
+
+// FormatVersion is the version of the stored format: see packages journal and names.
+const FormatVersion = 1
+
+// BlockSize is the unit of extents and addresses, in bytes.
+const BlockSize = layout.BlockSize
+
+// The limits that docs/files.md states.
+const (
+	MaxName       = 255     // bytes
+	MaxTarget     = 4095    // bytes of a symbolic link
+	MaxDepth      = 1024    // of a new directory
+	MaxFileBytes  = 1 << 50 // 1 PiB
+	MaxExtents    = 1 << 20 // of one file
+	MaxNames      = 20_000_000
+	MaxIndexBytes = 2 << 30
+	MaxNodes      = 4096
+	MaxVolumes    = 2 * MaxNodes
+	MaxOpen       = 1 << 16 // files on one node
+)
+
+// The sizes of the volumes, which are thin and count towards no quota.
+const (
+	IndexVolumeBytes = 16 << 30
+	DataVolumeBytes  = 64 << 40
+)
+
+// Slots is the number of changes that a node can have in flight.
+const Slots = 64
+
+// RootInode is the inode of the top directory. Inode numbers are never reused.
+const RootInode = 1
+
+// RestoreAnnotation identifies the archive that a file system came from. Its value begins with Restoring until all files are there.
+const RestoreAnnotation, Restoring = "restore", "incomplete:"
+
+// DataVolume returns the name of a file system's nth data volume, without the tenant.
+func DataVolume(fileSystem, n uint64) string { return fmt.Sprintf("fs-data.%d.%d", fileSystem, n) }
+
+// Blocks returns how many blocks hold so many bytes.
+func Blocks(bytes uint64) uint64 { return (bytes + BlockSize - 1) / BlockSize }

@@ -1,0 +1,67 @@
+package names
+
+import (
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// maxEvictions bounds the files that one transaction evicts.
+const maxEvictions = 16384
+
+// renew makes a file that was just committed the newest, and sets its stage.
+func (s *State) renew(in *inode, oldVersion uint64, stage filespb.Commit_Stage) {
+	key := pack(ages, oldVersion, in.number)
+	where, _ := s.tree.Get(key)
+	s.delete(key)
+	s.put(pack(ages, in.version, in.number), where)
+	switch stage {
+	case filespb.Commit_RELEASED:
+		in.stage = visible
+	case filespb.Commit_CLOSED:
+		in.stage = hiddenClosed
+	default:
+		in.stage = hiddenWriting
+	}
+}
+
+// unlinkCached removes a file of a cache, which alone knows the names of its files.
+func (s *State) unlinkCached(in *inode) {
+	var dir uint64
+	where, _ := s.tree.Get(pack(ages, in.version, in.number))
+	name := unpack(where, &dir)
+	s.unlink(dir, []byte(name), in)
+}
+
+// evict removes the oldest files until so many blocks are left and the index has room. It reports whether it removed any.
+func (s *State) evict(blocks uint64) (some bool) {
+	first := ""
+	for range maxEvictions {
+		if s.used <= blocks && !s.full() {
+			break
+		}
+		var oldest inode
+		for key := range s.tree.From(ages, first) {
+			var version, number uint64
+			unpack(key[1:], &version, &number)
+			if in, errno := s.inode(number); errno == 0 && in.stage == visible && in.version < s.clock {
+				first, oldest = key, in
+				break
+			}
+		}
+		if oldest.number == 0 {
+			break
+		}
+		s.unlinkCached(&oldest)
+		some = true
+	}
+	return some
+}
+
+func (s *State) evictToSize() { s.evict(s.Bytes / files.BlockSize) }
+
+// Evict brings a cache that is over its size nearer to that. A commit can leave it so, or a smaller size.
+func (s *State) Evict(now int64) {
+	if s.now = uint64(now); s.Cache {
+		s.do(s.evictToSize)
+	}
+}

@@ -1,0 +1,29 @@
+// Package names is the state of a file system, as rows of a kv.Tree. It does no I/O and keeps no time.
+//
+// A State changes in transactions, each of which advances its clock. Take returns their entries for
+// the log, and a View that no later change affects.
+//
+// # Rows, format version 1
+//
+// A key is a letter and numbers, and a value is numbers; either may end in text. A number below 248 is one
+// byte. Any other is the byte 247+n and n bytes, big-endian, so keys sort by their numbers. Numbers that
+// a value lacks are 0. Addresses and counts are in blocks.
+//
+//	H                      the clock, the last inode, the last volume, the blocks of all files, the names
+//	i inode                mode, uid, gid, size, blocks, extents, version, parent, writer, stage, mtime, mtime^ctime, mtime^atime
+//	e dir NAME             inode, mode>>12
+//	l inode                TARGET
+//	x inode end            count, volume, address, born: an extent, by the block after it
+//	o version inode        dir, NAME: the files of a cache, oldest first
+//	s session              OWNER
+//	r session slot         number, REPLY (protobuf)
+//	k session inode        the clock at which it took the lock
+//	w session volume       the clock of its last grant
+//	v volume               owner, next address, blocks in x, g and h, epoch, seq, retired
+//	u volume end           start: granted, and not claimed by a commit
+//	g dead volume address  count, born, inode: garbage that an open file or a snapshot may need
+//	h snapshot volume address  count, born, dead: garbage that this snapshot needs
+//	d volume address       count: to be discarded
+//
+// Rows that contradict each other give wrong answers or errors, but no panic and no endless loop. Check finds them.
+package names

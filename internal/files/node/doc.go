@@ -1,0 +1,15 @@
+// Package node is the client of a file system. It calls the name server for names and attributes, and
+// reads and writes the data volumes itself.
+//
+// Files are named by inode. A refusal that POSIX has a number for is a bare syscall.Errno, and every
+// other error is typed. A call waits through outages until its context ends.
+//
+// All handles of an inode share one file, which has the extents as this node sees them. Writes
+// collect in its buffer, and go to fresh addresses in the background. If one fails, or a commit does,
+// the file returns to its last commit, and each handle that was open for writing fails from then on.
+//
+// # Locking
+//
+// FS.mu guards the state of the FS, its files and its volumes, and nothing blocks under it. A file's
+// semaphore busy serializes its writes and commits, and is taken first.
+package node

@@ -1,0 +1,252 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"math"
+	"syscall"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/task"
+)
+
+const (
+	// lockWait is how long an open waits for a node that is alive and keeps a file's lock. That covers the time
+	// from its close to its next heartbeat.
+	lockWait = 2 * time.Second
+	// readTries bounds the attempts of a read whose file changes meanwhile.
+	readTries = 4
+	// piecesAtOnce bounds the extents that one read has in flight.
+	piecesAtOnce = 16
+	keepAll      = math.MaxUint64
+)
+
+// file is an inode that the node has open.
+type file struct {
+	fs    *FS
+	inode uint64
+	busy  *task.Semaphore
+	buffer
+
+	// The rest is guarded by fs.mu. A change of a locked file also needs busy.
+	refs, writers int
+	attr          Attr // Version is that of the extents that are not dirty
+	extents       extents
+	committed     commit // what a failure returns to
+	generation    uint64 // changes with the content, and is unique in the FS
+	stale         bool   // the extents are missing or old
+	locked        bool
+	owned         uint64 // the version that it had when the node last held the lock
+	removed       bool   // it has no name, so nothing can be committed
+
+	changed     bool // since the last commit
+	since       time.Time
+	touched     bool   // attr.Mtime is newer than the name server's
+	keep        uint64 // the block at which it was truncated, or keepAll
+	growth      int64  // its part of fs.growth
+	spills      int
+	wrote       []*volume // that have its dirty extents; each counts as a user
+	dropped     extents   // dirty, and no longer mapped
+	flying      int       // writes
+	landed      chan struct{}
+	maintaining bool
+
+	failure  error // has not been handled yet
+	failures int   // that have been
+	lastErr  error
+}
+
+// commit is a file as of its last commit. The file shares its extents until it changes them.
+type commit struct {
+	extents      extents
+	size, blocks uint64
+	forked       bool // the file has a copy of the extents
+}
+
+func (f *file) markCommitted() {
+	f.committed = commit{extents: f.extents, size: f.attr.Size, blocks: f.attr.Blocks}
+}
+
+// hold returns the file of an inode, with one more reference. The caller holds mu.
+func (fs *FS) hold(inode uint64) *file {
+	f := fs.files[inode]
+	if f == nil {
+		f = &file{fs: fs, inode: inode, busy: task.NewSemaphore(fs.cfg.RT, 1), stale: true, keep: keepAll, landed: make(chan struct{}, 1)}
+		fs.files[inode] = f
+	}
+	f.refs++
+	return f
+}
+
+// drop undoes hold. The caller holds mu.
+func (f *file) drop() {
+	if f.refs--; f.refs == 0 {
+		if delete(f.fs.files, f.inode); f.removed { // no commit will claim its blocks, and its last writer has waited for them
+			f.forget()
+		}
+	}
+}
+
+// renew marks a change of the content. The caller holds mu.
+func (f *file) renew() {
+	f.fs.numbered++
+	f.generation = f.fs.numbered
+}
+
+// load takes the extents in a reply, unless the file has newer ones. The caller holds mu.
+func (f *file) load(reply *filespb.Reply) {
+	if f.changed || reply.Attr.Version < f.attr.Version {
+		return
+	}
+	if f.stale || reply.Attr.Version > f.attr.Version {
+		f.fs.learn(reply.Positions)
+		f.extents = make(extents, len(reply.Extents))
+		for i, e := range reply.Extents {
+			f.extents[i] = extent{block: e.Block, count: e.Count, volume: e.Volume, address: e.Address}
+		}
+		f.renew()
+	}
+	f.attr, f.stale = attrOf(reply.Attr), false
+	f.markCommitted()
+}
+
+// fetch loads the committed extents. A file that has been removed keeps what it has.
+func (f *file) fetch(ctx context.Context) error {
+	_, err := f.fs.callUntilComplete(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: f.inode}}}, f.load)
+	f.fs.locked(func() {
+		if err == syscall.ESTALE && f.generation != 0 {
+			f.stale, err = false, nil
+		}
+	})
+	return err
+}
+
+// lock takes the file's lock, unless the node has it. The caller holds busy.
+func (f *file) lock(ctx context.Context) error {
+	fs, held := f.fs, false
+	if fs.locked(func() { held = (f.locked || f.removed) && !f.stale }); held {
+		return nil
+	}
+	var since uint64
+	var until time.Time
+	for try := 1; ; try++ {
+		reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: f.inode, Write: true}}}, func(reply *filespb.Reply) {
+			if f.writers > 0 && f.owned != reply.Attr.Version {
+				f.failures++
+				f.lastErr = errs.New(errs.LeaseLost, "", "another node has written the file while this one had no session").WithHint("open the file again")
+			}
+			f.locked, f.owned = true, reply.Attr.Version
+			f.load(reply)
+		})
+		if err != syscall.EBUSY {
+			return err
+		}
+		if now := fs.cfg.RT.Now(); reply.Holder.GetSince() != since || reply.Holder.GetSilent() {
+			since, until = reply.Holder.GetSince(), now.Add(lockWait)
+		} else if now.After(until) {
+			fs.cfg.Log.Warn("a file is open for writing on another node", "inode", f.inode, "node", reply.Holder.GetOwner())
+			return err
+		}
+		if err := fs.cfg.RT.Sleep(ctx, min(retryDelay.Delay(try), heartbeatGap)); err != nil {
+			return err
+		}
+	}
+}
+
+// read returns len(p) bytes, or fewer at the end of the file.
+func (f *file) read(ctx context.Context, p []byte, off uint64) (n int, err error) {
+	for try := 1; ; try++ {
+		var stale, written bool
+		var generation uint64
+		f.fs.locked(func() { stale, written, generation = f.stale, f.writers > 0, f.generation })
+		switch {
+		case stale && try <= readTries:
+			if err = f.fetch(ctx); err == nil {
+				continue
+			}
+		case written:
+			n, err = f.readWritten(ctx, p, off)
+		default:
+			n, err = f.readMapped(ctx, p, off)
+		}
+		if !errors.Is(err, files.ErrHole) {
+			return n, err
+		}
+		if try >= readTries {
+			return 0, syscall.ESTALE
+		}
+		f.fs.locked(func() { f.stale = f.stale || f.generation == generation && !f.changed })
+	}
+}
+
+// readWritten reads a file that is open for writing.
+func (f *file) readWritten(ctx context.Context, p []byte, off uint64) (int, error) {
+	if err := f.busy.Acquire(ctx); err != nil {
+		return 0, err
+	}
+	defer f.busy.Release()
+	if off < f.start+files.Blocks(uint64(len(f.data)))*files.BlockSize && f.start < off+uint64(len(p)) {
+		if err := f.spill(ctx); err != nil {
+			return 0, err
+		}
+	}
+	if err := f.settle(ctx); err != nil {
+		return 0, err
+	}
+	return f.readMapped(ctx, p, off)
+}
+
+// readMapped reads the extents, and zeros between them. It knows nothing of the buffer, nor of writes in flight.
+func (f *file) readMapped(ctx context.Context, p []byte, off uint64) (int, error) {
+	var parts extents
+	var stale bool
+	f.fs.locked(func() {
+		p = p[:min(uint64(len(p)), f.attr.Size-min(f.attr.Size, off))]
+		parts, stale = f.extents.within(off/files.BlockSize, files.Blocks(off+uint64(len(p)))), f.stale
+	})
+	if stale {
+		return 0, files.ErrHole
+	}
+	if len(p) == 0 {
+		return 0, nil
+	}
+	bounds := func(e extent) (from, to uint64) {
+		return max(e.block*files.BlockSize, off) - off, min(e.end()*files.BlockSize-off, uint64(len(p)))
+	}
+	var done uint64
+	for _, e := range parts {
+		from, to := bounds(e)
+		clear(p[done:from])
+		done = to
+	}
+	clear(p[done:])
+	err := forEach(ctx, f.fs.cfg.RT, len(parts), func(ctx context.Context, i int) error {
+		e := parts[i]
+		from, to := bounds(e)
+		return f.fs.readVolume(ctx, e.volume, p[from:to], int64(e.address*files.BlockSize+off+from-e.block*files.BlockSize))
+	})
+	if err != nil {
+		return 0, errs.Wrap(err, "read inode %d", f.inode)
+	}
+	return len(p), nil
+}
+
+// forEach calls f for 0 to n-1, some at a time, and returns the first error.
+func forEach(ctx context.Context, rt task.Runtime, n int, f func(ctx context.Context, i int) error) error {
+	if n == 1 {
+		return f(ctx, 0)
+	}
+	group, ctx := task.WithGroup(ctx, rt)
+	for first := range min(n, piecesAtOnce) {
+		group.Go(func() (err error) {
+			for i := first; i < n && err == nil; i += piecesAtOnce {
+				err = f(ctx, i)
+			}
+			return err
+		})
+	}
+	return group.Wait()
+}

@@ -1,0 +1,240 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"syscall"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/task"
+)
+
+// Handle is an open file. It is safe for concurrent use, and must be closed once.
+type Handle struct {
+	f        *file
+	write    bool
+	failures int // the file's, when it was opened
+}
+
+// Open opens a regular file. For writing it takes the file's lock, or fails with EBUSY.
+func (fs *FS) Open(ctx context.Context, inode uint64, write bool) (*Handle, error) {
+	if err := fs.checkOpenFiles(); err != nil {
+		return nil, err
+	}
+	h := &Handle{write: write}
+	var known bool
+	fs.locked(func() {
+		h.f = fs.hold(inode)
+		l, recent := fs.recent[inode]
+		if recent = recent && !write && fs.cfg.RT.Now().Sub(l.at) <= recentAge; recent {
+			h.f.load(l.reply)
+		}
+		known = recent && !h.f.stale || h.f.locked && !fs.cache
+	})
+	var err error
+	if write {
+		err = h.beginWriting(ctx)
+	} else if !known {
+		err = h.f.fetch(ctx)
+	}
+	if err != nil {
+		fs.locked(h.f.drop)
+		return nil, err
+	}
+	return h, nil
+}
+
+func (fs *FS) checkOpenFiles() (err error) {
+	fs.locked(func() {
+		if len(fs.files) >= files.MaxOpen {
+			err = syscall.ENFILE
+		}
+	})
+	return err
+}
+
+func (h *Handle) beginWriting(ctx context.Context) error {
+	f := h.f
+	if err := f.busy.Acquire(ctx); err != nil {
+		return err
+	}
+	defer f.busy.Release()
+	err := f.settleIfFailed(ctx)
+	if err == nil {
+		err = f.lock(ctx)
+	}
+	if err == nil {
+		f.fs.locked(func() { h.failures, f.writers = f.failures, f.writers+1 })
+	}
+	return err
+}
+
+func (f *file) settleIfFailed(ctx context.Context) error {
+	var failed bool
+	if f.fs.locked(func() { failed = f.failure != nil }); failed {
+		return f.settle(ctx)
+	}
+	return nil
+}
+
+// CreateFile creates a regular file and opens it for writing.
+func (fs *FS) CreateFile(ctx context.Context, dir uint64, name string, mode, uid, gid uint32) (h *Handle, err error) {
+	if err := fs.checkOpenFiles(); err != nil {
+		return nil, err
+	}
+	r := &filespb.Create{Dir: dir, Name: []byte(name), Mode: syscall.S_IFREG | mode&0o7777, Uid: uid, Gid: gid}
+	_, err = fs.call(ctx, &filespb.Request{Op: &filespb.Request_Create{Create: r}}, func(reply *filespb.Reply) {
+		f := fs.hold(reply.Attr.Inode)
+		f.load(reply)
+		f.locked, f.owned, f.writers, h = true, reply.Attr.Version, f.writers+1, &Handle{f: f, write: true, failures: f.failures}
+	})
+	return h, err
+}
+
+// Attr returns the attributes as the node knows them, and a number that changes with the content.
+func (h *Handle) Attr() (attr Attr, generation uint64) {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	if h.f.stale {
+		return h.f.attr, 0
+	}
+	return h.f.attr, h.f.generation
+}
+
+// ReadAt reads len(p) bytes, or fewer at the end of the file. It fails with ESTALE if the data was freed
+// while the node had no session.
+func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) {
+	n, err := h.f.read(ctx, p, off)
+	if lost := h.lost(); lost != nil {
+		return 0, lost
+	}
+	return n, err
+}
+
+// Refresh makes the handle read the file's last commit.
+func (h *Handle) Refresh(ctx context.Context) error { return h.f.fetch(ctx) }
+
+// ReadRanges fills several ranges at once. It fails with io.ErrUnexpectedEOF if one passes the end.
+func (h *Handle) ReadRanges(ctx context.Context, n int, at func(i int) (p []byte, off uint64)) error {
+	return forEach(ctx, h.f.fs.cfg.RT, n, func(ctx context.Context, i int) error {
+		p, off := at(i)
+		got, err := h.ReadAt(ctx, p, off)
+		if err == nil && got < len(p) {
+			return io.ErrUnexpectedEOF
+		}
+		return err
+	})
+}
+
+// lost returns the error by which changes were lost since the handle was opened for writing.
+func (h *Handle) lost() error {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	switch {
+	case !h.write:
+		return nil
+	case h.failures != h.f.failures:
+		return h.f.lastErr
+	}
+	return h.f.failure
+}
+
+// change runs a change of the content.
+func (h *Handle) change(ctx context.Context, change func() error) error {
+	f := h.f
+	if !h.write {
+		return syscall.EBADF
+	}
+	if err := f.busy.Acquire(ctx); err != nil {
+		return err
+	}
+	defer f.busy.Release()
+	if err := h.lost(); err != nil {
+		return err
+	}
+	if err := cmp.Or(f.lock(ctx), h.lost()); err != nil { // it is lost with a session
+		return err
+	}
+	return change()
+}
+
+// WriteAt writes p. The data is durable, and other nodes see it, after Sync, Flush or Close.
+func (h *Handle) WriteAt(ctx context.Context, p []byte, off uint64) (n int, err error) {
+	err = h.change(ctx, func() (err error) {
+		n, err = h.f.write(ctx, p, off, false)
+		return err
+	})
+	return n, err
+}
+
+// Append is WriteAt at the end of the file.
+func (h *Handle) Append(ctx context.Context, p []byte) (n int, err error) {
+	err = h.change(ctx, func() (err error) {
+		n, err = h.f.write(ctx, p, 0, true)
+		return err
+	})
+	return n, err
+}
+
+// Truncate sets the size.
+func (h *Handle) Truncate(ctx context.Context, size uint64) error {
+	return h.change(ctx, func() error { return h.f.truncate(ctx, size) })
+}
+
+// Sync commits the file. If ctx ends first, that continues in the background.
+func (h *Handle) Sync(ctx context.Context) error { return h.commit(ctx, filespb.Commit_WRITING) }
+
+// Flush is Sync for the close of a descriptor, which may have duplicates.
+func (h *Handle) Flush(ctx context.Context) error { return h.commit(ctx, filespb.Commit_CLOSED) }
+
+func (h *Handle) commit(ctx context.Context, stage filespb.Commit_Stage) error {
+	var needed bool
+	h.f.fs.locked(func() { needed = h.f.needsCommit(stage) })
+	if err := h.lost(); err != nil || !needed {
+		return err
+	}
+	if err := h.f.commitAndWait(ctx, stage); err != nil {
+		return err
+	}
+	return h.lost()
+}
+
+// Close commits a file that was opened for writing, and releases the handle even if that fails.
+func (h *Handle) Close(ctx context.Context) error { return h.end(ctx, true) }
+
+// Abandon is Close for a program that was killed. A cache removes the file, because it may be incomplete.
+func (h *Handle) Abandon(ctx context.Context) error { return h.end(ctx, !h.f.fs.cache) }
+
+func (h *Handle) end(ctx context.Context, commit bool) error {
+	f, fs := h.f, h.f.fs
+	if !h.write {
+		fs.locked(f.drop)
+		return nil
+	}
+	return f.detached(ctx, func() (err error) {
+		stage := filespb.Commit_CLOSED
+		fs.locked(func() {
+			if f.writers == 1 {
+				stage = filespb.Commit_RELEASED
+			}
+		})
+		if commit {
+			_ = f.commit(stage) // lost has the error
+			err = h.lost()
+		} else {
+			fs.locked(func() { f.fail(errs.New(errs.Canceled, "", "its writer was killed")) })
+			_ = f.settle(fs.ctx) // it fails only when the FS is closed
+		}
+		fs.locked(func() {
+			if f.writers--; f.writers == 0 {
+				f.locked = false
+				task.Notify(fs.wake)
+			}
+			f.drop()
+		})
+		return err
+	})
+}

@@ -1,0 +1,6 @@
+// Package server is the name server of a file system, and the Host that runs those of a chunk server.
+//
+// A Server applies changes to a names.State under one mutex, and a single task writes them to the
+// journal in batches. Lookups use the View of the last flushed batch. Other tasks report to the metadata
+// leader, end silent sessions, sort garbage, and clean the data volumes that have no owner.
+package server

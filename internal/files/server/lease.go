@@ -1,0 +1,98 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/names"
+	"strake/internal/planted"
+	"strake/internal/task"
+)
+
+const (
+	// tick is the period of the server's tasks.
+	tick = 500 * time.Millisecond
+	// readLease is how long the server answers after it last proved that it has the index volume. Its
+	// successor waits for leaseWait, which allows for clocks of different speeds.
+	readLease = time.Second
+	leaseWait = readLease + readLease/10
+	// idleReportTicks is the period of reports while no node has a session.
+	idleReportTicks = 4
+)
+
+func (s *Server) extendLease(from time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if until := from.Add(readLease); until.After(s.validUntil) {
+		s.validUntil = until
+	}
+}
+
+func (s *Server) leaseValid() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cfg.RT.Now().Before(s.validUntil) || planted.Is(planted.ReplacedServerAnswers)
+}
+
+// confirm returns nil if no other name server was serving at some time during the call.
+func (s *Server) confirm(ctx context.Context) error {
+	if s.leaseValid() {
+		return nil
+	}
+	if err := s.confirming.Acquire(ctx); err != nil {
+		return err
+	}
+	defer s.confirming.Release()
+	if s.leaseValid() {
+		return nil
+	}
+	if _, err := s.report(ctx, 0); err != nil {
+		return errs.New(errs.Unavailable, "", "the name server cannot confirm its lease: %v", err)
+	}
+	return nil
+}
+
+func (s *Server) reportIfDue() func() {
+	idle := 0
+	return func() {
+		if idle++; idle < idleReportTicks && s.status().Nodes == 0 {
+			return
+		}
+		idle = 0
+		_, _ = s.report(s.ctx, 0) // a call that needs the lease gets the error
+	}
+}
+
+// report tells the leader how the server is, and learns the settings. It ends a server that has lost its volume.
+func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileSystemReply, error) {
+	began := s.cfg.RT.Now()
+	reply, err := s.cfg.Cell.Meta().ReportFileSystem(ctx, &filespb.ReportFileSystemRequest{Id: s.cfg.ID, Epoch: s.epoch, Server: s.status(), Floor: floor})
+	if kind := errs.KindOf(err); kind == errs.LeaseLost || kind == errs.NotFound {
+		s.stop(err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.extendLease(began)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.settings = (names.Settings{Bytes: reply.SizeBytes, Cache: reply.Cache}); s.state != nil && s.state.Settings != s.settings {
+		s.state.Settings = s.settings
+		task.Notify(s.wakeLog) // which publishes them
+	}
+	return reply, nil
+}
+
+func (s *Server) status() *filespb.NameServer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := &filespb.NameServer{Server: s.cfg.ChunkServer, Secret: s.cfg.Secret, Nodes: uint64(len(s.sessions)), Problem: s.problem}
+	if view := s.durable.Load(); view != nil {
+		usage := view.Describe(&filespb.Reply{})
+		out.Ready, out.UsedBytes, out.Names, out.IndexBytes = true, usage.Used*files.BlockSize, usage.Names, uint64(view.Tree().Bytes())
+	}
+	return out
+}

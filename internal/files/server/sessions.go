@@ -1,0 +1,87 @@
+package server
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"strake/internal/errs"
+	"strake/internal/files/filespb"
+	"strake/internal/files/names"
+	"strake/internal/layout"
+)
+
+// Silence is counted in ticks, so that a pause of the server ends no session.
+const (
+	silentTicks = 3
+	expiryTicks = 40
+)
+
+// session is what the server knows of a node from its last heartbeat.
+type session struct {
+	ticks int      // since then
+	seen  uint64   // 0 before the first that this server has had
+	open  []uint64 // pairs of an inode and a version
+}
+
+func (n *session) heard(beat *filespb.NodeHeartbeat) {
+	if n.ticks = 0; beat.Seen >= n.seen {
+		n.seen, n.open = beat.Seen, beat.Open
+	}
+}
+
+func (n *session) silent() bool { return n.ticks >= silentTicks }
+
+func (s *Server) knows(id uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sessions[id] != nil
+}
+
+func (s *Server) expireSessions() {
+	s.update(func(state *names.State) {
+		now := s.cfg.RT.Now().UnixNano()
+		for _, id := range slices.Sorted(maps.Keys(s.sessions)) {
+			if s.sessions[id].ticks++; s.sessions[id].ticks >= expiryTicks {
+				s.cfg.Log.Warn("a node's session has expired", "session", id)
+				state.Expire(id, now)
+				delete(s.sessions, id)
+			}
+		}
+		state.Evict(now)
+	})
+}
+
+// holders returns what the nodes may need of the garbage that was dropped up to a clock. A cache cannot wait
+// for silent nodes, whose reads may then fail.
+func (s *Server) holders(clock uint64) *names.Holders {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := &names.Holders{Clock: clock, Open: map[uint64][]uint64{}}
+	for _, n := range s.sessions {
+		if !s.settings.Cache || !n.silent() {
+			h.Clock = min(h.Clock, n.seen)
+		}
+		for i := 0; i+1 < len(n.open); i += 2 {
+			h.Open[n.open[i]] = append(h.Open[n.open[i]], n.open[i+1])
+		}
+	}
+	return h
+}
+
+// inUse returns an error that names the nodes, if there are any.
+func (s *Server) inUse() error {
+	view := s.durable.Load()
+	if view == nil {
+		return nil
+	}
+	var owners []string
+	for _, owner := range view.Sessions() {
+		owners = append(owners, owner)
+	}
+	if len(owners) == 0 {
+		return nil
+	}
+	return errs.New(errs.Busy, "", "it is in use by %s, such as %s", layout.CountText(len(owners), "node", "nodes"), strings.Join(owners[:min(len(owners), 3)], "; ")).
+		WithHint("unmount it there, or add --force; a node that has died counts for 20 s")
+}

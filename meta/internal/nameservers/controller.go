@@ -1,0 +1,158 @@
+package nameservers
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files/filespb"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/leader"
+	"strake/meta/internal/status"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+const (
+	// pollInterval is how often the leader looks for file systems without a name server.
+	pollInterval = 100 * time.Millisecond
+	startTimeout = time.Second
+	// A name server that has run for stableAfter resets the delay between starts.
+	stableAfter = 10 * time.Second
+)
+
+var startDelay = task.Backoff{First: time.Second, Max: 8 * time.Second}
+
+// Controller implements filespb.FileSystemsServer. It is safe for concurrent use.
+type Controller struct {
+	filespb.UnimplementedFileSystemsServer
+	leader *leader.Leader
+	store  *consensus.Store
+	status *status.Reporter
+	rt     task.Runtime
+
+	mu    sync.Mutex
+	known map[layout.VolumeID]*fileSystem // guarded by mu
+}
+
+// fileSystem is what this term knows of one.
+type fileSystem struct {
+	report *filespb.NameServer // never changed in place
+	epoch  layout.Epoch        // of the report
+
+	server    layout.ServerID // that was asked last, or has reported
+	starts    int             // in a row
+	startedAt time.Time
+	removals  int       // in progress
+	servedAt  time.Time // or when this term first saw it
+}
+
+// New returns a Controller. It starts no name server until Run.
+func New(l *leader.Leader, reporter *status.Reporter) *Controller {
+	return &Controller{leader: l, store: l.Store, status: reporter, rt: l.Store.Runtime, known: map[layout.VolumeID]*fileSystem{}}
+}
+
+// with runs f on a file system's entry, under mu.
+func (c *Controller) with(id layout.VolumeID, f func(*fileSystem)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.known[id] == nil {
+		c.known[id] = &fileSystem{}
+	}
+	f(c.known[id])
+}
+
+// Server returns the last report of an index volume's name server, or nil if it has none.
+func (c *Controller) Server(index *state.Volume) (report *filespb.NameServer) {
+	c.with(index.ID, func(fs *fileSystem) {
+		if index.Holder != 0 && fs.epoch == index.Epoch {
+			report = fs.report
+		}
+	})
+	return report
+}
+
+// Run works for one term, until ctx ends.
+func (c *Controller) Run(ctx context.Context) {
+	c.mu.Lock()
+	for _, fs := range c.known {
+		fs.servedAt = time.Time{} // of an earlier term
+	}
+	c.mu.Unlock()
+	calls := task.Scope{RT: c.rt}
+	defer calls.Close()
+	for c.rt.Sleep(ctx, pollInterval) == nil {
+		if !c.leader.Leading() {
+			continue
+		}
+		view := c.store.View()
+		for _, v := range view.FileSystems() {
+			c.noteHealth(v)
+			if holder, _ := view.Session(v.Holder); v.Removed || v.Holder != 0 && !holder.Janitor {
+				continue
+			}
+			if server := c.nextServer(view, v.ID); server != 0 {
+				calls.Go(func() { c.start(ctx, server, v) })
+			}
+		}
+		c.mu.Lock()
+		maps.DeleteFunc(c.known, func(id layout.VolumeID, fs *fileSystem) bool {
+			v, ok := view.Volume(id)
+			return fs.removals == 0 && (!ok || v.Removed)
+		})
+		c.mu.Unlock()
+	}
+}
+
+// nextServer returns the chunk server to ask, or 0 if no start is due. It takes one with the fewest name
+// servers, and after a failure the next in turn, because the last may be of an older release.
+func (c *Controller) nextServer(view *state.View, id layout.VolumeID) (best layout.ServerID) {
+	c.with(id, func(fs *fileSystem) {
+		waited := c.rt.Now().Sub(fs.startedAt)
+		if fs.removals > 0 || fs.starts > 0 && waited < startDelay.Delay(fs.starts) {
+			return
+		}
+		if fs.report.GetReady() && waited > stableAfter {
+			fs.starts = 0
+		}
+		load := map[layout.ServerID]int{}
+		for _, other := range c.known {
+			load[other.server]++
+		}
+		for _, s := range view.Servers() {
+			better := load[s.ID] < load[best]
+			if fs.starts > 0 {
+				better = best <= fs.server && s.ID > fs.server
+			}
+			if s.Up && c.leader.Alive.Up(s.ID) && (best == 0 || better) {
+				best = s.ID
+			}
+		}
+		if best != 0 {
+			fs.server, fs.startedAt, fs.starts, fs.report = best, c.rt.Now(), fs.starts+1, nil
+		}
+	})
+	return best
+}
+
+func (c *Controller) start(ctx context.Context, id layout.ServerID, v *state.Volume) {
+	ctx, cancel := c.rt.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	host, err := c.host(id)
+	if err == nil {
+		_, err = host.StartNameServer(ctx, &filespb.StartNameServerRequest{Id: uint64(v.ID), Tenant: v.Tenant, Name: v.Name, Server: uint64(id)})
+	}
+	if err = pb.FromStatus(err); err != nil && errs.KindOf(err) != errs.Canceled {
+		c.store.Log.Warn("starting a name server failed", "file_system", v.FullName(), "server", id, "err", err)
+	}
+}
+
+func (c *Controller) host(id layout.ServerID) (filespb.NameServersClient, error) {
+	server, _ := c.store.View().Server(id)
+	conn, err := c.store.Dial(server.ControlAddress)
+	return filespb.NewNameServersClient(conn), err
+}

@@ -1,0 +1,5 @@
+// Package nameservers keeps a name server running for each file system, and tells nodes where it is.
+//
+// The lease of the index volume alone decides which name server counts. The leader remembers only the
+// last reports, which a new leader gets again within seconds.
+package nameservers

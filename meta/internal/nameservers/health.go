@@ -1,0 +1,110 @@
+package nameservers
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"strake/internal/files"
+	"strake/internal/layout"
+	"strake/meta/internal/status"
+	"strake/meta/state"
+)
+
+const (
+	// downAfter is how long a file system may lack a name server before status says so. A failover takes less.
+	downAfter = 30 * time.Second
+	// nearlyFull is the part of its size or its names at which status warns.
+	nearlyFull = 0.9
+)
+
+// noteHealth records whether a file system is served.
+func (c *Controller) noteHealth(v *state.Volume) {
+	serving := c.Server(v).GetReady()
+	c.with(v.ID, func(fs *fileSystem) {
+		if serving || v.Removed || fs.servedAt.IsZero() {
+			fs.servedAt = c.rt.Now()
+		}
+	})
+}
+
+// Health implements status.NameServers.
+func (c *Controller) Health(view *state.View) (list []status.FileSystemHealth) {
+	for _, v := range view.FileSystems() {
+		if v.Removed {
+			continue
+		}
+		report, h := c.Server(v), status.FileSystemHealth{Tenant: v.Tenant}
+		var down bool
+		c.with(v.ID, func(fs *fileSystem) { down = !fs.servedAt.IsZero() && c.rt.Now().Sub(fs.servedAt) > downAfter })
+		switch used := report.GetUsedBytes(); {
+		case down || report.GetProblem() != "":
+			h.Problem = fmt.Sprintf("file system %s is not served: %s", v.FullName(),
+				cmp.Or(report.GetProblem(), "no chunk server has started its name server\nsee the chunk servers' logs, and check that all run this release"))
+		case v.FileSystem.Cache:
+		case float64(used) >= nearlyFull*float64(v.FileSystem.Bytes):
+			h.Warning = fmt.Sprintf("file system %s uses %s of %s\nremove files, or raise its size: strake fs set %[1]s --size SIZE",
+				v.FullName(), layout.SizeText(used), layout.SizeText(v.FileSystem.Bytes))
+		case float64(report.GetNames()) >= nearlyFull*files.MaxNames || float64(report.GetIndexBytes()) >= nearlyFull*float64(files.MaxIndexBytes):
+			h.Warning = fmt.Sprintf("the index of file system %s is nearly full, with %d names\nremove files, or use a second file system", v.FullName(), report.GetNames())
+		}
+		list = append(list, h)
+	}
+	return list
+}
+
+// metrics exports the name servers' reports, on the leader.
+type metrics struct {
+	c                            *Controller
+	bytes, names, nodes, serving *prometheus.Desc
+}
+
+// Metrics returns the collector of the file systems' metrics.
+func (c *Controller) Metrics() prometheus.Collector {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc("strake_fs_"+name, help, append([]string{"file_system"}, labels...), nil)
+	}
+	return metrics{c: c,
+		bytes:   desc("bytes", "A file system's size, the data of its files, and the size of its index.", "what"),
+		names:   desc("names", "Files, directories and links in a file system."),
+		nodes:   desc("nodes", "Mounts and programs that have a file system open."),
+		serving: desc("serving", "1 if a file system has a name server that works, else 0."),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (m metrics) Describe(ch chan<- *prometheus.Desc) {
+	ch <- m.bytes
+	ch <- m.names
+	ch <- m.nodes
+	ch <- m.serving
+}
+
+// Collect implements prometheus.Collector.
+func (m metrics) Collect(ch chan<- prometheus.Metric) {
+	if !m.c.leader.Leading() {
+		return
+	}
+	for _, v := range m.c.store.View().FileSystems() {
+		if v.Removed {
+			continue
+		}
+		gauge := func(d *prometheus.Desc, value uint64, labels ...string) {
+			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), append([]string{v.FullName()}, labels...)...)
+		}
+		report, serving := m.c.Server(v), uint64(0)
+		if report.GetReady() && report.Problem == "" {
+			serving = 1
+		}
+		gauge(m.serving, serving)
+		gauge(m.bytes, v.FileSystem.Bytes, "size")
+		if report.GetReady() {
+			gauge(m.bytes, report.UsedBytes, "used")
+			gauge(m.bytes, report.IndexBytes, "index")
+			gauge(m.names, report.Names)
+			gauge(m.nodes, report.Nodes)
+		}
+	}
+}
