@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"iter"
 	"slices"
 
 	"strake/client"
+	"strake/client/archive/internal/filetree"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
 	"strake/client/internal/content"
@@ -19,7 +21,7 @@ import (
 type builder struct {
 	repo  repo.Repo
 	draft *repo.Draft // nil: nothing is uploaded
-	vol   *client.Volume
+	vol   filetree.Volume
 	cell  string
 	base  format.Image
 	meter *meter
@@ -32,11 +34,14 @@ type builder struct {
 	image  format.Image
 }
 
-func (b *builder) build(ctx context.Context) (format.Image, error) {
+// extentList yields the ranges that may have data, in order.
+type extentList = iter.Seq2[client.Extent, error]
+
+func (b *builder) build(ctx context.Context, extents extentList) (format.Image, error) {
 	b.image.Size = b.vol.Size()
 	err := pipeline.Run(ctx, workers, int(min(format.ChunkBytes, b.image.Size)), func(p *pipeline.Pipeline) error {
 		var next int64 // the first leaf that has not been started
-		for e, err := range b.vol.Extents(ctx, 0, b.image.Size) {
+		for e, err := range extents {
 			for next = max(next, e.Offset-e.Offset%format.LeafBytes); err == nil && next < e.End(); next += format.LeafBytes {
 				err = b.startLeaf(ctx, p, next)
 			}

@@ -40,7 +40,7 @@ type source struct {
 	bytes     int64           // of data, if known
 }
 
-// Create archives a snapshot or a tag. It uploads only the blocks that differ from the volume's
+// Create archives a snapshot, also of a file system, or a tag. It uploads only the blocks that differ from the volume's
 // newest archive. If the store has the same data under this name, it does nothing, unless objects
 // of that archive are missing or known to be damaged: then it uploads them again.
 //
@@ -65,8 +65,10 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	}
 	src := &source{cell: cell, snapshots: []string{info.Name}, bytes: info.Content,
 		manifest: format.Manifest{Kind: format.KindSnapshot, TakenAt: info.CreatedAt, Origin: originOf(cell, info)}}
-	if v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0]); err == nil { // without it, retention only keeps more
-		src.manifest.Origin.Oldest = slices.Min(append(v.FormerIDs, v.ID))
+	if v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0]); err == nil { // without it, retention only keeps more, and a file system does not open
+		if src.manifest.Origin.Oldest = slices.Min(append(v.FormerIDs, v.ID)); v.FileSystem {
+			src.manifest.FileSystem = &format.FileSystem{Size: v.Size}
+		}
 	}
 	if info.Kind == format.KindTag {
 		src.manifest.Kind = format.KindTag
@@ -227,6 +229,9 @@ func endAttempts(ctx context.Context, r repo.Repo, snapshot string) error {
 // images reads the source and stores it in the draft. Without a draft it computes only the digests.
 func (src *source) images(ctx context.Context, r repo.Repo, draft *repo.Draft, base []format.Image, o CreateOptions) ([]format.Image, error) {
 	images, meter := make([]format.Image, len(src.snapshots)), &meter{report: o.Progress, phase: "archiving", total: src.bytes}
+	if src.manifest.FileSystem != nil {
+		return src.fileSystemImages(ctx, builder{repo: r, draft: draft, cell: src.cell.ID(), meter: meter}, base, cmp.Or(o.Class, backgroundClass))
+	}
 	for i, name := range src.snapshots {
 		if name == "" {
 			continue
@@ -239,7 +244,7 @@ func (src *source) images(ctx context.Context, r repo.Repo, draft *repo.Draft, b
 		if i < len(base) {
 			b.base = base[i]
 		}
-		images[i], err = b.build(ctx)
+		images[i], err = b.build(ctx, vol.Extents(ctx, 0, vol.Size()))
 		if err = cmp.Or(err, vol.CloseContext(ctx)); err != nil {
 			return nil, err
 		}

@@ -119,6 +119,9 @@ func (s *Store) NewReader(ctx context.Context, name string) (*Reader, error) {
 	if err == nil && record.Manifest.Checkpoint != nil {
 		err = errs.New(errs.InvalidArgument, "", "it is a checkpoint").WithHint("restore it with `strake archive restore`")
 	}
+	if err == nil && record.Manifest.FileSystem != nil {
+		err = errs.New(errs.InvalidArgument, "", "it is a file system").WithHint("restore it with `strake archive restore`")
+	}
 	if err != nil {
 		return nil, errs.Wrap(err, "open archive %s", name)
 	}

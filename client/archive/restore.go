@@ -40,7 +40,8 @@ type RestoreOptions struct {
 
 // Restore copies an archive into a cell. If the volume does not exist, it is created with the
 // snapshot's content. If it does, it gains the snapshot and is otherwise unchanged. A checkpoint
-// is saved under its run and step, and becomes the run's most recent. The result has the restored name.
+// is saved under its run and step, and becomes the run's most recent. A file system's archive needs a
+// name that is new, or an empty file system. The result has the restored name.
 //
 // Errors: ErrExists (the snapshot), ErrNoSpace, and those of Verify.
 func (s *Store) Restore(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (Result, error) {
@@ -77,11 +78,19 @@ func isForeign(cell *client.Cell, n layout.VolumeName) bool {
 	return cell.Tenant() != "" && cell.Tenant() != n.Tenant
 }
 
+func (j *restorer) result() Result {
+	return Result{Info: infoOf(j.to, repo.Record{Root: repo.Root{Snapshot: j.to.Snapshot}, Manifest: j.manifest}), Transferred: contentOf(j.manifest.Images)}
+}
+
 func (j *restorer) restore(ctx context.Context) (result Result, err error) {
 	m := j.manifest
-	result = Result{Info: infoOf(j.to, repo.Record{Root: repo.Root{Snapshot: j.to.Snapshot}, Manifest: m}), Transferred: contentOf(m.Images)}
+	result = j.result()
 	if m.Checkpoint != nil {
 		err := restoreCheckpoint(ctx, j.repo, m, j.cell, j.to, j.o, &result)
+		return result, err
+	}
+	if m.FileSystem != nil {
+		_, err := j.restoreFileSystem(ctx, false, &result)
 		return result, err
 	}
 	if result.Existed, err = j.check(ctx); result.Existed || err != nil {

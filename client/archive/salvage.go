@@ -24,6 +24,8 @@ type Salvaged struct {
 	Result
 	// Unreadable lists the ranges that were replaced by zeros, in ascending order.
 	Unreadable []client.Span `json:"unreadable,omitempty"`
+	// LostFiles lists the paths that a file system is restored without.
+	LostFiles []string `json:"lost_files,omitempty"`
 }
 
 // Salvage is Restore for a damaged archive of a snapshot or a tag. It reads the archive twice.
@@ -48,6 +50,11 @@ func (s *Store) salvage(ctx context.Context, cell *client.Cell, name string, o R
 		return Salvaged{}, errs.New(errs.InvalidArgument, "", "a checkpoint cannot be salvaged, because jobs would resume from its zeros").
 			WithHint("restore it, or an earlier step, without --salvage")
 	}
+	if job.manifest.FileSystem != nil {
+		out := Salvaged{Result: job.result()}
+		out.LostFiles, err = job.restoreFileSystem(ctx, true, &out.Result)
+		return out, err
+	}
 	image := &job.manifest.Images[0]
 	found, err := surveyImage(ctx, job.repo, *image, &meter{report: o.Progress, phase: "verifying", total: image.Content})
 	if err != nil {
@@ -56,12 +63,18 @@ func (s *Store) salvage(ctx context.Context, cell *client.Cell, name string, o R
 	if len(found.lost) > 0 && found.intact.Content == 0 {
 		return Salvaged{}, errs.Wrap(found.damage, "no data is readable")
 	}
-	if len(found.lost) > 0 && !strings.Contains(o.As, "@") {
-		job.to.Snapshot = fmt.Sprintf("%.*s%s", layout.MaxName-len(salvagedSuffix), job.to.Snapshot, salvagedSuffix)
+	if len(found.lost) > 0 {
+		job.markSalvaged()
 	}
 	*image, job.read = found.intact, (&survey{repo: job.repo, intact: found.intact}).read
 	result, err := job.restore(ctx)
-	return Salvaged{result, found.lost}, err
+	return Salvaged{Result: result, Unreadable: found.lost}, err
+}
+
+func (j *restorer) markSalvaged() {
+	if !strings.Contains(j.o.As, "@") {
+		j.to.Snapshot = fmt.Sprintf("%.*s%s", layout.MaxName-len(salvagedSuffix), j.to.Snapshot, salvagedSuffix)
+	}
 }
 
 // survey is what reading all of an image has found.

@@ -16,7 +16,7 @@ import (
 	"strake/internal/layout"
 )
 
-// FormatVersion is the version of the archives that this package writes.
+// FormatVersion is the newest version of the archives that this package writes.
 const FormatVersion = format.Version
 
 // workers is the number of chunks in flight. Each takes format.ChunkBytes of memory.
@@ -71,6 +71,8 @@ type Info struct {
 	Content   int64     `json:"content_bytes"`    // in blocks that are not zero
 	Digest    string    `json:"digest,omitempty"` // the version 2 content digest; checkpoints have none
 	Cell      string    `json:"cell,omitempty"`   // the ID of the cell that it came from
+	// FileSystem says that the snapshot is one of a file system. It has no digest.
+	FileSystem bool `json:"file_system,omitempty"`
 
 	// Only List sets the remaining fields.
 	Damaged bool `json:"damaged,omitempty"` // a reader has found one of its objects damaged
@@ -90,6 +92,9 @@ func infoOf(volume layout.VolumeName, r repo.Record) Info {
 		info.State = StateUnfinished
 	case r.Err != nil:
 		info.State, info.Problem = StateUnreadable, r.Err.Error()
+	case m.FileSystem != nil:
+		info.Kind, info.TakenAt, info.CreatedAt = m.Kind, m.TakenAt, m.CreatedAt
+		info.FileSystem, info.Size, info.Content = true, m.FileSystem.Size, contentOf(m.Images)
 	case m.Checkpoint != nil:
 		info.Kind, info.TakenAt, info.CreatedAt = m.Kind, m.TakenAt, m.CreatedAt
 		for rank, size := range m.Checkpoint.RankBytes {

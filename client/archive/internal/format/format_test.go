@@ -39,7 +39,7 @@ func TestManifestRefusesEveryFlippedBitOfItsBodyAndEveryCut(t *testing.T) {
 }
 
 func TestNewerManifestIsAVersionError(t *testing.T) {
-	if _, err := DecodeManifest([]byte(`{"strake_archive":2,"sha256":7}`)); !errors.Is(err, errs.Version) {
+	if _, err := DecodeManifest([]byte(`{"strake_archive":3,"sha256":7}`)); !errors.Is(err, errs.Version) {
 		t.Fatal(err)
 	}
 }

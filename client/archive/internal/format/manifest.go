@@ -11,8 +11,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Version is the version of the format.
-const Version = 1
+// Version is the newest version of the format. Only the manifest of a file system needs more than version 1.
+const Version = 2
 
 // The address space of an image is divided into pages, leaves, chunks and blocks. The sizes are frozen.
 const (
@@ -76,6 +76,7 @@ type Manifest struct {
 	Origin     Origin      `json:"origin,omitzero"`
 	Images     []Image     `json:"images,omitempty"`
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
+	FileSystem *FileSystem `json:"file_system,omitempty"`
 	Hold       *Hold       `json:"hold,omitempty"`
 	Resumes    []string    `json:"resumes,omitempty"` // in a draft: the uploads that it may take over
 	Aborted    bool        `json:"aborted,omitempty"` // this is no archive, and keeps its draft from becoming one
@@ -96,6 +97,8 @@ type Image struct {
 	Content int64     `json:"content_bytes"` // in blocks that are not zero
 	Digest  Hash      `json:"digest"`        // the version 2 content digest
 	Pages   []PageRef `json:"pages,omitempty"`
+	// DataVolume is the number of a file system's data volume. Its index, the first image, has none.
+	DataVolume uint64 `json:"data_volume,omitempty"`
 }
 
 // PageRef names the page that starts at Offset.
@@ -110,6 +113,11 @@ type Checkpoint struct {
 	MetadataOffset int64   `json:"metadata_offset"`
 	MetadataBytes  int64   `json:"metadata_bytes"`
 	RankBytes      []int64 `json:"rank_bytes"`
+}
+
+// FileSystem marks the snapshot of a file system.
+type FileSystem struct {
+	Size int64 `json:"size_bytes"`
 }
 
 // Hold says that a cell may have evicted a tag to this archive.
@@ -132,11 +140,18 @@ func (m *Manifest) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := json.Marshal(envelope{Version, sha256.Sum256(body), body})
+	p, err := json.Marshal(envelope{m.version(), sha256.Sum256(body), body})
 	if len(p) > MaxDocumentBytes {
 		return nil, errs.New(errs.TooLarge, "", "the manifest exceeds %s", layout.SizeText(MaxDocumentBytes))
 	}
 	return p, err
+}
+
+func (m *Manifest) version() int {
+	if m.FileSystem != nil {
+		return 2
+	}
+	return 1
 }
 
 // DecodeManifest decodes a manifest or a draft. Errors: Corrupt, Version.
@@ -148,11 +163,11 @@ func DecodeManifest(p []byte) (*Manifest, error) {
 		return nil, errs.New(errs.Version, "", "it has format version %d; this program reads version %d", version.N, Version).WithHint("upgrade strake")
 	}
 	var e envelope
-	if json.Unmarshal(p, &e) != nil || e.Version != Version || sha256.Sum256(e.Body) != e.SHA256 {
+	if json.Unmarshal(p, &e) != nil || sha256.Sum256(e.Body) != e.SHA256 {
 		return nil, corruptManifest("is truncated, or does not match its SHA-256")
 	}
 	m := &Manifest{}
-	if json.Unmarshal(e.Body, m) != nil || !m.valid() {
+	if json.Unmarshal(e.Body, m) != nil || e.Version != m.version() || !m.valid() {
 		return nil, corruptManifest("is malformed")
 	}
 	return m, nil
@@ -169,6 +184,9 @@ func (m *Manifest) valid() bool {
 				return false
 			}
 		}
+	}
+	if m.FileSystem != nil {
+		return m.Kind == KindSnapshot && len(m.Images) > 0 && m.Checkpoint == nil
 	}
 	switch m.Kind {
 	case "": // a draft, or the mark of an aborted one

@@ -101,7 +101,13 @@ func (a *app) salvage(ctx context.Context, cell *client.Cell, store *archive.Sto
 		for _, s := range r.Unreadable {
 			fmt.Fprintf(w, "unreadable: %d bytes at %d\n", s.Bytes, s.Offset)
 		}
+		for _, path := range r.LostFiles {
+			fmt.Fprintf(w, "unreadable: %q\n", path)
+		}
 	})
+	if err == nil && len(r.LostFiles) > 0 {
+		return errs.New(errs.Corrupt, "salvage "+name, "%s lacks %s that can't be read", r.Name, layout.CountText(len(r.LostFiles), "file", "files"))
+	}
 	var lost int64
 	for _, s := range r.Unreadable {
 		lost += s.Bytes

@@ -1,0 +1,195 @@
+package archive_test
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/client/archive"
+	"strake/e2e/inprocess"
+	"strake/internal/files/filespb"
+	"strake/internal/files/node"
+	"strake/internal/files/paths"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+// onNode runs f on a new node of a file system.
+func (w *world) onNode(name string, f func(paths.Walker)) {
+	w.Helper()
+	n, err := layout.ParseVolumeName(name)
+	w.must(err)
+	fs, err := node.Open(w.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: w.cell.FileBackend(), Name: n})
+	w.must(err)
+	defer fs.Close(w.Context())
+	f(paths.Walker{FS: fs})
+}
+
+func (w *world) save(on paths.Walker, name string, data writes) {
+	w.Helper()
+	h, err := on.Open(w.Context(), name, os.O_WRONLY|os.O_CREATE, 0o640)
+	w.must(err)
+	for offset, p := range data {
+		w.must(second(h.WriteAt(w.Context(), p, uint64(offset))))
+	}
+	w.must(h.Close(w.Context()))
+}
+
+// tree describes all names of a file system, with their content.
+func (w *world) tree(name string) map[string]string {
+	w.Helper()
+	tree, ctx := map[string]string{}, w.Context()
+	w.onNode(name, func(on paths.Walker) {
+		for queue := []string{"/"}; len(queue) > 0; queue = queue[1:] {
+			a, err := on.Stat(ctx, queue[0], false)
+			w.must(err)
+			content := make([]byte, a.Size)
+			switch a.Mode & syscall.S_IFMT {
+			case syscall.S_IFDIR:
+				list, _, err := on.List(ctx, queue[0], "")
+				w.must(err)
+				for _, e := range list {
+					queue = append(queue, path.Join(queue[0], e.Name))
+				}
+			case syscall.S_IFLNK:
+				target, err := on.FS.Readlink(ctx, a.Inode)
+				w.must(err)
+				content = []byte(target)
+			default:
+				h, err := on.Open(ctx, queue[0], os.O_RDONLY, 0)
+				w.must(err)
+				w.must(cmp.Or(second(h.ReadAt(ctx, content, 0)), h.Close(ctx)))
+			}
+			tree[queue[0]] = fmt.Sprint(a.Mode, a.UID, a.GID, a.Blocks, a.Mtime, string(content))
+		}
+	})
+	return tree
+}
+
+func (w *world) wantTree(name string, want map[string]string) {
+	w.Helper()
+	got := w.tree(name)
+	for file := range want {
+		if got[file] != want[file] {
+			w.Errorf("%s%s is %.60q, want %.60q", name, file, got[file], want[file])
+		}
+	}
+	if len(got) != len(want) {
+		w.Fatalf("%s has %q", name, slices.Sorted(maps.Keys(got)))
+	}
+}
+
+// runs makes the file system "runs" and its snapshot @1, with data in two data volumes.
+func (w *world) runs() map[string]string {
+	ctx := w.Context()
+	w.must(second(w.cell.CreateFileSystem(ctx, "runs", client.FileSystemOptions{Size: 64 << 20})))
+	w.onNode("runs", func(a paths.Walker) {
+		w.must(cmp.Or(a.Mkdir(ctx, "d", 0o2750), a.Mkdir(ctx, "d/empty", 0o700)))
+		w.save(a, "d/model", writes{0: random(1, 9<<20+5)})
+		w.save(a, "gone", writes{0: random(2, 1<<20)})
+		w.save(a, "d/\xff odd\n", nil)
+		w.onNode("runs", func(b paths.Walker) {
+			w.save(b, "d/model", writes{5000: random(3, 100)})
+			w.save(b, "sparse", writes{6 << 20: make([]byte, 4096), 100: random(4, 10)})
+			w.must(b.Remove(ctx, "gone"))
+			link, err := b.FS.Symlink(ctx, 1, "last", "d/model", 7, 8)
+			w.must(cmp.Or(err, second(b.FS.SetAttr(ctx, &filespb.SetAttr{Inode: link.Inode, Mtime: new(int64(5))}))))
+		})
+	})
+	w.must(second(w.cell.CreateSnapshots(ctx, "runs@1")))
+	return w.tree("runs@1")
+}
+
+func TestAFileSystemComesBackInAnotherCell(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first, ctx := w.runs(), w.Context()
+		result, err := w.store.Create(ctx, w.cell, "runs@1", archive.CreateOptions{})
+		if w.must(err); !result.FileSystem || result.Size != 64<<20 || result.Content > 9<<20+512<<10 {
+			w.Fatalf("%+v", result)
+		}
+		w.onNode("runs", func(a paths.Walker) {
+			w.must(a.Rename(ctx, "d", "renamed"))
+			w.save(a, "new", writes{0: random(5, 4096)})
+		})
+		w.must(second(w.cell.CreateSnapshots(ctx, "runs@2")))
+		newest := w.tree("runs@2")
+		if result, err = w.store.Create(ctx, w.cell, "runs@2", archive.CreateOptions{}); err != nil || result.Transferred > 256<<10 {
+			w.Fatalf("%+v, %v", result, err)
+		}
+		w.wantError(second(w.cell.CreateTags(ctx, "runs@v1")), client.ErrInvalidArgument, "file system")
+		w.wantError(second(w.cell.Open(ctx, "runs@1", client.OpenOptions{})), client.ErrInvalidArgument, "file system")
+		if result, err = w.store.Restore(ctx, w.cell, "runs@1", archive.RestoreOptions{}); err != nil || !result.Existed {
+			w.Fatalf("%+v, %v", result, err)
+		}
+
+		w.newCell(inprocess.Options{})
+		for range 2 {
+			w.must(w.store.RestoreAll(ctx, w.cell, "", archive.RestoreOptions{}, func(archive.Result, error) {}))
+			w.wantTree("runs", newest)
+		}
+		w.wantError(second(w.store.Restore(ctx, w.cell, "runs@1", archive.RestoreOptions{})), client.ErrExists, "--as")
+		w.must(second(w.store.Remove(ctx, "runs@2", archive.RemoveOptions{})))
+		w.intact()
+		w.must(second(w.store.Restore(ctx, w.cell, "runs@1", archive.RestoreOptions{As: "old"})))
+		w.wantTree("old@1", first)
+	})
+}
+
+func TestAFileSystemCannotBeUsedUntilItsRestoreIsComplete(t *testing.T) {
+	inWorld(t, func(w *world) {
+		want, ctx := w.runs(), w.Context()
+		w.create("runs@1")
+		refused := 0
+		for n := 1; second(w.killedAt(n).Restore(ctx, w.cell, "runs@1", archive.RestoreOptions{As: "copy"})) != nil; n++ {
+			if info, err := w.cell.FileSystem(ctx, "copy"); err == nil {
+				_, err := node.Open(ctx, node.Config{RT: task.Real, Cell: w.cell.FileBackend(), Name: layout.VolumeName{Volume: "copy"}})
+				if w.wantError(err, client.ErrBusy, "restore"); info.State != "restoring" {
+					w.Fatalf("%+v", info)
+				}
+				refused++
+			}
+		}
+		if w.wantTree("copy", want); refused == 0 {
+			w.Fatal("no restore was interrupted")
+		}
+	})
+}
+
+func TestASalvageLeavesOutTheDamagedFiles(t *testing.T) {
+	inWorld(t, func(w *world) {
+		want, ctx := w.runs(), w.Context()
+		w.create("runs@1")
+		for key, data := range w.bucket.snapshot() {
+			if len(data) > 4<<20 {
+				w.bucket.set(key, append(slices.Clone(data[:len(data)-1]), data[len(data)-1]^1))
+			}
+		}
+		o := archive.RestoreOptions{As: "copy"}
+		w.wantError(second(w.store.Restore(ctx, w.cell, "runs@1", o)), client.ErrCorrupt, "d/model")
+		result, err := w.store.Salvage(ctx, w.cell, "runs@1", o)
+		if w.must(err); !slices.Equal(result.LostFiles, []string{"/d/model"}) || result.Name != "copy@1.salvaged" {
+			w.Fatalf("%+v", result)
+		}
+		delete(want, "/d/model")
+		w.wantTree("copy", want)
+	})
+}
+
+func TestAPolicyArchivesAFileSystem(t *testing.T) {
+	inWorld(t, func(w *world) {
+		want, ctx := w.runs(), w.Context()
+		name := "runs@" + layout.ScheduledSnapshot(time.Now())
+		w.must(second(w.cell.CreateSnapshots(ctx, name)))
+		w.must(second(archive.ApplyPolicy(ctx, w.cell, client.Policy{Volume: "runs", Every: time.Hour, Keep: 1}, w.store)))
+		w.must(second(w.store.Restore(ctx, w.cell, name, archive.RestoreOptions{As: "copy"})))
+		w.wantTree("copy", want)
+	})
+}

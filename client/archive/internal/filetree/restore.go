@@ -1,0 +1,240 @@
+package filetree
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"syscall"
+
+	"strake/client/internal/pipeline"
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/names"
+	"strake/internal/files/node"
+)
+
+const (
+	// pieceBytes is the most that one job reads. A file up to that size is one job.
+	pieceBytes = 4 << 20
+	workers    = 32
+)
+
+// Restorer creates the files of an index in a file system. A file that already has its size and its time is complete,
+// so a second run continues the first.
+type Restorer struct {
+	From *names.View
+	To   *node.FS
+	// Read reads from the image of a data volume. It is called concurrently.
+	Read func(ctx context.Context, volume uint64, p []byte, off int64) error
+	// Progress gets the bytes that are done, on the caller's goroutine.
+	Progress func(bytes int64)
+	// Salvage leaves out the files whose data is corrupt, instead of failing.
+	Salvage bool
+
+	mu   sync.Mutex
+	lost []string // guarded by mu
+}
+
+// item is a name to restore.
+type item struct {
+	dir        uint64 // in the new file system
+	name, path string
+	attr       *filespb.Attr
+}
+
+// Run restores all names, and returns the paths that Salvage has left out. It calls filled when all names exist.
+func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string, _ error) {
+	root := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: files.RootInode}}})
+	dirs := []item{{dir: files.RootInode, attr: root.Attr}} // each with its own new inode
+	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
+		for i := 0; i < len(dirs); i++ {
+			for _, e := range r.entries(dirs[i].attr.Inode) {
+				it := item{dirs[i].dir, string(e.Name), dirs[i].path + "/" + string(e.Name), e.Attr}
+				var err error
+				switch it.attr.Mode & syscall.S_IFMT {
+				case syscall.S_IFDIR:
+					it.dir, err = r.directory(ctx, it)
+					dirs = append(dirs, it)
+				case syscall.S_IFLNK:
+					err = p.Go(func(ctx context.Context, _ []byte) error { return it.wrap(r.link(ctx, it)) }, nil)
+				default:
+					err = r.file(ctx, p, it)
+				}
+				if err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		err = filled()
+	}
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(r.lost)
+	return r.lost, pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) (err error) { // last, because their entries change their times
+		for _, d := range dirs {
+			if err = p.Go(func(ctx context.Context, _ []byte) error { return d.wrap(r.setAttributes(ctx, d.dir, d.attr)) }, nil); err != nil {
+				break
+			}
+		}
+		return err
+	})
+}
+
+// wrap gives an error the item's path.
+func (it item) wrap(err error) error {
+	if err == syscall.ENOSPC {
+		err = errs.New(errs.NoSpace, "", "the file system is full").WithHint("raise its size with `strake fs set`, and restore again")
+	}
+	return errs.Wrap(err, "%q", it.path)
+}
+
+// entries lists a directory in the order of creation, which is mostly that of the data.
+func (r *Restorer) entries(dir uint64) (list []*filespb.Entry) {
+	for request := (&filespb.List{Dir: dir, Attributes: true}); ; request.After = list[len(list)-1].Name {
+		reply := r.From.Read(&filespb.Request{Op: &filespb.Request_List{List: request}})
+		if list = append(list, reply.Entries...); !reply.More {
+			break
+		}
+	}
+	list = slices.DeleteFunc(list, func(e *filespb.Entry) bool { return e.Attr == nil })
+	slices.SortFunc(list, func(a, b *filespb.Entry) int { return cmp.Compare(a.Inode, b.Inode) })
+	return list
+}
+
+func (r *Restorer) setAttributes(ctx context.Context, inode uint64, a *filespb.Attr) error {
+	_, err := r.To.SetAttr(ctx, &filespb.SetAttr{Inode: inode, Mode: &a.Mode, Uid: &a.Uid, Gid: &a.Gid, Atime: &a.Atime, Mtime: &a.Mtime})
+	return err
+}
+
+func (r *Restorer) directory(ctx context.Context, it item) (inode uint64, _ error) {
+	a, err := r.To.Lookup(ctx, it.dir, it.name)
+	if err == syscall.ENOENT {
+		a, err = r.To.Mkdir(ctx, it.dir, it.name, it.attr.Mode, it.attr.Uid, it.attr.Gid)
+	}
+	return a.Inode, it.wrap(err)
+}
+
+func (r *Restorer) link(ctx context.Context, it item) error {
+	a, err := r.To.Lookup(ctx, it.dir, it.name)
+	if err == syscall.ENOENT {
+		target := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: it.attr.Inode}}}).Target
+		a, err = r.To.Symlink(ctx, it.dir, it.name, string(target), it.attr.Uid, it.attr.Gid)
+	}
+	if err != nil {
+		return err
+	}
+	return r.setAttributes(ctx, a.Inode, it.attr)
+}
+
+// piece is a part of a file that lies in one extent.
+type piece struct {
+	volume          uint64
+	off, address, n uint64 // bytes
+}
+
+func (r *Restorer) pieces(a *filespb.Attr) (list []piece) {
+	for _, e := range r.From.Extents(a.Inode).Extents {
+		start, end := e.Block*files.BlockSize, min((e.Block+e.Count)*files.BlockSize, a.Size)
+		for at := start; at < end; at += pieceBytes {
+			list = append(list, piece{e.Volume, at, e.Address*files.BlockSize + at - start, min(pieceBytes, end-at)})
+		}
+	}
+	return list
+}
+
+// file starts the jobs of a regular file. Those of a large one read in parallel, and write in order.
+func (r *Restorer) file(ctx context.Context, p *pipeline.Pipeline, it item) error {
+	w, pieces := &writer{Restorer: r, item: it}, r.pieces(it.attr)
+	if it.attr.Size <= pieceBytes {
+		return p.Go(func(ctx context.Context, buf []byte) error {
+			err := w.open(ctx)
+			for i := 0; i < len(pieces) && err == nil && w.h != nil; i++ {
+				err = w.write(ctx, pieces[i], buf, r.read(ctx, pieces[i], buf))
+			}
+			return cmp.Or(err, w.finish(ctx, err))
+		}, func([]byte) error {
+			r.Progress(int64(it.attr.Blocks * files.BlockSize))
+			return nil
+		})
+	}
+	if err := w.open(ctx); err != nil || w.h == nil {
+		r.Progress(int64(it.attr.Blocks * files.BlockSize))
+		return err
+	}
+	for _, part := range pieces {
+		var failure error
+		err := p.Go(func(ctx context.Context, buf []byte) error {
+			failure = r.read(ctx, part, buf)
+			return nil
+		}, func(buf []byte) error {
+			r.Progress(int64(part.n))
+			return w.write(ctx, part, buf, failure)
+		})
+		if err != nil {
+			return err // closing the node ends the handle
+		}
+	}
+	return p.Then(func() error { return w.finish(ctx, nil) })
+}
+
+func (r *Restorer) read(ctx context.Context, part piece, buf []byte) error {
+	return r.Read(ctx, part.volume, buf[:part.n], int64(part.address))
+}
+
+// writer writes one file.
+type writer struct {
+	*Restorer
+	item
+	h       *node.Handle // nil if the file is complete
+	corrupt bool
+}
+
+func (w *writer) open(ctx context.Context) error {
+	a, err := w.To.Lookup(ctx, w.dir, w.name)
+	if err == nil && a.Size == w.attr.Size && a.Mtime == w.attr.Mtime {
+		return nil
+	}
+	if err == nil { // a new inode needs no lock of the process that was interrupted
+		err = w.To.Remove(ctx, w.dir, w.name, false)
+	}
+	if err == nil || err == syscall.ENOENT {
+		w.h, err = w.To.CreateFile(ctx, w.dir, w.name, 0, w.attr.Uid, w.attr.Gid)
+	}
+	return w.wrap(err)
+}
+
+// write writes a piece, unless reading it has failed.
+func (w *writer) write(ctx context.Context, part piece, buf []byte, err error) error {
+	if w.corrupt = w.corrupt || w.Salvage && errors.Is(err, errs.Corrupt); w.corrupt {
+		return nil
+	}
+	if err == nil {
+		_, err = w.h.WriteAt(ctx, buf[:part.n], part.off)
+	}
+	return w.wrap(err)
+}
+
+// finish closes the file. Unless something has failed, it then gives it the attributes that mark it as complete.
+func (w *writer) finish(ctx context.Context, failure error) error {
+	if w.h == nil {
+		return nil
+	}
+	a, _ := w.h.Attr()
+	switch err := cmp.Or(w.h.Truncate(ctx, w.attr.Size), w.h.Close(ctx)); { // it may end in a hole
+	case err != nil || failure != nil:
+		return w.wrap(err)
+	case !w.corrupt:
+		return w.wrap(w.setAttributes(ctx, a.Inode, w.attr))
+	}
+	w.mu.Lock()
+	w.lost = append(w.lost, w.path)
+	w.mu.Unlock()
+	return w.wrap(w.To.Remove(ctx, w.dir, w.name, false))
+}
