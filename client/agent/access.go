@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"strake/client/agent/internal/socket"
 	"strake/internal/errs"
 )
 
@@ -25,6 +26,11 @@ type peer struct {
 	pid    int32
 	user   uint32
 	groups []uint32
+}
+
+func peerOf(conn *net.UnixConn) (p peer, err error) {
+	p.pid, p.user, p.groups, err = socket.PeerOf(conn)
+	return p, err
 }
 
 func (a Access) check(p peer) error {

@@ -42,6 +42,9 @@ func (c *session) volumeOf(r *request) (*volume, string, error) {
 }
 
 func (c *session) read(ctx context.Context, r *request) error {
+	if f := c.file(r.Handle); f != nil {
+		return c.transferFile(ctx, r, f.Read)
+	}
 	t, err := c.targetOf(r)
 	if err != nil {
 		return err
@@ -61,6 +64,9 @@ func (c *session) read(ctx context.Context, r *request) error {
 }
 
 func (c *session) write(ctx context.Context, r *request) error {
+	if f := c.file(r.Handle); f != nil {
+		return c.transferFile(ctx, r, f.Write)
+	}
 	if part, ok := c.bufferedPart(r.Handle); ok {
 		return c.writeBuffered(r, part)
 	}
@@ -83,6 +89,9 @@ func (c *session) write(ctx context.Context, r *request) error {
 }
 
 func (c *session) flush(ctx context.Context, r *request) error {
+	if f := c.file(r.Handle); f != nil {
+		return f.Flush(ctx)
+	}
 	v, class, err := c.volumeOf(r)
 	if err == nil {
 		err = v.checkWriteClass(class)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/agent/internal/filesystems"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
 )
@@ -70,8 +71,11 @@ func (c *session) drop(ctx context.Context, number uint32) error {
 		return notOpen("handle", number)
 	}
 	defer c.quota.release(handles, 1)
-	if v, ok := x.(*volume); ok {
-		return v.close(ctx)
+	switch x := x.(type) {
+	case *volume:
+		return x.close(ctx)
+	case *filesystems.File:
+		return x.CloseContext(ctx)
 	}
 	return x.Close()
 }
@@ -174,6 +178,9 @@ type statParams struct {
 }
 
 func statHandle(ctx context.Context, c *session, p statParams) (wire.Handle, error) {
+	if f := c.file(p.Handle); f != nil {
+		return f.Describe(ctx, p.Handle, p.Refresh)
+	}
 	v, err := held[*volume](c, p.Handle)
 	if err == nil && p.Refresh {
 		err = v.Refresh(ctx)

@@ -52,6 +52,7 @@ func allMethods() methods {
 		contentMethods(),
 		cacheMethods(),
 		checkpointMethods(),
+		fileMethods(),
 	} {
 		maps.Copy(all, more)
 	}

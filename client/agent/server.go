@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/client/agent/internal/burst"
+	"strake/client/agent/internal/filesystems"
 )
 
 const (
@@ -68,6 +69,7 @@ type Server struct {
 	quotas   quotas
 	jobs     jobs
 	datasets datasets
+	files    *filesystems.Pool
 	metered  atomic.Bool // somebody reads its metrics
 
 	socketTenants socketTenants
@@ -111,7 +113,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, errors.Join(err, s.release())
 	}
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
-	s.idleSince, s.closing = time.Now(), sync.OnceValue(s.shutDown)
+	s.files, s.idleSince, s.closing = filesystems.NewPool(s.log), time.Now(), sync.OnceValue(s.shutDown)
 	s.running.Go(func() { s.accept(ctx, s.listener, "") })
 	s.running.Go(func() { s.serveTenantSockets(ctx) })
 	s.running.Go(func() { s.watch(ctx) })
@@ -128,6 +130,7 @@ func (s *Server) shutDown() error {
 	s.listener.close()
 	s.stop()
 	s.running.Wait()
+	s.files.Close()
 	return s.release()
 }
 
@@ -156,7 +159,7 @@ func (s *Server) serve(ctx context.Context, conn *net.UnixConn, tenant string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	c := newSession(s, conn, cancel)
+	c := newSession(s, conn, ctx.Done(), cancel)
 	if err := c.admit(tenant); err != nil {
 		c.refuse(err)
 		return
@@ -186,7 +189,7 @@ func (s *Server) watch(ctx context.Context) {
 		}
 		busy, idle := s.activity()
 		for _, c := range busy {
-			if c.socket.hungUp() {
+			if c.socket.HungUp() {
 				c.cancel()
 			}
 		}

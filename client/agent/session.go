@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/agent/internal/socket"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	wire "strake/proto/agent"
@@ -34,9 +35,10 @@ const (
 // session is the agent's state for one connection.
 type session struct {
 	server *Server
-	socket *socket
+	socket *socket.Conn
 	in     *bufio.Reader
 	cancel context.CancelFunc // ends the session
+	gone   <-chan struct{}    // closed by cancel
 	busy   atomic.Bool        // its goroutine is not reading from the socket
 	peer   peer
 	tenant string // that its user is mapped to, if any
@@ -71,8 +73,8 @@ type request struct {
 	out     []byte
 }
 
-func newSession(s *Server, conn *net.UnixConn, cancel context.CancelFunc) *session {
-	c := &session{server: s, socket: &socket{UnixConn: conn}, cancel: cancel, slots: make(chan struct{}, maxConcurrent),
+func newSession(s *Server, conn *net.UnixConn, gone <-chan struct{}, cancel context.CancelFunc) *session {
+	c := &session{server: s, socket: &socket.Conn{UnixConn: conn}, cancel: cancel, gone: gone, slots: make(chan struct{}, maxConcurrent),
 		handles: map[uint32]io.Closer{}, buffers: map[uint32]*mapping{}, classes: wire.Classes()}
 	c.in = bufio.NewReaderSize(c.socket, readBufferSize)
 	return c
@@ -95,7 +97,7 @@ func (c *session) admit(socketTenant string) (err error) {
 // refuse answers the hello with err. It reads the hello first, because the application
 // would otherwise see a broken connection instead of the reason.
 func (c *session) refuse(err error) {
-	defer c.socket.closeFiles()
+	defer c.socket.CloseFiles()
 	_ = c.socket.SetReadDeadline(time.Now().Add(refusalTimeout))
 	var r request
 	if c.receiveHeader(&r) {
@@ -149,7 +151,7 @@ func (c *session) receive(r *request) bool {
 		}
 		_, _ = c.in.Discard(int(r.Length)) // the next header reports an error
 		if r.Op == wire.OpRegister {
-			c.socket.closeFiles()
+			c.socket.CloseFiles()
 		}
 		c.reply(r, err)
 	}
@@ -159,7 +161,7 @@ func (c *session) receive(r *request) bool {
 		return false
 	}
 	if r.Op == wire.OpRegister && c.job != nil {
-		r.file = c.socket.takeFile()
+		r.file = c.socket.TakeFile()
 	}
 	return true
 }
@@ -272,7 +274,7 @@ func (c *session) reply(r *request, err error) {
 func (c *session) release(ctx context.Context) {
 	c.cancel()
 	c.running.Wait()
-	c.socket.closeFiles()
+	c.socket.CloseFiles()
 	c.closeHandles(ctx)
 	for number := range c.buffers {
 		_ = c.unregister(number) // it exists

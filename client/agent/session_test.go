@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
+	"strake/client/agent/internal/socket"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
 )
@@ -155,7 +156,7 @@ func TestAnApplicationThatNeverReadsHoldsUpNobody(t *testing.T) {
 	deaf := n.connect("")
 	flood := slices.Repeat(wire.Request{Op: 99, Flags: wire.Concurrent}.Append(nil), 1024)
 	for full := false; !full; { // until the agent has stopped reading
-		n.must(withDescriptor(deaf.conn.socket, func(fd int) error {
+		n.must(socket.WithDescriptor(deaf.conn.socket, func(fd int) error {
 			_, err := unix.Write(fd, flood)
 			full = err != nil
 			return nil

@@ -6,6 +6,7 @@ figure is a median. CPU time is that of the whole machine, so run nothing else. 
 """
 
 import argparse
+import concurrent.futures
 import contextlib
 import functools
 import json
@@ -13,6 +14,7 @@ import mmap
 import multiprocessing
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -37,6 +39,8 @@ SAMPLE_BYTES = 110_000
 MIB = 1 << 20
 TENSOR_BYTES = 32 * MIB
 DATASET = "trainer@v1"
+FILE_SYSTEM = "trainer-files"
+NEW_FILES = 2000
 DISK = f"trainer-{os.getpid()}"
 
 # Ctrl-C ends the run between two steps, and reaches no other program: unmounting needs the cell.
@@ -96,6 +100,32 @@ def mapped(top: Path) -> int:
             for at in range(0, len(source), TENSOR_BYTES):
                 tensor[:] = source[at:at + TENSOR_BYTES]
         return len(file)
+
+
+def save(tensors: int, top: Path) -> int:
+    tensor = os.urandom(TENSOR_BYTES)
+    with open(top / "saved", "xb", buffering=0) as f:
+        total = sum(f.write(tensor) for _ in range(tensors))
+        os.fsync(f.fileno())
+    return total
+
+
+def new_files(top: Path) -> int:
+    sample = os.urandom(SAMPLE_BYTES)
+    return sum((top / f"{i}.new").write_bytes(sample) for i in range(NEW_FILES))
+
+
+@contextlib.contextmanager
+def empty_directory(source: Source) -> Iterator[Path]:
+    with source() as top, tempfile.TemporaryDirectory(dir=top) as directory:
+        yield Path(directory)
+
+
+def copy_tree(source: Path, target: Path) -> None:
+    with concurrent.futures.ThreadPoolExecutor(WORKERS) as pool:
+        copy = functools.partial(shutil.copytree, copy_function=shutil.copyfile)
+        list(pool.map(lambda part: copy(part, target / "small" / part.name), (source / "small").iterdir()))
+    shutil.copyfile(source / "weights", target / "weights")
 
 
 @contextlib.contextmanager
@@ -172,16 +202,21 @@ def prepare(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace
     with on_ext4(point, local):
         pass
 
-    def mount(*flags: str) -> Source:
-        return lambda: mounted(point, lambda: command("mount", DATASET, str(point), *flags))
+    command("fs", "create", FILE_SYSTEM, "--size", f"{4 * size // MIB + 1024}MiB", "--overcommit")
+
+    def mount(*flags: str, name: str = DATASET) -> Source:
+        return lambda: mounted(point, lambda: command("mount", name, str(point), *flags))
 
     sources: dict[str, Source] = {
         "local": lambda: evicted(local), "mount": mount("--direct"), "mount with an agent": mount(),
         "mount --read-ahead 1MiB": mount("--read-ahead", "1MiB"), "ext4": lambda: on_ext4(point),
+        "file system": mount(name=FILE_SYSTEM),
     }
+    with sources["file system"]() as top:
+        copy_tree(local, top)
     if options.other:
         other = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.other)))
-        shutil.copytree(local, other, dirs_exist_ok=True)
+        copy_tree(local, other)
         sources["other"] = lambda: evicted(other)
     os.sync()
     wait_until(lambda: command("dataset", "show", DATASET).get("digest"), "the cell has computed the digest")
@@ -210,7 +245,11 @@ def run_cases(sources: dict[str, Source], options: argparse.Namespace) -> dict[s
     for method in ("read_batch", "read_views"):
         load = functools.partial(samples, method, options.files)
         cases[f"small files, {method}"] = (load, lambda: contextlib.nullcontext(Path()))
-    runs: dict[str, list[dict[str, float]]] = {name: [] for name in sorted(cases)}
+    for path in sources.keys() & {"file system", "other"}:
+        empty = functools.partial(empty_directory, sources[path])
+        cases[f"write one file, {path}"] = (functools.partial(save, options.tensors), empty)
+        cases[f"write small files, {path}"] = (new_files, empty)
+    runs: dict[str, list[dict[str, float]]] = {name: [] for name in sorted(cases) if re.search(options.cases, name)}
     for _ in range(options.rounds):
         for name, results in runs.items():
             results.append(measure(*cases[name]))
@@ -222,13 +261,14 @@ def run_cases(sources: dict[str, Source], options: argparse.Namespace) -> dict[s
 
 
 def go_client(options: argparse.Namespace) -> dict[str, dict[str, float]]:
+    cases = "seqread-4m,randread-128k,seqwrite-4m"
     result = command(
-        "bench", "--cell", os.environ["STRAKE_CELL"], "--volume", "trainer-go", "--case", "seqread-4m,randread-128k",
+        "bench", "--cell", os.environ["STRAKE_CELL"], "--volume", "trainer-go", "--case", cases,
         "--size", str(options.tensors * TENSOR_BYTES), "--depth", "16", "--seconds", "2",
         "--repeat", str(options.rounds),
     )
-    cases = [c for c in result["cases"] if not c["name"].startswith("ceiling")]
-    return {f"Go, {c['name']}": {"mib_per_s": round(c["mib_per_s"])} for c in cases}
+    measured = [c for c in result["cases"] if not c["name"].startswith("ceiling")]
+    return {f"Go, {c['name']}": {"mib_per_s": round(c["mib_per_s"])} for c in measured}
 
 
 def positive(text: str) -> int:
@@ -242,6 +282,7 @@ def main() -> None:
     parser.add_argument("--files", type=positive, default=30_000, help="files of 110 KB")
     parser.add_argument("--tensors", type=positive, default=32, help="size of the large file, in tensors of 32 MiB")
     parser.add_argument("--rounds", type=positive, default=3)
+    parser.add_argument("--cases", type=re.compile, default="", metavar="PATTERN", help="run only those that match")
     parser.add_argument("--tls", action="store_true", help="encrypt all connections")
     parser.add_argument("--other", metavar="DIR", help="also measure the file system that has this directory")
     options = parser.parse_args()

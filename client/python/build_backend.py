@@ -88,7 +88,9 @@ def sources() -> dict[str, bytes]:
 
 def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: object = None) -> str:
     files, release, platforms = sources(), version(), ["any"]
-    entry_points = "[fsspec.specs]\nstrake = strake.fsspec:StrakeFileSystem\n"
+    entry_points = (
+        "[fsspec.specs]\nstrake = strake.fsspec:StrakeFileSystem\nstrakefs = strake.strakefs:SharedFileSystem\n"
+    )
     if program := binary():
         files["strake/bin/strake"] = program
         entry_points += "\n[console_scripts]\nstrake = strake._agent:main\n"

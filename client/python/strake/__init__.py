@@ -1,4 +1,4 @@
-"""Read and write strake volumes, snapshots and datasets.
+"""Read and write strake volumes, snapshots, datasets and shared files.
 
     with strake.open("weights@v3") as f:
         header = f.read(8)
@@ -6,7 +6,7 @@
 
 The package talks to the node's strake agent, and starts a private one if none runs. Its
 objects are safe to use from several threads and after a fork. The submodules aio, fsspec,
-safetensors and torch are imported on first use.
+safetensors, strakefs and torch are imported on first use.
 """
 
 import importlib
@@ -34,13 +34,15 @@ __all__ = [
 # fsspec finds an installed package by its entry point. This serves one that is only on the path.
 if _register := getattr(sys.modules.get("fsspec"), "register_implementation", None):
     _register("strake", "strake.fsspec.StrakeFileSystem", clobber=True)
+    _register("strakefs", "strake.strakefs.SharedFileSystem", clobber=True)
 
 if TYPE_CHECKING:
     __version__: str
-    from . import aio as aio, fsspec as fsspec, safetensors as safetensors, torch as torch  # noqa: F401
+    from . import aio as aio, fsspec as fsspec, safetensors as safetensors  # noqa: F401
+    from . import strakefs as strakefs, torch as torch  # noqa: F401
 else:
     def __getattr__(name):
-        if name in ("aio", "fsspec", "safetensors", "torch"):
+        if name in ("aio", "fsspec", "safetensors", "strakefs", "torch"):
             return importlib.import_module(f"{__name__}.{name}")
         if name == "__version__":
             from importlib import metadata

@@ -5,13 +5,14 @@ FsspecWriter or FsspecReader, so those two are made to return strake's classes f
 This module imports neither PyTorch nor fsspec.
 """
 
+import functools
 import os
 import sys
 from typing import Any
 
 
 def register() -> None:
-    """Make the protocol known to fsspec, which does not find a package that is only on the path."""
+    """Make the protocols known to fsspec, which does not find a package that is only on the path."""
     try:
         from fsspec import register_implementation
         from fsspec.registry import known_implementations
@@ -19,6 +20,8 @@ def register() -> None:
         return
     if "strake" not in known_implementations:
         register_implementation("strake", "strake.fsspec.StrakeFileSystem", clobber=True)
+    if "strakefs" not in known_implementations:
+        register_implementation("strakefs", "strake.strakefs.SharedFileSystem", clobber=True)
 
 
 def install() -> None:
@@ -28,6 +31,21 @@ def install() -> None:
         original = getattr(module, name, None)
         if original is not None and "__new__" not in vars(original):
             _redirect(original, reader)
+            if not reader:
+                _skip_sync(original)
+
+
+def _skip_sync(writer: Any) -> None:
+    """A strakefs:// file is durable once it is closed. Without a descriptor, PyTorch fails, or syncs the machine."""
+    original = writer.__init__
+
+    @functools.wraps(original)
+    def init(self: Any, *args: Any, **options: Any) -> None:
+        original(self, *args, **options)
+        if str(self.path).startswith("strakefs://"):
+            self.sync_files = False
+
+    writer.__init__ = init
 
 
 def _redirect(original: Any, reader: bool) -> None:

@@ -129,12 +129,29 @@ _BY_KIND: dict[str, type[Error]] = {
 }
 
 
+class _IsADirectory(InvalidArgumentError, IsADirectoryError):
+    pass
+
+
+class _NotADirectory(InvalidArgumentError, NotADirectoryError):
+    pass
+
+
+def _refusal(number: int, message: str, hint: str = "", otherwise: type[Error] = Error) -> Error:
+    """Return the exception for what a file system refuses with an errno."""
+    special: dict[int, type[Error]] = {errno.EISDIR: _IsADirectory, errno.ENOTDIR: _NotADirectory}
+    error = special.get(number, otherwise)(message, hint)
+    error.errno = number
+    return error
+
+
 def _decode(text: bytes) -> Error:
     """Return the exception for an error that the agent or the strake command sent as JSON."""
     try:
         fields = json.loads(text)
         fields = fields.get("error", fields)
-        error = _BY_KIND.get(fields["kind"], Error)(fields["message"], fields.get("hint", ""))
+        cls = _BY_KIND.get(fields["kind"], Error)
+        error = _refusal(fields.get("errno", cls._errno), fields["message"], fields.get("hint", ""), cls)
     except (ValueError, KeyError, TypeError, AttributeError):
         return Error(text.decode(errors="replace").strip())
     error.kind = fields["kind"]

@@ -17,6 +17,7 @@ import os, sys, strake
 assert strake.__file__.startswith(sys.prefix) and os.path.exists(strake.__path__[0] + "/py.typed")
 assert not {"fsspec", "numpy", "torch"} & set(sys.modules)
 import fsspec
+assert fsspec.get_filesystem_class("strakefs").protocol == "strakefs"
 sys.stdout.buffer.write(fsspec.open("strake://pets@v1/README").open().read())
 """
 

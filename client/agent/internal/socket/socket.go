@@ -1,4 +1,4 @@
-package agent
+package socket
 
 import (
 	"io"
@@ -12,16 +12,16 @@ import (
 // maxPendingFiles bounds the descriptors that wait for their REGISTER request.
 const maxPendingFiles = 4
 
-// socket is the agent's end of a connection. Reading from it collects the descriptors
+// Conn is the agent's end of a connection. Reading from it collects the descriptors
 // that arrive with the bytes. Only the session's goroutine reads.
-type socket struct {
+type Conn struct {
 	*net.UnixConn
 	control [64]byte
 	files   []int // in order of arrival; -1 stands for one that was not a memfd
 }
 
 // Read implements io.Reader.
-func (s *socket) Read(p []byte) (int, error) {
+func (s *Conn) Read(p []byte) (int, error) {
 	n, controlBytes, _, _, err := s.ReadMsgUnix(p, s.control[:])
 	if controlBytes > 0 {
 		s.collect(s.control[:controlBytes])
@@ -34,7 +34,7 @@ func (s *socket) Read(p []byte) (int, error) {
 
 // collect keeps the first descriptor of a message if it is a memfd, and closes all others.
 // Keeping an application's own socket, for example, would hide that it has exited.
-func (s *socket) collect(control []byte) {
+func (s *Conn) collect(control []byte) {
 	messages, _ := unix.ParseSocketControlMessage(control) // the kernel wrote them
 	for _, m := range messages {
 		fds, _ := unix.ParseUnixRights(&m)
@@ -51,8 +51,8 @@ func (s *socket) collect(control []byte) {
 	}
 }
 
-// takeFile returns the oldest descriptor, which the caller closes, or -1.
-func (s *socket) takeFile() int {
+// TakeFile returns the oldest descriptor, which the caller closes, or -1.
+func (s *Conn) TakeFile() int {
 	if len(s.files) == 0 {
 		return -1
 	}
@@ -61,18 +61,19 @@ func (s *socket) takeFile() int {
 	return fd
 }
 
-func (s *socket) closeFiles() {
+// CloseFiles closes the descriptors that nobody has taken.
+func (s *Conn) CloseFiles() {
 	for len(s.files) > 0 {
-		if fd := s.takeFile(); fd >= 0 {
+		if fd := s.TakeFile(); fd >= 0 {
 			_ = unix.Close(fd)
 		}
 	}
 }
 
-// hungUp reports whether the other end has been closed.
-func (s *socket) hungUp() bool {
+// HungUp reports whether the other end has been closed.
+func (s *Conn) HungUp() bool {
 	poll := []unix.PollFd{{}}
-	_ = withDescriptor(s.UnixConn, func(fd int) error {
+	_ = WithDescriptor(s.UnixConn, func(fd int) error {
 		poll[0].Fd = int32(fd)
 		_, err := unix.Poll(poll, 0)
 		return err
@@ -80,16 +81,16 @@ func (s *socket) hungUp() bool {
 	return poll[0].Revents&unix.POLLHUP != 0
 }
 
-// peerOf returns the credentials that the other end had when it connected.
-func peerOf(conn *net.UnixConn) (p peer, err error) {
-	err = withDescriptor(conn, func(fd int) error {
+// PeerOf returns the credentials that the other end had when it connected. The primary group is last.
+func PeerOf(conn *net.UnixConn) (pid int32, user uint32, groups []uint32, err error) {
+	err = WithDescriptor(conn, func(fd int) error {
 		cred, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
 		if err == nil {
-			p = peer{pid: cred.Pid, user: cred.Uid, groups: append(peerGroups(fd), cred.Gid)}
+			pid, user, groups = cred.Pid, cred.Uid, append(peerGroups(fd), cred.Gid)
 		}
 		return err
 	})
-	return p, err
+	return pid, user, groups, err
 }
 
 // peerGroups returns the peer's supplementary groups, or none if the kernel does not tell.
@@ -107,7 +108,8 @@ func peerGroups(fd int) []uint32 {
 	}
 }
 
-func withDescriptor(conn *net.UnixConn, f func(fd int) error) error {
+// WithDescriptor runs f on the descriptor of conn.
+func WithDescriptor(conn *net.UnixConn, f func(fd int) error) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return err

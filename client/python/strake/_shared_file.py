@@ -1,0 +1,133 @@
+"""The files that strakefs:// opens for writing."""
+
+from __future__ import annotations
+
+import io
+import os
+from typing import Any
+
+from . import errors
+from ._buffer import bytes_of
+from ._connection import FLUSH
+from ._handle import Handle, integer
+
+_BUFFER_BYTES = 1 << 20
+
+
+class _Raw(io.RawIOBase):
+    """An unbuffered file that grows. access is a mode of open, without the b."""
+
+    def __init__(self, handle: Handle, access: str) -> None:
+        self._handle, self._access = handle, access
+        self.name, self.mode = handle.name, access[0] + "b" + access[1:]
+        self._position: int = handle.info["size"] if access[0] == "a" else 0
+
+    def _size(self) -> int:
+        return int(self._handle.call("stat")["size"])
+
+    def readable(self) -> bool:
+        return self._access.endswith("+")
+
+    def writable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def tell(self) -> int:
+        return self._position
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
+            raise errors.InvalidArgumentError(f"whence {whence} is not supported")
+        base = self._size() if whence == os.SEEK_END else (0, self._position)[whence]
+        self._position = integer("position", base + offset)
+        return self._position
+
+    def readinto(self, buffer: Any) -> int:
+        view = bytes_of(buffer, writable=True)
+        n = max(min(len(view), self._size() - self._position), 0)
+        self._handle.read_into(view, [(self._position, n, 0)])
+        self._position += n
+        return n
+
+    def readall(self) -> bytes:
+        data = self._handle.read(self._position, max(self._size() - self._position, 0))
+        self._position += len(data)
+        return data
+
+    def write(self, data: Any) -> int:
+        view = bytes_of(data, writable=False)
+        self._handle.write(view, self._position)
+        self._position = self._size() if self._access[0] == "a" else self._position + len(view)
+        return len(view)
+
+    def truncate(self, size: int | None = None) -> int:
+        size = self._position if size is None else integer("size", size)
+        self._handle.call("fs.truncate", size=size)
+        return size
+
+    def commit(self) -> None:
+        self._handle.run(lambda connection, number: self._handle.send(connection, number, FLUSH, b"", None))
+
+    def close(self) -> None:
+        try:
+            self._handle.close()
+        finally:
+            super().close()
+
+
+class _Written:
+    """What fsspec expects of a file. In a transaction, it has a temporary name until commit."""
+
+    raw: Any
+    fs: Any
+    path: str
+    temporary: str | None
+    _closing = False
+
+    @property
+    def autocommit(self) -> bool:
+        return self.temporary is None
+
+    def flush(self) -> None:
+        """Make the file durable, and visible on all nodes."""
+        super().flush()  # type: ignore[misc]
+        if not self._closing:  # which commits it anyway
+            self.raw.commit()
+
+    def close(self) -> None:
+        self._closing = True
+        super().close()  # type: ignore[misc]
+
+    def commit(self) -> None:
+        self.close()
+        if self.temporary is not None:
+            self.fs._rename(self.temporary, self.path)
+
+    def discard(self) -> None:
+        try:
+            self.close()
+        finally:
+            if self.temporary is not None:
+                self.fs.rm_file(self.temporary)
+
+    def __del__(self) -> None:
+        """Unlike that of io, this finalizer lets Python print a failure."""
+        if self.raw._handle._pid == os.getpid():
+            self.close()
+
+
+class _Writer(_Written, io.BufferedWriter):
+    pass
+
+
+class _Updater(_Written, io.BufferedRandom):
+    pass
+
+
+def writable_file(fs: Any, path: str, handle: Handle, access: str, temporary: str | None) -> io.BufferedIOBase:
+    raw = _Raw(handle, access)
+    file = _Updater(raw, _BUFFER_BYTES) if raw.readable() else _Writer(raw, _BUFFER_BYTES)
+    file.fs, file.path, file.temporary = fs, path, temporary
+    return file

@@ -1,0 +1,292 @@
+"""The fsspec file system for `strakefs://NAME[@SNAPSHOT]/PATH`: shared, writable files."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import datetime
+import errno
+import glob
+import io
+import os
+import re
+import shutil
+import stat
+import uuid
+from collections.abc import Iterator
+from typing import Any
+
+import fsspec
+
+from . import _dcp, errors
+from ._cell import Cell, Record, resolve, whole_call
+from ._file import File
+from ._fsspec_file import BufferedFile
+from ._handle import Handle
+from ._shared_file import writable_file
+
+__all__ = ["SharedFileSystem"]
+
+# fsspec takes any error to mean that a path names nothing, an outage included.
+_ABSENT = errors.NotFoundError, NotADirectoryError
+_COPY_BYTES = 16 << 20
+
+
+class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
+    """Paths begin with the name of a file system. The agent does the I/O, with the rights of this process's user.
+
+    cell, qos and timeout are as for strake.open. tenant defaults to STRAKE_TENANT, or else to the agent's.
+    With auto_mkdir, a new file gets the directories that it needs.
+    """
+
+    protocol = "strakefs"
+
+    def __init__(
+        self, cell: Cell | str | None = None, tenant: str | None = None, qos: str | None = None,
+        timeout: float | None = None, auto_mkdir: bool = True, **options: Any,
+    ) -> None:
+        super().__init__(**options)
+        self._cell, self._tenant, self._qos, self._timeout = cell, tenant, qos, timeout
+        self.auto_mkdir = auto_mkdir
+
+    @staticmethod
+    def _get_kwargs_from_urls(path: str) -> Record:
+        _dcp.install()  # torch.distributed.checkpoint may be asking about a checkpoint_id
+        return {}
+
+    @classmethod
+    def _strip_protocol(cls, path: Any) -> Any:
+        if isinstance(path, list):
+            return [cls._strip_protocol(p) for p in path]
+        text = re.sub("^strakefs:/*", "", fsspec.utils.stringify_path(path))  # pathlib drops one of the slashes
+        return "/".join(part for part in text.split("/") if part not in ("", "."))
+
+    def _tenant_name(self) -> str | None:
+        return self._tenant or os.environ.get("STRAKE_TENANT", "").strip() or None
+
+    def _params(self, path: str) -> Record:
+        name, _, inner = self._strip_protocol(path).partition("/")
+        if not name:
+            raise errors.InvalidArgumentError("the path names no file system", "write strakefs://NAME/PATH")
+        tenant = self._tenant_name()
+        return {"name": f"{tenant}/{name}" if tenant else name, "path": _encode(inner), "class": self._qos}
+
+    def _call(self, method: str, path: str, changes: bool = False, **params: Any) -> Record:
+        cell = resolve("", self._cell)[0]
+        with whole_call(f"{method} {path}", cell, self._timeout):
+            return (cell._change if changes else cell._query)(method, {**self._params(path), **params})
+
+    def info(self, path: str, **options: Any) -> Record:
+        path = self._strip_protocol(path)
+        if not path:
+            return {"name": "", "type": "directory", "size": 0}
+        return _describe(path, self._call("fs.stat", path, follow=True))
+
+    def _type(self, path: str) -> str | None:
+        try:
+            return str(self.info(path)["type"])
+        except _ABSENT:
+            return None
+
+    def exists(self, path: str, **options: Any) -> bool:
+        return self._type(path) is not None
+
+    def isdir(self, path: str) -> bool:
+        return self._type(path) == "directory"
+
+    def isfile(self, path: str) -> bool:
+        return self._type(path) == "file"
+
+    def modified(self, path: str) -> datetime.datetime:
+        return datetime.datetime.fromtimestamp(self.info(path)["mtime"], datetime.timezone.utc)
+
+    def created(self, path: str) -> datetime.datetime:
+        """Return the time of the last change of any kind, as fsspec does for local files."""
+        return datetime.datetime.fromtimestamp(self.info(path)["created"], datetime.timezone.utc)
+
+    def _entries(self, path: str) -> Iterator[tuple[str, Record]]:
+        page: Record = {"more": True, "entries": [{"name": None}]}
+        while page["more"]:
+            page = self._call("fs.readdir", path, after=page["entries"][-1]["name"])
+            for entry in page["entries"]:
+                yield f"{path}/{os.fsdecode(base64.b64decode(entry['name']))}", entry
+
+    def ls(self, path: str, detail: bool = True, **options: Any) -> list[Any]:
+        """A link to a file is listed as that file. Any other has the type "other", so no walk follows it."""
+        path = self._strip_protocol(path)
+        if not path:
+            cell = resolve("", self._cell)[0]
+            with whole_call("fs.list", cell, self._timeout):
+                found = cell._query("fs.list", {"tenant": self._tenant_name()})["file_systems"] or []
+            own = [f["name"] for f in found if self._tenant_name() or "/" not in f["name"]]
+            listing = [{"name": name.rpartition("/")[2], "type": "directory", "size": 0} for name in own]
+        else:
+            try:
+                listing = [self._listed(name, entry) for name, entry in self._entries(path)]
+            except NotADirectoryError:
+                listing = [self.info(path)]
+        return listing if detail else [entry["name"] for entry in listing]
+
+    def _listed(self, path: str, entry: Record) -> Record:
+        if stat.S_ISLNK(entry["mode"]):
+            with contextlib.suppress(*_ABSENT, errors.InvalidArgumentError, errors.PermissionDeniedError):
+                if (target := self.info(path))["type"] == "file":
+                    return {**target, "islink": True}
+        return _describe(path, entry)
+
+    def walk(
+        self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any,
+    ) -> Iterator[Any]:
+        """By default, only a directory that does not exist is omitted. Any other error is raised."""
+        yield from super().walk(path, maxdepth, topdown, on_error or _raise_unless_absent, **options)
+
+    def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:
+        try:
+            self._call("fs.mkdir", path, changes=True, mode=0o777 & ~_umask())
+        except errors.NotFoundError:
+            if not create_parents or not self._parent(path):
+                raise
+            self.makedirs(self._parent(path), exist_ok=True)
+            self.mkdir(path, create_parents=False)
+
+    def makedirs(self, path: str, exist_ok: bool = False) -> None:
+        if exist_ok and self.isdir(path):
+            return
+        try:
+            self.mkdir(path)
+        except errors.ExistsError:
+            if not exist_ok or not self.isdir(path):
+                raise
+
+    def rmdir(self, path: str) -> None:
+        if not stat.S_ISDIR(self._call("fs.stat", path)["mode"]):
+            raise errors._refusal(errno.ENOTDIR, f"remove {path}: not a directory")
+        self._remove(path)
+
+    def _rm(self, path: str) -> None:
+        self._remove(path)
+
+    def _remove(self, path: str) -> None:
+        if "/" not in self._strip_protocol(path):
+            raise errors.InvalidArgumentError(f"{path} is a whole file system", "remove it with `strake fs rm`")
+        self._call("fs.remove", path, changes=True)
+
+    def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
+        """Remove paths or the matches of patterns. This never follows a link."""
+        for given in path if isinstance(path, (list, tuple)) else [path]:
+            given = self._strip_protocol(given)
+            for one in reversed(self.glob(given)) if self._is_pattern(given) else [given]:
+                is_dir = stat.S_ISDIR(self._call("fs.stat", one)["mode"])
+                if is_dir and not recursive:
+                    raise errors._refusal(errno.EISDIR, f"remove {one}: is a directory", "pass recursive=True")
+                if is_dir and "/" in one:
+                    self._empty(one, maxdepth)
+                self._remove(one)
+
+    def _is_pattern(self, path: str) -> bool:
+        """Names such as epoch=1[best].ckpt mean themselves if they exist."""
+        return glob.has_magic(path) and not self.exists(path)
+
+    def _empty(self, directory: str, depth: int | None) -> None:
+        for path, entry in list(self._entries(directory)):
+            with contextlib.suppress(errors.NotFoundError):  # another rank may remove the same tree
+                if stat.S_ISDIR(entry["mode"]) and depth != 1:
+                    self._empty(path, depth and depth - 1)
+                self._remove(path)
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
+        """Within a file system this is an atomic rename. As with mv, a directory as path2 receives path1."""
+        source, target = self._strip_protocol(path1), self._strip_protocol(path2)
+        if source == target:
+            return
+        plain = isinstance(source, str) and isinstance(target, str) and not maxdepth and not self._is_pattern(source)
+        if not plain or source.partition("/")[0] != target.partition("/")[0]:
+            super().mv(path1, path2, recursive=recursive or plain and self.isdir(source), maxdepth=maxdepth, **options)
+            return
+        if str(path2).endswith("/") or self.isdir(target):
+            target += "/" + source.rpartition("/")[2]
+        if self.auto_mkdir and self.exists(source):
+            self.makedirs(self._parent(target), exist_ok=True)
+        self._rename(source, target)
+
+    def _rename(self, source: str, target: str) -> None:
+        self._call("fs.rename", source, changes=True, to=self._params(target)["path"])
+
+    def cp_file(self, path1: str, path2: str, **options: Any) -> None:
+        info = self.info(path1)
+        if info["type"] == "directory":
+            self.makedirs(path2, exist_ok=True)
+            return
+        same_fs = self._params(path1)["name"] == self._params(path2)["name"]
+        if same_fs and self.exists(path2) and self.info(path2)["ino"] == info["ino"]:
+            raise shutil.SameFileError(f"{path1} and {path2} are the same file")
+        with self.open(path1, "rb") as source, self.open(path2, "wb") as target:
+            shutil.copyfileobj(source, target, _COPY_BYTES)
+
+    def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
+        with self.open(path, "xb" if mode == "create" else "wb", **options) as file:
+            file.write(value)
+
+    def _open(
+        self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True,
+        cache_type: str | None = None, cache_options: Record | None = None, **options: Any,
+    ) -> io.IOBase:
+        access = mode.replace("b", "")
+        if not re.fullmatch(r"[rwxa]\+?", access):
+            raise errors.InvalidArgumentError(f"open {path}: mode {mode!r} is not valid")
+        if access == "r":
+            handle = self._handle(path, access)
+            return BufferedFile(self, path, File(handle, path, 0, handle.info["size"]), block_size, cache_type, cache_options)
+        temporary = None
+        if not autocommit:
+            if access[0] != "w":
+                raise errors.InvalidArgumentError(f"open {path}: a transaction can only replace a file", 'use mode "wb"')
+            temporary = f"{self._parent(path)}/.strake-{uuid.uuid4().hex}"
+        try:
+            handle = self._handle(temporary or path, access)
+        except errors.NotFoundError:
+            if access == "r+" or not self.auto_mkdir or not self._parent(path):
+                raise
+            self.makedirs(self._parent(path), exist_ok=True)
+            handle = self._handle(temporary or path, access)
+        return writable_file(self, path, handle, access, temporary)
+
+    def _handle(self, path: str, access: str) -> Handle:
+        params = {**self._params(path), "access": access, "mode": 0 if access[0] == "r" else 0o666 & ~_umask()}
+        cell = resolve("", self._cell)[0]
+        handle = Handle(cell, params, method="fs.open", exclusive=access != "r", timeout=self._timeout)
+        handle.name = path
+        return handle
+
+
+def _encode(path: str) -> str:
+    if "\0" in path:
+        raise errors.InvalidArgumentError(f"{path!r} has a null character")
+    return base64.b64encode(os.fsencode(path)).decode()
+
+
+def _umask() -> int:
+    """os.umask could only tell it by changing it, for all threads."""
+    with contextlib.suppress(OSError), open("/proc/self/status", "rb") as status:
+        if match := re.search(rb"^Umask:\s*([0-7]+)", status.read(), re.MULTILINE):
+            return int(match[1], 8)
+    return 0o022
+
+
+def _describe(name: str, entry: Record) -> Record:
+    mode = entry["mode"]
+    kind = "directory" if stat.S_ISDIR(mode) else "file" if stat.S_ISREG(mode) else "other"
+    return {
+        "name": name, "type": kind, "size": entry["size"], "mode": mode, "uid": entry["uid"], "gid": entry["gid"],
+        "mtime": entry["mtime_ns"] / 1e9, "created": entry["ctime_ns"] / 1e9, "ino": entry["inode"],
+        "version": entry["version"], "islink": stat.S_ISLNK(mode),
+    }
+
+
+def _raise_unless_absent(error: OSError) -> None:
+    if not isinstance(error, _ABSENT):
+        raise error
+
+
+# An installed package is found by its entry point. This serves one that is only on the path.
+fsspec.register_implementation("strakefs", SharedFileSystem, clobber=True)

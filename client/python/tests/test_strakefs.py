@@ -1,0 +1,231 @@
+"""Shared files: through fsspec, and through two mounts with the programs that save models."""
+
+import contextlib
+import errno
+import os
+import pickle
+import signal
+import subprocess
+import sys
+import tempfile
+
+import fsspec
+import numpy
+import pytest
+import safetensors.torch
+import torch
+import torch.distributed.checkpoint as dcp
+from fsspec.tests import abstract
+
+import strake
+from conftest import DATA, in_child
+from local_cell import command, daemon, first_result, wait_until
+from strake.strakefs import SharedFileSystem
+
+
+@pytest.fixture(scope="module")
+def runs(cell):
+    command("fs", "create", "runs", "--size", "1GiB")
+    return "runs"
+
+
+@contextlib.contextmanager
+def mounted(name):
+    with tempfile.TemporaryDirectory() as directory, daemon("mount", name, directory, "--foreground", "-o", "json") as p:
+        first_result(p)
+        assert os.path.ismount(directory)
+        yield directory
+
+
+@pytest.fixture(scope="module")
+def mounts(runs):
+    with mounted(runs) as a, mounted(runs) as b:
+        yield a, b
+
+
+@pytest.fixture
+def fs():
+    return SharedFileSystem(skip_instance_cache=True)
+
+
+@pytest.fixture
+def here(fs, runs, name):
+    fs.mkdir(f"{runs}/{name}")
+    return f"{runs}/{name}"
+
+
+class TestFsspecsOwnSuite(
+    abstract.AbstractCopyTests, abstract.AbstractGetTests, abstract.AbstractPutTests, abstract.AbstractOpenTests,
+    abstract.AbstractPipeTests, abstract.AbstractFixtures,
+):
+    @pytest.fixture
+    def fs(self):
+        return SharedFileSystem(skip_instance_cache=True)
+
+    @pytest.fixture
+    def fs_path(self, here):
+        return here
+
+
+def state(seed=0):
+    generator = torch.Generator().manual_seed(seed)
+    return {f"layer{i}": torch.rand(300, 1000, generator=generator) for i in range(8)}
+
+
+def assert_state(got, seed=0):
+    torch.testing.assert_close(got, state(seed), rtol=0, atol=0)
+
+
+def test_torch_saves_to_a_file_that_is_never_closed(here, mounts):
+    torch.save(state(), fsspec.open(f"strakefs://{here}/new/a.pt", "wb").open())
+    assert_state(torch.load(f"{mounts[0]}/{here.partition('/')[2]}/new/a.pt", mmap=True))
+    with fsspec.open(f"strakefs://{here}/new/a.pt") as f:
+        assert_state(torch.load(f))
+
+
+def test_savers_write_on_one_node_and_load_on_another(mounts, name):
+    a, b = (f"{mount}/{name}" for mount in mounts)
+    os.mkdir(a)
+    for seed in 0, 1:  # the second time replaces what the reader has cached
+        torch.save(state(seed), f"{a}/m.pt")
+        assert_state(torch.load(f"{b}/m.pt", mmap=True), seed)
+        safetensors.torch.save_file(state(seed), f"{a}/m.safetensors")
+        assert_state(safetensors.torch.load_file(f"{b}/m.safetensors"), seed)
+        numpy.savez(f"{a}/m.npz", **{key: value.numpy() for key, value in state(seed).items()})
+        with numpy.load(f"{b}/m.npz") as arrays:
+            assert_state({key: torch.from_numpy(arrays[key]) for key in arrays}, seed)
+
+
+def save_as_rank(rank, rendezvous, targets):
+    torch.distributed.init_process_group("gloo", init_method=f"file://{rendezvous}", rank=rank, world_size=4)
+    own = {key: value for i, (key, value) in enumerate(state().items()) if i % 4 == rank}
+    for by_node in targets:
+        dcp.save(own, checkpoint_id=by_node[rank % 2])
+    torch.distributed.destroy_process_group()
+
+
+def test_four_ranks_save_with_dcps_own_writers(mounts, here, name, tmp_path):
+    targets = [[f"{mount}/{name}/files" for mount in mounts], [f"strakefs://{here}/url"] * 2]
+    torch.multiprocessing.start_processes(save_as_rank, (tmp_path / "rendezvous", targets), 4, start_method="fork")
+    for source in f"{mounts[1]}/{name}/files", f"{mounts[0]}/{name}/url", f"strakefs://{here}/files":
+        loaded = state(1)
+        dcp.load(loaded, checkpoint_id=source)
+        assert_state(loaded)
+    assert len(os.listdir(f"{mounts[0]}/{name}/files")) == 5
+
+
+def test_modes_seeking_and_text(fs, here):
+    path = f"{here}/f"
+    with fs.open(path, "w+b") as f:
+        f.write(DATA)
+        f.seek(5)
+        f.write(b"new")
+        f.seek(0)
+        assert f.read(9) == DATA[:5] + b"new" + DATA[8:9]
+        assert f.truncate(7) == 7 and f.seek(0, os.SEEK_END) == 7
+    with fs.open(path, "ab") as f:
+        f.write(b"end")
+        assert f.tell() == 10
+    with fs.open(path, "r+b") as f:
+        assert f.read() == DATA[:5] + b"neend"
+    with fs.open(f"{here}/log", "a", encoding="utf-8") as f:
+        print("größe", file=f, flush=True)
+        assert fs.read_text(f"{here}/log", encoding="utf-8") == "größe\n"
+    with fs.open(f"{here}/a.npz", "wb") as f:
+        numpy.savez(f, a=numpy.arange(5))
+    assert list(numpy.load(fs.open(f"{here}/a.npz"))["a"]) == [0, 1, 2, 3, 4]
+    odd = f"{here}/epoch=1[best] \udcff\n#?.ckpt"
+    fs.touch(odd)
+    assert odd in fs.ls(here, detail=False)
+    fs.rm(odd)
+    assert not fs.exists(odd)
+
+
+def test_a_transaction_replaces_a_file_or_leaves_it(fs, here):
+    fs.pipe(f"{here}/f", b"old")
+    with pytest.raises(KeyError), fs.transaction, fs.open(f"{here}/f", "wb") as f:
+        f.write(b"half")
+        raise KeyError
+    assert fs.cat(f"{here}/*") == {f"{here}/f": b"old"}
+    with fs.transaction, fs.open(f"{here}/f", "wb") as f:
+        f.write(b"new")
+    assert fs.cat(f"{here}/*") == {f"{here}/f": b"new"}
+
+
+def test_a_directory_is_renamed_and_removed_without_following_links(fs, here, mounts, name):
+    fs.pipe({f"{here}/tmp/f": b"1", f"{here}/kept/g": b"2"})
+    os.symlink("../../kept", f"{mounts[0]}/{name}/tmp/link")
+    os.symlink("f", f"{mounts[0]}/{name}/tmp/last")
+    inode = fs.info(f"{here}/tmp/f")["ino"]
+    fs.mv(f"{here}/tmp", f"{here}/step/1", recursive=True)
+    assert fs.info(f"{here}/step/1/last")["ino"] == inode and fs.cat(f"{here}/step/1/link/g") == b"2"
+    fs.rm(f"{here}/step", recursive=True)
+    assert fs.find(here) == [f"{here}/kept/g"]
+
+
+def test_mistakes_have_their_errno(fs, here, mounts, name):
+    fs.pipe(f"{here}/d/f", b"data")
+    command("snapshot", "create", f"runs@{name}")
+    for number, kind, call in [
+        (errno.ENOENT, FileNotFoundError, lambda: fs.cat_file(f"{here}/none")),
+        (errno.ENOENT, FileNotFoundError, lambda: fs.open("nofs/f", "wb")),
+        (errno.EEXIST, FileExistsError, lambda: fs.open(f"{here}/d/f", "xb")),
+        (errno.EISDIR, IsADirectoryError, lambda: fs.open(f"{here}/d", "wb")),
+        (errno.EISDIR, IsADirectoryError, lambda: fs.rm(f"{here}/d")),
+        (errno.ENOTDIR, NotADirectoryError, lambda: fs.open(f"{here}/d/f/g", "wb")),
+        (errno.ENOTEMPTY, OSError, lambda: fs.rmdir(f"{here}/d")),
+        (errno.EINVAL, ValueError, lambda: fs.rm("runs", recursive=True)),
+        (errno.EROFS, OSError, lambda: fs.open(f"runs@{name}/{name}/d/f", "wb")),
+    ]:
+        with pytest.raises(kind) as raised:
+            call()
+        assert raised.value.errno == number and isinstance(raised.value, strake.Error)
+    with open(f"{mounts[0]}/{name}/d/f", "ab"), pytest.raises(strake.BusyError):
+        fs.open(f"{here}/d/f", "wb")
+    assert fs.cat(f"runs@{name}/{name}/d/f") == fs.cat(f"{here}/d/f") == b"data"
+    assert "runs" in fs.ls("", detail=False)
+
+
+def test_a_full_file_system_fails_the_save_and_a_new_one_takes_its_name(fs, name):
+    command("fs", "create", name, "--size", "1MiB")
+    with pytest.raises(strake.NoSpaceError), fs.open(f"{name}/f", "wb") as f:
+        f.write(DATA)
+    command("fs", "rm", name, "--force", "--now", "--yes")
+    command("fs", "create", name, "--size", "8MiB")
+    fs.pipe(f"{name}/g", DATA)
+    assert fs.ls(name, detail=False) == [f"{name}/g"]
+
+
+def check_read(file):
+    assert file.read() == DATA
+
+
+def test_a_reader_survives_forks_and_restarts_and_a_writer_reports_them(agent, here):
+    fs = SharedFileSystem(cell=agent.cell, skip_instance_cache=True)
+    fs.pipe(f"{here}/f", DATA)
+    reader, replaced, writer = fs.open(f"{here}/f"), fs.open(f"{here}/f"), fs.open(f"{here}/w", "wb")
+    in_child(check_read, reader)
+    check_read(pickle.loads(pickle.dumps(reader)))
+    writer.write(b"lost")
+    agent.restart(signal.SIGKILL)
+    check_read(reader)
+    with pytest.raises(strake.LeaseLostError):
+        writer.close()
+    fs.pipe(f"{here}/new", DATA[::-1])
+    fs.mv(f"{here}/new", f"{here}/f")
+    with pytest.raises(strake.ConflictError):
+        replaced.read()
+
+
+@pytest.mark.parametrize("opener", ["open(sys.argv[1] + '/half', 'wb')", "fs.open(sys.argv[2] + '/half', 'wb')"])
+def test_a_cache_drops_the_file_of_a_killed_process(fs, name, opener):
+    command("fs", "create", name, "--size", "64MiB", "--cache")
+    script = (
+        "import os, sys, strake.strakefs; fs = strake.strakefs.SharedFileSystem(); "
+        f"f = {opener}; f.write(bytes(2 << 20)); f.flush(); os.kill(os.getpid(), 9)"
+    )
+    with mounted(name) as directory:
+        assert subprocess.run([sys.executable, "-c", script, directory, name]).returncode == -9
+        wait_until(lambda: not fs.ls(name) and not os.listdir(directory), "the file is gone")
+        fs.pipe(f"{name}/half", b"whole")
+        assert fs.cat(f"{name}/half") == b"whole"
