@@ -58,14 +58,11 @@ func (c *controller) ValidateVolumeCapabilities(ctx context.Context, r *spec.Val
 	if len(r.VolumeCapabilities) == 0 {
 		return nil, unsupported
 	}
-	v, err := parseID(r.VolumeId)
-	if err == nil {
-		_, err = c.records.live(ctx, v)
-	}
+	e, info, err := c.describe(ctx, r.VolumeId)
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(unsupported, checkWritable(v, a.readOnly)); err != nil {
+	if err := cmp.Or(unsupported, checkForm(info, a), checkWritable(e.id, a.readOnly)); err != nil {
 		return &spec.ValidateVolumeCapabilitiesResponse{Message: err.Error()}, nil
 	}
 	return &spec.ValidateVolumeCapabilitiesResponse{

@@ -9,7 +9,8 @@
 //
 // # Invariants
 //
-//   - I1. A volume is published to one node for writing, or to any number for reading.
+//   - I1. A volume is published to one node for writing, or to any number for reading. A shared
+//     file system has any number of writers.
 //   - I2. A node that has lost a volume is fenced before another node gets it.
 //   - I3. A node never takes a lease by force, and keeps a device only if the volume is
 //     still published to it after attaching.

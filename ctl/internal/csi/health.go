@@ -66,7 +66,7 @@ func (n *node) NodeGetVolumeHealth(_ context.Context, r *spec.NodeGetVolumeHealt
 		h.add(spec.VolumeHealthErrorType_DEGRADED, "FileSystemDamaged", n.note(damageNote, device.Name).text())
 		h.add(spec.VolumeHealthErrorType_DEGRADED, "WaitingForSpace", device.NoSpace)
 	case daemonGone(r.VolumePublishPath) || daemonGone(r.StagingTargetPath):
-		h.add(spec.VolumeHealthErrorType_INACCESSIBLE, "MountFailed", "the process that served the dataset has ended")
+		h.add(spec.VolumeHealthErrorType_INACCESSIBLE, "MountFailed", "the process that served the mount has ended")
 	case r.StagingTargetPath != "" && n.lostItsDevice(r.VolumePublishPath):
 		h.add(spec.VolumeHealthErrorType_INACCESSIBLE, "DeviceFailed", "the device was detached while the pod used it")
 	}

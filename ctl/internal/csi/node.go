@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -79,11 +80,11 @@ func (n *node) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolumeR
 	if inline {
 		return &spec.NodePublishVolumeResponse{}, n.publishInline(ctx, r.TargetPath, r.VolumeContext)
 	}
-	if !n.isLive(r.TargetPath) {
+	if a = n.asStaged(a, r.StagingTargetPath); !n.isLive(r.TargetPath) {
 		if err := cmp.Or(unmount(r.TargetPath), n.restage(ctx, r, a)); err != nil {
 			return nil, err
 		}
-	} else if a.form == formDataset { // the pod keeps its mount, even if a newer one is staged
+	} else if a.form == formDataset || a.mounted() && strings.Contains(r.VolumeId, "@") { // the pod keeps its mount, even if a newer one is staged
 		return &spec.NodePublishVolumeResponse{}, nil
 	}
 	a.readOnly = a.readOnly || r.Readonly
@@ -104,7 +105,7 @@ func (n *node) stagedSource(volumeID, staging string, a access) (string, error) 
 	if mounted, err := n.isMounted(staging); a.form != formBlock && (!mounted || daemonGone(staging)) {
 		return "", cmp.Or[error](err, notStaged)
 	}
-	if a.form == formDataset {
+	if a.mounted() {
 		return staging, nil
 	}
 	switch device, err := n.findDevice(volumeID); {

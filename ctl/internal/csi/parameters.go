@@ -18,7 +18,7 @@ import (
 // The parameters that each kind of object accepts.
 const (
 	attributesClassKeys = "class bandwidth iops"
-	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit reserve-space " + onFullKey
+	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit reserve-space cache " + onFullKey
 	staticVolumeKeys    = attributesClassKeys + " prefetch " + onFullKey
 	inlineVolumeKeys    = "dataset class job prefetch agent"
 
@@ -45,6 +45,7 @@ type parameters struct {
 	volume               client.VolumeOptions // without its size and class
 	onFull               string               // as for `strake attach`
 	prefetch             bool
+	cache                bool   // of a shared file system
 	agent                bool   // the volume is the agent's socket
 	socket               string // of the agent that a mount reads through; no attribute sets it
 }
@@ -98,6 +99,8 @@ func (p *parameters) set(key, value string) (err error) {
 		}
 	case "agent":
 		p.agent, err = strconv.ParseBool(lower)
+	case "cache":
+		p.cache, err = strconv.ParseBool(lower)
 	case "prefetch":
 		p.prefetch, err = strconv.ParseBool(lower)
 	}
@@ -110,6 +113,7 @@ const (
 	formExt4    = "ext4"
 	formXFS     = "xfs"
 	formDataset = "dataset"
+	formShared  = "strakefs"
 )
 
 // access is how a volume is used.
@@ -120,6 +124,9 @@ type access struct {
 	exclusive bool // only one pod may use it
 }
 
+// mounted reports whether `strake mount` serves it.
+func (a access) mounted() bool { return a.form == formDataset || a.form == formShared }
+
 // accessOf checks a capability.
 func accessOf(c *spec.VolumeCapability) (access, error) {
 	a := access{form: formBlock, flags: c.GetMount().GetMountFlags()}
@@ -128,8 +135,8 @@ func accessOf(c *spec.VolumeCapability) (access, error) {
 		if c.GetMount() == nil {
 			return a, invalid("the request has no volume capability")
 		}
-		if !slices.Contains([]string{formExt4, formXFS, formDataset}, a.form) {
-			return a, invalid("file system %q is not supported", a.form).WithHint("use ext4, xfs or dataset")
+		if !slices.Contains([]string{formExt4, formXFS, formDataset, formShared}, a.form) {
+			return a, invalid("file system %q is not supported", a.form).WithHint("use ext4, xfs, strakefs or dataset")
 		}
 	}
 	switch mode := c.GetAccessMode().GetMode(); mode {
@@ -138,8 +145,15 @@ func accessOf(c *spec.VolumeCapability) (access, error) {
 	case spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER:
 		a.exclusive = true
 	case spec.VolumeCapability_AccessMode_SINGLE_NODE_WRITER, spec.VolumeCapability_AccessMode_SINGLE_NODE_MULTI_WRITER:
+	case spec.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER, spec.VolumeCapability_AccessMode_MULTI_NODE_SINGLE_WRITER:
+		if a.form == formBlock {
+			return a, invalid("access mode %v is not supported: a block device has one writer", mode).WithHint("use volumeMode Filesystem, or ReadWriteOnce")
+		}
+		if a.form != formDataset { // a StorageClass's fsType is for its other claims
+			a.form = formShared
+		}
 	default:
-		return a, invalid("access mode %v is not supported: a volume has one writer", mode).WithHint("use ReadWriteOnce, ReadWriteOncePod or ReadOnlyMany")
+		return a, invalid("access mode %v is not supported", mode)
 	}
 	if a.form == formDataset && !a.readOnly {
 		return a, invalid("a dataset is read-only").WithHint("use ReadOnlyMany")
@@ -148,7 +162,7 @@ func accessOf(c *spec.VolumeCapability) (access, error) {
 }
 
 // combinedAccess checks the capabilities that a volume must offer. The result is read-only
-// if all are, and has the form of the last.
+// if all are, and is shared if any is. Otherwise it has the form of the last.
 func combinedAccess(capabilities []*spec.VolumeCapability) (all access, err error) {
 	if len(capabilities) == 0 {
 		return all, invalid("the request has no volume capabilities")
@@ -159,7 +173,9 @@ func combinedAccess(capabilities []*spec.VolumeCapability) (all access, err erro
 		if err != nil {
 			return all, err
 		}
-		all.form, all.readOnly = a.form, all.readOnly && a.readOnly
+		if all.readOnly = all.readOnly && a.readOnly; all.form != formShared {
+			all.form = a.form
+		}
 	}
 	return all, nil
 }

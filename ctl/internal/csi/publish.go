@@ -28,8 +28,8 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, r *spec.Contro
 		return nil, errs.New(errs.NotFound, "", "node %s does not use cell %s", r.NodeId, c.cell.ID()).WithHint("give the node plugin and the controller the same --cell, and restart the node plugin")
 	}
 	readOnly := a.readOnly || r.Readonly
-	_, err = c.records.live(ctx, v)
-	if err := cmp.Or(err, checkWritable(v, readOnly), c.checkClass(ctx, static.Class)); err != nil {
+	_, info, err := c.describe(ctx, r.VolumeId)
+	if err := cmp.Or(err, checkForm(info, a), checkWritable(v, readOnly), c.checkClass(ctx, static.Class)); err != nil {
 		return nil, err
 	}
 	if err := cmp.Or(recall(ctx, c.cell, v), c.finishFencing(ctx, v)); err != nil {
@@ -38,7 +38,8 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, r *spec.Contro
 	_, err = c.records.update(ctx, v, func(rec *record) error {
 		rec.adopt(v)
 		first := len(rec.Nodes) == 0
-		if err := rec.addNode(r.NodeId, readOnly); err != nil || !first {
+		rec.Shared = info.FileSystem
+		if err := rec.addNode(r.NodeId, readOnly && !rec.Shared); err != nil || !first {
 			return err
 		}
 		if err := c.thaw(ctx, v); err != nil { // readers get the content of today, not that of an earlier publication
@@ -71,7 +72,7 @@ func (r *record) addNode(node string, readOnly bool) error {
 		return nil
 	case has:
 		return errs.New(errs.AlreadyExists, "", "it is published to this node with another access mode")
-	case len(r.Nodes) > 0 && !(r.ReadOnly && readOnly):
+	case len(r.Nodes) > 0 && !r.Shared && !(r.ReadOnly && readOnly):
 		return errs.New(errs.Conflict, "", "it is published to node %s", r.Nodes[0]).
 			WithHint("if that node is dead, give it the taint node.kubernetes.io/out-of-service")
 	}
@@ -81,10 +82,10 @@ func (r *record) addNode(node string, readOnly bool) error {
 
 // removeNode removes one node, or all for "".
 func (r *record) removeNode(node string) {
-	hadWriter := len(r.Nodes) > 0 && !r.ReadOnly
+	hadWriter := len(r.Nodes) > 0 && !r.ReadOnly && !r.Shared
 	r.Nodes = slices.DeleteFunc(r.Nodes, func(n string) bool { return n == node || node == "" })
 	if len(r.Nodes) == 0 {
-		r.ReadOnly, r.Active, r.Fencing = false, service{}, r.Fencing || hadWriter
+		r.ReadOnly, r.Shared, r.Active, r.Fencing = false, false, service{}, r.Fencing || hadWriter
 	}
 }
 

@@ -25,6 +25,9 @@ type record struct {
 	// Deleted hides a volume that remains for the sake of its snapshots.
 	Deleted bool `json:"deleted,omitempty"`
 
+	// Shared marks a file system that is published.
+	Shared bool `json:"shared,omitempty"`
+
 	Nodes    []string `json:"nodes,omitempty"` // that it is published to
 	ReadOnly bool     `json:"read_only,omitempty"`
 	// Active is the service of the current publication. Its class stays until the last node

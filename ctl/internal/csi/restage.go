@@ -22,7 +22,7 @@ func (n *node) restage(ctx context.Context, r *spec.NodePublishVolumeRequest, a 
 	if err := cmp.Or(required("staging path", r.StagingTargetPath), err); err != nil {
 		return err
 	}
-	if a.form != formDataset || n.isLive(r.StagingTargetPath) {
+	if !a.mounted() || n.isLive(r.StagingTargetPath) {
 		staged := n.note(snapshotNote, v.String()).text()
 		if staged == "" {
 			return nil

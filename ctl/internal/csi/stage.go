@@ -13,7 +13,7 @@ import (
 	"strake/internal/errs"
 )
 
-// NodeStageVolume attaches a volume and mounts its file system, or mounts a dataset.
+// NodeStageVolume attaches a volume and mounts its file system, or mounts a dataset or a shared file system.
 func (n *node) NodeStageVolume(ctx context.Context, r *spec.NodeStageVolumeRequest) (*spec.NodeStageVolumeResponse, error) {
 	a, err := accessOf(r.VolumeCapability)
 	if err := cmp.Or(required("staging path", r.StagingTargetPath), err); err != nil {
@@ -42,6 +42,9 @@ func (n *node) stagePublished(ctx context.Context, v id, dir string, a access, a
 		return err
 	}
 	a.readOnly, p.Class, p.job = rec.ReadOnly, rec.Active.Class, jobOf(v) // a reservation can be added later
+	if rec.Shared {
+		return errs.Wrap(n.stageShared(ctx, v, dir, p), "stage volume %s", v)
+	}
 	return errs.Wrap(n.stage(ctx, v, dir, a, p), "stage volume %s", v)
 }
 

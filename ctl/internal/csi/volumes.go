@@ -20,6 +20,7 @@ type order struct {
 	source   id // the zero value: an empty volume
 	capacity *spec.CapacityRange
 	size     int64
+	shared   bool
 }
 
 // CreateVolume writes the record last. A volume without one is what an interrupted call has left.
@@ -45,12 +46,17 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 		if err := o.matches(*rec, info); err != nil || rec.Name != "" {
 			return err
 		}
+		if o.shared && !created {
+			if err := c.checkUnused(ctx, o); err != nil {
+				return err
+			}
+		}
 		rec.Name, rec.Source, rec.Service, rec.Overcommit = o.name, o.source.String(), o.service, o.volume.Overcommit
 		return c.finishClone(ctx, o, &info)
 	})
 	if kind := errs.KindOf(err); created && (kind == errs.NoSpace || kind == errs.InvalidArgument) {
 		// Kubernetes takes these to mean that nothing was created, so it would never delete the clone.
-		err = errors.Join(err, c.cell.RemoveVolume(ctx, o.id.volume(), true), c.dropTemporaryOrigin(ctx, o))
+		err = errors.Join(err, c.remove(ctx, o.id), c.dropTemporaryOrigin(ctx, o))
 	}
 	volume := volumeOf(o.id, info)
 	volume.ContentSource = r.VolumeContentSource
@@ -65,7 +71,7 @@ func (c *controller) orderOf(ctx context.Context, r *spec.CreateVolumeRequest) (
 	if err := cmp.Or(required("name", r.Name), err, o.read(r.Parameters, storageClassKeys), o.read(r.MutableParameters, attributesClassKeys)); err != nil {
 		return o, err
 	}
-	o.name, o.capacity = r.Name, r.CapacityRange
+	o.name, o.capacity, o.shared = r.Name, r.CapacityRange, a.form == formShared
 	o.id.Tenant, o.id.Volume = cmp.Or(o.tenant, c.tenants.of(r.Parameters[claimNamespaceKey]), layout.DefaultTenant), validName(r.Name)
 	var least int64
 	switch {
@@ -82,7 +88,7 @@ func (c *controller) orderOf(ctx context.Context, r *spec.CreateVolumeRequest) (
 	if o.size, err = sizeWithin(r.CapacityRange, least); err != nil {
 		return o, err
 	}
-	return o, c.checkClass(ctx, o.Class)
+	return o, cmp.Or(o.checkKind(), c.checkClass(ctx, o.Class))
 }
 
 func sourceOf(s *spec.VolumeContentSource, tenant string, tenants Tenants) (id, error) {
@@ -120,6 +126,9 @@ func (o order) origin() string {
 }
 
 func (c *controller) create(ctx context.Context, o order) (info client.VolumeInfo, err error) {
+	if o.shared {
+		return c.createShared(ctx, o)
+	}
 	if o.origin() == "" {
 		o.volume.Size, o.volume.Class = o.size, o.Class
 		return c.cell.CreateVolume(ctx, o.id.volume(), o.volume)
@@ -187,7 +196,9 @@ func (o order) matches(r record, info client.VolumeInfo) error {
 	switch limit := o.capacity.GetLimitBytes(); {
 	case r.Deleted:
 		how = "as a deleted volume whose snapshots remain"
-	case unfinished && (empty != (info.Origin == "") || info.LiveBytes > info.Inherited || empty && info.Epoch > 0), !unfinished && r.Name != o.name:
+	case o.shared != info.FileSystem:
+		how = "as another kind of volume"
+	case unfinished && !o.shared && (empty != (info.Origin == "") || info.LiveBytes > info.Inherited || empty && info.Epoch > 0), !unfinished && r.Name != o.name:
 		how = "and was not created for this claim"
 	case !unfinished && r.Source != o.source.String():
 		how = "with another source"
@@ -242,7 +253,7 @@ func (c *controller) removeIfUnused(ctx context.Context, v id) error {
 	if snapshots, err := c.snapshotsOf(ctx, v); err != nil || len(snapshots) > 0 {
 		return err
 	}
-	return c.cell.RemoveVolume(ctx, v.volume(), true)
+	return c.remove(ctx, v)
 }
 
 // endSchedule removes a policy that would keep taking snapshots of a deleted volume. The
@@ -273,5 +284,5 @@ func (c *controller) ControllerExpandVolume(ctx context.Context, r *spec.Control
 		_, err = c.cell.ResizeVolumeWith(ctx, v.volume(), client.ResizeOptions{Size: size, Overcommit: e.Overcommit})
 	}
 	// A raw device needs the node's step too: it waits until the kernel has the new size.
-	return &spec.ControllerExpandVolumeResponse{CapacityBytes: size, NodeExpansionRequired: true}, err
+	return &spec.ControllerExpandVolumeResponse{CapacityBytes: size, NodeExpansionRequired: !info.FileSystem}, err
 }
