@@ -30,6 +30,7 @@ func TestSlurm(t *testing.T) {
 			"ScancelFreesEverything":                s.scancel,
 			"AFailedMountFailsOnlyItsJob":           s.failedMount,
 			"ArraysAndInteractiveJobs":              s.arraysAndSrun,
+			"AJobsFilesOutlastIt":                   s.files,
 			"HeterogeneousJobs":                     s.heterogeneous,
 			"TheOptionNeedsNoPrefix":                s.bareOption,
 		} {
@@ -82,6 +83,24 @@ sbatch --parsable --output=%j.out --wrap 'echo nested: ${STRAKE_JOB-none} ${STRA
 	job{s, t, run(t, "cat", "nested")}.await("nested: none none")
 	j.finish()
 	j.awaitFreed()
+}
+
+func (s *site) files(t *testing.T) {
+	s.admin(t, "fs", "create", "vision/runs", "--size", "64MiB")
+	other := s.submit(t, "bob", "#STRAKE fs=vision/runs\ntrue\n")
+	j := s.submit(t, "alice", `#SBATCH --nodes=2
+#STRAKE fs=runs
+srun sh -ec 'mkdir -p $STRAKE_FS/out; echo $SLURMD_NODENAME >$STRAKE_FS/out/$SLURMD_NODENAME'
+echo saved by $(cat $STRAKE_FS/out/*)`+pause)
+	j.await("saved by n1 n2", "paused")
+	out, _ := try(s.on("n1", as("bob", "ls", "/run/strake/jobs/"+j.id+"/fs/runs")...)...)
+	wantText(t, out, "Permission denied")
+	j.finish()
+	j.awaitFreed()
+	s.admin(t, "snapshot", "create", "vision/runs@done")
+	s.submit(t, "alice", "#STRAKE fs=runs,runs@done\necho kept $(cat $STRAKE_FS/out/n1 $STRAKE_FS_DIR/runs@done/out/n2)\n").await("COMPLETED", "kept n1 n2")
+	other.await("PENDING", "slurm_bb_data_in", "vision/runs")
+	run(t, "scancel", other.id)
 }
 
 // accounting has one job use only its mount, and another only its scratch space.

@@ -1,4 +1,4 @@
-// Package slurm gives a Slurm job the bandwidth, datasets and scratch space that its #STRAKE
+// Package slurm gives a Slurm job the bandwidth, datasets, file systems and scratch space that its #STRAKE
 // directives ask for. Controller runs beside slurmctld, from the hooks of burst_buffer/lua.
 // Node runs in the prolog and the epilog.
 //
@@ -15,5 +15,5 @@
 //   - I4. Sync frees nothing of a job unless Slurm has said that the job is over, is held or has no directives.
 //   - I5. A fault fails only jobs with directives. The scripts in deploy/slurm never drain a node.
 //   - I6. A job's user can create or rename nothing in the job's directory, except inside the
-//     scratch file system. Root mounts, unmounts and deletes there by path.
+//     file systems that are mounted there. Root mounts, unmounts and deletes there by path.
 package slurm

@@ -24,6 +24,7 @@ const (
 	environmentFile = "environment" // the task prolog's output; it exists once everything works
 	failureFile     = "failure"     // its output otherwise
 	datasetsDir     = "datasets"
+	fileSystemsDir  = "fs"
 	scratchDir      = "scratch"
 	logsDir         = "logs"
 	mountLog        = "strake/mount.log" // in logsDir, where `strake mount` expects it
@@ -54,7 +55,7 @@ type Prepared struct {
 	Failure string `json:"failure,omitempty"`
 }
 
-// Prolog mounts a job's datasets and scratch space, and starts to prefetch. It returns an error
+// Prolog mounts a job's datasets, file systems and scratch space, and starts to prefetch. It returns an error
 // only if the job has directives and the node is at fault (I5).
 func (n Node) Prolog(ctx context.Context, id JobID) (Prepared, error) {
 	none := Prepared{Environment: []string{}}
@@ -138,10 +139,13 @@ func (n Node) prepare(ctx context.Context, job Job) ([]string, error) {
 		env = append(env, "STRAKE_TENANT="+p.Tenant)
 	}
 	n.Launcher.Env = env
+	if err := n.mountAll(ctx, job, p); err != nil {
+		return nil, err
+	}
+	if len(p.FileSystems) > 0 {
+		env = append(env, "STRAKE_FS="+n.path(job.ID, fileSystemsDir, mountName(p.FileSystems[0])), "STRAKE_FS_DIR="+n.path(job.ID, fileSystemsDir))
+	}
 	if len(p.Datasets) > 0 {
-		if err := n.mountDatasets(ctx, job, p); err != nil {
-			return nil, err
-		}
 		env = append(env, "STRAKE_DATASET="+n.path(job.ID, datasetsDir, mountName(p.Datasets[0])), "STRAKE_DATASETS="+n.path(job.ID, datasetsDir))
 	}
 	if p.Scratch > 0 {
@@ -153,14 +157,17 @@ func (n Node) prepare(ctx context.Context, job Job) ([]string, error) {
 	return env, nil
 }
 
-// mountDatasets mounts and prefetches on behalf of the job's user, so the agent confines both to
-// the user's tenant and fills that tenant's cache.
-func (n Node) mountDatasets(ctx context.Context, job Job, p Plan) error {
+// mountAll mounts the datasets and file systems, and prefetches, on behalf of the job's user. The agent
+// therefore confines all of that to the user's tenant, and fills that tenant's cache.
+func (n Node) mountAll(ctx context.Context, job Job, p Plan) error {
+	if len(p.Datasets)+len(p.FileSystems) == 0 {
+		return nil
+	}
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		return nodeFault{errs.New(errs.Unavailable, "", "%v", err).WithHint("run `modprobe fuse`")}
 	}
 	parent, logs := n.path(job.ID, datasetsDir), n.path(job.ID, logsDir)
-	if err := n.makeDatasetDirs(job); err != nil {
+	if err := n.makeMountDirs(job); err != nil {
 		return err
 	}
 	user := fmt.Sprintf("--user=%d:%d", job.UID, job.GID)
@@ -169,6 +176,12 @@ func (n Node) mountDatasets(ctx context.Context, job Job, p Plan) error {
 	}
 	mounter := n.Launcher
 	mounter.Flags, mounter.Env = slices.Concat(mounter.Flags, []string{user}), slices.Concat(mounter.Env, []string{"XDG_CACHE_HOME=" + logs})
+	for _, name := range p.FileSystems {
+		dir := n.path(job.ID, fileSystemsDir, mountName(name))
+		if err := mounter.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: name, Job: p.Job, Class: p.Class, Dir: dir}); err != nil {
+			return err
+		}
+	}
 	for _, name := range p.Datasets {
 		if err := mounter.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: name, Job: p.Job, Class: p.Class, Dir: filepath.Join(parent, mountName(name))}); err != nil {
 			return err
@@ -184,10 +197,10 @@ func (n Node) mountDatasets(ctx context.Context, job Job, p Plan) error {
 	return nil
 }
 
-// makeDatasetDirs creates the parent of the mounts, and the log that they append to as the user.
-func (n Node) makeDatasetDirs(job Job) error {
+// makeMountDirs creates the parents of the mounts, and the log that they append to as the user.
+func (n Node) makeMountDirs(job Job) error {
 	log := n.path(job.ID, logsDir, mountLog)
-	for _, dir := range []string{n.path(job.ID, datasetsDir), n.path(job.ID, logsDir), filepath.Dir(log)} {
+	for _, dir := range []string{n.path(job.ID, datasetsDir), n.path(job.ID, fileSystemsDir), n.path(job.ID, logsDir), filepath.Dir(log)} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return err
 		}
@@ -231,6 +244,11 @@ func (n Node) release(ctx context.Context, id JobID) error {
 	datasets, _ := os.ReadDir(n.path(id, datasetsDir)) // it may have none
 	for _, d := range datasets {
 		err = errors.Join(err, unmountAll(n.path(id, datasetsDir, d.Name())))
+	}
+	fileSystems, _ := os.ReadDir(n.path(id, fileSystemsDir))
+	for _, d := range fileSystems {
+		dir := n.path(id, fileSystemsDir, d.Name())
+		err = errors.Join(err, unmountAll(dir), os.Remove(dir)) // which fails on a mount, whose files RemoveAll must never reach
 	}
 	if err == nil {
 		// The user may have left something that can't be removed, which must not drain the node (I5).

@@ -38,7 +38,7 @@ func TestTheUserCannotChangeTheJobsDirectory(t *testing.T) {
 		skiptest.Missing(t, "acting as other users needs root")
 	}
 	n, job := Node{Dir: t.TempDir()}, Job{ID: 7, UID: alice, GID: speechGroup}
-	if err := errors.Join(makeDirs(filepath.Dir(n.Dir), n.Dir, n.path(7)), n.makeDatasetDirs(job)); errors.Is(err, syscall.ENOTSUP) {
+	if err := errors.Join(makeDirs(filepath.Dir(n.Dir), n.Dir, n.path(7)), n.makeMountDirs(job)); errors.Is(err, syscall.ENOTSUP) {
 		skiptest.Missing(t, "%v", err)
 	} else if err != nil {
 		t.Fatal(err)

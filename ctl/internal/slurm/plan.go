@@ -65,9 +65,11 @@ func (s Site) plan(ctx context.Context, cluster string, job Job) (p Plan, err er
 			WithHint("ask an administrator to add you to map-user or map-group in strake.toml")
 	}
 	p.Tenant = cmp.Or(tenant, s.Tenant, layout.DefaultTenant)
-	for i, name := range p.Datasets {
-		if !strings.Contains(name, "/") {
-			p.Datasets[i] = p.Tenant + "/" + name
+	for _, list := range [][]string{p.Datasets, p.FileSystems} {
+		for i, name := range list {
+			if !strings.Contains(name, "/") {
+				list[i] = p.Tenant + "/" + name
+			}
 		}
 	}
 	return p, nil

@@ -25,20 +25,21 @@ const (
 	// maxHeaderBytes bounds the comments at the top of a script, and how much of it is checked.
 	maxHeaderBytes = 256 << 10
 	maxLineBytes   = 4096 // of a directive
-	maxDatasets    = 16
+	maxDatasets    = 16   // and file systems
 	minScratch     = 16 << 20
 	example        = "for example: " + directive + " bandwidth=2GiB/s class=training dataset=imagenet@v1 scratch=500GiB"
 )
 
 // Request is what a job's directives ask for.
 type Request struct {
-	Rate       client.Rate `json:"rate"`
-	Checkpoint int64       `json:"checkpoint_bytes_per_s,omitempty"`
-	Class      string      `json:"class,omitempty"`
-	Tier       string      `json:"tier,omitempty"`
-	Datasets   []string    `json:"datasets,omitempty"` // [tenant/]volume@tag
-	NoPrefetch bool        `json:"no_prefetch,omitempty"`
-	Scratch    int64       `json:"scratch_bytes,omitempty"` // on each node
+	Rate        client.Rate `json:"rate"`
+	Checkpoint  int64       `json:"checkpoint_bytes_per_s,omitempty"`
+	Class       string      `json:"class,omitempty"`
+	Tier        string      `json:"tier,omitempty"`
+	Datasets    []string    `json:"datasets,omitempty"`     // [tenant/]volume@tag
+	FileSystems []string    `json:"file_systems,omitempty"` // [tenant/]name[@snapshot]
+	NoPrefetch  bool        `json:"no_prefetch,omitempty"`
+	Scratch     int64       `json:"scratch_bytes,omitempty"` // on each node
 }
 
 // ParseRequest reads the directives at the top of a batch script. An error quotes the line.
@@ -165,7 +166,7 @@ func (p *parser) settings(text string) error {
 	for i, match := range keys {
 		key, value := strings.ToLower(match[1]), strings.Trim(values[i+1], quotesAndSeparators)
 		// Each component of a heterogeneous job may repeat a setting.
-		if old, ok := p.seen[key]; ok && key != "dataset" && !strings.EqualFold(old, value) {
+		if old, ok := p.seen[key]; ok && key != "dataset" && key != "fs" && !strings.EqualFold(old, value) {
 			return fmt.Errorf("%s is set twice, to different values; a job has one, also if it is heterogeneous", key)
 		}
 		if value == "" {
@@ -203,14 +204,15 @@ func (r *Request) set(key, value string) (err error) {
 		if !r.NoPrefetch && !slices.Contains([]string{"yes", "true", "on", "1"}, lower) {
 			err = errors.New("must be yes or no")
 		}
-	case "dataset":
+	case "dataset", "fs":
+		add := map[string]func(string) error{"dataset": r.addDataset, "fs": r.addFileSystem}[key]
 		for _, name := range strings.FieldsFunc(value, func(c rune) bool { return strings.ContainsRune(quotesAndSeparators, c) }) {
-			if err := r.addDataset(name); err != nil {
+			if err := add(name); err != nil {
 				return err
 			}
 		}
 	default:
-		err = errors.New("unknown key; use bandwidth, iops, checkpoint-bandwidth, class, tier, dataset, prefetch or scratch")
+		err = errors.New("unknown key; use bandwidth, iops, checkpoint-bandwidth, class, tier, dataset, fs, prefetch or scratch")
 	}
 	return err
 }
@@ -239,16 +241,30 @@ func (r *Request) addDataset(name string) error {
 		return err
 	case n.Snapshot == "":
 		return fmt.Errorf("%q has no tag; name a version, such as %s@v1", name, name)
-	case slices.Contains(r.Datasets, name):
+	}
+	return addMount(&r.Datasets, name)
+}
+
+func (r *Request) addFileSystem(name string) error {
+	name = strings.TrimSuffix(strings.TrimPrefix(name, "strakefs://"), "/")
+	if _, err := layout.ParseVolumeName(name); err != nil {
+		return err
+	}
+	return addMount(&r.FileSystems, name)
+}
+
+func addMount(list *[]string, name string) error {
+	switch {
+	case slices.Contains(*list, name):
 		return nil
-	case slices.ContainsFunc(r.Datasets, func(other string) bool { return mountName(other) == mountName(name) }):
+	case slices.ContainsFunc(*list, func(other string) bool { return mountName(other) == mountName(name) }):
 		return fmt.Errorf("%s is named twice", mountName(name))
-	case len(r.Datasets) == maxDatasets:
+	case len(*list) == maxDatasets:
 		return fmt.Errorf("a job can have at most %d", maxDatasets)
 	}
-	r.Datasets = append(r.Datasets, name)
+	*list = append(*list, name)
 	return nil
 }
 
-// mountName is a dataset's name without its tenant.
+// mountName is a dataset's or a file system's name without its tenant.
 func mountName(dataset string) string { return dataset[strings.LastIndex(dataset, "/")+1:] }

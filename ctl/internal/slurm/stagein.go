@@ -123,7 +123,7 @@ func (c Controller) admit(ctx context.Context, p Plan, watch bool) error {
 		if err := checkTenant(ctx, cell, p); err != nil {
 			return err
 		}
-		if err := checkScratch(ctx, cell, p); err != nil {
+		if err := cmp.Or(checkScratch(ctx, cell, p), checkFileSystems(ctx, cell, p)); err != nil {
 			return err
 		}
 		var waiting error
@@ -159,6 +159,20 @@ func checkTenant(ctx context.Context, cell *client.Cell, p Plan) error {
 		return errs.New(errs.TooLarge, "", "scratch of %s exceeds tenant %s's quota of %s", layout.SizeText(scratch), p.Tenant, layout.SizeText(t.QuotaBytes))
 	case t.QuotaBytes > 0 && t.Bytes+scratch > t.QuotaBytes, t.QuotaVolumes > 0 && t.Volumes >= t.QuotaVolumes:
 		return errs.New(errs.NoSpace, "", "tenant %s's quota has no room for scratch of %s", p.Tenant, layout.SizeText(scratch))
+	}
+	return nil
+}
+
+// checkFileSystems looks them up as the job's tenant (I2).
+func checkFileSystems(ctx context.Context, cell *client.Cell, p Plan) (err error) {
+	for _, name := range p.FileSystems {
+		volume, snapshot, _ := strings.Cut(name, "@")
+		if _, err = cell.FileSystem(ctx, volume); err == nil && snapshot != "" {
+			_, err = cell.Snapshot(ctx, name)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -57,6 +57,9 @@ Slurm nor the cell, so it does not find out whether a dataset or a class exists.
 
 func requestLines(r slurm.Request) [][2]string {
 	lines := [][2]string{{"class", r.Class}, {"tier", r.Tier}, {"datasets", strings.Join(r.Datasets, ", ")}}
+	if len(r.FileSystems) > 0 {
+		lines = append(lines, [2]string{"file systems", strings.Join(r.FileSystems, ", ")})
+	}
 	if r.NoPrefetch {
 		lines = append(lines, [2]string{"prefetch", "no"})
 	}
