@@ -11,6 +11,7 @@ import (
 	"strake/e2e/sim/des"
 	"strake/e2e/sim/disk"
 	"strake/internal/errs"
+	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
 	"strake/internal/vfs"
@@ -40,6 +41,7 @@ type chunkServer struct {
 	cut       *powerCut // waits for a call to hit
 	calls     []*flight // under way to this life
 	janitors  []*simclient.Client
+	names     *nameServer                         // nil: none
 	rt        *fiber.Runtime                      // of rebuilds
 	busy      map[layout.ShardKey]bool            // shards that a task works on
 	heldUp    map[layout.ShardKey]*simclient.Read // in the network, through all lives
@@ -100,7 +102,7 @@ func (c *chunkServer) fall(left *disk.Disk) {
 	for _, j := range c.janitors {
 		j.Kill()
 	}
-	c.janitors = nil
+	c.janitors, c.names = nil, nil
 	c.rt.Kill()
 	calls := c.calls
 	c.calls = nil
@@ -145,7 +147,14 @@ func (s *Sim) call(from *des.Process, to *chunkServer, request any, done func(*s
 			f.reset()
 			return
 		}
-		switch request.(type) {
+		switch q := request.(type) {
+		case *filespb.StartNameServerRequest:
+			to.Do(func() { to.answer(f, k, &simclient.ChunkReply{}, to.startNameServer(q)) })
+			return
+		case *filespb.Request:
+			to.calls = append(to.live(), f)
+			to.Do(func() { to.callNameServer(q, func(r *simclient.ChunkReply, err error) { to.answer(f, k, r, err) }) })
+			return
 		case *simclient.Ping, *pb.ChunkStatusRequest: // they wait for no device
 			to.Do(func() { to.answer(f, k, &simclient.ChunkReply{}, nil) })
 			return

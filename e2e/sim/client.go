@@ -68,6 +68,9 @@ func (w watcher) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision
 // newClient makes a client in a process.
 func (s *Sim) newClient(p *des.Process, o simclient.Options) *simclient.Client {
 	o.Builder, o.Coders, o.Pool, o.MemoryCap = s.bench.builder, &s.bench.coders, &s.bench.pool, memoryCap
+	if s.files != nil {
+		return simclient.New(world{s, p}, unwatched{s.Loop}, o)
+	}
 	return simclient.New(world{s, p}, watcher{s, p}, o)
 }
 
@@ -106,7 +109,8 @@ func (s *Sim) drawHabits() (h habits) {
 	h.quota = !h.full && s.Chance(underQuota)
 	// These two are not drawn, so that the other seeds keep their histories.
 	h.tiers, h.tenants = !h.full && s.opts.Seed%7 == 0, s.opts.Seed%9 == 0
-	if h.full || h.quota || s.Chance(cleaningW) {
+	h.tiers, h.tenants = h.tiers && s.files == nil, h.tenants && s.files == nil
+	if h.full || h.quota || s.files != nil || s.Chance(cleaningW) {
 		h.cleanEvery = s.Between(100*time.Millisecond, 2*time.Second)
 	}
 	return h

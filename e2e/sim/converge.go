@@ -24,29 +24,7 @@ func (s *Sim) converge() {
 	if s.Err != nil {
 		return
 	}
-	s.Healed = true
-	s.Note("healed")
-	s.net.Heal()
-	for _, c := range s.clients {
-		c.Kill()
-	}
-	for _, c := range s.chunks {
-		c.slowness, c.PausedUntil, c.cut = 0, 0, nil
-		if c.failing || c.hang.until == forever {
-			c.crash()
-		}
-		c.start()
-	}
-	if s.meta.leader < 0 {
-		s.meta.elect(s.Rand.IntN(metaServers))
-	}
-	s.Run(s.Now+calm, func() bool { return false })
-	for _, c := range s.chunks { // one that was slow has work left from then
-		s.Run(max(s.Now, c.busyUntil), func() bool { return false })
-	}
-	// Blocks that were beyond parity can be read once a rebuild has fetched them from the
-	// shards that have come back. If that never happens, the reads below fail.
-	s.Run(s.Now+settleLimit, s.holesFilled)
+	s.heal()
 	s.readAll()
 	if s.habits.cleanEvery > 0 && s.Err == nil {
 		s.asChecker(s.cleanAll)
@@ -78,6 +56,33 @@ func (s *Sim) converge() {
 		s.CheckSeals(s.meta.view())
 		s.checkSpace()
 	}
+}
+
+// heal ends the faults and the clients.
+func (s *Sim) heal() {
+	s.Healed = true
+	s.Note("healed")
+	s.net.Heal()
+	for _, c := range s.clients {
+		c.Kill()
+	}
+	for _, c := range s.chunks {
+		c.slowness, c.PausedUntil, c.cut = 0, 0, nil
+		if c.failing || c.hang.until == forever {
+			c.crash()
+		}
+		c.start()
+	}
+	if s.meta.leader < 0 {
+		s.meta.elect(s.Rand.IntN(metaServers))
+	}
+	s.Run(s.Now+calm, func() bool { return false })
+	for _, c := range s.chunks { // one that was slow has work left from then
+		s.Run(max(s.Now, c.busyUntil), func() bool { return false })
+	}
+	// Blocks that were beyond parity can be read once a rebuild has fetched them from the
+	// shards that have come back. If that never happens, the reads below fail.
+	s.Run(s.Now+settleLimit, s.holesFilled)
 }
 
 // settle waits until nothing is left to do.

@@ -23,6 +23,9 @@
 // Then the network heals, what is down comes back, and the cell must
 // converge. Every decision comes from the seed.
 //
+// With Options.Files, three nodes use a file system instead (files.go). Its name server and the nodes are
+// the shipped code too, and internal/filework has their workload and checks.
+//
 // # Packages
 //
 // Package des is the scheduler and the network, disk the chunk servers' storage, workload

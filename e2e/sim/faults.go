@@ -15,7 +15,11 @@ const leastFaults = 6
 
 // faults makes one fault after another until the cell is healed.
 func (s *Sim) faults() {
-	s.After(s.Between(100*time.Millisecond, 1500*time.Millisecond), func() {
+	longest := 1500 * time.Millisecond
+	if s.files != nil { // nearly every fault stalls all its nodes
+		longest *= 4
+	}
+	s.After(s.Between(100*time.Millisecond, longest), func() {
 		if s.Healed {
 			return
 		}
@@ -185,7 +189,7 @@ func (s *Sim) faultDeposedSleeper() {
 func (s *Sim) faultClock() {
 	roles := [...]*des.Process{&s.clients[s.Rand.IntN(len(s.clients))].Process, &s.anyChunk().Process, &s.meta.term.on.Process}
 	p := roles[s.Rand.IntN(len(roles))]
-	if s.Chance(500) {
+	if s.Chance(500) || s.files != nil && p == roles[1] { // a name server's lease needs a clock that runs
 		d := s.Between(time.Millisecond, 20*time.Second)
 		s.Note("clock jumps", uint64(p.Node), uint64(d))
 		s.Rare("a clock jumped ahead")

@@ -60,6 +60,14 @@ var found = []struct {
 	{330, "a flatten that fitted failed at once, on a report of the room that was about to rise"},
 }
 
+func TestAPinThatOutlivesItsHandleIsReleased(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 59, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

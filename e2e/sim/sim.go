@@ -12,6 +12,7 @@ import (
 	linear "strake/e2e/history"
 	"strake/e2e/sim/des"
 	"strake/e2e/sim/disk"
+	"strake/e2e/sim/internal/filework"
 	"strake/e2e/sim/oracle"
 	"strake/e2e/sim/workload"
 	"strake/internal/erasure"
@@ -26,6 +27,7 @@ type Options struct {
 	Seed  uint64
 	Ops   int       // client operations at least; 0: 300
 	Trace io.Writer // gets every event; nil: none
+	Files bool      // the clients use a file system instead of volumes
 }
 
 // Result is what a run came to.
@@ -93,6 +95,8 @@ type Sim struct {
 	crashedIn    map[layout.ShardKey]string // who, in a rebuild that has not ended since
 	faulted      int
 	moved        bool                     // a shard was rebuilt elsewhere
+	files        *filework.Model          // nil without Options.Files
+	newestHost   *chunkServer             // of a name server
 	doomed       map[epochOf]*des.Process // recoverers that die when their epoch is closed
 }
 
@@ -125,6 +129,10 @@ func (s *Sim) play() (r Result) {
 		}
 		s.close()
 	}()
+	if s.opts.Files {
+		s.playFiles()
+		return Result{Err: s.Err}
+	}
 	s.build()
 	s.work()
 	s.converge()
@@ -188,6 +196,9 @@ func (s *Sim) build() {
 	if s.habits.branches {
 		clients = workload.Administrator + 1
 	}
+	if s.files != nil {
+		clients = fileNodes
+	}
 	for i := range clients {
 		s.addClient(des.Node(metaServers+len(s.chunks)+i), simclient.Options{Owner: "client", Clean: s.habits.cleaning()})
 	}
@@ -209,11 +220,25 @@ func (s *Sim) setUp() {
 	}
 	s.Run(s.Now+time.Minute, func() bool { return len(s.servers) == len(s.chunks) })
 	geometries := [...]layout.Geometry{{K: 2, M: 1}, {K: 2, M: 2}, {K: 4, M: 2}, {K: 3, M: 1}}
-	s.parity = layout.MaxParity
-	for i := range 2 {
+	draw := func() layout.Geometry {
 		g := geometries[s.Rand.IntN(len(geometries))]
 		s.parity = min(s.parity, int(g.M))
-		s.meta.submit(state.CreateVolume{ID: state.CommandID(i + 1), Name: workload.Names[i], SizeBytes: uint64(s.Blocks) * layout.BlockSize, Geometry: g}, func(r state.Result) {
+		return g
+	}
+	if s.parity = layout.MaxParity; s.files != nil {
+		s.createFileSystem(draw())
+	} else {
+		s.createVolumes(draw)
+	}
+	damaged := s.Rand.Perm(len(s.chunks))[:s.parity]
+	for _, i := range damaged {
+		s.chunks[i].damaged = true
+	}
+}
+
+func (s *Sim) createVolumes(geometry func() layout.Geometry) {
+	for i := range 2 {
+		s.meta.submit(state.CreateVolume{ID: state.CommandID(i + 1), Name: workload.Names[i], SizeBytes: uint64(s.Blocks) * layout.BlockSize, Geometry: geometry()}, func(r state.Result) {
 			if r.Err != nil {
 				s.Fail("create volume: %v", r.Err)
 			}
@@ -221,10 +246,6 @@ func (s *Sim) setUp() {
 		})
 	}
 	s.Run(s.Now+time.Minute, func() bool { return len(s.Volumes) == 2 })
-	damaged := s.Rand.Perm(len(s.chunks))[:s.parity]
-	for _, i := range damaged {
-		s.chunks[i].damaged = true
-	}
 }
 
 // work runs the clients' operations under faults.

@@ -21,6 +21,7 @@ var (
 
 // batch runs seeds on all cores, each seed on one.
 type batch struct {
+	files  bool
 	began  time.Time
 	mu     sync.Mutex
 	next   uint64
@@ -54,7 +55,7 @@ func (b *batch) add(seed uint64, r *Result) {
 	}
 	if r.Err != nil {
 		fmt.Printf("seed %d failed: %.400s\n", seed, r.Err) // at once, because a batch may take an hour
-		b.failed = append(b.failed, failure(seed, r))
+		b.failed = append(b.failed, failure(seed, r)+map[bool]string{true: " FILES=1"}[b.files])
 		if !*goOn {
 			b.end = min(b.end, b.next) // what is under way ends
 		}
@@ -95,18 +96,23 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestSeeds(t *testing.T) {
+func TestSeeds(t *testing.T) { runSeeds(t, Options{}, 100, mustReach) }
+
+func TestFileSystemSeeds(t *testing.T) {
+	runSeeds(t, Options{Files: true}, 30, []string{"a name server replaced", "a node's session expired", "a file read from a snapshot", "a writer of a file is told of a failure"})
+}
+
+func runSeeds(t *testing.T, o Options, usual uint64, mustReach []string) {
 	b := &batch{next: *first, rare: map[string]int{}}
 	switch {
 	case *seeds > 0:
 		b.end = *first + uint64(*seeds)
 	case testing.Short():
-		b.end = *first + 20
+		b.end = *first + usual/5
 	default:
-		b.end = *first + 100
+		b.end = *first + usual
 	}
-	o := Options{}
-	if *trace {
+	if b.files = o.Files; *trace {
 		o.Trace = os.Stdout
 	}
 	b.began = time.Now()
@@ -158,9 +164,9 @@ var mustReach = []string{
 func TestSameSeedSameLog(t *testing.T) {
 	used := NewBench()
 	defer used.Close()
-	for seed := uint64(1); seed <= 6; seed++ {
-		fresh := NewBench()
-		one, two := fresh.Run(Options{Seed: seed}), used.Run(Options{Seed: seed})
+	for seed := uint64(1); seed <= 8; seed++ {
+		fresh, o := NewBench(), Options{Seed: seed, Files: seed > 6}
+		one, two := fresh.Run(o), used.Run(o)
 		fresh.Close()
 		if one.Hash != two.Hash || one.Events != two.Events {
 			t.Errorf("seed %d: %d events with hash %x, then %d with %x", seed, one.Events, one.Hash, two.Events, two.Hash)

@@ -85,7 +85,7 @@ func (o *Oracle) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision
 func (o *Oracle) Committed(cmd state.Command, r *state.Result, view *state.View) {
 	o.Note("commit", uint64(cmd.Type()), uint64(errs.KindOf(r.Err)), uint64(r.Volume), uint64(r.Epoch))
 	o.Newest = view
-	if r.Err != nil {
+	if r.Err != nil || o.Opaque {
 		return
 	}
 	switch c := cmd.(type) {

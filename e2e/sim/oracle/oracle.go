@@ -21,6 +21,7 @@ type Oracle struct {
 	Linear    *linear.Log // nil unless the clients take turns on single blocks
 	Rolling   bool        // the oldest snapshot of each volume is kept, and the others go in turn
 	Requested int         // snapshots that clients have requested
+	Opaque    bool        // the volumes are those of a file system, and have no History
 	Ops       int         // operations that clients have begun
 
 	// What the faults excuse.

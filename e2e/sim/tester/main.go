@@ -35,9 +35,9 @@ func main() {
 		all++
 		planted.Plant(bug)
 		began := time.Now()
-		h := hunt(*first, *most)
+		h := hunt(*first, *most, bug.InFileSystem())
 		if h.complaint != "" {
-			if err := unplanted(h.seed); err != nil {
+			if err := unplanted(sim.Options{Seed: h.seed, Files: bug.InFileSystem()}); err != nil {
 				fmt.Printf("%-48s not judged: seed %d fails without it too: %.160s\n", bug, h.seed, err)
 				continue
 			}
@@ -52,11 +52,11 @@ func main() {
 }
 
 // unplanted runs a seed without a bug: one that fails anyway has caught nothing.
-func unplanted(seed uint64) error {
+func unplanted(o sim.Options) error {
 	planted.Plant(planted.None)
 	bench := sim.NewBench()
 	defer bench.Close()
-	return bench.Run(sim.Options{Seed: seed}).Err
+	return bench.Run(o).Err
 }
 
 // result is the first complaint of a hunt, by seed.
@@ -74,7 +74,7 @@ func (r *result) text(most uint64) string {
 }
 
 // hunt runs seeds on all cores until one fails.
-func hunt(first, most uint64) (r result) {
+func hunt(first, most uint64, files bool) (r result) {
 	var next, done atomic.Uint64
 	var mu sync.Mutex
 	var found atomic.Bool
@@ -88,7 +88,7 @@ func hunt(first, most uint64) (r result) {
 				if n >= most {
 					return
 				}
-				got := bench.Run(sim.Options{Seed: first + n})
+				got := bench.Run(sim.Options{Seed: first + n, Files: files})
 				ran := done.Add(1)
 				if got.Err == nil {
 					continue

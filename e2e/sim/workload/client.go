@@ -14,7 +14,8 @@ type Client struct {
 	des.Process
 	o       *oracle.Oracle
 	Number  int
-	Cell    *simclient.Client // of the current incarnation
+	Cell    *simclient.Client       // of the current incarnation
+	Program func(*simclient.Client) // what Start runs instead of the script; may be nil
 	connect func(*des.Process) *simclient.Client
 }
 
@@ -31,6 +32,10 @@ func (p *Client) Start() {
 	}
 	p.o.Note("client starts", uint64(p.Number))
 	p.Launch(func(x *Script) {
+		if p.Program != nil && !p.o.Healed {
+			p.Program(p.Cell)
+			return
+		}
 		for !p.o.Healed {
 			x.step()
 		}

@@ -1,0 +1,178 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"log/slog"
+	"slices"
+	"time"
+
+	"strake/client/simclient"
+	"strake/e2e/sim/des"
+	"strake/e2e/sim/internal/filework"
+	"strake/e2e/sim/workload"
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/server"
+	"strake/internal/layout"
+	"strake/meta/state"
+	"strake/proto/stripe"
+)
+
+// Seeds with Options.Files have the same servers and faults, and one file system instead of the volumes.
+
+const (
+	fileNodes = 3
+	caches    = 250 // of 1000 seeds
+	// cacheBytes holds about two files, and fileSystemBytes all.
+	cacheBytes, fileSystemBytes = 128 << 10, 1 << 20
+	// checkpointBytes is the length of the index's log at which a checkpoint is due.
+	checkpointBytes = 128 << 10
+	// nodeExpiry is more than a name server waits for a silent node.
+	nodeExpiry = 22 * time.Second
+)
+
+func (s *Sim) playFiles() {
+	s.files = filework.NewModel(s.Loop, s.Chance(caches))
+	s.Opaque = true
+	s.build()
+	for _, c := range s.clients {
+		c.Program = s.files.Run
+		c.Start()
+	}
+	s.faults()
+	s.nameServerFaults()
+	s.Run(timeLimit, func() bool { return s.files.Ops >= s.opts.Ops && s.faulted >= leastFaults })
+	if s.Ops = s.files.Ops; s.Err != nil {
+		return
+	}
+	s.heal()
+	s.files.Done = true
+	s.asChecker(func(x *workload.Script) { s.files.Finish(x.Client.Cell, s.room == 0) })
+	index := s.meta.view().FileSystems()[0]
+	empty := func() bool { return len(s.meta.view().DataVolumes(index.ID)) == 0 }
+	if s.Run(s.Now+settleLimit, empty); !empty() {
+		s.Fail("F-end: an empty file system keeps %d data volumes and %d snapshots", len(s.meta.view().DataVolumes(index.ID)),
+			len(slices.Collect(s.meta.view().NewestFirst(index.ID))))
+	}
+	s.meta.agree()
+	s.files.CheckNames()
+}
+
+func (s *Sim) createFileSystem(g layout.Geometry) {
+	fs := state.FileSystem{Bytes: fileSystemBytes}
+	if s.files.Cache {
+		fs = state.FileSystem{Bytes: cacheBytes, Cache: true}
+	}
+	var result *state.Result
+	s.meta.submit(state.CreateVolume{ID: 1, Name: filework.Name, SizeBytes: files.IndexVolumeBytes, Geometry: g, FileSystem: fs}, func(r state.Result) { result = &r })
+	if s.Run(s.Now+time.Minute, func() bool { return result != nil }); result == nil || result.Err != nil {
+		s.Fail("create the file system: %+v", result)
+	}
+	s.meta.elect(s.meta.leader) // a term that begins with a file system starts name servers
+}
+
+// nameServerFaults aims faults at the name server's host, and keeps nodes silent until their sessions end.
+func (s *Sim) nameServerFaults() {
+	s.After(s.Between(time.Second, 30*time.Second), func() {
+		if s.Healed {
+			return
+		}
+		s.nameServerFaults()
+		host := s.newestHost
+		if host == nil {
+			return
+		}
+		switch d := s.Between(sessionTTL, 2*sessionTTL); s.Rand.IntN(5) {
+		case 0:
+			host.crash()
+			s.restartLater(host)
+		case 1:
+			s.Note("name server is paused", uint64(host.number))
+			host.Pause(d)
+		case 2, 3: // the nodes still reach it
+			s.Note("name server is cut off from the leader", uint64(host.number))
+			for meta := range des.Node(metaServers) {
+				s.net.Blocked[[2]des.Node{host.Node, meta}] = true
+				s.After(d, func() { delete(s.net.Blocked, [2]des.Node{host.Node, meta}) })
+			}
+		default:
+			node := s.clients[s.Rand.IntN(len(s.clients))]
+			s.Note("node is paused", uint64(node.Number))
+			node.Pause(nodeExpiry + d)
+		}
+	})
+}
+
+// nameServer is the one that a chunk server runs.
+type nameServer struct {
+	*server.Server // nil while it connects
+	process        *simclient.Client
+	secret         []byte
+}
+
+// startNameServer stands in for server.Host.
+func (c *chunkServer) startNameServer(q *filespb.StartNameServerRequest) error {
+	if c.names != nil {
+		return errs.New(errs.Busy, "", "a name server is starting or stopping here")
+	}
+	s, n := c.s, &nameServer{secret: binary.LittleEndian.AppendUint64(nil, c.s.Rand.Uint64())}
+	s.Note("name server starts", uint64(c.number))
+	if c.names = n; s.newestHost != nil {
+		s.Rare("a name server replaced")
+	}
+	s.newestHost = c
+	c.job(simclient.Options{Owner: layout.JobOwner(layout.NameServerJob, c.String()), Clean: s.habits.cleaning()}, func(j *simclient.Client) error {
+		n.process, n.Server = j, server.New(context.Background(), server.Config{RT: j.Runtime, Log: slog.New(expiries{slog.DiscardHandler, s}), Cell: j.FileBackend(),
+			ID: q.Id, Tenant: q.Tenant, Name: q.Name, ChunkServer: q.Server, Secret: n.secret, CheckpointBytes: checkpointBytes})
+		return n.Run()
+	}, func(err error) {
+		s.Note("name server ends", uint64(c.number), uint64(errs.KindOf(err)))
+		c.names = nil
+	})
+	return nil
+}
+
+// callNameServer answers a node.
+func (c *chunkServer) callNameServer(q *filespb.Request, done func(*simclient.ChunkReply, error)) {
+	n := c.names
+	if n == nil || n.Server == nil || !bytes.Equal(q.Secret, n.secret) {
+		done(nil, errs.New(errs.Unavailable, "", "the name server is not here"))
+		return
+	}
+	n.process.Go(func() {
+		reply, err := n.Call(context.Background(), q)
+		done(&simclient.ChunkReply{Other: reply}, err)
+	})
+}
+
+// expiries is a name server's log. It tells the model when a session has expired.
+type expiries struct {
+	slog.Handler
+	s *Sim
+}
+
+func (expiries) Enabled(context.Context, slog.Level) bool { return true }
+
+func (e expiries) Handle(_ context.Context, r slog.Record) error {
+	if e.s.Note(r.Message); r.Message == "a node's session has expired" {
+		e.s.files.Expired = e.s.Now
+		e.s.Rare("a node's session expired")
+	}
+	return nil
+}
+
+// unwatched is the observer of a file system's volumes, whose blocks the oracle does not know.
+type unwatched struct{ *des.Loop }
+
+func (unwatched) Cut(layout.VolumeID, layout.Epoch, *stripe.Header)                 {}
+func (unwatched) Acked(layout.VolumeID, layout.Epoch, layout.Seq)                   {}
+func (unwatched) Flushed(layout.VolumeID, layout.Epoch, layout.Seq)                 {}
+func (unwatched) Moved(layout.VolumeID, layout.Epoch, layout.Seq, layout.SegmentID) {}
+func (unwatched) Decided(layout.VolumeID, layout.Epoch, simclient.Decision, error)  {}
+
+func (u unwatched) Ended(v layout.VolumeID, e layout.Epoch, err error) {
+	u.Note("writer ends", uint64(v), uint64(e), uint64(errs.KindOf(err)))
+}

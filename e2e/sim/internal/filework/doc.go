@@ -1,0 +1,9 @@
+// Package filework is the simulator's workload for a file system, and its checks.
+//
+//	F-content   A read returns a whole version of its file, no older than the last close or sync that had returned
+//	            when the lookup began. In a cache, that is the version that was closed.
+//	F-open      An open file stays readable, unless a session has expired.
+//	F-names     The operations on names are linearizable.
+//	F-snapshot  A snapshot has such versions as of its creation, and never changes.
+//	F-end       In a healed cell the index is consistent, all files are readable, and new ones can be written.
+package filework

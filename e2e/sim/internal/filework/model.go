@@ -1,0 +1,157 @@
+package filework
+
+import (
+	"hash/maphash"
+	"math"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"strake/e2e/sim/des"
+)
+
+const (
+	nameCount = 4
+	// unknownInode stands for a file whose creator never got the reply.
+	unknownInode = math.MaxUint64
+	// checkTimeout is the real time for checking one history.
+	checkTimeout = 20 * time.Second
+)
+
+// Model knows what a file system may hold. Its clock counts the events that it is shown.
+type Model struct {
+	*des.Loop
+	Cache bool
+	Ops   int  // that nodes have begun
+	Done  bool // the faults have ended
+	// Expired is when a name server last ended a session. 0: never.
+	Expired time.Duration
+
+	clock     int64
+	seed      maphash.Seed
+	files     map[uint64]*history
+	calls     []porcupine.Operation
+	snapshots []*snapshot
+}
+
+// NewModel returns the Model of an empty file system.
+func NewModel(l *des.Loop, cache bool) *Model {
+	return &Model{Loop: l, Cache: cache, seed: maphash.MakeSeed(), files: map[uint64]*history{}}
+}
+
+func (m *Model) tick() int64 {
+	m.clock++
+	return m.clock
+}
+
+// history holds the contents that a file's writers have given it, whether or not they were committed.
+type history struct {
+	versions []uint64 // hashes
+	acks     []ack
+}
+
+// ack is a close or a sync that has succeeded.
+type ack struct {
+	at      int64
+	version int
+}
+
+func (m *Model) file(inode uint64) *history {
+	if m.files[inode] == nil {
+		if m.files[inode] = (&history{}); !m.Cache {
+			m.wrote(inode, nil)
+		}
+	}
+	return m.files[inode]
+}
+
+// wrote records a new version, and returns its number.
+func (m *Model) wrote(inode uint64, content []byte) int {
+	h := m.file(inode)
+	h.versions = append(h.versions, maphash.Bytes(m.seed, content))
+	return len(h.versions) - 1
+}
+
+func (m *Model) acknowledged(inode uint64, version int) {
+	h := m.file(inode)
+	h.acks = append(h.acks, ack{m.tick(), version})
+}
+
+// checkContent checks a read of a whole file that began at a time.
+func (m *Model) checkContent(property string, inode uint64, since int64, content []byte) {
+	h, oldest := m.file(inode), 0
+	for _, a := range h.acks {
+		if a.at < since {
+			oldest = max(oldest, a.version)
+		}
+	}
+	if sum := maphash.Bytes(m.seed, content); !slices.Contains(h.versions[oldest:], sum) {
+		m.Fail("%s: inode %d reads as version %d (%d bytes), and version %d of %d was acknowledged", property, inode,
+			slices.Index(h.versions, sum), len(content), oldest, len(h.versions))
+	}
+}
+
+// The operations on names.
+const (
+	create = iota
+	lookup
+	rename
+	remove
+)
+
+type call struct{ op, name, to int }
+
+type outcome struct {
+	known bool
+	inode uint64
+	errno syscall.Errno
+}
+
+// begin records a call. Until end is called, it may take effect at any later time, or never.
+func (m *Model) begin(c call) (end func(inode uint64, err error)) {
+	i := len(m.calls)
+	m.calls = append(m.calls, porcupine.Operation{Input: c, Call: m.tick(), Output: outcome{}, Return: math.MaxInt64})
+	return func(inode uint64, err error) {
+		errno, refused := err.(syscall.Errno)
+		m.Note("name", uint64(c.op), uint64(c.name), inode, uint64(errno))
+		if err == nil || refused {
+			m.calls[i].Output, m.calls[i].Return = outcome{true, inode, errno}, m.tick()
+		}
+	}
+}
+
+func step(state, input, output any) (bool, any) {
+	names, c, got := state.([nameCount]uint64), input.(call), output.(outcome)
+	old, want := names[c.name], syscall.Errno(0)
+	switch {
+	case c.op == create && old != 0:
+		want = syscall.EEXIST
+	case c.op == create && got.known:
+		names[c.name] = got.inode
+	case c.op == create:
+		names[c.name] = unknownInode
+	case old == 0:
+		want = syscall.ENOENT
+	case c.op == lookup:
+		if names[c.name] = got.inode; old != unknownInode && old != got.inode {
+			return false, state
+		}
+	case c.op == rename:
+		names[c.name] = 0
+		names[c.to] = old
+	default:
+		names[c.name] = 0
+	}
+	return !got.known || got.errno == want, names
+}
+
+// CheckNames checks the history of the names. A cache changes them by itself.
+func (m *Model) CheckNames() {
+	calls := slices.DeleteFunc(m.calls, func(o porcupine.Operation) bool { return o.Input.(call).op == lookup && !o.Output.(outcome).known })
+	model := porcupine.Model{Init: func() any { return [nameCount]uint64{} }, Step: step}
+	if !m.Cache && m.Err == nil && porcupine.CheckOperationsTimeout(model, calls, checkTimeout) == porcupine.Illegal {
+		m.Fail("F-names: the history of %d operations is not linearizable", len(calls))
+	}
+}

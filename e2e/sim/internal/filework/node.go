@@ -1,0 +1,247 @@
+package filework
+
+import (
+	"context"
+	"log/slog"
+	"strconv"
+	"syscall"
+	"time"
+
+	"strake/client/simclient"
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/node"
+	"strake/internal/layout"
+)
+
+const (
+	// Name is that of the file system.
+	Name = "files"
+	// maxFile bounds the size of a file, in bytes.
+	maxFile = 128 << 10
+	// expiryMargin is how long a session's end may take to become durable.
+	expiryMargin = 30 * time.Second
+)
+
+var background = context.Background()
+
+// program is one life of a node. Its calls have no deadline, as those of a mount.
+type program struct {
+	*Model
+	cell    *simclient.Client
+	fs      *node.FS
+	writing map[uint64]bool // the inodes that one of its tasks writes
+}
+
+func (m *Model) open(cell *simclient.Client, snapshot string, frozen bool) (*node.FS, error) {
+	return node.Open(background, node.Config{RT: cell.Runtime, Log: slog.New(slog.DiscardHandler), Cell: cell.FileBackend(),
+		Name: layout.VolumeName{Volume: Name, Snapshot: snapshot}, Owner: "a node", Frozen: frozen})
+}
+
+func (m *Model) start(cell *simclient.Client) *program {
+	p := &program{Model: m, cell: cell, writing: map[uint64]bool{}}
+	for p.fs == nil {
+		p.pause(200 * time.Millisecond)
+		p.fs, _ = m.open(cell, "", false) // the cell may be down
+	}
+	return p
+}
+
+// Run does random operations in two tasks, until the process is killed.
+func (m *Model) Run(cell *simclient.Client) {
+	p := m.start(cell)
+	cell.Go(p.work)
+	p.work()
+}
+
+func (p *program) pause(most time.Duration) { _ = p.cell.Sleep(background, p.Between(0, most)) }
+
+func (p *program) work() {
+	for {
+		p.pause(300 * time.Millisecond)
+		p.Ops++
+		switch n, name, to := p.Rand.IntN(100), p.Rand.IntN(nameCount), p.Rand.IntN(nameCount); {
+		case n < 35:
+			_ = p.write(name) // faults excuse its errors
+		case n < 75:
+			p.read(name)
+		case n < 85:
+			end := p.begin(call{rename, name, to})
+			end(0, p.fs.Rename(background, files.RootInode, strconv.Itoa(name), files.RootInode, strconv.Itoa(to), false))
+		case n < 93:
+			p.remove(name)
+		case !p.Cache:
+			p.useSnapshots()
+		}
+	}
+}
+
+func (p *program) remove(name int) {
+	end := p.begin(call{op: remove, name: name})
+	end(0, p.fs.Remove(background, files.RootInode, strconv.Itoa(name), false))
+}
+
+func (p *program) lookup(name int) (uint64, error) {
+	end := p.begin(call{op: lookup, name: name})
+	a, err := p.fs.Lookup(background, files.RootInode, strconv.Itoa(name))
+	end(a.Inode, err)
+	return a.Inode, err
+}
+
+// read reads a file, and at times keeps it open while others change or remove it.
+func (p *program) read(name int) {
+	since, began := p.tick(), p.Now
+	inode, err := p.lookup(name)
+	if err != nil {
+		return
+	}
+	h, err := p.fs.Open(background, inode, false)
+	if err != nil {
+		return // it was removed meanwhile
+	}
+	if p.Chance(150) && !p.Done {
+		p.pause(4 * time.Second)
+	}
+	content, err := readAll(h)
+	p.Note("read", inode, uint64(len(content)), uint64(errs.KindOf(err)))
+	switch expired := p.Expired != 0 && p.Expired > began-expiryMargin; {
+	case err == nil:
+		p.checkContent("F-content", inode, since, content)
+	case p.Done:
+		p.Fail("F-end: inode %d cannot be read: %v", inode, err)
+	case err == syscall.ESTALE && !expired && !p.Cache:
+		p.Fail("F-open: the data of inode %d was freed while it was open", inode)
+	}
+	_ = h.Close(background) // it was only read
+}
+
+func readAll(h *node.Handle) ([]byte, error) {
+	content := make([]byte, maxFile)
+	n, err := h.ReadAt(background, content, 0)
+	return content[:n], err
+}
+
+// openForWriting creates a file or opens the one that has the name, and returns its content.
+func (p *program) openForWriting(name int) (h *node.Handle, inode uint64, content []byte, err error) {
+	end := p.begin(call{op: create, name: name})
+	if h, err = p.fs.CreateFile(background, files.RootInode, strconv.Itoa(name), 0o644, 0, 0); err == nil {
+		a, _ := h.Attr()
+		end(a.Inode, nil)
+		if inode = a.Inode; p.writing[inode] { // the other task has found it before this one has run
+			return nil, 0, nil, h.Close(background)
+		}
+		p.writing[inode] = true
+		return h, inode, nil, nil
+	}
+	end(0, err)
+	since := p.tick()
+	if inode, err = p.lookup(name); err != nil || p.writing[inode] || p.Cache {
+		return nil, 0, nil, err
+	}
+	p.writing[inode] = true
+	if h, err = p.fs.Open(background, inode, true); err == nil {
+		if content, err = readAll(h); err == nil {
+			p.checkContent("F-content", inode, since, content)
+			return h, inode, content, nil
+		}
+		_ = h.Close(background) // nothing was written
+	}
+	delete(p.writing, inode)
+	return nil, 0, nil, err
+}
+
+// write changes a file a few times.
+func (p *program) write(name int) error {
+	h, inode, content, err := p.openForWriting(name)
+	if h == nil {
+		return err
+	}
+	defer delete(p.writing, inode)
+	version := 0
+	for range 1 + p.Rand.IntN(4) {
+		if content, err = p.change(h, content); !p.Cache {
+			version = p.wrote(inode, content)
+		}
+		if err == nil && p.Chance(250) {
+			if err = h.Sync(background); err == nil {
+				p.acknowledged(inode, version)
+			}
+		}
+		if err != nil {
+			p.Rare("a writer of a file is told of a failure")
+			_ = h.Abandon(background)
+			return err
+		}
+		if p.Chance(60) && !p.Done {
+			p.pause(8 * time.Second)
+		}
+	}
+	if p.Cache {
+		version = p.wrote(inode, content)
+	}
+	if err = h.Close(background); err == nil {
+		p.acknowledged(inode, version)
+	}
+	p.Note("closed", inode, uint64(version), uint64(errs.KindOf(err)))
+	return err
+}
+
+// change truncates or writes, and returns the new content.
+func (p *program) change(h *node.Handle, content []byte) (_ []byte, err error) {
+	resize := func(n int) { content = append(content[:min(n, len(content))], make([]byte, max(0, n-len(content)))...) }
+	off := p.Rand.IntN(maxFile / 2)
+	if p.Chance(150) {
+		if err = h.Truncate(background, uint64(off)); err == nil {
+			resize(off)
+		}
+		return content, err
+	}
+	data, mark := make([]byte, 1+p.Rand.IntN(maxFile/2)), p.Rand.Uint64()
+	for i := range data {
+		data[i] = byte(mark>>(i%8*8)) + byte(i>>12)
+	}
+	n, err := h.WriteAt(background, data, uint64(off))
+	if n > 0 {
+		resize(max(len(content), off+n))
+		copy(content[off:], data[:n])
+	}
+	return content, err
+}
+
+// Finish checks a healed cell, and removes all files and snapshots. With write, it first writes one more file.
+func (m *Model) Finish(cell *simclient.Client, write bool) {
+	p := m.start(cell)
+	for name := range nameCount {
+		p.read(name)
+	}
+	p.checkIndex()
+	for _, s := range p.snapshots {
+		p.readSnapshot(s)
+		if err := cell.RemoveSnapshot(Name, s.name); err != nil && errs.KindOf(err) != errs.NotFound {
+			p.Fail("F-end: remove snapshot %s: %v", s.name, err)
+		}
+	}
+	for name := range nameCount {
+		p.remove(name)
+	}
+	if write {
+		if err := p.write(0); err != nil {
+			p.Fail("F-end: a file cannot be written: %v", err)
+		}
+		p.read(0)
+		p.remove(0)
+	}
+	_ = p.fs.Close(background) // no file is open
+}
+
+func (p *program) checkIndex() {
+	fs, err := p.open(p.cell, "", true)
+	var report node.Report
+	if err == nil {
+		report, err = fs.Check(background, true, func(int64) {})
+		_ = fs.Close(background) // it was only read
+	}
+	if err != nil || len(report.Problems) > 0 {
+		p.Fail("F-end: the check finds %v, %v", report.Problems, err)
+	}
+}
