@@ -174,8 +174,8 @@ e2e: ## cells in containers, through faults, upgrades and lost machines: [SEED=n
 
 ##@ Search for faults
 
-sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one
-	$(GO) test ./e2e/sim -run TestSeeds -count=1 -timeout 0 -v -args -seeds=$(if $(SEED),1,$(SEEDS)) -first=$(if $(SEED),$(SEED),$(or $(FIRST),1))
+sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one; FILES=1 for a file system
+	$(GO) test ./e2e/sim -run $(if $(FILES),TestFileSystemSeeds,TestSeeds) -count=1 -timeout 0 -v -args -seeds=$(if $(SEED),1,$(SEEDS)) -first=$(if $(SEED),$(SEED),$(or $(FIRST),1))
 
 test-the-tester: ## plants known bugs one after another; each must be caught by random seeds
 	$(GO) run -tags planted ./e2e/sim/tester
@@ -211,9 +211,13 @@ bench-python: build ## Python against the Go client, and a DataLoader against th
 	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples python3 client/python/bench.py \
 	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
 
-bench-trainer: build ## small files, a stream and a mapped model on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=30000]
+bench-trainer: build ## small files, a stream, a mapped model and saving, on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=30000]
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_trainer.py \
 	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES))
+
+bench-files: build ## a name server's rate, memory and failover, a reader of 256 nodes, and a KV cache
+	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -benchtime 1x -timeout 30m
+	bin/strake bench kv
 
 bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
 	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 30m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)

@@ -73,6 +73,19 @@ func (c *watchedCell) exports(name, label string, want float64) {
 	})
 }
 
+func TestAFileSystemWithoutANameServerIsReported(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := startWatchedCell(t, "a", "b") // which run none, like those of an older release
+		c.says("fs create runs --size 1MiB", 0)
+		c.says("status", 0, "!runs")
+		c.comesToSay("status", 1, "file system runs is not served", "this release")
+		c.exports("strake_cell_conditions", "name_server_down", 1)
+		c.exports("strake_fs_serving", "runs", 0)
+		c.says("fs rm runs --force --yes", 0)
+		c.comesToSay("status", 0, "!runs")
+	})
+}
+
 func TestAVolumeThatOneHostWouldBreakIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const risk = "volume v would not survive the loss of one host"

@@ -18,6 +18,7 @@ import (
 	"strake/ctl/internal/commands/datasetcmd"
 	"strake/ctl/internal/commands/doctorcmd"
 	"strake/ctl/internal/commands/exportcmd"
+	"strake/ctl/internal/commands/fscmd"
 	"strake/ctl/internal/commands/plancmd"
 	"strake/ctl/internal/commands/profilecmd"
 	"strake/ctl/internal/commands/qoscmd"
@@ -47,6 +48,7 @@ func program() cli.Program {
 		datasetcmd.Commands,
 		doctorcmd.Commands,
 		exportcmd.Commands,
+		fscmd.Commands,
 		plancmd.Commands,
 		profilecmd.Commands,
 		qoscmd.Commands,

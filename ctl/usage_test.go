@@ -41,6 +41,8 @@ func TestMistakesExit2WithASuggestion(t *testing.T) {
 		"bench --case nothing":                     "no case",
 		"bench rebuild --k 0":                      "0+2",
 		"bench train --model vgg":                  "unet3d",
+		"bench kv --nodes 1":                       "2 to 16",
+		"bench kv --objects 8MiB,big":              "--objects",
 		"bench checkpoint --ranks 0":               "1 to 256",
 		"meta serve --dir d --shard-length 5M":     "power of two",
 		"meta serve --dir d --rebuild-after 1s":    "at least 10s",

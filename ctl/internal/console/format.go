@@ -104,11 +104,11 @@ func dateText(t time.Time) string {
 // tone returns the CSS class for the state of a server, a device or a volume.
 func tone(state string) string {
 	switch state {
-	case "up", "open", "healthy":
+	case "up", "open", "healthy", "serving":
 		return "good"
-	case "limping", "draining", "recovering", "impaired", "degraded":
+	case "limping", "draining", "recovering", "impaired", "degraded", "starting", "restoring":
 		return "warn"
-	case "down", "dead", "lost", "undecided", "at-risk":
+	case "down", "dead", "lost", "undecided", "at-risk", "failing":
 		return "bad"
 	}
 	return "plain"

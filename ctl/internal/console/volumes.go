@@ -21,8 +21,17 @@ func (p *page) volumes() []volumeRow {
 	return list
 }
 
+type volumeLists struct {
+	paged[volumeRow]
+	FileSystems paged[client.FileSystemInfo]
+}
+
 func volumesView(p *page) any {
-	return paginate(p, "page", pageRows, filter(p.volumes(), func(v volumeRow) bool { return p.matches(v.Name, v.Health, v.State, v.Class, v.Tier, v.Holder) }))
+	volumes := filter(p.volumes(), func(v volumeRow) bool {
+		return !v.FileSystem && p.matches(v.Name, v.Health, v.State, v.Class, v.Tier, v.Holder)
+	})
+	fileSystems := filter(p.FileSystems.Value, func(f client.FileSystemInfo) bool { return p.matches(f.Name, f.Health, f.State, f.Class, f.Tier) })
+	return volumeLists{paginate(p, "page", pageRows, volumes), paginate(p, "fs", pageRows, fileSystems)}
 }
 
 type volumeDetail struct {

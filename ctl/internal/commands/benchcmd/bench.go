@@ -63,7 +63,7 @@ aged-* read a volume after random overwrites, and large-* read ten times --size.
 	benchFlags(c, &o)
 	c.Flags().StringVar(&o.Cache, "cache", bench.Warm, cacheUsage)
 	c.Flags().BoolVar(&list, "list", false, "list the cases without running them")
-	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchReplay(), a.benchWorker())
+	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchKV(), a.benchReplay(), a.benchWorker())
 	return c
 }
 

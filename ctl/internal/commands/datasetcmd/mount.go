@@ -23,20 +23,22 @@ import (
 	"strake/internal/iotimeout"
 )
 
-const mountHelp = `Mount a dataset, or one of its directories, as a read-only directory tree, and return once it
-works. DIR is created if it does not exist. "umount DIR" ends the mount; without root,
-"fusermount3 -u DIR" does. It needs /dev/fuse, and root or fusermount3.
+const mountHelp = `Mount a file system (NAME) for reading and writing, or read-only its snapshot, a dataset, or one
+of a dataset's directories, and return once it works. DIR is created if it does not exist.
+"umount DIR" ends the mount; without root, "fusermount3 -u DIR" does. It needs /dev/fuse, and
+root or fusermount3.
 
-If an agent for the cell is running, the mount reads through it and shares the node cache.
+If an agent for the cell is running, a dataset is read through it and shares the node cache.
 It reads from the cell directly if there is none, if that is some program's private agent,
 or if the agent has neither a cache nor metrics and the user's own rights are enough.
-During an outage reads wait, unless --io-timeout is given.`
+During an outage programs wait, unless --io-timeout is given.`
 
 type mountOptions struct {
 	name, root, dir, class         string
 	timeout                        time.Duration
 	readAhead                      cli.Size
 	foreground, direct, allowOther bool
+	readOnly                       bool
 
 	user mountUser
 }
@@ -49,19 +51,21 @@ type mounted struct {
 	Files int64  `json:"files"`
 	Agent bool   `json:"agent"` // it uses an agent
 	// Direct says that the data comes straight from the cell. With an agent too, that gets only the stall reports.
-	Direct bool   `json:"direct"`
-	PID    int    `json:"pid"`
-	Log    string `json:"log,omitempty"`
+	Direct bool `json:"direct"`
+	// FileSystem says that it is a file system or its snapshot, not a dataset. Files then counts all names.
+	FileSystem bool   `json:"file_system,omitempty"`
+	PID        int    `json:"pid"`
+	Log        string `json:"log,omitempty"`
 }
 
 func (a *app) mountCommand() *cobra.Command {
 	var o mountOptions
 	var user string
 	c := &cobra.Command{
-		Use: "mount NAME@TAG[/PATH] DIR", Short: "mount a dataset as a read-only directory tree", Long: mountHelp, Args: cli.ExactArgs(2),
-		Example: "  strake mount imagenet@v1 /mnt/imagenet\n  strake mount imagenet@v1/train /mnt/train\n  umount /mnt/imagenet",
+		Use: "mount NAME[@TAG[/PATH]] DIR", Short: "mount a file system, or a dataset as a read-only directory tree", Long: mountHelp, Args: cli.ExactArgs(2),
+		Example: "  strake mount runs /mnt/runs\n  strake mount imagenet@v1 /mnt/imagenet\n  strake mount imagenet@v1/train /mnt/train\n  umount /mnt/imagenet",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if o.name, o.root, err = splitName(args[0]); err != nil {
+			if o.name, o.root, err = mountName(args[0]); err != nil {
 				return err
 			}
 			if o.timeout < 0 {
@@ -86,11 +90,12 @@ func (a *app) mountCommand() *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.BoolVar(&o.foreground, "foreground", false, "keep running until the dataset is unmounted; a signal unmounts it")
+	f.BoolVar(&o.foreground, "foreground", false, "keep running until it is unmounted; a signal unmounts it")
 	f.StringVar(&user, "user", "", "UID:GID[,GID...]: root mounts for this user, who owns the files and whose rights and tenant apply")
 	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts without --user)")
-	f.StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
+	f.BoolVar(&o.readOnly, "read-only", false, "refuse changes to a file system")
+	f.StringVar(&o.class, "class", "", "class of its I/O (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
 	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault, in steps of 4KiB: 1MiB for models, 16KiB for random access to mapped files (default 256KiB)")
 	cli.JobFlag(c)
@@ -114,14 +119,23 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		opened = context.AfterFunc(opening, cancel)
 	}
 	serving := false
-	err := a.openForMount(opening, session, o, func(d *dataset.Dataset, from source, direct bool) error {
+	serveDataset := func(d *dataset.Dataset, from source, direct bool) error {
 		_, viaAgent := from.(*agent.Shared)
 		top, err := d.Resolve(opening, o.root)
 		if serving = err == nil && opened(); !serving {
 			return cmp.Or(err, opening.Err())
 		}
 		return a.serve(ctx, d, from, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, Direct: direct, PID: os.Getpid()})
-	})
+	}
+	var err error
+	if strings.Contains(o.name, "@") {
+		err = a.openForMount(opening, session, o, serveDataset)
+	} else {
+		_, _, err = splitName(o.name)
+	}
+	if !serving && errs.KindOf(err) == errs.InvalidArgument { // it is no dataset
+		err = a.mountFileSystem(ctx, session, o, err, func() bool { serving = opened(); return serving })
+	}
 	if !serving && opening.Err() == context.DeadlineExceeded {
 		return errs.As(err, errs.Deadline, "mount %s: timed out after %v", o.name, o.timeout)
 	}
@@ -201,13 +215,25 @@ func (a *app) serve(ctx context.Context, d *dataset.Dataset, from source, o moun
 	if err != nil {
 		return err
 	}
+	return a.keepMounted(ctx, m, source, o, result)
+}
+
+// mountPoint is a mount that works.
+type mountPoint interface {
+	Dir() string
+	Done() <-chan struct{}
+	Unmount() error
+}
+
+// keepMounted reports a mount, and returns when it is unmounted or a signal arrives.
+func (a *app) keepMounted(ctx context.Context, m mountPoint, source string, o mountOptions, result mounted) error {
 	result.Dir = m.Dir()
 	if cli.InBackground() {
 		result.Log = logPath()
 	}
-	err = a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "mounted %s on %s\n", source, m.Dir()) })
+	err := a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "mounted %s on %s\n", source, m.Dir()) })
 	if err := errors.Join(err, cli.AnnounceReady(result.Log)); err != nil {
-		log.Warn("reporting the mount failed", "err", err)
+		a.Logger().Warn("reporting the mount failed", "err", err)
 	}
 	select {
 	case <-m.Done():

@@ -9,16 +9,17 @@ import (
 
 // State is what a Watcher knows of its cell.
 type State struct {
-	Tenant    string // that the credentials are confined to; empty: none
-	Status    Reading[client.CellStatus]
-	Servers   Reading[[]client.ServerInfo]
-	Load      Reading[Load]
-	Jobs      Reading[Jobs]
-	Volumes   Reading[[]client.VolumeInfo]
-	Rebuild   Reading[client.RebuildInfo]
-	Rebalance Reading[client.RebalanceInfo]
-	Scrub     Reading[[]client.ScrubInfo]
-	Events    Reading[[]client.Event] // newest first
+	Tenant      string // that the credentials are confined to; empty: none
+	Status      Reading[client.CellStatus]
+	Servers     Reading[[]client.ServerInfo]
+	Load        Reading[Load]
+	Jobs        Reading[Jobs]
+	Volumes     Reading[[]client.VolumeInfo]
+	FileSystems Reading[[]client.FileSystemInfo]
+	Rebuild     Reading[client.RebuildInfo]
+	Rebalance   Reading[client.RebalanceInfo]
+	Scrub       Reading[[]client.ScrubInfo]
+	Events      Reading[[]client.Event] // newest first
 }
 
 // Jobs are the cell's reservations, and the capacity that they are admitted against.

@@ -171,6 +171,7 @@ func (w *Watcher) readers(cell *client.Cell) []reader {
 		into(w, &s.Rebuild, cell.Rebuild),
 		into(w, &s.Rebalance, func(ctx context.Context) (client.RebalanceInfo, error) { return cell.Rebalance(ctx, 0) }),
 		into(w, &s.Volumes, func(ctx context.Context) ([]client.VolumeInfo, error) { return cell.Volumes(ctx, "", false) }),
+		into(w, &s.FileSystems, func(ctx context.Context) ([]client.FileSystemInfo, error) { return cell.FileSystems(ctx, "") }),
 		into(w, &s.Jobs, func(ctx context.Context) (Jobs, error) {
 			list, capacity, err := cell.Reservations(ctx, "")
 			return Jobs{list, capacity.Total}, err

@@ -1,0 +1,87 @@
+package datasetcmd
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"time"
+
+	"strake/client"
+	"strake/client/filesys"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// closeTimeout is how long a mount that gets a signal tries to commit its open files.
+const closeTimeout = 20 * time.Second
+
+// mountName is splitName that also takes a file system, and the URL of one.
+func mountName(arg string) (name, path string, err error) {
+	if rest, ok := strings.CutPrefix(arg, "strakefs://"); ok {
+		arg = strings.TrimSuffix(rest, "/")
+	}
+	if _, invalid := layout.ParseVolumeName(arg); invalid == nil {
+		return arg, "", nil
+	}
+	return splitName(arg)
+}
+
+// mountFileSystem serves a file system or its snapshot, or returns notDataset if the name is neither. session
+// bounds the opening, until opened reports whether that was in time.
+func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notDataset error, opened func() bool) error {
+	volume, snapshot, _ := strings.Cut(o.name, "@")
+	a.WaitForServers = true
+	reached := false
+	err := a.WithVolume(session, "mount", volume, func(session context.Context, cell *client.Cell) error {
+		reached = true
+		info, err := cell.FileSystem(session, volume)
+		switch kind := errs.KindOf(err); {
+		case kind == errs.NotFound && snapshot == "" && !isVolume(session, cell, volume):
+			return cli.Usage(errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint("`strake fs ls` lists the file systems; name a dataset as NAME@TAG"))
+		case kind == errs.NotFound || kind == errs.Version:
+			return notDataset
+		case err != nil:
+			return err
+		case o.root != "":
+			return cli.Usagef("a file system is mounted whole: leave out /%s", o.root)
+		}
+		fs, err := filesys.Open(session, cell, o.name, filesys.Options{Class: o.class, Logger: a.Logger().With("file_system", o.name)})
+		if err != nil {
+			return err
+		}
+		if err = session.Err(); opened() {
+			err = a.serveFileSystem(ctx, fs, o, mounted{Name: o.name, Files: int64(info.Names), Direct: true, FileSystem: true, PID: os.Getpid()})
+		}
+		closing, cancel := a.AfterSignal(ctx, closeTimeout)
+		defer cancel()
+		return errors.Join(err, fs.Close(closing))
+	})
+	if !reached && snapshot != "" {
+		return notDataset
+	}
+	return err
+}
+
+func isVolume(ctx context.Context, cell *client.Cell, name string) bool {
+	_, err := cell.Volume(ctx, name)
+	return err == nil
+}
+
+func (a *app) serveFileSystem(ctx context.Context, fs *filesys.FS, o mountOptions, result mounted) error {
+	a.SetStopTimeout(closeTimeout + time.Second)
+	var m *filesys.Mount
+	options := filesys.MountOptions{ReadOnly: o.readOnly, Timeout: o.timeout, ReadAhead: int64(o.readAhead), AllowOther: o.allowOther}
+	if o.user.ids != nil && !o.allowOther {
+		options.AllowOther, options.OnlyUser = true, new(uint32(o.user.ids[0]))
+	}
+	err := o.user.asRoot(func() (err error) {
+		m, err = fs.Mount(o.dir, options)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return a.keepMounted(ctx, m, o.name, o, result)
+}

@@ -1,0 +1,2 @@
+// Package fscmd holds the commands under `strake fs`. Package datasetcmd has `strake mount`.
+package fscmd
