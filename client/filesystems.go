@@ -82,6 +82,11 @@ func (v fileVolume) WriteAt(ctx context.Context, p []byte, off int64) error {
 	return err
 }
 
+func (v fileVolume) WriteDurable(ctx context.Context, p []byte, off int64) error {
+	_, err := v.Volume.WriteDurable(ctx, p, off)
+	return err
+}
+
 func (v fileVolume) Position() files.Position {
 	p := v.Volume.Position()
 	return files.Position{Epoch: p.Epoch, Seq: p.Seq}

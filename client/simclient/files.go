@@ -67,6 +67,10 @@ func (v fileVolume) WriteAt(ctx context.Context, p []byte, off int64) error {
 	return errOf(v.h.Writer.WriteAt(ctx, p, off, false))
 }
 
+func (v fileVolume) WriteDurable(ctx context.Context, p []byte, off int64) error {
+	return errOf(v.h.Writer.WriteAt(ctx, p, off, true))
+}
+
 func (v fileVolume) Discard(ctx context.Context, off, n int64) error {
 	return v.h.Writer.Clear(ctx, off, n, stripe.Discard)
 }

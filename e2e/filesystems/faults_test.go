@@ -96,6 +96,33 @@ func TestANodeThatWasCutOffReportsWhatItLostAndGoesOn(t *testing.T) {
 	})
 }
 
+func TestAWriterThatLostItsLockDoesNotWriteIntoAnothersFile(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a, b := w.node(), w.node()
+		h := a.open("f", create)
+		must(w.t, h.Sync(w.ctx))
+		a.cut.Store(true)
+		b.save("f", []byte("b's"))
+		a.cut.Store(false)
+		time.Sleep(time.Second)
+		_, err := h.WriteAt(w.ctx, []byte("a"), 0)
+		fails(w.t, err, client.ErrLeaseLost)
+		fails(w.t, h.Close(w.ctx), client.ErrLeaseLost)
+		a.sees("f", []byte("b's"))
+	})
+}
+
+func TestARemovedFileKeepsItsLastCommitWhenItsWriterFails(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Cache: true}, func(w *world) {
+		a := w.node()
+		a.save("f", []byte("kept"))
+		reader, writer := a.open("f", os.O_RDONLY), a.open("f", os.O_RDWR)
+		a.write(writer, pattern(1, 5*mib), 2)
+		must(w.t, errors.Join(a.Remove(w.ctx, "f"), writer.Abandon(w.ctx)))
+		a.holds(reader, []byte("kept"))
+	})
+}
+
 func TestFilesCanBeRemovedFromAFullCell(t *testing.T) {
 	inWorld(t, inprocess.Options{Direct: true, Chunkds: 3, DiskBytes: 160 * mib}, client.FileSystemOptions{Overcommit: true}, func(w *world) {
 		a, n, data := w.node(), 0, pattern(1, 8*mib)

@@ -77,6 +77,36 @@ func TestAFileHasOneWriter(t *testing.T) {
 	})
 }
 
+func TestDirectoriesCostNoCallsAndAreNeverStale(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a, b, ctx := w.node(), w.node(), w.ctx
+		a.User.UID = 1000
+		must(w.t, errors.Join(b.Mkdir(ctx, "x", 0o755), b.Mkdir(ctx, "x/y", 0o755), b.Mkdir(ctx, "x/y/z", 0o755)))
+		stat := func(path string) error { _, err := a.Stat(ctx, path, true); return err }
+		for _, c := range []struct {
+			path   string
+			change func() error
+			want   error
+		}{
+			{"x/y/z", func() error { return b.Remove(ctx, "x/y/z") }, syscall.ENOENT},
+			{"x/y", func() error { return b.Rename(ctx, "x", "renamed") }, syscall.ENOENT},
+			{"renamed/y", func() error {
+				_, err := b.FS.SetAttr(ctx, &filespb.SetAttr{Inode: 1, Mode: new(uint32(0o700))})
+				return err
+			}, syscall.EACCES},
+		} {
+			time.Sleep(2 * time.Second)
+			must(w.t, stat(c.path))
+			before := a.calls.Load()
+			if fails(w.t, stat(c.path+"/none"), syscall.ENOENT); a.calls.Load() != before+1 {
+				w.t.Errorf("a lookup below %s took %d calls", c.path, a.calls.Load()-before)
+			}
+			must(w.t, c.change())
+			fails(w.t, stat(c.path), c.want)
+		}
+	})
+}
+
 func TestATimeThatWasSetOutlastsTheClose(t *testing.T) {
 	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
 		a := w.node()

@@ -149,6 +149,7 @@ type peer struct {
 }
 
 type link struct {
+	calls atomic.Int64
 	cut   atomic.Bool
 	lossy atomic.Bool // it loses some replies, and sends those requests again much later
 	late  sync.WaitGroup
@@ -161,6 +162,9 @@ type through struct {
 }
 
 func (p through) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
+	if r.GetHeartbeat() == nil {
+		p.calls.Add(1)
+	}
 	if p.cut.Load() {
 		return nil, errs.New(errs.Unavailable, "", "cut off")
 	}

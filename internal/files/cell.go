@@ -37,6 +37,7 @@ func (p Position) Before(q Position) bool { return p.Seq < q.Seq }
 type Volume interface {
 	ReadAt(ctx context.Context, p []byte, off int64) error
 	WriteAt(ctx context.Context, p []byte, off int64) error
+	WriteDurable(ctx context.Context, p []byte, off int64) error
 	Discard(ctx context.Context, off, n int64) error
 	Flush(ctx context.Context) error
 	// Position covers the writes that were acknowledged, or those of a snapshot.

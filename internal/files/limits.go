@@ -2,6 +2,7 @@ package files
 
 import (
 	"fmt"
+	"time"
 
 	"strake/internal/layout"
 )
@@ -34,6 +35,9 @@ const (
 
 // Slots is the number of changes that a node can have in flight.
 const Slots = 64
+
+// DirectoryLease is how long a node may use the directories that it knows, from the start of a call that renews it.
+const DirectoryLease = 50 * time.Millisecond
 
 // RootInode is the inode of the top directory. Inode numbers are never reused.
 const RootInode = 1

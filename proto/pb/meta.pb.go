@@ -3501,6 +3501,7 @@ type Volume struct {
 	Limit              *Rate                  `protobuf:"bytes,74,opt,name=limit,proto3" json:"limit,omitempty"`                                                        // of all clients together; absent: none
 	QosChanges         uint64                 `protobuf:"varint,75,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`                           // as in KeepSessionReply, when class and limit were read
 	FileSystemBytes    uint64                 `protobuf:"varint,76,opt,name=file_system_bytes,json=fileSystemBytes,proto3" json:"file_system_bytes,omitempty"`          // if not 0, it is the index volume of a file system of this size
+	HoldsFiles         bool                   `protobuf:"varint,77,opt,name=holds_files,json=holdsFiles,proto3" json:"holds_files,omitempty"`                           // it is a data volume of a file system that is no cache
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3855,6 +3856,13 @@ func (x *Volume) GetFileSystemBytes() uint64 {
 		return x.FileSystemBytes
 	}
 	return 0
+}
+
+func (x *Volume) GetHoldsFiles() bool {
+	if x != nil {
+		return x.HoldsFiles
+	}
+	return false
 }
 
 type Loss struct {
@@ -11431,7 +11439,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xbc\v\n" +
+	"\x11CloseSessionReply\"\xdd\v\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11489,7 +11497,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x05limit\x18J \x01(\v2\x0f.strake.v1.RateR\x05limit\x12\x1f\n" +
 	"\vqos_changes\x18K \x01(\x04R\n" +
 	"qosChanges\x12*\n" +
-	"\x11file_system_bytes\x18L \x01(\x04R\x0ffileSystemBytes\"m\n" +
+	"\x11file_system_bytes\x18L \x01(\x04R\x0ffileSystemBytes\x12\x1f\n" +
+	"\vholds_files\x18M \x01(\bR\n" +
+	"holdsFiles\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +

@@ -139,6 +139,7 @@ func (c *Collector) seal(ctx context.Context, ids []layout.SegmentID) error {
 // findPoor advances a scan by one step, and returns the unshared blocks of its poor windows.
 func (c *Collector) findPoor(ctx context.Context, s *scan, info *pb.Volume) (list []clean.Live, err error) {
 	order, held := clean.NewOrder(c.cfg.Geometry, c.cfg.BatchRows), layout.Held{Newest: layout.Seq(info.FrozenSeq)}
+	order.Pack = info.HoldsFiles // each small file was flushed by itself
 	end := layout.BlockNumber(layout.Blocks(c.cfg.Map.Size()))
 	if !c.segments.anyUnshared(held) {
 		s.next = end

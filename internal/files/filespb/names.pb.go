@@ -581,25 +581,27 @@ func (*Request_Grant) isRequest_Op() {}
 func (*Request_Evict) isRequest_Op() {}
 
 type Reply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Errno         uint32                 `protobuf:"varint,1,opt,name=errno,proto3" json:"errno,omitempty"`     // Linux's generic number
-	Expired       bool                   `protobuf:"varint,2,opt,name=expired,proto3" json:"expired,omitempty"` // the session has ended
-	Clock         uint64                 `protobuf:"varint,3,opt,name=clock,proto3" json:"clock,omitempty"`     // the index is flushed up to here
-	Size          uint64                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`       // of the file system
-	Used          uint64                 `protobuf:"varint,5,opt,name=used,proto3" json:"used,omitempty"`
-	Names         uint64                 `protobuf:"varint,6,opt,name=names,proto3" json:"names,omitempty"`
-	Attr          *Attr                  `protobuf:"bytes,10,opt,name=attr,proto3" json:"attr,omitempty"`
-	HasExtents    bool                   `protobuf:"varint,11,opt,name=has_extents,json=hasExtents,proto3" json:"has_extents,omitempty"` // extents is the whole file
-	Extents       []*Extent              `protobuf:"bytes,12,rep,name=extents,proto3" json:"extents,omitempty"`
-	Positions     []*VolumePosition      `protobuf:"bytes,13,rep,name=positions,proto3" json:"positions,omitempty"` // of the extents' volumes
-	Target        []byte                 `protobuf:"bytes,14,opt,name=target,proto3" json:"target,omitempty"`
-	Entries       []*Entry               `protobuf:"bytes,15,rep,name=entries,proto3" json:"entries,omitempty"`
-	More          bool                   `protobuf:"varint,16,opt,name=more,proto3" json:"more,omitempty"`
-	Session       uint64                 `protobuf:"varint,17,opt,name=session,proto3" json:"session,omitempty"`
-	Ranges        []*Range               `protobuf:"bytes,18,rep,name=ranges,proto3" json:"ranges,omitempty"` // a grant, or the garbage that a node must discard
-	Holder        *LockHolder            `protobuf:"bytes,19,opt,name=holder,proto3" json:"holder,omitempty"` // with EBUSY
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Errno   uint32                 `protobuf:"varint,1,opt,name=errno,proto3" json:"errno,omitempty"`     // Linux's generic number
+	Expired bool                   `protobuf:"varint,2,opt,name=expired,proto3" json:"expired,omitempty"` // the session has ended
+	Clock   uint64                 `protobuf:"varint,3,opt,name=clock,proto3" json:"clock,omitempty"`     // the index is flushed up to here
+	Size    uint64                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`       // of the file system
+	Used    uint64                 `protobuf:"varint,5,opt,name=used,proto3" json:"used,omitempty"`
+	Names   uint64                 `protobuf:"varint,6,opt,name=names,proto3" json:"names,omitempty"`
+	// If not 0, the directories in replies with this number stay as they are for files.DirectoryLease. It never falls.
+	DirectoryLease uint64            `protobuf:"varint,7,opt,name=directory_lease,json=directoryLease,proto3" json:"directory_lease,omitempty"`
+	Attr           *Attr             `protobuf:"bytes,10,opt,name=attr,proto3" json:"attr,omitempty"`
+	HasExtents     bool              `protobuf:"varint,11,opt,name=has_extents,json=hasExtents,proto3" json:"has_extents,omitempty"` // extents is the whole file
+	Extents        []*Extent         `protobuf:"bytes,12,rep,name=extents,proto3" json:"extents,omitempty"`
+	Positions      []*VolumePosition `protobuf:"bytes,13,rep,name=positions,proto3" json:"positions,omitempty"` // of the extents' volumes
+	Target         []byte            `protobuf:"bytes,14,opt,name=target,proto3" json:"target,omitempty"`
+	Entries        []*Entry          `protobuf:"bytes,15,rep,name=entries,proto3" json:"entries,omitempty"`
+	More           bool              `protobuf:"varint,16,opt,name=more,proto3" json:"more,omitempty"`
+	Session        uint64            `protobuf:"varint,17,opt,name=session,proto3" json:"session,omitempty"`
+	Ranges         []*Range          `protobuf:"bytes,18,rep,name=ranges,proto3" json:"ranges,omitempty"` // a grant, or the garbage that a node must discard
+	Holder         *LockHolder       `protobuf:"bytes,19,opt,name=holder,proto3" json:"holder,omitempty"` // with EBUSY
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Reply) Reset() {
@@ -670,6 +672,13 @@ func (x *Reply) GetUsed() uint64 {
 func (x *Reply) GetNames() uint64 {
 	if x != nil {
 		return x.Names
+	}
+	return 0
+}
+
+func (x *Reply) GetDirectoryLease() uint64 {
+	if x != nil {
+		return x.DirectoryLease
 	}
 	return 0
 }
@@ -2091,14 +2100,15 @@ const file_names_proto_rawDesc = "" +
 	"\x06commit\x18\x15 \x01(\v2\x17.strake.files.v1.CommitH\x00R\x06commit\x12.\n" +
 	"\x05grant\x18\x16 \x01(\v2\x16.strake.files.v1.GrantH\x00R\x05grant\x12.\n" +
 	"\x05evict\x18\x17 \x01(\v2\x16.strake.files.v1.EvictH\x00R\x05evictB\x04\n" +
-	"\x02op\"\xa6\x04\n" +
+	"\x02op\"\xcf\x04\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
 	"\x05clock\x18\x03 \x01(\x04R\x05clock\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x12\x12\n" +
 	"\x04used\x18\x05 \x01(\x04R\x04used\x12\x14\n" +
-	"\x05names\x18\x06 \x01(\x04R\x05names\x12)\n" +
+	"\x05names\x18\x06 \x01(\x04R\x05names\x12'\n" +
+	"\x0fdirectory_lease\x18\a \x01(\x04R\x0edirectoryLease\x12)\n" +
 	"\x04attr\x18\n" +
 	" \x01(\v2\x15.strake.files.v1.AttrR\x04attr\x12\x1f\n" +
 	"\vhas_extents\x18\v \x01(\bR\n" +

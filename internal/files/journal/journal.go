@@ -57,12 +57,12 @@ func (j *Journal) Append(ctx context.Context, clock uint64, entries []byte) erro
 	if len(entries) > MaxBatch || end.Position+uint64(len(b))-from > areaBytes/4*3 { // the rest may still be being discarded
 		return errs.New(errs.NoSpace, "", "the index's log is full")
 	}
-	err := inRing(end.Position, uint64(len(b)), func(off int64, skip, n uint64) error { return j.volume.WriteAt(ctx, b[skip:][:n], off) })
+	err := inRing(end.Position, uint64(len(b)), func(off int64, skip, n uint64) error { return j.volume.WriteDurable(ctx, b[skip:][:n], off) })
 	if err != nil {
 		return err
 	}
 	end = Point{end.Position + uint64(len(b)), clock, j.volume.Position().Seq, end.payload + uint64(len(entries))}
-	if err := j.volume.Flush(ctx); err != nil {
+	if err := j.volume.Flush(ctx); err != nil { // Seq may also cover writes of a checkpoint
 		return err
 	}
 	j.mu.Lock()

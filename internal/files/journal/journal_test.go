@@ -45,6 +45,10 @@ func (m *memory) ReadAt(_ context.Context, p []byte, off int64) error {
 	return nil
 }
 
+func (m *memory) WriteDurable(ctx context.Context, p []byte, off int64) error {
+	return m.WriteAt(ctx, p, off)
+}
+
 func (m *memory) WriteAt(_ context.Context, p []byte, off int64) error {
 	for block := range slices.Chunk(slices.Clone(p), files.BlockSize) {
 		at := off

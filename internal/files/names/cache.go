@@ -1,6 +1,8 @@
 package names
 
 import (
+	"syscall"
+
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
@@ -63,5 +65,35 @@ func (s *State) evictToSize() { s.evict(s.Bytes / files.BlockSize) }
 func (s *State) Evict(now int64) {
 	if s.now = uint64(now); s.Cache {
 		s.do(s.evictToSize)
+	}
+}
+
+// A cache removes the empty directories at this depth or below. Those above may be where a program expects its files.
+const leastEvictedDepth = 3
+
+// EmptyDirectories looks at some names from a key on, and returns the requests that remove the directories which have
+// been empty since a time. next is the key to go on with, or "" at the end.
+func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remove, next string) {
+	for _, row := range v.rows(entries, first, maxEvictions) {
+		var dir, number, kind uint64
+		name := unpack(row.Key[1:], &dir)
+		next = row.Key + "\x00"
+		if unpack(row.Value, &number, &kind); kind<<12 != syscall.S_IFDIR {
+			continue
+		}
+		if in, _ := v.inode(number); int64(in.ctime) < since && v.removable(&in, true) == 0 {
+			if depth, _ := v.depth(number, 0); depth >= leastEvictedDepth {
+				list = append(list, &filespb.Remove{Dir: dir, Name: []byte(name), Directory: true})
+			}
+		}
+	}
+	return list, next
+}
+
+// EvictDirectories removes those of a list that are still empty.
+func (s *State) EvictDirectories(list []*filespb.Remove, now int64) {
+	s.now = uint64(now)
+	for _, r := range list {
+		_ = s.transact(func() syscall.Errno { return s.remove(r) })
 	}
 }

@@ -22,6 +22,22 @@ func (v *View) depth(dir, other uint64) (n int, below bool) {
 // full reports whether the index has no room for another name or extent.
 func (v *View) full() bool { return v.names >= files.MaxNames || v.tree.Bytes() >= files.MaxIndexBytes }
 
+// ChangesDirectory reports whether a request may move or remove a directory, or change who may use one.
+func (v *View) ChangesDirectory(r *filespb.Request) bool {
+	var in inode
+	switch op := r.Op.(type) {
+	case *filespb.Request_Remove:
+		return op.Remove.GetDirectory()
+	case *filespb.Request_Rename:
+		_, in, _ = v.child(op.Rename.GetDir(), op.Rename.GetName())
+	case *filespb.Request_SetAttr:
+		if a := op.SetAttr; a != nil && (a.Mode != nil || a.Uid != nil || a.Gid != nil) {
+			in, _ = v.inode(a.Inode)
+		}
+	}
+	return in.is(syscall.S_IFDIR)
+}
+
 func (s *State) touch(dir uint64) {
 	in, _ := s.inode(dir)
 	in.mtime, in.ctime = s.now, s.now

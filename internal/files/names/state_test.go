@@ -169,6 +169,27 @@ func FuzzRows(f *testing.F) {
 }
 
 // BenchmarkTenMillionNames reports the memory of an index, and the time to load its checkpoint.
+func TestACacheEvictsOnlyDeepDirectoriesThatHaveLongBeenEmpty(t *testing.T) {
+	s := newDriver(&kv.Tree{}, true)
+	session := s.Change(&filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{}}}, 1).Session
+	mkdir := func(dir uint64, name string, now int64) uint64 {
+		create := &filespb.Create{Dir: dir, Name: []byte(name), Mode: syscall.S_IFDIR}
+		return s.Change(&filespb.Request{Session: session, Op: &filespb.Request_Create{Create: create}}, now).Attr.Inode
+	}
+	top := mkdir(files.RootInode, "engine", 1)
+	model := mkdir(top, "model", 1)
+	mkdir(top, "shallow", 1)
+	mkdir(model, "old", 1)
+	mkdir(mkdir(model, "not empty", 1), "new", 9)
+	filled := mkdir(model, "filled meanwhile", 1)
+	list, _ := s.EmptyDirectories("", 5)
+	mkdir(filled, "new", 9)
+	s.EvictDirectories(list, 10)
+	if _, old, _ := s.child(model, []byte("old")); old.number != 0 || s.names != 7 || len(s.Check()) > 0 {
+		t.Fatalf("%d names are left after %v: %v", s.names, list, s.Check())
+	}
+}
+
 func BenchmarkTenMillionNames(b *testing.B) {
 	const count = 10_000_000
 	s := NewState(NewView(&kv.Tree{}, Settings{Bytes: 1 << 50}))

@@ -54,11 +54,13 @@ func (fs *FS) call(ctx context.Context, r *filespb.Request, install func(*filesp
 		if r.Session, err = fs.connect(ctx); err != nil {
 			return nil, err
 		}
+		began := fs.cfg.RT.Now()
 		reply, repeated, err := fs.send(ctx, r)
 		switch {
 		case err != nil:
 			return nil, err
 		case !reply.Expired:
+			fs.locked(func() { fs.directories.learn(r, reply, began) })
 			return fs.finish(r, reply, install)
 		}
 		if fs.expire(r.Session); repeated && r.Number != 0 || r.GetCommit() != nil { // it may have been done, or needs what is lost

@@ -111,7 +111,7 @@ func (f *file) detached(ctx context.Context, work func() error) error {
 // commit makes the changes durable and visible. After an error they are lost. The caller holds busy.
 func (f *file) commit(stage filespb.Commit_Stage) error {
 	fs := f.fs
-	err := f.spill(fs.ctx)
+	err := f.spillAs(fs.ctx, !planted.Is(planted.CommitBeforeFlush))
 	if err == nil {
 		err = f.drain(fs.ctx)
 	}

@@ -46,18 +46,19 @@ type FS struct {
 
 	connecting, slots, granting, flights, following *task.Semaphore
 
-	mu       sync.Mutex // guards all below
-	server   *filespb.NameServer
-	session  uint64 // 0: none
-	gone     error  // the file system was removed
-	numbered uint64 // the last number of a request
-	free     []uint32
-	clock    uint64         // the highest in any reply
-	marks    map[uint64]int // the calls in flight, by the clock at their start
-	usage    Usage
-	growth   int64 // blocks by which files have grown since their commits
-	files    map[uint64]*file
-	recent   map[uint64]lookedUp
+	mu          sync.Mutex // guards all below
+	server      *filespb.NameServer
+	session     uint64 // 0: none
+	gone        error  // the file system was removed
+	numbered    uint64 // the last number of a request
+	free        []uint32
+	clock       uint64         // the highest in any reply
+	marks       map[uint64]int // the calls in flight, by the clock at their start
+	usage       Usage
+	growth      int64 // blocks by which files have grown since their commits
+	files       map[uint64]*file
+	recent      map[uint64]lookedUp
+	directories directories
 	volumes
 	bigBuffers int // that files hold
 	evicted    time.Time

@@ -72,6 +72,9 @@ func (fs *FS) callUntilComplete(ctx context.Context, r *filespb.Request, install
 
 // Lookup returns the inode of a name.
 func (fs *FS) Lookup(ctx context.Context, dir uint64, name string) (attr Attr, err error) {
+	if a, ok := fs.knownDirectory(entryName{dir, name}); ok {
+		return a, nil
+	}
 	r := &filespb.Request{Op: &filespb.Request_Lookup{Lookup: &filespb.Lookup{Dir: dir, Name: []byte(name)}}}
 	_, err = fs.callUntilComplete(ctx, r, func(reply *filespb.Reply) {
 		attr = fs.current(reply.Attr)

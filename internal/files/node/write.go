@@ -178,7 +178,10 @@ func (f *file) readStored(ctx context.Context, p []byte, off uint64) error {
 }
 
 // spill gives the buffer addresses, and starts to write it. If it fails, the buffer stays.
-func (f *file) spill(ctx context.Context) error {
+func (f *file) spill(ctx context.Context) error { return f.spillAs(ctx, false) }
+
+// spillAs is spill. A durable write saves a flush that follows it a round trip.
+func (f *file) spillAs(ctx context.Context, durable bool) error {
 	if len(f.data) == 0 {
 		_, free := f.takeBuffer()
 		free()
@@ -209,7 +212,7 @@ func (f *file) spill(ctx context.Context) error {
 		}
 	})
 	write := func() {
-		err := fs.writeVolume(v, append(data, tail...), address)
+		err := fs.writeVolume(v, append(data, tail...), address, durable)
 		free()
 		fs.flights.Release()
 		f.land(err)
@@ -245,9 +248,13 @@ func (f *file) land(err error) {
 }
 
 // writeVolume writes blocks. In a full cell, a cache evicts until they fit or it is empty.
-func (fs *FS) writeVolume(v *volume, data []byte, address uint64) error {
+func (fs *FS) writeVolume(v *volume, data []byte, address uint64, durable bool) error {
+	write := v.handle.WriteAt
+	if durable {
+		write = v.handle.WriteDurable
+	}
 	for empty := 0; ; {
-		err := v.handle.WriteAt(fs.ctx, data, int64(address*files.BlockSize))
+		err := write(fs.ctx, data, int64(address*files.BlockSize))
 		if !fs.cache || errs.KindOf(err) != errs.NoSpace || empty > 2 {
 			return err
 		}

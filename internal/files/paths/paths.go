@@ -11,7 +11,6 @@ import (
 	"strings"
 	"syscall"
 
-	"strake/internal/files"
 	"strake/internal/files/node"
 )
 
@@ -62,7 +61,7 @@ func is(a node.Attr, kind uint32) bool { return a.Mode&syscall.S_IFMT == kind }
 
 // find resolves a path. With follow, it also follows a link at its end.
 func (w Walker) find(ctx context.Context, path string, follow bool) (place, error) {
-	root, _, err := w.FS.GetAttr(ctx, files.RootInode)
+	root, err := w.FS.Top(ctx)
 	stack, links := []node.Attr{root}, 0
 	for parts := split(path); err == nil && len(parts) > 0; {
 		p := place{dir: stack[len(stack)-1], name: parts[0]}

@@ -16,9 +16,9 @@ const (
 	// tick is the period of the server's tasks.
 	tick = 500 * time.Millisecond
 	// readLease is how long the server answers after it last proved that it has the index volume. Its
-	// successor waits for leaseWait, which allows for clocks of different speeds.
+	// successor waits for leaseWait, which covers the last lease of directories, and clocks of different speeds.
 	readLease = time.Second
-	leaseWait = readLease + readLease/10
+	leaseWait = readLease + files.DirectoryLease + readLease/10
 	// idleReportTicks is the period of reports while no node has a session.
 	idleReportTicks = 4
 )

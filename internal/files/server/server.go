@@ -54,14 +54,15 @@ type Server struct {
 	wakeLog    chan struct{}
 	confirming *task.Semaphore
 
-	mu         sync.Mutex // guards all below
-	state      *names.State
-	settings   names.Settings
-	next       chan struct{} // closed when the next batch is durable
-	flushing   chan struct{} // the same for the batch in flight, or nil
-	sessions   map[uint64]*session
-	validUntil time.Time // no other name server serves before
-	problem    string
+	mu          sync.Mutex // guards all below
+	state       *names.State
+	settings    names.Settings
+	next        chan struct{} // closed when the next batch is durable
+	flushing    chan struct{} // the same for the batch in flight, or nil
+	sessions    map[uint64]*session
+	validUntil  time.Time // no other name server serves before
+	problem     string
+	directories directoryLeases
 }
 
 // New returns a Server that ends with ctx. The caller must call Run.
@@ -114,7 +115,7 @@ func (s *Server) start(index files.Volume) error {
 	}
 	s.mu.Lock()
 	view := names.NewView(tree, s.settings)
-	s.journal, s.state = j, names.NewState(view)
+	s.journal, s.state, s.directories.changed = j, names.NewState(view), view.Clock()
 	for id := range view.Sessions() {
 		s.sessions[id] = &session{}
 	}
@@ -125,6 +126,7 @@ func (s *Server) start(index files.Volume) error {
 	s.every(tick, s.expireSessions)
 	s.every(tick, (&sorter{Server: s}).run)
 	s.every(cleanInterval, s.cleanVolumes)
+	s.every(cleanInterval, s.evictDirectories())
 	close(s.ready)
 	return nil
 }
@@ -198,6 +200,18 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	if err := s.ended(ctx); err != nil {
 		return nil, err
 	}
+	var lease uint64
+	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {
+		lease = s.leaseDirectories()
+	}
+	reply, err := s.answer(ctx, r)
+	if err == nil {
+		reply.DirectoryLease = lease
+	}
+	return reply, err
+}
+
+func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
 	if names.Reads(r) {
 		if err := s.confirm(ctx); err != nil {
 			return nil, err
@@ -206,7 +220,7 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 			return s.durable.Load().Read(r), nil
 		}
 	}
-	reply, flushed, err := s.change(r)
+	reply, flushed, err := s.change(ctx, r)
 	if err == nil && flushed != nil && !planted.Is(planted.ReplyBeforeLog) {
 		err = s.wait(ctx, flushed)
 	}
@@ -223,7 +237,7 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 }
 
 // change applies a request, and returns what to wait for before the reply.
-func (s *Server) change(r *filespb.Request) (reply *filespb.Reply, flushed <-chan struct{}, err error) {
+func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, flushed <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if beat, node := r.GetHeartbeat(), s.sessions[r.Session]; beat != nil && node != nil {
@@ -232,7 +246,12 @@ func (s *Server) change(r *filespb.Request) (reply *filespb.Reply, flushed <-cha
 	if s.state.Pending() > maxPending {
 		return nil, nil, errs.New(errs.Overloaded, "", "too many changes wait for the index's log")
 	}
-	reply = s.state.Change(r, s.cfg.RT.Now().UnixNano())
+	apply := func() { reply = s.state.Change(r, s.cfg.RT.Now().UnixNano()) }
+	if !s.state.ChangesDirectory(r) {
+		apply()
+	} else if err := s.changeDirectories(ctx, apply); err != nil {
+		return nil, nil, err
+	}
 	switch {
 	case reply.Session != 0:
 		s.sessions[reply.Session] = &session{seen: reply.Session}

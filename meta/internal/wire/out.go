@@ -39,6 +39,10 @@ func VolumeOut(view *state.View, v *state.Volume) *pb.Volume {
 		State: volumeState(v), Undecided: v.Undecided, RemovedAtUnix: v.RemovedAtUnix,
 		Snapshots: uint64(view.CountSnapshots(v.FamilyID())), Origin: uint64(v.Origin), Tier: uint32(v.Tier),
 	}
+	if v.IsData() {
+		index, _ := view.Volume(v.FileSystem.Of)
+		out.HoldsFiles = !index.FileSystem.Cache
+	}
 	if out.FileSystemBytes = v.FileSystem.Bytes; v.IsIndex() {
 		for _, data := range view.DataVolumes(v.ID) {
 			out.StoredBytes, out.ReservedBytes = out.StoredBytes+data.StoredBytes, out.ReservedBytes+data.ReservedBytes

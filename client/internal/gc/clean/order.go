@@ -14,7 +14,9 @@ import (
 // and lie no farther apart there than in the volume. A sequential read gets a run with few
 // device reads. What survives of a large write is one run, however many holes it has.
 type Order struct {
-	Window   layout.BlockCount // blocks that are judged, and rewritten, together
+	Window layout.BlockCount // blocks that are judged, and rewritten, together
+	// Pack also counts the blocks of small stripes as scattered. Reading one whole stripe takes k device reads.
+	Pack     bool
 	shortRun layout.BlockCount // blocks in shorter runs are scattered
 	k        int64
 }
@@ -34,7 +36,11 @@ func (o Order) Poor(window []extent.Extent) bool {
 	})
 	var all, scattered, run layout.BlockCount
 	for i, e := range list {
-		all, run = all+e.Count, run+e.Count
+		if all += e.Count; o.Pack && e.Place.Shape.UnitBlocks() < o.shortRun/2 {
+			scattered += e.Count
+		} else {
+			run += e.Count
+		}
 		if i+1 < len(list) && o.continues(e, list[i+1]) {
 			continue
 		}

@@ -8,6 +8,22 @@ import (
 	"strake/internal/layout"
 )
 
+func TestSmallStripesInOrderArePackedOnlyOnRequest(t *testing.T) {
+	g := layout.Geometry{K: 4, M: 2}
+	for blocks, small := range map[layout.BlockCount]bool{28: true, 256: false} {
+		var window []extent.Extent
+		for at := layout.BlockCount(0); at+blocks <= 1024; at += blocks {
+			window = append(window, extent.Extent{Range: layout.Range{Start: layout.BlockNumber(at), Count: blocks},
+				Place: extent.Place{Segment: 1, Offset: layout.ShardOffset(at.Bytes() / 4), Shape: g.ShapeFor(blocks, 0)}})
+		}
+		order := NewOrder(g, 256)
+		plain := order.Poor(window)
+		if order.Pack = true; plain || order.Poor(window) != small {
+			t.Errorf("stripes of %d blocks: %v, and with Pack %v", blocks, plain, order.Poor(window))
+		}
+	}
+}
+
 func TestAWindowIsPoorOnceHalfOfItIsScattered(t *testing.T) {
 	order := NewOrder(layout.Geometry{K: 4, M: 2}, 256)
 	at := func(segment layout.SegmentID, row, index int) extent.Place {
