@@ -360,23 +360,27 @@ func TestCheckpointComesBackWhole(t *testing.T) {
 	})
 }
 
+// loadSample puts a stored sample into the bucket. With -rewrite, it first makes a missing one of some snapshots.
+func (w *world) loadSample(dir string, snapshots ...string) {
+	if _, err := os.Stat(dir); *rewrite && err != nil {
+		w.create(snapshots...)
+		for key, data := range w.bucket.snapshot() {
+			path := filepath.Join(dir, strings.TrimPrefix(key, "p/"))
+			w.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)))
+		}
+	}
+	w.must(fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			w.bucket.objects["p/"+path], err = os.ReadFile(filepath.Join(dir, path))
+		}
+		return err
+	}))
+}
+
 func TestStoredSampleStillRestores(t *testing.T) {
 	inWorld(t, func(w *world) {
-		const dir = "testdata/v1"
 		_, v2 := w.twoVersions()
-		if _, err := os.Stat(dir); *rewrite && err != nil {
-			w.create("v@1", "v@2")
-			for key, data := range w.bucket.snapshot() {
-				path := filepath.Join(dir, strings.TrimPrefix(key, "p/"))
-				w.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)))
-			}
-		}
-		w.must(fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
-			if err == nil && !d.IsDir() {
-				w.bucket.objects["p/"+path], err = os.ReadFile(filepath.Join(dir, path))
-			}
-			return err
-		}))
+		w.loadSample("testdata/v1", "v@1", "v@2")
 		w.must(second(w.store.Restore(w.Context(), w.cell, "v@2", archive.RestoreOptions{As: "sample"})))
 		w.wantData("sample@2", v2.Digest)
 

@@ -193,3 +193,21 @@ func TestAPolicyArchivesAFileSystem(t *testing.T) {
 		w.wantTree("copy", want)
 	})
 }
+
+func TestStoredSampleOfAFileSystemStillRestores(t *testing.T) {
+	inWorld(t, func(w *world) {
+		ctx := w.Context()
+		w.must(second(w.cell.CreateFileSystem(ctx, "runs", client.FileSystemOptions{Size: 1 << 20})))
+		w.onNode("runs", func(a paths.Walker) {
+			w.must(a.Mkdir(ctx, "d", 0o750))
+			w.save(a, "d/f", writes{9000: random(1, 100)})
+			for inode := range uint64(3) {
+				w.must(second(a.FS.SetAttr(ctx, &filespb.SetAttr{Inode: inode + 1, Mtime: new(int64(inode))})))
+			}
+		})
+		w.must(second(w.cell.CreateSnapshots(ctx, "runs@1")))
+		w.loadSample("testdata/v2", "runs@1")
+		w.must(second(w.store.Restore(ctx, w.cell, "runs@1", archive.RestoreOptions{As: "sample"})))
+		w.wantTree("sample", w.tree("runs"))
+	})
+}
