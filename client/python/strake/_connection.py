@@ -314,6 +314,10 @@ class Connection:
         except OSError:
             return self._silent
 
+    def is_idle(self) -> bool:
+        """Report whether it works, and has no request in progress."""
+        return self.alive and not self._abandoned and not self._reading and self not in _signals.thread.using
+
     def class_number(self, name: str) -> int:
         if name not in self._classes:
             self._classes[name] = self.call("class", {"name": name})["class"]

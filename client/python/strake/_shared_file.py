@@ -8,10 +8,30 @@ from typing import Any
 
 from . import errors
 from ._buffer import bytes_of
+from ._cell import Cell
 from ._connection import FLUSH
 from ._handle import Handle, integer
 
 _BUFFER_BYTES = 1 << 20
+_MAX_IDLE_CONNECTIONS = 8
+
+
+class FileHandle(Handle):
+    """The connection of a written file serves the next one, because finding an agent can take a process."""
+
+    def _take_cell(self, cell: Cell) -> Cell:
+        self._lender = cell
+        try:
+            return cell._idle.pop()
+        except IndexError:
+            return cell._separate()
+
+    def _give_up_cell(self) -> None:
+        connection, idle = self.cell._current, self._lender._idle
+        if connection is None or not connection.is_idle() or len(idle) >= _MAX_IDLE_CONNECTIONS:
+            self.cell.close()
+        else:
+            idle.append(self.cell)
 
 
 class _Raw(io.RawIOBase):

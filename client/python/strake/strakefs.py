@@ -22,8 +22,7 @@ from . import _dcp, errors
 from ._cell import Cell, Record, resolve, whole_call
 from ._file import File
 from ._fsspec_file import BufferedFile
-from ._handle import Handle
-from ._shared_file import writable_file
+from ._shared_file import FileHandle, writable_file
 
 __all__ = ["SharedFileSystem"]
 
@@ -236,11 +235,12 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             raise errors.InvalidArgumentError(f"open {path}: mode {mode!r} is not valid")
         if access == "r":
             handle = self._handle(path, access)
-            return BufferedFile(self, path, File(handle, path, 0, handle.info["size"]), block_size, cache_type, cache_options)
+            file = File(handle, path, 0, handle.info["size"])
+            return BufferedFile(self, path, file, block_size, cache_type, cache_options)
         temporary = None
         if not autocommit:
             if access[0] != "w":
-                raise errors.InvalidArgumentError(f"open {path}: a transaction can only replace a file", 'use mode "wb"')
+                raise errors.InvalidArgumentError(f"open {path}: a transaction only replaces files", 'use mode "wb"')
             temporary = f"{self._parent(path)}/.strake-{uuid.uuid4().hex}"
         try:
             handle = self._handle(temporary or path, access)
@@ -251,10 +251,10 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             handle = self._handle(temporary or path, access)
         return writable_file(self, path, handle, access, temporary)
 
-    def _handle(self, path: str, access: str) -> Handle:
+    def _handle(self, path: str, access: str) -> FileHandle:
         params = {**self._params(path), "access": access, "mode": 0 if access[0] == "r" else 0o666 & ~_umask()}
         cell = resolve("", self._cell)[0]
-        handle = Handle(cell, params, method="fs.open", exclusive=access != "r", timeout=self._timeout)
+        handle = FileHandle(cell, params, method="fs.open", exclusive=access != "r", timeout=self._timeout)
         handle.name = path
         return handle
 

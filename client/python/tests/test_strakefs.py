@@ -31,10 +31,10 @@ def runs(cell):
 
 @contextlib.contextmanager
 def mounted(name):
-    with tempfile.TemporaryDirectory() as directory, daemon("mount", name, directory, "--foreground", "-o", "json") as p:
-        first_result(p)
-        assert os.path.ismount(directory)
-        yield directory
+    with tempfile.TemporaryDirectory() as point, daemon("mount", name, point, "--foreground", "-o", "json") as process:
+        first_result(process)
+        assert os.path.ismount(point)
+        yield point
 
 
 @pytest.fixture(scope="module")
@@ -194,6 +194,13 @@ def test_a_full_file_system_fails_the_save_and_a_new_one_takes_its_name(fs, name
     command("fs", "create", name, "--size", "8MiB")
     fs.pipe(f"{name}/g", DATA)
     assert fs.ls(name, detail=False) == [f"{name}/g"]
+
+
+def test_written_files_share_a_few_connections(fs, here, monkeypatch):
+    dials, dial = [], strake._agent.dial
+    monkeypatch.setattr(strake._agent, "dial", lambda *args: dials.append(1) or dial(*args))
+    fs.pipe({f"{here}/{i}/f": b"data" for i in range(10)})
+    assert len(dials) <= 1
 
 
 def check_read(file):
