@@ -281,3 +281,51 @@ func TestACacheShowsOnlyWholeFiles(t *testing.T) {
 		w.check()
 	})
 }
+
+func TestACommitWithoutTheLockSaysThatTheSessionWasLost(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a := w.node()
+		h := a.open("f", create)
+		a.forgetsLocks.Store(true)
+		time.Sleep(2 * time.Second)
+		a.write(h, []byte("late"), 0)
+		fails(w.t, h.Close(w.ctx), client.ErrLeaseLost)
+	})
+}
+
+func TestAReaderOfACacheKeepsItsFileWhenThatIsWrittenAgain(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Cache: true}, func(w *world) {
+		a, b, old := w.node(), w.node(), pattern(1, mib)
+		a.save("f", old)
+		here, there := a.open("f", os.O_RDONLY), b.open("f", os.O_RDONLY)
+		a.save("f", []byte("new"))
+		b.sees("f", []byte("new"))
+		time.Sleep(time.Minute)
+		a.holds(here, old)
+		b.holds(there, old)
+
+		there = b.open("f", os.O_RDONLY)
+		h := a.open("f", os.O_WRONLY)
+		a.write(h, []byte("est"), 3)
+		must(w.t, h.Close(w.ctx))
+		b.sees("f", []byte("newest"))
+		b.holds(there, []byte("new"))
+		w.check()
+	})
+}
+
+func TestAFileThatIsLargerThanItsCacheEvictsNothing(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Size: 8 * mib, Cache: true}, func(w *world) {
+		a := w.node()
+		a.save("small", pattern(1, mib))
+		h := a.open("huge", create)
+		a.write(h, pattern(2, 8*mib), 0)
+		_, err := h.Append(w.ctx, []byte("more"))
+		fails(w.t, err, syscall.EFBIG)
+		fails(w.t, h.Close(w.ctx), syscall.EFBIG)
+		time.Sleep(time.Minute)
+		_, err = a.load("huge")
+		fails(w.t, err, syscall.ENOENT)
+		a.sees("small", pattern(1, mib))
+	})
+}

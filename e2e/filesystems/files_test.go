@@ -224,10 +224,12 @@ func TestTheCellKeepsVolumeCommandsFromDamagingAFileSystem(t *testing.T) {
 		a.save("f", pattern(1, mib))
 		_, err := cell.CreateSnapshots(ctx, "fs@s")
 		must(w.t, err)
+		data := fmt.Sprintf("fs-data.%d.1", w.info().ID)
 		_, opened := cell.Open(ctx, "fs", client.OpenOptions{Write: true, Force: true})
+		_, openedData := cell.Open(ctx, data, client.OpenOptions{Write: true, Force: true})
 		_, cloned := cell.CloneVolume(ctx, "fs@s", "clone")
 		_, _, rolledBack := cell.RollbackVolume(ctx, "fs@s", true)
-		for _, err := range []error{opened, cloned, rolledBack, cell.RemoveVolume(ctx, "fs", true), cell.RemoveVolume(ctx, fmt.Sprintf("fs-data.%d.1", w.info().ID), true)} {
+		for _, err := range []error{opened, openedData, cloned, rolledBack, cell.RemoveVolume(ctx, "fs", true), cell.RemoveVolume(ctx, data, true)} {
 			fails(w.t, err, client.ErrInvalidArgument)
 		}
 		if list, err := cell.Volumes(ctx, "", false); err != nil || len(list) != 1 || !list[0].FileSystem || list[0].Size != 1<<30 {
@@ -235,6 +237,12 @@ func TestTheCellKeepsVolumeCommandsFromDamagingAFileSystem(t *testing.T) {
 		}
 		fails(w.t, cell.RemoveFileSystem(ctx, "fs", client.RemoveFileSystemOptions{}), client.ErrBusy)
 		a.close()
+		_, err = cell.ResizeVolumeWith(ctx, data, client.ResizeOptions{Size: 4096, Shrink: true})
+		fails(w.t, err, client.ErrInvalidArgument)
+		w.check()
+		if s, err := cell.Snapshot(ctx, "fs@s"); err != nil || s.Size != 1<<30 {
+			w.t.Fatalf("%+v, %v", s, err)
+		}
 		must(w.t, cell.RemoveFileSystem(ctx, "fs", client.RemoveFileSystemOptions{}))
 		_, err = cell.UndeleteVolume(ctx, "fs", 0)
 		must(w.t, err)

@@ -1,7 +1,10 @@
 package filesystems
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -21,17 +24,19 @@ import (
 )
 
 // mounts returns a directory with two mounts of one file system, a and b.
-func mounts(t *testing.T) string {
+func mounts(t *testing.T) string { return mountsOf(t, client.FileSystemOptions{Size: 1 << 30}) }
+
+func mountsOf(t *testing.T, o client.FileSystemOptions) string {
 	if _, err := exec.LookPath("fusermount3"); err != nil || unix.Access("/dev/fuse", unix.W_OK) != nil {
 		skiptest.Missing(t, "it needs /dev/fuse and fusermount3")
 	}
 	c, dir := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true}), t.TempDir()
-	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", client.FileSystemOptions{Size: 1 << 30})
+	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", o)
 	must(t, err)
 	for _, name := range []string{"a", "b"} {
 		fs, err := filesys.Open(t.Context(), c.Dial(), "fs", filesys.Options{})
 		must(t, err)
-		m, err := fs.Mount(filepath.Join(dir, name), filesys.MountOptions{})
+		m, err := fs.Mount(filepath.Join(dir, name), filesys.MountOptions{AllowOther: os.Getuid() == 0})
 		must(t, err)
 		t.Cleanup(func() {
 			must(t, m.Unmount())
@@ -132,6 +137,47 @@ func TestNodesThatCreateOneFileAtOnceAllSucceed(t *testing.T) {
 		nodes.Wait()
 		if data, err := os.ReadFile(dir + "/a/" + name + "/config"); err != nil || string(data) != "/a/" && string(data) != "/b/" {
 			t.Fatalf("%q, %v", data, err)
+		}
+	}
+}
+
+func TestAnotherUsersWriteClearsTheSetUserIDBit(t *testing.T) {
+	if os.Getuid() != 0 {
+		skiptest.Missing(t, "it needs root")
+	}
+	dir := mountsOf(t, client.FileSystemOptions{Size: 1 << 30})
+	must(t, errors.Join(os.Chmod(dir, 0o755), os.Chmod(filepath.Dir(dir), 0o755)))
+	for name, script := range map[string]string{"appended": `echo >> "$0"`, "emptied": `: > "$0"`, "changed": `echo 1<> "$0"`} {
+		path := dir + "/a/" + name
+		must(t, errors.Join(os.WriteFile(path, []byte("program"), 0o777), unix.Chmod(path, 0o6777)))
+		cmd := exec.Command("sh", "-c", script, path)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 1002, Gid: 1002}}
+		must(t, cmd.Run())
+		var st unix.Stat_t
+		if must(t, unix.Stat(dir+"/b/"+name, &st)); st.Mode&0o7777 != 0o777 {
+			t.Errorf("the file that was %s has mode %o", name, st.Mode&0o7777)
+		}
+	}
+}
+
+func TestAMountedCacheNeverMixesTwoVersions(t *testing.T) {
+	dir, old := mountsOf(t, client.FileSystemOptions{Size: 1 << 30, Cache: true}), pattern(1, 4*mib)
+	for _, reader := range []string{"/a/", "/b/"} {
+		must(t, os.WriteFile(dir+"/a/object", old, 0o600))
+		f, err := os.Open(dir + reader + "object")
+		must(t, err)
+		head := make([]byte, mib)
+		_, err = io.ReadFull(f, head)
+		must(t, errors.Join(err, os.WriteFile(dir+"/a/object", pattern(2, 2*mib), 0o666)))
+		now, err := os.ReadFile(dir + reader + "object")
+		must(t, err)
+		rest, err := io.ReadAll(f)
+		must(t, errors.Join(err, f.Close()))
+		if !bytes.Equal(append(head, rest...), old) || !bytes.Equal(now, pattern(2, 2*mib)) {
+			t.Errorf("%s: the open file has %d bytes, and the new one %d, or they are mixed", reader, mib+len(rest), len(now))
+		}
+		if info, err := os.Stat(dir + "/b/object"); err != nil || info.Mode() != 0o600 {
+			t.Error(info, err)
 		}
 	}
 }

@@ -153,6 +153,8 @@ type link struct {
 	cut   atomic.Bool
 	lossy atomic.Bool // it loses some replies, and sends those requests again much later
 	late  sync.WaitGroup
+
+	forgetsLocks atomic.Bool // as if its session had been replaced during a write
 }
 
 // through is a files.Cell whose calls go through a link.
@@ -164,6 +166,8 @@ type through struct {
 func (p through) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
 	if r.GetHeartbeat() == nil {
 		p.calls.Add(1)
+	} else if p.forgetsLocks.Load() {
+		r.GetHeartbeat().Locks = nil
 	}
 	if p.cut.Load() {
 		return nil, errs.New(errs.Unavailable, "", "cut off")

@@ -39,7 +39,7 @@ func (s *Server) AcquireLease(ctx context.Context, r *pb.AcquireLeaseRequest) (*
 	cmd := state.AcquireLease{
 		ID: state.CommandID(r.GetCommand()), Session: layout.SessionID(r.GetSession()),
 		Volume: wire.RefIn(r.GetTenant(), r.GetName(), r.GetVolume()), Force: r.GetForce(),
-		Token: r.GetToken(), Resume: r.GetResume(), ResumeSeq: layout.Seq(r.GetResumeSeq()),
+		Token: r.GetToken(), Resume: r.GetResume(), ResumeSeq: layout.Seq(r.GetResumeSeq()), Files: r.GetFiles(),
 	}
 	if !cmd.Resume && s.store.CheckVersion(ctx, cmd) != nil { // an older member can't record the token
 		cmd.Token, cmd.ResumeSeq = 0, 0

@@ -33,7 +33,7 @@ func samples() []Command {
 		RemoveVolume{ID: 1, Volume: ref, Now: true, AtUnix: 77},
 		UndeleteVolume{ID: 1, Volume: ref},
 		PurgeVolume{ID: 1, Volume: 3},
-		AcquireLease{ID: 1, Session: 2, Volume: ref, Force: true, Token: 5, Resume: true, ResumeSeq: 6, Hidden: true},
+		AcquireLease{ID: 1, Session: 2, Volume: ref, Force: true, Token: 5, Resume: true, ResumeSeq: 6, Hidden: true, Files: true},
 		CompactSnapshots{Root: RecordRoot{ID: 1, Volume: 2, Epoch: 3, Root: Root{Number: 4, Page: []byte{6}}}, Shared: []Seal{seal}, Unshared: []Seal{seal}, Pages: []Seal{seal},
 			Snapshots: []SnapshotMap{{Snapshot: 5, Page: []byte{6}}}, Released: []layout.SegmentID{7}, Unused: []layout.SegmentID{7}, Rebased: true},
 		ReleaseLease{ID: 1, Session: 2, Volume: 3, Epoch: 4, LastSeq: 5, Abandon: true},

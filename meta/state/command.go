@@ -225,6 +225,8 @@ type AcquireLease struct {
 	// Hidden leases a purged branch, such as a rollback leaves, to compact its snapshots. The
 	// holder finds an empty head, and cannot write data to it.
 	Hidden bool `cbor:"8,keyasint,omitempty" since:"10"`
+	// Files is set by the nodes and the name server of a file system, which alone write its data volumes.
+	Files bool `cbor:"9,keyasint,omitempty" since:"10"`
 }
 
 // ReleaseLease ends an epoch cleanly. The writer guarantees that all stripes up to LastSeq are in sealed

@@ -69,10 +69,11 @@ func (c ResizeVolume) resizeFileSystem(t *machine, v *Volume, r *Result) error {
 	return nil
 }
 
-// checkIndexWriter keeps an index volume for its name server, and for recovery and garbage collection. A user
-// may have to accept a loss in a recovery that is undecided.
-func checkIndexWriter(op string, v *Volume, s *Session) error {
-	if !v.IsIndex() || s.Janitor || layout.IsRecovery(s.Owner) || layout.IsJobNamed(s.Owner, layout.NameServerJob) || v.Undecided != "" {
+// checkFileSystem keeps an index volume for its name server and a data volume for the nodes, and both for recovery
+// and garbage collection. A user may have to accept a loss in a recovery that is undecided.
+func (c AcquireLease) checkFileSystem(op string, v *Volume, s *Session) error {
+	own := v.IsIndex() && layout.IsJobNamed(s.Owner, layout.NameServerJob) || v.IsData() && c.Files
+	if own || s.Janitor || layout.IsRecovery(s.Owner) || v.Undecided != "" {
 		return nil
 	}
 	return v.NotInFileSystem(op)

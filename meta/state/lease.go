@@ -30,7 +30,7 @@ func (c AcquireLease) apply(t *machine, r *Result) error {
 	if !ok {
 		return errs.New(errs.LeaseLost, op, "session %d has ended", c.Session).WithHint("open a new session")
 	}
-	if err := cmp.Or(checkIndexWriter(op, v, session), admitResume(v.Writer, op, c)); err != nil {
+	if err := cmp.Or(c.checkFileSystem(op, v, session), admitResume(v.Writer, op, c)); err != nil {
 		return err
 	}
 	if v.Holder != 0 && v.Holder != c.Session && !c.Force && !c.Resume && !t.Yields(v.Holder, session) {

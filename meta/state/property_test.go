@@ -93,7 +93,12 @@ func TestEpochsOnlyGrowAndIdsAreNeverUsedAgain(t *testing.T) {
 					v, _ := s.View().Volume(e.Volume)
 					epochs[e.Volume] = v.Epoch
 				case CellRestored:
-					s.View().EachVolume(func(v *Volume) { epochs[v.ID] = max(epochs[v.ID], v.Epoch) }) // it skips epochs
+					for id := range used { // it skips epochs, also of removed volumes
+						if id, ok := id.(layout.VolumeID); ok {
+							v, _ := s.View().Volume(id)
+							epochs[id] = max(epochs[id], v.Epoch)
+						}
+					}
 				case SnapshotCreated:
 					if cmd.Type() != TypeAdoptSnapshot { // which renames one
 						fresh(e.Snapshot)

@@ -199,7 +199,7 @@ func (g *commander) client(v *View, vol Volume) Command {
 	case n < 15:
 		return g.root(v, vol, unsealed)
 	case n < 17:
-		return AcquireLease{ID: g.id, Session: g.session(v), Volume: ref, Force: g.rnd.Intn(2) == 0}
+		return AcquireLease{ID: g.id, Session: g.session(v), Volume: ref, Force: g.rnd.Intn(2) == 0, Files: vol.IsData()}
 	case n < 18:
 		return ReleaseLease{Session: vol.Holder, Volume: vol.ID, Epoch: g.epoch(vol), LastSeq: vol.LastSeq}
 	case n < 19:

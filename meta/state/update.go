@@ -67,7 +67,7 @@ func (c RetireTenant) apply(t *machine, _ *Result) error {
 	view := t.View()
 	if u := view.Usage(c.Tenant); u.Volumes+u.Removed > 0 {
 		return errs.New(errs.Busy, "", "the tenant still has volumes: %d in use, %d removed but not yet purged", u.Volumes, u.Removed).
-			WithHint("list them with `strake volume ls --tenant %s [--removed]`, and delete them with `strake volume rm --now`", c.Tenant)
+			WithHint("list them with `strake volume ls --tenant %s [--removed]`, and delete them with `strake volume rm --now` or `strake fs rm --now`", c.Tenant)
 	}
 	return nil
 }

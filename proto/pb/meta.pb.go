@@ -6842,6 +6842,7 @@ type AcquireLeaseRequest struct {
 	Resume        bool                   `protobuf:"varint,11,opt,name=resume,proto3" json:"resume,omitempty"`                        // only if the volume's last writer had this token; takes over from its old session
 	ResumeSeq     uint64                 `protobuf:"varint,12,opt,name=resume_seq,json=resumeSeq,proto3" json:"resume_seq,omitempty"` // with resume: refused if that writer's log was cut below this
 	Hidden        bool                   `protobuf:"varint,13,opt,name=hidden,proto3" json:"hidden,omitempty"`                        // the volume may be a purged branch, whose snapshots are to be compacted
+	Files         bool                   `protobuf:"varint,14,opt,name=files,proto3" json:"files,omitempty"`                          // the caller is a node or the name server of the file system whose data the volume has
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6942,6 +6943,13 @@ func (x *AcquireLeaseRequest) GetResumeSeq() uint64 {
 func (x *AcquireLeaseRequest) GetHidden() bool {
 	if x != nil {
 		return x.Hidden
+	}
+	return false
+}
+
+func (x *AcquireLeaseRequest) GetFiles() bool {
+	if x != nil {
+		return x.Files
 	}
 	return false
 }
@@ -11740,7 +11748,7 @@ const file_meta_proto_rawDesc = "" +
 	"\bAncestor\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12.\n" +
-	"\bsegments\x18\x03 \x03(\v2\x12.strake.v1.SegmentR\bsegments\"\x88\x02\n" +
+	"\bsegments\x18\x03 \x03(\v2\x12.strake.v1.SegmentR\bsegments\"\x9e\x02\n" +
 	"\x13AcquireLeaseRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +
@@ -11753,7 +11761,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x06resume\x18\v \x01(\bR\x06resume\x12\x1d\n" +
 	"\n" +
 	"resume_seq\x18\f \x01(\x04R\tresumeSeq\x12\x16\n" +
-	"\x06hidden\x18\r \x01(\bR\x06hidden\"\xcc\x01\n" +
+	"\x06hidden\x18\r \x01(\bR\x06hidden\x12\x14\n" +
+	"\x05files\x18\x0e \x01(\bR\x05files\"\xcc\x01\n" +
 	"\x11AcquireLeaseReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04open\x18\x02 \x01(\v2\x1a.strake.v1.OpenVolumeReplyR\x04open\x12*\n" +

@@ -108,7 +108,7 @@ func (s *Set) OpenWriter(ctx context.Context, n layout.VolumeName, o WriteOption
 	if o.Resume != nil {
 		return s.resumeWriter(ctx, n, *o.Resume, o.Flow)
 	}
-	request := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: o.Force}
+	request := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: o.Force, Files: o.Dense}
 	if o.Resumable {
 		request.Token = s.Session.NewCommand()
 	}

@@ -1527,6 +1527,7 @@ type Open struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
 	Write         bool                   `protobuf:"varint,2,opt,name=write,proto3" json:"write,omitempty"`
+	Truncate      bool                   `protobuf:"varint,3,opt,name=truncate,proto3" json:"truncate,omitempty"` // the node is about to empty the file
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1571,6 +1572,13 @@ func (x *Open) GetInode() uint64 {
 func (x *Open) GetWrite() bool {
 	if x != nil {
 		return x.Write
+	}
+	return false
+}
+
+func (x *Open) GetTruncate() bool {
+	if x != nil {
+		return x.Truncate
 	}
 	return false
 }
@@ -2178,10 +2186,11 @@ const file_names_proto_rawDesc = "" +
 	"\x05after\x18\x02 \x01(\fR\x05after\x12\x1e\n" +
 	"\n" +
 	"attributes\x18\x03 \x01(\bR\n" +
-	"attributes\"2\n" +
+	"attributes\"N\n" +
 	"\x04Open\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x14\n" +
-	"\x05write\x18\x02 \x01(\bR\x05write\"~\n" +
+	"\x05write\x18\x02 \x01(\bR\x05write\x12\x1a\n" +
+	"\btruncate\x18\x03 \x01(\bR\btruncate\"~\n" +
 	"\x06Create\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x12\n" +

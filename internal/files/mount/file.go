@@ -39,20 +39,28 @@ func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, o
 
 func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		h, err := f.fs.Open(ctx, in.NodeId, in.Flags&(syscall.O_ACCMODE|syscall.O_TRUNC) != syscall.O_RDONLY)
+		h, err := f.open(ctx, in)
 		if err != nil {
 			return err
-		}
-		if in.Flags&syscall.O_TRUNC != 0 {
-			if err := h.Truncate(ctx, 0); err != nil {
-				return cmp.Or(err, h.Close(ctx))
-			}
 		}
 		if !f.opened(h, in.Flags, out) {
 			f.server.InodeNotify(in.NodeId, -1, 0) // only the attributes, which takes no lock that a request could hold
 		}
 		return nil
 	})
+}
+
+func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn) (*node.Handle, error) {
+	if in.Flags&syscall.O_TRUNC == 0 {
+		return f.fs.Open(ctx, in.NodeId, in.Flags&syscall.O_ACCMODE != syscall.O_RDONLY)
+	}
+	h, err := f.fs.OpenTruncated(ctx, in.NodeId)
+	if err == nil && in.Uid != 0 {
+		if err = h.DropPrivileges(ctx); err != nil {
+			return nil, cmp.Or(err, h.Close(ctx))
+		}
+	}
+	return h, err
 }
 
 // opened registers a handle, and reports whether the kernel's attributes are those of its version.
@@ -111,6 +119,11 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (resul
 func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
 	h, n := f.handle(in.Fh), 0
 	status := f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
+		if in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0 { // the kernel does that itself only for writes through its cache
+			if err := h.DropPrivileges(ctx); err != nil {
+				return err
+			}
+		}
 		if in.Flags&syscall.O_APPEND != 0 && in.WriteFlags&fuse.WRITE_CACHE == 0 {
 			n, err = h.Append(ctx, data)
 		} else {

@@ -1,6 +1,7 @@
 package names
 
 import (
+	"slices"
 	"syscall"
 
 	"strake/internal/files"
@@ -27,11 +28,33 @@ func (s *State) renew(in *inode, oldVersion uint64, stage filespb.Commit_Stage) 
 }
 
 // unlinkCached removes a file of a cache, which alone knows the names of its files.
-func (s *State) unlinkCached(in *inode) {
-	var dir uint64
+func (s *State) unlinkCached(in *inode) (dir uint64, name []byte) {
 	where, _ := s.tree.Get(pack(ages, in.version, in.number))
-	name := unpack(where, &dir)
-	s.unlink(dir, []byte(name), in)
+	name = []byte(unpack(where, &dir))
+	s.unlink(dir, name, in)
+	return dir, name
+}
+
+// renumber gives a complete file that is about to change a new inode, because its readers must never see a mix
+// of two versions. The caller stores the inode.
+func (s *State) renumber(in *inode, truncate bool) {
+	var kept []extent
+	if !truncate {
+		kept = slices.Collect(s.extentsFrom(in.number, 0))
+	}
+	old := *in
+	s.lastInode++
+	in.number, in.version, in.extents = s.lastInode, s.clock, 0
+	for _, e := range kept {
+		s.delete(pack(extents, old.number, e.end()))
+		s.putExtent(in, e)
+	}
+	if truncate {
+		in.size, in.blocks = 0, 0
+	}
+	dir, name := s.unlinkCached(&old)
+	s.names++
+	s.link(dir, name, in)
 }
 
 // evict removes the oldest files until so many blocks are left and the index has room. It reports whether it removed any.

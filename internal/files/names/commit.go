@@ -28,22 +28,25 @@ func (s *State) unlock(session, number uint64) {
 	}
 }
 
-func (s *State) openForWriting(session, number uint64, reply *filespb.Reply) syscall.Errno {
-	in, errno := s.regular(number)
+func (s *State) openForWriting(session uint64, r *filespb.Open, reply *filespb.Reply) syscall.Errno {
+	in, errno := s.regular(r.GetInode())
 	if errno != 0 {
 		return errno
 	}
 	if in.writer != 0 && in.writer != session {
 		reply.Holder = &filespb.LockHolder{Session: in.writer}
 		reply.Holder.Owner, _ = s.tree.Get(pack(sessions, in.writer))
-		since, _ := s.tree.Get(pack(locks, in.writer, number))
+		since, _ := s.tree.Get(pack(locks, in.writer, in.number))
 		unpack(since, &reply.Holder.Since)
 		return syscall.EBUSY
+	}
+	if s.Cache && in.stage == visible {
+		s.renumber(&in, r.Truncate)
 	}
 	s.lock(session, &in)
 	s.putInode(&in)
 	reply.Attr = in.attr()
-	s.addExtents(number, reply)
+	s.addExtents(in.number, reply)
 	return 0
 }
 

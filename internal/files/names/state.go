@@ -133,7 +133,7 @@ func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno
 	case *filespb.Request_Heartbeat:
 		s.heartbeat(r.Session, op.Heartbeat, reply)
 	case *filespb.Request_Open:
-		return s.openForWriting(r.Session, op.Open.GetInode(), reply)
+		return s.openForWriting(r.Session, op.Open, reply)
 	case *filespb.Request_Create:
 		return s.create(r.Session, op.Create, reply)
 	case *filespb.Request_Remove:

@@ -156,6 +156,9 @@ func (f *file) send(stage filespb.Commit_Stage) error {
 		f.attr, f.owned = attrOf(reply.Attr), reply.Attr.Version
 		f.markCommitted()
 	})
+	if err == syscall.ENOLCK {
+		return errExpired()
+	}
 	return err
 }
 

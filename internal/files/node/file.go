@@ -125,7 +125,7 @@ func (f *file) fetch(ctx context.Context) error {
 }
 
 // lock takes the file's lock, unless the node has it. The caller holds busy.
-func (f *file) lock(ctx context.Context) error {
+func (f *file) lock(ctx context.Context, truncate bool) error {
 	fs, held := f.fs, false
 	if fs.locked(func() { held = (f.locked || f.removed) && !f.stale }); held {
 		return nil
@@ -133,7 +133,12 @@ func (f *file) lock(ctx context.Context) error {
 	var since uint64
 	var until time.Time
 	for try := 1; ; try++ {
-		reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: f.inode, Write: true}}}, func(reply *filespb.Reply) {
+		r := &filespb.Open{Inode: f.inode, Write: true, Truncate: truncate}
+		reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: r}}, func(reply *filespb.Reply) {
+			if reply.Attr.Inode != f.inode {
+				delete(fs.recent, f.inode)
+				return
+			}
 			if f.writers > 0 && f.owned != reply.Attr.Version {
 				f.failures++
 				f.lastErr = errs.New(errs.LeaseLost, "", "another node has written the file while this one had no session").WithHint("open the file again")
@@ -141,6 +146,9 @@ func (f *file) lock(ctx context.Context) error {
 			f.locked, f.owned = true, reply.Attr.Version
 			f.load(reply)
 		})
+		if err == nil && reply.Attr.Inode != f.inode {
+			return syscall.ESTALE
+		}
 		if err != syscall.EBUSY {
 			return err
 		}
@@ -176,10 +184,20 @@ func (f *file) read(ctx context.Context, p []byte, off uint64) (n int, err error
 			return n, err
 		}
 		if try >= readTries {
-			return 0, syscall.ESTALE
+			return 0, f.missing(ctx)
 		}
 		f.fs.locked(func() { f.stale = f.stale || f.generation == generation && !f.changed })
 	}
+}
+
+// missing returns the error for blocks that are not stored. Only a version that was dropped can have been freed.
+func (f *file) missing(ctx context.Context) error {
+	var current bool
+	_, _ = f.fs.call(ctx, getAttr(f.inode), func(reply *filespb.Reply) { current = reply.Attr.Version == f.attr.Version && !f.changed })
+	if !current {
+		return syscall.ESTALE
+	}
+	return errs.New(errs.Corrupt, "", "inode %d has blocks that are not stored", f.inode).WithHint("run `strake fs check %s`", f.fs.cfg.Name)
 }
 
 // readWritten reads a file that is open for writing.

@@ -19,8 +19,25 @@ type Handle struct {
 	failures int // the file's, when it was opened
 }
 
-// Open opens a regular file. For writing it takes the file's lock, or fails with EBUSY.
+// Open opens a regular file. For writing it takes the file's lock, or fails with EBUSY. In a cache, that gives a
+// complete file a new inode: Open then fails with ESTALE, and the caller looks the name up again.
 func (fs *FS) Open(ctx context.Context, inode uint64, write bool) (*Handle, error) {
+	return fs.open(ctx, inode, write, false)
+}
+
+// OpenTruncated opens a file for writing, and empties it.
+func (fs *FS) OpenTruncated(ctx context.Context, inode uint64) (*Handle, error) {
+	h, err := fs.open(ctx, inode, true, true)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.Truncate(ctx, 0); err != nil {
+		return nil, cmp.Or(err, h.Close(ctx))
+	}
+	return h, nil
+}
+
+func (fs *FS) open(ctx context.Context, inode uint64, write, truncate bool) (*Handle, error) {
 	if err := fs.checkOpenFiles(); err != nil {
 		return nil, err
 	}
@@ -36,7 +53,7 @@ func (fs *FS) Open(ctx context.Context, inode uint64, write bool) (*Handle, erro
 	})
 	var err error
 	if write {
-		err = h.beginWriting(ctx)
+		err = h.beginWriting(ctx, truncate)
 	} else if !known {
 		err = h.f.fetch(ctx)
 	}
@@ -56,7 +73,7 @@ func (fs *FS) checkOpenFiles() (err error) {
 	return err
 }
 
-func (h *Handle) beginWriting(ctx context.Context) error {
+func (h *Handle) beginWriting(ctx context.Context, truncate bool) error {
 	f := h.f
 	if err := f.busy.Acquire(ctx); err != nil {
 		return err
@@ -64,7 +81,7 @@ func (h *Handle) beginWriting(ctx context.Context) error {
 	defer f.busy.Release()
 	err := f.settleIfFailed(ctx)
 	if err == nil {
-		err = f.lock(ctx)
+		err = f.lock(ctx, truncate)
 	}
 	if err == nil {
 		f.fs.locked(func() { h.failures, f.writers = f.failures, f.writers+1 })
@@ -155,10 +172,28 @@ func (h *Handle) change(ctx context.Context, change func() error) error {
 	if err := h.lost(); err != nil {
 		return err
 	}
-	if err := cmp.Or(f.lock(ctx), h.lost()); err != nil { // it is lost with a session
+	if err := cmp.Or(f.lock(ctx, false), h.lost()); err != nil { // it is lost with a session
 		return err
 	}
-	return change()
+	err := change()
+	if err != nil && f.fs.cache { // the close must not publish a part of the file
+		f.fs.locked(func() { f.fail(err) })
+	}
+	return err
+}
+
+// DropPrivileges clears the set-user-ID and set-group-ID bits, as a write by another user than root must.
+func (h *Handle) DropPrivileges(ctx context.Context) error {
+	a, _ := h.Attr()
+	mode := a.Mode &^ syscall.S_ISUID
+	if mode&syscall.S_IXGRP != 0 {
+		mode &^= syscall.S_ISGID
+	}
+	if mode == a.Mode {
+		return nil
+	}
+	_, err := h.f.fs.SetAttr(ctx, &filespb.SetAttr{Inode: a.Inode, Mode: &mode})
+	return err
 }
 
 // WriteAt writes p. The data is durable, and other nodes see it, after Sync, Flush or Close.

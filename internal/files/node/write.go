@@ -46,7 +46,7 @@ func (f *file) write(ctx context.Context, p []byte, off uint64, atEnd bool) (n i
 	if off+uint64(len(p)) > files.MaxFileBytes {
 		return 0, syscall.EFBIG
 	}
-	if err := f.fs.admit(ctx, int64(files.Blocks(off+uint64(len(p))))-int64(max(files.Blocks(size), off/files.BlockSize))); err != nil {
+	if err := f.admit(ctx, int64(files.Blocks(off+uint64(len(p))))-int64(max(files.Blocks(size), off/files.BlockSize))); err != nil {
 		return 0, err
 	}
 	for n < len(p) {
@@ -84,16 +84,27 @@ func (f *file) grow(blocks int64) {
 }
 
 // admit refuses blocks that would not fit, so that the error comes from the write rather than from the close.
-func (fs *FS) admit(ctx context.Context, blocks int64) error {
+// A cache makes room, unless the file alone is too large.
+func (f *file) admit(ctx context.Context, blocks int64) error {
+	fs := f.fs
 	fits := func() (ok bool) {
-		fs.locked(func() { ok = int64(fs.usage.Used)+fs.growth+blocks <= int64(fs.usage.Blocks) })
+		fs.locked(func() {
+			used := int64(fs.usage.Used) + fs.growth
+			if fs.cache {
+				used = int64(f.attr.Blocks)
+			}
+			ok = used+blocks <= int64(fs.usage.Blocks)
+		})
 		return ok
 	}
-	if blocks <= 0 || fs.cache || fits() {
+	if blocks <= 0 || fits() {
 		return nil
 	}
 	if _, err := fs.Usage(ctx); err != nil || fits() {
 		return err
+	}
+	if fs.cache {
+		return syscall.EFBIG
 	}
 	return syscall.ENOSPC
 }

@@ -56,7 +56,7 @@ func (w Walker) Open(ctx context.Context, path string, flag int, mode uint32) (h
 	return h, err
 }
 
-func (w Walker) openExisting(ctx context.Context, a node.Attr, flag int) (*node.Handle, error) {
+func (w Walker) openExisting(ctx context.Context, a node.Attr, flag int) (h *node.Handle, err error) {
 	want := map[int]uint32{os.O_RDONLY: read, os.O_WRONLY: write, os.O_RDWR: read | write}[flag&syscall.O_ACCMODE]
 	if flag&os.O_TRUNC != 0 {
 		want |= write
@@ -64,9 +64,13 @@ func (w Walker) openExisting(ctx context.Context, a node.Attr, flag int) (*node.
 	if err := w.User.may(a, want); err != nil {
 		return nil, err
 	}
-	h, err := w.FS.Open(ctx, a.Inode, want&write != 0)
-	if err == nil && flag&os.O_TRUNC != 0 {
-		if err = h.Truncate(ctx, 0); err != nil {
+	if flag&os.O_TRUNC != 0 {
+		h, err = w.FS.OpenTruncated(ctx, a.Inode)
+	} else {
+		h, err = w.FS.Open(ctx, a.Inode, want&write != 0)
+	}
+	if err == nil && want&write != 0 && w.User.UID != 0 {
+		if err = h.DropPrivileges(ctx); err != nil {
 			return nil, cmp.Or(err, h.Close(ctx))
 		}
 	}

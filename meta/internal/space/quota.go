@@ -75,7 +75,7 @@ func errStored(op, name string, record tenant.Record, a Account) *errs.Error {
 		{a.Removed, "purge removed volumes (strake volume ls --removed; strake volume rm NAME --id ID --now --yes)"},
 		{a.Snapshots, "remove snapshots (strake snapshot ls VOLUME shows what each frees)"},
 		{a.Checkpoints, "remove checkpoints (strake checkpoint rm)"},
-		{a.Live, "delete files and run fstrim, remove volumes with --now"},
+		{a.Live, "delete files (on a disk, then run fstrim), remove volumes with --now"},
 	} {
 		if way.bytes > 0 {
 			ways = append(ways, way.text+", ")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/internal/wire"
 	"strake/meta/placement"
 	"strake/meta/state"
 )
@@ -111,9 +112,9 @@ func checkHostsIn(view *state.View, tier layout.Tier, hosts placement.Hosts, fou
 			if tooWide[v.Geometry] == nil {
 				geometries = append(geometries, v.Geometry)
 			}
-			tooWide[v.Geometry] = append(tooWide[v.Geometry], v.FullName())
+			tooWide[v.Geometry] = append(tooWide[v.Geometry], wire.UserName(view, v))
 		} else if found.volumes[v.ID] > 0 {
-			misplaced = append(misplaced, v.FullName())
+			misplaced = append(misplaced, wire.UserName(view, v))
 		}
 	})
 	for _, g := range geometries {

@@ -145,7 +145,13 @@ func numbered(noun string, ids map[uint64]bool) string {
 }
 
 // names formats a list of volumes.
-func names(list []string) string { return listed("volume", list) }
+func names(list []string) string {
+	seen := map[string]bool{} // a file system has several volumes
+	return listed("volume", slices.DeleteFunc(slices.Clone(list), func(name string) (repeated bool) {
+		repeated, seen[name] = seen[name], true
+		return repeated
+	}))
+}
 
 // listed formats a list of things of one kind, and shortens a long one.
 func listed(noun string, list []string) string {

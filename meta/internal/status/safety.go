@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/internal/wire"
 	"strake/meta/state"
 )
 
@@ -163,7 +164,7 @@ func volumesOn(view *state.View, ids []layout.DeviceID, match func(*state.Segmen
 			if !seen[seg.Volume] && view.Needed(seg) && match(seg) {
 				seen[seg.Volume] = true
 				v, _ := view.Volume(seg.Volume)
-				list = append(list, v.FullName())
+				list = append(list, wire.UserName(view, &v))
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"strake/internal/layout"
+	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -24,11 +25,11 @@ func (rp *Reporter) Tenant(view *state.View, tenant string) *pb.StatusReply {
 		}
 	})
 	d := rp.damage(view)
-	r.SegmentsLost = c.segmentsOf(own, d.lost, kindLost, lossText)
-	r.SegmentsAtRisk = c.segmentsOf(own, d.atRisk, kindAtRisk, atRiskText)
-	r.SegmentsDegraded = r.SegmentsLost + r.SegmentsAtRisk + c.segmentsOf(own, d.degraded, kindDegraded, degradedText)
+	r.SegmentsLost = c.segmentsOf(view, own, d.lost, kindLost, lossText)
+	r.SegmentsAtRisk = c.segmentsOf(view, own, d.atRisk, kindAtRisk, atRiskText)
+	r.SegmentsDegraded = r.SegmentsLost + r.SegmentsAtRisk + c.segmentsOf(view, own, d.degraded, kindDegraded, degradedText)
 	r.Segments = max(r.Segments, r.SegmentsDegraded) // which counts inherited ones
-	c.segmentsOf(own, view.BadParity(), kindBadParity, badParityText)
+	c.segmentsOf(view, own, view.BadParity(), kindBadParity, badParityText)
 
 	foreign := func(one condition) bool { return one.tenant != tenant }
 	more := slices.ContainsFunc(all.problems, foreign)
@@ -43,13 +44,13 @@ func (rp *Reporter) Tenant(view *state.View, tenant string) *pb.StatusReply {
 }
 
 // segmentsOf reports those of a set of segments that some volumes need, and returns their number.
-func (c *conditions) segmentsOf(volumes []*state.Volume, set state.LostSegments, kind string, text func(segments int) string) uint64 {
+func (c *conditions) segmentsOf(view *state.View, volumes []*state.Volume, set state.LostSegments, kind string, text func(segments int) string) uint64 {
 	var list []string
 	needed := map[layout.SegmentID]bool{}
 	for _, v := range volumes {
 		segments := set.Of(v)
 		if len(segments) > 0 {
-			list = append(list, v.FullName())
+			list = append(list, wire.UserName(view, v))
 		}
 		for _, s := range segments {
 			needed[s.ID] = true

@@ -124,6 +124,9 @@ func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb
 		if v.FileSystem.Cache {
 			return errs.New(errs.InvalidArgument, "set the policy of "+p.name(), "a cache has no snapshots")
 		}
+		if v.IsIndex() && p.EvictAfter != 0 {
+			return errs.New(errs.InvalidArgument, "set the policy of "+p.name(), "a file system has no tags to evict")
+		}
 		p.Family = v.FamilyID()
 		old, exists := policies.Get(tx, p.key())
 		if !exists && policies.Count(tx, "") >= maxPolicies {

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"slices"
 
 	"strake/internal/layout"
@@ -128,8 +129,9 @@ func SegmentIDsOut(list []layout.SegmentID) (out []uint64) {
 // SnapshotOut describes a snapshot from its record alone.
 func SnapshotOut(view *state.View, f *state.Frozen) *pb.Snapshot {
 	v, _ := view.Volume(f.Volume)
+	size := cmp.Or(v.FileSystem.Bytes, f.SizeBytes)
 	return &pb.Snapshot{Id: uint64(f.ID), Volume: uint64(f.Volume), Tenant: v.Tenant, VolumeName: v.Name, Name: f.Name,
-		Kind: f.Kind.String(), Seq: uint64(f.Seq), Epoch: uint64(f.Epoch), SizeBytes: f.SizeBytes, AtUnix: f.AtUnix,
+		Kind: f.Kind.String(), Seq: uint64(f.Seq), Epoch: uint64(f.Epoch), SizeBytes: size, AtUnix: f.AtUnix,
 		Holds: f.Holds, Digest: f.Digest, Blocks: f.Blocks, DigestV2: f.DigestV2, BlocksV2: f.BlocksV2,
 		EvictedUrl: f.Evicted.URL, EvictedDigest: f.Evicted.Digest, EvictionEpoch: f.EvictionEpoch,
 		RootNumber: uint64(f.Root.Number), Covers: uint64(f.Root.Covers)}
@@ -149,3 +151,11 @@ func ClassesOut(view *state.View) (list []*pb.QosClass) {
 }
 
 func RateOut(r qos.Rate) *pb.Rate { return &pb.Rate{Bytes: r.Bytes, Ops: r.Ops} }
+
+// UserName returns the name by which users know a volume. For a data volume, that is its file system's.
+func UserName(view *state.View, v *state.Volume) string {
+	if index, ok := view.Volume(v.FileSystem.Of); ok {
+		return index.FullName()
+	}
+	return v.FullName()
+}

@@ -91,9 +91,9 @@ func (a *app) mountCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVar(&o.foreground, "foreground", false, "keep running until it is unmounted; a signal unmounts it")
-	f.StringVar(&user, "user", "", "UID:GID[,GID...]: root mounts for this user, who owns the files and whose rights and tenant apply")
+	f.StringVar(&user, "user", "", "UID:GID[,GID...]: root mounts for this user, whose rights and tenant apply, and who owns a dataset's files")
 	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
-	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts without --user)")
+	f.BoolVar(&o.allowOther, "allow-other", false, "let other users use the files as their modes permit (default: only if root mounts without --user)")
 	f.BoolVar(&o.readOnly, "read-only", false, "refuse changes to a file system")
 	f.StringVar(&o.class, "class", "", "class of its I/O (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")

@@ -47,6 +47,9 @@ func (a *app) resize(ctx context.Context, cell *client.Cell, name string, o clie
 	if err != nil {
 		return err
 	}
+	if o.Size < old.Size && old.FileSystem {
+		return errs.New(errs.InvalidArgument, "resize volume "+old.Name, "it is a file system").WithHint("use `strake fs set %s --size SIZE`", old.Name)
+	}
 	if o.Size < old.Size && !o.Shrink {
 		return errs.New(errs.InvalidArgument, "resize volume "+old.Name, "the last %s of %s would be lost",
 			layout.SizeText(uint64(old.Size-o.Size)), layout.SizeText(uint64(old.Size))).WithHint("add --yes to shrink the volume and discard that data")
