@@ -19,7 +19,11 @@ import (
 	"strake/client"
 	"strake/client/agent"
 	"strake/ctl/internal/commands/agentcmd"
+	"strake/ctl/internal/commands/benchcmd"
+	"strake/ctl/internal/commands/cellcmd"
 	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/commands/daemoncmd"
+	"strake/ctl/internal/commands/fscmd"
 	"strake/ctl/internal/commands/volumecmd"
 	"strake/ctl/internal/devcell"
 	"strake/internal/skiptest"
@@ -28,7 +32,8 @@ import (
 // asProgram makes the test binary act as strake.
 const asProgram = "STRAKE_TEST_AS_PROGRAM"
 
-var program = cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands, volumecmd.Commands, agentcmd.Commands}}
+var program = cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands, volumecmd.Commands, agentcmd.Commands, fscmd.Commands, cellcmd.Commands,
+	benchcmd.Commands, daemoncmd.Commands}}
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {

@@ -32,10 +32,16 @@ func TestAFileSystemFromCreationToRemoval(t *testing.T) {
 		says '"class": "checkpoint"' strake fs set runs --size 1GiB --class checkpoint -o json
 		strake snapshot create runs@monday; mv a/big saved; strake mount runs@monday old; cmp saved old/big
 		says "0 problems" strake fs check runs --data; says "in 2 files: 0 problems" strake fs check runs@monday
-		says "runs  *file system  *1 GiB" strake fs ls
+		says "runs  *file system  *1.0 GiB" strake fs ls
 		refuses "add --yes" strake fs rm runs
 		refuses "in use by 2 nodes" strake fs rm runs --yes
 		for dir in a b old; do fusermount3 -u $dir; done
 		soon "removed runs" strake fs rm runs --yes
 		strake volume undelete runs; strake mount runs a; test -e a/more`)
+}
+
+func TestBenchKVLoadsWhatAnotherNodeStored(t *testing.T) {
+	needFUSE(t)
+	setUp(t, nil)
+	shell(t, `strake bench kv --objects 2MiB --size 64MiB --chunkds 3 --dir "$PWD" | grep "^2.0 MiB  *24 of 32 "`)
 }
