@@ -12,7 +12,10 @@ import (
 // The types of the administrative methods, which Cell has from [admin.Client]. Package
 // [strake/client/admin] documents them.
 type (
+	Access          = admin.Access
 	Admission       = admin.Admission
+	DrainOptions    = admin.DrainOptions
+	GeometryOptions = admin.GeometryOptions
 	AuditEntry      = admin.AuditEntry
 	AuditQuery      = admin.AuditQuery
 	BlockedOn       = admin.BlockedOn

@@ -25,7 +25,7 @@ type (
 const nameServerHeaders = 16 << 10
 
 // FileBackend is for strake's own programs. Applications use package strake/client/filesys.
-func (c *Cell) FileBackend() files.Cell { return fileBackend{c} }
+func (c *Cell) FileBackend() any { return fileBackend{c} }
 
 // ServeNames lets a chunk server run name servers, until it calls stop.
 func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {

@@ -216,7 +216,7 @@ func TestNoStepIsAdvisedThatTheCellRefuses(t *testing.T) {
 		c.says("device replace 1 --at-risk", 1, "add --yes", "!drain")
 		c.join()
 		c.says("server rm 1", 1, "drain it", "!add")
-		c.says("device replace 1", 1, "add --yes", "server drain")
+		c.says("device replace 1", 1, "add --yes", "device drain")
 		if n := c.devices("up"); n != 7 {
 			t.Errorf("without --yes %d of 7 devices stay up", n)
 		}

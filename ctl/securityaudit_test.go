@@ -20,7 +20,6 @@ func TestAMisplacedJoinTokenIsNotRepeated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startSecureCell(t, "90d")
 		token := strings.TrimSpace(c.ok("0", "ca token --role chunk"))
-		c.refused("0", "ca revoke --yes "+token, "invalid-argument", "join token")
 		var all string
 		for _, line := range []string{"ca revoke ", "ca revoke --yes ", "tenant show ", "tenant show -o json ", "ca token --role admin --name ", "ca "} {
 			out, bad, _ := c.run("0", line+token)

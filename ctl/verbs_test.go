@@ -199,6 +199,8 @@ var verbs = []string{
 	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "stage", "policy set", "policy ls", "policy rm",
 	"ca init", "ca issue", "ca renew", "ca show", "ca token", "ca revoke", "ca revoked", "ca rotate", "login", "server join",
 	"checkpoint ls", "checkpoint rm", "checkpoint hold", "checkpoint release", "checkpoint export", "checkpoint undelete",
+	"access ls", "access rm", "login ls", "login use", "login rm",
+	"device ls", "device drain", "device undrain", "server maintenance", "scrub stop", "volume rename",
 	"top", "slo", "explain class", "console",
 	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint", "bench kv", "bench replay", "profile", "plan",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",

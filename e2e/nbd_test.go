@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"strake/ctl/bench/cluster"
 	"strake/internal/skiptest"
@@ -134,4 +135,34 @@ func TestNBDKeepsAnUnflushedWriteThroughACrashOfAllServers(t *testing.T) {
 	}
 	_, uris = serveNBD(t, c, "127.0.0.1:0", "v", "--force")
 	tool(t, "qemu-io", "-f", "raw", "-c", "read -P 0x42 0 4k", uris[0])
+}
+
+func TestNBDExportsChangeWithoutARestart(t *testing.T) {
+	needTools(t, "nbdinfo", "qemu-io")
+	c, dir := start(t, cluster.Options{Chunkds: 3}), t.TempDir()
+	file, socket := filepath.Join(dir, "exports"), filepath.Join(dir, "s")
+	list := func(text string) {
+		check(t, os.WriteFile(file, []byte(text), 0o600))
+	}
+	await := func(name string, served bool) {
+		eventually(t, "a change of export "+name, time.Minute, func() bool {
+			return (exec.Command("nbdinfo", "--size", "nbd+unix:///"+name+"?socket="+socket).Run() == nil) == served
+		})
+	}
+	strakeExits(t, c, 0, "volume", "create", "a", "--size", "1MiB")
+	list("a\n")
+	serveNBD(t, c, "unix:"+socket, "--exports", file)
+	tool(t, "qemu-io", "-f", "raw", "-c", "write -P 7 0 4k", "nbd+unix:///a?socket="+socket)
+
+	list("\ufeffb # not there yet\r\n")
+	await("a", false)
+	strakeExits(t, c, 0, "volume", "create", "b", "--size", "1MiB")
+	await("b", true)
+	eventually(t, "a dropped export is closed", time.Minute, func() bool {
+		r, err := c.Run(t.Context(), "volume", "rename", "a", "c")
+		return err == nil && r.Code == 0
+	})
+	list("b c")
+	await("c", true)
+	tool(t, "qemu-io", "-f", "raw", "-c", "read -P 7 0 4k", "nbd+unix:///c?socket="+socket)
 }

@@ -69,7 +69,6 @@ def run_rank(job: Callable[[], None], rank: int, ranks: int, directory: str) -> 
     dist.init_process_group("gloo", init_method=f"file://{directory}/store", rank=rank, world_size=ranks)
     job()
     dist.barrier()
-    dist.destroy_process_group()
 
 
 def launch(job: Callable[[], None], ranks: int) -> list[int | None]:

@@ -28,13 +28,18 @@ type AuditQuery struct {
 	Failed bool   // only calls that failed or were refused
 	After  uint64 // the entries after this ID; 0: the newest
 	Most   uint32 // at most 1000, which is the default
+
+	Since, Until time.Time
+	User         string // ROLE/NAME, or NAME in any role
+	Volume       string // TENANT/VOLUME
 }
 
 // Audit returns entries of the audit log, oldest first. A caller that is confined to a tenant
 // sees only what concerns it. Error: ErrVersion if an upgraded cell does not record calls yet.
 func (c *Client) Audit(ctx context.Context, q AuditQuery) (list []AuditEntry, err error) {
 	const op = "read the audit log"
-	r, err := callTenants(ctx, c, op, pb.TenantsClient.ListAudit, &pb.ListAuditRequest{Tenant: q.Tenant, Failed: q.Failed, After: q.After, Most: q.Most})
+	r, err := callTenants(ctx, c, op, pb.TenantsClient.ListAudit, &pb.ListAuditRequest{Tenant: q.Tenant, Failed: q.Failed, After: q.After, Most: q.Most,
+		SinceUnixMs: max(q.Since.UnixMilli(), 0), UntilUnixMs: max(q.Until.UnixMilli(), 0), User: q.User, Volume: q.Volume})
 	if r.GetOff() {
 		return nil, errs.New(errs.Version, op, "the cell does not record calls yet, so that its upgrade can still be rolled back").
 			WithHint("it starts with the move to TLS, or with `strake tenant create default`")

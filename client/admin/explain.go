@@ -14,6 +14,10 @@ type Event struct {
 	At   time.Time `json:"at"`
 	Name string    `json:"name"` // server-went-down, shard-replaced and so on
 	Text string    `json:"text"`
+
+	Sentence string `json:"sentence,omitempty"` // says it for people
+	Volume   string `json:"volume,omitempty"`   // TENANT/VOLUME
+	User     string `json:"user,omitempty"`     // ROLE/NAME, if it caused the event through the current leader
 }
 
 // Events returns up to most events after the given ID, oldest first. If the ID is 0 it
@@ -25,7 +29,7 @@ func (c *Client) Events(ctx context.Context, after uint64, most int) ([]Event, e
 	}
 	var list []Event
 	for _, e := range r.Events {
-		list = append(list, Event{e.Id, time.UnixMilli(int64(e.AtUnixMs)).UTC(), e.Name, e.Text})
+		list = append(list, Event{e.Id, time.UnixMilli(int64(e.AtUnixMs)).UTC(), e.Name, e.Text, e.Sentence, e.Volume, e.User})
 	}
 	return list, nil
 }

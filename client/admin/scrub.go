@@ -121,12 +121,21 @@ type ScrubInfo struct {
 // each, which also checks parity if deep is set. An unreachable server is listed with an
 // error. The call fails only if no server responds, or the caller may not scrub.
 func (c *Client) Scrub(ctx context.Context, start, deep bool) ([]ScrubInfo, error) {
+	return c.scrub(ctx, &pb.ScrubRequest{Start: start, Deep: deep})
+}
+
+// StopScrub is Scrub that ends the cycles which run. The next cycle begins when it is due, and where this one stopped.
+func (c *Client) StopScrub(ctx context.Context) ([]ScrubInfo, error) {
+	return c.scrub(ctx, &pb.ScrubRequest{Stop: true})
+}
+
+func (c *Client) scrub(ctx context.Context, request *pb.ScrubRequest) ([]ScrubInfo, error) {
 	servers, err := c.Servers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var refused refusals
-	answers := eachServer(servers, func(s ServerInfo) []ScrubInfo { return c.scrubOne(ctx, s, start, deep, &refused) })
+	answers := eachServer(servers, func(s ServerInfo) []ScrubInfo { return c.scrubOne(ctx, s, request, &refused) })
 	var list []ScrubInfo
 	answered := len(servers) == 0
 	for _, a := range answers {
@@ -141,8 +150,8 @@ func (c *Client) Scrub(ctx context.Context, start, deep bool) ([]ScrubInfo, erro
 	return list, nil
 }
 
-func (c *Client) scrubOne(ctx context.Context, s ServerInfo, start, deep bool, refused *refusals) (list []ScrubInfo) {
-	r, err := callServer(ctx, c, s, scrubTimeout, pb.ChunkClient.Scrub, &pb.ScrubRequest{Start: start, Deep: deep})
+func (c *Client) scrubOne(ctx context.Context, s ServerInfo, request *pb.ScrubRequest, refused *refusals) (list []ScrubInfo) {
+	r, err := callServer(ctx, c, s, scrubTimeout, pb.ChunkClient.Scrub, request)
 	if err != nil {
 		return []ScrubInfo{{Server: s.ID, Findings: []ScrubFinding{}, Error: refused.note(err)}}
 	}

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"strake/client/internal/session"
 	"strake/internal/layout"
@@ -52,6 +53,8 @@ type ServerInfo struct {
 	SilentMs uint64       `json:"silent_ms"`
 	Version  string       `json:"version,omitempty"`
 	Devices  []DeviceInfo `json:"devices"`
+	// MaintenanceUntil is set while its absence starts no rebuild.
+	MaintenanceUntil time.Time `json:"maintenance_until,omitzero"`
 }
 
 // DeviceInfo is one device of a chunk server. Sizes are in bytes.
@@ -104,7 +107,7 @@ func (c *Client) Servers(ctx context.Context) ([]ServerInfo, error) {
 	var list []ServerInfo
 	for _, s := range r.Servers {
 		info := ServerInfo{ID: s.Id, Address: s.DataAddress, Control: s.ControlAddress, Domain: s.Domain,
-			State: s.State, Drained: s.Drained, SilentMs: s.SilentMs, Version: s.Version}
+			State: s.State, Drained: s.Drained, SilentMs: s.SilentMs, Version: s.Version, MaintenanceUntil: unixTime(s.MaintenanceUntilUnix)}
 		for _, d := range s.Devices {
 			info.Devices = append(info.Devices, DeviceInfo{d.Id, uuidText(d.Uuid), d.Path, d.State,
 				d.TotalBytes, d.UsedBytes, d.ReservedBytes, d.OtherBytes, d.Incarnation, d.Note, capacityFromPB(d.Capacity), layout.Tier(d.Tier).String()})

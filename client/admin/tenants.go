@@ -35,6 +35,8 @@ type TenantInfo struct {
 	// QuotaBandwidth is the percentage of the capacity that its jobs may reserve. With 0, the tenant
 	// itself may reserve half of what others have left, and an administrator any amount for it.
 	QuotaBandwidth uint32 `json:"quota_bandwidth_percent"`
+	// Geometries are those that it may give its volumes, such as 4+2, its default first. Empty allows all.
+	Geometries []string `json:"geometries,omitempty"`
 }
 
 // TenantCharge says what holds a tenant's stored bytes, including parity. It leaves out garbage.
@@ -53,6 +55,7 @@ type TenantChange struct {
 	Classes                  *[]string
 	QuotaStored              *uint64
 	QuotaBandwidth           *uint32 // percent
+	Geometries               *[]string
 }
 
 // callTenants sends a request to the metadata leader's Tenants service.
@@ -66,6 +69,9 @@ func callTenants[Q, R any](ctx context.Context, c *Client, op string,
 func (c *Client) changeRequest(name string, change TenantChange) *pb.SetTenantRequest {
 	r := &pb.SetTenantRequest{Command: c.session.NewCommand(), Tenant: name, QuotaBytes: change.QuotaBytes, QuotaVolumes: change.QuotaVolumes,
 		LimitBytes: change.LimitBytes, LimitOps: change.LimitOps, QuotaStored: change.QuotaStored, QuotaBandwidth: change.QuotaBandwidth}
+	if change.Geometries != nil {
+		r.Geometries = &pb.ClassNames{Names: *change.Geometries}
+	}
 	if change.Classes != nil {
 		r.Classes = &pb.ClassNames{Names: *change.Classes}
 	}
@@ -114,7 +120,7 @@ func tenantInfo(t *pb.Tenant) TenantInfo {
 	c.Total = c.Live + c.Snapshots + c.Removed + c.Checkpoints
 	return TenantInfo{Name: t.GetName(), QuotaBytes: t.GetQuotaBytes(), QuotaVolumes: t.GetQuotaVolumes(), Limit: rateFromPB(t.GetLimit()),
 		Classes: append([]string{}, t.GetClasses()...), Volumes: t.GetVolumes(), Bytes: t.GetBytes(), RemovedVolumes: t.GetRemovedVolumes(), StoredBytes: t.GetStoredBytes(),
-		QuotaStored: t.GetQuotaStored(), StoredLimit: t.GetStoredLimit(), Charged: c, QuotaBandwidth: t.GetQuotaBandwidth()}
+		QuotaStored: t.GetQuotaStored(), StoredLimit: t.GetStoredLimit(), Charged: c, QuotaBandwidth: t.GetQuotaBandwidth(), Geometries: t.GetGeometries()}
 }
 
 // SharedTag is a tag that other tenants may read and clone.

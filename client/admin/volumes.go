@@ -61,7 +61,7 @@ type VolumeInfo struct {
 	Flattening    bool      `json:"flattening,omitempty"`
 	Origin        string    `json:"origin,omitempty"`     // the volume@snapshot that it was cloned from and still depends on
 	FormerIDs     []uint64  `json:"former_ids,omitempty"` // its IDs before rollbacks, under which chunk servers store older data
-	Warnings      []string  `json:"warnings,omitempty"`   // risks to the new volume; set by CreateVolume and UndeleteVolume only
+	Warnings      []string  `json:"warnings,omitempty"`   // risks to the new volume; set only by the calls that create, undelete, rename or reshape it
 	Tier          string    `json:"tier"`
 	OffTierBytes  uint64    `json:"off_tier_bytes,omitempty"` // sealed data, with parity, that has yet to move to Tier; set only by Client.Volume and MoveVolume
 
@@ -76,6 +76,8 @@ type VolumeInfo struct {
 	Limit Rate `json:"limit,omitzero"`
 	// FileSystem says that it stands for a file system. Size, StoredBytes, ReservedBytes and Health are then those of all of that.
 	FileSystem bool `json:"file_system,omitempty"`
+	// ReshapeBytes is what it and its snapshots still store in a former geometry, with parity.
+	ReshapeBytes uint64 `json:"reshape_bytes,omitempty"`
 }
 
 // Loss records a data loss that an operator accepted during recovery.
@@ -295,6 +297,7 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 		State: v.State, Holder: v.Holder, Epoch: v.Epoch, Segments: v.Segments, Unsealed: v.Unsealed,
 		StoredBytes: v.StoredBytes, ReservedBytes: v.ReservedBytes, MapRoot: v.RootNumber, Undecided: v.Undecided, Blocked: v.Blocked,
 		Health: v.Health, Lost: v.Lost, LostHint: v.LostHint, Tier: layout.Tier(v.Tier).String(), OffTierBytes: v.OffTierBytes, Limit: rateFromPB(v.Limit),
+		ReshapeBytes: v.ReshapeBytes,
 	}
 	if info.FileSystem = v.FileSystemBytes != 0; info.FileSystem {
 		info.Size = int64(v.FileSystemBytes)

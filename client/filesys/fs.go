@@ -16,6 +16,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
@@ -56,7 +57,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	for _, group := range groups {
 		f.walker.User.Groups = append(f.walker.User.Groups, uint32(group))
 	}
-	f.walker.FS, err = node.Open(ctx, node.Config{RT: task.Real, Log: f.log, Cell: cell.FileBackend(), Name: n,
+	f.walker.FS, err = node.Open(ctx, node.Config{RT: task.Real, Log: f.log, Cell: files.CellOf(cell), Name: n,
 		Owner: fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())})
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// FileBackend is client.Cell.FileBackend on the simulated network.
+// FileBackend is files.CellOf on the simulated network.
 func (c *Client) FileBackend() files.Cell { return fileBackend{c} }
 
 type fileBackend struct{ c *Client }

@@ -75,7 +75,7 @@ func (h hosting) ServeNames(on grpc.ServiceRegistrar) func() {
 		h.w.mu.Lock()
 		defer h.w.mu.Unlock()
 		h.w.servers = append(h.w.servers, cell)
-		return cell.FileBackend(), func() { cell.Close() }, nil
+		return files.CellOf(cell), func() { cell.Close() }, nil
 	}, quiet)
 	filespb.RegisterNameServersServer(on, host)
 	return host.Close
@@ -131,7 +131,7 @@ func (w *world) stores(most uint64) {
 // check fails the test unless the index is consistent and all files can be read.
 func (w *world) check() {
 	w.t.Helper()
-	fs, err := node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: w.admin.FileBackend(), Name: layout.VolumeName{Volume: "fs"}, Frozen: true})
+	fs, err := node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: files.CellOf(w.admin), Name: layout.VolumeName{Volume: "fs"}, Frozen: true})
 	must(w.t, err)
 	defer fs.Close(w.ctx)
 	if report, err := fs.Check(w.ctx, true, func(int64) {}); err != nil || len(report.Problems) > 0 {
@@ -192,7 +192,7 @@ func (w *world) node(snapshot ...string) *peer {
 		name.Snapshot = snapshot[0]
 	}
 	var err error
-	p.FS, err = node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: through{p.session.FileBackend(), p.link}, Name: name, Owner: "a test"})
+	p.FS, err = node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: through{files.CellOf(p.session), p.link}, Name: name, Owner: "a test"})
 	must(w.t, err)
 	p.close = sync.OnceFunc(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

@@ -33,6 +33,8 @@ func TestTheREADMEsCommands(t *testing.T) {
 			checkMakeTargets(t, script)
 		case strings.HasPrefix(script, "# terminal 1\n"):
 			s.startCell(t, script)
+		case strings.Contains(script, "strake fs create runs"):
+			s.mustPrint(t, script, "runs")
 		case strings.HasPrefix(script, "# terminal 2\n"):
 			s.mustPrint(t, script, "architecture.md")
 		case strings.HasPrefix(script, "# terminal 2, as root"):

@@ -89,6 +89,7 @@ type habits struct {
 	branches       bool              // snapshots, clones, rollbacks
 	full, quota    bool              // space is short, because the cell is nearly full or by a quota
 	tiers, tenants bool              // volumes move between tiers; clients are confined to a tenant
+	geometries     bool              // volumes change their geometry
 	cleanEvery     time.Duration     // how often writers look for garbage; 0: they don't
 	rows           layout.BlockCount // moved at once
 }
@@ -107,10 +108,11 @@ func (s *Sim) drawHabits() (h habits) {
 	s.Rolling = s.Chance(rolling)
 	h.full = s.Chance(nearlyFull)
 	h.quota = !h.full && s.Chance(underQuota)
-	// These two are not drawn, so that the other seeds keep their histories.
+	// These three are not drawn, so that the other seeds keep their histories.
 	h.tiers, h.tenants = !h.full && s.opts.Seed%7 == 0, s.opts.Seed%9 == 0
 	h.tiers, h.tenants = h.tiers && s.files == nil, h.tenants && s.files == nil
-	if h.full || h.quota || s.files != nil || s.Chance(cleaningW) {
+	h.geometries = !h.full && !h.quota && s.files == nil && s.opts.Seed%5 == 0
+	if h.full || h.quota || s.files != nil || s.Chance(cleaningW) || h.geometries {
 		h.cleanEvery = s.Between(100*time.Millisecond, 2*time.Second)
 	}
 	return h

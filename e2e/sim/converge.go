@@ -202,6 +202,9 @@ func (s *Sim) unsettled() (what string) {
 	if id := s.offTier(); id != 0 {
 		what += fmt.Sprintf(" volume %d has data outside its tier", id)
 	}
+	if id := s.reshaping(); id != 0 {
+		what += fmt.Sprintf(" volume %d has data in a former geometry", id)
+	}
 	if id := s.pinning(); id != 0 {
 		what += fmt.Sprintf(" session %d keeps a snapshot open", id)
 	}

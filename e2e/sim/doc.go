@@ -19,7 +19,7 @@
 // in some an administrator makes snapshots, clones and rollbacks, in some
 // writers clean what they overwrite, and janitors what nobody writes. In a third of the
 // seeds the cell is nearly full, and in some a quota limits the volumes. Some have two tiers of
-// eight servers (tiers.go), and some a second tenant (tenants.go).
+// eight servers (tiers.go), some change geometries (geometry.go), and some have a second tenant (tenants.go).
 // Then the network heals, what is down comes back, and the cell must
 // converge. Every decision comes from the seed.
 //

@@ -257,6 +257,9 @@ func (s *Sim) work() {
 	if s.habits.tiers {
 		s.moveVolumes()
 	}
+	if s.habits.geometries {
+		s.changeGeometries()
+	}
 	s.Run(timeLimit, func() bool { return s.Ops >= s.opts.Ops && s.faulted >= leastFaults })
 	if s.Err == nil && s.Ops < s.opts.Ops {
 		s.Fail("only %d operations in %v", s.Ops, timeLimit)

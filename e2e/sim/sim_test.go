@@ -140,7 +140,7 @@ const enoughToReach = 1000
 // mustReach is what a batch of seeds must have seen to prove anything.
 var mustReach = []string{
 	"snapshots compacted", "the space of snapshots checked", "a nearly full cell overwritten",
-	"a volume with data changed its tier", "another tenant refused",
+	"a volume with data changed its tier", "a volume with data changed its geometry", "another tenant refused",
 	"a purged branch leased", "a clone caught up with its origin",
 	"a stripe falls", "a stripe stands with a shard missing", "rolled forward by a tail copy", "undecidable for now",
 	"a second recoverer", "a fence on a shard that was never written", "an incarnation changed before a flush", "k narrowed",

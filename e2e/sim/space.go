@@ -20,7 +20,7 @@ func (s *Sim) settled() bool {
 	orphans, _ := v.Unrecovered(0, 1)
 	freeing, _ := v.Freeing(0, 1)
 	return len(unfinalized)+len(deletable)+len(allocated)+len(orphans)+len(freeing) == 0 &&
-		s.lingering() == nil && s.lacking() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0 && s.behind() == 0 && s.offTier() == 0
+		s.lingering() == nil && s.lacking() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0 && s.behind() == 0 && s.offTier() == 0 && s.reshaping() == 0
 }
 
 // behind returns a branch that has not caught up with its origin, or 0.

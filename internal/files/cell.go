@@ -17,6 +17,9 @@ type Cell interface {
 	Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error)
 }
 
+// CellOf returns the Cell of a *client.Cell, whose API must not name the types of this package.
+func CellOf(cell interface{ FileBackend() any }) Cell { return cell.FileBackend().(Cell) }
+
 // OpenOptions configure Cell.Open.
 type OpenOptions struct {
 	Write bool

@@ -3,7 +3,7 @@
 // An [Identity] is a role, a name and, for clients and nodes, tenants. It travels in the URI
 // SAN of an X.509 certificate:
 //
-//	spiffe://DOMAIN/ROLE/NAME[/TENANT...]
+//	spiffe://DOMAIN/ROLE/NAME[/TENANT...][/_read-only][/_until-20270131T000000Z]
 //
 // [Credentials] are a process's own key and certificate, the CAs that it trusts and the
 // revocations that it knows. They verify peers, and follow the files that they came from.
@@ -17,5 +17,5 @@
 //     one outside CA can serve several cells.
 //   - I3. Files that cannot be loaded never replace credentials that work.
 //   - I4. An open connection ends when its peer is revoked or its CA is no longer trusted.
-//     It does not end when the certificate expires, unless that has a [Sponsor].
+//     It does not end when the certificate expires, unless that has a [Sponsor]. It ends with the access.
 package identity

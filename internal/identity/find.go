@@ -53,6 +53,11 @@ func Roots(dir string) []string {
 // Locate returns the directory that Find would load, or "". hidden is the first one that it
 // passed over because this user may not look into it.
 func Locate(dir string, roles ...Role) (found, hidden string) {
+	if dir == "" && len(roles) > 0 && chosenRoot(roles[0]) != "" {
+		if found, _ := Locate(chosenRoot(roles[0]), roles...); found != "" {
+			return found, ""
+		}
+	}
 	for _, root := range Roots(dir) {
 		if root == dir && Present(dir) {
 			return dir, ""
@@ -74,7 +79,7 @@ func Locate(dir string, roles ...Role) (found, hidden string) {
 }
 
 // Find loads the credentials in dir, or else in dir/ROLE for the first of the roles that has
-// any. With an empty dir it looks in OwnDir and SystemDir, and returns nil if there are none.
+// any. With an empty dir it looks in the current login, OwnDir and SystemDir, and returns nil if there are none.
 // Errors: those of Load.
 func Find(dir string, roles ...Role) (*Credentials, error) {
 	if found, _ := Locate(dir, roles...); found != "" {

@@ -103,6 +103,7 @@ type Identity struct {
 	Role    Role
 	Name    string   // of the host or person
 	Tenants []string // one for a Client, one or more for a Node, none otherwise
+	Limits
 }
 
 // Unrestricted is a peer of a cell that runs without TLS.
@@ -131,7 +132,7 @@ func (id Identity) String() string {
 
 // URI returns the identity as a certificate holds it.
 func (id Identity) URI() *url.URL {
-	return &url.URL{Scheme: scheme, Host: id.Domain, Path: "/" + strings.Join(append([]string{id.String()}, id.Tenants...), "/")}
+	return &url.URL{Scheme: scheme, Host: id.Domain, Path: "/" + strings.Join(slices.Concat([]string{id.String()}, id.Tenants, id.marks()), "/")}
 }
 
 // Check refuses an identity that no certificate may have. Error: InvalidArgument.
@@ -162,10 +163,10 @@ func (id Identity) check() error {
 			return err
 		}
 	}
-	return nil
+	return id.checkLimits()
 }
 
-// Parse parses spiffe://DOMAIN/ROLE/NAME[/TENANT...]. Error: InvalidArgument.
+// Parse parses spiffe://DOMAIN/ROLE/NAME[/TENANT...][/LIMIT...]. Error: InvalidArgument.
 func Parse(uri string) (Identity, error) {
 	rest, ok := strings.CutPrefix(uri, scheme+"://")
 	parts := strings.Split(rest, "/")
@@ -176,7 +177,8 @@ func Parse(uri string) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	id := Identity{Domain: parts[0], Role: role, Name: parts[2], Tenants: parts[3:]}
+	id := Identity{Domain: parts[0], Role: role, Name: parts[2]}
+	id.Tenants, id.Limits = cutLimits(parts[3:])
 	if err := id.Check(); err != nil {
 		return Identity{}, err
 	}

@@ -198,10 +198,11 @@ func (c *Credentials) IsRevoked(subject string) bool {
 	return has(subject) || has(HideSubject(subject))
 }
 
-// RevokedBy reports whether an error says that the process's own certificate is revoked.
+// RevokedBy reports whether an error says that the process's own certificate is revoked, or its access has ended.
 // c may be nil.
 func (c *Credentials) RevokedBy(err error) bool {
-	return c != nil && errs.KindOf(err) == errs.Unauthenticated && strings.Contains(err.Error(), errRevoked(c.Identity()).Message)
+	return c != nil && errs.KindOf(err) == errs.Unauthenticated &&
+		(strings.Contains(err.Error(), errRevoked(c.Identity()).Message) || strings.Contains(err.Error(), ErrEnded(c.Identity()).Message))
 }
 
 // errRevoked is worded as all releases word it.

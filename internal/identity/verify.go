@@ -68,6 +68,9 @@ func verify(presented []*x509.Certificate, roots *x509.CertPool, usage x509.ExtK
 	if err != nil {
 		return Peer{}, errs.As(err, errs.Unauthenticated, "")
 	}
+	if id.Ended(now) {
+		return Peer{}, ErrEnded(id)
+	}
 	options := x509.VerifyOptions{CurrentTime: now, Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
 	for _, cert := range presented[1:] {
 		options.Intermediates.AddCert(cert)
@@ -131,8 +134,8 @@ type watch struct {
 	end  func()
 }
 
-// Watch calls end when the peer is revoked or its CA is no longer trusted, or when a certificate
-// with a Sponsor expires, unless stop was called before. end must not block.
+// Watch calls end when the peer is revoked or its CA is no longer trusted, or when its access ends or a
+// certificate with a Sponsor expires, unless stop was called before. end must not block.
 func (c *Credentials) Watch(p Peer, end func()) (stop func()) {
 	w := &watch{p, end}
 	c.mu.Lock()
@@ -144,6 +147,8 @@ func (c *Credentials) Watch(p Peer, end func()) (stop func()) {
 	var expiry *time.Timer
 	if Sponsor(p.Leaf()) != nil {
 		expiry = time.AfterFunc(time.Until(p.Leaf().NotAfter), end)
+	} else if !p.Until.IsZero() {
+		expiry = time.AfterFunc(time.Until(p.Until), end)
 	}
 	return func() {
 		if expiry != nil {

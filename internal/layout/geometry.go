@@ -3,6 +3,8 @@ package layout
 import (
 	"fmt"
 	"math/bits"
+	"strconv"
+	"strings"
 )
 
 // Geometry is a segment's shape: K data shards and M parity shards,
@@ -105,4 +107,21 @@ func (s Shape) DataBytes() uint64 { return uint64(s.Unit) * uint64(s.Data.Count(
 func (s Shape) Locate(i BlockCount) (shard ShardIndex, blockInUnit BlockCount) {
 	shard, _ = s.Data.Nth(int(i / s.UnitBlocks()))
 	return shard, i % s.UnitBlocks()
+}
+
+// Replaces reports whether a segment must be rewritten after its volume's geometry was changed to g. One that is
+// only narrower need not, unless it is from before the change: servers may have been missing.
+func (g Geometry) Replaces(segment Geometry, before bool) bool {
+	return segment != g && (before || segment.M != g.M || segment.K > g.K)
+}
+
+// ParseGeometry parses K+M.
+func ParseGeometry(text string) (g Geometry, _ error) {
+	k, m, _ := strings.Cut(text, "+")
+	data, badK := strconv.ParseUint(strings.TrimSpace(k), 10, 8)
+	parity, badM := strconv.ParseUint(strings.TrimSpace(m), 10, 8)
+	if g = (Geometry{K: uint8(data), M: uint8(parity)}); badK != nil || badM != nil || !g.Valid() {
+		return g, fmt.Errorf("%.20q is not a geometry such as 4+2, with 1 to %d data and 1 to %d parity shards", text, MaxData, MaxParity)
+	}
+	return g, nil
 }

@@ -21,3 +21,19 @@ func IsScheduledSnapshot(name string) bool {
 	at, err := time.Parse(scheduledLayout, name)
 	return err == nil && ScheduledSnapshot(at) == name
 }
+
+// CheckpointPrefix starts the names of the volumes that hold checkpoints.
+const CheckpointPrefix = "ckpt."
+
+// ReservedFor says which part of strake finds its volumes by names like this one, or returns "".
+func ReservedFor(name string) string {
+	switch {
+	case IsScratchVolume(name):
+		return "restores"
+	case strings.HasPrefix(name, CheckpointPrefix):
+		return "checkpoints"
+	case strings.HasPrefix(name, "fs-data."):
+		return "file systems"
+	}
+	return ""
+}

@@ -10,12 +10,26 @@ import (
 type Policy struct {
 	Server, Callers identity.Role
 	Tenant          Checks
-	// Audited is false for calls that only read, that programs make all the time, or that chunk
-	// servers answer. The leader records their refusals all the same.
-	Audited bool
+	Use             Use
 }
 
-const audited, routine = true, false
+// Use says how a method is used.
+type Use uint8
+
+const (
+	// routine calls change something, but programs make them all the time, or chunk servers answer them. Only
+	// their refusals are audited.
+	routine Use = 0
+	audited Use = 1
+	// reading calls are open to read-only callers. Where only some forms read, the handler refuses the others.
+	reading Use = 2
+)
+
+// Audited reports whether the leader records a call that is not refused.
+func (p Policy) Audited() bool { return p.Use&audited != 0 }
+
+// Reads reports whether a read-only caller may make the call.
+func (p Policy) Reads() bool { return p.Use&reading != 0 }
 
 // Sets of roles.
 const (
@@ -45,6 +59,9 @@ const (
 
 // Of returns the policy of a method with its full gRPC name.
 func Of(method string) (p Policy, known bool) {
-	p, known = methods[strings.TrimPrefix(strings.TrimPrefix(method, "/strake.v1."), "/strake.files.v1.")]
+	for _, prefix := range [...]string{"/strake.v1.", "/strake.files.v1.", "/strake.ops.v1."} {
+		method = strings.TrimPrefix(method, prefix)
+	}
+	p, known = methods[method]
 	return p, known
 }

@@ -83,7 +83,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell
 		}
 		if f.test && f.dir == "proto/rpc" {
-			allowed = append(allowed, "internal/files/filespb") // it checks the policy of every service
+			allowed = append(allowed, "internal/files/filespb", "internal/opspb") // it checks the policy of every service
 		}
 		if f.test && f.dir == "client/archive" {
 			allowed = append(allowed, "chunkd") // the interface through which chunk servers run its jobs

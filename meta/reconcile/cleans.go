@@ -16,7 +16,8 @@ const garbageShare = 10 // a tenth
 // shortFactor is how many times less garbage is worth collecting while space is short.
 const shortFactor = 8
 
-// catchUpRetry is how long after a cleaning that left a clone behind its origin the next is due.
+// catchUpRetry is how long after a cleaning that left a clone behind its origin, or segments of a former
+// geometry, the next is due.
 // What stopped it, such as an unreachable server, may end without changing the clone's state.
 const catchUpRetry = time.Minute
 
@@ -43,6 +44,7 @@ type cleanState struct {
 	last       layout.Seq
 	held       layout.Held // a snapshot more holds back more, one less may not
 	flattening bool
+	geometry   layout.Geometry
 	evacuate   int  // lost segments
 	short      bool // it was collected as far as a shortage of space requires
 	compact    compactState
@@ -60,7 +62,7 @@ type compactState struct {
 
 func (c cleanState) stands(now cleanState) bool {
 	firstSnapshot := c.held.Newest == 0 && now.held.Newest == c.last && c.compact.cloned == now.compact.cloned // it holds no garbage
-	return c.root == now.root && c.last == now.last && c.held.Newest <= now.held.Newest && c.held.Outlived == now.held.Outlived && c.flattening == now.flattening &&
+	return c.root == now.root && c.last == now.last && c.held.Newest <= now.held.Newest && c.held.Outlived == now.held.Outlived && c.flattening == now.flattening && c.geometry == now.geometry &&
 		c.evacuate >= now.evacuate && (c.short || !now.short) && (c.compact == now.compact || firstSnapshot)
 }
 
@@ -134,7 +136,7 @@ func (pl *plan) cleans() {
 		if reason != "" {
 			delete(c.left, v.ID)
 		}
-		if reason == "" || pl.p.cleaning.idle.see(v.ID, pl.now) < pl.p.limits.CleanAfter && !pl.p.short(v) {
+		if reason == "" || pl.p.cleaning.idle.see(v.ID, pl.now) < pl.p.limits.CleanAfter && !pl.p.short(v) && v.FormerSegments == 0 {
 			continue
 		}
 		t := Clean{Volume: v.ID, Reason: reason}
@@ -196,7 +198,7 @@ func keyAfter(last *state.Volume, key string) string {
 }
 
 func (pl *plan) cleanState(v *state.Volume) cleanState {
-	return cleanState{root: v.Root.Number, last: v.LastSeq, held: pl.p.Held(pl.view, v.ID), flattening: v.Flattening,
+	return cleanState{root: v.Root.Number, last: v.LastSeq, held: pl.p.Held(pl.view, v.ID), flattening: v.Flattening, geometry: v.Geometry,
 		evacuate: len(pl.p.losses[v.ID].Evacuate), short: pl.p.short(v), compact: pl.compactState(v), at: pl.now}
 }
 
@@ -258,6 +260,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	dirty := uncounted || garbage >= least && garbage >= v.StoredBytes/share
 	flattening, lost := v.Flattening && !v.Removed, !v.Removed && pl.mayBeReadable(v)
 	scattered := !v.Removed && !short && pl.scattered(v)
+	reshaping := v.FormerSegments > 0 && (!v.Purged || pl.compactState(v).movable > 0)
 	if v.Purged { // only its snapshots know
 		dirty = v.StoredBytes >= least && pl.compactState(v).movable > 0
 		uncounted = dirty
@@ -265,13 +268,15 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 		dirty = dirty && short
 	}
 	switch left, cleaned := pl.p.cleaning.left[v.ID]; {
-	case !dirty && !flattening && !lost && !v.Behind && !scattered:
+	case !dirty && !flattening && !lost && !v.Behind && !scattered && !reshaping:
 		delete(pl.p.cleaning.left, v.ID)
 		return ""
-	case cleaned && left.stands(pl.cleanState(v)) && !(pl.now-left.at >= catchUpRetry && pl.canCatchUp(v)):
+	case cleaned && left.stands(pl.cleanState(v)) && !(pl.now-left.at >= catchUpRetry && (reshaping || pl.canCatchUp(v))):
 		return ""
 	case v.Behind:
 		return "its origin was compacted"
+	case reshaping:
+		return "its geometry was changed"
 	case flattening:
 		return "it is to be flattened"
 	case !dirty && lost:

@@ -14,6 +14,9 @@ type Planner struct {
 	// then collected at once, however little there is.
 	ShortOfSpace func(*state.Volume) bool
 
+	// InMaintenance, if set, reports whether a server's absence should start no rebuild now.
+	InMaintenance func(*state.View, layout.ServerID) bool
+
 	limits Limits
 	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0: unknown
 

@@ -79,7 +79,8 @@ func (pl *plan) giveUps() {
 		if d.State == state.DeviceDead || (server.Up || pl.heard(server.ID)) && d.State != state.DeviceDown {
 			continue
 		}
-		if gone := pl.p.gone.see(d.ID, pl.now); gone >= pl.p.limits.RebuildAfter {
+		gone := pl.p.gone.see(d.ID, pl.now)
+		if gone >= pl.p.limits.RebuildAfter && (d.State == state.DeviceDown || pl.p.InMaintenance == nil || !pl.p.InMaintenance(pl.view, server.ID)) {
 			pl.add(GiveUp{Device: d.ID, Registered: server.Registered, Gone: gone})
 		}
 	}

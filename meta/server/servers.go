@@ -60,6 +60,13 @@ func (s *Server) ChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) 
 	if err != nil {
 		return nil, err
 	}
+	reply := &pb.ChangeDevicesReply{}
+	if r.GetNarrow() && r.GetChange() == pb.ChangeDevicesRequest_DRAIN {
+		if reply.Narrowed, err = s.narrow(ctx, view, ids); err != nil {
+			return nil, err
+		}
+		view = s.store.View()
+	}
 	cmd, err := s.safeChange(view, r, ids)
 	if err != nil {
 		return nil, err
@@ -67,7 +74,6 @@ func (s *Server) ChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) 
 	if err := s.store.Do(ctx, cmd); err != nil {
 		return nil, err
 	}
-	reply := &pb.ChangeDevicesReply{}
 	for _, id := range ids {
 		reply.Devices = append(reply.Devices, uint64(id))
 	}

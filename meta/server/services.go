@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/files/filespb"
+	"strake/internal/opspb"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tokens"
@@ -21,6 +22,8 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterObjectivesServer(to, s.leader.Objectives)
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)
+	opspb.RegisterAccessServer(to, s.issuer)
+	opspb.RegisterOperationsServer(to, operations{s: s})
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, archives{s.tiering, s})
 	filespb.RegisterFileSystemsServer(to, s.names)

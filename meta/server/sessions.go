@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/meta/internal/session"
 	"strake/meta/internal/tenancy"
@@ -15,7 +16,7 @@ import (
 // OpenSession implements pb.MetaServer.
 func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb.OpenSessionReply, error) {
 	result, err := s.store.Propose(ctx, state.OpenSession{ID: state.CommandID(r.GetCommand()), Owner: r.GetOwner(), Janitor: r.GetJanitor(),
-		Tenant: tenancy.Of(ctx)})
+		Tenant: tenancy.Of(ctx), ReadOnly: identity.FromContext(ctx).ReadOnly})
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/space"
+	"strake/meta/internal/tenancy"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -156,6 +157,11 @@ func (s *Server) CloneVolume(ctx context.Context, r *pb.CloneVolumeRequest) (*pb
 		Snapshot: r.GetSnapshot(), Tenant: r.GetToTenant(), Name: r.GetToName(), Origin: layout.SnapshotID(r.GetOrigin())})
 	if err != nil {
 		return nil, err
+	}
+	if g, differs := tenancy.GeometryOfClone(ctx, s.store.View(), result.Volume); differs {
+		if err := s.setGeometry(ctx, state.VolumeRef{ID: result.Volume}, g, true); err != nil {
+			return nil, errs.Wrap(err, "the clone exists, but cannot get its tenant's geometry")
+		}
 	}
 	v, err := s.volume(result.Volume)
 	return &pb.CloneVolumeReply{Volume: v}, err

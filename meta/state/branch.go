@@ -105,6 +105,9 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 	v := t.branch(f, max(old.Epoch, f.Epoch))
 	v.Tenant, v.Name, v.Class, v.Family = old.Tenant, old.Name, old.Class, old.FamilyID()
 	v.LimitBytes, v.LimitOps = old.LimitBytes, old.LimitOps
+	if old.LeasedK != 0 { // older branches may still have a former geometry
+		v.Geometry, v.LeasedK, v.LeasedM = old.Geometry, old.Geometry.K, old.Geometry.M
+	}
 	old.Removed, old.Purged, old.Undecided = true, true, ""
 	t.PutVolume(old)
 	t.PutVolume(v)

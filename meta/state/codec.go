@@ -111,6 +111,8 @@ var kinds = [1 << 8]kind{
 	TypeMoveVolume:       of[MoveVolume](),
 	TypeSetVolumeQoS:     of[SetVolumeQoS](),
 	TypeRaiseFloor:       of[RaiseFloor](),
+	TypeSetGeometry:      of[SetGeometry](),
+	TypeRenameVolume:     of[RenameVolume](),
 	TypeUpdateTables:     of[UpdateTables](),
 	TypeEvictTag:         of[EvictTag](),
 	TypeCancelEviction:   of[CancelEviction](),

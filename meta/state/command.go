@@ -63,6 +63,8 @@ const (
 	TypeCompactSnapshots Type = 54
 	TypeSetVolumeQoS     Type = 55
 	TypeRaiseFloor       Type = 56
+	TypeSetGeometry      Type = 57
+	TypeRenameVolume     Type = 58
 )
 
 // Command is one of this package's command structs, passed by value.
@@ -146,6 +148,8 @@ type OpenSession struct {
 	Janitor bool `cbor:"3,keyasint,omitempty"`
 	// Tenant is the tenant that the client is confined to, if any.
 	Tenant string `cbor:"4,keyasint,omitempty" since:"9"`
+	// ReadOnly is set for a client with read-only access, which may use no other sessions than such.
+	ReadOnly bool `cbor:"5,keyasint,omitempty" since:"10"`
 }
 
 // CloseSession ends a session at the client's request. Its leases end as in ExpireSession.

@@ -41,7 +41,9 @@ func (c AcquireLease) apply(t *machine, r *Result) error {
 		old = 0
 	}
 	v.Epoch++
-	v.Holder = c.Session
+	if v.Holder = c.Session; v.LeasedK != 0 {
+		v.LeasedK, v.LeasedM = v.Geometry.K, v.Geometry.M
+	}
 	grantResumable(&v.Writer, c, v.Epoch, session.Janitor || layout.IsRecovery(session.Owner))
 	r.emit(LeaseTaken{Volume: v.ID, Epoch: v.Epoch, Session: c.Session, Old: old})
 	data := t.endUnsealed(v, r, false)
@@ -182,7 +184,7 @@ func (c OpenSession) check() error {
 
 func (c OpenSession) apply(t *machine, r *Result) error {
 	t.Last.Session++
-	s := &Session{ID: t.Last.Session, Owner: c.Owner, Janitor: c.Janitor, Tenant: c.Tenant}
+	s := &Session{ID: t.Last.Session, Owner: c.Owner, Janitor: c.Janitor, Tenant: c.Tenant, ReadOnly: c.ReadOnly}
 	t.PutSession(s)
 	r.Cell, r.Session = t.Cell.ID, s.ID
 	r.emit(SessionOpened{Session: s.ID, Owner: s.Owner})

@@ -94,7 +94,11 @@ func (g *commander) fileSystem(v *View) Command {
 // administer draws the rare commands of an administrator.
 func (g *commander) administer(v *View, vol Volume) Command {
 	retire := RetireTenant{Tenant: []string{vol.Tenant, "unused"}[g.rnd.Intn(2)]}
-	switch g.rnd.Intn(9) {
+	switch g.rnd.Intn(11) {
+	case 9:
+		return SetGeometry{Volume: VolumeRef{ID: vol.ID}, K: uint8(1 + g.rnd.Intn(4)), M: uint8(1 + g.rnd.Intn(2))}
+	case 10:
+		return RenameVolume{Volume: VolumeRef{ID: vol.ID}, Name: fmt.Sprint("v", g.rnd.Intn(6))}
 	case 0:
 		return SetVolumeQoS{Volume: VolumeRef{ID: vol.ID}, Class: layout.Class(g.rnd.Intn(6)), SetOps: true, LimitOps: int64(g.id % 3)}
 	case 1:

@@ -88,10 +88,10 @@ func (t *machine) allocatedBy(op string, c AllocateSegments, r *Result) (done bo
 	return r.Repeat, nil
 }
 
-// checkPlaced validates the leader's placement: m must equal the volume's, and k must not exceed the
-// volume's. Shards must be on distinct devices, and on distinct servers if the cell has more than one.
+// checkPlaced validates the leader's placement. The volume must allow its geometry.
+// Shards must be on distinct devices, and on distinct servers if the cell has more than one.
 func (t *machine) checkPlaced(op string, v *Volume, p PlacedSegment) error {
-	if p.Geometry.M != v.Geometry.M || p.Geometry.K > v.Geometry.K {
+	if !v.Allows(p.Geometry) {
 		return errs.New(errs.InvalidArgument, op, "geometry %v for a volume of %v: k may narrow, m never changes", p.Geometry, v.Geometry)
 	}
 	for i, id := range p.Devices {

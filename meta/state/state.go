@@ -30,7 +30,11 @@ func (s *State) Apply(index uint64, cmd Command) Result {
 		return refused(errs.New(errs.Internal, "apply command", "log index %d comes after %d", index, s.t.Applied))
 	}
 	s.t.Applied = index
-	return s.t.dispatch(cmd)
+	r := s.t.dispatch(cmd)
+	if len(r.Events) > 0 {
+		r.Index = index
+	}
+	return r
 }
 
 // View returns an immutable view of the current state. It costs a few allocations regardless of the state's
@@ -87,6 +91,7 @@ type Result struct {
 	Open     *OpenVolume        // AcquireLease: as of this command
 
 	Events []Event
+	Index  uint64 // of the log entry, if there are events
 }
 
 func refused(err error) Result { return Result{Err: err} }

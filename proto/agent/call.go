@@ -32,7 +32,7 @@ type failure struct {
 	Kind    string `json:"kind"`
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
-	Errno int `json:"errno,omitempty"` // of a file system's refusal
+	Errno   int    `json:"errno,omitempty"` // of a file system's refusal
 }
 
 // EncodeError returns the body of the reply that reports err.

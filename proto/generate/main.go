@@ -27,7 +27,7 @@ var imported = []string{"common.proto", "meta.proto"}
 
 func main() {
 	check := flag.Bool("check", false, "fail when a committed file is stale, change nothing")
-	dirs := flag.String("dir", "proto/pb,internal/files/filespb", "folders of the .proto files")
+	dirs := flag.String("dir", "proto/pb,internal/files/filespb,internal/opspb", "folders of the .proto files")
 	flag.Parse()
 	for dir := range strings.SplitSeq(*dirs, ",") {
 		if err := run(dir, *check); err != nil {

@@ -2303,6 +2303,7 @@ type ScrubRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Start         bool                   `protobuf:"varint,1,opt,name=start,proto3" json:"start,omitempty"` // begin a cycle now, as fast as the ceiling allows
 	Deep          bool                   `protobuf:"varint,2,opt,name=deep,proto3" json:"deep,omitempty"`   // and compare parity
+	Stop          bool                   `protobuf:"varint,3,opt,name=stop,proto3" json:"stop,omitempty"`   // end the cycle that runs or is requested
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2347,6 +2348,13 @@ func (x *ScrubRequest) GetStart() bool {
 func (x *ScrubRequest) GetDeep() bool {
 	if x != nil {
 		return x.Deep
+	}
+	return false
+}
+
+func (x *ScrubRequest) GetStop() bool {
+	if x != nil {
+		return x.Stop
 	}
 	return false
 }
@@ -3049,10 +3057,11 @@ const file_chunk_proto_rawDesc = "" +
 	"\rwritten_bytes\x18\x03 \x01(\x04R\fwrittenBytes\x12\x18\n" +
 	"\astripes\x18\x04 \x01(\rR\astripes\x12%\n" +
 	"\x03bad\x18\x05 \x03(\v2\x13.strake.v1.ShardRefR\x03bad\x12%\n" +
-	"\x0emissing_blocks\x18\x06 \x01(\x04R\rmissingBlocks\"8\n" +
+	"\x0emissing_blocks\x18\x06 \x01(\x04R\rmissingBlocks\"L\n" +
 	"\fScrubRequest\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\bR\x05start\x12\x12\n" +
-	"\x04deep\x18\x02 \x01(\bR\x04deep\">\n" +
+	"\x04deep\x18\x02 \x01(\bR\x04deep\x12\x12\n" +
+	"\x04stop\x18\x03 \x01(\bR\x04stop\">\n" +
 	"\n" +
 	"ScrubReply\x120\n" +
 	"\adevices\x18\x01 \x03(\v2\x16.strake.v1.ScrubDeviceR\adevices\"\x89\x04\n" +

@@ -1247,19 +1247,20 @@ func (x *UnusedDevice) GetHint() string {
 }
 
 type Server struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Id             uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Uuid           []byte                 `protobuf:"bytes,2,opt,name=uuid,proto3" json:"uuid,omitempty"`
-	DataAddress    string                 `protobuf:"bytes,3,opt,name=data_address,json=dataAddress,proto3" json:"data_address,omitempty"`
-	ControlAddress string                 `protobuf:"bytes,4,opt,name=control_address,json=controlAddress,proto3" json:"control_address,omitempty"`
-	Domain         string                 `protobuf:"bytes,5,opt,name=domain,proto3" json:"domain,omitempty"` // failure domain: zone/rack/host, outermost first
-	Devices        []*Device              `protobuf:"bytes,6,rep,name=devices,proto3" json:"devices,omitempty"`
-	State          string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                        // up, down
-	SilentMs       uint64                 `protobuf:"varint,8,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"` // since the last heartbeat
-	Version        string                 `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
-	Drained        bool                   `protobuf:"varint,10,opt,name=drained,proto3" json:"drained,omitempty"` // its drain is done: no device of it holds or takes a shard
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state                protoimpl.MessageState `protogen:"open.v1"`
+	Id                   uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Uuid                 []byte                 `protobuf:"bytes,2,opt,name=uuid,proto3" json:"uuid,omitempty"`
+	DataAddress          string                 `protobuf:"bytes,3,opt,name=data_address,json=dataAddress,proto3" json:"data_address,omitempty"`
+	ControlAddress       string                 `protobuf:"bytes,4,opt,name=control_address,json=controlAddress,proto3" json:"control_address,omitempty"`
+	Domain               string                 `protobuf:"bytes,5,opt,name=domain,proto3" json:"domain,omitempty"` // failure domain: zone/rack/host, outermost first
+	Devices              []*Device              `protobuf:"bytes,6,rep,name=devices,proto3" json:"devices,omitempty"`
+	State                string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                        // up, down
+	SilentMs             uint64                 `protobuf:"varint,8,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"` // since the last heartbeat
+	Version              string                 `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
+	Drained              bool                   `protobuf:"varint,10,opt,name=drained,proto3" json:"drained,omitempty"`                                                         // its drain is done: no device of it holds or takes a shard
+	MaintenanceUntilUnix int64                  `protobuf:"varint,11,opt,name=maintenance_until_unix,json=maintenanceUntilUnix,proto3" json:"maintenance_until_unix,omitempty"` // 0: it is not in maintenance
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Server) Reset() {
@@ -1360,6 +1361,13 @@ func (x *Server) GetDrained() bool {
 		return x.Drained
 	}
 	return false
+}
+
+func (x *Server) GetMaintenanceUntilUnix() int64 {
+	if x != nil {
+		return x.MaintenanceUntilUnix
+	}
+	return 0
 }
 
 type CheckDevicesRequest struct {
@@ -3502,6 +3510,9 @@ type Volume struct {
 	QosChanges         uint64                 `protobuf:"varint,75,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`                           // as in KeepSessionReply, when class and limit were read
 	FileSystemBytes    uint64                 `protobuf:"varint,76,opt,name=file_system_bytes,json=fileSystemBytes,proto3" json:"file_system_bytes,omitempty"`          // if not 0, it is the index volume of a file system of this size
 	HoldsFiles         bool                   `protobuf:"varint,77,opt,name=holds_files,json=holdsFiles,proto3" json:"holds_files,omitempty"`                           // it is a data volume of a file system that is no cache
+	GeometryChangedAt  uint64                 `protobuf:"varint,78,opt,name=geometry_changed_at,json=geometryChangedAt,proto3" json:"geometry_changed_at,omitempty"`    // the last segment ID when its geometry was last changed
+	Reshaping          bool                   `protobuf:"varint,79,opt,name=reshaping,proto3" json:"reshaping,omitempty"`                                               // some of its own segments have a former geometry
+	ReshapeBytes       uint64                 `protobuf:"varint,80,opt,name=reshape_bytes,json=reshapeBytes,proto3" json:"reshape_bytes,omitempty"`                     // stored in such segments of all its branches and data volumes
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3863,6 +3874,27 @@ func (x *Volume) GetHoldsFiles() bool {
 		return x.HoldsFiles
 	}
 	return false
+}
+
+func (x *Volume) GetGeometryChangedAt() uint64 {
+	if x != nil {
+		return x.GeometryChangedAt
+	}
+	return 0
+}
+
+func (x *Volume) GetReshaping() bool {
+	if x != nil {
+		return x.Reshaping
+	}
+	return false
+}
+
+func (x *Volume) GetReshapeBytes() uint64 {
+	if x != nil {
+		return x.ReshapeBytes
+	}
+	return 0
 }
 
 type Loss struct {
@@ -7172,6 +7204,7 @@ type AllocateSegmentsRequest struct {
 	Cleaning      bool                   `protobuf:"varint,10,opt,name=cleaning,proto3" json:"cleaning,omitempty"`                                   // for relocated blocks: may take from it too, less of it
 	Ahead         uint32                 `protobuf:"varint,11,opt,name=ahead,proto3" json:"ahead,omitempty"`                                         // of the count, so many are not needed yet: only while the cell has room to spare
 	Copies        bool                   `protobuf:"varint,12,opt,name=copies,proto3" json:"copies,omitempty"`                                       // with map: for a compaction's copies, which become data segments
+	AnyGeometry   bool                   `protobuf:"varint,13,opt,name=any_geometry,json=anyGeometry,proto3" json:"any_geometry,omitempty"`          // the writer follows a change of the volume's geometry
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7286,6 +7319,13 @@ func (x *AllocateSegmentsRequest) GetAhead() uint32 {
 func (x *AllocateSegmentsRequest) GetCopies() bool {
 	if x != nil {
 		return x.Copies
+	}
+	return false
+}
+
+func (x *AllocateSegmentsRequest) GetAnyGeometry() bool {
+	if x != nil {
+		return x.AnyGeometry
 	}
 	return false
 }
@@ -9675,6 +9715,7 @@ type ChangeDevicesRequest struct {
 	Server        uint64                      `protobuf:"varint,3,opt,name=server,proto3" json:"server,omitempty"` // all devices of this server
 	Change        ChangeDevicesRequest_Change `protobuf:"varint,4,opt,name=change,proto3,enum=strake.v1.ChangeDevicesRequest_Change" json:"change,omitempty"`
 	AtRisk        bool                        `protobuf:"varint,5,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"` // REMOVE though segments can lose no more shard then, or have no other place
+	Narrow        bool                        `protobuf:"varint,6,opt,name=narrow,proto3" json:"narrow,omitempty"`               // DRAIN: lower k of the volumes that would be too wide
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9744,9 +9785,17 @@ func (x *ChangeDevicesRequest) GetAtRisk() bool {
 	return false
 }
 
+func (x *ChangeDevicesRequest) GetNarrow() bool {
+	if x != nil {
+		return x.Narrow
+	}
+	return false
+}
+
 type ChangeDevicesReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Devices       []uint64               `protobuf:"varint,1,rep,packed,name=devices,proto3" json:"devices,omitempty"`
+	Narrowed      []string               `protobuf:"bytes,2,rep,name=narrowed,proto3" json:"narrowed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9784,6 +9833,13 @@ func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
 	if x != nil {
 		return x.Devices
+	}
+	return nil
+}
+
+func (x *ChangeDevicesReply) GetNarrowed() []string {
+	if x != nil {
+		return x.Narrowed
 	}
 	return nil
 }
@@ -9994,7 +10050,10 @@ type Event struct {
 	AtUnixMs      uint64                 `protobuf:"varint,2,opt,name=at_unix_ms,json=atUnixMs,proto3" json:"at_unix_ms,omitempty"` // for display only
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`                            // server-went-down, shard-replaced, ...
 	Text          string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	Tenant        string                 `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"` // of its volume; empty: it concerns the cell
+	Tenant        string                 `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`     // of its volume; empty: it concerns the cell
+	Sentence      string                 `protobuf:"bytes,6,opt,name=sentence,proto3" json:"sentence,omitempty"` // for people
+	Volume        string                 `protobuf:"bytes,7,opt,name=volume,proto3" json:"volume,omitempty"`     // TENANT/VOLUME
+	User          string                 `protobuf:"bytes,8,opt,name=user,proto3" json:"user,omitempty"`         // ROLE/NAME; known only to the leader that served the call
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10060,6 +10119,27 @@ func (x *Event) GetText() string {
 func (x *Event) GetTenant() string {
 	if x != nil {
 		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Event) GetSentence() string {
+	if x != nil {
+		return x.Sentence
+	}
+	return ""
+}
+
+func (x *Event) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *Event) GetUser() string {
+	if x != nil {
+		return x.User
 	}
 	return ""
 }
@@ -11255,7 +11335,7 @@ const file_meta_proto_rawDesc = "" +
 	"\fUnusedDevice\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04hint\x18\x03 \x01(\tR\x04hint\"\xa4\x02\n" +
+	"\x04hint\x18\x03 \x01(\tR\x04hint\"\xda\x02\n" +
 	"\x06Server\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12!\n" +
@@ -11267,7 +11347,8 @@ const file_meta_proto_rawDesc = "" +
 	"\tsilent_ms\x18\b \x01(\x04R\bsilentMs\x12\x18\n" +
 	"\aversion\x18\t \x01(\tR\aversion\x12\x18\n" +
 	"\adrained\x18\n" +
-	" \x01(\bR\adrained\"\xc8\x01\n" +
+	" \x01(\bR\adrained\x124\n" +
+	"\x16maintenance_until_unix\x18\v \x01(\x03R\x14maintenanceUntilUnix\"\xc8\x01\n" +
 	"\x13CheckDevicesRequest\x12!\n" +
 	"\fdata_address\x18\x01 \x01(\tR\vdataAddress\x12\x16\n" +
 	"\x06domain\x18\x02 \x01(\tR\x06domain\x120\n" +
@@ -11447,7 +11528,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xdd\v\n" +
+	"\x11CloseSessionReply\"\xd0\f\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11507,7 +11588,10 @@ const file_meta_proto_rawDesc = "" +
 	"qosChanges\x12*\n" +
 	"\x11file_system_bytes\x18L \x01(\x04R\x0ffileSystemBytes\x12\x1f\n" +
 	"\vholds_files\x18M \x01(\bR\n" +
-	"holdsFiles\"m\n" +
+	"holdsFiles\x12.\n" +
+	"\x13geometry_changed_at\x18N \x01(\x04R\x11geometryChangedAt\x12\x1c\n" +
+	"\treshaping\x18O \x01(\bR\treshaping\x12#\n" +
+	"\rreshape_bytes\x18P \x01(\x04R\freshapeBytes\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
@@ -11778,7 +11862,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x19\n" +
 	"\blast_seq\x18\x05 \x01(\x04R\alastSeq\x12\x18\n" +
 	"\aabandon\x18\x06 \x01(\bR\aabandon\"\x13\n" +
-	"\x11ReleaseLeaseReply\"\xcd\x02\n" +
+	"\x11ReleaseLeaseReply\"\xf0\x02\n" +
 	"\x17AllocateSegmentsRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +
@@ -11792,7 +11876,8 @@ const file_meta_proto_rawDesc = "" +
 	"\bcleaning\x18\n" +
 	" \x01(\bR\bcleaning\x12\x14\n" +
 	"\x05ahead\x18\v \x01(\rR\x05ahead\x12\x16\n" +
-	"\x06copies\x18\f \x01(\bR\x06copies\"{\n" +
+	"\x06copies\x18\f \x01(\bR\x06copies\x12!\n" +
+	"\fany_geometry\x18\r \x01(\bR\vanyGeometry\"{\n" +
 	"\x15AllocateSegmentsReply\x12.\n" +
 	"\bsegments\x18\x01 \x03(\v2\x12.strake.v1.SegmentR\bsegments\x122\n" +
 	"\aservers\x18\x02 \x03(\v2\x18.strake.v1.ServerAddressR\aservers\"\x84\x01\n" +
@@ -11982,21 +12067,23 @@ const file_meta_proto_rawDesc = "" +
 	"\vtotal_bytes\x18\x03 \x01(\x04R\n" +
 	"totalBytes\x12\x1d\n" +
 	"\n" +
-	"held_bytes\x18\x04 \x01(\x04R\theldBytes\"\xf3\x01\n" +
+	"held_bytes\x18\x04 \x01(\x04R\theldBytes\"\x8b\x02\n" +
 	"\x14ChangeDevicesRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x18\n" +
 	"\adevices\x18\x02 \x03(\x04R\adevices\x12\x16\n" +
 	"\x06server\x18\x03 \x01(\x04R\x06server\x12>\n" +
 	"\x06change\x18\x04 \x01(\x0e2&.strake.v1.ChangeDevicesRequest.ChangeR\x06change\x12\x17\n" +
-	"\aat_risk\x18\x05 \x01(\bR\x06atRisk\"6\n" +
+	"\aat_risk\x18\x05 \x01(\bR\x06atRisk\x12\x16\n" +
+	"\x06narrow\x18\x06 \x01(\bR\x06narrow\"6\n" +
 	"\x06Change\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05DRAIN\x10\x01\x12\v\n" +
 	"\aUNDRAIN\x10\x02\x12\n" +
 	"\n" +
-	"\x06REMOVE\x10\x03\".\n" +
+	"\x06REMOVE\x10\x03\"J\n" +
 	"\x12ChangeDevicesReply\x12\x18\n" +
-	"\adevices\x18\x01 \x03(\x04R\adevices\"X\n" +
+	"\adevices\x18\x01 \x03(\x04R\adevices\x12\x1a\n" +
+	"\bnarrowed\x18\x02 \x03(\tR\bnarrowed\"X\n" +
 	"\x13RemoveServerRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12)\n" +
 	"\x10keep_certificate\x18\x02 \x01(\bR\x0fkeepCertificate\"I\n" +
@@ -12007,14 +12094,17 @@ const file_meta_proto_rawDesc = "" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\rR\x04most\";\n" +
 	"\x0fListEventsReply\x12(\n" +
-	"\x06events\x18\x01 \x03(\v2\x10.strake.v1.EventR\x06events\"u\n" +
+	"\x06events\x18\x01 \x03(\v2\x10.strake.v1.EventR\x06events\"\xbd\x01\n" +
 	"\x05Event\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1c\n" +
 	"\n" +
 	"at_unix_ms\x18\x02 \x01(\x04R\batUnixMs\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x16\n" +
-	"\x06tenant\x18\x05 \x01(\tR\x06tenant\"\x14\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x1a\n" +
+	"\bsentence\x18\x06 \x01(\tR\bsentence\x12\x16\n" +
+	"\x06volume\x18\a \x01(\tR\x06volume\x12\x12\n" +
+	"\x04user\x18\b \x01(\tR\x04user\"\x14\n" +
 	"\x12ListClassesRequest\"[\n" +
 	"\x10ListClassesReply\x12-\n" +
 	"\aclasses\x18\x01 \x03(\v2\x13.strake.v1.QosClassR\aclasses\x12\x18\n" +

@@ -538,6 +538,7 @@ type HeldSegment struct {
 	FirstHolder   uint32                 `protobuf:"varint,5,opt,name=first_holder,json=firstHolder,proto3" json:"first_holder,omitempty"` // index of the oldest snapshot that holds it
 	Holders       uint32                 `protobuf:"varint,6,opt,name=holders,proto3" json:"holders,omitempty"`                            // how many consecutive snapshots do
 	Shards        uint32                 `protobuf:"varint,7,opt,name=shards,proto3" json:"shards,omitempty"`
+	Former        bool                   `protobuf:"varint,8,opt,name=former,proto3" json:"former,omitempty"` // it has a former geometry of the volume
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -619,6 +620,13 @@ func (x *HeldSegment) GetShards() uint32 {
 		return x.Shards
 	}
 	return 0
+}
+
+func (x *HeldSegment) GetFormer() bool {
+	if x != nil {
+		return x.Former
+	}
+	return false
 }
 
 type GetSnapshotMapRequest struct {
@@ -1114,7 +1122,7 @@ const file_space_proto_rawDesc = "" +
 	"\x06in_use\x18\x03 \x01(\bR\x05inUse\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\x04 \x01(\rR\n" +
-	"dependents\"\xb7\x01\n" +
+	"dependents\"\xcf\x01\n" +
 	"\vHeldSegment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03map\x18\x02 \x01(\bR\x03map\x12\x16\n" +
@@ -1122,7 +1130,8 @@ const file_space_proto_rawDesc = "" +
 	"\blast_seq\x18\x04 \x01(\x04R\alastSeq\x12!\n" +
 	"\ffirst_holder\x18\x05 \x01(\rR\vfirstHolder\x12\x18\n" +
 	"\aholders\x18\x06 \x01(\rR\aholders\x12\x16\n" +
-	"\x06shards\x18\a \x01(\rR\x06shards\"K\n" +
+	"\x06shards\x18\a \x01(\rR\x06shards\x12\x16\n" +
+	"\x06former\x18\b \x01(\bR\x06former\"K\n" +
 	"\x15GetSnapshotMapRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x1a\n" +
 	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\"[\n" +

@@ -38,11 +38,12 @@ type Tenant struct {
 	QuotaStored    uint64                 `protobuf:"varint,10,opt,name=quota_stored,json=quotaStored,proto3" json:"quota_stored,omitempty"`
 	StoredLimit    uint64                 `protobuf:"varint,11,opt,name=stored_limit,json=storedLimit,proto3" json:"stored_limit,omitempty"` // quota_stored, or else a multiple of quota_bytes
 	// What counts against stored_limit: stored_bytes without garbage, by what holds it.
-	StoredLive        uint64 `protobuf:"varint,12,opt,name=stored_live,json=storedLive,proto3" json:"stored_live,omitempty"`
-	StoredSnapshots   uint64 `protobuf:"varint,13,opt,name=stored_snapshots,json=storedSnapshots,proto3" json:"stored_snapshots,omitempty"`
-	StoredRemoved     uint64 `protobuf:"varint,14,opt,name=stored_removed,json=storedRemoved,proto3" json:"stored_removed,omitempty"`
-	StoredCheckpoints uint64 `protobuf:"varint,15,opt,name=stored_checkpoints,json=storedCheckpoints,proto3" json:"stored_checkpoints,omitempty"`
-	QuotaBandwidth    uint32 `protobuf:"varint,16,opt,name=quota_bandwidth,json=quotaBandwidth,proto3" json:"quota_bandwidth,omitempty"` // percent of the capacity that it may reserve; 0: the default rule
+	StoredLive        uint64   `protobuf:"varint,12,opt,name=stored_live,json=storedLive,proto3" json:"stored_live,omitempty"`
+	StoredSnapshots   uint64   `protobuf:"varint,13,opt,name=stored_snapshots,json=storedSnapshots,proto3" json:"stored_snapshots,omitempty"`
+	StoredRemoved     uint64   `protobuf:"varint,14,opt,name=stored_removed,json=storedRemoved,proto3" json:"stored_removed,omitempty"`
+	StoredCheckpoints uint64   `protobuf:"varint,15,opt,name=stored_checkpoints,json=storedCheckpoints,proto3" json:"stored_checkpoints,omitempty"`
+	QuotaBandwidth    uint32   `protobuf:"varint,16,opt,name=quota_bandwidth,json=quotaBandwidth,proto3" json:"quota_bandwidth,omitempty"` // percent of the capacity that it may reserve; 0: the default rule
+	Geometries        []string `protobuf:"bytes,17,rep,name=geometries,proto3" json:"geometries,omitempty"`                                // such as 4+2
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -189,6 +190,13 @@ func (x *Tenant) GetQuotaBandwidth() uint32 {
 	return 0
 }
 
+func (x *Tenant) GetGeometries() []string {
+	if x != nil {
+		return x.Geometries
+	}
+	return nil
+}
+
 type ClassNames struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
@@ -244,6 +252,7 @@ type SetTenantRequest struct {
 	Classes        *ClassNames            `protobuf:"bytes,7,opt,name=classes,proto3" json:"classes,omitempty"` // present and empty: all classes
 	QuotaStored    *uint64                `protobuf:"varint,8,opt,name=quota_stored,json=quotaStored,proto3,oneof" json:"quota_stored,omitempty"`
 	QuotaBandwidth *uint32                `protobuf:"varint,9,opt,name=quota_bandwidth,json=quotaBandwidth,proto3,oneof" json:"quota_bandwidth,omitempty"`
+	Geometries     *ClassNames            `protobuf:"bytes,10,opt,name=geometries,proto3" json:"geometries,omitempty"` // present and empty: all
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -339,6 +348,13 @@ func (x *SetTenantRequest) GetQuotaBandwidth() uint32 {
 		return *x.QuotaBandwidth
 	}
 	return 0
+}
+
+func (x *SetTenantRequest) GetGeometries() *ClassNames {
+	if x != nil {
+		return x.Geometries
+	}
+	return nil
 }
 
 type GetTenantRequest struct {
@@ -891,6 +907,10 @@ type ListAuditRequest struct {
 	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`   // the entries after this id; 0: the newest
 	Most          uint32                 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`     // default and cap: 1000
 	Failed        bool                   `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"` // only calls that failed or were refused
+	SinceUnixMs   int64                  `protobuf:"varint,5,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
+	UntilUnixMs   int64                  `protobuf:"varint,6,opt,name=until_unix_ms,json=untilUnixMs,proto3" json:"until_unix_ms,omitempty"`
+	User          string                 `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`     // ROLE/NAME or NAME
+	Volume        string                 `protobuf:"bytes,8,opt,name=volume,proto3" json:"volume,omitempty"` // TENANT/VOLUME
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -953,6 +973,34 @@ func (x *ListAuditRequest) GetFailed() bool {
 	return false
 }
 
+func (x *ListAuditRequest) GetSinceUnixMs() int64 {
+	if x != nil {
+		return x.SinceUnixMs
+	}
+	return 0
+}
+
+func (x *ListAuditRequest) GetUntilUnixMs() int64 {
+	if x != nil {
+		return x.UntilUnixMs
+	}
+	return 0
+}
+
+func (x *ListAuditRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ListAuditRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
 type ListAuditReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Entries       []*AuditEntry          `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"` // oldest first
@@ -1010,7 +1058,7 @@ var File_tenants_proto protoreflect.FileDescriptor
 const file_tenants_proto_rawDesc = "" +
 	"\n" +
 	"\rtenants.proto\x12\tstrake.v1\x1a\n" +
-	"meta.proto\"\xb0\x04\n" +
+	"meta.proto\"\xd0\x04\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vquota_bytes\x18\x02 \x01(\x04R\n" +
@@ -1030,10 +1078,13 @@ const file_tenants_proto_rawDesc = "" +
 	"\x10stored_snapshots\x18\r \x01(\x04R\x0fstoredSnapshots\x12%\n" +
 	"\x0estored_removed\x18\x0e \x01(\x04R\rstoredRemoved\x12-\n" +
 	"\x12stored_checkpoints\x18\x0f \x01(\x04R\x11storedCheckpoints\x12'\n" +
-	"\x0fquota_bandwidth\x18\x10 \x01(\rR\x0equotaBandwidth\"\"\n" +
+	"\x0fquota_bandwidth\x18\x10 \x01(\rR\x0equotaBandwidth\x12\x1e\n" +
+	"\n" +
+	"geometries\x18\x11 \x03(\tR\n" +
+	"geometries\"\"\n" +
 	"\n" +
 	"ClassNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xc8\x03\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xff\x03\n" +
 	"\x10SetTenantRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12$\n" +
@@ -1045,7 +1096,11 @@ const file_tenants_proto_rawDesc = "" +
 	"\tlimit_ops\x18\x06 \x01(\x03H\x03R\blimitOps\x88\x01\x01\x12/\n" +
 	"\aclasses\x18\a \x01(\v2\x15.strake.v1.ClassNamesR\aclasses\x12&\n" +
 	"\fquota_stored\x18\b \x01(\x04H\x04R\vquotaStored\x88\x01\x01\x12,\n" +
-	"\x0fquota_bandwidth\x18\t \x01(\rH\x05R\x0equotaBandwidth\x88\x01\x01B\x0e\n" +
+	"\x0fquota_bandwidth\x18\t \x01(\rH\x05R\x0equotaBandwidth\x88\x01\x01\x125\n" +
+	"\n" +
+	"geometries\x18\n" +
+	" \x01(\v2\x15.strake.v1.ClassNamesR\n" +
+	"geometriesB\x0e\n" +
 	"\f_quota_bytesB\x10\n" +
 	"\x0e_quota_volumesB\x0e\n" +
 	"\f_limit_bytesB\f\n" +
@@ -1088,12 +1143,16 @@ const file_tenants_proto_rawDesc = "" +
 	"\x06result\x18\b \x01(\tR\x06result\x12\x14\n" +
 	"\x05error\x18\t \x01(\tR\x05error\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x04R\askipped\"l\n" +
+	" \x01(\x04R\askipped\"\xe0\x01\n" +
 	"\x10ListAuditRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04most\x18\x03 \x01(\rR\x04most\x12\x16\n" +
-	"\x06failed\x18\x04 \x01(\bR\x06failed\"S\n" +
+	"\x06failed\x18\x04 \x01(\bR\x06failed\x12\"\n" +
+	"\rsince_unix_ms\x18\x05 \x01(\x03R\vsinceUnixMs\x12\"\n" +
+	"\runtil_unix_ms\x18\x06 \x01(\x03R\vuntilUnixMs\x12\x12\n" +
+	"\x04user\x18\a \x01(\tR\x04user\x12\x16\n" +
+	"\x06volume\x18\b \x01(\tR\x06volume\"S\n" +
 	"\x0eListAuditReply\x12/\n" +
 	"\aentries\x18\x01 \x03(\v2\x15.strake.v1.AuditEntryR\aentries\x12\x10\n" +
 	"\x03off\x18\x02 \x01(\bR\x03off2\xb3\x04\n" +
@@ -1142,31 +1201,32 @@ var file_tenants_proto_goTypes = []any{
 var file_tenants_proto_depIdxs = []int32{
 	15, // 0: strake.v1.Tenant.limit:type_name -> strake.v1.Rate
 	1,  // 1: strake.v1.SetTenantRequest.classes:type_name -> strake.v1.ClassNames
-	0,  // 2: strake.v1.ListTenantsReply.tenants:type_name -> strake.v1.Tenant
-	16, // 3: strake.v1.SharedTag.tag:type_name -> strake.v1.Snapshot
-	8,  // 4: strake.v1.ListSharedTagsReply.tags:type_name -> strake.v1.SharedTag
-	12, // 5: strake.v1.ListAuditReply.entries:type_name -> strake.v1.AuditEntry
-	2,  // 6: strake.v1.Tenants.CreateTenant:input_type -> strake.v1.SetTenantRequest
-	2,  // 7: strake.v1.Tenants.SetTenant:input_type -> strake.v1.SetTenantRequest
-	3,  // 8: strake.v1.Tenants.GetTenant:input_type -> strake.v1.GetTenantRequest
-	4,  // 9: strake.v1.Tenants.ListTenants:input_type -> strake.v1.ListTenantsRequest
-	6,  // 10: strake.v1.Tenants.RemoveTenant:input_type -> strake.v1.RemoveTenantRequest
-	9,  // 11: strake.v1.Tenants.ShareTag:input_type -> strake.v1.ShareTagRequest
-	10, // 12: strake.v1.Tenants.ListSharedTags:input_type -> strake.v1.ListSharedTagsRequest
-	13, // 13: strake.v1.Tenants.ListAudit:input_type -> strake.v1.ListAuditRequest
-	0,  // 14: strake.v1.Tenants.CreateTenant:output_type -> strake.v1.Tenant
-	0,  // 15: strake.v1.Tenants.SetTenant:output_type -> strake.v1.Tenant
-	0,  // 16: strake.v1.Tenants.GetTenant:output_type -> strake.v1.Tenant
-	5,  // 17: strake.v1.Tenants.ListTenants:output_type -> strake.v1.ListTenantsReply
-	7,  // 18: strake.v1.Tenants.RemoveTenant:output_type -> strake.v1.RemoveTenantReply
-	8,  // 19: strake.v1.Tenants.ShareTag:output_type -> strake.v1.SharedTag
-	11, // 20: strake.v1.Tenants.ListSharedTags:output_type -> strake.v1.ListSharedTagsReply
-	14, // 21: strake.v1.Tenants.ListAudit:output_type -> strake.v1.ListAuditReply
-	14, // [14:22] is the sub-list for method output_type
-	6,  // [6:14] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	1,  // 2: strake.v1.SetTenantRequest.geometries:type_name -> strake.v1.ClassNames
+	0,  // 3: strake.v1.ListTenantsReply.tenants:type_name -> strake.v1.Tenant
+	16, // 4: strake.v1.SharedTag.tag:type_name -> strake.v1.Snapshot
+	8,  // 5: strake.v1.ListSharedTagsReply.tags:type_name -> strake.v1.SharedTag
+	12, // 6: strake.v1.ListAuditReply.entries:type_name -> strake.v1.AuditEntry
+	2,  // 7: strake.v1.Tenants.CreateTenant:input_type -> strake.v1.SetTenantRequest
+	2,  // 8: strake.v1.Tenants.SetTenant:input_type -> strake.v1.SetTenantRequest
+	3,  // 9: strake.v1.Tenants.GetTenant:input_type -> strake.v1.GetTenantRequest
+	4,  // 10: strake.v1.Tenants.ListTenants:input_type -> strake.v1.ListTenantsRequest
+	6,  // 11: strake.v1.Tenants.RemoveTenant:input_type -> strake.v1.RemoveTenantRequest
+	9,  // 12: strake.v1.Tenants.ShareTag:input_type -> strake.v1.ShareTagRequest
+	10, // 13: strake.v1.Tenants.ListSharedTags:input_type -> strake.v1.ListSharedTagsRequest
+	13, // 14: strake.v1.Tenants.ListAudit:input_type -> strake.v1.ListAuditRequest
+	0,  // 15: strake.v1.Tenants.CreateTenant:output_type -> strake.v1.Tenant
+	0,  // 16: strake.v1.Tenants.SetTenant:output_type -> strake.v1.Tenant
+	0,  // 17: strake.v1.Tenants.GetTenant:output_type -> strake.v1.Tenant
+	5,  // 18: strake.v1.Tenants.ListTenants:output_type -> strake.v1.ListTenantsReply
+	7,  // 19: strake.v1.Tenants.RemoveTenant:output_type -> strake.v1.RemoveTenantReply
+	8,  // 20: strake.v1.Tenants.ShareTag:output_type -> strake.v1.SharedTag
+	11, // 21: strake.v1.Tenants.ListSharedTags:output_type -> strake.v1.ListSharedTagsReply
+	14, // 22: strake.v1.Tenants.ListAudit:output_type -> strake.v1.ListAuditReply
+	15, // [15:23] is the sub-list for method output_type
+	7,  // [7:15] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_tenants_proto_init() }

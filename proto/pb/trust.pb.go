@@ -643,6 +643,8 @@ type CreateJoinTokenRequest struct {
 	Hosts         []string               `protobuf:"bytes,4,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	LifetimeMs    uint64                 `protobuf:"varint,5,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"` // of the certificates; 0: the default
 	ExpiresInMs   uint64                 `protobuf:"varint,6,opt,name=expires_in_ms,json=expiresInMs,proto3" json:"expires_in_ms,omitempty"`
+	ReadOnly      bool                   `protobuf:"varint,7,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	UntilUnix     int64                  `protobuf:"varint,8,opt,name=until_unix,json=untilUnix,proto3" json:"until_unix,omitempty"` // when the access ends; 0: never
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -715,6 +717,20 @@ func (x *CreateJoinTokenRequest) GetLifetimeMs() uint64 {
 func (x *CreateJoinTokenRequest) GetExpiresInMs() uint64 {
 	if x != nil {
 		return x.ExpiresInMs
+	}
+	return 0
+}
+
+func (x *CreateJoinTokenRequest) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *CreateJoinTokenRequest) GetUntilUnix() int64 {
+	if x != nil {
+		return x.UntilUnix
 	}
 	return 0
 }
@@ -1103,7 +1119,7 @@ const file_trust_proto_rawDesc = "" +
 	"\n" +
 	"public_key\x18\x02 \x01(\fR\tpublicKey\";\n" +
 	"\x17GetUserCertificateReply\x12 \n" +
-	"\vcertificate\x18\x01 \x01(\fR\vcertificate\"\xb7\x01\n" +
+	"\vcertificate\x18\x01 \x01(\fR\vcertificate\"\xf3\x01\n" +
 	"\x16CreateJoinTokenRequest\x12\x14\n" +
 	"\x05roles\x18\x01 \x03(\tR\x05roles\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1111,7 +1127,10 @@ const file_trust_proto_rawDesc = "" +
 	"\x05hosts\x18\x04 \x03(\tR\x05hosts\x12\x1f\n" +
 	"\vlifetime_ms\x18\x05 \x01(\x04R\n" +
 	"lifetimeMs\x12\"\n" +
-	"\rexpires_in_ms\x18\x06 \x01(\x04R\vexpiresInMs\"O\n" +
+	"\rexpires_in_ms\x18\x06 \x01(\x04R\vexpiresInMs\x12\x1b\n" +
+	"\tread_only\x18\a \x01(\bR\breadOnly\x12\x1d\n" +
+	"\n" +
+	"until_unix\x18\b \x01(\x03R\tuntilUnix\"O\n" +
 	"\x14CreateJoinTokenReply\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12!\n" +
 	"\fexpires_unix\x18\x02 \x01(\x04R\vexpiresUnix\"v\n" +

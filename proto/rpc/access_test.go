@@ -18,6 +18,7 @@ import (
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
+	"strake/internal/opspb"
 	"strake/internal/rpcpolicy"
 	"strake/proto/pb"
 )
@@ -35,6 +36,7 @@ func methods() (list []string) {
 	}
 	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_meta_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(filespb.File_names_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(opspb.File_operations_proto.Package(), add)
 	return list
 }
 

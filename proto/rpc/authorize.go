@@ -36,6 +36,8 @@ func authorize(ctx context.Context, call *tap.Info) (context.Context, error) {
 	caller := network.Caller(ctx)
 	row, known := rpcpolicy.Of(call.FullMethodName)
 	switch {
+	case caller.Peer.ReadOnly && !row.Reads() && caller.Peer.Is(row.Callers) && row.Callers != rpcpolicy.Anyone:
+		return nil, pb.ToStatus(identity.ErrReadOnly(caller.Peer.Identity))
 	case caller.Peer.Is(row.Callers), row.Callers == rpcpolicy.Anyone:
 		if !caller.Begin(ctx) {
 			return nil, status.Error(codes.Unavailable, "one call at a time without a certificate")

@@ -47,6 +47,7 @@ type deviceScrub struct {
 	forced   bool       // the next cycle, or the one in flight, goes as fast as it may
 	deep     bool       // the same compares parity
 	running  bool
+	cancel   context.CancelFunc // ends the cycle in flight
 	began    time.Time
 	due      time.Time // of the next cycle, if they begin by themselves
 	needed   int64     // bytes a second that the cycle in flight needs to end in its time
@@ -100,10 +101,32 @@ func (s *deviceScrub) start(deep bool) {
 	}
 }
 
+// stop ends the cycle in flight, and withdraws the request for another.
+func (s *deviceScrub) stop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-s.kick:
+	default:
+	}
+	if s.cancel != nil {
+		s.cancel()
+	}
+	if s.running {
+		s.due = s.began.Add(s.owner.cfg.Cycle)
+	}
+	s.running, s.forced, s.deep = false, false, false
+}
+
 // cycle checks every shard once, from the cursor on, so that a server
 // that restarts often gets everywhere in time. A shard that another task works on,
 // or that the device was too busy for, is looked at again at the end.
 func (s *deviceScrub) cycle(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.mu.Lock()
+	s.cancel = cancel
+	s.mu.Unlock()
 	s.dev.Store.CheckDirectory()
 	s.dev.Store.MoveLog()
 	list, asked := s.begin()

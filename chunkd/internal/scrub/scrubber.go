@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"strake/chunkd/internal/rebuild"
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -77,6 +78,9 @@ func (sc *Scrubber) Close() {
 
 // Scrub implements pb.ChunkServer.
 func (sc *Scrubber) Scrub(ctx context.Context, req *pb.ScrubRequest) (*pb.ScrubReply, error) {
+	if caller := identity.FromContext(ctx); caller.ReadOnly && (req.Start || req.Stop) {
+		return nil, identity.ErrReadOnly(caller)
+	}
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	reply := &pb.ScrubReply{}
@@ -85,7 +89,9 @@ func (sc *Scrubber) Scrub(ctx context.Context, req *pb.ScrubRequest) (*pb.ScrubR
 		case <-s.loaded:
 		case <-ctx.Done():
 		}
-		if req.Start {
+		if req.Stop {
+			s.stop()
+		} else if req.Start {
 			s.start(req.Deep)
 		}
 		reply.Devices = append(reply.Devices, s.status())

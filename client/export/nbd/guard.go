@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"net"
+
+	"strake/client/export"
 )
 
-// Guard authenticates a Server's clients and decides which exports they get.
+// Guard authenticates a Server's clients and decides which exports they get. If it has a method
+// ReadOnly(net.Conn) bool, that says which clients may not write.
 type Guard interface {
 	// TLS reports whether clients may start TLS, and whether they must.
 	TLS() (offered, required bool)
@@ -29,6 +32,16 @@ func (unguarded) Admit(c net.Conn) net.Conn     { return c }
 func (unguarded) StartTLS(context.Context, net.Conn) (net.Conn, error) {
 	return nil, errors.ErrUnsupported
 }
+
+func (h *handshake) mayOnlyRead() bool {
+	g, ok := h.server.Guard.(interface{ ReadOnly(net.Conn) bool })
+	return ok && g.ReadOnly(h.conn)
+}
+
+// readOnlyDisk describes a disk to a client that may not write.
+type readOnlyDisk struct{ export.Disk }
+
+func (readOnlyDisk) ReadOnly() bool { return true }
 
 // startTLS answers NBD_OPT_STARTTLS.
 func (h *handshake) startTLS(ctx context.Context, data []byte) (err error) {

@@ -1,7 +1,6 @@
 package nbd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,12 +17,14 @@ type agreement struct {
 	disk       export.Disk
 	structured bool // the client takes structured replies
 	allocation bool // the client has selected base:allocation for this disk
+	readOnly   bool // the client may not write, whatever the disk allows
 }
 
 // handshake negotiates with one client.
 type handshake struct {
 	agreement
 	server   *Server
+	exports  exports
 	conn     net.Conn
 	flags    uint32      // the client's
 	selected export.Disk // that base:allocation was selected for
@@ -52,7 +53,7 @@ func (h *handshake) run(ctx context.Context) error {
 			return err
 		}
 	}
-	h.allocation = h.disk == h.selected
+	h.allocation, h.readOnly = h.disk == h.selected, h.mayOnlyRead()
 	return nil
 }
 
@@ -118,7 +119,7 @@ func (h *handshake) answer(ctx context.Context, data []byte) error {
 		h.structured = true
 		h.reply(repAck, nil)
 	default:
-		for _, d := range h.server.disks {
+		for _, d := range h.exports.disks {
 			if h.server.Guard.Allows(h.conn, d.Name()) && fenced(d) == nil {
 				h.reply(repServer, append(wire.AppendUint32(nil, uint32(len(d.Name()))), d.Name()...))
 			}
@@ -131,7 +132,7 @@ func (h *handshake) answer(ctx context.Context, data []byte) error {
 // lookUp returns the disk with an export name, or nil. A disk that the client may not use
 // does not exist for it.
 func (h *handshake) lookUp(name string) export.Disk {
-	if d := cmp.Or(h.server.byName[name], h.server.byName[shortName(name)]); d != nil && h.server.Guard.Allows(h.conn, d.Name()) {
+	if d := h.exports.find(name); d != nil && h.server.Guard.Allows(h.conn, d.Name()) {
 		return d
 	}
 	return nil
@@ -176,6 +177,9 @@ func (h *handshake) exportName(ctx context.Context, name string) error {
 }
 
 func (h *handshake) appendExport(b []byte, d export.Disk) []byte {
+	if h.mayOnlyRead() {
+		d = readOnlyDisk{d}
+	}
 	return wire.AppendUint16(wire.AppendUint64(b, uint64(d.Size())), transmissionFlags(d, h.structured))
 }
 

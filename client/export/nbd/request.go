@@ -50,7 +50,7 @@ func (a *agreement) check(r *request) error {
 		return refusal{syscall.EINVAL, "the command does not take these flags"}
 	case r.command == cmdFlush:
 		return nil
-	case a.disk.ReadOnly() && (stores || r.command == cmdTrim):
+	case (a.readOnly || a.disk.ReadOnly()) && (stores || r.command == cmdTrim):
 		return refusal{syscall.EPERM, "the export is read-only"}
 	case r.command == cmdBlockStatus && !a.allocation:
 		return refusal{syscall.EINVAL, "no metadata context was selected"}

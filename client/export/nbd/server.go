@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
@@ -22,15 +21,17 @@ const (
 	refreshTimeout = time.Second
 )
 
-// Server serves a fixed set of disks. Safe for concurrent use.
+// Server serves a set of disks. Safe for concurrent use.
 type Server struct {
 	// Guard may be replaced before the first connection. The default serves anyone.
 	Guard Guard
 
-	disks   []export.Disk
-	byName  map[string]export.Disk
 	log     *slog.Logger
 	buffers buffers
+
+	mu      sync.Mutex
+	exports exports        // guarded by mu
+	users   map[string]int // guarded by mu: connections, by disk
 }
 
 // NewServer returns a server that exports each disk under its name. A single disk is
@@ -39,21 +40,12 @@ func NewServer(disks []export.Disk, log *slog.Logger) *Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{Guard: unguarded{}, disks: disks, byName: map[string]export.Disk{}, log: log}
-	for _, d := range disks {
-		s.byName[shortName(d.Name())] = d
-	}
-	for _, d := range disks { // to a tenant, v and default/v are different volumes
-		s.byName[d.Name()] = d
-	}
+	s := &Server{Guard: unguarded{}, exports: newExports(disks), users: map[string]int{}, log: log}
 	if len(disks) == 1 {
-		s.byName[""] = disks[0]
+		s.exports.byName[""] = disks[0]
 	}
 	return s
 }
-
-// shortName drops the default tenant, so that both spellings name the same export.
-func shortName(name string) string { return strings.TrimPrefix(name, "default/") }
 
 // Serve accepts connections until ctx ends or l is closed. It then closes l and the
 // connections, and returns when their requests have ended.
@@ -87,9 +79,13 @@ func (s *Server) ServeConn(ctx context.Context, c net.Conn) error {
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(handshakeTimeout))
 	stop := context.AfterFunc(ctx, func() { c.Close() })
-	h := handshake{server: s, conn: c}
+	h := handshake{server: s, conn: c, exports: s.offer()}
 	err := h.run(ctx)
-	stop()
+	if stop(); h.disk != nil {
+		s.count(1, h.disk)
+		defer s.count(-1, h.disk)
+	}
+	s.count(-1, h.exports.disks...)
 	if err == nil && h.disk != nil {
 		c.SetDeadline(time.Time{})
 		err = s.transmit(ctx, s.Guard.Admit(h.conn), h.agreement)

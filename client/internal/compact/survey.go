@@ -27,12 +27,15 @@ type Request struct {
 	Least       int64                // bytes of garbage that are not worth measuring
 	Geometry    layout.Geometry      // the widest that copies can get now
 	Busy        bool                 // the application writes: do not measure what that changes again
+	Reshaping   bool                 // measure however little garbage there is
 }
 
 // Survey describes the segments that snapshots hold.
 type Survey struct {
 	// Segments can be compacted. Live counts the blocks that any view needs.
 	Segments []clean.Segment
+	// Former can too, and have a former geometry of the volume.
+	Former []clean.Segment
 	// InUse cannot, because one of their snapshots may not get a new map now.
 	InUse map[layout.SegmentID]bool
 	// Exclusive is what each snapshot alone refers to, as of Stamp. It is nil if that is next to nothing.
@@ -68,17 +71,18 @@ func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error)
 			dataUnused += unused
 		}
 	}
-	if dataUnused+pagesUnused <= r.Least {
+	if dataUnused+pagesUnused <= r.Least && !r.Reshaping {
 		return s, nil
 	}
 	if err := c.measureData(ctx, head, r.Busy); err != nil {
 		return s, err
 	}
 	withPages := pagesUnused > max(r.Least/2, stored/32)
-	if withPages {
+	if withPages || r.Reshaping {
 		err = c.measurePages(ctx)
 	}
-	s.Segments, s.Exclusive = c.compactable(s.InUse, head, withPages), c.exclusive(g)
+	s.Segments, s.Former = c.compactable(s.InUse, head, withPages)
+	s.Exclusive = c.exclusive(g)
 	for i := range s.Segments {
 		seg := &s.Segments[i]
 		if blocks, ok := c.packed[uint64(seg.ID)]; ok && seg.Live >= blocks && seg.Shards >= r.Geometry.Shards() {
@@ -236,7 +240,7 @@ func (c *Compactor) measurePages(ctx context.Context) error {
 
 // compactable lists the measured segments that are not in use. A map page counts once for each
 // view that has it, because each gets its own copy.
-func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout.SegmentID]uint64, withPages bool) (list []clean.Segment) {
+func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout.SegmentID]uint64, withPages bool) (list, former []clean.Segment) {
 	for _, s := range c.segments {
 		out := clean.Segment{ID: layout.SegmentID(s.Id), Live: c.measured[s.Id].live, Stored: int64(s.Stored), Shards: int(s.Shards), Last: layout.Seq(s.LastSeq), Compact: true}
 		if s.Map {
@@ -246,6 +250,9 @@ func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout
 			}
 		}
 		out.Cloned = slices.ContainsFunc(c.holders(s), func(h *pb.HoldingSnapshot) bool { return h.Dependents > 0 })
+		if s.Former && !inUse[out.ID] {
+			former = append(former, out)
+		}
 		if out.Cloned && out.Live > 0 && out.Stored <= c.largestCopy(s, out.Live) {
 			continue
 		}
@@ -253,7 +260,7 @@ func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout
 			list = append(list, out)
 		}
 	}
-	return list
+	return list, former
 }
 
 // largestCopy returns the most that a copy of a segment's live blocks stores: each block of a page may

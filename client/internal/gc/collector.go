@@ -59,6 +59,7 @@ type Writer interface {
 	RelocationRoom(ctx context.Context) (layout.Geometry, layout.BlockCount, error)
 	Relocate(ctx context.Context, list []clean.Live, data *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error)
 	CloseCold()
+	SetGeometry(layout.Geometry)
 	Seal(ctx context.Context, ids []layout.SegmentID) error
 	MovePages(mapSegments []layout.SegmentID, flat bool)
 	Checkpoint(ctx context.Context) error
@@ -137,20 +138,21 @@ type Report struct {
 
 // Collector collects the garbage of one volume. It is safe for concurrent use.
 type Collector struct {
-	cfg        Config
+	cfg        Config          // running guards its Geometry
 	ctx        context.Context // ends with Stop or with the writer
 	cancel     context.CancelFunc
 	background chan struct{} // closed when the background task has ended
 	short      atomic.Bool   // space was short at the last report
 
-	running  *task.Semaphore // guards all below
-	segments segmentCache
-	geometry layout.Geometry // that relocated blocks get
-	limiter  limiter
-	writes   activity // the application's
-	skipped  skipList
-	scan     scan // for blocks that are out of order
-	failures int  // victims of the current round that could not be read
+	running   *task.Semaphore // guards all below
+	segments  segmentCache
+	geometry  layout.Geometry // that relocated blocks get
+	reshaping bool            // some segments have a former geometry of the volume
+	limiter   limiter
+	writes    activity // the application's
+	skipped   skipList
+	scan      scan // for blocks that are out of order
+	failures  int  // victims of the current round that could not be read
 
 	pressure      pressure
 	limit         int64 // of the application's writes, in bytes a second; 0: none

@@ -1,6 +1,6 @@
 // Package gc reclaims the space of a volume's overwritten and discarded blocks
-// (docs/architecture.md#garbage-collection). It also flattens clones and evacuates lost
-// segments, which take the same steps.
+// (docs/architecture.md#garbage-collection). It also flattens clones, evacuates lost
+// segments and rewrites those of a former geometry, which take the same steps.
 //
 // A [Collector] runs in the process that holds the volume's lease. It works in rounds: count
 // the live blocks of each segment, let package clean choose the victims, append their live

@@ -79,6 +79,7 @@ func (*model) CollectRequests() <-chan struct{}                              { r
 func (*model) WaitForSpace(bool)                                             {}
 func (*model) Starved() bool                                                 { return false }
 func (*model) StopWaiting(layout.Seq)                                        {}
+func (*model) SetGeometry(layout.Geometry)                                   {}
 func (*model) CloseCold()                                                    {}
 func (m *model) MovePages(_ []layout.SegmentID, flat bool)                   { m.flat = flat }
 

@@ -30,7 +30,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Vol
 	}
 	if err == nil {
 		found, err = c.cfg.Compactor.Survey(ctx, compact.Request{Version: info.SnapshotsStamp, Data: u.data, Pages: u.allPages,
-			Least: c.leastGarbage(s), Geometry: c.geometry, Busy: s.busy})
+			Least: c.leastGarbage(s), Geometry: c.geometry, Busy: s.busy, Reshaping: info.Reshaping})
 	}
 	changed := errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Busy // a snapshot was just removed, taken or opened
 	switch kind := errs.KindOf(err); {

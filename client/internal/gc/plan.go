@@ -50,6 +50,7 @@ type state struct {
 	pass       pass
 	version    version                   // of the volume, when the last measurement began
 	evacuated  map[layout.SegmentID]bool // lost segments that were tried
+	reshaped   map[attempt]bool
 }
 
 // retry lets the collection choose the segments of a round again.
@@ -57,6 +58,7 @@ func (s *state) retry(r *round) {
 	s.pass.mark(r, false)
 	for _, id := range slices.Concat(r.victims, r.dead) {
 		delete(s.evacuated, id)
+		delete(s.reshaped, attempt{id, r.Compacted})
 	}
 }
 
@@ -72,7 +74,7 @@ func (c *Collector) maxBytes(s *state) int64 {
 }
 
 // plan measures the volume, updates report and chooses the next round: cleaning, else an
-// evacuation, else a step of flattening, else nil.
+// evacuation, else a step of a change of geometry or of flattening, else nil.
 func (c *Collector) plan(ctx context.Context, s *state, report *Report) (*round, error) {
 	before := s.version
 	s.undone, s.awaitsRoom = nil, false
@@ -107,8 +109,11 @@ func (c *Collector) plan(ctx context.Context, s *state, report *Report) (*round,
 	if !next.isEmpty() {
 		return &next, nil
 	}
-	if r := c.planEvacuation(&u, s, info); r != nil || !info.Flattening || info.Origin == 0 {
+	if r := c.planEvacuation(&u, s, info); r != nil {
 		return r, nil
+	}
+	if r, err := c.planReshaping(ctx, &u, s, info); r != nil || err != nil || !info.Flattening || info.Origin == 0 {
+		return r, err
 	}
 	return c.planFlattening(&u, s), nil
 }

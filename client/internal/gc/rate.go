@@ -17,6 +17,8 @@ const (
 	readRate = 22 << 20
 	busyRate = 32 << 20
 	idleRate = 256 << 20
+	// reshapeRate replaces idleRate while the geometry changes, for which somebody may wait.
+	reshapeRate = 2 << 30
 )
 
 // writeWindow is how long after a write the application counts as writing.
@@ -69,6 +71,8 @@ func (c *Collector) rate(r *round) int64 {
 		return readRate
 	case c.wroteWithin(writeWindow):
 		return busyRate
+	case c.reshaping:
+		return reshapeRate
 	}
 	return idleRate
 }

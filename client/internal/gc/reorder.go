@@ -41,7 +41,7 @@ func (s *scan) outdated(writes, snapshotSeq uint64) bool {
 // mayReorder reports whether the volume has nothing more pressing to do, and the cell has
 // space for a second copy of the blocks until their old segments are freed.
 func mayReorder(info *pb.Volume) bool {
-	return !info.Pressed && !info.Flattening && len(info.LostSegments) == 0
+	return !info.Pressed && !info.Flattening && !info.Reshaping && len(info.LostSegments) == 0
 }
 
 // reorder rewrites the windows whose order is poor, until the scan ends or the application

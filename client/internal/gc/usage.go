@@ -46,6 +46,9 @@ func (c *Collector) assess(ctx context.Context, s *state) (info *pb.Volume, u us
 		if info, err = c.cfg.Catalog.Volume(ctx, c.cfg.Volume); err != nil {
 			return nil, u, err
 		}
+		if seal = c.followGeometry(info); len(seal) > 0 {
+			continue
+		}
 		s.version.snapshots = info.SnapshotsStamp
 		if u, err = c.measure(ctx, layout.Held{Newest: layout.Seq(info.FrozenSeq), Outlived: layout.Seq(info.OutlivedSeq)}); err != nil {
 			return nil, u, err
@@ -180,6 +183,7 @@ type segmentInfo struct {
 	isMap       bool
 	first, last layout.Seq
 	shards      int
+	geometry    layout.Geometry
 	stored      int64 // bytes on all shards
 }
 
@@ -212,7 +216,7 @@ func (c *Collector) updateCache(ctx context.Context, list []extent.SegmentLive) 
 
 func infoOf(volume layout.VolumeID, s *pb.Segment) segmentInfo {
 	info := segmentInfo{own: layout.VolumeID(s.Volume) == volume, sealed: s.Seal != nil, isMap: s.Map, shards: len(s.GetSeal().GetShards()),
-		first: layout.Seq(s.GetSeal().GetFirstSeq()), last: layout.Seq(s.GetSeal().GetLastSeq())}
+		geometry: geometryOf(s.GetGeometry()), first: layout.Seq(s.GetSeal().GetFirstSeq()), last: layout.Seq(s.GetSeal().GetLastSeq())}
 	for _, shard := range s.GetSeal().GetShards() {
 		info.stored += int64(shard.Length)
 	}

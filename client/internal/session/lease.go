@@ -39,6 +39,7 @@ func (l Lease) Allocate(ctx context.Context, a *write.Allocation) ([]write.Segme
 	request := &pb.AllocateSegmentsRequest{
 		Command: s.NewCommand(), Session: uint64(l.SessionID), Volume: uint64(l.Volume), Epoch: uint64(l.Epoch),
 		Map: a.Map, Cleaning: a.Cold, Copies: a.Copies, Count: uint32(a.Count), Ahead: uint32(a.Ahead), ShardLength: uint64(a.MinLength), Urgent: a.Urgent,
+		AnyGeometry: true,
 	}
 	for _, id := range a.Avoid {
 		request.AvoidServers = append(request.AvoidServers, uint64(id))
@@ -46,6 +47,10 @@ func (l Lease) Allocate(ctx context.Context, a *write.Allocation) ([]write.Segme
 	ctx, cancel := s.RT.WithTimeout(ctx, AllocateTimeout)
 	defer cancel()
 	r, err := DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
+	if errs.KindOf(err) == errs.Version { // an older leader rejects the field, and changes no geometry
+		request.AnyGeometry = false
+		r, err = DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
+	}
 	if err != nil {
 		return nil, errs.Wrap(err, "allocate segments")
 	}

@@ -70,7 +70,7 @@ type Writer struct {
 	rt       task.Runtime
 	name     string
 	tenant   layout.TenantID
-	geometry layout.Geometry
+	geometry atomic.Pointer[layout.Geometry]
 	began    time.Time
 	ctx      context.Context // ends with Abort
 	cancel   context.CancelFunc
@@ -129,10 +129,11 @@ func New(cfg Config) *Writer {
 	geometry := layout.Geometry{K: uint8(v.GetGeometry().GetK()), M: uint8(v.GetGeometry().GetM())}
 	coreCfg := write.Config{Cell: s.Cell(), Volume: cfg.Lease.Volume, Epoch: cfg.Lease.Epoch, LastSeq: cfg.LastSeq, Geometry: geometry, MemoryCap: cfg.MemoryCap}
 	w := &Writer{
-		cfg: cfg, session: s, rt: s.RT, began: s.RT.Now(), m: cfg.Map.Guarded(), core: write.New(coreCfg), geometry: geometry,
+		cfg: cfg, session: s, rt: s.RT, began: s.RT.Now(), m: cfg.Map.Guarded(), core: write.New(coreCfg),
 		name: layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String(), tenant: layout.TenantOf(v.Tenant),
 		flushes: map[write.FlushID]*Completion{}, ended: make(chan struct{}), collect: make(chan struct{}, 1), tasks: task.Scope{RT: s.RT},
 	}
+	w.SetGeometry(geometry)
 	coreCfg.LastSeq, coreCfg.MemoryCap = 0, mapMemory
 	w.maps = write.NewMap(coreCfg)
 	w.acked.Store(uint64(cfg.LastSeq))
@@ -149,7 +150,10 @@ func New(cfg Config) *Writer {
 func (w *Writer) Name() string { return w.name }
 
 // Geometry returns the volume's geometry.
-func (w *Writer) Geometry() layout.Geometry { return w.geometry }
+func (w *Writer) Geometry() layout.Geometry { return *w.geometry.Load() }
+
+// SetGeometry records a change of it. Each segment has its own, which the metadata service chooses.
+func (w *Writer) SetGeometry(g layout.Geometry) { w.geometry.Store(&g) }
 
 // Lease returns the lease that the writer holds.
 func (w *Writer) Lease() session.Lease { return w.cfg.Lease }

@@ -77,7 +77,6 @@ def on_two_ranks(directory, function):
         dist.init_process_group("gloo", init_method=f"file://{directory}/store", rank=rank, world_size=2)
         function()
         dist.barrier()
-        dist.destroy_process_group()
 
     processes = [multiprocessing.get_context("fork").Process(target=run, args=(rank,)) for rank in range(2)]
     for process in processes:

@@ -101,7 +101,8 @@ def save_as_rank(rank, rendezvous, targets):
     own = {key: value for i, (key, value) in enumerate(state().items()) if i % 4 == rank}
     for by_node in targets:
         dcp.save(own, checkpoint_id=by_node[rank % 2])
-    torch.distributed.destroy_process_group()
+    # Not destroy_process_group: it can deadlock with a Gloo thread that waits for the GIL.
+    torch.distributed.barrier()
 
 
 def test_four_ranks_save_with_dcps_own_writers(mounts, here, name, tmp_path):

@@ -18,6 +18,7 @@ var forUsers = []string{
 	"strake/client/checkpoint",
 	"strake/client/dataset",
 	"strake/client/dataset/s3input",
+	"strake/client/filesys",
 	"strake/client/metrics",
 	"strake/client/s3",
 	"strake/client/stats",

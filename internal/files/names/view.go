@@ -239,6 +239,11 @@ func (v *View) volume(number uint64) (volume, bool) {
 	return volumeOf(key, value), ok
 }
 
+// Owner returns the owner of a session, if that is open.
+func (v *View) Owner(session uint64) (owner string, open bool) {
+	return v.tree.Get(pack(sessions, session))
+}
+
 // Sessions returns each session with its owner.
 func (v *View) Sessions() iter.Seq2[uint64, string] {
 	return func(yield func(uint64, string) bool) {

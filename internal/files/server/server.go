@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"strake/internal/errs"
@@ -13,6 +14,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
 	"strake/internal/files/names"
+	"strake/internal/identity"
 	"strake/internal/planted"
 	"strake/internal/task"
 )
@@ -199,6 +201,9 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	}
 	if err := s.ended(ctx); err != nil {
 		return nil, err
+	}
+	if identity.FromContext(ctx).ReadOnly && !s.admitReadOnly(r) {
+		return &filespb.Reply{Errno: uint32(syscall.EROFS)}, nil
 	}
 	var lease uint64
 	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {

@@ -85,3 +85,19 @@ func (s *Server) inUse() error {
 	return errs.New(errs.Busy, "", "it is in use by %s, such as %s", layout.CountText(len(owners), "node", "nodes"), strings.Join(owners[:min(len(owners), 3)], "; ")).
 		WithHint("unmount it there, or add --force; a node that has died counts for 20 s")
 }
+
+// readOnlyMark begins the owner of a session that a caller with read-only access has opened.
+const readOnlyMark = "read-only: "
+
+// admitReadOnly reports whether a caller with read-only access may make a request. It must not touch a writer's session.
+func (s *Server) admitReadOnly(r *filespb.Request) bool {
+	if open := r.GetOpenSession(); open != nil {
+		open.Owner = readOnlyMark + open.Owner
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	owner, open := s.state.Owner(r.Session)
+	own := !open || strings.HasPrefix(owner, readOnlyMark)
+	return names.Reads(r) || own && (r.GetCloseSession() != nil || r.GetHeartbeat() != nil && len(r.GetHeartbeat().Discarded) == 0)
+}

@@ -61,6 +61,9 @@ func (a *Authority) Check(r Request) error {
 			return errs.New(errs.InvalidArgument, "", "%q is not a host name or IP address", host).WithHint("leave out the port")
 		}
 	}
+	if r.Ended(time.Now()) {
+		return errs.New(errs.InvalidArgument, "", "the access of %s would have ended already, at %s", r.Identity, r.Until.UTC().Format(time.RFC3339))
+	}
 	return r.Identity.Check()
 }
 
@@ -76,6 +79,9 @@ func (a *Authority) Sign(r Request, key crypto.PublicKey) ([]byte, error) {
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(cmp.Or(r.Lifetime, DefaultLifetime)),
 		BasicConstraintsValid: true, SerialNumber: newSerial(cmp.Or(r.firstIssued, now)), ExtraExtensions: []pkix.Extension{signatureUsage()},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+	}
+	if r.Ended(template.NotAfter) {
+		template.NotAfter = r.Until
 	}
 	for _, subject := range r.Sponsor {
 		template.Subject.OrganizationalUnit = append(template.Subject.OrganizationalUnit, identity.SponsorPrefix+subject)
@@ -126,6 +132,9 @@ func (a *Authority) Renew(old *x509.Certificate) ([]byte, error) {
 	if id.Domain != a.Domain() {
 		return nil, errs.New(errs.InvalidArgument, "", "the certificate belongs to the trust domain %s, the CA to %s", id.Domain, a.Domain())
 	}
+	if id.Ended(time.Now()) {
+		return nil, identity.ErrEnded(id)
+	}
 	if identity.Sponsor(old) != nil {
 		return nil, errs.New(errs.PermissionDenied, "", "only the agent that got this certificate can replace it")
 	}
@@ -150,8 +159,9 @@ func lifetimeOf(cert *x509.Certificate) time.Duration {
 	return max(cert.NotAfter.Sub(cert.NotBefore)-backdate, minLifetime)
 }
 
-// Due reports whether a certificate should be renewed: a third of its lifetime has passed,
-// or the signer, if it is known, is not the CA that issued it.
+// Due reports whether a certificate should be renewed: a third of its lifetime has passed and its access
+// outlasts it, or the signer, if it is known, is not the CA that issued it.
 func Due(cert, signer *x509.Certificate) bool {
-	return time.Until(cert.NotAfter) < lifetimeOf(cert)/3*2 || signer != nil && cert.CheckSignatureFrom(signer) != nil
+	id, _ := identity.Of(cert) // without one, nothing limits it
+	return time.Until(cert.NotAfter) < lifetimeOf(cert)/3*2 && !id.Ended(cert.NotAfter) || signer != nil && cert.CheckSignatureFrom(signer) != nil
 }

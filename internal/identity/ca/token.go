@@ -1,9 +1,11 @@
 package ca
 
 import (
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"hash/crc32"
 	"slices"
 	"strings"
@@ -19,7 +21,9 @@ const (
 	tokenPrefix = "strake1_"
 	// SecretLen is the length of a token's secret, in bytes.
 	SecretLen = 16
-	pinLen    = 32
+	// TokenIDLen is the length of a token's ID, in hexadecimal digits.
+	TokenIDLen = 12
+	pinLen     = 32
 )
 
 // Token lets one machine or user join a cell. It has no String method, so that it is not
@@ -30,6 +34,9 @@ type Token struct {
 	Pin       string // the key ID of the CA, by which the joiner recognizes the cell
 	Addresses string // of the metadata servers, comma-separated
 }
+
+// ID names the token without giving its secret away.
+func (t Token) ID() string { return fmt.Sprintf("%x", sha256.Sum256(t.Secret[:]))[:TokenIDLen] }
 
 // Encode returns the token as people pass it on.
 func (t Token) Encode() string {

@@ -53,7 +53,7 @@ func (al *Allocator) Allocate(ctx context.Context, r *pb.AllocateSegmentsRequest
 	if err := al.checkAllocate(cmd); err != nil {
 		return nil, err
 	}
-	job := &allocation{Allocator: al, cmd: cmd, avoid: r.GetAvoidServers(), urgent: r.GetUrgent(), ahead: uint64(r.GetAhead()), copies: r.GetCopies(),
+	job := &allocation{Allocator: al, cmd: cmd, avoid: r.GetAvoidServers(), urgent: r.GetUrgent(), ahead: uint64(r.GetAhead()), copies: r.GetCopies(), anyGeometry: r.GetAnyGeometry(),
 		failed: map[layout.DeviceID]error{}, refused: map[layout.DeviceID]layout.ShardOffset{}}
 	switch {
 	case job.urgent || cmd.Map && !job.copies:
@@ -121,18 +121,19 @@ func (al *Allocator) DropAbandoned(ctx context.Context, id layout.SegmentID) err
 // allocation is one call of Allocate.
 type allocation struct {
 	*Allocator
-	cmd       state.AllocateSegments
-	avoid     []uint64
-	urgent    bool                                   // needed even in a full cell: short shards, which may use the reserve
-	ahead     uint64                                 // how many of the segments are not needed yet
-	failed    map[layout.DeviceID]error              // devices that could not create a shard, with the reason
-	refused   map[layout.DeviceID]layout.ShardOffset // the shortest shard for which each device had no space
-	again     bool                                   // the last attempt failed because of devices, so another may succeed
-	copies    bool                                   // for a compaction: the chunk servers treat them as the data segments that they become
-	purpose   layout.Purpose
-	createFor layout.Purpose // how far into the reserve this attempt's shards may go
-	grant     space.Grant    // of this attempt
-	claimed   []layout.SegmentID
+	cmd         state.AllocateSegments
+	avoid       []uint64
+	urgent      bool                                   // needed even in a full cell: short shards, which may use the reserve
+	ahead       uint64                                 // how many of the segments are not needed yet
+	failed      map[layout.DeviceID]error              // devices that could not create a shard, with the reason
+	refused     map[layout.DeviceID]layout.ShardOffset // the shortest shard for which each device had no space
+	again       bool                                   // the last attempt failed because of devices, so another may succeed
+	copies      bool                                   // for a compaction: the chunk servers treat them as the data segments that they become
+	anyGeometry bool                                   // the writer follows a change of the geometry
+	purpose     layout.Purpose
+	createFor   layout.Purpose // how far into the reserve this attempt's shards may go
+	grant       space.Grant    // of this attempt
+	claimed     []layout.SegmentID
 }
 
 // try makes one attempt: place, record, create, open.
@@ -190,6 +191,9 @@ func (a *allocation) record(ctx context.Context) ([]layout.SegmentID, error) {
 	v, err := view.Resolve(state.VolumeRef{ID: a.cmd.Volume})
 	if err != nil {
 		return nil, err
+	}
+	if !a.anyGeometry {
+		v.Geometry = v.LeasedGeometry()
 	}
 	cmd := a.cmd
 	if cmd.Placed, err = a.chooseWhenHeard(ctx, &v); err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
@@ -133,4 +134,21 @@ func (s *Service) prune(tx *consensus.Tx, written string) {
 			rows.Delete(tx, key)
 		}
 	}
+}
+
+// Rename makes a volume's annotations follow it to a new name. Those of programs such as the CSI driver show that
+// they know it by its name, so it refuses.
+func Rename(tx *consensus.Tx, v *state.Volume, name string) error {
+	prefix := prefixOf(*v)
+	for key, r := range rows.All(tx, prefix) {
+		if r.Family != v.FamilyID() {
+			continue
+		}
+		if key[len(prefix):] != files.RestoreAnnotation || strings.HasPrefix(r.Value, files.Restoring) {
+			return errs.New(errs.Busy, "", "Kubernetes, a restore or another program knows it by its name").WithHint("clone a snapshot of it under the new name")
+		}
+		rows.Delete(tx, key)
+		rows.Put(tx, v.Tenant+"/"+name+"/"+files.RestoreAnnotation, r)
+	}
+	return nil
 }

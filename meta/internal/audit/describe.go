@@ -41,7 +41,7 @@ func worthRecording(method string, request any, result errs.Kind) bool {
 		return r.GetChange() != pb.RebalanceRequest_NONE
 	}
 	policy, known := rpcpolicy.Of(method)
-	return policy.Audited || !known
+	return policy.Audited() || !known
 }
 
 // arguments formats the fields of a request as NAME=VALUE.

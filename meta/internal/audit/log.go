@@ -14,6 +14,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/identity"
+	"strake/internal/logfilter"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/wire"
@@ -282,10 +283,15 @@ func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest, since time.Time)
 	if r.GetTenant() != "" {
 		prefix, tables = r.GetTenant()+"/", append(tables, notices)
 	}
+	filter := logfilter.Filter{Since: time.UnixMilli(r.GetSinceUnixMs()), User: r.GetUser(), Volume: r.GetVolume()}
+	if r.GetUntilUnixMs() != 0 {
+		filter.Until = time.UnixMilli(r.GetUntilUnixMs())
+	}
 	var list []*pb.AuditEntry
 	for _, t := range tables {
 		for _, e := range t.All(view, prefix) {
-			if e.ID >= r.GetAfter()+1 && int64(e.AtUnixMs) > since.UnixMilli() && (e.Result != errs.OK || !r.GetFailed()) {
+			if e.ID >= r.GetAfter()+1 && int64(e.AtUnixMs) > since.UnixMilli() && (e.Result != errs.OK || !r.GetFailed()) &&
+				filter.MatchesEntry(time.UnixMilli(int64(e.AtUnixMs)), e.Caller, e.Arguments) {
 				list = append(list, &pb.AuditEntry{Id: e.ID, AtUnixMs: e.AtUnixMs, Caller: e.Caller, Tenant: e.Tenant, From: e.From,
 					Call: e.Call, Arguments: e.Arguments, Result: e.Result.String(), Error: e.Error, Skipped: e.Skipped})
 			}

@@ -36,6 +36,8 @@ type Store struct {
 	// Peek describes this metadata server, and Dial connects to another.
 	Peek func(*pb.PeekRequest) *pb.PeekReply
 	Dial func(addr string) (grpc.ClientConnInterface, error)
+	// Caused, if set, is told of the events that a call has caused.
+	Caused func(context.Context, state.Result)
 	// Updating has one slot, which Update holds.
 	Updating *task.Semaphore
 }
@@ -62,6 +64,9 @@ func (s *Store) Propose(ctx context.Context, cmd state.Command) (state.Result, e
 	result, ok := answer.(state.Result)
 	if !ok {
 		return state.Result{}, errs.New(errs.Internal, "propose", "the state machine returned %T", answer)
+	}
+	if s.Caused != nil && len(result.Events) > 0 {
+		s.Caused(ctx, result)
 	}
 	return result, result.Err
 }

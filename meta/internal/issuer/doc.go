@@ -1,5 +1,5 @@
-// Package issuer serves the Trust and Issuer services: join tokens, renewal, revocation and
-// CA rotation.
+// Package issuer serves the Trust, Issuer and Access services: join tokens, renewal, revocation,
+// CA rotation, and the list of who has access.
 //
 // The CA's key is a file in each metadata server's credentials directory. It is not in the
 // replicated state, so backups do not hold it, and servers renew certificates without a

@@ -2,13 +2,17 @@ package issuer
 
 import (
 	"context"
+	"crypto/x509"
+	"encoding/hex"
 	"maps"
 	"slices"
 	"time"
 
 	"strake/internal/identity"
+	"strake/internal/identity/ca"
 	"strake/internal/network"
 	"strake/meta/internal/consensus"
+	"strake/meta/state"
 	"strake/meta/state/table"
 	"strake/proto/pb"
 )
@@ -25,17 +29,48 @@ const (
 	maxSightings = 256
 	// tablesVersion is the first version of the state that has tables.
 	tablesVersion = 9
+	// useInterval is how far the stored time of a holder's last use may lag, in seconds.
+	useInterval = 3600
 )
 
 type holder struct {
 	Name    string   `cbor:"1,keyasint,omitempty"` // ROLE/NAME
 	KeyID   string   `cbor:"2,keyasint,omitempty"`
 	Tenants []string `cbor:"3,keyasint,omitempty"`
-	Expires int64    `cbor:"4,keyasint,omitempty"` // Unix time
+	Expires int64    `cbor:"4,keyasint,omitempty"` // Unix time, as are Until, Issued and LastUsed
+
+	ReadOnly    bool   `cbor:"5,keyasint,omitempty" since:"10"`
+	Until       int64  `cbor:"6,keyasint,omitempty" since:"10"`
+	Issuer      string `cbor:"7,keyasint,omitempty" since:"10"` // the authority key ID, if the cell's own CA signed it
+	Issued      int64  `cbor:"8,keyasint,omitempty" since:"10"`
+	FirstIssued int64  `cbor:"9,keyasint,omitempty" since:"10"` // in Unix nanoseconds
+	LastUsed    int64  `cbor:"10,keyasint,omitempty" since:"10"`
 }
 
-func holderOf(p identity.Peer) holder {
-	return holder{p.String(), identity.KeyID(p.Leaf()), p.Tenants, p.Leaf().NotAfter.Unix()}
+func holderOf(id identity.Identity, cert *x509.Certificate) holder {
+	h := holder{Name: id.String(), KeyID: identity.KeyID(cert), Tenants: id.Tenants, Expires: cert.NotAfter.Unix(), ReadOnly: id.ReadOnly, Until: id.UntilUnix(),
+		Issued: cert.NotBefore.Unix(), FirstIssued: ca.FirstIssued(cert).UnixNano()}
+	if identity.BuiltIn(cert) {
+		h.Issuer = hex.EncodeToString(cert.AuthorityKeyId)
+	}
+	return h
+}
+
+// merge returns the newer certificate of a key, or other if they are as old, with the last use of both.
+func (h holder) merge(other holder) holder {
+	if other.Issued < h.Issued {
+		h, other = other, h
+	}
+	other.LastUsed = max(h.LastUsed, other.LastUsed)
+	return other
+}
+
+// storable leaves out what would raise the version of the state, so that an upgrade can be rolled back.
+func (h holder) storable(view *state.View) holder {
+	if view.Version() < sponsorVersion {
+		return holder{Name: h.Name, KeyID: h.KeyID, Tenants: h.Tenants, Expires: h.Expires}
+	}
+	return h
 }
 
 func (h holder) key() string { return h.Name + "/" + h.KeyID }
@@ -46,17 +81,43 @@ type row struct {
 	key   string
 }
 
-// noteCaller queues the caller's certificate for the table of holders.
-func (s *Service) noteCaller(ctx context.Context) {
-	if p := network.Caller(ctx).Peer; p.Leaf() != nil && identity.Sponsor(p.Leaf()) == nil {
-		h := holderOf(p)
-		s.note(row{holders, h.key()}, h)
+// noteCaller records the use of the caller's certificate.
+func (s *Service) noteCaller(ctx context.Context) { s.noteUse(network.Caller(ctx).Peer) }
+
+func (s *Service) noteUse(p identity.Peer) {
+	if p.Leaf() != nil && identity.Sponsor(p.Leaf()) == nil {
+		h := holderOf(p.Identity, p.Leaf())
+		h.LastUsed = time.Now().Unix()
+		s.noteHolder(h)
 	}
+}
+
+// noteIssued records a certificate that the authority has just signed.
+func (s *Service) noteIssued(id identity.Identity, signed []byte) {
+	chain, _ := identity.ParseCertificates(signed) // the authority has encoded it
+	s.noteHolder(holderOf(id, chain[0]))
+}
+
+func (s *Service) noteHolder(h holder) {
+	s.seen.Lock()
+	if s.recent == nil || len(s.recent) == maxHolders {
+		s.recent = map[string]holder{}
+	}
+	if h.LastUsed != 0 { // an open connection keeps showing an older certificate
+		h = h.merge(s.recent[h.key()])
+	} else {
+		h = s.recent[h.key()].merge(h)
+	}
+	s.recent[h.key()] = h
+	s.seen.Unlock()
+	s.note(row{holders, h.key()}, h)
 }
 
 // note queues a row unless it is stored. It may drop it, because holders call again.
 func (s *Service) note(at row, h holder) {
-	if was, _ := at.table.Get(s.Store.View(), at.key); was.Expires >= h.Expires {
+	was, _ := at.table.Get(s.Store.View(), at.key)
+	h = was.merge(h).storable(s.Store.View())
+	if was.Expires >= h.Expires && was.Issuer == h.Issuer && was.Issued == h.Issued && h.LastUsed-was.LastUsed < useInterval {
 		return
 	}
 	s.seen.Lock()
@@ -80,7 +141,7 @@ func (s *Service) saveSightings(ctx context.Context) error {
 	err := s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		room := makeRoom(tx)
 		for at, h := range queued {
-			if room || at.table == serverKeys {
+			if _, known := at.table.Get(tx, at.key); room || known || at.table == serverKeys {
 				at.table.Put(tx, at.key, h)
 			}
 		}
@@ -112,15 +173,19 @@ func makeRoom(tx *consensus.Tx) bool {
 // unrevoked returns the holders of a ROLE/NAME that are not revoked.
 func (s *Service) unrevoked(name string) (list []holder) {
 	for _, h := range holders.All(s.Store.View(), name+"/") {
-		subjects := []string{h.Name, h.KeyID}
-		if len(h.Tenants) == 1 {
-			subjects = append(subjects, h.Name+"/"+h.Tenants[0])
-		}
-		if !slices.ContainsFunc(subjects, s.Policy.Credentials.IsRevoked) {
+		if !s.isRevoked(h) {
 			list = append(list, h)
 		}
 	}
 	return list
+}
+
+func (s *Service) isRevoked(h holder) bool {
+	subjects := []string{h.Name, h.KeyID}
+	if len(h.Tenants) == 1 {
+		subjects = append(subjects, h.Name+"/"+h.Tenants[0])
+	}
+	return slices.ContainsFunc(subjects, s.Policy.Credentials.IsRevoked)
 }
 
 // ListHolders implements pb.TrustServer.

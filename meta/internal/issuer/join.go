@@ -44,13 +44,16 @@ type grant struct {
 	// A token ends when the CA that it pins is retired, or its creator is revoked.
 	CA      string   `cbor:"8,keyasint,omitempty"`
 	Creator []string `cbor:"9,keyasint,omitempty"` // ROLE/NAME and key ID
+
+	ReadOnly bool  `cbor:"10,keyasint,omitempty" since:"10"`
+	Until    int64 `cbor:"11,keyasint,omitempty" since:"10"` // Unix time at which the access ends
 }
 
 func (g grant) expired() bool { return time.Now().Unix() >= g.Expires }
 
 // requests describes the certificates of a grant, one for each role.
 func (g grant) requests(name string) (list []ca.Request) {
-	return ca.Requests(identity.Role(g.Roles), ca.Request{Identity: identity.Identity{Name: cmp.Or(g.Name, name), Tenants: g.Tenants},
+	return ca.Requests(identity.Role(g.Roles), ca.Request{Identity: identity.Identity{Name: cmp.Or(g.Name, name), Tenants: g.Tenants, Limits: identity.LimitsOf(g.ReadOnly, g.Until)},
 		Hosts: g.Hosts, Lifetime: milliseconds(g.LifetimeMS)})
 }
 
@@ -71,11 +74,11 @@ func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequ
 	if err != nil {
 		return nil, err
 	}
-	g, err := s.newGrant(authority, r)
+	creator := network.Caller(ctx).Peer
+	g, err := s.newGrant(authority, r, creator.Limits)
 	if err != nil {
 		return nil, err
 	}
-	creator := network.Caller(ctx).Peer
 	g.CA, g.Creator = identity.KeyID(authority.Certificate()), []string{creator.String(), identity.KeyID(creator.Leaf())}
 	token := ca.Token{Roles: identity.Role(g.Roles), Pin: g.CA}
 	rand.Read(token.Secret[:])
@@ -92,7 +95,8 @@ func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequ
 	return &pb.CreateJoinTokenReply{Token: token.Encode(), ExpiresUnix: uint64(g.Expires)}, nil
 }
 
-func (s *Service) newGrant(authority *ca.Authority, r *pb.CreateJoinTokenRequest) (grant, error) {
+// newGrant gives no more than the creator has.
+func (s *Service) newGrant(authority *ca.Authority, r *pb.CreateJoinTokenRequest, creator identity.Limits) (grant, error) {
 	roles, err := identity.ParseRoles(r.GetRoles())
 	if err != nil {
 		return grant{}, err
@@ -104,7 +108,8 @@ func (s *Service) newGrant(authority *ca.Authority, r *pb.CreateJoinTokenRequest
 	if r.GetName() == "" && roles&(identity.Servers|identity.Node) == 0 {
 		return grant{}, errs.New(errs.InvalidArgument, "", "a token for a user needs a name").WithHint("add --name")
 	}
-	g := grant{Roles: uint32(roles), Name: r.GetName(), Tenants: r.GetTenants(), Hosts: r.GetHosts(),
+	limits := identity.LimitsOf(r.GetReadOnly(), r.GetUntilUnix()).Within(creator)
+	g := grant{ReadOnly: limits.ReadOnly, Until: limits.UntilUnix(), Roles: uint32(roles), Name: r.GetName(), Tenants: r.GetTenants(), Hosts: r.GetHosts(),
 		LifetimeMS: r.GetLifetimeMs(), Expires: time.Now().Add(validity).Unix()}
 	return g, s.check(authority, g.requests("any"))
 }
@@ -171,8 +176,7 @@ func (s *Service) Join(ctx context.Context, r *pb.JoinRequest) (reply *pb.JoinRe
 			issue.Creator = g.Creator[0]
 		}
 		user := hash(append(slices.Clone(r.GetPublicKeys()), []byte(r.GetName()))...)
-		own := s.Policy.Credentials
-		if g.expired() || cmp.Or(g.UsedBy, user) != user || !own.Trusts(g.CA) || slices.ContainsFunc(g.Creator, own.IsRevoked) {
+		if !s.redeemable(*g) || cmp.Or(g.UsedBy, user) != user {
 			return badToken()
 		}
 		if reply, err = s.sign(authority, *g, r); err == nil {
@@ -181,6 +185,10 @@ func (s *Service) Join(ctx context.Context, r *pb.JoinRequest) (reply *pb.JoinRe
 		return err
 	})
 	return reply, err
+}
+
+func (s *Service) redeemable(g grant) bool {
+	return !g.expired() && s.Policy.Credentials.Trusts(g.CA) && !slices.ContainsFunc(g.Creator, s.Policy.Credentials.IsRevoked)
 }
 
 func badToken() error {
@@ -233,9 +241,7 @@ func (s *Service) sign(authority *ca.Authority, g grant, r *pb.JoinRequest) (*pb
 			return nil, err
 		}
 		reply.Certificates = append(reply.Certificates, cert)
-		chain, _ := identity.ParseCertificates(cert) // Sign has encoded it
-		h := holderOf(identity.Peer{Identity: request.Identity, Chains: [][]*x509.Certificate{chain}})
-		s.note(row{holders, h.key()}, h)
+		s.noteIssued(request.Identity, cert)
 	}
 	if identity.Role(g.Roles)&identity.Meta != 0 {
 		reply.CaKey = authority.Encode()
@@ -255,7 +261,7 @@ func (s *Service) checkReplaced(uris []string, requests []ca.Request) error {
 			revoked := slices.ContainsFunc(old.Subjects(), s.Policy.Credentials.IsRevoked)
 			if r.Role == old.Role && !revoked && (r.Name != old.Name || slices.ContainsFunc(old.Tenants, lost)) {
 				return errs.New(errs.AlreadyExists, "", "the token is for %s, and the key of %s would be lost", withTenants(r.Identity), withTenants(old)).
-					WithHint("the token is still unused: name another directory with --credentials, or repeat with --yes")
+					WithHint("the token is still unused: keep both with --as NAME, name another directory with --credentials, or repeat with --yes")
 			}
 		}
 	}

@@ -37,7 +37,7 @@ func (s *Service) NoteServer(ctx context.Context, id layout.ServerID) {
 
 func (s *Service) notePlace(at place, p identity.Peer) {
 	if p.Leaf() != nil {
-		h := holderOf(p)
+		h := holderOf(p.Identity, p.Leaf())
 		s.note(row{serverKeys, at.key(h.KeyID)}, h)
 	}
 }
@@ -50,6 +50,7 @@ func (s *Service) noteMembers(ctx context.Context, visited map[string]time.Time)
 	for _, addr := range due {
 		visited[addr] = time.Now()
 		s.notePlace(memberPlace(addr), peers[addr])
+		s.noteUse(peers[addr])
 	}
 }
 

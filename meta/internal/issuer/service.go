@@ -13,6 +13,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
+	"strake/internal/opspb"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/tenancy"
@@ -23,10 +24,11 @@ import (
 // upkeepInterval is how often a server applies revocations and checks its own files.
 const upkeepInterval = time.Second
 
-// Service implements pb.TrustServer and pb.IssuerServer.
+// Service implements pb.TrustServer, pb.IssuerServer and opspb.AccessServer.
 type Service struct {
 	pb.UnimplementedTrustServer
 	pb.UnimplementedIssuerServer
+	opspb.UnimplementedAccessServer
 	Store   *consensus.Store
 	Policy  network.Policy
 	Leading func() error // nil if this server is the leader
@@ -41,7 +43,8 @@ type Service struct {
 	local map[string]grant // guarded by mu: tokens from before the cell had formed and used TLS
 
 	seen      sync.Mutex
-	sightings map[row]holder // guarded by seen: rows that are not stored yet
+	sightings map[row]holder    // guarded by seen: rows that are not stored yet
+	recent    map[string]holder // guarded by seen: the holders that this server has seen, by key
 
 	clients clients
 }
@@ -165,6 +168,9 @@ func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRe
 		return nil, err
 	}
 	cert, err := authority.Renew(holder.Leaf())
+	if err == nil {
+		s.noteIssued(holder.Identity, cert)
+	}
 	if err == nil && authority.Rotating() && network.ClaimedIssuer(ctx) == "" {
 		s.clients.renewed(ctx, authority.Certificate())
 	}

@@ -41,7 +41,7 @@ func (s *Service) GetUserCertificate(ctx context.Context, r *pb.GetUserCertifica
 	}
 	node := network.Caller(ctx).Peer
 	name := fmt.Sprintf("uid%d.%s", r.GetUser(), node.Name)
-	user := identity.Identity{Role: identity.Client, Name: name[:min(len(name), layout.MaxName)], Tenants: []string{tenancy.Of(ctx)}}
+	user := identity.Identity{Role: identity.Client, Name: name[:min(len(name), layout.MaxName)], Tenants: []string{tenancy.Of(ctx)}, Limits: node.Limits}
 	cert, err := authority.Sign(ca.Request{Identity: user, Lifetime: userLifetime, Sponsor: []string{node.String(), identity.KeyID(node.Leaf())}}, key)
 	return &pb.GetUserCertificateReply{Certificate: cert}, err
 }

@@ -1,7 +1,9 @@
 package journal
 
 import (
+	"cmp"
 	"fmt"
+	"path"
 	"reflect"
 	"slices"
 	"strings"
@@ -9,7 +11,10 @@ import (
 	"time"
 	"unicode"
 
+	"google.golang.org/protobuf/proto"
+
 	"strake/internal/layout"
+	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -29,16 +34,32 @@ type Journal struct {
 const eventsOfEntry = 1 << 12
 
 // Add appends an event that has no command.
-func (j *Journal) Add(name, text string) { j.addAt(0, time.Now(), name, text, "") }
+func (j *Journal) Add(name, text string) {
+	j.addAt(0, time.Now(), &pb.Event{Name: name, Text: text, Sentence: sentence(strings.ReplaceAll(name, "-", " ") + ": " + text)})
+}
 
 // addAt appends an event with an id of at least from.
-func (j *Journal) addAt(from uint64, at time.Time, name, text, tenant string) {
+func (j *Journal) addAt(from uint64, at time.Time, e *pb.Event) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.last = max(j.last+1, from)
-	j.events = append(j.events, &pb.Event{Id: j.last, AtUnixMs: uint64(at.UnixMilli()), Name: name, Text: text, Tenant: tenant})
+	e.Id, e.AtUnixMs = j.last, uint64(at.UnixMilli())
+	j.events = append(j.events, e)
 	if len(j.events) > 2*keptEvents {
 		j.events = append([]*pb.Event(nil), j.events[len(j.events)-keptEvents:]...)
+	}
+}
+
+// Attribute records which user caused the first n events of a log entry.
+func (j *Journal) Attribute(index uint64, n int, user string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	first := index * eventsOfEntry
+	for i := len(j.events) - 1; i >= 0 && j.events[i].Id >= first; i-- {
+		if j.events[i].Id < first+uint64(n) {
+			j.events[i] = proto.CloneOf(j.events[i]) // a reader may have it
+			j.events[i].User = user
+		}
 	}
 }
 
@@ -70,17 +91,18 @@ func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
 			state.SegmentRetired, state.SegmentDeleted, state.RootRecorded, state.SessionOpened, state.SessionEnded, state.ReservationRenewed:
 			continue // too frequent to be useful
 		}
-		name := strings.TrimPrefix(fmt.Sprintf("%T", e), "state.")
-		var tenant string
-		text := describe(e, func(id layout.VolumeID) string {
+		out := &pb.Event{Name: splitWords(strings.TrimPrefix(fmt.Sprintf("%T", e), "state."), '-')}
+		out.Text = describe(e, func(id layout.VolumeID) string {
 			v, ok := view.Volume(id)
 			if !ok {
 				return ""
 			}
-			tenant = v.Tenant // the volumes of one event belong to one tenant
+			out.Tenant = v.Tenant // the volumes of one event belong to one tenant
+			out.Volume = v.Tenant + "/" + path.Base(wire.UserName(view, &v))
 			return v.FullName()
 		})
-		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, splitWords(name, '-'), text, tenant)
+		out.Sentence = sentence(cmp.Or(sentences{view}.of(e), out.Name+": "+out.Text))
+		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, out)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/alloc"
@@ -60,6 +61,7 @@ type Leader struct {
 	Shares     *share.Controller
 	Objectives *objective.Service
 	Journal    journal.Journal
+	endangered atomic.Bool   // at the last scan, a server was in maintenance and some segment had no redundancy
 	Relocated  atomic.Uint64 // bytes that garbage collection has moved on this server's orders
 
 	rt         task.Runtime
@@ -92,6 +94,11 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Rebuilder = &repair.Rebuilder{Store: store, Alive: l.Alive, Chunks: l.Chunks, Planner: l.Planner, Orphans: l.Orphans, Timeout: t.RebuildCall, Poll: t.Control}
 	l.Shares = share.New(store, l.Alive)
 	l.Objectives = objective.New(store, &l.Journal)
+	store.Caused = func(ctx context.Context, r state.Result) {
+		if caller := identity.FromContext(ctx); caller.Name != "" && caller.Role&identity.Servers == 0 {
+			l.Journal.Attribute(r.Index, len(r.Events), caller.String())
+		}
+	}
 	return l
 }
 
@@ -102,7 +109,9 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 	defer l.Sessions.End()
 	l.Planner.Begin()
 	defer l.Planner.End()
-	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) { p.ShortOfSpace = l.Space.Short })
+	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
+		p.ShortOfSpace, p.InMaintenance = l.Space.Short, l.holdsOffRebuild
+	})
 	l.Alive.Begin()
 	l.Space.Begin()
 	l.Slow.Begin()

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/meta/internal/maintenance"
 	"strake/meta/internal/space"
 	"strake/meta/reconcile"
 	"strake/meta/state"
@@ -72,7 +74,22 @@ func (l *Leader) scanForLoss(due time.Time) time.Time {
 	view := l.Store.View()
 	lost := view.Lost(l.Alive.Present).All()
 	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) { p.NoteLost(view, lost) })
+	endangered := false
+	for range maintenance.All(view, began) {
+		health := view.Health(l.Alive.Present)
+		endangered = health.AtRisk+health.Lost > 0
+		break
+	}
+	l.endangered.Store(endangered)
 	return began.Add(50 * l.rt.Now().Sub(began))
+}
+
+// Endangered reports whether data has no redundancy while some server is in maintenance.
+func (l *Leader) Endangered() bool { return l.endangered.Load() }
+
+func (l *Leader) holdsOffRebuild(view *state.View, id layout.ServerID) bool {
+	w, in := maintenance.Of(view, id, l.rt.Now())
+	return in && (w.AtRisk || !l.Endangered())
 }
 
 // findSlowDevices logs the verdicts that changed. recordDevices then commits them.

@@ -79,38 +79,44 @@ func (c *Controller) ListFileSystems(ctx context.Context, r *filespb.ListFileSys
 	return reply, nil
 }
 
-// RemoveFileSystem implements filespb.FileSystemsServer. Only a name server knows whether nodes use the file system, so
-// without force it needs one. Its error is then Unavailable, which the caller retries.
+// RemoveFileSystem implements filespb.FileSystemsServer.
 func (c *Controller) RemoveFileSystem(ctx context.Context, r *filespb.RemoveFileSystemRequest) (*filespb.RemoveFileSystemReply, error) {
 	cmd := state.RemoveVolume{ID: state.CommandID(r.GetCommand()), AtUnix: uint64(c.rt.Now().Unix())}
-	view, v, err := c.find(ctx, wire.RefIn(r.GetTenant(), r.GetVolume(), 0))
+	_, v, err := c.find(ctx, wire.RefIn(r.GetTenant(), r.GetVolume(), 0))
 	if c.store.View().Remembers(cmd.ID) {
 		return &filespb.RemoveFileSystemReply{}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
+	cmd.Volume.ID = v.ID
+	return &filespb.RemoveFileSystemReply{}, c.WhileStopped(ctx, v, r.GetForce(), func() error { return c.store.Do(ctx, cmd) })
+}
+
+// WhileStopped makes a change that a name server must not see. Only a name server knows whether nodes use the file
+// system, so without force it needs one. Its error is then Unavailable, which the caller retries.
+func (c *Controller) WhileStopped(ctx context.Context, v *state.Volume, force bool, change func() error) error {
 	report := c.Server(v)
-	if report == nil && !r.GetForce() {
-		return nil, errs.New(errs.Unavailable, "", "it has no name server that could tell whether it is in use").WithHint("retry, or add --force")
+	if report == nil && !force {
+		return errs.New(errs.Unavailable, "", "it has no name server that could tell whether it is in use").WithHint("retry; `strake fs rm` also takes --force")
 	}
 	c.with(v.ID, func(fs *fileSystem) { fs.removals++ })
 	defer c.with(v.ID, func(fs *fileSystem) { fs.removals-- })
 	if report != nil {
-		if err := c.stop(ctx, layout.ServerID(report.Server), v.ID, r.GetForce()); err != nil {
-			return nil, err
+		if err := c.stop(ctx, layout.ServerID(report.Server), v.ID, force); err != nil {
+			return err
 		}
 	}
-	if holder, _ := view.Session(v.Holder); report == nil && v.Holder != 0 && layout.IsJob(holder.Owner) {
+	if holder, _ := c.store.View().Session(v.Holder); report == nil && v.Holder != 0 && layout.IsJob(holder.Owner) {
 		if err := c.store.Do(ctx, state.ExpireSession{Session: v.Holder}); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	cmd.Volume.ID = v.ID
-	if err = c.store.Do(ctx, cmd); errs.KindOf(err) == errs.LeaseHeld {
-		err = errs.As(err, errs.Unavailable, "")
+	err := change()
+	if errs.KindOf(err) == errs.LeaseHeld {
+		return errs.As(err, errs.Unavailable, "")
 	}
-	return &filespb.RemoveFileSystemReply{}, err
+	return err
 }
 
 func (c *Controller) stop(ctx context.Context, server layout.ServerID, id layout.VolumeID, force bool) error {

@@ -9,9 +9,6 @@ import (
 	"strake/meta/state"
 )
 
-// checkpointPrefix starts the names of the volumes that hold checkpoints.
-const checkpointPrefix = "ckpt."
-
 // Account says what holds a tenant's stored bytes, with parity. It leaves out garbage, and
 // segments that are being deleted.
 type Account struct {
@@ -64,7 +61,7 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 			a.Snapshots += total
 		case v.Removed:
 			a.Removed += total
-		case strings.HasPrefix(v.Name, checkpointPrefix):
+		case strings.HasPrefix(v.Name, layout.CheckpointPrefix):
 			a.Checkpoints += total
 		case snapshots:
 			live := min(total, less(own, v.Garbage()), withParity(v))

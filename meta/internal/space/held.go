@@ -30,13 +30,16 @@ func holders(view *state.View, id layout.VolumeID) (list []*state.Frozen, descri
 	return list, described, stamp
 }
 
-// HeldStamp returns a number that changes with a branch's snapshots, with their use, and when a
-// segment is sealed that was open at the newest. It is 0 if there are none, unless the branch is
+// HeldStamp returns a number that changes with a branch's snapshots, with their use, with its geometry,
+// and when a segment is sealed that was open at the newest. It is 0 if there are none, unless the branch is
 // behind its origin.
 func HeldStamp(view *state.View, v *state.Volume) uint64 {
 	list, _, stamp := holders(view, v.ID)
 	if v.Behind {
 		stamp += 1 << 32
+	}
+	if stamp != 0 && v.LeasedK != 0 {
+		stamp += (uint64(v.ReshapedAt)<<7 + uint64(v.Geometry.K)<<2 + uint64(v.Geometry.M)) << 33
 	}
 	for s := range view.AllUnsealed(v.ID) {
 		if len(list) > 0 && s.ID <= list[len(list)-1].Last {
@@ -63,6 +66,7 @@ func ListHeld(view *state.View, v *state.Volume, after layout.SegmentID) *pb.Lis
 		for i := range page {
 			after = page[i].ID
 			if held := heldBy(list, &page[i]); held != nil {
+				held.Former = v.HasFormerGeometry(&page[i])
 				reply.Segments = append(reply.Segments, held)
 			}
 		}

@@ -61,7 +61,7 @@ func (g *Governor) admit(view *state.View, name string, record tenant.Record, mo
 // Finishing reports whether a snapshot of a volume completes a restore or a checkpoint. It needs
 // no admission: the data is stored already, and a refusal would lose the work.
 func Finishing(view *state.View, v *state.Volume) bool {
-	special := layout.IsScratchVolume(v.Name) || strings.HasPrefix(v.Name, checkpointPrefix)
+	special := layout.IsScratchVolume(v.Name) || strings.HasPrefix(v.Name, layout.CheckpointPrefix)
 	return special && view.CountSnapshots(v.FamilyID()) < finishingSnapshots
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
 )
@@ -41,3 +42,11 @@ func Reservation(size uint64, g layout.Geometry) uint64 {
 
 // slack is the room for garbage and map pages that comes with a reservation or a quota.
 func slack(bytes uint64) uint64 { return bytes/8 + 8<<20 }
+
+// Rename makes a volume's settings follow it to a new name.
+func Rename(tx *consensus.Tx, v *state.Volume, name string) {
+	if s, ok := VolumeSettings.Get(tx, Key(v)); ok {
+		s.Name = name
+		VolumeSettings.Put(tx, Key(v), s)
+	}
+}

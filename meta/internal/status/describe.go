@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/internal/fleet"
+	"strake/meta/internal/maintenance"
 	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/reconcile"
@@ -72,6 +73,8 @@ func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 	if srv.Up && rp.Alive.Up(srv.ID) {
 		out.State = "up"
 	}
+	window, _ := maintenance.Of(view, srv.ID, rp.Store.Runtime.Now())
+	out.MaintenanceUntilUnix = window.UntilUnix
 	if silent := rp.Alive.Silence(srv.ID); silent < fleet.Forever {
 		out.SilentMs = uint64(silent.Milliseconds())
 	}
@@ -123,9 +126,16 @@ func replaced(view *state.View, d *state.Device) bool {
 // drainOut notes that a draining device is empty, or holds only open segments, which no task moves.
 func drainOut(view *state.View, id layout.DeviceID, out *pb.Device) {
 	left, _ := view.SegmentsOnDevice(id, 0, state.MaxPage)
+	former := func(s *state.Segment) bool {
+		v, _ := view.Volume(s.Volume)
+		return v.HasFormerGeometry(s)
+	}
 	switch {
 	case len(left) == 0:
 		out.State = "drained"
+	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !former(&s) }):
+		out.Note = fmt.Sprintf("the drain of device %d waits until %s has its new geometry; snapshots that are open and writers of older releases delay that",
+			id, names(volumesOn(view, []layout.DeviceID{id}, former)))
 	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !s.Unsealed() }):
 		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once their writers or a recovery have sealed them",
 			id, names(volumesOn(view, []layout.DeviceID{id}, (*state.Segment).Unsealed)))

@@ -53,8 +53,12 @@ func (rp *Reporter) downDevices(view *state.View) (list []string) {
 		}
 		var gone, left time.Duration
 		rp.Planner.With(func(p *reconcile.Planner, now time.Duration) { gone, left = p.Gone(d.ID, now) })
+		outlook := rp.outlook(view, d.ID, left.Round(time.Second))
+		if note := rp.maintenanceNote(view, srv.ID); note != "" && d.State != state.DeviceDown {
+			outlook = note
+		}
 		list = append(list, fmt.Sprintf("device %d of server %d at %s has been down for %v; %s",
-			d.ID, srv.ID, srv.DataAddress, gone.Round(time.Second), rp.outlook(view, d.ID, left.Round(time.Second))))
+			d.ID, srv.ID, srv.DataAddress, gone.Round(time.Second), outlook))
 	}
 	return list
 }

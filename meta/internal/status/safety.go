@@ -12,16 +12,22 @@ import (
 
 // MayDrain refuses to drain devices whose shards would have nowhere to go.
 func (rp *Reporter) MayDrain(view *state.View, ids []layout.DeviceID) error {
-	const op = "drain"
 	left := rp.without(view, ids)
-	short := volumesOn(view, ids, func(seg *state.Segment) bool { return seg.Geometry.Shards() > left.places })
-	if len(short) > 0 {
-		return errs.New(errs.Frozen, op, "%s would be left to take shards, too few for %s", left.what(), names(short)).
-			WithHint("add servers first")
+	short := volumesOn(view, ids, func(seg *state.Segment) bool { return staysTooWide(view, seg, left.places) })
+	if len(short) == 0 {
+		return rp.checkDrainRoom(view, ids, &left)
 	}
+	hint := "add servers first"
+	if _, err := rp.Narrowing(view, ids); err == nil {
+		hint += ", or drain with --narrow, which lowers k of those volumes"
+	}
+	return errs.New(errs.Frozen, "drain", "%s would be left to take shards, too few for %s", left.what(), names(short)).WithHint("%s", hint)
+}
+
+func (rp *Reporter) checkDrainRoom(view *state.View, ids []layout.DeviceID, left *remainder) error {
 	if left.used > left.free {
 		all := volumesOn(view, ids, func(*state.Segment) bool { return true })
-		return errs.New(errs.NoSpace, op, "%s must move, of %s among others, and the other devices have room for %s", layout.SizeText(left.used), names(all), layout.SizeText(left.free)).
+		return errs.New(errs.NoSpace, "drain", "%s must move, of %s among others, and the other devices have room for %s", layout.SizeText(left.used), names(all), layout.SizeText(left.free)).
 			WithHint("add devices first, or delete data")
 	}
 	return nil

@@ -126,6 +126,8 @@ func (rp *Reporter) checkServers(view *state.View, loss bool, c *conditions) {
 		switch next := successor(view, &srv); {
 		case next != 0:
 			c.warning(kindServerReplaced, "chunk server %d has no devices left, and server %d has taken its place\nremove it from the list: strake server rm %[1]d --yes", srv.ID, next)
+		case !srv.Up && rp.maintenanceNote(view, srv.ID) != "":
+			c.problem(kindServerDown, "chunk server %d at %s is down; %s", srv.ID, srv.DataAddress, rp.maintenanceNote(view, srv.ID))
 		case !srv.Up || !rp.Alive.Present(srv.ID):
 			c.problem(kindServerDown, "chunk server %d at %s is down%s", srv.ID, srv.DataAddress, afterServer(view, &srv, loss))
 		case !rp.Alive.Up(srv.ID):

@@ -1,6 +1,7 @@
 package tenancy
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -29,7 +30,7 @@ type call struct {
 
 // Guard runs a handler within the caller's tenant.
 func Guard(ctx context.Context, store *consensus.Store, method string, req any, handle grpc.UnaryHandler) (any, error) {
-	if err := CheckClaim(ctx); err != nil {
+	if err := cmp.Or(CheckClaim(ctx), checkReadOnly(ctx, store.View, req)); err != nil {
 		return nil, err
 	}
 	c := &call{tenant: Of(ctx)}

@@ -64,6 +64,14 @@ func CheckHolder(view *state.View, p identity.Peer) (err error) {
 	return err
 }
 
+// HasTenant is CheckHolder for a certificate that is known only by its tenants, and by when it was first issued, if that is not 0.
+func HasTenant(view *state.View, tenants []string, firstIssued time.Time) bool {
+	return len(tenants) == 0 || slices.ContainsFunc(tenants, func(name string) bool {
+		record, _ := tenant.Records.Get(view, name)
+		return !record.Removed && (firstIssued.UnixNano() == 0 || !firstIssued.Before(removedAt(view, name)))
+	})
+}
+
 // RemoveTenant implements pb.TenantsServer. A retry completes the cleanup.
 func (s *Service) RemoveTenant(ctx context.Context, r *pb.RemoveTenantRequest) (*pb.RemoveTenantReply, error) {
 	name := r.GetTenant()

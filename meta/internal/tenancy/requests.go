@@ -2,6 +2,7 @@ package tenancy
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"slices"
 	"strings"
@@ -12,7 +13,9 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/meta/internal/wire"
 	"strake/meta/state"
+	"strake/meta/state/tenant"
 	"strake/proto/pb"
 )
 
@@ -98,7 +101,35 @@ func (c *call) createVolume(r *pb.CreateVolumeRequest) error {
 	if class := layout.Class(r.Class); class != 0 && class != layout.ClassTraining && c.class(class) != class {
 		return c.errClass()
 	}
-	return c.checkTarget(r.Tenant)
+	if allowed := c.record.Geometries; len(allowed) > 0 && r.Geometry.GetK()+r.Geometry.GetM() == 0 {
+		r.Geometry = wire.GeometryOut(allowed[0])
+	}
+	return cmp.Or(c.checkTarget(r.Tenant), c.checkGeometry(r.Geometry.GetK(), r.Geometry.GetM()))
+}
+
+func (c *call) checkGeometry(k, m uint32) error {
+	allowed := c.record.Geometries
+	if len(allowed) == 0 || slices.ContainsFunc(allowed, func(g layout.Geometry) bool { return uint32(g.K) == k && uint32(g.M) == m }) {
+		return nil
+	}
+	return errs.New(errs.PermissionDenied, "", "tenant %s may not use the geometry %d+%d", c.tenant, k, m).
+		WithHint("its geometries are %s", strings.Join(geometryNames(allowed), ", "))
+}
+
+func geometryNames(list []layout.Geometry) (names []string) {
+	for _, g := range list {
+		names = append(names, g.String())
+	}
+	return names
+}
+
+// GeometryOfClone returns the geometry that a confined caller's new clone must get, if it may not keep its origin's.
+func GeometryOfClone(ctx context.Context, view *state.View, id layout.VolumeID) (_ layout.Geometry, differs bool) {
+	record, _ := tenant.Records.Get(view, Of(ctx))
+	if v, _ := view.Volume(id); len(record.Geometries) > 0 && !slices.Contains(record.Geometries, v.Geometry) {
+		return record.Geometries[0], true
+	}
+	return layout.Geometry{}, false
 }
 
 func (c *call) setVolumeQoS(r *pb.SetVolumeQosRequest) error {

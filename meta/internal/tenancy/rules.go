@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/internal/errs"
+	"strake/internal/opspb"
 	"strake/internal/rpcpolicy"
 	"strake/proto/pb"
 )
@@ -31,6 +32,8 @@ func byRequest(c *call, request proto.Message) error {
 	switch r := request.(type) {
 	case *pb.CreateVolumeRequest:
 		return c.createVolume(r)
+	case *opspb.SetGeometryRequest:
+		return c.checkGeometry(r.K, r.M)
 	case *pb.ListVolumesRequest:
 		return c.listVolumes(r)
 	case *pb.MarkTagReadyRequest:

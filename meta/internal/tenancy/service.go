@@ -69,7 +69,7 @@ func (s *Service) describe(view *state.View, name string) *pb.Tenant {
 func describe(view *state.View, name string, a space.Account) *pb.Tenant {
 	r, _ := tenant.Records.Get(view, name)
 	u := view.Usage(name)
-	return &pb.Tenant{Name: name, QuotaBytes: r.QuotaBytes, QuotaVolumes: r.QuotaVolumes, Limit: wire.RateOut(r.Limit()), Classes: r.Classes,
+	return &pb.Tenant{Name: name, QuotaBytes: r.QuotaBytes, QuotaVolumes: r.QuotaVolumes, Limit: wire.RateOut(r.Limit()), Classes: r.Classes, Geometries: geometryNames(r.Geometries),
 		Volumes: u.Volumes, Bytes: u.Bytes, RemovedVolumes: u.Removed, StoredBytes: u.StoredBytes,
 		QuotaBandwidth: r.QuotaBandwidth, QuotaStored: r.QuotaStored, StoredLimit: space.StoredLimit(r),
 		StoredLive: a.Live, StoredSnapshots: a.Snapshots, StoredRemoved: a.Removed, StoredCheckpoints: a.Checkpoints}
@@ -170,6 +170,18 @@ func change(view *state.View, record *tenant.Record, r *pb.SetTenantRequest) err
 		}
 		if !slices.Contains(record.Classes, name) {
 			record.Classes = append(record.Classes, name)
+		}
+	}
+	if r.Geometries != nil {
+		record.Geometries = nil
+	}
+	for _, name := range r.GetGeometries().GetNames() {
+		g, err := layout.ParseGeometry(name)
+		if err != nil {
+			return errs.As(err, errs.InvalidArgument, "")
+		}
+		if !slices.Contains(record.Geometries, g) {
+			record.Geometries = append(record.Geometries, g)
 		}
 	}
 	params := qos.Params{Weight: qos.DefaultWeight, Limit: record.Limit()}

@@ -186,3 +186,18 @@ func (c *Controller) policyOut(p policy) *pb.Policy {
 		Profile: p.Profile, CredentialsFile: p.Credentials, KeepArchives: p.KeepArchives, EvictAfterNs: int64(p.EvictAfter),
 		ArchivedUnix: p.ArchivedUnix, Problem: c.problemOf(p)}
 }
+
+// Rename makes a volume's policy follow it to a new name, and returns what the user should know.
+func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) {
+	p, ok := policies.Get(tx, policyKey(v.Tenant, v.Name))
+	if _, other := p.volume(tx.View); !ok || other != nil {
+		return nil
+	}
+	policies.Delete(tx, p.key())
+	p.Volume, p.Family = name, v.FamilyID()
+	policies.Put(tx, p.key(), p)
+	if p.URL != "" && p.Every > 0 {
+		warnings = append(warnings, "its next archive uploads all data under the new name; those under the old name stay until you remove them")
+	}
+	return warnings
+}

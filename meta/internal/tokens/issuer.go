@@ -39,6 +39,9 @@ func (i *Issuer) GetTokens(ctx context.Context, r *pb.GetTokensRequest) (*pb.Get
 	}
 	signer, expires := i.Credentials.Certificate(), time.Now().Add(token.Lifetime)
 	for _, c := range allClaims(view, tenancy.Of(ctx), r) {
+		if caller.ReadOnly {
+			c.WriteEpoch = 0
+		}
 		c.Cell, c.Holder, c.Expires = view.Cell().ID, token.Holder(caller), expires
 		signed, err := token.Sign(c, signer)
 		if err != nil {

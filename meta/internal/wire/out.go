@@ -40,6 +40,10 @@ func VolumeOut(view *state.View, v *state.Volume) *pb.Volume {
 		State: volumeState(v), Undecided: v.Undecided, RemovedAtUnix: v.RemovedAtUnix,
 		Snapshots: uint64(view.CountSnapshots(v.FamilyID())), Origin: uint64(v.Origin), Tier: uint32(v.Tier),
 	}
+	out.GeometryChangedAt, out.Reshaping = uint64(v.ReshapedAt), v.FormerSegments > 0
+	if segments, bytes := view.Reshaping(v); segments > 0 {
+		out.ReshapeBytes = max(bytes, layout.BlockSize)
+	}
 	if v.IsData() {
 		index, _ := view.Volume(v.FileSystem.Of)
 		out.HoldsFiles = !index.FileSystem.Cache

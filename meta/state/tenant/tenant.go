@@ -32,6 +32,8 @@ type Record struct {
 	QuotaStored uint64 `cbor:"7,keyasint,omitempty" since:"10"`
 	// QuotaBandwidth is the percentage of a tier's capacity that its jobs may reserve.
 	QuotaBandwidth uint32 `cbor:"8,keyasint,omitempty" since:"10"`
+	// Geometries are those that it may give its volumes, the default first. Empty allows all.
+	Geometries []layout.Geometry `cbor:"9,keyasint,omitempty" since:"10"`
 }
 
 // Limit returns the tenant's rate limit.

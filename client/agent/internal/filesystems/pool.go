@@ -11,6 +11,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
@@ -192,7 +193,7 @@ func (p *Pool) open(ctx context.Context, s *shared, k key, c Caller) (err error)
 	if s.fs == nil {
 		host, _ := os.Hostname()
 		s.fs, err = node.Open(ctx, node.Config{RT: task.Real, Log: p.log.With("file_system", k.name.String()), Name: k.name,
-			Cell: c.Cell.ForJob(k.job, k.class).FileBackend(), Owner: fmt.Sprintf("%s through the agent on %s", k.job, host)})
+			Cell: files.CellOf(c.Cell.ForJob(k.job, k.class)), Owner: fmt.Sprintf("%s through the agent on %s", k.job, host)})
 	}
 	return err
 }

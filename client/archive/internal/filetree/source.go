@@ -34,7 +34,7 @@ type Source struct {
 
 // Open opens a snapshot of the file system with an ID.
 func Open(ctx context.Context, cell *client.Cell, id uint64, snapshot layout.VolumeName) (*Source, error) {
-	s := &Source{cell: cell.FileBackend(), tenant: snapshot.Tenant, id: id, used: map[uint64][]client.Extent{}, ends: map[uint64]files.Position{}}
+	s := &Source{cell: files.CellOf(cell), tenant: snapshot.Tenant, id: id, used: map[uint64][]client.Extent{}, ends: map[uint64]files.Position{}}
 	var err error
 	if s.index, err = s.cell.Open(ctx, snapshot.Tenant+"/"+snapshot.Volume+"@"+snapshot.Snapshot, files.OpenOptions{}); err != nil {
 		return nil, err

@@ -211,8 +211,6 @@ func (c *Core) checkGrant(segments []Segment) error {
 		switch {
 		case g.ID == 0 || !g.Geometry.Valid() || len(g.Shards) != g.Geometry.Shards():
 			return bad(g, "geometry %v with %d shards", g.Geometry, len(g.Shards))
-		case g.Geometry.M < c.cfg.Geometry.M:
-			return bad(g, "geometry %v has less parity than %v", g.Geometry, c.cfg.Geometry)
 		case g.Length < layout.BlockSize || g.Length > layout.MaxShardLength:
 			return bad(g, "%d bytes per shard", g.Length)
 		}

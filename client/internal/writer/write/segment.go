@@ -49,6 +49,7 @@ type segment struct {
 
 func (c *Core) newSegment(g Segment) *segment {
 	pub := &g
+	c.cfg.Geometry.K = max(c.cfg.Geometry.K, g.Geometry.K)
 	s := &segment{pub: pub, seal: stripe.NewSeal(g.ID, g.Geometry), shards: make([]shard, len(g.Shards))}
 	s.recorded = s.seal.Clone()
 	for i, sh := range g.Shards {

@@ -58,13 +58,14 @@ type Unsealed struct {
 	ID              layout.SegmentID
 	Written, Unused int64
 	Ended           bool // it takes no more stripes, and its seal is not recorded yet
+	Geometry        layout.Geometry
 }
 
 // Unsealed lists the core's segments, except the one for relocations.
 func (c *Core) Unsealed() (list []Unsealed) {
 	for _, s := range slices.Concat(c.closed, c.open, c.spares) {
 		if shards := int64(len(s.shards)); s != c.cold.segment {
-			list = append(list, Unsealed{s.pub.ID, int64(s.end) * shards, int64(s.pub.Length-s.end) * shards, s.state >= full})
+			list = append(list, Unsealed{s.pub.ID, int64(s.end) * shards, int64(s.pub.Length-s.end) * shards, s.state >= full, s.pub.Geometry})
 		}
 	}
 	return list

@@ -30,7 +30,8 @@ addresses and the fingerprint of its CA. Without --name, a machine joins under i
 Before the cell has formed, the first metadata server creates tokens alone, so that the others
 can join. It forgets those if it restarts.`,
 		Example: "  strake ca token --role chunk | ssh host7 strake server join\n" +
-			"  strake ca token --role client --tenant vision --name alice\n  strake ca token --role node --tenant vision,speech",
+			"  strake ca token --role client --tenant vision --name alice\n  strake ca token --role node --tenant vision,speech\n" +
+			"  strake ca token --role admin --name auditor --read-only --until 30d",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			roles, err := r.parse()
 			if err != nil {
@@ -41,7 +42,8 @@ can join. It forgets those if it restarts.`,
 					return errs.Wrap(err, "create a token")
 				}
 				reply, err := pb.NewIssuerClient(meta.Leader()).CreateJoinToken(ctx, &pb.CreateJoinTokenRequest{Roles: r.roles, Name: r.Name,
-					Tenants: r.Tenants, Hosts: r.Hosts, LifetimeMs: milliseconds(r.Lifetime), ExpiresInMs: milliseconds(expires)})
+					Tenants: r.Tenants, Hosts: r.Hosts, LifetimeMs: milliseconds(r.Lifetime), ExpiresInMs: milliseconds(expires),
+					ReadOnly: r.ReadOnly, UntilUnix: r.UntilUnix()})
 				if err != nil {
 					return errs.Wrap(err, "create a token")
 				}
@@ -140,7 +142,7 @@ func (a *app) rotate(ctx context.Context, finish, force bool) error {
 		case finish:
 			fmt.Fprintln(w, "no rotation is in progress; the cell keeps its CA")
 		default:
-			fmt.Fprintln(w, "the cell trusts both CAs; when all clients have renewed: strake ca rotate --finish")
+			fmt.Fprintln(w, "the cell trusts both CAs; `strake access ls` shows who has not renewed; when all have: strake ca rotate --finish")
 		}
 	})
 }

@@ -33,7 +33,7 @@ func Commands(shared *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		cli.Group("ca", "create, renew and revoke certificates",
 			a.initCommand(), a.issueCommand(), a.renewCommand(), a.showCommand(), a.tokenCommand(), a.revokeCommand(), a.revokedCommand(), a.rotateCommand()),
-		a.loginCommand(),
+		a.loginCommand(), a.accessCommand(),
 	}
 }
 
@@ -68,6 +68,7 @@ func hostName() string {
 // requestFlags describe certificates.
 type requestFlags struct {
 	roles []string
+	until cli.Moment
 	ca.Request
 }
 
@@ -77,11 +78,17 @@ func (r *requestFlags) add(f *pflag.FlagSet) {
 	f.StringSliceVar(&r.Tenants, "tenant", nil, "a client's tenant, or a node's tenants; "+identity.AllTenants+" lets a node act for all")
 	f.StringSliceVar(&r.Hosts, "host", nil, "names and addresses that a server's certificate is valid for (default: any)")
 	f.DurationVar(&r.Lifetime, "valid", ca.DefaultLifetime, "lifetime of the certificate and of its renewals")
+	f.BoolVar(&r.ReadOnly, "read-only", false, "allow only what changes nothing")
+	r.until = cli.Moment{Ahead: true, End: true}
+	f.Var(&r.until, "until", "end the access after this date, at this time, or after this duration, whatever is renewed")
 	_ = cobra.MarkFlagRequired(f, "role")
 }
 
 func (r *requestFlags) parse() (identity.Role, error) {
-	r.Name = strings.ToLower(strings.TrimSpace(r.Name))
+	r.Name, r.Until = strings.ToLower(strings.TrimSpace(r.Name)), r.until.Truncate(time.Second).UTC()
+	if r.Ended(time.Now()) {
+		return 0, cli.Usagef("--until %s is in the past", &r.until)
+	}
 	for _, list := range [][]string{r.Tenants, r.Hosts} {
 		for i := range list {
 			list[i] = strings.TrimSpace(list[i])
@@ -103,6 +110,13 @@ type summary struct {
 	KeyID    string    `json:"key_id"`
 	Expires  time.Time `json:"expires"`
 	HasCAKey bool      `json:"has_ca_key"`
+	ReadOnly bool      `json:"read_only,omitempty"`
+	Until    time.Time `json:"until,omitzero"`
+}
+
+func summarize(c *identity.Credentials) summary {
+	id := c.Identity()
+	return summary{c.Dir(), id.String(), id.URI().String(), cli.OrEmpty(id.Tenants), identity.KeyID(c.Leaf()), c.Leaf().NotAfter, hasCA(c.Dir()), id.ReadOnly, id.Until}
 }
 
 // printCredentials describes the credentials in some directories.
@@ -116,14 +130,19 @@ func (a *app) printCredentials(dirs ...string) error {
 		if err := c.Ignored(); err != nil {
 			a.Warnf("%v", err)
 		}
-		id := c.Identity()
-		list = append(list, summary{dir, id.String(), id.URI().String(), cli.OrEmpty(id.Tenants), identity.KeyID(c.Leaf()), c.Leaf().NotAfter, hasCA(dir)})
+		list = append(list, summarize(c))
 	}
 	return a.Print(map[string]any{"credentials": list}, func(w io.Writer) {
 		for _, s := range list {
 			fmt.Fprintf(w, "%s in %s\n  expires  %s\n  key ID   %s\n", s.Identity, s.Dir, s.Expires.Format(time.RFC3339), s.KeyID)
 			if len(s.Tenants) > 0 {
 				fmt.Fprintf(w, "  tenants  %s\n", strings.Join(s.Tenants, ", "))
+			}
+			if s.ReadOnly {
+				fmt.Fprintln(w, "  access   read-only")
+			}
+			if !s.Until.IsZero() {
+				fmt.Fprintf(w, "  ends     %s\n", s.Until.Format(time.RFC3339))
 			}
 		}
 	})

@@ -31,11 +31,25 @@ The keys are made here and never leave this machine. They go into a subdirectory
 )
 
 func (a *app) loginCommand() *cobra.Command {
-	return a.joining(&cobra.Command{
-		Use: "login", Short: "get a user's credentials with a token",
-		Long:    "Get a user's credentials with a token from strake ca token. Later commands use the token's\ncell, unless --cell, STRAKE_CELL or the configuration file names one.\n" + joinHelp,
-		Example: "  strake login\n  strake login --token-file token.txt",
+	c := a.joining(&cobra.Command{
+		Use: "login", Short: "get a user's credentials with a token, and switch between logins",
+		Long: "Get a user's credentials with a token from strake ca token. Later commands use the token's\ncell, unless --cell, STRAKE_CELL or the configuration file names one.\n" +
+			"With --as, the other logins stay, and the new one becomes the current one.\n" + joinHelp,
+		Example: "  strake login\n  strake login --token-file token.txt\n  strake login --as speech",
 	})
+	var as string
+	join := c.RunE
+	c.Flags().StringVar(&as, "as", "", "keep it under this name, beside other logins")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("as") && (a.Config.Credentials != "" || identity.CurrentLogin() == identity.DefaultLogin) {
+			return join(cmd, args)
+		} else if !cmd.Flags().Changed("as") {
+			as = identity.DefaultLogin
+		}
+		return a.joinAs(as, func() error { return join(cmd, args) })
+	}
+	c.AddCommand(a.loginList(), a.loginUse(), a.loginRemove())
+	return c
 }
 
 // JoinCommand returns the verb join of the noun server.
@@ -157,7 +171,7 @@ func replaceable(dir string, token ca.Token) (*identity.Credentials, error) {
 }
 
 func errReplace(format string, args ...any) error {
-	return errs.New(errs.AlreadyExists, "", format, args...).WithHint("name another directory with --credentials, or repeat with --yes")
+	return errs.New(errs.AlreadyExists, "", format, args...).WithHint("keep both with --as NAME, name another directory with --credentials, or repeat with --yes")
 }
 
 // adviseAfterJoin says what would keep the next command from using the new credentials and their cell.

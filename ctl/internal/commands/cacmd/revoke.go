@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,20 +13,25 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/identity"
+	"strake/internal/identity/ca"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
 
 const chunkWarning = "the shards of a revoked chunk server are unavailable until they are rebuilt, or it joins again under a new name"
 
+var shortID = regexp.MustCompile(fmt.Sprintf(`^[0-9a-f]{%d}$`, ca.TokenIDLen))
+
 func (a *app) revokeCommand() *cobra.Command {
 	var yes, all bool
 	var tenant string
 	c := &cobra.Command{
-		Use: "revoke ROLE/NAME|KEY-ID", Short: "revoke certificates, permanently", Args: cli.ExactArgs(1),
+		Use: "revoke ROLE/NAME|KEY-ID|TOKEN", Short: "revoke certificates, permanently, or cancel a token", Args: cli.ExactArgs(1),
 		Long: `Revoke all certificates with a role and name, or with one key. Servers end the holder's
 connections within seconds. A revoked name cannot be used again; a machine whose key was
 revoked can join again under its name.
+
+An ID from strake access ls names a key or an unused token. A token is canceled without --yes.
 
 If users of several tenants have the name, give --tenant or --all-tenants. The cell accepts a
 name that it has never seen. Drain a chunk server first if you can: revoking it makes its
@@ -33,8 +39,17 @@ shards unavailable.`,
 		Example: "  strake ca revoke client/alice --yes\n  strake ca revoke client/ci --tenant vision --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cli.HideTokens(args[0]) != args[0] {
-				return errs.New(errs.InvalidArgument, "revoke", "that is a join token, not ROLE/NAME or a key ID").
-					WithHint("to cancel a token, use it up with `strake login --credentials DIR` and delete DIR")
+				token, err := ca.ParseToken(args[0])
+				if err != nil {
+					return err
+				}
+				args[0] = token.ID()
+			}
+			if id := strings.ToLower(strings.TrimSpace(args[0])); shortID.MatchString(id) {
+				var err error
+				if args[0], err = a.revokeByID(cmd.Context(), id); args[0] == "" {
+					return err
+				}
 			}
 			subject, err := identity.ParseSubject(args[0])
 			if err != nil {

@@ -2,6 +2,7 @@ package cacmd
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
@@ -61,7 +62,7 @@ func giveToService(dir string) error {
 // existing returns the directories that hold credentials: the arguments, or else this user's.
 func (a *app) existing(args []string) (dirs []string, err error) {
 	if len(args) == 0 {
-		args = []string{a.root()}
+		args = []string{cmp.Or(a.Config.Credentials, identity.LoginDir(identity.CurrentLogin()))}
 	}
 	for _, root := range args {
 		before := len(dirs)

@@ -17,43 +17,72 @@ import (
 
 // numbered makes a verb on one server or device.
 func (a *app) numbered(verb, what, short, example string, do func(context.Context, *client.Cell, uint64) error) *cobra.Command {
+	find, use := cli.ServerID, " ID|HOST"
+	if what == "device" {
+		find, use = cli.DeviceID, " ID|HOST:PATH"
+	}
 	return &cobra.Command{
-		Use: verb + " ID", Short: short, Args: cli.ExactArgs(1), Example: example,
+		Use: verb + use, Short: short, Args: cli.ExactArgs(1), Example: example,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := cli.ParseID(what, args[0])
-			if err != nil {
+			if err := cli.CheckName(what, args[0]); err != nil {
 				return err
 			}
-			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error { return do(ctx, cell, id) })
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				id, err := find(ctx, cell, args[0])
+				if err != nil {
+					return err
+				}
+				return do(ctx, cell, id)
+			})
 		},
 	}
 }
 
-func (a *app) serverDrain() *cobra.Command {
-	return a.numbered("drain", "server", "move all shards off a server and place no new ones on it",
-		"  strake server drain 3\n  strake rebuild status", func(ctx context.Context, cell *client.Cell, id uint64) error {
-			return a.changeServer(ctx, cell, id, client.DrainDevices, "draining", "follow the progress:  strake rebuild status\nthe drain is done when the server is listed as drained:  strake server ls")
+// drain makes the verb for a server or a device.
+func (a *app) drain(what string) *cobra.Command {
+	var o client.DrainOptions
+	c := a.numbered("drain", what, "move all shards off a "+what+" and place no new ones on it",
+		"  strake "+what+" drain 3\n  strake rebuild status", func(ctx context.Context, cell *client.Cell, id uint64) error {
+			if o.Device = id; what == "server" {
+				o.Server = id
+			}
+			devices, narrowed, err := cell.Drain(ctx, o)
+			if err != nil {
+				return err
+			}
+			return a.Print(map[string]any{what: id, "devices": cli.OrEmpty(devices), "done": "draining", "narrowed": cli.OrEmpty(narrowed)}, func(w io.Writer) {
+				printChange(w, what, id, devices, "draining")
+				for _, change := range narrowed {
+					fmt.Fprintf(w, "narrowing %s\n", change)
+				}
+				fmt.Fprintf(w, "\nfollow the progress:  strake rebuild status\nthe drain is done when the %s is listed as drained:  strake server ls\n", what)
+			})
 		})
+	c.Flags().BoolVar(&o.Narrow, "narrow", false, "lower k of the volumes that would be too wide for the rest of the cell; they then take more space")
+	return c
 }
 
-func (a *app) serverUndrain() *cobra.Command {
-	return a.numbered("undrain", "server", "cancel a drain", "  strake server undrain 3",
-		func(ctx context.Context, cell *client.Cell, id uint64) error {
-			return a.changeServer(ctx, cell, id, client.UndrainDevices, "undrained", "")
-		})
-}
-
-func (a *app) changeServer(ctx context.Context, cell *client.Cell, id uint64, change client.DeviceChange, done, next string) error {
-	devices, err := cell.ChangeServer(ctx, id, change)
-	if err != nil {
-		return err
-	}
-	return a.Print(map[string]any{"server": id, "devices": cli.OrEmpty(devices), "done": done}, func(w io.Writer) {
-		fmt.Fprintf(w, "server %d: %s %s\n", id, layout.CountText(len(devices), "device", "devices"), done)
-		if next != "" {
-			fmt.Fprintf(w, "\n%s\n", next)
+// undrain makes the verb for a server or a device.
+func (a *app) undrain(what string) *cobra.Command {
+	return a.numbered("undrain", what, "cancel a drain", "  strake "+what+" undrain 3", func(ctx context.Context, cell *client.Cell, id uint64) (err error) {
+		devices := []uint64{id}
+		if what == "server" {
+			devices, err = cell.ChangeServer(ctx, id, client.UndrainDevices)
+		} else {
+			err = cell.ChangeDevice(ctx, id, client.UndrainDevices)
 		}
+		if err != nil {
+			return err
+		}
+		return a.Print(map[string]any{what: id, "devices": cli.OrEmpty(devices), "done": "undrained"}, func(w io.Writer) { printChange(w, what, id, devices, "undrained") })
 	})
+}
+
+func printChange(w io.Writer, what string, id uint64, devices []uint64, done string) {
+	if what == "server" {
+		done = layout.CountText(len(devices), "device", "devices") + " " + done
+	}
+	fmt.Fprintf(w, "%s %d: %s\n", what, id, done)
 }
 
 func (a *app) serverRemove() *cobra.Command {
@@ -96,7 +125,13 @@ func findServer(ctx context.Context, cell *client.Cell, id uint64) (client.Serve
 }
 
 func (a *app) deviceCommand() *cobra.Command {
-	return cli.Group("device", "manage the devices of chunk servers", a.deviceReplace())
+	return cli.Group("device", "manage the devices of chunk servers", a.deviceList(), a.drain("device"), a.undrain("device"), a.deviceReplace())
+}
+
+func (a *app) deviceList() *cobra.Command {
+	c := a.serverList()
+	c.Short, c.Example = "list the devices with their servers; the same as server ls", "  strake device ls"
+	return c
 }
 
 func (a *app) deviceReplace() *cobra.Command {
@@ -130,7 +165,7 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 					return err
 				}
 				return errs.New(errs.InvalidArgument, op, "%s in %s of server %d would be removed permanently and rebuilt from the other shards", layout.SizeText(d.UsedBytes), d.Path, s.ID).
-					WithHint("add --yes%s", orDrain(ctx, cell, &s, &d))
+					WithHint("add --yes%s", orDrain(ctx, cell, &d))
 			}
 			if err := cell.ChangeDevice(ctx, id, change); err != nil {
 				return err
@@ -144,11 +179,11 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 }
 
 // orDrain advises a drain where the device can be read and the cell would take one.
-func orDrain(ctx context.Context, cell *client.Cell, s *client.ServerInfo, d *client.DeviceInfo) string {
-	if d.State != "up" && d.State != "limping" || cell.MayChangeServer(ctx, s.ID, client.DrainDevices) != nil {
+func orDrain(ctx context.Context, cell *client.Cell, d *client.DeviceInfo) string {
+	if d.State != "up" && d.State != "limping" || cell.MayChangeDevice(ctx, d.ID, client.DrainDevices) != nil {
 		return ""
 	}
-	return fmt.Sprintf("; `strake server drain %d` moves its shards first, with no loss of redundancy", s.ID)
+	return fmt.Sprintf("; `strake device drain %d` moves its shards first, with no loss of redundancy", d.ID)
 }
 
 // objects tells a refusal from the answer of a leader that is too old to be asked beforehand.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -11,11 +12,31 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
 func (a *app) scrubCommand() *cobra.Command {
-	return cli.Group("scrub", "verify all stored data", a.scrubStart(), a.scrubStatus())
+	return cli.Group("scrub", "verify all stored data", a.scrubStart(), a.scrubStatus(), a.scrubStop())
+}
+
+func (a *app) scrubStop() *cobra.Command {
+	return &cobra.Command{
+		Use: "stop", Short: "stop the scrub on every device", Args: cli.ExactArgs(0), Example: "  strake scrub stop",
+		Long: "Stop the cycle that runs on each device, also a scheduled one. The next begins when it is due, or with\nstrake scrub start, and continues where this one stopped.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				list, err := cell.StopScrub(ctx)
+				if err == nil {
+					err = a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) { scrubText(w, list) })
+				}
+				if i := slices.IndexFunc(list, func(d client.ScrubInfo) bool { return d.Running }); err == nil && i >= 0 {
+					return errs.New(errs.Conflict, "stop the scrub", "it still runs on server %d", list[i].Server).WithHint("retry; a server of an older release cannot stop it")
+				}
+				return err
+			})
+		},
+	}
 }
 
 func (a *app) scrubStart() *cobra.Command {
@@ -109,7 +130,7 @@ func scrubRow(d *client.ScrubInfo) []string {
 	case d.Failed:
 		state = "failed"
 	case !d.Running:
-		state, next = "idle", timeOr(d.NextAt, "on demand")
+		state, next = "idle", cli.TimeText(d.NextAt, "on demand")
 	case d.TotalShards == 0:
 		state = "starting"
 	default:
@@ -124,13 +145,5 @@ func scrubRow(d *client.ScrubInfo) []string {
 	if d.Queued {
 		next = "after this one"
 	}
-	return []string{number(d.Server), number(d.Device), state, progress, eta, timeOr(d.FinishedAt, "-"), next, number(d.Found), number(d.Skipped)}
-}
-
-// timeOr returns a time for people, or a word for the zero time.
-func timeOr(t time.Time, none string) string {
-	if t.IsZero() {
-		return none
-	}
-	return t.Local().Format(time.DateTime)
+	return []string{number(d.Server), number(d.Device), state, progress, eta, cli.TimeText(d.FinishedAt, "-"), next, number(d.Found), number(d.Skipped)}
 }

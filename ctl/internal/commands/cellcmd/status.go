@@ -120,7 +120,7 @@ func tierTable(w io.Writer, tiers []client.TierStatus) {
 }
 
 func (a *app) serverCommand() *cobra.Command {
-	return cli.Group("server", "chunk servers", a.serverList(), cacmd.JoinCommand(a.App), a.serverDrain(), a.serverUndrain(), a.serverRemove(), qoscmd.CalibrateCommand(a.App))
+	return cli.Group("server", "chunk servers", a.serverList(), cacmd.JoinCommand(a.App), a.drain("server"), a.undrain("server"), a.serverMaintenance(), a.serverRemove(), qoscmd.CalibrateCommand(a.App))
 }
 
 func (a *app) serverList() *cobra.Command {
@@ -158,6 +158,9 @@ func serverTable(w io.Writer, list []client.ServerInfo) {
 	}
 	cli.Table(w, []string{"ID", "ADDRESS", "DOMAIN", "STATE", "DEVICE", "DEVICE STATE", "USED", "RESERVED", "TOTAL", "CAPACITY", "PATH"}, rows)
 	for _, s := range list {
+		if !s.MaintenanceUntil.IsZero() {
+			fmt.Fprintf(w, "\nserver %d is in maintenance until %s\n", s.ID, cli.TimeText(s.MaintenanceUntil, ""))
+		}
 		if s.Drained {
 			fmt.Fprintf(w, "\nserver %d is drained and safe to remove; once it is stopped:  strake server rm %d --yes\n", s.ID, s.ID)
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 
 	"strake/client"
 	"strake/internal/errs"
@@ -83,3 +84,8 @@ func (a *App) PrintError(err error, asJSON bool) {
 		Hanging(a.Err, "  try: ", hint)
 	}
 }
+
+var joinToken = regexp.MustCompile(`(?i)(strake1_)[\w-]+`)
+
+// HideTokens masks the join tokens in a text, such as an error that quotes a misplaced argument.
+func HideTokens(text string) string { return joinToken.ReplaceAllString(text, "${1}***") }

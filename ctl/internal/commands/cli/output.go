@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
 	"strings"
 	"text/tabwriter"
+	"time"
+
+	"strake/internal/task"
 )
 
 // JSON reports whether the output format is JSON.
@@ -88,5 +92,28 @@ func PrintWarnings(w io.Writer, warnings []string) {
 	for _, text := range warnings {
 		fmt.Fprintln(w)
 		Hanging(w, "warning: ", text)
+	}
+}
+
+// followPause is how often Follow asks for more.
+const followPause = time.Second
+
+// Follow prints a list, and then what next returns after each, until ctx ends, which is no error. With JSON,
+// each item takes one line.
+func Follow[T any](ctx context.Context, a *App, list []T, text func(T), next func(last []T) ([]T, error)) (err error) {
+	for {
+		for _, item := range list {
+			if !a.JSON() {
+				text(item)
+			} else if err := json.NewEncoder(a.Out).Encode(item); err != nil {
+				return err
+			}
+		}
+		if a.OutputErr() != nil || task.Real.Sleep(ctx, followPause) != nil {
+			return a.OutputErr()
+		}
+		if list, err = next(list); err != nil && ctx.Err() == nil {
+			return err
+		}
 	}
 }

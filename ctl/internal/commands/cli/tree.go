@@ -19,7 +19,7 @@ var helpGroups = []struct {
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub", "doctor", "support"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
 	{"Job schedulers", []string{"slurm"}},
-	{"Security", []string{"ca", "login", "tenant", "audit"}},
+	{"Security", []string{"access", "ca", "login", "tenant", "audit"}},
 	{"Daemons", []string{"dev", "meta", "chunkd", "agent", "csi"}},
 	{"Tools", []string{"bench", "profile", "plan", "config", "version", "completion", "help"}},
 }

@@ -9,11 +9,12 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"strake/client"
 	"strake/client/export"
@@ -32,25 +33,30 @@ func (a *app) nbdCommand() *cobra.Command {
 	return cli.Group("nbd", "export volumes over NBD", a.WithMetrics(a.nbdServeCommand()))
 }
 
+const nbdServeHelp = `Serves volumes to NBD clients such as QEMU, nbdcopy and nbd-client. Each export has its
+volume's name, and a single export is also the default one. Snapshots and tags are read-only.
+The server is the writer of every other volume for as long as it exports it. Every write that it
+acknowledges is durable, unless you pass --write-back.
+
+--exports names a file with more volumes. The server follows its changes within a second or two.
+A dropped export takes no new clients, and is closed when its last one has gone. There is then no
+default export.
+
+With credentials, TCP clients must use TLS and a certificate of the cell, and each gets only
+its own tenant's exports. A Unix socket serves whoever may open it.`
+
 func (a *app) nbdServeCommand() *cobra.Command {
-	var listen string
+	var listen, file string
 	var insecure, writeBack bool
 	options := export.Options{Reconnect: true}
 	c := &cobra.Command{
-		Use:   "serve VOLUME[@SNAPSHOT]...",
-		Short: "serve volumes to NBD clients until stopped",
-		Long: `Serves volumes to NBD clients such as QEMU, nbdcopy and nbd-client. Each export has its
-volume's name, and a single export is also the default one. Snapshots and tags are read-only.
-The server is the writer of every other volume for as long as it runs. Every write that it
-acknowledges is durable, unless you pass --write-back.
-
-With credentials, TCP clients must use TLS and a certificate of the cell, and each gets only
-its own tenant's exports. A Unix socket serves whoever may open it.`,
+		Use: "serve VOLUME[@SNAPSHOT]...", Short: "serve volumes to NBD clients until stopped", Long: nbdServeHelp,
 		Example: `  strake nbd serve train weights@v3 --listen 127.0.0.1:10809
-  strake nbd serve vm1 --listen unix:/run/vm1.sock`,
+  strake nbd serve vm1 --listen unix:/run/vm1.sock
+  strake nbd serve --exports /etc/strake/exports`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef("%s needs at least one volume: %s", cmd.CommandPath(), cmd.UseLine())
+			if len(args) == 0 && file == "" {
+				return cli.Usagef("%s needs at least one volume, or --exports: %s", cmd.CommandPath(), cmd.UseLine())
 			}
 			return nil
 		},
@@ -73,13 +79,18 @@ its own tenant's exports. A Unix socket serves whoever may open it.`,
 				return err
 			}
 			defer l.Close()
-			return a.WithVolume(cmd.Context(), "serve", names[0], func(ctx context.Context, cell *client.Cell) error {
-				return a.serveNBD(ctx, cell, policy, l, shortNames(cell, names), options)
-			})
+			serve := func(ctx context.Context, cell *client.Cell) error {
+				return a.serveNBD(ctx, cell, policy, l, names, file, options)
+			}
+			if len(names) == 0 {
+				return a.WithCell(cmd.Context(), serve)
+			}
+			return a.WithVolume(cmd.Context(), "serve", names[0], serve)
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&listen, "listen", "127.0.0.1:10809", "HOST:PORT, or unix:PATH")
+	f.StringVar(&file, "exports", "", "file with a volume on each line, which may change while the server runs")
 	f.BoolVar(&insecure, network.InsecureFlag, false, "serve clients without TLS, also beyond loopback")
 	f.BoolVar(&options.WriteThrough, "write-through", false, "acknowledge a write only when it is durable, as without --write-back")
 	f.BoolVar(&writeBack, "write-back", false, "acknowledge writes before they are durable; unsafe for clients that reconnect by themselves")
@@ -136,29 +147,37 @@ func staleSocket(path string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-func (a *app) serveNBD(ctx context.Context, cell *client.Cell, policy network.Policy, l net.Listener, names []string, o export.Options) (err error) {
+func (a *app) serveNBD(ctx context.Context, cell *client.Cell, policy network.Policy, l net.Listener, fixed []string, file string, o export.Options) (err error) {
 	o.Logger = a.Logger()
-	volumes := make([]*export.Volume, len(names))
-	defer func() { err = errors.Join(err, closeExports(ctx, volumes)) }()
-	disks := make([]export.Disk, len(names))
-	opening, openCtx := errgroup.WithContext(ctx)
-	opening.SetLimit(exportsAtOnce)
-	for i, name := range names {
-		opening.Go(func() (err error) {
-			volumes[i], err = export.Open(openCtx, cell, name, o)
-			disks[i] = volumes[i]
-			return withTakeoverHint(err)
-		})
+	list := func() (names []string, err error) {
+		if file != "" {
+			names, err = a.readExports(file)
+		}
+		return shortNames(cell, slices.Concat(fixed, names)), err
 	}
-	if err := opening.Wait(); err != nil {
+	names, err := list()
+	if err != nil {
 		return err
 	}
-	if err := a.printExports(l.Addr(), policy.RequiresTLS(), disks); err != nil {
+	e := &exports{cell: cell, options: o, log: o.Logger, open: map[string]*export.Volume{}}
+	defer func() { err = errors.Join(err, e.close(ctx)) }()
+	if failures := e.add(ctx, names); len(failures) > 0 {
+		return withTakeoverHint(failures[0])
+	}
+	if err := a.printExports(l.Addr(), policy.RequiresTLS(), e.disks(names)); err != nil {
 		return err
 	}
-	server := nbd.NewServer(disks, o.Logger)
+	server := nbd.NewServer(e.disks(names), o.Logger)
 	if l.Addr().Network() != "unix" {
 		server.Guard = nbdGuard{policy, cell.Tenant()}
+	}
+	if file != "" {
+		server.SetDisks(e.disks(names))
+		following, stop := context.WithCancel(ctx)
+		var follower sync.WaitGroup
+		follower.Go(func() { e.follow(following, server, names, list) })
+		defer follower.Wait()
+		defer stop()
 	}
 	server.Serve(ctx, l)
 	return nil
@@ -171,19 +190,6 @@ func withTakeoverHint(err error) error {
 	}
 	return &errs.Error{Kind: errs.LeaseHeld, Cause: err,
 		Hint: "stop that writer (a dead one's lease expires in a few seconds), or pass --read-only, or --force to take the volume from it"}
-}
-
-func closeExports(ctx context.Context, volumes []*export.Volume) error {
-	ctx, cancel := cli.ShutdownContext(ctx)
-	defer cancel()
-	var closing errgroup.Group
-	closing.SetLimit(exportsAtOnce)
-	for _, v := range volumes {
-		if v != nil {
-			closing.Go(func() error { return v.Close(ctx) })
-		}
-	}
-	return closing.Wait()
 }
 
 // nbdExport is one export in the output of `nbd serve`.
@@ -212,7 +218,7 @@ func (a *app) printExports(at net.Addr, secure bool, disks []export.Disk) error 
 		exports = append(exports, nbdExport{d.Name(), uri, d.Size(), d.ReadOnly()})
 		rows = append(rows, []string{d.Name(), layout.SizeText(uint64(d.Size())), accessText(d.ReadOnly()), uri})
 	}
-	return a.Print(map[string]any{"listen": listen, "exports": exports}, func(w io.Writer) {
+	return a.Print(map[string]any{"listen": listen, "exports": cli.OrEmpty(exports)}, func(w io.Writer) {
 		cli.Table(w, []string{"EXPORT", "SIZE", "MODE", "URI"}, rows)
 	})
 }

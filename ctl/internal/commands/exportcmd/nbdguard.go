@@ -29,6 +29,11 @@ func (g nbdGuard) Allows(c net.Conn, name string) bool {
 	return refusal == nil && g.mayOpen(peer.Identity, name)
 }
 
+func (g nbdGuard) ReadOnly(c net.Conn) bool {
+	peer, refusal := g.policy.Peer(c)
+	return refusal != nil || peer.ReadOnly
+}
+
 func (g nbdGuard) mayOpen(client identity.Identity, name string) bool {
 	n, err := layout.ParseVolumeNameIn(g.tenant, name)
 	return err == nil && client.ActsFor(n.Tenant)

@@ -11,6 +11,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -38,7 +39,7 @@ func (a *app) check(ctx context.Context, cell *client.Cell, name string, data bo
 	if err != nil {
 		return errs.As(err, errs.InvalidArgument, "check file system")
 	}
-	fs, err := node.Open(ctx, node.Config{RT: task.Real, Log: a.Logger(), Cell: cell.FileBackend(), Name: n, Owner: "strake fs check", Frozen: true})
+	fs, err := node.Open(ctx, node.Config{RT: task.Real, Log: a.Logger(), Cell: files.CellOf(cell), Name: n, Owner: "strake fs check", Frozen: true})
 	if err != nil {
 		return err
 	}

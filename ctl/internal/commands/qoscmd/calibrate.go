@@ -19,20 +19,22 @@ import (
 func (a *app) serverCalibrate() *cobra.Command {
 	var most time.Duration
 	c := &cobra.Command{
-		Use: "calibrate [ID]", Short: "measure the device performance of one server, or of all", Args: cobra.MaximumNArgs(1),
+		Use: "calibrate [ID|HOST]", Short: "measure the device performance of one server, or of all", Args: cobra.MaximumNArgs(1),
 		Long: `Measure each device's read and write rates, with large requests and with 4 KiB blocks. It takes
 at most ten seconds. Client I/O has priority during the measurement and counts toward the result.
 Reservations are admitted against the results; server ls shows them and their age.`,
 		Example: "  strake server calibrate\n  strake server calibrate 3 --for 2s",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var id uint64
-			if len(args) > 0 {
-				var err error
-				if id, err = cli.ParseID("server", args[0]); err != nil {
-					return err
-				}
+			if len(args) > 0 && cli.CheckName("server", args[0]) != nil {
+				return cli.CheckName("server", args[0])
 			}
-			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) (err error) {
+				var id uint64
+				if len(args) > 0 {
+					if id, err = cli.ServerID(ctx, cell, args[0]); err != nil {
+						return err
+					}
+				}
 				list, err := cell.Calibrate(ctx, id, most)
 				if err != nil {
 					return err

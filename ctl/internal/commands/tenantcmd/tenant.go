@@ -35,7 +35,7 @@ type settings struct {
 	quotaVolumes                   uint64
 	limitOps                       int64
 	quotaBandwidth                 cli.Percent
-	classes                        []string
+	classes, geometries            []string
 }
 
 const settingsHelp = `
@@ -53,6 +53,7 @@ func (s *settings) add(f *pflag.FlagSet) {
 	f.Var(&s.limit, "limit", "maximum bytes per second")
 	f.Int64Var(&s.limitOps, "limit-iops", 0, "maximum operations per second")
 	f.StringSliceVar(&s.classes, "classes", nil, `classes that it may use, its default first; "" allows all`)
+	f.StringSliceVar(&s.geometries, "geometries", nil, `geometries that it may give its volumes, such as 4+2,8+2, its default first; "" allows all`)
 }
 
 // change returns the settings whose flags were given.
@@ -62,6 +63,7 @@ func (s *settings) change(f *pflag.FlagSet) client.TenantChange {
 		QuotaBytes: given(f, "quota-bytes", uint64(s.quotaBytes)), QuotaVolumes: given(f, "quota-volumes", s.quotaVolumes),
 		QuotaStored: given(f, "quota-stored", uint64(s.quotaStored)), QuotaBandwidth: given(f, "quota-bandwidth", uint32(s.quotaBandwidth)),
 		LimitBytes: given(f, "limit", int64(s.limit)), LimitOps: given(f, "limit-iops", s.limitOps), Classes: given(f, "classes", classes),
+		Geometries: given(f, "geometries", slices.DeleteFunc(s.geometries, func(g string) bool { return strings.TrimSpace(g) == "" })),
 	}
 }
 
@@ -88,7 +90,7 @@ func (a *app) withTenant(ctx context.Context, name string, f func(context.Contex
 				{"charged", chargedText(t) + ", which leaves out garbage"},
 				{"  live volumes", layout.SizeText(t.Charged.Live)}, {"  snapshots", layout.SizeText(t.Charged.Snapshots)},
 				{"  removed volumes", layout.SizeText(t.Charged.Removed)}, {"  checkpoints", layout.SizeText(t.Charged.Checkpoints)},
-				{"rate limit", limitText(t)}, {"classes", classesText(t)}, {"may reserve", bandwidthText(t)}})
+				{"rate limit", limitText(t)}, {"classes", classesText(t)}, {"geometries", cmp.Or(strings.Join(t.Geometries, ","), "all")}, {"may reserve", bandwidthText(t)}})
 			if t.StoredLimit > 0 && t.Charged.Total >= t.StoredLimit {
 				cli.PrintWarnings(w, []string{"it is charged its limit or more: nothing is deleted, but new volumes, snapshots and imports are refused, and past a stored quota also writes"})
 			}
@@ -135,7 +137,7 @@ func (a *app) set() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			change := s.change(cmd.Flags())
 			if change == (client.TenantChange{}) {
-				return cli.Usagef("nothing to change: give --quota-bytes, --quota-stored, --quota-volumes, --quota-bandwidth, --limit, --limit-iops or --classes")
+				return cli.Usagef("nothing to change: give --quota-bytes, --quota-stored, --quota-volumes, --quota-bandwidth, --limit, --limit-iops, --classes or --geometries")
 			}
 			return a.withTenant(cmd.Context(), args[0], func(ctx context.Context, cell *client.Cell) (client.TenantInfo, error) {
 				return cell.SetTenant(ctx, args[0], change)

@@ -11,8 +11,10 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/internal/task"
 )
 
 const reserveSpaceHelp = "guarantee the space for its whole size, whatever other volumes write"
@@ -24,31 +26,34 @@ type settings struct {
 	limitOps  int64
 	reserve   bool
 	emergency time.Duration
+	geometry  client.GeometryOptions
+	wait      bool
 }
 
-func (a *app) volumeSet() *cobra.Command {
-	var s settings
-	c := &cobra.Command{
-		Use: "set NAME", Short: "change a volume's settings", Args: cli.ExactArgs(1),
-		Long: `Change the settings that are given.
+const setHelp = `Change the settings that are given.
 
 The class and the limits also cover the volume's snapshots and tags, and reach open handles within a
 second. A handle that was opened with a class of its own keeps that. A limit is for the reads and writes
 of all clients together, without parity.
 
+--k and --m change the geometry while the volume stays in use. Its data is then rewritten in the background,
+with that of its snapshots and tags. A snapshot that is open waits until it is closed.
+
 --emergency-reserve lets one volume of a full cell write a little more, so that its file system can
 be mounted, files deleted and fstrim run. Stop the programs that filled it first, or they use up the
 reserve too. The first release gives a third of it, and one after that is used up gives the rest.
-Only an administrator can release it.`,
-		Example: "  strake volume set db --class inference\n  strake volume set scratch --limit 200MiB --limit-iops 5000\n" +
+Only an administrator can release it.`
+
+func (a *app) volumeSet() *cobra.Command {
+	var s settings
+	c := &cobra.Command{
+		Use: "set NAME", Short: "change a volume's settings", Long: setHelp, Args: cli.ExactArgs(1),
+		Example: "  strake volume set db --class inference\n  strake volume set scratch --limit 200MiB --limit-iops 5000\n  strake volume set train --k 8 --m 2 --wait\n" +
 			"  strake volume set db --reserve-space\n  strake volume set db --reserve-space=false\n  strake volume set train --emergency-reserve 1h",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			given := cmd.Flags().Changed
-			if !slices.ContainsFunc([]string{"class", "limit", "limit-iops", "reserve-space", "emergency-reserve"}, given) {
-				return cli.Usagef("nothing to change: give --class, --limit, --limit-iops, --reserve-space or --emergency-reserve")
-			}
-			if s.class = strings.TrimSpace(s.class); s.class == "" && given("class") {
-				return cli.Usagef("--class is empty; `strake class ls` lists the classes")
+			if err := s.check(given); err != nil {
+				return err
 			}
 			a.WarnOfTinyRates(cmd.Flags())
 			if given("emergency-reserve") {
@@ -56,19 +61,75 @@ Only an administrator can release it.`,
 			}
 			return a.WithVolume(cmd.Context(), "set volume", args[0], func(ctx context.Context, cell *client.Cell) error {
 				v, err := s.apply(ctx, cell, args[0], given)
-				if err != nil {
+				warnings := v.Warnings
+				if err == nil && s.wait {
+					v, err = a.awaitReshape(ctx, cell, v)
+				}
+				if v.Warnings = warnings; err != nil {
 					return err
 				}
-				return a.Print(v, func(w io.Writer) { volumePairs(w, v) })
+				return a.Print(v, func(w io.Writer) {
+					volumePairs(w, v)
+					cli.PrintWarnings(w, v.Warnings)
+				})
 			})
 		},
 	}
-	c.Flags().StringVar(&s.class, "class", "", "default class")
-	c.Flags().Var(&s.limit, "limit", "maximum bytes per second; at least 256KiB; 0: unlimited")
-	c.Flags().Int64Var(&s.limitOps, "limit-iops", 0, "maximum reads and writes per second; 0: unlimited")
-	c.Flags().BoolVar(&s.reserve, "reserve-space", false, reserveSpaceHelp+"; =false ends that")
-	c.Flags().DurationVar(&s.emergency, "emergency-reserve", 0, "let it use the emergency reserve for this long, up to 24h; 0 ends that")
+	f := c.Flags()
+	f.StringVar(&s.class, "class", "", "default class")
+	f.Var(&s.limit, "limit", "maximum bytes per second; at least 256KiB; 0: unlimited")
+	f.Int64Var(&s.limitOps, "limit-iops", 0, "maximum reads and writes per second; 0: unlimited")
+	f.BoolVar(&s.reserve, "reserve-space", false, reserveSpaceHelp+"; =false ends that")
+	f.DurationVar(&s.emergency, "emergency-reserve", 0, "let it use the emergency reserve for this long, up to 24h; 0 ends that")
+	f.IntVar(&s.geometry.K, "k", 0, "data shards, 1 to 16")
+	f.IntVar(&s.geometry.M, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
+	f.BoolVar(&s.geometry.Overcommit, "overcommit", false, "allow a geometry with which its size exceeds the cell's capacity; rewriting pauses while the cell is full")
+	f.BoolVar(&s.wait, "wait", false, "wait until all data has the new geometry, and show progress")
 	return c
+}
+
+func (s *settings) check(given func(flag string) bool) error {
+	switch s.class = strings.TrimSpace(s.class); {
+	case !slices.ContainsFunc([]string{"class", "limit", "limit-iops", "reserve-space", "emergency-reserve", "k", "m"}, given):
+		return cli.Usagef("nothing to change: give --class, --limit, --limit-iops, --k and --m, --reserve-space or --emergency-reserve")
+	case s.class == "" && given("class"):
+		return cli.Usagef("--class is empty; `strake class ls` lists the classes")
+	case given("k") != given("m"):
+		return cli.Usagef("--k and --m must be given together, e.g. --k 4 --m 2")
+	}
+	return checkVolume("set volume", layout.MinVolumeBytes, s.geometry.K, s.geometry.M, given("k"))
+}
+
+// reshapePatience is how long a change of geometry may make no progress before the user is told what it may wait for.
+const reshapePatience = 30 * time.Second
+
+// awaitReshape waits until all data of a volume has its geometry.
+func (a *app) awaitReshape(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (_ client.VolumeInfo, err error) {
+	left, polls := v.ReshapeBytes, 0
+	p := a.NewProgress("rewrite "+v.Name, int64(left))
+	defer p.Finish()
+	for name := v.Name; v.ReshapeBytes > 0; {
+		if err := task.Real.Sleep(ctx, movePoll); err != nil {
+			return v, errs.Wrap(err, "wait for the rewriting of %s, which continues in the background", name)
+		}
+		if v, err = sameVolume(ctx, cell, v); err != nil {
+			return v, err
+		}
+		if polls++; v.ReshapeBytes < left {
+			p.Add(int64(left - v.ReshapeBytes))
+			left, polls = v.ReshapeBytes, 0
+		} else if polls == int(reshapePatience/movePoll) {
+			a.Warnf("rewriting waits while a snapshot is open or cloned by another tenant, the writer is of an older release, or the cell lacks servers or space")
+		}
+	}
+	return v, nil
+}
+
+func reshapeText(v client.VolumeInfo) string {
+	if v.ReshapeBytes == 0 {
+		return ""
+	}
+	return layout.SizeText(v.ReshapeBytes) + " still have a former geometry"
 }
 
 func (s *settings) apply(ctx context.Context, cell *client.Cell, name string, given func(flag string) bool) (v client.VolumeInfo, err error) {
@@ -87,6 +148,10 @@ func (s *settings) apply(ctx context.Context, cell *client.Cell, name string, gi
 	}
 	if given("reserve-space") && err == nil {
 		v, err = cell.ReserveSpace(ctx, name, s.reserve)
+	}
+	if given("k") && err == nil {
+		v, err = cell.SetGeometry(ctx, name, s.geometry)
+		err = overcommitHint(err, s.geometry.Overcommit)
 	}
 	return v, err
 }

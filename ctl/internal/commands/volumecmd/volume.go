@@ -19,7 +19,7 @@ import (
 
 func (a *app) volumeCommand() *cobra.Command {
 	return cli.Group("volume", "create, list, resize, import and export volumes",
-		a.volumeCreate(), a.volumeList(), a.volumeShow(), a.volumeSet(), a.volumeResize(), a.volumeRemove(), a.volumeUndelete(),
+		a.volumeCreate(), a.volumeList(), a.volumeShow(), a.volumeSet(), a.volumeRename(), a.volumeResize(), a.volumeRemove(), a.volumeUndelete(),
 		a.volumeImport(), a.volumeExport(), a.volumeClone(), a.volumeFlatten(), a.volumeMove(), a.volumeRecover())
 }
 
@@ -87,7 +87,7 @@ func created(w io.Writer, v client.VolumeInfo, geometryGiven bool) {
 	fmt.Fprintf(w, "created %s: %s, %d+%d, class %s\n\n", v.Name, layout.SizeText(uint64(v.Size)), v.K, v.M, v.Class)
 	if !geometryGiven && v.K+v.M < 4+2 {
 		fmt.Fprintf(w, "! using %d+%d: the default 4+2 needs 6 chunk servers and the cell has fewer (dead ones do not count): strake server ls\n"+
-			"  a volume's geometry cannot be changed; for 4+2, add servers and create the volume again\n\n", v.K, v.M)
+			"  once you have added servers: strake volume set %s --k 4 --m 2\n\n", v.K, v.M, v.Name)
 	}
 	cli.Pairs(w, [][2]string{
 		{"import data:", "tar c DIR | strake volume import " + v.Name + " -"},
@@ -164,7 +164,7 @@ func volumeTable(w io.Writer, list []client.VolumeInfo, removed bool) {
 			continue
 		}
 		row := []string{v.Name, layout.SizeText(uint64(v.Size)), fmt.Sprintf("%d+%d", v.K, v.M), v.Class,
-			v.State, liveColumn(v), layout.SizeText(v.StoredBytes), cmp.Or(v.Health, "-"), v.Holder}
+			v.State, liveColumn(v), layout.SizeText(v.StoredBytes), cmp.Or(v.Health, "-"), v.Tier, v.Holder}
 		if limited {
 			row = slices.Insert(row, len(row)-1, cmp.Or(limitText(v), "-"))
 		}
@@ -174,7 +174,7 @@ func volumeTable(w io.Writer, list []client.VolumeInfo, removed bool) {
 		cli.Table(w, []string{"NAME", "ID", "SIZE", "STORED", "REMOVED (UTC)"}, rows)
 		return
 	}
-	header := []string{"NAME", "SIZE", "GEOMETRY", "CLASS", "STATE", "LIVE", "STORED", "HEALTH", "WRITER"}
+	header := []string{"NAME", "SIZE", "GEOMETRY", "CLASS", "STATE", "LIVE", "STORED", "HEALTH", "TIER", "WRITER"}
 	if limited { // the writer stays last, because it is long and may be empty
 		header = slices.Insert(header, len(header)-1, "LIMIT")
 	}
@@ -204,6 +204,7 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"name", v.Name}, {"id", strconv.FormatUint(v.ID, 10)},
 		{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(v.Size)), v.Size)},
 		{"geometry", fmt.Sprintf("%d+%d: up to %d of a segment's %d servers may be lost", v.K, v.M, v.M, v.K+v.M)},
+		{"rewriting", reshapeText(v)},
 		{"class", v.Class}, {"limit", limitText(v)}, {"tier", tierText(v)}, {"state", v.State}, {"health", v.Health}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
 		{"epoch", strconv.FormatUint(v.Epoch, 10)},
 		{"segments", fmt.Sprintf("%d (%d unsealed)", v.Segments, v.Unsealed)},

@@ -92,7 +92,7 @@ func (v *Volume) Check() error {
 
 // CheckSegment verifies the invariants between a segment and its volume.
 func (v *Volume) CheckSegment(s *Segment) error {
-	if s.Epoch > v.Epoch || s.Geometry.M != v.Geometry.M || s.Geometry.K > v.Geometry.K {
+	if s.Epoch > v.Epoch || !v.Allows(s.Geometry) {
 		return broken("I6: segment %d of epoch %d, %v, in volume %d at epoch %d, %v", s.ID, s.Epoch, s.Geometry, v.ID, v.Epoch, v.Geometry)
 	}
 	if s.Unsealed() && s.Epoch < v.Epoch && (v.Closed || s.Map || s.State == Allocated) {
@@ -163,7 +163,7 @@ func checkDerived(t *Tables) (err error) {
 	volumes := make(map[layout.VolumeID]*Volume)
 	t.Volumes.Scan(func(id layout.VolumeID, v *Volume) bool {
 		c := *v
-		c.Segments, c.Unsealed, c.StoredBytes, c.RetiredBytes, c.ReservedBytes = 0, 0, 0, 0, 0
+		c.Segments, c.Unsealed, c.StoredBytes, c.RetiredBytes, c.ReservedBytes, c.FormerSegments, c.FormerBytes = 0, 0, 0, 0, 0, 0, 0
 		volumes[id] = &c
 		return true
 	})
@@ -177,7 +177,8 @@ func checkDerived(t *Tables) (err error) {
 	t.Volumes.Scan(func(id layout.VolumeID, v *Volume) bool {
 		c := volumes[id]
 		w.PutVolume(c)
-		if c.Segments != v.Segments || c.Unsealed != v.Unsealed || c.StoredBytes != v.StoredBytes || c.RetiredBytes != v.RetiredBytes || c.ReservedBytes != v.ReservedBytes {
+		if c.Segments != v.Segments || c.Unsealed != v.Unsealed || c.StoredBytes != v.StoredBytes || c.RetiredBytes != v.RetiredBytes || c.ReservedBytes != v.ReservedBytes ||
+			c.FormerSegments != v.FormerSegments || c.FormerBytes != v.FormerBytes {
 			err = broken("I10: volume %d counts %d segments, %d unsealed, %d and %d bytes; it has %d, %d, %d, %d", id,
 				v.Segments, v.Unsealed, v.StoredBytes, v.ReservedBytes, c.Segments, c.Unsealed, c.StoredBytes, c.ReservedBytes)
 		}

@@ -129,6 +129,8 @@ type Session struct {
 	Pins []layout.SnapshotID `cbor:"4,keyasint,omitempty"`
 	// Tenant is the tenant that the client is confined to, if any.
 	Tenant string `cbor:"5,keyasint,omitempty" since:"9"`
+	// ReadOnly says that the client has read-only access.
+	ReadOnly bool `cbor:"6,keyasint,omitempty" since:"10"`
 }
 
 // Root is the entry point of a map checkpoint. Number 0 means that there is none.
@@ -209,11 +211,19 @@ type Volume struct {
 
 	FileSystem FileSystem `cbor:"55,keyasint,omitempty" since:"10"`
 
-	Segments      uint64 `cbor:"-"` // segments that are neither dropped nor deleted
-	Unsealed      uint64 `cbor:"-"` // of these, allocated or open
-	StoredBytes   uint64 `cbor:"-"` // in sealed segments, parity included
-	RetiredBytes  uint64 `cbor:"-"` // of these, in retired segments
-	ReservedBytes uint64 `cbor:"-"` // in unsealed segments
+	// These are 0 until Geometry is first changed. They are the geometry when the epoch began, and the last segment
+	// ID at the latest change.
+	LeasedK    uint8            `cbor:"56,keyasint,omitempty" since:"10"`
+	LeasedM    uint8            `cbor:"57,keyasint,omitempty" since:"10"`
+	ReshapedAt layout.SegmentID `cbor:"58,keyasint,omitempty" since:"10"`
+
+	FormerSegments uint64 `cbor:"-"` // segments that have a former geometry
+	FormerBytes    uint64 `cbor:"-"` // in those that are sealed
+	Segments       uint64 `cbor:"-"` // segments that are neither dropped nor deleted
+	Unsealed       uint64 `cbor:"-"` // of these, allocated or open
+	StoredBytes    uint64 `cbor:"-"` // in sealed segments, parity included
+	RetiredBytes   uint64 `cbor:"-"` // of these, in retired segments
+	ReservedBytes  uint64 `cbor:"-"` // in unsealed segments
 }
 
 // LastCut returns the seq of the newest cut, or 0 if there is none. The log continues at the next seq.

@@ -1,0 +1,57 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/opspb"
+)
+
+// Access is a certificate, or an unused token for one.
+type Access struct {
+	Kind     string    `json:"kind"` // certificate or token
+	ID       string    `json:"id"`   // the key ID, or the token's
+	Name     string    `json:"name"` // ROLE/NAME; a token may have several roles, and * for a name
+	Tenants  []string  `json:"tenants"`
+	ReadOnly bool      `json:"read_only"`
+	Until    time.Time `json:"until,omitzero"` // when the access ends, whatever is renewed
+	Expires  time.Time `json:"expires"`
+	LastUsed time.Time `json:"last_used,omitzero"` // up to an hour early after a change of the leader
+	// State is valid, unused (a token), not-renewed (since a rotation of the CA began), or why it no longer works:
+	// revoked, ended, expired, tenant-removed or missed-rotation.
+	State   string `json:"state"`
+	Creator string `json:"creator,omitempty"` // of a token
+}
+
+// Works reports whether it gives access now.
+func (a Access) Works() bool {
+	return a.State == "valid" || a.State == "unused" || a.State == "not-renewed"
+}
+
+// Access lists the unused tokens, and the certificates that the cell has issued or seen in use. A caller that acts for
+// a tenant gets those that reach it, except administrators'. Error: ErrUnauthenticated in a cell without TLS.
+func (c *Client) Access(ctx context.Context) (list []Access, _ error) {
+	for after, more := "", true; more; more = after != "" {
+		r, err := opspb.NewAccessClient(c.session.Conn.Leader()).ListAccess(ctx, &opspb.ListAccessRequest{After: after})
+		if err != nil {
+			return nil, errs.Wrap(err, "list who has access")
+		}
+		for _, g := range r.Grants {
+			a := Access{Kind: "certificate", ID: g.Id, Name: g.Name, Tenants: append([]string{}, g.Tenants...), ReadOnly: g.ReadOnly, Until: unixTime(g.UntilUnix),
+				Expires: unixTime(g.ExpiresUnix), LastUsed: unixTime(g.LastUsedUnix), State: g.State, Creator: g.Creator}
+			if g.Token {
+				a.Kind = "token"
+			}
+			list = append(list, a)
+		}
+		after = r.Next
+	}
+	return list, nil
+}
+
+// CancelToken cancels an unused token by its ID. Errors: ErrNotFound, ErrConflict if it has been used.
+func (c *Client) CancelToken(ctx context.Context, id string) error {
+	_, err := opspb.NewAccessClient(c.session.Conn.Leader()).CancelJoinToken(ctx, &opspb.CancelJoinTokenRequest{Command: c.session.NewCommand(), Grant: id})
+	return errs.Wrap(err, "cancel token %s", id)
+}

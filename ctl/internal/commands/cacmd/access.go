@@ -1,0 +1,93 @@
+package cacmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
+	"strake/internal/identity/ca"
+	"strake/internal/layout"
+)
+
+func (a *app) accessCommand() *cobra.Command {
+	remove := a.revokeCommand()
+	remove.Use, remove.Short = strings.Replace(remove.Use, "revoke", "rm", 1), "revoke certificates, or cancel a token; the same as ca revoke"
+	remove.Example = strings.ReplaceAll(remove.Example, "ca revoke", "access rm")
+	return cli.Group("access", "list who has access, and take it away", a.accessList(), remove)
+}
+
+func (a *app) accessList() *cobra.Command {
+	var all bool
+	c := &cobra.Command{
+		Use: "ls", Short: "list the certificates and unused tokens", Args: cli.ExactArgs(0),
+		Long: `List the unused tokens, and the certificates that the cell has issued or seen in use. One from
+strake ca issue or an outside CA appears with its first use. The users whom an agent maps to a tenant have
+access through their node's certificate. During a rotation of the CA, the state shows who has not renewed.`,
+		Example: "  strake access ls\n  strake access ls --tenant vision --all",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				list, err := cell.Access(ctx)
+				if err != nil {
+					return err
+				}
+				list = slices.DeleteFunc(list, func(one client.Access) bool { return !all && !one.Works() })
+				return a.Print(map[string]any{"access": cli.OrEmpty(list)}, func(w io.Writer) { accessTable(w, list) })
+			})
+		},
+	}
+	c.Flags().BoolVar(&all, "all", false, "also list certificates that are revoked, have expired or have ended")
+	return c
+}
+
+func accessTable(w io.Writer, list []client.Access) {
+	if len(list) == 0 {
+		fmt.Fprintln(w, "no certificates or tokens; create one: strake ca token --role client --tenant TENANT --name NAME")
+		return
+	}
+	var rows [][]string
+	behind := 0
+	for _, one := range list {
+		role, name, _ := strings.Cut(one.Name, "/")
+		if one.ReadOnly {
+			role += " (read-only)"
+		}
+		if one.State == "not-renewed" {
+			behind++
+		}
+		rows = append(rows, []string{name, role, cmp.Or(strings.Join(one.Tenants, ","), "-"), one.Kind, one.State, cli.TimeText(one.Expires, "-"),
+			cli.TimeText(one.Until, "-"), cli.TimeText(one.LastUsed, "-"), one.ID[:ca.TokenIDLen]})
+	}
+	cli.Table(w, []string{"NAME", "ROLE", "TENANTS", "KIND", "STATE", "EXPIRES", "ENDS", "LAST USED", "ID"}, rows)
+	if behind > 0 {
+		cli.PrintWarnings(w, []string{layout.CountText(behind, "certificate is", "certificates are") + " not from the new CA yet, and would stop working with: strake ca rotate --finish"})
+	}
+}
+
+// revokeByID cancels the token with an ID, or returns the key ID that begins with it.
+func (a *app) revokeByID(ctx context.Context, id string) (keyID string, err error) {
+	err = a.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
+		list, err := cell.Access(ctx)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(list, func(one client.Access) bool { return one.Kind != "token" && strings.HasPrefix(one.ID, id) }); i >= 0 {
+			keyID = list[i].ID
+			return nil
+		}
+		if err := cell.CancelToken(ctx, id); errs.KindOf(err) == errs.NotFound {
+			return errs.New(errs.NotFound, "revoke "+id, "no certificate or unused token has this ID").WithHint("`strake access ls` lists them")
+		} else if err != nil {
+			return err
+		}
+		return a.Print(map[string]any{"canceled": id}, func(w io.Writer) { fmt.Fprintf(w, "canceled token %s\n", id) })
+	})
+	return keyID, err
+}

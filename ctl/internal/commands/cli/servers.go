@@ -1,0 +1,78 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+// answersTo reports whether a name is a server's address, its host, or the last part of its failure domain.
+func answersTo(s *client.ServerInfo, name string) bool {
+	host, _, _ := net.SplitHostPort(s.Address) // empty if it has no port
+	return slices.ContainsFunc([]string{s.Address, s.Control, host, s.Domain, path.Base(s.Domain)}, func(own string) bool {
+		short, _, _ := strings.Cut(own, ".")
+		return strings.EqualFold(name, own) || strings.EqualFold(name, short) && net.ParseIP(own) == nil && !strings.Contains(own, ":")
+	})
+}
+
+// CheckName refuses, without a cell, what can name no server or device.
+func CheckName(what, text string) error {
+	if _, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil || strings.TrimSpace(text) == "" {
+		_, err := ParseID(what, strings.TrimSpace(text))
+		return err
+	}
+	return nil
+}
+
+// ServerID returns the server with an ID, an address or a host name. It does not check an ID.
+func ServerID(ctx context.Context, cell *client.Cell, text string) (uint64, error) {
+	return findOne(ctx, cell, "server", text, func(s *client.ServerInfo, name string) (ids []uint64) {
+		if answersTo(s, name) {
+			ids = append(ids, s.ID)
+		}
+		return ids
+	})
+}
+
+// DeviceID returns the device with an ID, or SERVER:PATH. It does not check an ID.
+func DeviceID(ctx context.Context, cell *client.Cell, text string) (uint64, error) {
+	return findOne(ctx, cell, "device", text, func(s *client.ServerInfo, name string) (ids []uint64) {
+		for _, d := range s.Devices {
+			server, ok := strings.CutSuffix(strings.TrimSuffix(name, "/"), ":"+strings.TrimSuffix(d.Path, "/"))
+			if ok && (answersTo(s, server) || server == fmt.Sprint(s.ID)) {
+				ids = append(ids, d.ID)
+			}
+		}
+		return ids
+	})
+}
+
+func findOne(ctx context.Context, cell *client.Cell, what, text string, match func(*client.ServerInfo, string) []uint64) (uint64, error) {
+	text = strings.TrimSpace(text)
+	if id, err := ParseID(what, text); err == nil {
+		return id, nil
+	}
+	list, err := cell.Servers(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var ids []uint64
+	for i := range list {
+		ids = append(ids, match(&list[i], text)...)
+	}
+	switch len(ids) {
+	case 0:
+		forms := map[string]string{"server": "a host or an address", "device": "HOST:PATH"}[what]
+		return 0, Usage(errs.New(errs.NotFound, "", "%q is not a %s id, and no %[2]s has that name", text, what).WithHint("give an ID or %s; `strake server ls` lists them", forms))
+	case 1:
+		return ids[0], nil
+	}
+	return 0, errs.New(errs.Conflict, "", "%s names several %ss: %s", text, what, strings.Trim(fmt.Sprint(ids), "[]")).WithHint("give one's ID; `strake server ls` lists them")
+}

@@ -1,0 +1,2 @@
+// Package logfilter selects events and audit entries by time, user and volume.
+package logfilter

@@ -1,0 +1,51 @@
+package logfilter
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Filter selects what matches all of its fields that are set.
+type Filter struct {
+	Since, Until time.Time
+	User         string // ROLE/NAME, or NAME in any role
+	Volume       string // TENANT/VOLUME
+}
+
+// Matches reports whether the filter selects what a user did to some volumes.
+func (f Filter) Matches(at time.Time, user string, volumes ...string) bool {
+	return !at.Before(f.Since) && (f.Until.IsZero() || !at.After(f.Until)) &&
+		(f.User == "" || f.User == user || strings.HasSuffix(user, "/"+f.User)) &&
+		(f.Volume == "" || slices.Contains(volumes, f.Volume))
+}
+
+// MatchesEntry is Matches for an audit entry.
+func (f Filter) MatchesEntry(at time.Time, caller, arguments string) bool {
+	if f.Volume == "" {
+		return f.Matches(at, caller)
+	}
+	return f.Matches(at, caller, volumesIn(arguments)...)
+}
+
+var argument = regexp.MustCompile(`(\w+)=("(?:[^"\\]|\\.)*"|\S*)`)
+
+// volumesIn returns the volumes that the arguments of an audit entry name. A volume follows its tenant, and
+// a name after a volume is that of a snapshot.
+func volumesIn(arguments string) (volumes []string) {
+	var tenant, previous string
+	for _, match := range argument.FindAllStringSubmatch(arguments, -1) {
+		switch key, value := match[1], match[2]; {
+		case key == "tenant" || key == "to_tenant":
+			tenant = value
+		case key == "volume_name" || key == "volumes":
+			volumes = append(volumes, strings.Split(value, ",")...)
+		case tenant == "":
+		case key == "volume" || key == "to_name" || key == "new_name" || key == "name" && previous != "volume":
+			volumes = append(volumes, tenant+"/"+value)
+		}
+		previous = match[1]
+	}
+	return volumes
+}

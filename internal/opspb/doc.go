@@ -1,0 +1,2 @@
+// Package opspb holds the generated messages of the Operations service. `make generate` writes them.
+package opspb

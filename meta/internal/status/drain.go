@@ -1,0 +1,94 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/internal/maintenance"
+	"strake/meta/state"
+)
+
+// staysTooWide reports whether a segment needs more places than are left, and no change of its geometry will mend that.
+func staysTooWide(view *state.View, seg *state.Segment, places int) bool {
+	if seg.Geometry.Shards() <= places {
+		return false
+	}
+	v, _ := view.Volume(seg.Volume)
+	return v.Geometry.Shards() > places || !v.HasFormerGeometry(seg)
+}
+
+// Narrowed is a change of a volume's geometry.
+type Narrowed struct {
+	Volume state.Volume
+	To     layout.Geometry
+}
+
+// Narrowing returns the changes that let devices be drained. They keep m. Error: Frozen or NoSpace if none would.
+func (rp *Reporter) Narrowing(view *state.View, ids []layout.DeviceID) (list []Narrowed, _ error) {
+	left, byFamily := rp.without(view, ids), map[layout.VolumeID]state.Volume{}
+	for _, id := range ids {
+		for seg := range view.AllOnDevice(id, 0) {
+			if view.Needed(seg) && staysTooWide(view, seg, left.places) {
+				v, _ := view.Volume(seg.Volume)
+				v, _ = view.Volume(cmp.Or(v.FileSystem.Of, v.ID))
+				byFamily[v.FamilyID()] = v
+			}
+		}
+	}
+	for _, family := range slices.Sorted(maps.Keys(byFamily)) {
+		v := byFamily[family]
+		if head, ok := view.VolumeByName(v.Tenant, v.Name); ok && head.FamilyID() == family {
+			v = head
+		}
+		k := min(int(v.Geometry.K), left.places-int(v.Geometry.M))
+		if k < 1 {
+			return nil, errs.New(errs.Frozen, "drain", "%s would be left to take shards, too few for the %d parity shards of volume %s", left.what(), v.Geometry.M, v.FullName()).
+				WithHint("add servers first, or lower its redundancy with `strake volume set`")
+		}
+		list = append(list, Narrowed{v, layout.Geometry{K: uint8(k), M: v.Geometry.M}})
+	}
+	return list, rp.checkDrainRoom(view, ids, &left)
+}
+
+// MayMaintain refuses a server whose absence, with that of the others in maintenance, would make data unreadable.
+// Unless atRisk is set, it also refuses if data would have no redundancy.
+func (rp *Reporter) MayMaintain(view *state.View, server *state.Server, atRisk bool) error {
+	away, others := slices.Clone(server.Devices), ""
+	for id := range maintenance.All(view, rp.Store.Runtime.Now()) {
+		if other, _ := view.Server(id); id != server.ID {
+			away, others = append(away, other.Devices...), "end the maintenance of the others, "
+		}
+	}
+	beyond := func(spare int) []string {
+		return volumesOn(view, server.Devices, func(seg *state.Segment) bool {
+			_, missing := rp.missing(view, seg, away)
+			return missing > int(seg.Geometry.M)-spare
+		})
+	}
+	hint := others + "bring back what is down, or wait for the rebuild (strake rebuild status)"
+	if list := beyond(0); len(list) > 0 {
+		return errs.New(errs.Conflict, "", "%s would be unreadable while the server is down", names(list)).WithHint("%s", hint)
+	}
+	if list := beyond(1); len(list) > 0 && !atRisk {
+		return errs.New(errs.Conflict, "", "%s would have no redundancy while the server is down", names(list)).
+			WithHint("%s; or drain the server, or accept the risk with --at-risk", hint)
+	}
+	return nil
+}
+
+// maintenanceNote says what a server's maintenance means for its rebuild, or returns "".
+func (rp *Reporter) maintenanceNote(view *state.View, id layout.ServerID) string {
+	w, in := maintenance.Of(view, id, rp.Store.Runtime.Now())
+	if !in {
+		return ""
+	}
+	if !w.AtRisk && rp.Endangered() {
+		return "it is in maintenance, but that no longer holds off its rebuild, because data has no redundancy"
+	}
+	return fmt.Sprintf("it is in maintenance, and no rebuild begins before %s", w.Until().Format(time.RFC3339))
+}
