@@ -21,7 +21,9 @@ import (
 )
 
 func TestAJobSeesNoErrorWhenTheNameServerOrItsHostFails(t *testing.T) {
-	inWorld(t, inprocess.Options{Chunkds: 7}, client.FileSystemOptions{}, func(w *world) {
+	o := inprocess.Options{Chunkds: 7}
+	o.Timing.SessionTTL = 6 * time.Second // the product's timing, with or without the race detector
+	inWorld(t, o, client.FileSystemOptions{}, func(w *world) {
 		a, b := w.node(), w.node()
 		log, model := a.open("log", create), []byte{}
 		host := func() *inprocess.Chunkd {

@@ -14,6 +14,7 @@ import (
 
 	"strake/client"
 	"strake/internal/network"
+	"strake/internal/porttest"
 	"strake/proto/rpc"
 )
 
@@ -49,10 +50,17 @@ type Cluster struct {
 
 	opts    Options
 	spawner *Spawner
+	ports   reservations
 
 	mu    sync.Mutex
 	extra []*Process // guarded by mu: commands that tests run
 }
+
+// reservations keep other cells from taking the port of a server that is down, or not yet up.
+type reservations []func()
+
+// Cleanup implements porttest.T.
+func (r *reservations) Cleanup(release func()) { *r = append(*r, release) }
 
 // Start starts a cell and waits until it is healthy. Close it.
 func Start(ctx context.Context, opts Options) (*Cluster, error) {
@@ -78,14 +86,17 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 
 // define gives every server its name, addresses and directories.
 func (c *Cluster) define() error {
-	ports, err := freePorts(c.opts.Meta + 2*c.opts.Chunkds)
-	if err != nil {
-		return err
+	var addresses []string
+	for range c.opts.Meta + 2*c.opts.Chunkds {
+		address, err := porttest.Reserve(&c.ports)
+		if err != nil {
+			return err
+		}
+		addresses = append(addresses, address)
 	}
-	next := func() string {
-		p := ports[0]
-		ports = ports[1:]
-		return fmt.Sprintf("127.0.0.1:%d", p)
+	next := func() (address string) {
+		address, addresses = addresses[0], addresses[1:]
+		return address
 	}
 	var cell []string
 	for range c.opts.Meta {
@@ -316,5 +327,9 @@ func (c *Cluster) Close() error {
 		}
 	}
 	c.spawner.Close()
+	for _, release := range c.ports {
+		release()
+	}
+	c.ports = nil
 	return bad
 }
