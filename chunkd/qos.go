@@ -80,6 +80,7 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 	c.at = now
 	before := c.before
 	c.before, c.active = map[workOn]done{}, map[workOn]bool{}
+	tenants := map[layout.TenantID]qos.Rate{}
 	for _, d := range c.plane.Stats() {
 		c.sumUp(d)
 		if !first && seconds > 0 {
@@ -91,6 +92,9 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 				continue
 			}
 			served, hits, wanted := s.since(before[k], seconds)
+			if all := served.Plus(hits); k.tenant != 0 && !all.IsZero() {
+				tenants[k.tenant] = tenants[k.tenant].Plus(all)
+			}
 			if k.tenant == 0 {
 				total = total.Plus(served)
 			} else if c.active[k] = !wanted.IsZero(); !c.own[k] && (wanted.IsZero() || c.known[k.class].Params.Limit.IsZero()) {
@@ -104,6 +108,9 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 			r.Capacities = append(r.Capacities, capacity)
 			c.capacities[d.Device] = rateIn(capacity.Rate)
 		}
+	}
+	for tenant, rate := range tenants {
+		r.TenantRates = append(r.TenantRates, &pb.TenantRate{Tenant: uint32(tenant), Served: rateOut(rate)})
 	}
 }
 

@@ -85,7 +85,7 @@ func (c *Client) staging(ctx context.Context, name string,
 
 // Policy says what the cell does with a volume by itself.
 type Policy struct {
-	Volume string        `json:"volume"`   // [tenant/]volume
+	Volume string        `json:"volume"`   // [tenant/]volume; with * or ?, or as TENANT/, a pattern for all that have no policy of their own
 	Every  time.Duration `json:"every_ns"` // between snapshots; 0: none
 	Keep   int           `json:"keep"`     // snapshots
 
@@ -97,11 +97,26 @@ type Policy struct {
 	CredentialsFile string        `json:"credentials_file,omitempty"` // an absolute path on every chunk server
 	KeepArchives    int           `json:"keep_archives,omitempty"`    // 0: as Keep
 	EvictAfter      time.Duration `json:"evict_after_ns,omitempty"`   // evict tags that were not opened for so long; 0: never
+	KeyFile         string        `json:"key_file,omitempty"`         // encrypts the archives; an absolute path on every chunk server
+	Uncompressed    bool          `json:"uncompressed,omitempty"`
+	// These also keep the last archive of so many hours, days, weeks and months that have one, in UTC.
+	KeepHourly  int `json:"keep_hourly,omitempty"`
+	KeepDaily   int `json:"keep_daily,omitempty"`
+	KeepWeekly  int `json:"keep_weekly,omitempty"`
+	KeepMonthly int `json:"keep_monthly,omitempty"`
+	// Tags archives each tag. Retention does not remove those archives.
+	Tags bool `json:"tags,omitempty"`
+	// Checkpoints archives each checkpoint of the runs that Volume matches. Without a retention, all those archives stay.
+	Checkpoints   bool          `json:"checkpoints,omitempty"`
+	VerifyEvery   time.Duration `json:"verify_every_ns,omitempty"` // between verifications of its archives; 0: never
+	VerifyPercent float64       `json:"verify_percent,omitempty"`  // of the data that each reads; 0: all
 
 	// The remaining fields are set by the cell.
 	ArchivedAt time.Time `json:"archived_at,omitzero"` // when the newest archived snapshot was taken
 	Problem    string    `json:"problem,omitempty"`    // why the last run failed
 	IdleTags   []string  `json:"idle_tags,omitempty"`  // due for eviction; set only by Client.Policy
+	From       string    `json:"from,omitempty"`       // the pattern that gives the volume this policy
+	VerifiedAt time.Time `json:"verified_at,omitzero"`
 }
 
 // SetPolicy creates or replaces a volume's policy. The new retention applies at once, and
@@ -111,22 +126,33 @@ func (c *Client) SetPolicy(ctx context.Context, p Policy) error {
 	return err
 }
 
+func (c *Client) parsePolicyName(op, name string) (layout.VolumeName, error) {
+	if !layout.IsPattern(name) {
+		return c.session.ParseVolume(op, name)
+	}
+	p, err := layout.ParsePattern(name)
+	return layout.VolumeName{Tenant: p.Tenant, Volume: p.Volume}, errs.As(err, errs.InvalidArgument, "%s", op)
+}
+
 func sendPolicy[R any](ctx context.Context, c *Client, call func(context.Context, *pb.SetPolicyRequest, ...grpc.CallOption) (*R, error), p Policy) (*R, error) {
 	op := "set the policy of " + p.Volume
-	n, err := c.session.ParseVolume(op, p.Volume)
+	n, err := c.parsePolicyName(op, p.Volume)
 	if err != nil {
 		return nil, err
 	}
 	count := func(n int) uint32 { return uint32(min(uint64(n), 1<<32-1)) } // a negative one is too large
 	reply, err := call(ctx, &pb.SetPolicyRequest{Policy: &pb.Policy{Tenant: n.Tenant, Volume: n.Volume,
 		EveryNs: int64(p.Every), Keep: count(p.Keep), Url: p.URL, Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile,
-		CredentialsFile: p.CredentialsFile, KeepArchives: count(p.KeepArchives), EvictAfterNs: int64(p.EvictAfter)}})
+		CredentialsFile: p.CredentialsFile, KeepArchives: count(p.KeepArchives), EvictAfterNs: int64(p.EvictAfter), KeyFile: p.KeyFile, Uncompressed: p.Uncompressed,
+		KeepHourly: count(p.KeepHourly), KeepDaily: count(p.KeepDaily), KeepWeekly: count(p.KeepWeekly), KeepMonthly: count(p.KeepMonthly),
+		Tags: p.Tags, Checkpoints: p.Checkpoints, VerifyEveryNs: int64(p.VerifyEvery), VerifyPercent: p.VerifyPercent}})
 	return reply, errs.Wrap(err, "%s", op)
 }
 
 // PolicyStore is what a chunk server has found in a policy's store.
 type PolicyStore struct {
 	Archives   int       // that the policy's retention applies to
+	Expired    int       // of them, that it does not keep
 	ArchivedAt time.Time // when the snapshot of the newest was taken
 	Err        error     // why the store could not be listed, or ErrConflict if it is another cell's
 }
@@ -145,6 +171,7 @@ func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore
 	if f := r.GetFailure(); f != nil {
 		found.Err = &errs.Error{Kind: errs.Kind(f.Kind), Message: f.Message, Hint: f.Hint}
 	}
+	found.Expired = int(r.GetExpired())
 	if found.Archives = int(r.GetArchives()); found.Archives > 0 {
 		found.ArchivedAt = time.Unix(int64(r.ArchivedUnix), 0).UTC()
 	}
@@ -154,7 +181,7 @@ func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore
 // RemovePolicy removes a volume's policy. Its snapshots and archives stay. Error: ErrNotFound.
 func (c *Client) RemovePolicy(ctx context.Context, volume string) error {
 	op := "remove the policy of " + volume
-	n, err := c.session.ParseVolume(op, volume)
+	n, err := c.parsePolicyName(op, volume)
 	if err == nil {
 		_, err = callArchives(ctx, c, op, pb.ArchivesClient.RemovePolicy, &pb.RemovePolicyRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume})
 	}
@@ -164,7 +191,7 @@ func (c *Client) RemovePolicy(ctx context.Context, volume string) error {
 // Policy describes a volume's policy. Error: ErrNotFound.
 func (c *Client) Policy(ctx context.Context, volume string) (Policy, error) {
 	op := "look up the policy of " + volume
-	n, err := c.session.ParseVolume(op, volume)
+	n, err := c.parsePolicyName(op, volume)
 	if err != nil {
 		return Policy{}, err
 	}
@@ -187,7 +214,10 @@ func (c *Client) Policies(ctx context.Context) (list []Policy, _ error) {
 func policyInfo(p *pb.Policy) Policy {
 	info := Policy{Volume: layout.VolumeName{Tenant: p.Tenant, Volume: p.Volume}.String(), Every: time.Duration(p.EveryNs), Keep: int(p.Keep),
 		URL: p.Url, Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile, CredentialsFile: p.CredentialsFile,
-		KeepArchives: int(p.KeepArchives), EvictAfter: time.Duration(p.EvictAfterNs), Problem: p.Problem, IdleTags: p.IdleTags}
+		KeepArchives: int(p.KeepArchives), EvictAfter: time.Duration(p.EvictAfterNs), Problem: p.Problem, IdleTags: p.IdleTags, KeyFile: p.KeyFile, Uncompressed: p.Uncompressed,
+		KeepHourly: int(p.KeepHourly), KeepDaily: int(p.KeepDaily), KeepWeekly: int(p.KeepWeekly), KeepMonthly: int(p.KeepMonthly),
+		Tags: p.Tags, Checkpoints: p.Checkpoints, VerifyEvery: time.Duration(p.VerifyEveryNs), VerifyPercent: p.VerifyPercent,
+		From: p.From, VerifiedAt: unixTime(int64(p.VerifiedUnix))}
 	if p.ArchivedUnix != 0 {
 		info.ArchivedAt = time.Unix(int64(p.ArchivedUnix), 0).UTC()
 	}

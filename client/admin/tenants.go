@@ -37,6 +37,8 @@ type TenantInfo struct {
 	QuotaBandwidth uint32 `json:"quota_bandwidth_percent"`
 	// Geometries are those that it may give its volumes, such as 4+2, its default first. Empty allows all.
 	Geometries []string `json:"geometries,omitempty"`
+	// Served is the rate that the chunk servers give it now, with parity and cache hits.
+	Served Rate `json:"served,omitzero"`
 }
 
 // TenantCharge says what holds a tenant's stored bytes, including parity. It leaves out garbage.
@@ -120,7 +122,8 @@ func tenantInfo(t *pb.Tenant) TenantInfo {
 	c.Total = c.Live + c.Snapshots + c.Removed + c.Checkpoints
 	return TenantInfo{Name: t.GetName(), QuotaBytes: t.GetQuotaBytes(), QuotaVolumes: t.GetQuotaVolumes(), Limit: rateFromPB(t.GetLimit()),
 		Classes: append([]string{}, t.GetClasses()...), Volumes: t.GetVolumes(), Bytes: t.GetBytes(), RemovedVolumes: t.GetRemovedVolumes(), StoredBytes: t.GetStoredBytes(),
-		QuotaStored: t.GetQuotaStored(), StoredLimit: t.GetStoredLimit(), Charged: c, QuotaBandwidth: t.GetQuotaBandwidth(), Geometries: t.GetGeometries()}
+		QuotaStored: t.GetQuotaStored(), StoredLimit: t.GetStoredLimit(), Charged: c, QuotaBandwidth: t.GetQuotaBandwidth(), Geometries: t.GetGeometries(),
+		Served: rateFromPB(t.GetServed())}
 }
 
 // SharedTag is a tag that other tenants may read and clone.

@@ -185,6 +185,9 @@ func (b *builder) addLeaf(ctx context.Context, leaf format.Leaf) error {
 	if len(leaf.Chunks) == 0 {
 		return nil
 	}
+	for _, chunk := range leaf.Chunks {
+		b.image.Framed = b.image.Framed || slices.ContainsFunc(chunk.Layers, func(l format.Layer) bool { return l.Frames != nil })
+	}
 	if len(b.page.Leaves) > 0 && b.page.Leaves[0].Offset/format.PageBytes != leaf.Offset/format.PageBytes {
 		if err := b.storePage(ctx); err != nil {
 			return err

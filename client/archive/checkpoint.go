@@ -23,10 +23,19 @@ func (s *Store) CreateCheckpoint(ctx context.Context, cell *client.Cell, run str
 		return Result{}, err
 	}
 	defer c.Close()
+	var result Result
+	src, err := checkpointSource(ctx, cell, c)
+	if err == nil {
+		_, result, err = s.create(ctx, src, o)
+	}
+	return result, errs.Wrap(err, "archive checkpoint %s step %d", c.Run, c.Step)
+}
+
+func checkpointSource(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint) (*source, error) {
 	metadata, offset := c.MetadataLocation()
 	snapshot, err := cell.Snapshot(ctx, metadata)
 	if err != nil {
-		return Result{}, err
+		return nil, err
 	}
 	about := &format.Checkpoint{Step: c.Step, MetadataOffset: offset, MetadataBytes: c.MetadataBytes}
 	src := &source{cell: cell, snapshots: []string{metadata}, manifest: format.Manifest{Kind: format.KindCheckpoint, TakenAt: c.CreatedAt, Origin: originOf(cell, snapshot), Checkpoint: about}}
@@ -34,11 +43,8 @@ func (s *Store) CreateCheckpoint(ctx context.Context, cell *client.Cell, run str
 		src.snapshots, about.RankBytes = append(src.snapshots, rank.Snapshot), append(about.RankBytes, rank.Bytes)
 		src.bytes += rank.Bytes
 	}
-	var result Result
-	if src.name, err = parseName(c.Run + "@" + stepName(c.Step)); err == nil {
-		_, result, err = s.create(ctx, src, o)
-	}
-	return result, errs.Wrap(err, "archive checkpoint %s step %d", c.Run, c.Step)
+	src.name, err = parseName(c.Run + "@" + stepName(c.Step))
+	return src, err
 }
 
 func stepName(step int64) string { return fmt.Sprintf("step-%d", step) }
@@ -47,11 +53,11 @@ func stepName(step int64) string { return fmt.Sprintf("step-%d", step) }
 // frees what it wrote.
 func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cell *client.Cell, to layout.VolumeName, o RestoreOptions, result *Result) (err error) {
 	run, about := headOf(to), m.Checkpoint
-	if to.Snapshot != stepName(about.Step) || o.K != 0 || o.Tier != "" && o.Tier != layout.Tier(0).String() || about.MetadataBytes > checkpoint.MaxMetadataBytes {
+	if to.Snapshot != stepName(about.Step) || o.K != 0 || o.Tier != "" && o.Tier != layout.Tier(0).String() {
 		return errs.New(errs.InvalidArgument, "", "a checkpoint keeps its step, and has the cell's default geometry and tier").WithHint("give only the run, as in --as %s", run)
 	}
-	metadata := make([]byte, about.MetadataBytes)
-	if err := (&Reader{repo: r, image: m.Images[0]}).ReadBatch(ctx, []client.Range{{Offset: about.MetadataOffset, Buf: metadata}}); err != nil {
+	metadata, err := readMetadata(ctx, r, m)
+	if err != nil {
 		return err
 	}
 	if existing, err := checkpoint.Open(ctx, cell, run, about.Step); err == nil {
@@ -122,4 +128,38 @@ func restoreRank(ctx context.Context, r repo.Repo, image format.Image, cell *cli
 		return err
 	}
 	return closeVolume(ctx, vol, download(ctx, r, image, readStrictly(r), vol, meter))
+}
+
+func readMetadata(ctx context.Context, r repo.Repo, m *format.Manifest) ([]byte, error) {
+	if m.Checkpoint.MetadataBytes > checkpoint.MaxMetadataBytes {
+		return nil, format.Corrupt("its metadata is too large")
+	}
+	p := make([]byte, m.Checkpoint.MetadataBytes)
+	return p, (&Reader{repo: r, image: m.Images[0]}).ReadBatch(ctx, []client.Range{{Offset: m.Checkpoint.MetadataOffset, Buf: p}})
+}
+
+// Checkpoint is an archived checkpoint.
+type Checkpoint struct {
+	Info
+	Metadata  []byte
+	RankBytes []int64
+	Ranks     []*Reader // by rank; each may be longer than its RankBytes
+}
+
+// OpenCheckpoint opens RUN@step-N for reading without a cell. Errors: ErrInvalidArgument (it is no checkpoint),
+// and those of Verify.
+func (s *Store) OpenCheckpoint(ctx context.Context, name string) (*Checkpoint, error) {
+	n, record, err := s.lookUp(ctx, name)
+	if err == nil && record.Manifest.Checkpoint == nil {
+		err = errs.New(errs.InvalidArgument, "", "it is no checkpoint")
+	}
+	if err != nil {
+		return nil, errs.Wrap(err, "open archive %s", name)
+	}
+	c := &Checkpoint{Info: infoOf(n, record), RankBytes: record.Manifest.Checkpoint.RankBytes}
+	for _, image := range record.Manifest.Images[1:] {
+		c.Ranks = append(c.Ranks, &Reader{repo: s.repo(n), image: image})
+	}
+	c.Metadata, err = readMetadata(ctx, s.repo(n), record.Manifest)
+	return c, errs.Wrap(err, "open archive %s", name)
 }

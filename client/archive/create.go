@@ -27,6 +27,9 @@ type CreateOptions struct {
 	Progress Progress
 	// SharedPrefix allows a cell's first archive in a store that has those of another cell.
 	SharedPrefix bool
+	// Uncompressed stores the blocks as they are. Releases before 0.3.0 can read such an archive, unless
+	// it is encrypted or shares compressed data; Full prevents that.
+	Uncompressed bool
 }
 
 // source is what an archive is made of.
@@ -38,6 +41,7 @@ type source struct {
 	digest    string          // of a tag, if the cell has it
 	size      int64           // of that tag
 	bytes     int64           // of data, if known
+	policy    string          // that has asked for it, unless it is the volume's own
 }
 
 // Create archives a snapshot, also of a file system, or a tag. It uploads only the blocks that differ from the volume's
@@ -128,10 +132,10 @@ func removeReplaced(ctx context.Context, r repo.Repo, by repo.Record) error {
 // upload creates an archive, whether or not its name exists.
 func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
 	r := s.repo(src.name)
-	plan := repo.Plan{Resume: true, Cell: src.cell.ID()}
+	plan := repo.Plan{Resume: true, Cell: src.cell.ID(), Uncompressed: o.Uncompressed}
 	var err error
 	if !o.Full {
-		plan.Base, err = newest(ctx, r)
+		plan.Base, err = s.baseFor(ctx, src.name)
 	}
 	if err != nil {
 		return repo.Record{}, Result{}, err
@@ -147,6 +151,10 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 		}
 		return repo.Record{}, Result{}, err
 	}
+	for i := range m.Images {
+		m.Images[i].Key = s.keys.Current().ID()
+	}
+	m.Settings = recordSettings(ctx, src)
 	m.Name, m.CreatedAt = src.name.String(), time.Now().UTC().Truncate(time.Second)
 	record, err := draft.Commit(ctx, &m)
 	if errors.Is(err, repo.ErrAborted) {
@@ -190,7 +198,7 @@ func (s *Store) canKeep(ctx context.Context, src *source, existing repo.Record, 
 		return false, errs.New(errs.AlreadyExists, "", "%s has an archive of this name with other data, from %s", s.URL(), info.TakenAt.Format(time.DateTime)).
 			WithHint("use another snapshot name or prefix, or remove it with `strake archive rm`")
 	}
-	if o.Full {
+	if o.Full || len(s.keys) > 0 && info.Key == "" {
 		return false, nil
 	}
 	return s.repo(src.name).IsWhole(ctx, existing.Manifest)

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"iter"
 
 	"strake/client"
 	"strake/client/archive/internal/format"
@@ -57,13 +58,8 @@ func hasData(ctx context.Context, vol *client.Volume, offset, n int64) (bool, er
 // writeThin writes the blocks of data that are not zero.
 func writeThin(ctx context.Context, vol *client.Volume, data []byte, offset int64) error {
 	var writes []*client.Completion
-	for from, to := 0, 0; from < len(data); from = to + format.BlockBytes {
-		for to = from; to < len(data) && !format.IsZero(data[to:][:format.BlockBytes]); {
-			to += format.BlockBytes
-		}
-		if to > from {
-			writes = append(writes, vol.WriteAsync(data[from:to], offset+int64(from)))
-		}
+	for from, run := range nonZero(data) {
+		writes = append(writes, vol.WriteAsync(run, offset+from))
 	}
 	for _, write := range writes {
 		if err := write.Wait(ctx); err != nil {
@@ -71,4 +67,18 @@ func writeThin(ctx context.Context, vol *client.Volume, data []byte, offset int6
 		}
 	}
 	return nil
+}
+
+// nonZero yields the runs of blocks that are not zero, with their offsets.
+func nonZero(data []byte) iter.Seq2[int64, []byte] {
+	return func(yield func(int64, []byte) bool) {
+		for from, to := 0, 0; from < len(data); from = to + format.BlockBytes {
+			for to = from; to < len(data) && !format.IsZero(data[to:][:format.BlockBytes]); {
+				to += format.BlockBytes
+			}
+			if to > from && !yield(int64(from), data[from:to]) {
+				return
+			}
+		}
+	}
 }

@@ -78,13 +78,9 @@ func (src *source) fileSystemImages(ctx context.Context, b builder, base []forma
 // annotation keeps other nodes out, and lets the same call continue. It returns the files that a salvage has left out.
 func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *Result) (lost []string, err error) {
 	head, digest := headOf(j.to), j.manifest.Images[0].Digest.String()
-	tree, err := journal.Read(ctx, indexReader{&Reader{repo: j.repo, image: j.manifest.Images[0]}})
+	view, err := readIndex(ctx, j.repo, j.manifest)
 	if err != nil {
 		return nil, err
-	}
-	view := names.NewView(tree, names.Settings{})
-	if problems := view.Check(); len(problems) > 0 {
-		return nil, format.Corrupt("its index is inconsistent: %s", problems[0])
 	}
 	mark, err := j.prepareFileSystem(ctx, view, result)
 	if err != nil || result.Existed {
@@ -119,13 +115,29 @@ func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *
 	return lost, j.cell.SetAnnotation(ctx, head, files.RestoreAnnotation, files.Restoring+digest, digest)
 }
 
+func readIndex(ctx context.Context, r repo.Repo, m *format.Manifest) (*names.View, error) {
+	tree, err := journal.Read(ctx, indexReader{&Reader{repo: r, image: m.Images[0]}})
+	if err != nil {
+		return nil, err
+	}
+	view := names.NewView(tree, names.Settings{})
+	if problems := view.Check(); len(problems) > 0 {
+		return nil, format.Corrupt("its index is inconsistent: %s", problems[0])
+	}
+	return view, nil
+}
+
 // prepareFileSystem creates the target if necessary, and returns its annotation.
 func (j *restorer) prepareFileSystem(ctx context.Context, view *names.View, result *Result) (mark string, err error) {
 	head, m := headOf(j.to), j.manifest
-	options := client.FileSystemOptions{Size: max(m.FileSystem.Size, int64(view.UsedBytes())), K: j.o.K, M: j.o.M, Tier: j.o.Tier, Overcommit: true}
 	fs, err := j.cell.FileSystem(ctx, head)
 	if errors.Is(err, errs.NotFound) {
-		if fs, err = j.cell.CreateFileSystem(ctx, head, options); errors.Is(err, errs.AlreadyExists) {
+		err = j.createAsArchived(func(o client.VolumeOptions) (err error) {
+			fs, err = j.cell.CreateFileSystem(ctx, head, client.FileSystemOptions{Size: max(m.FileSystem.Size, int64(view.UsedBytes())),
+				K: o.K, M: o.M, Tier: o.Tier, Class: o.Class, Overcommit: true})
+			return err
+		})
+		if errors.Is(err, errs.AlreadyExists) {
 			return "", j.nameInUse()
 		}
 	}

@@ -11,12 +11,16 @@ import (
 )
 
 // checkOwner refuses a cell that has no archive in the store if another cell has one. Otherwise
-// a recovery could take one cell's volume for the other's. It looks at the volume n first, where
+// a recovery could take one cell's volume for the other's. It looks at the volume n first, if there is one, where
 // one manifest usually decides, and ignores what the keys may not read.
 func (s *Store) checkOwner(ctx context.Context, cell string, n layout.VolumeName) error {
 	var other string
 	seen := map[layout.VolumeName]bool{}
-	for _, scope := range []string{headOf(n), n.Tenant + "/", ""} {
+	scopes := []string{""}
+	if n.Volume != "" {
+		scopes = []string{headOf(n), n.Tenant + "/", ""}
+	}
+	for _, scope := range scopes {
 		volumes, err := s.volumes(ctx, scope)
 		for i := 0; err == nil && i < len(volumes); i++ {
 			if seen[volumes[i]] {

@@ -11,26 +11,28 @@ import (
 
 	"strake/client"
 	"strake/client/archive/internal/format"
-	"strake/client/archive/internal/repo"
 	"strake/client/s3"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
-// OpenPolicy opens a policy's store with the credentials file that it names.
+// OpenPolicy opens a policy's store with the credentials file and the key file that it names.
 func OpenPolicy(p client.Policy) (*Store, error) {
 	if p.CredentialsFile == "" { // the environment of a server is not meant for this
 		return nil, errs.New(errs.InvalidArgument, "open "+p.URL, "the policy names no credentials file")
 	}
-	return Open(p.URL, s3.Config{Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile, CredentialsFile: p.CredentialsFile})
+	return openWithKey(p.URL, s3.Config{Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile, CredentialsFile: p.CredentialsFile}, p.KeyFile)
 }
 
-// ApplyPolicy archives a policy's snapshots, removes old snapshots and archives, and evicts idle
-// tags. Chunk servers call it for the metadata leader, which takes the snapshots. It keeps no
+// ApplyPolicy archives a policy's snapshots and tags, or a pattern's checkpoints. It removes old snapshots
+// and archives, and evicts idle tags. Chunk servers call it for the metadata leader, which takes the snapshots. It keeps no
 // state, so any server can continue after any step. store is nil if the policy has none.
 //
 // It returns when the newest snapshot that is archived was taken, even after an error.
 func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store *Store) (archived time.Time, err error) {
+	if p.Checkpoints {
+		return store.archiveCheckpoints(ctx, cell, p)
+	}
 	volume, err := cell.Volume(ctx, p.Volume)
 	if err != nil {
 		return archived, err
@@ -52,7 +54,7 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 	}
 	var failures []error
 	for i, snapshot := range snapshots {
-		err := store.archiveScheduled(ctx, cell, snapshot, stored, i < expired)
+		err := store.archiveScheduled(ctx, cell, p, snapshot, stored, i < expired)
 		if err == nil && i < expired {
 			err = removeSnapshots(ctx, cell, snapshots[i:i+1])
 		}
@@ -65,6 +67,12 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 			return archived, err
 		}
 	}
+	if p.Tags {
+		taken, err := store.archiveTags(ctx, cell, p, stored)
+		if failures = append(failures, err); p.Every == 0 {
+			archived = taken
+		}
+	}
 	return archived, errors.Join(append(failures, store.prune(ctx, cell, p, volume, snapshots[expired:]), store.evictIdle(ctx, cell, p))...)
 }
 
@@ -73,7 +81,7 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 //
 // The snapshot's name may belong to another archive, such as that of an earlier volume in the
 // same period. The new archive is then named SNAPSHOT.ID.
-func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, snapshot client.SnapshotInfo, stored []Info, recheck bool) error {
+func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, p client.Policy, snapshot client.SnapshotInfo, stored []Info, recheck bool) error {
 	own := slices.IndexFunc(stored, func(a Info) bool { return a.origin.Cell == cell.ID() && a.origin.Snapshot == snapshot.ID })
 	if own >= 0 && !recheck && !stored[own].Damaged {
 		return nil
@@ -85,13 +93,44 @@ func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, snapsho
 	taken := own >= 0 && stored[own].Name != src.name.String() ||
 		slices.ContainsFunc(stored, func(a Info) bool { return a.Name == src.name.String() && a.State == StateUnreadable })
 	if !taken {
-		_, _, err = s.create(ctx, src, CreateOptions{})
+		_, _, err = s.create(ctx, src, optionsOf(p))
 	}
 	if taken || errors.Is(err, errs.AlreadyExists) {
 		src.name.Snapshot += idSuffix(snapshot.ID)
-		_, _, err = s.create(ctx, src, CreateOptions{})
+		_, _, err = s.create(ctx, src, optionsOf(p))
 	}
 	return errs.Wrap(err, "archive %s", snapshot.Name)
+}
+
+func optionsOf(p client.Policy) CreateOptions { return CreateOptions{Uncompressed: p.Uncompressed} }
+
+// archiveTags archives the tags that are on flash and have their digest. It returns when the newest of those was taken.
+func (s *Store) archiveTags(ctx context.Context, cell *client.Cell, p client.Policy, stored []Info) (archived time.Time, _ error) {
+	var failures []error
+	for after := uint64(0); ; {
+		page, next, err := cell.Snapshots(ctx, p.Volume, after, 0, true)
+		for _, tag := range page {
+			if !tag.Ready || tag.Evicted != nil {
+				continue
+			}
+			switch err := s.archiveScheduled(ctx, cell, p, tag, stored, false); {
+			case err == nil:
+				archived = tag.CreatedAt
+			case errs.KindOf(err).Retryable():
+				return archived, err
+			case !errors.Is(err, errs.NotFound) || stillHas(ctx, cell, tag):
+				failures = append(failures, err)
+			}
+		}
+		if after = next; err != nil || next == 0 {
+			return archived, errors.Join(append(failures, err)...)
+		}
+	}
+}
+
+func stillHas(ctx context.Context, cell *client.Cell, tag client.SnapshotInfo) bool {
+	_, err := cell.Snapshot(ctx, tag.Name)
+	return !errors.Is(err, errs.NotFound)
 }
 
 func idSuffix(snapshot uint64) string { return "." + strconv.FormatUint(snapshot, 10) }
@@ -153,7 +192,7 @@ func removeSnapshots(ctx context.Context, cell *client.Cell, list []client.Snaps
 	return nil
 }
 
-// prune removes all but the newest archives of the volume's scheduled snapshots. It leaves those
+// prune applies the retention to the archives of the volume's scheduled snapshots. It leaves those
 // whose snapshots are kept, and those that an evicted tag needs.
 func (s *Store) prune(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo, kept []client.SnapshotInfo) error {
 	if p.Every == 0 {
@@ -163,27 +202,16 @@ func (s *Store) prune(ctx context.Context, cell *client.Cell, p client.Policy, v
 	if err != nil {
 		return err
 	}
-	for _, old := range list[:max(len(list)-max(p.KeepArchives, p.Keep), 0)] {
-		if slices.ContainsFunc(kept, func(s client.SnapshotInfo) bool { return s.Name == old.snapshotName() }) {
-			continue
-		}
-		switch _, failure := s.Remove(ctx, old.Name, InCell(cell)); {
-		case repo.IsUnreadable(failure): // another archive blocks the sweep, and may be the next to go
-			err = failure
-		case failure == nil:
-			err = nil
-		case !errors.Is(failure, errs.Busy) && !errors.Is(failure, errNoArchive):
-			return failure
-		}
-	}
-	return err
+	return s.removeExpired(ctx, cell, slices.DeleteFunc(expiredOf(list, p), func(old Info) bool {
+		return slices.ContainsFunc(kept, func(s client.SnapshotInfo) bool { return s.Name == old.snapshotName() })
+	}))
 }
 
 // evictIdle evicts the tags that the cell lists as idle, unless they are read meanwhile.
 func (s *Store) evictIdle(ctx context.Context, cell *client.Cell, p client.Policy) error {
 	var failures []error
 	for _, name := range p.IdleTags {
-		_, err := s.evict(ctx, cell, name, CreateOptions{}, func() error {
+		_, err := s.evict(ctx, cell, name, optionsOf(p), func() error {
 			now, err := cell.Policy(ctx, p.Volume)
 			if err == nil && !slices.Contains(now.IdleTags, name) {
 				return errs.Busy

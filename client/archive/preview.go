@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -27,6 +28,9 @@ func PreviewPolicy(ctx context.Context, cell *client.Cell, p client.Policy) (Pol
 	store, err := cell.InspectPolicy(ctx, p)
 	if errors.Is(store.Err, errs.Conflict) {
 		err = store.Err
+	}
+	if err == nil && (p.Checkpoints || layout.IsPattern(p.Volume)) {
+		return previewPattern(ctx, cell, p, store)
 	}
 	if err != nil || p.Every <= 0 || p.Keep <= 0 {
 		return PolicyEffect{StoreError: store.Err}, err
@@ -64,13 +68,58 @@ func effectOf(old, p client.Policy, snapshots []client.SnapshotInfo, store clien
 	}
 	keep, sameStore := max(p.Keep, p.KeepArchives), old.Every > 0 && old.URL == p.URL
 	switch {
-	case p.URL == "" || sameStore && keep >= max(old.Keep, old.KeepArchives):
+	case p.URL == "" || sameStore && keepsAsMuch(p, old):
+	case store.Err == nil && hasCalendar(p):
+		e.Archives = store.Expired
 	case store.Err == nil:
 		e.Archives = min(max(store.Archives+takenAfter(snapshots, store.ArchivedAt)+due-keep, 0), store.Archives)
 	case len(snapshots) > 0 || !old.ArchivedAt.IsZero(): // a policy has run before
 		e.Archives = -1
 	}
 	return e
+}
+
+// previewPattern adds up the effects on the checkpoints, and on the volumes that a policy has run on.
+func previewPattern(ctx context.Context, cell *client.Cell, p client.Policy, store client.PolicyStore) (PolicyEffect, error) {
+	total := PolicyEffect{StoreError: store.Err}
+	pattern, err := layout.ParsePattern(p.Volume)
+	if err != nil {
+		return total, errs.As(err, errs.InvalidArgument, "")
+	}
+	policies, err := cell.Policies(ctx)
+	if err != nil {
+		return total, err
+	}
+	current := map[string]client.Policy{}
+	for _, old := range policies {
+		current[old.Volume] = old
+	}
+	if old := current[pattern.String()]; p.Checkpoints && (!old.Checkpoints || old.URL != p.URL || !keepsAsMuch(p, old)) {
+		if total.Archives = store.Expired; store.Err != nil && !old.ArchivedAt.IsZero() {
+			total.Archives = -1
+		}
+	}
+	volumes, err := cell.Volumes(ctx, "", false)
+	for _, v := range volumes {
+		n, _ := layout.ParseVolumeName(v.Name)
+		old, covered := current[v.Name]
+		from, _ := layout.ParsePattern(old.From)
+		if v.Snapshots == 0 || p.Every == 0 || !pattern.Covers(n) || covered && (old.From == "" || from.Outranks(pattern)) {
+			continue
+		}
+		one := p
+		one.Volume, one.Checkpoints = v.Name, false
+		e, err := PreviewPolicy(ctx, cell, one)
+		if err != nil {
+			return total, err
+		}
+		if total.Snapshots += e.Snapshots; min(total.Archives, e.Archives) < 0 {
+			total.Archives, total.StoreError = -1, cmp.Or(total.StoreError, e.StoreError)
+		} else {
+			total.Archives += e.Archives
+		}
+	}
+	return total, err
 }
 
 func takenAfter(snapshots []client.SnapshotInfo, t time.Time) (n int) {
@@ -84,8 +133,11 @@ func takenAfter(snapshots []client.SnapshotInfo, t time.Time) (n int) {
 
 // InspectPolicy is a chunk server's part of Cell.InspectPolicy. Applications use PreviewPolicy.
 func (s *Store) InspectPolicy(ctx context.Context, cell *client.Cell, p client.Policy) (found client.PolicyStore) {
+	if p.Checkpoints || layout.IsPattern(p.Volume) {
+		return s.inspectPattern(ctx, cell, p)
+	}
 	volume, err := cell.Volume(ctx, p.Volume)
-	if n, _ := layout.ParseVolumeName(volume.Name); err == nil && (p.Every > 0 || p.EvictAfter > 0) { // staging writes nothing
+	if n, _ := layout.ParseVolumeName(volume.Name); err == nil && (p.Every > 0 || p.EvictAfter > 0 || p.Tags) { // staging writes nothing
 		err = s.checkOwner(ctx, cell.ID(), n)
 	}
 	if err != nil {
@@ -95,5 +147,20 @@ func (s *Store) InspectPolicy(ctx context.Context, cell *client.Cell, p client.P
 	if found.Archives, found.Err = len(list), err; len(list) > 0 {
 		found.ArchivedAt = list[len(list)-1].TakenAt
 	}
+	found.Expired = len(expiredOf(list, p))
+	return found
+}
+
+func (s *Store) inspectPattern(ctx context.Context, cell *client.Cell, p client.Policy) (found client.PolicyStore) {
+	if found.Err = s.checkOwner(ctx, cell.ID(), layout.VolumeName{}); found.Err != nil || !p.Checkpoints {
+		return found
+	}
+	runs, err := s.matching(ctx, p.Volume)
+	for i := 0; err == nil && i < len(runs); i++ {
+		var list []Info
+		list, err = s.listVolume(ctx, runs[i])
+		found.Expired += len(expiredOf(policyCheckpoints(list, cell), p))
+	}
+	found.Err = err
 	return found
 }

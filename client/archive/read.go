@@ -18,7 +18,7 @@ type fetchFunc func(ctx context.Context, chunk format.Chunk, buf []byte) error
 
 // scan fetches every chunk of an image, and compares the data with the image's digest.
 func scan(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fetch fetchFunc) error {
-	got, err := digestOf(ctx, r, image, meter, fetch)
+	got, err := digestOf(ctx, r, image, meter, fetch, nil)
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,8 @@ func checkDigest(image format.Image, got format.Hash) error {
 	return nil
 }
 
-func digestOf(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fetch fetchFunc) (format.Hash, error) {
+// digestOf also passes the chunks to deliver, in order, unless that is nil.
+func digestOf(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fetch fetchFunc, deliver func(offset int64, data []byte) error) (format.Hash, error) {
 	if image.Size == 0 {
 		return image.Digest, nil // a rank without data
 	}
@@ -45,8 +46,11 @@ func digestOf(ctx context.Context, r repo.Repo, image format.Image, meter *meter
 			}
 			for chunk := range page.Chunks() {
 				err := p.Go(func(ctx context.Context, buf []byte) error { return fetch(ctx, chunk, buf) }, func(buf []byte) error {
-					meter.add(addBlocks(&digest, chunk.Offset, buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]))
-					return nil
+					data := buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]
+					if meter.add(addBlocks(&digest, chunk.Offset, data)); deliver == nil {
+						return nil
+					}
+					return deliver(chunk.Offset, data)
 				})
 				if err != nil {
 					return err

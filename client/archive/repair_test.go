@@ -18,7 +18,7 @@ func (w *world) damageLayers(damage func([]byte) []byte) {
 }
 
 func TestMissingAndTruncatedObjectsAreUploadedAgain(t *testing.T) {
-	for _, damage := range []func([]byte) []byte{func([]byte) []byte { return nil }, func(p []byte) []byte { return p[:len(p)-block] }} {
+	for _, damage := range []func([]byte) []byte{func([]byte) []byte { return nil }, func(p []byte) []byte { return p[:max(len(p)-block, len(p)/2)] }} {
 		inWorld(t, func(w *world) {
 			w.twoVersions()
 			w.create("v@1")

@@ -29,7 +29,7 @@ const (
 type RestoreOptions struct {
 	// As is the new name, [tenant/]volume[@snapshot] or a checkpoint's run. Default: the archive's.
 	As string
-	// K and M are the geometry. Default: that of the existing volume, or the cell's.
+	// K and M are the geometry. Default: that of the existing volume, the archived one, or the cell's.
 	K, M int
 	// Tier is that of a new volume, as in client.VolumeOptions. An existing volume's own tier is used.
 	Tier string
@@ -39,7 +39,7 @@ type RestoreOptions struct {
 }
 
 // Restore copies an archive into a cell. If the volume does not exist, it is created with the
-// snapshot's content. If it does, it gains the snapshot and is otherwise unchanged. A checkpoint
+// snapshot's content and the archived settings. If it does, it gains the snapshot and is otherwise unchanged. A checkpoint
 // is saved under its run and step, and becomes the run's most recent. A file system's archive needs a
 // name that is new, or an empty file system. The result has the restored name.
 //
@@ -85,6 +85,7 @@ func (j *restorer) result() Result {
 func (j *restorer) restore(ctx context.Context) (result Result, err error) {
 	m := j.manifest
 	result = j.result()
+	defer func() { result.Warning = cmp.Or(result.Warning, j.droppedSettings()) }()
 	if m.Checkpoint != nil {
 		err := restoreCheckpoint(ctx, j.repo, m, j.cell, j.to, j.o, &result)
 		return result, err
@@ -97,7 +98,11 @@ func (j *restorer) restore(ctx context.Context) (result Result, err error) {
 		result.Transferred = 0
 		return result, err
 	}
-	return result, j.run(ctx)
+	_, absent := j.cell.Volume(ctx, headOf(j.to))
+	if err = j.run(ctx); err == nil && errors.Is(absent, errs.NotFound) {
+		j.restoreReservation(ctx)
+	}
+	return result, err
 }
 
 // restorer fills a scratch volume, and has the cell adopt it. The scratch volume's name follows
@@ -111,7 +116,8 @@ type restorer struct {
 	to       layout.VolumeName
 	o        RestoreOptions
 
-	staging bool // the target is an evicted tag
+	staging bool     // the target is an evicted tag
+	dropped []string // archived settings that the cell has refused
 }
 
 func scratchName(to layout.VolumeName, digest string, size int64) string {
@@ -213,16 +219,29 @@ func watchScratch(ctx context.Context, cell *client.Cell, scratch string, total 
 	}
 }
 
+// createScratch creates the scratch volume, and reports whether it will become a new volume.
+func (j *restorer) createScratch(ctx context.Context, size int64) (isNew bool, _ error) {
+	create := func(o client.VolumeOptions) error {
+		o.Size, o.Overcommit = size, true
+		_, err := j.cell.CreateVolume(ctx, j.scratch(), o)
+		return err
+	}
+	head, err := j.cell.Volume(ctx, headOf(j.to))
+	if err != nil {
+		return true, j.createAsArchived(create)
+	}
+	o := client.VolumeOptions{K: j.o.K, M: j.o.M, Tier: head.Tier}
+	if o.K == 0 {
+		o.K, o.M, o.Class = head.K, head.M, head.Class
+	}
+	return false, create(o)
+}
+
 // fill creates or resumes the scratch volume, and returns the snapshot of the whole image.
 func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err error) {
 	image := j.manifest.Images[0]
-	options := client.VolumeOptions{Size: image.Size, K: j.o.K, M: j.o.M, Tier: j.o.Tier, Overcommit: true}
-	if head, err := j.cell.Volume(ctx, headOf(j.to)); err == nil {
-		if options.Tier = head.Tier; options.K == 0 {
-			options.K, options.M, options.Class = head.K, head.M, head.Class
-		}
-	}
-	if _, err := j.cell.CreateVolume(ctx, j.scratch(), options); err != nil && !errors.Is(err, errs.AlreadyExists) {
+	isNew, err := j.createScratch(ctx, image.Size)
+	if err != nil && !errors.Is(err, errs.AlreadyExists) {
 		return complete, err
 	}
 	vol, err := j.cell.Open(ctx, j.scratch(), client.OpenOptions{Write: true, Class: j.o.Class})
@@ -239,6 +258,9 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 	}
 	if err := download(ctx, j.repo, image, j.read, vol, &meter{report: j.o.Progress, phase: "restoring", total: image.Content}); err != nil {
 		return complete, err
+	}
+	if isNew {
+		j.restoreLimit(ctx) // after the download, which it would slow
 	}
 	freeze := j.cell.CreateSnapshots
 	if j.staging || j.manifest.Kind == format.KindTag {

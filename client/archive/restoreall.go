@@ -17,7 +17,8 @@ import (
 // pattern is as for List; a caller who is confined to a tenant gets only that tenant's.
 //
 // It continues after a failure, and calls report for each archive that it has restored or could
-// not restore. The same call skips what is already there.
+// not restore. The same call skips what is already there. It adds the classes that the archives use.
+// RestoreSettings completes the recovery.
 //
 // Errors: ErrNotFound (there is no archive), or the kind of the first failure.
 func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern string, o RestoreOptions, report func(Result, error)) error {
@@ -25,11 +26,7 @@ func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern strin
 	if o.As != "" {
 		return errs.New(errs.InvalidArgument, op, "several archives cannot have one new name")
 	}
-	if n, err := layout.ParseVolumeNameIn(cell.Tenant(), pattern); err == nil {
-		pattern = n.String()
-	} else if pattern == "" && cell.Tenant() != "" {
-		pattern = cell.Tenant() + "/"
-	}
+	pattern = scopeFor(cell, pattern)
 	volumes, err := s.volumes(ctx, pattern)
 	if err != nil {
 		return errs.Wrap(err, "%s", op)
@@ -52,6 +49,16 @@ func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern strin
 		return errs.New(errs.NotFound, "restore "+s.URL()+pattern, "there are no archives").WithHint("check the bucket, the prefix and the tenant")
 	}
 	return nil
+}
+
+// scopeFor completes a pattern of List with the tenant that the caller is confined to.
+func scopeFor(cell *client.Cell, pattern string) string {
+	if n, err := layout.ParseVolumeNameIn(cell.Tenant(), pattern); err == nil {
+		return n.String()
+	} else if pattern == "" && cell.Tenant() != "" {
+		return cell.Tenant() + "/"
+	}
+	return pattern
 }
 
 // recovery is a call of RestoreAll.
@@ -116,6 +123,9 @@ func (r *recovery) skip(list []Info, failed Info) {
 func (r *recovery) restoreVolume(ctx context.Context, n layout.VolumeName) (rest []Info) {
 	list := r.completeArchives(ctx, n)
 	rest = slices.DeleteFunc(slices.Clone(list), func(a Info) bool { return a.Kind == format.KindSnapshot })
+	if len(list) > 0 {
+		restoreClasses(ctx, r.cell, list[len(list)-1])
+	}
 	volume, absent := r.cell.Volume(ctx, headOf(n))
 	var warning string
 	for _, a := range slices.Backward(list) {

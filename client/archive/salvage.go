@@ -89,7 +89,7 @@ type survey struct {
 
 // surveyImage reads an image to its end, whatever is damaged. The survey is never nil.
 func surveyImage(ctx context.Context, r repo.Repo, image format.Image, meter *meter) (s *survey, err error) {
-	s = &survey{repo: r, intact: format.Image{Size: image.Size, Digest: image.Digest}}
+	s = &survey{repo: r, intact: format.Image{Size: image.Size, Digest: image.Digest, Key: image.Key}}
 	for _, ref := range image.Pages {
 		switch _, err := r.Page(ctx, image, ref.Offset); {
 		case err == nil:
@@ -102,7 +102,7 @@ func surveyImage(ctx context.Context, r repo.Repo, image format.Image, meter *me
 		}
 	}
 	before := meter.done
-	if s.intact.Digest, err = digestOf(ctx, r, s.intact, meter, s.read); err != nil {
+	if s.intact.Digest, err = digestOf(ctx, r, s.intact, meter, s.read, nil); err != nil {
 		return s, err
 	}
 	if s.intact.Content = meter.done - before; len(s.lost) == 0 {

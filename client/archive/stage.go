@@ -19,6 +19,7 @@ type StageOptions struct {
 	// Stage then waits in any case.
 	Local    *s3.Config
 	Progress Progress
+	KeyFile  string // for a local copy, as in Store.UseKeyFile
 }
 
 // Staging is the result of Stage.
@@ -72,7 +73,7 @@ func stage(ctx context.Context, cell *client.Cell, name string, o StageOptions) 
 		return Staging{}, &errs.Error{Kind: errs.Unavailable, Message: tag.Evicted.URL, Cause: ErrNoPolicy,
 			Hint: "run `strake stage` with S3 credentials, or have an administrator add a policy for this store with `strake policy set`"}
 	}
-	store, err := Open(tag.Evicted.URL, *o.Local)
+	store, err := openWithKey(tag.Evicted.URL, *o.Local, o.KeyFile)
 	if err != nil {
 		return Staging{}, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
 	"strake/client/s3"
@@ -24,9 +25,12 @@ const workers = 16
 
 // Store is a prefix of a bucket that holds archives. It is safe for concurrent use.
 type Store struct {
-	objects repo.Objects
-	prefix  string // empty, or ends in a slash
-	close   func()
+	objects  repo.Objects
+	prefix   string // empty, or ends in a slash
+	endpoint string
+	keys     crypt.Keys
+	codec    repo.Codec
+	close    func()
 }
 
 // Open returns the store at s3://BUCKET[/PREFIX]. It sends no request. Errors are those of s3.Open.
@@ -39,7 +43,7 @@ func Open(url string, cfg s3.Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{objects: bucket, prefix: u.Dir().Key, close: bucket.Close}, nil
+	return &Store{objects: bucket, prefix: u.Dir().Key, endpoint: bucket.Endpoint(), close: bucket.Close}, nil
 }
 
 // Close releases the store's connections.
@@ -49,7 +53,7 @@ func (s *Store) Close() { s.close() }
 func (s *Store) URL() string { return s.objects.URL(s.prefix) }
 
 func (s *Store) repo(n layout.VolumeName) repo.Repo {
-	return repo.Repo{Objects: s.objects, Dir: s.prefix + n.Tenant + "/" + n.Volume + "/"}
+	return repo.Repo{Objects: s.objects, Dir: s.prefix + n.Tenant + "/" + n.Volume + "/", Keys: s.keys, Codec: &s.codec}
 }
 
 // States of an archive.
@@ -59,7 +63,7 @@ const (
 	StateUnreadable = "unreadable" // its manifest is corrupt, cold, or of a newer version
 )
 
-// Info describes an archive. Unless it is complete, only Name, State, Problem and Cell are set.
+// Info describes an archive. Unless it is complete, only Name, State, Problem, Cell and Key are set.
 type Info struct {
 	Name      string    `json:"name"` // [tenant/]volume@snapshot, or [tenant/]run@step-N
 	State     string    `json:"state"`
@@ -73,12 +77,16 @@ type Info struct {
 	Cell      string    `json:"cell,omitempty"`   // the ID of the cell that it came from
 	// FileSystem says that the snapshot is one of a file system. It has no digest.
 	FileSystem bool `json:"file_system,omitempty"`
+	// Key is the ID of the key that it is encrypted with. Without that key, Digest is empty.
+	Key string `json:"key,omitempty"`
 
 	// Only List sets the remaining fields.
 	Damaged bool `json:"damaged,omitempty"` // a reader has found one of its objects damaged
 	Evicted bool `json:"evicted,omitempty"` // a tag was evicted to it, so it may be the only copy
 
-	origin format.Origin
+	origin   format.Origin
+	byPolicy bool
+	settings string // JSON
 }
 
 func infoOf(volume layout.VolumeName, r repo.Record) Info {
@@ -86,6 +94,7 @@ func infoOf(volume layout.VolumeName, r repo.Record) Info {
 	info := Info{Name: volume.String(), State: StateComplete}
 	if r.Manifest != nil {
 		info.origin, info.Cell = r.Manifest.Origin, r.Manifest.Origin.Cell
+		info.Key, info.byPolicy, info.settings = r.Manifest.Key(), r.Manifest.ByPolicy, string(r.Manifest.Settings)
 	}
 	switch m := r.Manifest; {
 	case r.Draft:
@@ -102,7 +111,9 @@ func infoOf(volume layout.VolumeName, r repo.Record) Info {
 		}
 	default:
 		info.Kind, info.TakenAt, info.CreatedAt = m.Kind, m.TakenAt, m.CreatedAt
-		info.Size, info.Content, info.Digest = m.Images[0].Size, m.Images[0].Content, m.Images[0].Digest.String()
+		if info.Size, info.Content = m.Images[0].Size, m.Images[0].Content; m.Encrypted == nil {
+			info.Digest = m.Images[0].Digest.String()
+		}
 	}
 	return info
 }
@@ -257,6 +268,9 @@ func (s *Store) noArchive() error {
 func (s *Store) find(ctx context.Context, n layout.VolumeName, digest string) (repo.Record, error) {
 	records, err := s.repo(n).Named(ctx, n.Snapshot)
 	for _, r := range slices.Backward(records) {
+		if isComplete(r) && r.Manifest.Encrypted != nil {
+			_, r.Err = s.keys.Find(r.Manifest.Key())
+		}
 		if isComplete(r) && (digest == "" || infoOf(n, r).Digest == digest) {
 			return r, nil
 		}

@@ -53,6 +53,11 @@ func Open(bucket string, cfg Config) (*Bucket, error) {
 	if b.encryption, err = encryptionHeaders(s[encryption], s[kmsKey]); err != nil {
 		return nil, err
 	}
+	if s[accessKey] == "" && s[tokenFile] != "" {
+		if b.keys.web, err = newWebIdentity(s, b.endpoint); err != nil {
+			return nil, err
+		}
+	}
 	b.useMD5.Store(strings.EqualFold(s[checksums], "when_required"))
 	b.core, err = minio.NewCore(endpoint.Host, &minio.Options{Creds: credentials.New(b.keys), BucketLookup: lookup,
 		Secure: secure, Region: s["region"], Transport: transport, MaxRetries: 1}) // retry also covers the bodies
@@ -64,6 +69,9 @@ func Open(bucket string, cfg Config) (*Bucket, error) {
 
 // Close closes the idle connections.
 func (b *Bucket) Close() { b.closeIdle() }
+
+// Endpoint returns the URL of the store.
+func (b *Bucket) Endpoint() string { return b.endpoint }
 
 // URL returns the URL of a key.
 func (b *Bucket) URL(key string) string { return URL{b.name, key}.String() }

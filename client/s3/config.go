@@ -60,6 +60,9 @@ const (
 	encryption   = "server_side_encryption"
 	kmsKey       = "sse_kms_key_id"
 	checksums    = "request_checksum_calculation"
+	tokenFile    = "web_identity_token_file"
+	roleARN      = "role_arn"
+	stsEndpoint  = "sts_endpoint_url"
 	// otherProfiles lists the profiles that exist, if the default one does not. No file can set it.
 	otherProfiles = "=profiles"
 )
@@ -78,6 +81,10 @@ func (c Config) resolve(getenv func(string) string) (settings, error) {
 	if id, secret := env("AWS_ACCESS_KEY_ID"), env("AWS_SECRET_ACCESS_KEY"); c.Profile == "" && id+secret != "" {
 		s[accessKey], s[secretKey], s[sessionToken] = id, secret, env("AWS_SESSION_TOKEN")
 	}
+	if file := env("AWS_WEB_IDENTITY_TOKEN_FILE"); c.Profile == "" && file != "" {
+		s[tokenFile], s[roleARN] = file, env("AWS_ROLE_ARN")
+	}
+	s[stsEndpoint] = cmp.Or(env("AWS_ENDPOINT_URL_STS"), s[stsEndpoint])
 	s["endpoint_url"] = cmp.Or(c.Endpoint, env("AWS_ENDPOINT_URL_S3"), env("AWS_ENDPOINT_URL"), s["endpoint_url"], awsEndpoint)
 	s["region"] = cmp.Or(c.Region, env("AWS_REGION"), env("AWS_DEFAULT_REGION"), s["region"], defaultRegion)
 	s["ca_bundle"] = cmp.Or(env("AWS_CA_BUNDLE"), s["ca_bundle"])
@@ -85,7 +92,8 @@ func (c Config) resolve(getenv func(string) string) (settings, error) {
 	s[encryption], s[kmsKey] = cmp.Or(c.Encryption, s[encryption]), cmp.Or(c.KMSKeyID, s[kmsKey])
 	switch {
 	case c.Anonymous:
-		s[accessKey], s[secretKey], s[sessionToken] = "", "", ""
+		s[accessKey], s[secretKey], s[sessionToken], s[tokenFile] = "", "", "", ""
+	case s[accessKey]+s[secretKey] == "" && s[tokenFile] != "":
 	case s[accessKey] == "" || s[secretKey] == "":
 		hint := "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use --profile, --s3-credentials or --anonymous; " +
 			"instance roles, SSO and credential_process are not supported"

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"context"
 	"os"
 	"sync/atomic"
 
@@ -12,6 +13,7 @@ import (
 type keys struct {
 	cfg      Config
 	endpoint string
+	web      *webIdentity // nil: the keys are static
 	current  atomic.Pointer[credentials.Static]
 }
 
@@ -26,9 +28,24 @@ func (k *keys) set(s settings) {
 		SessionToken: s[sessionToken], SignerType: credentials.SignatureV4}})
 }
 
+// renew gets temporary keys, if the current ones are missing or about to expire.
+func (k *keys) renew(ctx context.Context, refused string) error {
+	if k.web == nil {
+		return nil
+	}
+	value, err := k.web.get(ctx, refused)
+	if err == nil {
+		k.current.Store(&credentials.Static{Value: value})
+	}
+	return err
+}
+
 // reload reads the keys again, and reports whether they differ from the refused ones. It ignores
 // keys that are meant for another endpoint.
-func (k *keys) reload(refused *credentials.Static) bool {
+func (k *keys) reload(ctx context.Context, refused *credentials.Static) bool {
+	if k.web != nil {
+		return k.renew(ctx, refused.SessionToken) == nil
+	}
 	if s, err := k.cfg.resolve(os.Getenv); err == nil && s["endpoint_url"] == k.endpoint {
 		k.set(s)
 	}

@@ -44,10 +44,14 @@ func IsMissing(err error) bool { return errors.Is(err, ErrMissing) }
 func (b *Bucket) retry(ctx context.Context, verb, key string, request func(context.Context) error) error {
 	backoff := task.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
 	var giveUp time.Time
+	var renewed bool
 	for n := 1; ; n++ {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+		err := b.keys.renew(attempt, "")
 		used := b.keys.current.Load()
-		err := request(attempt)
+		if err == nil {
+			err = request(attempt)
+		}
 		cancel()
 		if err == nil {
 			b.reached.Store(true)
@@ -63,7 +67,8 @@ func (b *Bucket) retry(ctx context.Context, verb, key string, request func(conte
 		failure.Op = verb + " " + b.URL(key)
 		// The reply to a HEAD has no error code, so only its status can show that the keys have expired.
 		status := minio.ToErrorResponse(err).StatusCode
-		rotated := status >= http.StatusBadRequest && status <= http.StatusForbidden && b.keys.reload(used)
+		rotated := status >= http.StatusBadRequest && status <= http.StatusForbidden && !renewed && b.keys.reload(ctx, used)
+		renewed = renewed || rotated && b.keys.web != nil // a token service has new keys every time
 		if !failure.Kind.Retryable() && !rotated || time.Now().After(giveUp) || n >= unreachableTries && isUnreachable(err) && !b.reached.Load() {
 			return failure
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -32,6 +33,10 @@ func BenchmarkTransfers(b *testing.B) {
 			s.measure("dataset-import", "dataset import d@v1 s3://bucket/in", min(limit.get, limit.write))
 			s.eventually("tag ls d", func(out string) bool { return !strings.Contains(out, "not ready") })
 			s.measure("archive", "archive create alone@1 "+store, min(limit.put, limit.read))
+			key := filepath.Join(b.TempDir(), "key")
+			s.run("archive keygen " + key)
+			s.measure("archive-plain", "archive create alone@1 "+store+"-plain --uncompressed", min(limit.put, limit.read))
+			s.measure("archive-encrypted", "archive create alone@1 "+store+"-encrypted --encryption-key "+key, min(limit.put, limit.read))
 			s.measure("restore", "archive restore alone@1 "+store+" --as copy", min(limit.get, limit.write))
 		})
 	}

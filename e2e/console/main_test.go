@@ -22,7 +22,8 @@ var (
 const patience = 2 * time.Minute
 
 // paths has a URL of each page that exists in every cell.
-var paths = []string{"/", "/performance", "/jobs", "/topology", "/topology/1", "/volumes", "/datasets", "/repair", "/events"}
+var paths = []string{"/", "/performance", "/jobs", "/topology", "/topology/1", "/volumes", "/datasets", "/repair", "/events",
+	"/checkpoints", "/backups", "/tenants", "/access", "/audit"}
 
 func TestMain(m *testing.M) {
 	os.Unsetenv("STRAKE_CONFIG")

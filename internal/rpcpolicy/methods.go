@@ -130,7 +130,7 @@ var methods = map[string]Policy{
 	"Space/SetCellSettings":         {meta, admins, Refused, audited},
 
 	"Tenants/CreateTenant":   {meta, admins, Refused, audited},
-	"Tenants/GetTenant":      {meta, people, OwnTenant, reading},
+	"Tenants/GetTenant":      {meta, users, OwnTenant, reading},
 	"Tenants/ListAudit":      {meta, admins | identity.Client, OwnTenant, reading},
 	"Tenants/ListSharedTags": {meta, people, Allowed, reading},
 	"Tenants/ListTenants":    {meta, people, Allowed, reading},

@@ -18,7 +18,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterTiersServer(to, tiers{s: s})
 	pb.RegisterVolumeQosServer(to, volumeQoS{s: s})
 	pb.RegisterSpaceServer(to, spaceService{s: s})
-	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage, s.issuer.CancelTokens))
+	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage, s.leader.Shares.Traffic, s.issuer.CancelTokens))
 	pb.RegisterObjectivesServer(to, s.leader.Objectives)
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)

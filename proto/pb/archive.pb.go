@@ -476,10 +476,22 @@ type Policy struct {
 	CredentialsFile string                 `protobuf:"bytes,9,opt,name=credentials_file,json=credentialsFile,proto3" json:"credentials_file,omitempty"` // a path on the chunk servers
 	KeepArchives    uint32                 `protobuf:"varint,10,opt,name=keep_archives,json=keepArchives,proto3" json:"keep_archives,omitempty"`
 	EvictAfterNs    int64                  `protobuf:"varint,11,opt,name=evict_after_ns,json=evictAfterNs,proto3" json:"evict_after_ns,omitempty"`
+	KeyFile         string                 `protobuf:"bytes,15,opt,name=key_file,json=keyFile,proto3" json:"key_file,omitempty"` // a path on the chunk servers
+	KeepHourly      uint32                 `protobuf:"varint,16,opt,name=keep_hourly,json=keepHourly,proto3" json:"keep_hourly,omitempty"`
+	KeepDaily       uint32                 `protobuf:"varint,17,opt,name=keep_daily,json=keepDaily,proto3" json:"keep_daily,omitempty"`
+	KeepWeekly      uint32                 `protobuf:"varint,18,opt,name=keep_weekly,json=keepWeekly,proto3" json:"keep_weekly,omitempty"`
+	KeepMonthly     uint32                 `protobuf:"varint,19,opt,name=keep_monthly,json=keepMonthly,proto3" json:"keep_monthly,omitempty"`
+	Tags            bool                   `protobuf:"varint,20,opt,name=tags,proto3" json:"tags,omitempty"`
+	Checkpoints     bool                   `protobuf:"varint,21,opt,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	VerifyEveryNs   int64                  `protobuf:"varint,22,opt,name=verify_every_ns,json=verifyEveryNs,proto3" json:"verify_every_ns,omitempty"`
+	VerifyPercent   float64                `protobuf:"fixed64,23,opt,name=verify_percent,json=verifyPercent,proto3" json:"verify_percent,omitempty"` // 0: all
+	Uncompressed    bool                   `protobuf:"varint,24,opt,name=uncompressed,proto3" json:"uncompressed,omitempty"`
 	// Set by the cell.
 	ArchivedUnix  uint64   `protobuf:"varint,12,opt,name=archived_unix,json=archivedUnix,proto3" json:"archived_unix,omitempty"` // when the newest archived snapshot was taken
 	Problem       string   `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`
 	IdleTags      []string `protobuf:"bytes,14,rep,name=idle_tags,json=idleTags,proto3" json:"idle_tags,omitempty"`
+	From          string   `protobuf:"bytes,25,opt,name=from,proto3" json:"from,omitempty"` // the pattern that gives a volume this policy
+	VerifiedUnix  uint64   `protobuf:"varint,26,opt,name=verified_unix,json=verifiedUnix,proto3" json:"verified_unix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -591,6 +603,76 @@ func (x *Policy) GetEvictAfterNs() int64 {
 	return 0
 }
 
+func (x *Policy) GetKeyFile() string {
+	if x != nil {
+		return x.KeyFile
+	}
+	return ""
+}
+
+func (x *Policy) GetKeepHourly() uint32 {
+	if x != nil {
+		return x.KeepHourly
+	}
+	return 0
+}
+
+func (x *Policy) GetKeepDaily() uint32 {
+	if x != nil {
+		return x.KeepDaily
+	}
+	return 0
+}
+
+func (x *Policy) GetKeepWeekly() uint32 {
+	if x != nil {
+		return x.KeepWeekly
+	}
+	return 0
+}
+
+func (x *Policy) GetKeepMonthly() uint32 {
+	if x != nil {
+		return x.KeepMonthly
+	}
+	return 0
+}
+
+func (x *Policy) GetTags() bool {
+	if x != nil {
+		return x.Tags
+	}
+	return false
+}
+
+func (x *Policy) GetCheckpoints() bool {
+	if x != nil {
+		return x.Checkpoints
+	}
+	return false
+}
+
+func (x *Policy) GetVerifyEveryNs() int64 {
+	if x != nil {
+		return x.VerifyEveryNs
+	}
+	return 0
+}
+
+func (x *Policy) GetVerifyPercent() float64 {
+	if x != nil {
+		return x.VerifyPercent
+	}
+	return 0
+}
+
+func (x *Policy) GetUncompressed() bool {
+	if x != nil {
+		return x.Uncompressed
+	}
+	return false
+}
+
 func (x *Policy) GetArchivedUnix() uint64 {
 	if x != nil {
 		return x.ArchivedUnix
@@ -610,6 +692,20 @@ func (x *Policy) GetIdleTags() []string {
 		return x.IdleTags
 	}
 	return nil
+}
+
+func (x *Policy) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *Policy) GetVerifiedUnix() uint64 {
+	if x != nil {
+		return x.VerifiedUnix
+	}
+	return 0
 }
 
 type SetPolicyRequest struct {
@@ -885,10 +981,13 @@ func (x *ListPoliciesReply) GetPolicies() []*Policy {
 }
 
 type RunArchiveJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Policy        string                 `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`   // the volume whose policy to apply, or whose credentials to use
-	Stage         string                 `protobuf:"bytes,2,opt,name=stage,proto3" json:"stage,omitempty"`     // if set, stage this tag instead
-	Inspect       *Policy                `protobuf:"bytes,3,opt,name=inspect,proto3" json:"inspect,omitempty"` // if set, only count the archives that this policy would manage
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Policy  string                 `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`   // the volume whose policy to apply, or whose credentials to use
+	Stage   string                 `protobuf:"bytes,2,opt,name=stage,proto3" json:"stage,omitempty"`     // if set, stage this tag instead
+	Inspect *Policy                `protobuf:"bytes,3,opt,name=inspect,proto3" json:"inspect,omitempty"` // if set, only count the archives that this policy would manage
+	Verify  bool                   `protobuf:"varint,4,opt,name=verify,proto3" json:"verify,omitempty"`  // verify its archives instead
+	// The policy has settings from field 15 on. An older server refuses this field, and so does not ignore them.
+	Extended      bool `protobuf:"varint,5,opt,name=extended,proto3" json:"extended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -944,11 +1043,26 @@ func (x *RunArchiveJobRequest) GetInspect() *Policy {
 	return nil
 }
 
+func (x *RunArchiveJobRequest) GetVerify() bool {
+	if x != nil {
+		return x.Verify
+	}
+	return false
+}
+
+func (x *RunArchiveJobRequest) GetExtended() bool {
+	if x != nil {
+		return x.Extended
+	}
+	return false
+}
+
 type RunArchiveJobReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ArchivedUnix  uint64                 `protobuf:"varint,1,opt,name=archived_unix,json=archivedUnix,proto3" json:"archived_unix,omitempty"`
 	Failure       *ErrorDetail           `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`    // beside the result, because part of a policy may succeed
 	Archives      uint64                 `protobuf:"varint,3,opt,name=archives,proto3" json:"archives,omitempty"` // with inspect
+	Expired       uint64                 `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`   // with inspect: those that the retention does not keep
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1004,6 +1118,13 @@ func (x *RunArchiveJobReply) GetArchives() uint64 {
 	return 0
 }
 
+func (x *RunArchiveJobReply) GetExpired() uint64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
+}
+
 var File_archive_proto protoreflect.FileDescriptor
 
 const file_archive_proto_rawDesc = "" +
@@ -1035,7 +1156,7 @@ const file_archive_proto_rawDesc = "" +
 	"\fStagingReply\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x16\n" +
 	"\x06queued\x18\x02 \x01(\bR\x06queued\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\x99\x03\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\x9a\x06\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x19\n" +
@@ -1048,10 +1169,25 @@ const file_archive_proto_rawDesc = "" +
 	"\x10credentials_file\x18\t \x01(\tR\x0fcredentialsFile\x12#\n" +
 	"\rkeep_archives\x18\n" +
 	" \x01(\rR\fkeepArchives\x12$\n" +
-	"\x0eevict_after_ns\x18\v \x01(\x03R\fevictAfterNs\x12#\n" +
+	"\x0eevict_after_ns\x18\v \x01(\x03R\fevictAfterNs\x12\x19\n" +
+	"\bkey_file\x18\x0f \x01(\tR\akeyFile\x12\x1f\n" +
+	"\vkeep_hourly\x18\x10 \x01(\rR\n" +
+	"keepHourly\x12\x1d\n" +
+	"\n" +
+	"keep_daily\x18\x11 \x01(\rR\tkeepDaily\x12\x1f\n" +
+	"\vkeep_weekly\x18\x12 \x01(\rR\n" +
+	"keepWeekly\x12!\n" +
+	"\fkeep_monthly\x18\x13 \x01(\rR\vkeepMonthly\x12\x12\n" +
+	"\x04tags\x18\x14 \x01(\bR\x04tags\x12 \n" +
+	"\vcheckpoints\x18\x15 \x01(\bR\vcheckpoints\x12&\n" +
+	"\x0fverify_every_ns\x18\x16 \x01(\x03R\rverifyEveryNs\x12%\n" +
+	"\x0everify_percent\x18\x17 \x01(\x01R\rverifyPercent\x12\"\n" +
+	"\funcompressed\x18\x18 \x01(\bR\funcompressed\x12#\n" +
 	"\rarchived_unix\x18\f \x01(\x04R\farchivedUnix\x12\x18\n" +
 	"\aproblem\x18\r \x01(\tR\aproblem\x12\x1b\n" +
-	"\tidle_tags\x18\x0e \x03(\tR\bidleTags\"=\n" +
+	"\tidle_tags\x18\x0e \x03(\tR\bidleTags\x12\x12\n" +
+	"\x04from\x18\x19 \x01(\tR\x04from\x12#\n" +
+	"\rverified_unix\x18\x1a \x01(\x04R\fverifiedUnix\"=\n" +
 	"\x10SetPolicyRequest\x12)\n" +
 	"\x06policy\x18\x01 \x01(\v2\x11.strake.v1.PolicyR\x06policy\"\x10\n" +
 	"\x0eSetPolicyReply\"_\n" +
@@ -1064,15 +1200,18 @@ const file_archive_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\"B\n" +
 	"\x11ListPoliciesReply\x12-\n" +
-	"\bpolicies\x18\x01 \x03(\v2\x11.strake.v1.PolicyR\bpolicies\"q\n" +
+	"\bpolicies\x18\x01 \x03(\v2\x11.strake.v1.PolicyR\bpolicies\"\xa5\x01\n" +
 	"\x14RunArchiveJobRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\tR\x05stage\x12+\n" +
-	"\ainspect\x18\x03 \x01(\v2\x11.strake.v1.PolicyR\ainspect\"\x87\x01\n" +
+	"\ainspect\x18\x03 \x01(\v2\x11.strake.v1.PolicyR\ainspect\x12\x16\n" +
+	"\x06verify\x18\x04 \x01(\bR\x06verify\x12\x1a\n" +
+	"\bextended\x18\x05 \x01(\bR\bextended\"\xa1\x01\n" +
 	"\x12RunArchiveJobReply\x12#\n" +
 	"\rarchived_unix\x18\x01 \x01(\x04R\farchivedUnix\x120\n" +
 	"\afailure\x18\x02 \x01(\v2\x16.strake.v1.ErrorDetailR\afailure\x12\x1a\n" +
-	"\barchives\x18\x03 \x01(\x04R\barchives2\xa8\x05\n" +
+	"\barchives\x18\x03 \x01(\x04R\barchives\x12\x18\n" +
+	"\aexpired\x18\x04 \x01(\x04R\aexpired2\xa8\x05\n" +
 	"\bArchives\x12@\n" +
 	"\bEvictTag\x12\x1a.strake.v1.EvictTagRequest\x1a\x18.strake.v1.EvictTagReply\x12R\n" +
 	"\x0eCancelEviction\x12 .strake.v1.CancelEvictionRequest\x1a\x1e.strake.v1.CancelEvictionReply\x12O\n" +

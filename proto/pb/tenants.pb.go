@@ -44,6 +44,7 @@ type Tenant struct {
 	StoredCheckpoints uint64   `protobuf:"varint,15,opt,name=stored_checkpoints,json=storedCheckpoints,proto3" json:"stored_checkpoints,omitempty"`
 	QuotaBandwidth    uint32   `protobuf:"varint,16,opt,name=quota_bandwidth,json=quotaBandwidth,proto3" json:"quota_bandwidth,omitempty"` // percent of the capacity that it may reserve; 0: the default rule
 	Geometries        []string `protobuf:"bytes,17,rep,name=geometries,proto3" json:"geometries,omitempty"`                                // such as 4+2
+	Served            *Rate    `protobuf:"bytes,18,opt,name=served,proto3" json:"served,omitempty"`                                        // now, with parity and cache hits
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -193,6 +194,13 @@ func (x *Tenant) GetQuotaBandwidth() uint32 {
 func (x *Tenant) GetGeometries() []string {
 	if x != nil {
 		return x.Geometries
+	}
+	return nil
+}
+
+func (x *Tenant) GetServed() *Rate {
+	if x != nil {
+		return x.Served
 	}
 	return nil
 }
@@ -1058,7 +1066,7 @@ var File_tenants_proto protoreflect.FileDescriptor
 const file_tenants_proto_rawDesc = "" +
 	"\n" +
 	"\rtenants.proto\x12\tstrake.v1\x1a\n" +
-	"meta.proto\"\xd0\x04\n" +
+	"meta.proto\"\xf9\x04\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vquota_bytes\x18\x02 \x01(\x04R\n" +
@@ -1081,7 +1089,8 @@ const file_tenants_proto_rawDesc = "" +
 	"\x0fquota_bandwidth\x18\x10 \x01(\rR\x0equotaBandwidth\x12\x1e\n" +
 	"\n" +
 	"geometries\x18\x11 \x03(\tR\n" +
-	"geometries\"\"\n" +
+	"geometries\x12'\n" +
+	"\x06served\x18\x12 \x01(\v2\x0f.strake.v1.RateR\x06served\"\"\n" +
 	"\n" +
 	"ClassNames\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\xff\x03\n" +
@@ -1200,33 +1209,34 @@ var file_tenants_proto_goTypes = []any{
 }
 var file_tenants_proto_depIdxs = []int32{
 	15, // 0: strake.v1.Tenant.limit:type_name -> strake.v1.Rate
-	1,  // 1: strake.v1.SetTenantRequest.classes:type_name -> strake.v1.ClassNames
-	1,  // 2: strake.v1.SetTenantRequest.geometries:type_name -> strake.v1.ClassNames
-	0,  // 3: strake.v1.ListTenantsReply.tenants:type_name -> strake.v1.Tenant
-	16, // 4: strake.v1.SharedTag.tag:type_name -> strake.v1.Snapshot
-	8,  // 5: strake.v1.ListSharedTagsReply.tags:type_name -> strake.v1.SharedTag
-	12, // 6: strake.v1.ListAuditReply.entries:type_name -> strake.v1.AuditEntry
-	2,  // 7: strake.v1.Tenants.CreateTenant:input_type -> strake.v1.SetTenantRequest
-	2,  // 8: strake.v1.Tenants.SetTenant:input_type -> strake.v1.SetTenantRequest
-	3,  // 9: strake.v1.Tenants.GetTenant:input_type -> strake.v1.GetTenantRequest
-	4,  // 10: strake.v1.Tenants.ListTenants:input_type -> strake.v1.ListTenantsRequest
-	6,  // 11: strake.v1.Tenants.RemoveTenant:input_type -> strake.v1.RemoveTenantRequest
-	9,  // 12: strake.v1.Tenants.ShareTag:input_type -> strake.v1.ShareTagRequest
-	10, // 13: strake.v1.Tenants.ListSharedTags:input_type -> strake.v1.ListSharedTagsRequest
-	13, // 14: strake.v1.Tenants.ListAudit:input_type -> strake.v1.ListAuditRequest
-	0,  // 15: strake.v1.Tenants.CreateTenant:output_type -> strake.v1.Tenant
-	0,  // 16: strake.v1.Tenants.SetTenant:output_type -> strake.v1.Tenant
-	0,  // 17: strake.v1.Tenants.GetTenant:output_type -> strake.v1.Tenant
-	5,  // 18: strake.v1.Tenants.ListTenants:output_type -> strake.v1.ListTenantsReply
-	7,  // 19: strake.v1.Tenants.RemoveTenant:output_type -> strake.v1.RemoveTenantReply
-	8,  // 20: strake.v1.Tenants.ShareTag:output_type -> strake.v1.SharedTag
-	11, // 21: strake.v1.Tenants.ListSharedTags:output_type -> strake.v1.ListSharedTagsReply
-	14, // 22: strake.v1.Tenants.ListAudit:output_type -> strake.v1.ListAuditReply
-	15, // [15:23] is the sub-list for method output_type
-	7,  // [7:15] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	15, // 1: strake.v1.Tenant.served:type_name -> strake.v1.Rate
+	1,  // 2: strake.v1.SetTenantRequest.classes:type_name -> strake.v1.ClassNames
+	1,  // 3: strake.v1.SetTenantRequest.geometries:type_name -> strake.v1.ClassNames
+	0,  // 4: strake.v1.ListTenantsReply.tenants:type_name -> strake.v1.Tenant
+	16, // 5: strake.v1.SharedTag.tag:type_name -> strake.v1.Snapshot
+	8,  // 6: strake.v1.ListSharedTagsReply.tags:type_name -> strake.v1.SharedTag
+	12, // 7: strake.v1.ListAuditReply.entries:type_name -> strake.v1.AuditEntry
+	2,  // 8: strake.v1.Tenants.CreateTenant:input_type -> strake.v1.SetTenantRequest
+	2,  // 9: strake.v1.Tenants.SetTenant:input_type -> strake.v1.SetTenantRequest
+	3,  // 10: strake.v1.Tenants.GetTenant:input_type -> strake.v1.GetTenantRequest
+	4,  // 11: strake.v1.Tenants.ListTenants:input_type -> strake.v1.ListTenantsRequest
+	6,  // 12: strake.v1.Tenants.RemoveTenant:input_type -> strake.v1.RemoveTenantRequest
+	9,  // 13: strake.v1.Tenants.ShareTag:input_type -> strake.v1.ShareTagRequest
+	10, // 14: strake.v1.Tenants.ListSharedTags:input_type -> strake.v1.ListSharedTagsRequest
+	13, // 15: strake.v1.Tenants.ListAudit:input_type -> strake.v1.ListAuditRequest
+	0,  // 16: strake.v1.Tenants.CreateTenant:output_type -> strake.v1.Tenant
+	0,  // 17: strake.v1.Tenants.SetTenant:output_type -> strake.v1.Tenant
+	0,  // 18: strake.v1.Tenants.GetTenant:output_type -> strake.v1.Tenant
+	5,  // 19: strake.v1.Tenants.ListTenants:output_type -> strake.v1.ListTenantsReply
+	7,  // 20: strake.v1.Tenants.RemoveTenant:output_type -> strake.v1.RemoveTenantReply
+	8,  // 21: strake.v1.Tenants.ShareTag:output_type -> strake.v1.SharedTag
+	11, // 22: strake.v1.Tenants.ListSharedTags:output_type -> strake.v1.ListSharedTagsReply
+	14, // 23: strake.v1.Tenants.ListAudit:output_type -> strake.v1.ListAuditReply
+	16, // [16:24] is the sub-list for method output_type
+	8,  // [8:16] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_tenants_proto_init() }

@@ -146,7 +146,7 @@ func TestPagesShowWhatTheCellHoldsAndDoes(t *testing.T) {
 		v.sees("/topology", "4 servers", "leader reachable")
 		v.sees("/topology/1", "Server 1", "hot up")
 		v.sees("/repair", "Rebuild idle", "of 4 devices")
-		v.sees("/events?q=scratch", "volume-created")
+		v.sees("/events?q=scratch", "Volume scratch was created")
 	})
 }
 
@@ -178,17 +178,27 @@ func TestTheConsoleFollowsTheCellThroughFailures(t *testing.T) {
 
 func TestTheConsoleHasTheRightsOfItsCredentials(t *testing.T) {
 	withCell(t, inprocess.Options{TLS: true}, func(t *testing.T, cell *inprocess.Cell, admin *client.Cell) {
-		_, err := admin.CreateTenant(t.Context(), "acme", client.TenantChange{})
+		_, err := admin.CreateTenant(t.Context(), "acme", client.TenantChange{QuotaBytes: new(uint64(128 << 20))})
 		must(t, err)
 		writeVolume(t, admin, "acme/own")
 		writeVolume(t, admin, "secret")
 		v := visit(t, cell, cell.PolicyOf(identity.Client, "alice", "acme"))
 		v.sees("/volumes", "tenant acme", "1 volume ", "acme/own")
 		v.sees("/volumes/acme/own", "it has no writer")
-		v.sees("/", "Healthy", "Throughput and latency The console's credentials may not read this")
-		v.sees("/repair", "Rebuild The console's credentials may not", "Scrub The console's credentials may not")
+		v.sees("/", "Healthy", "Size of volumes 64 MiB of 128 MiB 50")
+		own, err := admin.Open(t.Context(), "acme/own", client.OpenOptions{Write: true})
+		must(t, err)
+		cell.Eventually("the overview shows the tenant's throughput", func() error {
+			if _, err := own.WriteAt(make([]byte, 1), 0); err != nil || regexp.MustCompile(`Throughput [1-9]`).MatchString(v.text("/")) {
+				return err
+			}
+			return errs.Busy
+		})
+		must(t, own.Close())
+		v.sees("/repair", "about the whole cell")
+		v.sees("/audit", "CreateVolume")
 		for _, path := range paths {
-			if text := v.text(path); strings.Contains(text, "secret") {
+			if text := v.text(path); strings.Contains(text, "secret") || strings.Contains(text, "may not") || strings.Contains(text, "Topology") {
 				t.Errorf("%s shows another tenant's volume: %s", path, text)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"strake/ctl/internal/console/chart"
@@ -31,6 +32,7 @@ var functions = template.FuncMap{
 	"clock":    func(t time.Time) string { return t.Local().Format(time.TimeOnly) },
 	"date":     dateText,
 	"tone":     tone,
+	"join":     strings.Join,
 	"color":    classColor,
 	"spans":    spans,
 }
@@ -104,9 +106,9 @@ func dateText(t time.Time) string {
 // tone returns the CSS class for the state of a server, a device or a volume.
 func tone(state string) string {
 	switch state {
-	case "up", "open", "healthy", "serving":
+	case "up", "open", "healthy", "serving", "valid":
 		return "good"
-	case "limping", "draining", "recovering", "impaired", "degraded", "starting", "restoring":
+	case "limping", "draining", "recovering", "impaired", "degraded", "starting", "restoring", "not-renewed":
 		return "warn"
 	case "down", "dead", "lost", "undecided", "at-risk", "failing":
 		return "bad"

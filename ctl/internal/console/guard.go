@@ -1,20 +1,21 @@
 package console
 
 import (
-	"crypto/sha256"
-	"crypto/subtle"
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"net/url"
+	"strconv"
 	"strings"
+	"time"
 )
 
 const contentPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 // guard admits the requests that have the password or, if there is none, name a loopback host.
-func guard(next http.Handler, password string) http.Handler {
-	want := sha256.Sum256([]byte(password))
+func guard(next http.Handler, password string, log *slog.Logger) http.Handler {
+	logins := newLogins(password, log)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", contentPolicy)
@@ -22,12 +23,17 @@ func guard(next http.Handler, password string) http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")
-		_, given, _ := r.BasicAuth()
-		got := sha256.Sum256([]byte(given))
+		ok, wait := true, time.Duration(0)
+		if password != "" {
+			ok, wait = logins.check(r)
+		}
 		switch {
 		case password == "" && !loopbackHost((&url.URL{Host: r.Host}).Hostname()):
 			http.Error(w, "Without a password, the console answers only to localhost and loopback addresses.", http.StatusForbidden)
-		case password != "" && subtle.ConstantTimeCompare(got[:], want[:]) != 1:
+		case wait > 0:
+			h.Set("Retry-After", strconv.Itoa(int(wait.Seconds())+1))
+			http.Error(w, "Too many wrong passwords came from this address. Try again in a minute.", http.StatusTooManyRequests)
+		case !ok:
 			h.Set("WWW-Authenticate", `Basic realm="strake console", charset="UTF-8"`)
 			http.Error(w, "Log in with any user name and the console's password.", http.StatusUnauthorized)
 		default:

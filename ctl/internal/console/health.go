@@ -1,6 +1,8 @@
 package console
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 
 	"strake/client"
@@ -21,6 +23,11 @@ type health struct {
 
 // finding is a problem or a warning.
 type finding struct{ Tone, Text, Advice string }
+
+// isCause reports whether a problem is a failed server or device, from which others follow.
+func (f finding) isCause() bool { return failedPart.MatchString(f.Text) }
+
+var failedPart = regexp.MustCompile(`^(\d+ )?(chunk |metadata )?(servers?|devices?) .*\b(is|are) (down|dead)\b`)
 
 // Health describes the cell, or why that is impossible.
 func (p *page) Health() health {
@@ -57,6 +64,7 @@ func healthOf(s client.CellStatus) health {
 		h.Summary = "The cell cannot store data yet."
 	}
 	problems := findings(h.Tone, s.Problems)
+	slices.SortStableFunc(problems, func(a, b finding) int { return trueFirst(a.isCause(), b.isCause()) })
 	if h.Tone != "good" {
 		h.NextStep = nextStep(s, problems)
 	}
@@ -79,6 +87,9 @@ func findings(tone string, texts []string) (list []finding) {
 // it says which one is meant.
 func nextStep(s client.CellStatus, problems []finding) string {
 	for i, f := range problems {
+		if s.SegmentsLost == 0 && i > 0 && problems[0].isCause() && !f.isCause() {
+			break
+		}
 		if f.Advice != "" {
 			if problems[i].Advice = ""; len(problems) == 1 {
 				return f.Advice

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"strings"
+
 	"strake/client"
 )
 
@@ -27,10 +29,10 @@ func overviewView(p *page) any {
 		Racks:  paginate(p, "racks", overviewRacks, racksOf(p.servers())),
 		Jobs:   head(p.jobs(), overviewRows),
 		Scrub:  summarizeScrub(p.Scrub.Value),
-		Recent: head(p.Events.Value, overviewRows),
+		Recent: head(filter(p.Events.Value, func(e client.Event) bool { return !strings.HasPrefix(e.Name, "lease-") && e.Name != "epoch-closed" }), overviewRows),
 	}
 }
 
 func eventsView(p *page) any {
-	return paginate(p, "page", pageRows, filter(p.Events.Value, func(e client.Event) bool { return p.matches(e.Name, e.Text) }))
+	return paginate(p, "page", pageRows, filter(p.Events.Value, func(e client.Event) bool { return p.matches(e.Name, e.Text, e.Sentence, e.User) }))
 }

@@ -8,9 +8,11 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
+	"strake/client/checkpoint"
 	"strake/ctl/internal/console/watch"
 )
 
@@ -22,6 +24,7 @@ type source interface {
 	State() watch.State
 	Volume(ctx context.Context, name string, after uint64, most int) (watch.Volume, error)
 	Datasets(ctx context.Context) (list []watch.Dataset, unchecked int)
+	Checkpoints(ctx context.Context) watch.Reading[[]checkpoint.Info]
 }
 
 // route is one page.
@@ -41,10 +44,18 @@ var routes = []route{
 	{"/volumes", "volumes", "Volumes", volumesView},
 	{"/volumes/{name...}", "volume", "Volumes", volumeView},
 	{"/datasets", "datasets", "Datasets", datasetsView},
+	{"/checkpoints", "checkpoints", "Checkpoints", checkpointsView},
+	{"/backups", "backups", "Backups", backupsView},
 	{"/repair", "repair", "Repair", repairView},
+	{"/tenants", "tenants", "Tenants", tenantsView},
+	{"/access", "access", "Access", accessView},
 	{"/events", "events", "Events", eventsView},
+	{"/audit", "audit", "Audit", auditView},
 	{"/", "missing", "", func(p *page) any { return p.notFound("There is no such page.") }},
 }
+
+// cellSections are those that a tenant may not read.
+var cellSections = []string{"Performance", "Topology", "Backups", "Repair", "Access"}
 
 // page is one request, and what all templates can use.
 type page struct {
@@ -80,7 +91,12 @@ func newSite(from source, cfg Config) http.Handler {
 			p := &page{State: from.State(), Title: to.section, Section: to.section, Address: cfg.Cell.Addresses, Version: cfg.Version,
 				Interval: cfg.Interval, Now: time.Now(), source: from, request: r, query: r.URL.Query()}
 			name, status := to.template, http.StatusOK
-			if p.View = to.view(p); p.missing {
+			if p.hides(to.section) {
+				p.View = p.notFound("This page is about the whole cell, and the console has the credentials of one tenant.")
+			} else {
+				p.View = to.view(p)
+			}
+			if p.missing {
 				name, status = "missing", http.StatusNotFound
 			}
 			var body bytes.Buffer
@@ -116,10 +132,14 @@ func (p *page) notFound(message string) any {
 	return message
 }
 
+func (p *page) hides(section string) bool {
+	return p.Tenant != "" && slices.Contains(cellSections, section)
+}
+
 // Navigation returns the main menu.
 func (p *page) Navigation() (menu []link) {
 	for _, r := range routes {
-		if strings.EqualFold(r.template, r.section) {
+		if strings.EqualFold(r.template, r.section) && !p.hides(r.section) {
 			menu = append(menu, link{r.section, strings.TrimSuffix(r.pattern, "{$}"), r.section == p.Section})
 		}
 	}

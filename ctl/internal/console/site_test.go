@@ -15,12 +15,14 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/checkpoint"
 	"strake/ctl/internal/console/watch"
 	"strake/internal/errs"
 )
 
 // paths has one URL of each page.
-var paths = []string{"/", "/performance", "/jobs", "/topology", "/topology/1", "/volumes", "/volumes/v", "/datasets", "/repair", "/events"}
+var paths = []string{"/", "/performance", "/jobs", "/topology", "/topology/1", "/volumes", "/volumes/v", "/datasets", "/repair", "/events",
+	"/checkpoints", "/backups", "/tenants", "/access", "/audit"}
 
 // fixed is a source for states that a real cell in a test cannot have.
 type fixed struct {
@@ -35,6 +37,10 @@ func (f *fixed) Volume(context.Context, string, uint64, int) (watch.Volume, erro
 	return f.One, f.Err
 }
 func (f *fixed) Datasets(context.Context) ([]watch.Dataset, int) { return f.Sets, 0 }
+
+func (f *fixed) Checkpoints(context.Context) watch.Reading[[]checkpoint.Info] {
+	return f.Cell.Checkpoints
+}
 
 func (f *fixed) site(t *testing.T) http.Handler {
 	return newSite(f, Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
@@ -84,6 +90,10 @@ func TestEveryTextOfTheCellStaysText(t *testing.T) {
 		f := &fixed{}
 		populate(reflect.ValueOf(f).Elem(), markup, err)
 		site := f.site(t)
+		if page := request(site, "GET", "/").Body.String(); strings.Contains(page, "<marquee") || !strings.Contains(page, "Size of volumes") {
+			t.Errorf("a tenant's overview with error %v:\n%s", err, page)
+		}
+		f.Cell.Tenant = ""
 		for _, path := range paths {
 			for _, query := range []string{"", "?q=%22%3E%3Cmarquee%3E", "?domain=%22%3E%3Cmarquee%3E"} {
 				w := request(site, "GET", path+query)
@@ -100,6 +110,8 @@ func largeCell(domain func(server int) string) *fixed {
 	f := &fixed{}
 	populate(reflect.ValueOf(f).Elem(), "some-name", nil)
 	s := &f.Cell
+	s.Tenant, s.Tenants.Value, s.Policies.Value = "", slices.Repeat(s.Tenants.Value, 10000), slices.Repeat(s.Policies.Value, 10000)
+	s.Access.Value, s.Audit.Value, s.Checkpoints.Value = slices.Repeat(s.Access.Value, 10000), slices.Repeat(s.Audit.Value, 1000), slices.Repeat(s.Checkpoints.Value, 10000)
 	one := s.Servers.Value[0]
 	one.Devices, s.Servers.Value = slices.Repeat(one.Devices, 12), nil
 	for i := range 1000 {
@@ -226,7 +238,7 @@ func TestCommandsInAdviceAreSetAsCode(t *testing.T) {
 }
 
 func TestWithoutAPasswordOnlyLoopbackNamesAndReadsAreServed(t *testing.T) {
-	site := guard((&fixed{}).site(t), "")
+	site := guard((&fixed{}).site(t), "", nil)
 	for line, want := range map[string]int{
 		"GET http://127.0.0.1:7480/":                   200,
 		"GET http://LocalHost:9000/events":             200, // through an SSH tunnel

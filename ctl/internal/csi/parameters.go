@@ -3,6 +3,7 @@ package csi
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -18,11 +19,13 @@ import (
 // The parameters that each kind of object accepts.
 const (
 	attributesClassKeys = "class bandwidth iops"
-	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit reserve-space cache " + onFullKey
+	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit reserve-space cache name-prefix " + onFullKey
 	staticVolumeKeys    = attributesClassKeys + " prefetch " + onFullKey
 	inlineVolumeKeys    = "dataset class job prefetch agent"
 
 	onFullKey = "on-full"
+	// maxNamePrefix leaves room for pvc-UID.
+	maxNamePrefix = 23
 )
 
 // What Kubernetes adds to the parameters. It overwrites values that a user has set.
@@ -42,6 +45,7 @@ type service struct {
 type parameters struct {
 	service
 	tenant, dataset, job string
+	namePrefix           string               // lets a policy's pattern cover the class
 	volume               client.VolumeOptions // without its size and class
 	onFull               string               // as for `strake attach`
 	prefetch             bool
@@ -74,6 +78,10 @@ func (p *parameters) set(key, value string) (err error) {
 		p.Class, err = lower, layout.CheckName(key, lower)
 	case "tenant":
 		p.tenant, err = lower, layout.CheckName(key, lower)
+	case "name-prefix":
+		if p.namePrefix, err = lower, layout.CheckName(key, lower); err == nil && (len(lower) > maxNamePrefix || layout.ReservedFor(lower) != "") {
+			err = fmt.Errorf("it has more than %d characters, or is reserved", maxNamePrefix)
+		}
 	case "tier":
 		p.volume.Tier = lower
 		_, err = layout.ParseTier(lower)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"reflect"
 	"testing"
+
+	"google.golang.org/grpc/codes"
 )
 
 func TestAStorageClassCanSetEveryVolumeOption(t *testing.T) {
@@ -28,5 +30,13 @@ func TestAStorageClassReservesSpaceForClonesToo(t *testing.T) {
 				f.Errorf("%+v, %v", v, err)
 			}
 		}
+	})
+}
+
+func TestAStorageClassPrefixesTheNamesOfItsVolumes(t *testing.T) {
+	run(t, func(f fixture) {
+		gold := values{"name-prefix": " Gold- "}
+		f.ok(errors.Join(f.create("pvc-1", mib, "", gold), f.create("pvc-1", mib, "", gold), second(f.cell.Volume(f.ctx, "gold-pvc-1"))))
+		f.refused(f.create("pvc-2", mib, "", values{"name-prefix": "ckpt."}), codes.InvalidArgument, "reserved")
 	})
 }

@@ -72,7 +72,7 @@ func (c *controller) orderOf(ctx context.Context, r *spec.CreateVolumeRequest) (
 		return o, err
 	}
 	o.name, o.capacity, o.shared = r.Name, r.CapacityRange, a.form == formShared
-	o.id.Tenant, o.id.Volume = cmp.Or(o.tenant, c.tenants.of(r.Parameters[claimNamespaceKey]), layout.DefaultTenant), validName(r.Name)
+	o.id.Tenant, o.id.Volume = cmp.Or(o.tenant, c.tenants.of(r.Parameters[claimNamespaceKey]), layout.DefaultTenant), validName(o.namePrefix+r.Name)
 	var least int64
 	switch {
 	case r.VolumeContentSource != nil:

@@ -28,7 +28,34 @@ func Export(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, di
 	if err := c.ReadMetadata(ctx, stored); err != nil {
 		return err
 	}
-	m, err := decodeMetadata(stored, c.Ranks)
+	from := Source{Metadata: stored, Open: func(ctx context.Context, rank int64) (ReadFunc, func(), error) {
+		volume, err := cell.Open(ctx, c.Ranks[rank].Snapshot, client.OpenOptions{Class: checkpoint.Class})
+		return func(p []byte, offset int64) (int, error) { return volume.ReadAtContext(ctx, p, offset) }, func() { volume.Close() }, err
+	}}
+	for _, rank := range c.Ranks {
+		from.RankBytes = append(from.RankBytes, rank.Bytes)
+	}
+	return Write(ctx, from, dir, progress)
+}
+
+// ReadFunc reads the data of a rank.
+type ReadFunc func(p []byte, offset int64) (int, error)
+
+// Source is a checkpoint, wherever it is stored.
+type Source struct {
+	Metadata  []byte
+	RankBytes []int64
+	// Open is called for the ranks that have data.
+	Open func(ctx context.Context, rank int64) (read ReadFunc, done func(), _ error)
+}
+
+// Write is Export for any source.
+func Write(ctx context.Context, from Source, dir string, progress func(int64)) error {
+	ranks := make([]checkpoint.Rank, len(from.RankBytes))
+	for i, n := range from.RankBytes {
+		ranks[i].Bytes = n
+	}
+	m, err := decodeMetadata(from.Metadata, ranks)
 	if err != nil {
 		return err
 	}
@@ -54,7 +81,7 @@ func Export(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, di
 	for rank, items := range byRank {
 		files = append(files, rankFile(rank))
 		group.Go(func() error {
-			return d.write(rankFile(rank), func(w io.Writer) error { return copyRank(ctx, cell, c.Ranks[rank], items, w, report) })
+			return d.write(rankFile(rank), func(w io.Writer) error { return copyRank(ctx, from, rank, items, w, report) })
 		})
 	}
 	if err := group.Wait(); err != nil {
@@ -67,15 +94,15 @@ func Export(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, di
 }
 
 // copyRank writes a rank's items, and records where they are.
-func copyRank(ctx context.Context, cell *client.Cell, rank checkpoint.Rank, items []*item, w io.Writer, progress func(int64)) error {
-	source := &rankReader{size: rank.Bytes, progress: progress}
-	if rank.Bytes > 0 {
-		volume, err := cell.Open(ctx, rank.Snapshot, client.OpenOptions{Class: checkpoint.Class})
+func copyRank(ctx context.Context, from Source, rank int64, items []*item, w io.Writer, progress func(int64)) error {
+	source := &rankReader{size: from.RankBytes[rank], progress: progress}
+	if source.size > 0 {
+		read, done, err := from.Open(ctx, rank)
 		if err != nil {
 			return err
 		}
-		defer volume.Close()
-		source.read = func(p []byte, offset int64) (int, error) { return volume.ReadAtContext(ctx, p, offset) }
+		defer done()
+		source.read = read
 	}
 	out := &counter{Writer: w}
 	for _, it := range items {
@@ -96,7 +123,7 @@ func copyRank(ctx context.Context, cell *client.Cell, rank checkpoint.Rank, item
 
 // rankReader turns small reads in ascending order into large ones.
 type rankReader struct {
-	read     func(p []byte, offset int64) (int, error)
+	read     ReadFunc
 	size     int64
 	progress func(int64)
 	start    int64 // of window

@@ -19,7 +19,8 @@ import (
 // Table is the soft state of one term: the demand of each claimant on each device, the shares
 // that follow from it, the measured capacities, and when each reservation was renewed.
 type Table struct {
-	rt task.Runtime
+	traffic traffic
+	rt      task.Runtime
 
 	mu         sync.Mutex // guards all below
 	devices    map[layout.DeviceID]*device
@@ -89,6 +90,7 @@ func (s *Table) device(id layout.DeviceID) *device {
 
 // heard records the demand and the capacity of a server's own devices.
 func (s *Table) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {
+	s.traffic.note(r, s.rt.Now())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range r.GetDemands()[:min(len(r.GetDemands()), maxDemands)] {

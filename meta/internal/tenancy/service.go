@@ -22,13 +22,17 @@ type Service struct {
 	store   *consensus.Store
 	audit   *audit.Log
 	garbage space.Garbage
+	traffic Traffic
 
 	cancelTokens Sweeper
 }
 
+// Traffic returns the rate that each tenant gets now.
+type Traffic func() map[layout.TenantID]qos.Rate
+
 // NewService returns a Service.
-func NewService(store *consensus.Store, log *audit.Log, garbage space.Garbage, cancelTokens Sweeper) *Service {
-	return &Service{store: store, audit: log, garbage: garbage, cancelTokens: cancelTokens}
+func NewService(store *consensus.Store, log *audit.Log, garbage space.Garbage, traffic Traffic, cancelTokens Sweeper) *Service {
+	return &Service{store: store, audit: log, garbage: garbage, traffic: traffic, cancelTokens: cancelTokens}
 }
 
 func errNoTenant(name string) error {
@@ -63,7 +67,15 @@ func All(view *state.View, garbage space.Garbage) (list []*pb.Tenant) {
 }
 
 func (s *Service) describe(view *state.View, name string) *pb.Tenant {
-	return describe(view, name, space.AccountOf(view, name, s.garbage))
+	return s.withTraffic(describe(view, name, space.AccountOf(view, name, s.garbage)))[0]
+}
+
+func (s *Service) withTraffic(list ...*pb.Tenant) []*pb.Tenant {
+	rates := s.traffic()
+	for _, t := range list {
+		t.Served = wire.RateOut(rates[layout.TenantOf(t.Name)])
+	}
+	return list
 }
 
 func describe(view *state.View, name string, a space.Account) *pb.Tenant {
@@ -96,7 +108,7 @@ func (s *Service) ListTenants(ctx context.Context, _ *pb.ListTenantsRequest) (*p
 	if name := Of(ctx); name != "" {
 		return &pb.ListTenantsReply{Tenants: []*pb.Tenant{s.describe(view, name)}}, nil
 	}
-	return &pb.ListTenantsReply{Tenants: All(view, s.garbage)}, nil
+	return &pb.ListTenantsReply{Tenants: s.withTraffic(All(view, s.garbage)...)}, nil
 }
 
 // CreateTenant implements pb.TenantsServer.

@@ -36,6 +36,7 @@ type Controller struct {
 	mu     sync.Mutex
 	jobs   map[jobKey]*job            // guarded by mu
 	opened map[layout.SnapshotID]bool // guarded by mu: tags that were opened and may not be recorded yet
+	scan   scan                       // guarded by mu
 }
 
 // jobKey identifies recurring work.
@@ -50,6 +51,7 @@ const (
 	snapshotJob jobKind = iota
 	policyJob
 	stagingJob
+	verifyJob
 )
 
 // job is what this term knows of recurring work.
@@ -82,12 +84,19 @@ func (c *Controller) Run(ctx context.Context) {
 		if err := c.recordReads(ctx); err != nil && ctx.Err() == nil {
 			c.store.Log.Warn("cannot record the reads of tags", "err", err)
 		}
+		if err := c.applyPatterns(ctx, c.store.View()); err != nil && ctx.Err() == nil {
+			c.store.Log.Warn("cannot apply the patterns of policies", "err", err)
+		}
 		view := c.store.View()
 		c.startStagings(ctx, running, view)
+		patterns := patternsOf(view)
 		for _, p := range policies.All(view, "") {
-			if p.isOrphan(view) {
+			switch {
+			case p.isOrphan(view):
 				c.dropOrphan(ctx, p)
-			} else {
+			case p.Checkpoints:
+				c.startJobs(ctx, running, view, p, c.lastScan().published[p.key()], 0)
+			case !p.isPattern() && p.isCurrent(view, patterns):
 				c.startPolicy(ctx, running, view, p)
 			}
 		}
@@ -97,6 +106,7 @@ func (c *Controller) Run(ctx context.Context) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.jobs)
+	c.scan = scan{}
 }
 
 // startPolicy takes a snapshot if one is due, and applies the policy if there is something new to do.
@@ -105,9 +115,12 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 		return // problemOf reports it
 	}
 	var newest state.Frozen
+	var tags [2]uint64 // the count and the newest of those to archive
 	for f := range snapshotsOf(view, p) {
 		if f.Kind == state.PlainSnapshot && layout.IsScheduledSnapshot(f.Name) {
 			newest = f
+		} else if p.Tags && f.Kind == state.TagSnapshot && f.Digest != nil {
+			tags = [...]uint64{tags[0] + 1, uint64(f.ID)}
 		}
 	}
 	// A snapshot is named after the start of its period, so two leaders cannot take it twice.
@@ -121,10 +134,16 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 			return err
 		})
 	}
-	c.start(ctx, running, view, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), newest.ID, c.idleTags(view, p)), func(ctx context.Context, server layout.ServerID) error {
-		reply, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name()})
+	c.startJobs(ctx, running, view, p, fmt.Sprint(newest.ID, tags, c.idleTags(view, p)), newest.AtUnix)
+}
+
+// startJobs applies a policy if it or the input has changed, and verifies its archives. newest is the time of its newest snapshot, or 0.
+func (c *Controller) startJobs(ctx context.Context, running *task.Group, view *state.View, p policy, input string, newest uint64) {
+	c.startVerification(ctx, running, view, p)
+	c.start(ctx, running, view, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), p.Damage, input), func(ctx context.Context, server layout.ServerID) error {
+		reply, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name(), Extended: p.isExtended()})
 		archived := reply.GetArchivedUnix()
-		if err != nil && archived != 0 && archived >= newest.AtUnix {
+		if err != nil && newest != 0 && archived >= newest {
 			err = fmt.Errorf("%s%w", afterBackup, err)
 		}
 		return cmp.Or(c.recordOutcome(ctx, p, archived, err), err)
@@ -156,13 +175,19 @@ func problemText(err error) string {
 
 // problemOf returns why a policy cannot run, or why its snapshots or its last job failed.
 func (c *Controller) problemOf(p policy) string {
-	if _, err := p.volume(c.store.View()); err != nil {
+	if err := p.displaced(c.store.View()); err != nil {
 		return problemText(err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if j := c.jobs[jobKey{snapshotJob, p.key()}]; j != nil && j.err != nil {
 		return problemText(j.err)
+	}
+	if j := c.jobs[jobKey{verifyJob, p.key()}]; j != nil && j.err != nil {
+		p.Damage = problemText(j.err)
+	}
+	if p.Problem == "" && p.Damage != "" {
+		return inVerification + p.Damage
 	}
 	return p.Problem
 }

@@ -14,6 +14,8 @@ import (
 const (
 	// afterBackup starts the problem of a job that failed only in retention or eviction.
 	afterBackup = "its newest snapshot is archived, but: "
+	// inVerification starts the problem that a verification has found or had.
+	inVerification = "verification: "
 	// A backup is overdue after overduePeriods, and not before minOverdue.
 	overduePeriods = 3
 	minOverdue     = 10 * time.Minute
@@ -22,16 +24,19 @@ const (
 // Health reports the policies that make no backups, and describes those that have a lesser problem.
 func (c *Controller) Health(view *state.View, failing func(tenant, volume, cause string)) (warnings []string) {
 	for p := range listed(view) {
-		_, replaced := p.volume(view)
+		replaced := p.displaced(view)
 		age := c.rt.Now().Sub(time.Unix(int64(cmp.Or(p.ArchivedUnix, p.SetUnix)), 0))
 		switch problem := c.problemOf(p); {
-		case problem != "" && p.Every > 0 && replaced == nil && !strings.HasPrefix(problem, afterBackup):
+		case problem != "" && p.backsUp() && replaced == nil && !strings.HasPrefix(problem, afterBackup) && !strings.HasPrefix(problem, inVerification):
 			failing(p.Tenant, p.name(), problem)
 		case problem != "":
 			warnings = append(warnings, fmt.Sprintf("the policy of %s: %s", p.name(), problem))
-		case p.Every > 0 && p.URL != "" && age/overduePeriods > p.Every && age > minOverdue:
+		case p.Every > 0 && p.URL != "" && !p.isPattern() && age/overduePeriods > p.Every && age > minOverdue:
 			warnings = append(warnings, fmt.Sprintf("the policy of %s has archived nothing from the last %s", p.name(), layout.DurationText(age)))
 		}
+	}
+	if n := c.lastScan().uncovered; n > 0 && len(patternsOf(view)) > 0 {
+		failing("", "*/*", fmt.Sprintf("%s that patterns cover get no backups, because a cell has at most %d policies", layout.CountText(n, "volume", "volumes"), maxPolicies))
 	}
 	return warnings
 }

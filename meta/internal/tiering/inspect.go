@@ -19,7 +19,7 @@ func (c *Controller) GetPolicyStore(ctx context.Context, r *pb.SetPolicyRequest)
 		return nil, err
 	}
 	view, err := c.store.Read(ctx)
-	if err == nil {
+	if err == nil && !p.isPattern() {
 		_, err = view.Resolve(p.ref())
 	}
 	if err != nil || p.URL == "" {

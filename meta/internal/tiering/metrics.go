@@ -41,7 +41,7 @@ func (m metrics) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, p.name())
 		}
 		gauge(m.failing, float64(min(len(m.c.problemOf(p)), 1)))
-		if p.Every > 0 && p.URL != "" {
+		if p.Every > 0 && p.URL != "" && !p.isPattern() {
 			gauge(m.age, float64(m.c.nowUnix())-float64(cmp.Or(p.ArchivedUnix, p.SetUnix)))
 			gauge(m.interval, p.Every.Seconds())
 		}

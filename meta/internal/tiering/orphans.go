@@ -16,7 +16,7 @@ import (
 func listed(view *state.View) iter.Seq[policy] {
 	return func(yield func(policy) bool) {
 		for _, p := range policies.All(view, "") {
-			if _, exists := view.VolumeByName(p.Tenant, p.Volume); exists && !p.isOrphan(view) && !yield(p) {
+			if _, exists := view.VolumeByName(p.Tenant, p.Volume); (p.isPattern() || exists && !p.isOrphan(view)) && !yield(p) {
 				return
 			}
 		}
@@ -25,7 +25,7 @@ func listed(view *state.View) iter.Seq[policy] {
 
 // isOrphan reports whether the policy's volume is gone for good.
 func (p policy) isOrphan(view *state.View) bool {
-	if _, err := p.volume(view); err == nil {
+	if _, err := p.volume(view); err == nil || p.isPattern() {
 		return false
 	}
 	for after := p.key() + "/"; ; {
@@ -49,7 +49,15 @@ func (c *Controller) dropOrphan(ctx context.Context, p policy) {
 		}
 		return nil
 	})
-	if err == nil && dropped {
+	if err == nil && dropped && p.From == "" {
 		c.leader.Journal.Add("policy-removed", "the policy of "+p.name()+" was removed with its volume")
 	}
+}
+
+// displaced returns why a policy has no volume, unless it needs none.
+func (p policy) displaced(view *state.View) error {
+	if _, err := p.volume(view); !p.isPattern() {
+		return err
+	}
+	return nil
 }

@@ -124,8 +124,7 @@ func (r *Restorer) directory(ctx context.Context, it item) (inode uint64, _ erro
 func (r *Restorer) link(ctx context.Context, it item) error {
 	a, err := r.To.Lookup(ctx, it.dir, it.name)
 	if err == syscall.ENOENT {
-		target := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: it.attr.Inode}}}).Target
-		a, err = r.To.Symlink(ctx, it.dir, it.name, string(target), it.attr.Uid, it.attr.Gid)
+		a, err = r.To.Symlink(ctx, it.dir, it.name, string(r.target(it.attr.Inode)), it.attr.Uid, it.attr.Gid)
 	}
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ func TestManifestRefusesEveryFlippedBitOfItsBodyAndEveryCut(t *testing.T) {
 }
 
 func TestNewerManifestIsAVersionError(t *testing.T) {
-	if _, err := DecodeManifest([]byte(`{"strake_archive":3,"sha256":7}`)); !errors.Is(err, errs.Version) {
+	if _, err := DecodeManifest([]byte(`{"strake_archive":4,"sha256":7}`)); !errors.Is(err, errs.Version) {
 		t.Fatal(err)
 	}
 }
@@ -69,7 +69,7 @@ func FuzzManifest(f *testing.F) {
 func FuzzPage(f *testing.F) {
 	f.Add((&Page{[]Leaf{{Chunks: []Chunk{{Layers: []Layer{{Ref: Ref{Upload: testID}, Entries: 1}}}}}}}).Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		page, err := DecodePage(data, PageRef{Ref: Ref{SHA256: sha256.Sum256(data)}}, LeafBytes+ChunkBytes)
+		page, err := DecodePage(data, PageRef{Ref: Ref{SHA256: sha256.Sum256(data)}}, Image{Size: LeafBytes + ChunkBytes}, plainSum)
 		if err != nil {
 			return
 		}
@@ -87,8 +87,8 @@ func FuzzHeader(f *testing.F) {
 	f.Add(EncodeHeader([]Entry{{Block: 1}, {2047, Hash{1}}}))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		l := Layer{Ref: Ref{SHA256: sha256.Sum256(p)}, Entries: len(p) / entryBytes}
-		_, _ = SalvageHeader(p, Layer{Entries: 1})
-		entries, err := DecodeHeader(p, l)
+		_, _ = SalvageHeader(p, Layer{Entries: 1}, plainSum)
+		entries, err := DecodeHeader(p, l, plainSum)
 		if err != nil {
 			return
 		}
@@ -126,3 +126,5 @@ func TestDeltasKeepTheContent(t *testing.T) {
 		}
 	}
 }
+
+func plainSum(p []byte) Hash { return sha256.Sum256(p) }

@@ -55,8 +55,8 @@ func EncodeHeader(entries []Entry) []byte {
 }
 
 // DecodeHeader decodes the header of a layer. Error: Corrupt.
-func DecodeHeader(p []byte, l Layer) ([]Entry, error) {
-	if int64(len(p)) != l.HeaderBytes() || sha256.Sum256(p) != l.SHA256 || !bytes.HasPrefix(p, []byte(layerMagic)) {
+func DecodeHeader(p []byte, l Layer, sum Hasher) ([]Entry, error) {
+	if int64(len(p)) != l.HeaderBytes() || l.Name(p, sum) != l.SHA256 || !bytes.HasPrefix(p, []byte(layerMagic)) {
 		return nil, Corrupt("the header does not match its SHA-256")
 	}
 	entries, blocks := make([]Entry, 0, l.Entries), ascending{end: ChunkBlocks, step: 1}
@@ -72,12 +72,12 @@ func DecodeHeader(p []byte, l Layer) ([]Entry, error) {
 
 // SalvageHeader is DecodeHeader for a whole object. It returns the entries even with an error
 // if it can restore the header by hashing the blocks again.
-func SalvageHeader(object []byte, l Layer) ([]Entry, error) {
+func SalvageHeader(object []byte, l Layer, sum Hasher) ([]Entry, error) {
 	if int64(len(object)) < l.HeaderBytes() {
 		return nil, Corrupt("the object is truncated")
 	}
 	header, data := bytes.Clone(object[:l.HeaderBytes()]), object[l.HeaderBytes():]
-	entries, err := DecodeHeader(header, l)
+	entries, err := DecodeHeader(header, l, sum)
 	if err == nil {
 		return entries, nil
 	}
@@ -86,7 +86,7 @@ func SalvageHeader(object []byte, l Layer) ([]Entry, error) {
 			*(*Hash)(raw[2:]), data = HashBlock(data[:BlockBytes]), data[BlockBytes:]
 		}
 	}
-	entries, _ = DecodeHeader(header, l) // nil if that did not help
+	entries, _ = DecodeHeader(header, l, sum) // nil if that did not help
 	return entries, err
 }
 
@@ -107,7 +107,7 @@ func HashBlock(p []byte) Hash {
 type Source struct {
 	Hash   Hash
 	Layer  int   // counted from 1; 0: no layer lists the block
-	Offset int64 // in the layer's object
+	Offset int64 // in the decoded layer
 }
 
 // Overlay is the result of stacking a chunk's layers.

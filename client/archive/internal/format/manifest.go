@@ -5,14 +5,16 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
-// Version is the newest version of the format. Only the manifest of a file system needs more than version 1.
-const Version = 2
+// Version is the newest version of the format. A manifest has the lowest that it can: version 2 adds
+// file systems, and version 3 compression and encryption.
+const Version = 3
 
 // The address space of an image is divided into pages, leaves, chunks and blocks. The sizes are frozen.
 const (
@@ -80,6 +82,20 @@ type Manifest struct {
 	Hold       *Hold       `json:"hold,omitempty"`
 	Resumes    []string    `json:"resumes,omitempty"` // in a draft: the uploads that it may take over
 	Aborted    bool        `json:"aborted,omitempty"` // this is no archive, and keeps its draft from becoming one
+	// ByPolicy marks the archive of a checkpoint that a policy's retention may remove.
+	ByPolicy bool `json:"by_policy,omitempty"`
+	// Settings are those of the volume, its tenant and its policy.
+	Settings json.RawMessage `json:"settings,omitempty"`
+	// Encrypted holds the settings and the images' digests, if the images have a key.
+	Encrypted []byte `json:"encrypted,omitempty"`
+}
+
+// Key returns the ID of the key that the archive is encrypted with, or "".
+func (m *Manifest) Key() string {
+	if len(m.Images) == 0 {
+		return ""
+	}
+	return m.Images[0].Key
 }
 
 // Origin identifies the snapshot that an archive was made of, because names can be used again.
@@ -99,6 +115,8 @@ type Image struct {
 	Pages   []PageRef `json:"pages,omitempty"`
 	// DataVolume is the number of a file system's data volume. Its index, the first image, has none.
 	DataVolume uint64 `json:"data_volume,omitempty"`
+	Key        string `json:"key,omitempty"`    // the ID of the key of all its objects
+	Framed     bool   `json:"framed,omitempty"` // some of its layers have frames
 }
 
 // PageRef names the page that starts at Offset.
@@ -148,6 +166,9 @@ func (m *Manifest) Encode() ([]byte, error) {
 }
 
 func (m *Manifest) version() int {
+	if slices.ContainsFunc(m.Images, func(image Image) bool { return image.Framed || image.Key != "" }) {
+		return 3
+	}
 	if m.FileSystem != nil {
 		return 2
 	}
@@ -175,7 +196,7 @@ func DecodeManifest(p []byte) (*Manifest, error) {
 
 func (m *Manifest) valid() bool {
 	for _, image := range m.Images {
-		if image.Size < 0 || image.Size > layout.MaxVolumeBytes || image.Size%BlockBytes != 0 {
+		if image.Size < 0 || image.Size > layout.MaxVolumeBytes || image.Size%BlockBytes != 0 || image.Key != m.Key() {
 			return false
 		}
 		pages := ascending{end: image.Size, step: PageBytes}

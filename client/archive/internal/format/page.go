@@ -1,7 +1,6 @@
 package format
 
 import (
-	"crypto/sha256"
 	"encoding/json"
 	"iter"
 )
@@ -32,8 +31,10 @@ type Chunk struct {
 // Layer names an object with some blocks of a chunk. Its hash is that of the object's header.
 type Layer struct {
 	Ref
-	Entries int   `json:"entries"`
-	Bytes   int64 `json:"bytes,omitempty"` // of the object; 0: not recorded
+	Entries int     `json:"entries"`
+	Bytes   int64   `json:"bytes,omitempty"`  // of the object; 0: not recorded
+	Frames  []int32 `json:"frames,omitempty"` // their stored lengths; nil: the layer is stored as it is
+	Key     string  `json:"-"`                // that of its image
 }
 
 // Encode returns the page's object.
@@ -42,14 +43,19 @@ func (p *Page) Encode() []byte {
 	return encoded
 }
 
-// DecodePage decodes a page of an image of the given size. Error: Corrupt.
-func DecodePage(data []byte, ref PageRef, size int64) (*Page, error) {
-	if sha256.Sum256(data) != ref.SHA256 {
+// DecodePage decodes a page of an image. Error: Corrupt.
+func DecodePage(data []byte, ref PageRef, image Image, sum Hasher) (*Page, error) {
+	if sum(data) != ref.SHA256 {
 		return nil, Corrupt("the page is truncated, or does not match its SHA-256")
 	}
 	p := &Page{}
-	if json.Unmarshal(data, p) != nil || !p.valid(ref.Offset, size) {
+	if json.Unmarshal(data, p) != nil || !p.valid(ref.Offset, image.Size) {
 		return nil, Corrupt("the page is malformed")
+	}
+	for chunk := range p.Chunks() {
+		for i := range chunk.Layers {
+			chunk.Layers[i].Key = image.Key
+		}
 	}
 	return p, nil
 }
@@ -66,7 +72,7 @@ func (p *Page) valid(offset, size int64) bool {
 				return false
 			}
 			for _, l := range c.Layers {
-				if l.Entries < 1 || l.Entries > ChunkBlocks || !IsID(l.Upload) {
+				if l.Entries < 1 || l.Entries > ChunkBlocks || !IsID(l.Upload) || !l.validFrames() {
 					return false
 				}
 			}

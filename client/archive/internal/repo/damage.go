@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
 	"strake/client/s3"
 	"strake/internal/errs"
@@ -49,7 +50,7 @@ func (r Repo) DamageOf(ctx context.Context, m *format.Manifest, damaged Damage) 
 		for _, ref := range image.Pages {
 			check(ref.Ref)
 			page, err := r.Page(ctx, image, ref.Offset)
-			if IsUnreadable(err) {
+			if IsUnreadable(err) || errors.Is(err, crypt.ErrNoKey) {
 				continue
 			} else if err != nil {
 				return nil, err

@@ -1,9 +1,9 @@
 package repo
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,7 +21,8 @@ const maxResumed = 1 << 20
 // ErrAborted is the cause of a failed Commit if another process has aborted the draft.
 var ErrAborted = errors.New("another process has completed or removed this archive")
 
-// Draft is an archive that this process is creating. Its Put methods are safe for concurrent use.
+// Draft is an archive that this process is creating. Its Put methods are safe for concurrent use,
+// and encrypt with the current key.
 type Draft struct {
 	// Base holds the images whose objects the draft may refer to. It may be empty.
 	Base []format.Image
@@ -30,10 +31,11 @@ type Draft struct {
 	// Uploaded counts the bytes of the pages and layers that were stored.
 	Uploaded atomic.Int64
 
-	repo    Repo
-	root    Root
-	resumes []string                 // the IDs of earlier attempts
-	resumed map[format.Hash]leftover // their objects
+	repo     Repo
+	compress bool
+	root     Root
+	resumes  []string                 // the IDs of earlier attempts
+	resumed  map[format.Hash]leftover // their objects
 }
 
 // leftover is an object of an earlier attempt.
@@ -41,10 +43,11 @@ type leftover struct{ attempt, size int32 }
 
 // Plan says what a draft may reuse.
 type Plan struct {
-	Base   *Record // a complete archive, or nil
-	Resume bool    // the uploads of the snapshot's other drafts
-	Hold   bool    // the result protects an evicted tag
-	Cell   string  // that writes the archive
+	Base         *Record // a complete archive, or nil
+	Resume       bool    // the uploads of the snapshot's other drafts
+	Hold         bool    // the result protects an evicted tag
+	Cell         string  // that writes the archive
+	Uncompressed bool
 }
 
 // Begin starts an archive of a snapshot. If the base has been removed meanwhile, the draft has none.
@@ -56,7 +59,7 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 	if plan.Base != nil {
 		roots = append(roots, plan.Base.Root)
 	}
-	d := &Draft{repo: r, root: Root{newID(roots, plan.Hold), snapshot, true}}
+	d := &Draft{repo: r, compress: !plan.Uncompressed, root: Root{newID(roots, plan.Hold), snapshot, true}}
 	for _, root := range slices.Backward(roots) {
 		// Keys that may not delete leave the draft of a complete archive behind, which a repair must not reuse.
 		if plan.Resume && root.Draft && root.Snapshot == snapshot && !slices.Contains(roots, Root{ID: root.ID, Snapshot: snapshot}) {
@@ -66,7 +69,7 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 	if plan.Base != nil {
 		d.Base = plan.Base.Manifest.Images
 	}
-	encoded, err := (&format.Manifest{ID: d.root.ID, Origin: format.Origin{Cell: plan.Cell}, Images: d.Base, Resumes: d.resumes}).Encode()
+	encoded, err := r.encode(format.Manifest{ID: d.root.ID, Origin: format.Origin{Cell: plan.Cell}, Images: d.Base, Resumes: d.resumes})
 	if err == nil {
 		err = r.Objects.PutNew(ctx, r.rootKey(d.root), encoded) // a store that would refuse the commit fails before the upload
 	}
@@ -135,23 +138,45 @@ func (d *Draft) PutLayer(ctx context.Context, entries []format.Entry, chunk []by
 			parts = append(parts, blocksOf(chunk, run))
 		}
 	}
-	ref, err := d.put(ctx, parts)
-	return format.Layer{Ref: ref, Entries: len(entries), Bytes: sizeOf(parts)}, err
+	key, header := d.repo.Keys.Current(), parts[0]
+	l := format.Layer{Entries: len(entries), Key: key.ID()}
+	if key != nil || d.compress {
+		out := objectPool.Get().(*bytes.Buffer)
+		out.Reset()
+		frames, compressed, err := d.repo.Codec.encodeFrames(out, header, parts[1:], key, d.compress)
+		if err != nil {
+			return l, err
+		}
+		if key == nil && !compressed {
+			objectPool.Put(out)
+		} else {
+			defer objectPool.Put(out)
+			l.Frames, parts = frames, [][]byte{out.Bytes()}
+		}
+	}
+	var err error
+	l.Ref, err = d.put(ctx, l.Name(header, key.Sum), parts)
+	l.Bytes = sizeOf(parts)
+	return l, err
 }
 
 // PutPage stores a page, unless one of the old ones is the same.
 func (d *Draft) PutPage(ctx context.Context, page *format.Page, old []format.PageRef) (format.Ref, error) {
-	encoded := page.Encode()
-	hash := format.Hash(sha256.Sum256(encoded))
+	key, encoded := d.repo.Keys.Current(), page.Encode()
+	hash := key.Sum(encoded)
 	if i := slices.IndexFunc(old, func(p format.PageRef) bool { return p.SHA256 == hash }); i >= 0 {
 		return old[i].Ref, nil
 	}
-	return d.put(ctx, [][]byte{encoded})
+	var out bytes.Buffer
+	if err := key.Encrypt(&out, encoded); err != nil {
+		return format.Ref{}, err
+	}
+	return d.put(ctx, hash, [][]byte{out.Bytes()})
 }
 
-// put stores an object under the hash of its first part, unless an earlier attempt has.
-func (d *Draft) put(ctx context.Context, parts [][]byte) (format.Ref, error) {
-	ref := format.Ref{SHA256: sha256.Sum256(parts[0])}
+// put stores an object under a name, unless an earlier attempt has.
+func (d *Draft) put(ctx context.Context, name format.Hash, parts [][]byte) (format.Ref, error) {
+	ref := format.Ref{SHA256: name}
 	size := sizeOf(parts)
 	if old, ok := d.resumed[ref.SHA256]; ok && int64(old.size) == size {
 		ref.Upload = d.resumes[old.attempt]
@@ -197,7 +222,7 @@ func (d *Draft) Discard(ctx context.Context) error {
 
 // decide writes a manifest or an abort mark, and fails with ErrAborted if the other came first (I5).
 func (r Repo) decide(ctx context.Context, root Root, m *format.Manifest) error {
-	encoded, err := m.Encode()
+	encoded, err := r.encode(*m)
 	if err != nil {
 		return err
 	}

@@ -17,9 +17,15 @@ func (r Repo) Page(ctx context.Context, image format.Image, offset int64) (page 
 	if i < 0 {
 		return &format.Page{}, nil
 	}
+	secret, err := r.Keys.Find(image.Key)
+	if err != nil {
+		return nil, err
+	}
 	key := r.dataKey(image.Pages[i].Ref)
 	err = r.readDocument(ctx, key, func(p []byte) (err error) {
-		page, err = format.DecodePage(p, image.Pages[i], image.Size)
+		if p, err = secret.Decrypt(p); err == nil {
+			page, err = format.DecodePage(p, image.Pages[i], image, secret.Sum)
+		}
 		return err
 	})
 	return page, r.mustExist(key, err)
@@ -33,11 +39,16 @@ func (r Repo) mustExist(key string, err error) error {
 	return err
 }
 
-// readLayer passes n bytes at off of a layer to read, or all of it if n is 0.
+// readLayer passes n bytes at off of a decoded layer to read, or all of it if n is 0.
 func (r Repo) readLayer(ctx context.Context, l format.Layer, off, n int64, read func(io.Reader) error) error {
+	secret, err := r.Keys.Find(l.Key)
+	if err != nil {
+		return err
+	}
 	key := r.dataKey(l.Ref)
-	err := r.Objects.Get(ctx, key, off, n, func(body io.Reader) error {
-		err := read(body)
+	from, size := storedRange(l, off, n)
+	err = r.Objects.Get(ctx, key, from, size, func(body io.Reader) error {
+		err := r.Codec.decoded(body, l, secret, off, read)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			err = format.Corrupt("the object is truncated")
 		}
@@ -46,12 +57,18 @@ func (r Repo) readLayer(ctx context.Context, l format.Layer, off, n int64, read 
 	return r.RecordDamage(ctx, l.Ref, r.mustExist(key, err))
 }
 
-func readHeader(body io.Reader, l format.Layer) ([]format.Entry, error) {
+// hasher returns what names a layer that readLayer has opened.
+func (r Repo) hasher(l format.Layer) format.Hasher {
+	key, _ := r.Keys.Find(l.Key)
+	return key.Sum
+}
+
+func (r Repo) readHeader(body io.Reader, l format.Layer) ([]format.Entry, error) {
 	p := make([]byte, l.HeaderBytes())
 	if _, err := io.ReadFull(body, p); err != nil {
 		return nil, err
 	}
-	return format.DecodeHeader(p, l)
+	return format.DecodeHeader(p, l, r.hasher(l))
 }
 
 // readBlocks fills p with consecutive blocks, and checks each against its hash.
@@ -73,7 +90,7 @@ func (r Repo) Overlay(ctx context.Context, layers []format.Layer) (*format.Overl
 	for _, l := range layers {
 		var entries []format.Entry
 		err := r.readLayer(ctx, l, 0, l.HeaderBytes(), func(body io.Reader) (err error) {
-			entries, err = readHeader(body, l)
+			entries, err = r.readHeader(body, l)
 			return err
 		})
 		if err != nil {
@@ -90,7 +107,7 @@ func (r Repo) ReadChunk(ctx context.Context, layers []format.Layer, buf []byte) 
 	var hasData [format.ChunkBlocks]bool
 	for _, l := range layers {
 		err := r.readLayer(ctx, l, 0, 0, func(body io.Reader) error {
-			entries, err := readHeader(body, l)
+			entries, err := r.readHeader(body, l)
 			for err == nil && len(entries) > 0 {
 				run := adjacent(entries)
 				if !run[0].IsHole() {
@@ -128,7 +145,7 @@ func blocksOf(chunk []byte, run []format.Entry) []byte {
 	return chunk[run[0].Block*format.BlockBytes:][:len(run)*format.BlockBytes]
 }
 
-// ReadBlocks fills p with blocks of a chunk, from the block first on. It downloads nothing else.
+// ReadBlocks fills p with blocks of a chunk, from the block first on. It downloads only those, or their frames.
 func (r Repo) ReadBlocks(ctx context.Context, o *format.Overlay, first int, p []byte) error {
 	for len(p) > 0 {
 		sources, n := o.Blocks[first:], 1

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
 	"strake/client/s3"
 	"strake/internal/errs"
@@ -36,6 +37,8 @@ type Objects interface {
 type Repo struct {
 	Objects Objects
 	Dir     string // ends in a slash
+	Keys    crypt.Keys
+	Codec   *Codec
 }
 
 // Root names a draft or a manifest.
@@ -144,8 +147,10 @@ func (r Repo) readManifest(ctx context.Context, root Root) (m *format.Manifest, 
 	err = r.readDocument(ctx, r.rootKey(root), func(p []byte) (err error) {
 		if m, err = format.DecodeManifest(p); err == nil && (m.ID != root.ID || m.Kind == "" && !root.Draft && !m.Aborted) {
 			return format.Corrupt("the manifest belongs to another key")
+		} else if err != nil {
+			return err
 		}
-		return err
+		return reveal(m, r.Keys)
 	})
 	return m, err
 }

@@ -19,7 +19,7 @@ func (r Repo) SalvageChunk(ctx context.Context, layers []format.Layer, buf []byt
 			object := make([]byte, l.HeaderBytes()+int64(l.Entries)*format.BlockBytes)
 			n, _ := io.ReadFull(body, object) // holes make it shorter, and Get notices a broken connection
 			// A repeated call must start from the same state, so a layer is applied only with its header.
-			entries, damage := format.SalvageHeader(object[:n], l)
+			entries, damage := format.SalvageHeader(object[:n], l, r.hasher(l))
 			if applied = entries != nil; applied && !applyLayer(entries, object[l.HeaderBytes():n], buf, &lost) {
 				return format.Corrupt("a block is missing, or does not match its SHA-256")
 			}

@@ -11,6 +11,7 @@ import (
 	"strake/client/archive"
 	"strake/client/s3"
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
@@ -23,7 +24,7 @@ type app struct{ *cli.App }
 func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{
-		cli.Group("archive", "copy snapshots, tags and checkpoints to an S3 store and back", a.create(), a.list(), a.verify(), a.restore(), a.cat(), a.remove()),
+		cli.Group("archive", "copy snapshots, tags and checkpoints to an S3 store and back", a.create(), a.list(), a.verify(), a.restore(), a.cat(), a.remove(), a.keygen()),
 		cli.Group("policy", "have the cell snapshot, archive and evict by itself", a.policySet(), a.policyList(), a.policyRemove()),
 		a.stage(),
 	}
@@ -33,7 +34,9 @@ func Commands(shared *cli.App) []*cobra.Command {
 // the store and the other arguments.
 func withStore(c *cobra.Command, run func(c *cobra.Command, store *archive.Store, args []string) error) *cobra.Command {
 	var cfg s3.Config
+	var keyFile string
 	cli.S3Flags(c, &cfg)
+	keyFlag(c, &keyFile)
 	c.Flags().StringVar(&cfg.Encryption, "sse", "", "server-side encryption of what it writes: AES256, aws:kms or aws:kms:dsse (default: the profile's)")
 	c.Flags().StringVar(&cfg.KMSKeyID, "sse-kms-key-id", "", "KMS key for that encryption (default: the profile's, or the bucket's)")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -48,14 +51,62 @@ func withStore(c *cobra.Command, run func(c *cobra.Command, store *archive.Store
 		if len(urls) != 1 {
 			return cli.Usagef("expected one store, written as s3://BUCKET/PREFIX")
 		}
+		if err := checkKeyFlag(c, keyFile); err != nil {
+			return err
+		}
 		store, err := archive.Open(urls[0], cfg)
 		if err != nil {
 			return cli.InvalidAsUsage(err)
 		}
 		defer store.Close()
+		if keyFile != "" {
+			if _, err := store.UseKeyFile(keyFile); err != nil {
+				return cli.InvalidAsUsage(err)
+			}
+		}
 		return run(c, store, rest)
 	}
 	return c
+}
+
+// argsUnlessAll wants a name and a store. With --all, the name is optional.
+func argsUnlessAll(all *bool) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if *all && len(args) < 2 {
+			return nil // withStore asks for the store
+		}
+		return cli.ExactArgs(2)(c, args)
+	}
+}
+
+// scope returns the pattern for Store.List that an optional argument stands for.
+func (a *app) scope(args []string) string {
+	if tenant := a.ConfinedTo(); len(args) == 0 && tenant != "" {
+		return tenant + "/"
+	}
+	return a.FullName(strings.Join(args, ""))
+}
+
+// failure is an archive for which --all has failed.
+type failure struct {
+	Name    string `json:"name"`
+	Kind    string `json:"kind"` // of the error
+	Message string `json:"message"`
+	Hint    string `json:"hint"`
+}
+
+type failures []failure
+
+func (list *failures) add(name string, err error) {
+	*list = append(*list, failure{name, errs.KindOf(err).String(), err.Error(), errs.HintOf(err)})
+}
+
+func (list failures) print(w io.Writer) {
+	for _, f := range list {
+		if cli.Hanging(w, "failed: ", f.Message); f.Hint != "" {
+			cli.Hanging(w, "  try: ", f.Hint)
+		}
+	}
 }
 
 // phases shows a progress bar for each phase of a transfer.

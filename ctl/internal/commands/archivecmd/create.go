@@ -15,8 +15,8 @@ import (
 )
 
 const createHelp = `Copy a snapshot, a tag or a checkpoint to an S3 store. Only the blocks that differ from the volume's
-newest archive are uploaded, and zeros never. To resume after an interruption, run the same command
-again.
+newest archive are uploaded, and zeros never. They are compressed, and with --encryption-key encrypted
+on this machine. To resume after an interruption, run the same command again.
 
 --evict then reads the archive back and frees the tag's flash. The tag keeps its name; "strake stage"
 brings it back. A tag that is held, open or cloned is refused.`
@@ -63,6 +63,7 @@ func (a *app) create() *cobra.Command {
 	c.Flags().Int64Var(&step, "step", 0, "with --checkpoint: archive this step")
 	c.Flags().BoolVar(&o.Full, "full", false, "upload all data, and share none with other archives; repairs an existing archive")
 	c.Flags().BoolVar(&o.SharedPrefix, "shared-prefix", false, "use a prefix that has another cell's archives; needed only for this cell's first")
+	c.Flags().BoolVar(&o.Uncompressed, "uncompressed", false, "do not compress the data")
 	c.Flags().StringVar(&o.Class, "class", "", "class of its reads (default: background)")
 	return a.WithMetrics(c)
 }
@@ -73,6 +74,9 @@ func printCreated(w io.Writer, store *archive.Store, r archive.Result) {
 		return
 	}
 	fmt.Fprintf(w, "archived %s to %s: %s of data, %s uploaded\n", r.Name, store.URL(), sizeText(r.Content), sizeText(r.Transferred))
+	if r.Key != "" {
+		fmt.Fprintf(w, "it is encrypted with key %s\n", r.Key)
+	}
 	printWarning(w, r)
 }
 
@@ -128,5 +132,6 @@ func (a *app) stage() *cobra.Command {
 	}
 	c.Flags().BoolVar(&o.Wait, "wait", false, "return only when the tag is on flash")
 	cli.S3Flags(c, o.Local)
+	keyFlag(c, &o.KeyFile)
 	return c
 }

@@ -24,6 +24,10 @@ const policyHelp = `Create or replace a volume's policy. The cell then takes a s
 archives each, keeps the newest, and evicts the volume's tags that nobody has opened for a while.
 A snapshot is not removed before it is archived.
 
+Instead of a volume, name a tenant as TENANT/, or a pattern in quotes such as 'train-*' or '*/*'. It
+covers today's and future volumes that have no policy of their own. --checkpoints covers the
+training runs with that name or pattern.
+
 Settings that you omit return to their defaults. If that or a lower number would delete snapshots
 or archives, the command needs --yes.
 
@@ -35,10 +39,14 @@ func (a *app) policySet() *cobra.Command {
 	var p client.Policy
 	var yes bool
 	c := &cobra.Command{
-		Use: "set VOLUME", Short: "create or replace a volume's policy", Long: policyHelp, Args: cli.ExactArgs(1),
+		Use: "set VOLUME|PATTERN", Short: "create or replace the policy of a volume, a tenant or a pattern", Long: policyHelp, Args: cli.ExactArgs(1),
 		Example: "  strake policy set train --every 30m --keep 4 --to s3://backup/cell1 --s3-credentials /etc/strake/s3 --keep-archives 48\n" +
-			"  strake policy set imagenet --evict-after 14d --to s3://archive/datasets --s3-credentials /etc/strake/s3",
+			"  strake policy set imagenet --evict-after 14d --to s3://archive/datasets --s3-credentials /etc/strake/s3\n" +
+			"  strake policy set vision/ --every 1h --keep 2 --keep-daily 7 --tags --checkpoints --to s3://backup/cell1 --s3-credentials /etc/strake/s3",
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := checkKeyFlag(c, p.KeyFile); err != nil {
+				return err
+			}
 			if p.Volume = a.policyName(args[0]); p.URL != "" {
 				u, err := s3.ParseURL(p.URL)
 				if err != nil {
@@ -53,9 +61,11 @@ func (a *app) policySet() *cobra.Command {
 				}
 				p.Endpoint = u.String()
 			}
-			return a.WithVolume(c.Context(), "set policy", p.Volume, func(ctx context.Context, cell *client.Cell) error {
-				return a.setPolicy(ctx, cell, p, yes)
-			})
+			set := func(ctx context.Context, cell *client.Cell) error { return a.setPolicy(ctx, cell, p, yes) }
+			if p.Checkpoints || layout.IsPattern(p.Volume) {
+				return a.WithCell(c.Context(), set)
+			}
+			return a.WithVolume(c.Context(), "set policy", p.Volume, set)
 		},
 	}
 	f := c.Flags()
@@ -64,6 +74,16 @@ func (a *app) policySet() *cobra.Command {
 	f.IntVar(&p.Keep, "keep", 0, "number of snapshots to keep on flash")
 	f.StringVar(&p.URL, "to", "", "store for the archives, s3://BUCKET/PREFIX")
 	f.IntVar(&p.KeepArchives, "keep-archives", 0, "number of archives to keep (default: as --keep)")
+	f.IntVar(&p.KeepHourly, "keep-hourly", 0, "also keep the last archive of this many hours")
+	f.IntVar(&p.KeepDaily, "keep-daily", 0, "also keep the last archive of this many days")
+	f.IntVar(&p.KeepWeekly, "keep-weekly", 0, "also keep the last archive of this many weeks")
+	f.IntVar(&p.KeepMonthly, "keep-monthly", 0, "also keep the last archive of this many months")
+	f.BoolVar(&p.Tags, "tags", false, "archive every tag, and keep those archives")
+	f.BoolVar(&p.Checkpoints, "checkpoints", false, "archive every checkpoint of the runs with this name or pattern")
+	f.DurationVar(&p.VerifyEvery, "verify-every", 0, "read the archives back this often, such as 7d")
+	f.Var((*percent)(&p.VerifyPercent), "verify-sample", "share of the data that each verification reads, such as 5%; all without this flag")
+	f.StringVar(&p.KeyFile, "encryption-key", "", "absolute path of the key file on the chunk servers")
+	f.BoolVar(&p.Uncompressed, "uncompressed", false, "do not compress the data")
 	f.DurationVar(&p.EvictAfter, "evict-after", 0, "evict tags that were not opened for this long, such as 14d")
 	f.StringVar(&p.CredentialsFile, "s3-credentials", "", "absolute path of the credentials file on the chunk servers")
 	f.StringVar(&p.Profile, "profile", "", "profile in that file (default: default)")
@@ -76,7 +96,13 @@ func (a *app) policySet() *cobra.Command {
 // policies to callers who are confined to a tenant.
 func (a *app) policyName(name string) string {
 	if a.TenantFlagGiven() {
-		return a.AsAdministrator(name)
+		if layout.IsPattern(name) && !strings.Contains(name, "/") {
+			name = a.Tenant() + "/" + name
+		}
+		name = a.AsAdministrator(name)
+	}
+	if p, err := layout.ParsePattern(name); err == nil && layout.IsPattern(name) {
+		return p.String()
 	}
 	return name
 }
@@ -98,10 +124,13 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 	loss := lossText(effect)
 	if loss != "" && !yes {
 		keep := "raise --keep and --keep-archives"
-		if old.Every > 0 {
+		if old.Every > 0 || old.Checkpoints {
 			keep = "repeat the current settings (" + strings.Join(settingsOf(old, client.Policy{}), " ") + ")"
 		}
 		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "it would delete %s", loss).WithHint("%s, or add --yes", keep)
+	}
+	if old.KeyFile != "" && p.KeyFile == "" && p.URL != "" && !yes {
+		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "it would stop encrypting").WithHint("repeat --encryption-key %s, or add --yes", old.KeyFile)
 	}
 	if err := cell.SetPolicy(ctx, p); err != nil {
 		return cli.InvalidAsUsage(err)
@@ -144,6 +173,18 @@ func settingsOf(p, except client.Policy) (flags []string) {
 	add(p.URL != "" && except.URL == "", "to", p.URL)
 	add(p.KeepArchives > 0 && except.KeepArchives == 0, "keep-archives", p.KeepArchives)
 	add(p.EvictAfter > 0 && except.EvictAfter == 0, "evict-after", p.EvictAfter)
+	add(p.KeepHourly > 0 && except.KeepHourly == 0, "keep-hourly", p.KeepHourly)
+	add(p.KeepDaily > 0 && except.KeepDaily == 0, "keep-daily", p.KeepDaily)
+	add(p.KeepWeekly > 0 && except.KeepWeekly == 0, "keep-weekly", p.KeepWeekly)
+	add(p.KeepMonthly > 0 && except.KeepMonthly == 0, "keep-monthly", p.KeepMonthly)
+	add(p.VerifyEvery > 0 && except.VerifyEvery == 0, "verify-every", p.VerifyEvery)
+	add(p.KeyFile != "" && except.KeyFile == "", "encryption-key", p.KeyFile)
+	if p.Tags && !except.Tags {
+		flags = append(flags, "--tags")
+	}
+	if p.Checkpoints && !except.Checkpoints {
+		flags = append(flags, "--checkpoints")
+	}
 	return flags
 }
 
@@ -179,8 +220,8 @@ func printPolicies(w io.Writer, list []client.Policy) {
 		if p.Every > 0 {
 			row[1], row[2] = p.Every.String(), strconv.Itoa(p.Keep)
 		}
-		if p.Every > 0 && p.URL != "" {
-			row[4] = strconv.Itoa(max(p.Keep, p.KeepArchives))
+		if p.Every > 0 && p.URL != "" || p.Checkpoints {
+			row[4] = retentionText(p)
 		}
 		if p.EvictAfter > 0 {
 			row[5] = p.EvictAfter.String()
@@ -188,17 +229,42 @@ func printPolicies(w io.Writer, list []client.Policy) {
 		if !p.ArchivedAt.IsZero() {
 			row[6] = p.ArchivedAt.Format(time.DateTime)
 		}
-		if rows = append(rows, row); p.Problem != "" {
+		if rows = append(rows, append(row, notesOn(p))); p.Problem != "" {
 			problems = append(problems, p.Volume+": "+p.Problem)
 		}
 	}
-	cli.Table(w, []string{"VOLUME", "EVERY", "KEEP", "STORE", "KEEP ARCHIVES", "EVICT AFTER", "NEWEST ARCHIVE (UTC)"}, rows)
+	cli.Table(w, []string{"VOLUME", "EVERY", "KEEP", "STORE", "KEEP ARCHIVES", "EVICT AFTER", "NEWEST ARCHIVE (UTC)", "NOTES"}, rows)
 	cli.PrintWarnings(w, problems)
+}
+
+func retentionText(p client.Policy) string {
+	var parts []string
+	for i, n := range []int{max(p.Keep, p.KeepArchives), p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly} {
+		if n > 0 {
+			parts = append(parts, strconv.Itoa(n)+[]string{"", " hourly", " daily", " weekly", " monthly"}[i])
+		}
+	}
+	return cmp.Or(strings.Join(parts, ", "), "all")
+}
+
+func notesOn(p client.Policy) string {
+	var notes []string
+	note := func(only bool, text string) {
+		if only {
+			notes = append(notes, text)
+		}
+	}
+	note(p.From != "", "from "+p.From)
+	note(p.Tags, "tags")
+	note(p.Checkpoints, "checkpoints")
+	note(p.KeyFile != "", "encrypted")
+	note(!p.VerifiedAt.IsZero(), "verified "+p.VerifiedAt.Format(time.DateTime))
+	return cmp.Or(strings.Join(notes, ", "), "-")
 }
 
 func (a *app) policyRemove() *cobra.Command {
 	return &cobra.Command{
-		Use: "rm VOLUME", Short: "remove a volume's policy; its snapshots and archives stay", Args: cli.ExactArgs(1), Example: "  strake policy rm train",
+		Use: "rm VOLUME|PATTERN", Short: "remove a policy; its snapshots and archives stay", Args: cli.ExactArgs(1), Example: "  strake policy rm train",
 		RunE: func(c *cobra.Command, args []string) error {
 			name := a.policyName(args[0])
 			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {

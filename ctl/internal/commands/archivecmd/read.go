@@ -25,11 +25,8 @@ func (a *app) list() *cobra.Command {
 		Long:    "List the archives of all volumes, of one tenant or of one volume, oldest first. It needs no cell.\nIf you act for a tenant, the default is that tenant's archives.",
 		Example: "  strake archive ls s3://backup/cell1\n  strake archive ls s3://backup/cell1 train",
 	}, func(c *cobra.Command, store *archive.Store, args []string) error {
-		pattern, tenant := a.FullName(strings.Join(args, "")), a.ConfinedTo()
-		if pattern == "" && tenant != "" {
-			pattern = tenant + "/"
-		}
-		list, err := store.List(c.Context(), pattern)
+		tenant := a.ConfinedTo()
+		list, err := store.List(c.Context(), a.scope(args))
 		if err != nil {
 			return err
 		}
@@ -53,16 +50,18 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 		fmt.Fprintf(w, "no archives; create one: strake archive create VOLUME@SNAPSHOT %s\n", store.URL())
 		return
 	}
-	header := []string{"NAME", "STATE", "KIND", "SIZE", "DATA", "TAKEN (UTC)", "DIGEST", "CELL", "ONLY COPY"}
+	header := []string{"NAME", "STATE", "KIND", "SIZE", "DATA", "TAKEN (UTC)", "DIGEST", "CELL", "ONLY COPY", "KEY"}
 	var rows [][]string
 	var problems []string
 	for _, info := range list {
 		row := []string{info.Name, info.State}
 		if info.State == archive.StateComplete {
 			row = append(row, info.Kind, sizeText(info.Size), sizeText(info.Content), info.TakenAt.Format(time.DateTime), fmt.Sprintf("%.12s", cmp.Or(info.Digest, "-")), cmp.Or(info.Cell, "-"))
+			onlyCopy := "-"
 			if info.Evicted {
-				row = append(row, "maybe") // only the tag's cell knows whether it is still evicted
+				onlyCopy = "maybe" // only the tag's cell knows whether it is still evicted
 			}
+			row = append(row, onlyCopy, cmp.Or(info.Key, "-"))
 		}
 		if info.Damaged {
 			row[1] = "damaged"
@@ -74,23 +73,6 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 	}
 	cli.Table(w, header, rows)
 	cli.PrintWarnings(w, problems)
-}
-
-func (a *app) verify() *cobra.Command {
-	return withStore(&cobra.Command{
-		Use: "verify NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "download an archive and check its SHA-256", Args: cli.ExactArgs(2),
-		Long:    "Compare every block of an archive with its SHA-256, and the whole with its digest. It needs no cell.\nDamaged objects are recorded in the store, so that new archives do not share them.",
-		Example: "  strake archive verify train@monday s3://backup/cell1",
-	}, func(c *cobra.Command, store *archive.Store, args []string) error {
-		r, err := withProgress(a, func(p archive.Progress) (archive.Result, error) {
-			return store.Verify(c.Context(), a.FullName(args[0]), p)
-		})
-		if err != nil {
-			return err
-		}
-		r.Name = nameFor(a.ConfinedTo(), r.Name)
-		return a.Print(r, func(w io.Writer) { fmt.Fprintf(w, "%s is intact: %s of data\n", r.Name, sizeText(r.Content)) })
-	})
 }
 
 func (a *app) cat() *cobra.Command {

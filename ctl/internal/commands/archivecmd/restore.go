@@ -11,6 +11,7 @@ import (
 
 	"strake/client"
 	"strake/client/archive"
+	"strake/client/s3"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -26,6 +27,10 @@ interruption, run the same command again; a checkpoint starts over.
 
 --all restores each volume's newest archive, then all tags and checkpoints. It takes no name, or a VOLUME
 or TENANT/. It continues after a failure, lists what it could not restore, and then exits with 1.
+It also restores the classes, tenants and policies that the cell lacks.
+
+--to-file needs no cell. A snapshot or tag becomes a sparse raw image, a file system a tar file, and a
+checkpoint a directory that PyTorch loads.
 
 --salvage restores what is intact in a damaged archive, as NAME@SNAPSHOT.salvaged. Unreadable ranges
 become zeros and are listed, and the exit code is then 1.`
@@ -33,17 +38,13 @@ become zeros and are listed, and the exit code is then 1.`
 func (a *app) restore() *cobra.Command {
 	var o archive.RestoreOptions
 	var tier cli.Tier
-	var all, salvage bool
+	var all, salvage, force bool
+	var file, policiesTo string
 	c := withStore(&cobra.Command{
 		Use: "restore NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "copy an archive into a cell", Long: restoreHelp,
-		Args: func(c *cobra.Command, args []string) error {
-			if all && len(args) < 2 {
-				return nil // withStore asks for the store
-			}
-			return cli.ExactArgs(2)(c, args)
-		},
+		Args: argsUnlessAll(&all),
 		Example: "  strake archive restore train@monday s3://backup/cell1\n  strake archive restore train@monday s3://backup/cell1 --as copy\n" +
-			"  strake archive restore --all s3://backup/cell1",
+			"  strake archive restore --all s3://backup/cell1 --policies-to s3://backup/cell2\n  strake archive restore train@monday s3://backup/cell1 --to-file train.img",
 	}, func(c *cobra.Command, store *archive.Store, args []string) error {
 		if (o.K == 0) != (o.M == 0) {
 			return cli.Usagef("--k and --m must be given together, e.g. --k 4 --m 2")
@@ -51,10 +52,21 @@ func (a *app) restore() *cobra.Command {
 		if all && (salvage || o.As != "") {
 			return cli.Usagef("--salvage and --as apply to one archive, and not to --all")
 		}
-		o.Tier = tier.String()
+		if policiesTo != "" && (!all || !s3.IsURL(policiesTo)) {
+			return cli.Usagef("--policies-to needs --all, and a store written as s3://BUCKET/PREFIX")
+		}
+		if c.Flags().Changed("tier") {
+			o.Tier = tier.String()
+		}
+		if c.Flags().Changed("to-file") {
+			if all || salvage || o.As+o.Tier+o.Class != "" || o.K != 0 {
+				return cli.Usagef("--to-file takes one archive, and no flags for a cell")
+			}
+			return a.restoreToFile(c.Context(), store, a.FullName(args[0]), file, force)
+		}
 		return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
 			if all {
-				return a.restoreAll(ctx, cell, store, strings.Join(args, ""), o)
+				return a.restoreAll(ctx, cell, store, strings.Join(args, ""), policiesTo, o)
 			} else if salvage {
 				return a.salvage(ctx, cell, store, args[0], o)
 			}
@@ -69,11 +81,14 @@ func (a *app) restore() *cobra.Command {
 		})
 	})
 	c.Flags().BoolVar(&all, "all", false, "restore each volume's newest archive, and all tags and checkpoints")
+	c.Flags().StringVar(&policiesTo, "policies-to", "", "with --all: the store that the restored policies archive to (default: this one)")
+	c.Flags().StringVar(&file, "to-file", "", "write to this file or device, or - for standard output, instead of a cell")
+	c.Flags().BoolVar(&force, "force", false, "with --to-file: overwrite an existing file")
 	c.Flags().BoolVar(&salvage, "salvage", false, "continue past unreadable ranges, and list them")
 	c.Flags().StringVar(&o.As, "as", "", "name in the cell, VOLUME[@SNAPSHOT] or a run (default: the archive's)")
-	c.Flags().IntVar(&o.K, "k", 0, "data shards (default: those of the existing volume, or as for volume create)")
+	c.Flags().IntVar(&o.K, "k", 0, "data shards (default: those of the existing volume, or the archived ones)")
 	c.Flags().IntVar(&o.M, "m", 0, "parity shards")
-	c.Flags().Var(&tier, "tier", "devices to store a new volume on: hot or warm; an existing volume keeps its tier")
+	c.Flags().Var(&tier, "tier", "devices to store a new volume on: hot or warm; without this flag, the archived tier")
 	c.Flags().StringVar(&o.Class, "class", "", "class of its writes (default: the volume's)")
 	return a.WithMetrics(c)
 }
@@ -119,24 +134,16 @@ func (a *app) salvage(ctx context.Context, cell *client.Cell, store *archive.Sto
 		WithHint("check the copy before you use it, with fsck or `strake dataset verify`")
 }
 
-// failedRestore is an archive that --all could not restore.
-type failedRestore struct {
-	Name    string `json:"name"`
-	Kind    string `json:"kind"` // of the error
-	Message string `json:"message"`
-	Hint    string `json:"hint"`
-}
-
 // restoreAll prints each success at once, and the failures at the end.
-func (a *app) restoreAll(ctx context.Context, cell *client.Cell, store *archive.Store, pattern string, o archive.RestoreOptions) error {
+func (a *app) restoreAll(ctx context.Context, cell *client.Cell, store *archive.Store, pattern, policiesTo string, o archive.RestoreOptions) error {
 	defer limitMemory()()
 	bars := &phases{app: a}
 	o.Progress = bars.update
-	restored, failed := []archive.Result{}, []failedRestore{}
+	restored, failed := []archive.Result{}, failures{}
 	err := store.RestoreAll(ctx, cell, pattern, o, func(r archive.Result, err error) {
 		bars.finish()
 		if err != nil {
-			failed = append(failed, failedRestore{r.Name, errs.KindOf(err).String(), err.Error(), errs.HintOf(err)})
+			failed.add(r.Name, err)
 		} else if restored = append(restored, r); !a.JSON() {
 			printRestored(a.Out, r)
 		}
@@ -144,11 +151,15 @@ func (a *app) restoreAll(ctx context.Context, cell *client.Cell, store *archive.
 	if len(restored)+len(failed) == 0 {
 		return err
 	}
-	return cmp.Or(a.Print(map[string]any{"restored": restored, "failed": failed}, func(w io.Writer) {
-		for _, f := range failed {
-			if cli.Hanging(w, "failed: ", f.Message); f.Hint != "" {
-				cli.Hanging(w, "  try: ", f.Hint)
-			}
+	settings, failure := store.RestoreSettings(ctx, cell, pattern, policiesTo)
+	return cmp.Or(a.Print(map[string]any{"restored": restored, "failed": failed, "settings": settings}, func(w io.Writer) {
+		for _, name := range settings.Tenants {
+			fmt.Fprintf(w, "restored the settings of tenant %s\n", name)
 		}
-	}), err)
+		for _, name := range settings.Policies {
+			fmt.Fprintf(w, "restored the policy of %s\n", name)
+		}
+		cli.PrintWarnings(w, settings.Warnings)
+		failed.print(w)
+	}), err, failure)
 }

@@ -82,23 +82,8 @@ func statusText(w io.Writer, s client.CellStatus) {
 		{"space", space},
 	})
 	tierTable(w, s.Tiers)
-	var rows [][]string
-	for _, m := range s.Members {
-		role := "follower"
-		switch {
-		case m.Leader:
-			role = "leader"
-		case !m.Voter:
-			role = "catching up"
-		}
-		state := "reachable"
-		if !m.Reachable {
-			state = "unreachable"
-		}
-		rows = append(rows, []string{m.Address, role, state, strconv.FormatUint(m.Lag, 10)})
-	}
 	fmt.Fprintln(w)
-	cli.Table(w, []string{"METADATA SERVER", "ROLE", "STATE", "LAG"}, rows)
+	cli.MemberTable(w, s.Members)
 	for _, p := range s.Problems {
 		fmt.Fprintln(w)
 		cli.Hanging(w, "! ", p)

@@ -135,6 +135,7 @@ Import a directory:                   tar c DIR | strake volume import demo -`,
 	groupCommands(root)
 	EachCommand(root, func(c *cobra.Command) {
 		addAliases(c)
+		acceptYes(c)
 		c.Flags().VisitAll(acceptSpellings)
 		a.markBegin(c)
 	})

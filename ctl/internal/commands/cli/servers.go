@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"path"
 	"slices"
@@ -75,4 +76,24 @@ func findOne(ctx context.Context, cell *client.Cell, what, text string, match fu
 		return ids[0], nil
 	}
 	return 0, errs.New(errs.Conflict, "", "%s names several %ss: %s", text, what, strings.Trim(fmt.Sprint(ids), "[]")).WithHint("give one's ID; `strake server ls` lists them")
+}
+
+// MemberTable prints the metadata servers.
+func MemberTable(w io.Writer, members []client.MemberStatus) {
+	var rows [][]string
+	for _, m := range members {
+		role := "follower"
+		switch {
+		case m.Leader:
+			role = "leader"
+		case !m.Voter:
+			role = "catching up"
+		}
+		state := "reachable"
+		if !m.Reachable {
+			state = "unreachable"
+		}
+		rows = append(rows, []string{m.Address, role, state, strconv.FormatUint(m.Lag, 10)})
+	}
+	Table(w, []string{"METADATA SERVER", "ROLE", "STATE", "LAG"}, rows)
 }

@@ -70,6 +70,14 @@ func addAliases(c *cobra.Command) {
 	}
 }
 
+// acceptYes lets scripts give --yes to every rm, even to one that destroys nothing and so does not ask.
+func acceptYes(c *cobra.Command) {
+	if c.Name() == "rm" && c.Flags().Lookup("yes") == nil {
+		c.Flags().Bool("yes", false, "not needed")
+		c.Flags().Lookup("yes").Hidden = true
+	}
+}
+
 // Child returns the command below c with a name or alias, or nil.
 func Child(c *cobra.Command, name string) *cobra.Command {
 	for _, sub := range c.Commands() {

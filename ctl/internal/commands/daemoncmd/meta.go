@@ -29,7 +29,22 @@ const memberTimeout = time.Minute
 const minRebuildAfter = 10 * time.Second
 
 func (a *app) metaCommand() *cobra.Command {
-	return cli.Group("meta", "run and manage metadata servers", a.metaServe(), a.metaAdd(), a.metaRemove(), a.metaBackup(), a.metaRestore(), a.metaRecover())
+	return cli.Group("meta", "run and manage metadata servers", a.metaServe(), a.metaList(), a.metaAdd(), a.metaRemove(), a.metaBackup(), a.metaRestore(), a.metaRecover())
+}
+
+func (a *app) metaList() *cobra.Command {
+	return &cobra.Command{
+		Use: "ls", Short: "list the metadata servers", Args: cli.ExactArgs(0), Example: "  strake meta ls",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
+				s, err := cell.Status(ctx)
+				if err != nil {
+					return err
+				}
+				return a.Print(map[string]any{"metadata_servers": cli.OrEmpty(s.Members)}, func(w io.Writer) { cli.MemberTable(w, s.Members) })
+			})
+		},
+	}
 }
 
 func (a *app) metaServe() *cobra.Command {

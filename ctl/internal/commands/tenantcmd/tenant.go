@@ -90,6 +90,7 @@ func (a *app) withTenant(ctx context.Context, name string, f func(context.Contex
 				{"charged", chargedText(t) + ", which leaves out garbage"},
 				{"  live volumes", layout.SizeText(t.Charged.Live)}, {"  snapshots", layout.SizeText(t.Charged.Snapshots)},
 				{"  removed volumes", layout.SizeText(t.Charged.Removed)}, {"  checkpoints", layout.SizeText(t.Charged.Checkpoints)},
+				{"throughput", fmt.Sprintf("%s/s and %d IOPS now, with parity", layout.SizeText(uint64(t.Served.Bytes)), t.Served.Ops)},
 				{"rate limit", limitText(t)}, {"classes", classesText(t)}, {"geometries", cmp.Or(strings.Join(t.Geometries, ","), "all")}, {"may reserve", bandwidthText(t)}})
 			if t.StoredLimit > 0 && t.Charged.Total >= t.StoredLimit {
 				cli.PrintWarnings(w, []string{"it is charged its limit or more: nothing is deleted, but new volumes, snapshots and imports are refused, and past a stored quota also writes"})

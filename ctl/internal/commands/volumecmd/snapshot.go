@@ -17,7 +17,7 @@ import (
 
 func (a *app) snapshotCommand() *cobra.Command {
 	return cli.Group("snapshot", "create, compare and roll back to snapshots",
-		a.snapshotCreate(), a.snapshotList(), a.snapshotShow(), a.removeCommand("snapshot", "a snapshot or a tag", "train@monday"), a.snapshotRollback(), a.snapshotDiff())
+		a.snapshotCreate(), a.snapshotList(), a.showCommand("snapshot", "train@monday"), a.removeCommand("snapshot", "a snapshot or a tag", "train@monday"), a.snapshotRollback(), a.snapshotDiff())
 }
 
 // checkSnapshots refuses what no snapshot can be called, before anything is dialled.
@@ -161,10 +161,10 @@ func readiness(s client.SnapshotInfo) string {
 	return s.Digest[:12]
 }
 
-func (a *app) snapshotShow() *cobra.Command {
+func (a *app) showCommand(noun, example string) *cobra.Command {
 	return &cobra.Command{
-		Use: "show VOLUME@NAME", Short: "show one snapshot, and what removing it would free", Args: cli.ExactArgs(1),
-		Example: "  strake snapshot show train@monday",
+		Use: "show VOLUME@NAME", Short: "show one " + noun + ", and what removing it would free", Args: cli.ExactArgs(1),
+		Example: "  strake " + noun + " show " + example,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withSnapshots(cmd.Context(), "show snapshot", args, func(ctx context.Context, cell *client.Cell) error {
 				return a.showSnapshot(ctx, cell, args[0])

@@ -15,7 +15,7 @@ import (
 
 func (a *app) tagCommand() *cobra.Command {
 	return cli.Group("tag", "publish immutable versions of volumes, with content digests",
-		a.tagCreate(), a.tagList(), a.removeCommand("tag", "a tag", "imagenet@v3"), a.tagHold("hold", false), a.tagHold("release", true),
+		a.tagCreate(), a.tagList(), a.showCommand("tag", "imagenet@v3"), a.removeCommand("tag", "a tag", "imagenet@v3"), a.tagHold("hold", false), a.tagHold("release", true),
 		a.WithMetrics(a.tagVerify()), a.tagShare(), a.tagUnshare(), a.tagShares())
 }
 

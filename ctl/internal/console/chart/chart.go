@@ -117,7 +117,9 @@ func trace(xs, values []float64, vertical axis) (path, area string) {
 			continue
 		}
 		run := "M" + strings.Join(points, "L")
-		line.WriteString(run + "h0") // so that a single point is drawn as a dot
+		if line.WriteString(run + "h0"); len(points) == 1 {
+			line.WriteString("m-10 0h20") // a dot would be hard to see
+		}
 		if !vertical.log {
 			fmt.Fprintf(&fill, "%sV%dH%.0fZ", run, size, size*xs[start])
 		}

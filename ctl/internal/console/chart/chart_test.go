@@ -44,7 +44,7 @@ func TestThroughputIsDrawnToScale(t *testing.T) {
 
 func TestLatencyIsLogarithmicAndGapsBreakTheLine(t *testing.T) {
 	c := plot(Latency, time.Minute, 1e5, 1e6, math.NaN(), 1e7, math.NaN())
-	if got, want := c.Lines[0], (Line{Name: "a", Path: "M0 1000L250 500h0M750 0h0", Latest: "–"}); got != want {
+	if got, want := c.Lines[0], (Line{Name: "a", Path: "M0 1000L250 500h0M750 0h0m-10 0h20", Latest: "–"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if got, want := labels(c.YTicks), []string{"100 µs", "1 ms", "10 ms"}; !slices.Equal(got, want) {

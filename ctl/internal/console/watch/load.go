@@ -82,12 +82,25 @@ func (s *sampler) next(ctx context.Context) (Load, error) {
 		point.Classes = classLoads(rates)
 		load.Servers, load.Volumes = traffic(rates)
 	}
-	s.before, s.history = now, append(s.history, point)
-	for point.At.Sub(s.history[0].At) > HistorySpan {
+	s.before, load.History = now, s.add(point)
+	return load, nil
+}
+
+func (s *sampler) add(point Point) []Point {
+	for s.history = append(s.history, point); point.At.Sub(s.history[0].At) > HistorySpan; {
 		s.history = s.history[1:]
 	}
-	load.History = s.history
-	return load, nil
+	return s.history
+}
+
+// nextOfTenant is next for a tenant, which sees only the sum of its own traffic.
+func (s *sampler) nextOfTenant(ctx context.Context) (Load, error) {
+	t, err := s.cell.LookUpTenant(ctx, s.cell.Tenant())
+	if err != nil {
+		return Load{}, err
+	}
+	own := ClassLoad{Name: t.Name, Number: 2, Traffic: Traffic{Read: float64(t.Served.Bytes), Ops: float64(t.Served.Ops)}}
+	return Load{History: s.add(Point{At: time.Now(), Classes: []ClassLoad{own}})}, nil
 }
 
 // countSilent counts the servers that did not answer. It is an error if all did not, or if

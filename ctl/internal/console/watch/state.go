@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/checkpoint"
 	"strake/internal/errs"
 )
 
@@ -20,6 +21,12 @@ type State struct {
 	Rebalance   Reading[client.RebalanceInfo]
 	Scrub       Reading[[]client.ScrubInfo]
 	Events      Reading[[]client.Event] // newest first
+	Tenants     Reading[[]client.TenantInfo]
+	Policies    Reading[[]client.Policy]
+	Access      Reading[[]client.Access]
+	Audit       Reading[[]client.AuditEntry] // newest first
+	Checkpoints Reading[[]checkpoint.Info]   // as of the last call of Watcher.Checkpoints
+	Insecure    bool                         // the cell has no TLS
 }
 
 // Jobs are the cell's reservations, and the capacity that they are admitted against.

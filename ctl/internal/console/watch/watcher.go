@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/checkpoint"
 	"strake/internal/errs"
 )
 
@@ -28,10 +29,11 @@ const (
 
 // Watcher polls one cell. It is safe for concurrent use.
 type Watcher struct {
-	config   client.Config
-	interval time.Duration
-	cell     atomic.Pointer[client.Cell] // nil while there is no connection
-	catalog  catalog
+	config          client.Config
+	interval        time.Duration
+	cell            atomic.Pointer[client.Cell] // nil while there is no connection
+	catalog         catalog
+	listCheckpoints chan chan struct{}
 
 	mu    sync.Mutex
 	state State // guarded by mu
@@ -39,7 +41,7 @@ type Watcher struct {
 
 // New returns a Watcher that polls at an interval once Run is called.
 func New(config client.Config, interval time.Duration) *Watcher {
-	return &Watcher{config: config, interval: interval, catalog: catalog{scanning: make(chan struct{}, 1)}}
+	return &Watcher{config: config, interval: interval, listCheckpoints: make(chan chan struct{}), catalog: catalog{scanning: make(chan struct{}, 1)}}
 }
 
 // State returns the latest state. It does not wait for the cell.
@@ -104,6 +106,9 @@ func (w *Watcher) follow(ctx context.Context) error {
 	for _, read := range w.readers(cell) {
 		polls.Go(func() { w.poll(ctx, read) })
 	}
+	polls.Go(func() {
+		w.onRequest(ctx, into(w, &w.state.Checkpoints, func(ctx context.Context) ([]checkpoint.Info, error) { return checkpoint.List(ctx, cell, "") }))
+	})
 	return w.pollStatus(ctx, cell)
 }
 
@@ -139,7 +144,7 @@ func (w *Watcher) poll(ctx context.Context, read reader) {
 // rest waits until the next poll is due. It returns false if ctx ends first.
 func (w *Watcher) rest(ctx context.Context, took time.Duration, err error) bool {
 	wait := max(w.interval, min(restFactor*took, maxRest))
-	if denied(err) {
+	if denied(err) || errs.KindOf(err) == errs.Unauthenticated && w.State().Status.Err == nil {
 		wait = deniedRest
 	}
 	select {
@@ -165,11 +170,13 @@ func into[T any](w *Watcher, field *Reading[T], get func(context.Context) (T, er
 
 func (w *Watcher) readers(cell *client.Cell) []reader {
 	s, load := &w.state, &sampler{cell: cell, history: w.State().Load.Value.History}
-	return []reader{
-		into(w, &s.Servers, cell.Servers),
-		into(w, &s.Load, load.next),
-		into(w, &s.Rebuild, cell.Rebuild),
-		into(w, &s.Rebalance, func(ctx context.Context) (client.RebalanceInfo, error) { return cell.Rebalance(ctx, 0) }),
+	list := []reader{
+		into(w, &s.Tenants, cell.Tenants),
+		into(w, &s.Audit, func(ctx context.Context) ([]client.AuditEntry, error) {
+			list, err := cell.Audit(ctx, client.AuditQuery{})
+			slices.Reverse(list)
+			return list, err
+		}),
 		into(w, &s.Volumes, func(ctx context.Context) ([]client.VolumeInfo, error) { return cell.Volumes(ctx, "", false) }),
 		into(w, &s.FileSystems, func(ctx context.Context) ([]client.FileSystemInfo, error) { return cell.FileSystems(ctx, "") }),
 		into(w, &s.Jobs, func(ctx context.Context) (Jobs, error) {
@@ -181,6 +188,21 @@ func (w *Watcher) readers(cell *client.Cell) []reader {
 			slices.Reverse(list)
 			return list, err
 		}),
+	}
+	if cell.Tenant() != "" {
+		return append(list, into(w, &s.Load, load.nextOfTenant))
+	}
+	return append(list,
+		into(w, &s.Servers, cell.Servers),
+		into(w, &s.Load, load.next),
+		into(w, &s.Rebuild, cell.Rebuild),
+		into(w, &s.Rebalance, func(ctx context.Context) (client.RebalanceInfo, error) { return cell.Rebalance(ctx, 0) }),
+		into(w, &s.Policies, cell.Policies),
+		into(w, &s.Access, func(ctx context.Context) ([]client.Access, error) {
+			list, err := cell.Access(ctx)
+			w.change(func(s *State) { s.Insecure = errs.KindOf(err) == errs.Unauthenticated && s.Status.Err == nil })
+			return list, err
+		}),
 		into(w, &s.Scrub, func(ctx context.Context) ([]client.ScrubInfo, error) {
 			list, err := cell.Scrub(ctx, false, false)
 			if load := w.State().Load; err != nil && load.Denied() {
@@ -188,5 +210,5 @@ func (w *Watcher) readers(cell *client.Cell) []reader {
 			}
 			return list, err
 		}),
-	}
+	)
 }

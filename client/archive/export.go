@@ -1,0 +1,81 @@
+package archive
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+
+	"strake/client/archive/internal/filetree"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/internal/errs"
+)
+
+// Target receives a sequence of data and holes.
+type Target interface {
+	// Begin announces size bytes, of which data bytes are not holes. Both are -1 for a tar stream.
+	Begin(ctx context.Context, size, data int64) error
+	Write(ctx context.Context, p []byte) error
+	WriteHole(ctx context.Context, n int64) error
+}
+
+// Export writes an archive to a target, without a cell: a snapshot or tag as a raw image, and a file
+// system as a tar stream. After an error, what it has written must not be used.
+//
+// Errors: ErrInvalidArgument for a checkpoint, which OpenCheckpoint reads; those of Verify and of the target.
+func (s *Store) Export(ctx context.Context, name string, f Target, progress Progress) (Result, error) {
+	n, record, err := s.lookUp(ctx, name)
+	if err != nil {
+		return Result{}, errs.Wrap(err, "restore %s", name)
+	}
+	m := record.Manifest
+	meter := &meter{report: progress, phase: "restoring", total: contentOf(m.Images)}
+	switch {
+	case m.Checkpoint != nil:
+		err = errs.New(errs.InvalidArgument, "", "a checkpoint is not one file")
+	case m.FileSystem != nil:
+		err = exportFiles(ctx, s.repo(n), m, f, meter)
+	default:
+		err = exportImage(ctx, s.repo(n), m.Images[0], f, meter)
+	}
+	return Result{Info: infoOf(n, record), Transferred: meter.done}, errs.Wrap(err, "restore %s", name)
+}
+
+func exportImage(ctx context.Context, r repo.Repo, image format.Image, f Target, meter *meter) error {
+	if err := f.Begin(ctx, image.Size, image.Content); err != nil {
+		return err
+	}
+	var written int64
+	got, err := digestOf(ctx, r, image, meter, readStrictly(r), func(offset int64, chunk []byte) error {
+		for from, data := range nonZero(chunk) {
+			if err := cmp.Or(f.WriteHole(ctx, offset+from-written), f.Write(ctx, data)); err != nil {
+				return err
+			}
+			written = offset + from + int64(len(data))
+		}
+		return nil
+	})
+	if err = cmp.Or(err, checkDigest(image, got)); err != nil {
+		return err
+	}
+	return f.WriteHole(ctx, image.Size-written)
+}
+
+type writerFunc func([]byte) error
+
+// Write implements io.Writer.
+func (f writerFunc) Write(p []byte) (int, error) { return len(p), f(p) }
+
+func exportFiles(ctx context.Context, r repo.Repo, m *format.Manifest, f Target, meter *meter) error {
+	view, err := readIndex(ctx, r, m)
+	if err == nil {
+		err = f.Begin(ctx, -1, -1)
+	}
+	if err != nil {
+		return err
+	}
+	meter.total = int64(view.UsedBytes())
+	out := bufio.NewWriterSize(writerFunc(func(p []byte) error { return f.Write(ctx, p) }), 1<<20)
+	from := &filetree.Restorer{From: view, Read: (&dataReaders{repo: r, images: m.Images}).read, Progress: meter.add}
+	return cmp.Or(from.WriteTar(ctx, out), out.Flush())
+}

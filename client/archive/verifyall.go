@@ -1,0 +1,186 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+
+	"strake/client"
+	"strake/client/archive/internal/crypt"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/client/internal/pipeline"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// VerifyOptions configure VerifyAll. The zero value reads everything.
+type VerifyOptions struct {
+	// Percent is the share of the data objects that are read, chosen at random; 0 is 100. All are
+	// checked for their presence and size.
+	Percent  float64
+	Progress Progress
+}
+
+// VerifyAll checks the archives that a pattern of List names, and calls report for each. It downloads an
+// object once, however many archives share it, and compares every block with its SHA-256. It records
+// damage as Verify does, and continues after a failure. Unfinished archives are skipped.
+//
+// Errors: ErrNotFound (there is no archive), the kind of the first failure, and those of package s3.
+func (s *Store) VerifyAll(ctx context.Context, pattern string, o VerifyOptions, report func(Result, error)) error {
+	op := "verify " + s.URL() + pattern
+	if !(o.Percent >= 0 && o.Percent <= 100) {
+		return errs.New(errs.InvalidArgument, op, "the sample must be at most 100%%")
+	}
+	volumes, err := s.volumes(ctx, pattern)
+	if err != nil {
+		return errs.Wrap(err, "%s", op)
+	}
+	v := &verification{store: s, percent: o.Percent, meter: meter{report: o.Progress, phase: "verifying"}, report: report}
+	if err := v.run(ctx, volumes); err != nil || v.total > 0 {
+		return errs.Wrap(err, "%s", op)
+	}
+	return errs.New(errs.NotFound, op, "there are no archives").WithHint("check the bucket, the prefix and the tenant")
+}
+
+// VerifyPolicy is a chunk server's part of a policy's verification. Applications use VerifyAll.
+func (s *Store) VerifyPolicy(ctx context.Context, p client.Policy) error {
+	n, err := layout.ParseVolumeName(p.Volume)
+	volumes := []layout.VolumeName{n}
+	if p.Checkpoints {
+		volumes, err = s.matching(ctx, p.Volume)
+	}
+	if err != nil {
+		return err
+	}
+	v := &verification{store: s, percent: p.VerifyPercent, onlyCheckpoints: p.Checkpoints, report: func(Result, error) {}}
+	return v.run(ctx, volumes)
+}
+
+// verification is a call of VerifyAll.
+type verification struct {
+	store           *Store
+	percent         float64
+	onlyCheckpoints bool
+	meter           meter
+	report          func(Result, error)
+
+	total, failed int
+	first         error // of the failures
+
+	// The remaining fields are for the current volume.
+	repo    repo.Repo
+	stored  repo.Inventory
+	checked map[format.Ref]error // pages and layers, with their damage
+}
+
+func (v *verification) run(ctx context.Context, volumes []layout.VolumeName) error {
+	for _, n := range volumes {
+		if err := v.checkVolume(ctx, n); err != nil {
+			return err
+		}
+	}
+	if v.failed == 0 {
+		return nil
+	}
+	return &errs.Error{Kind: errs.KindOf(v.first), Cause: v.first, Hint: errs.HintOf(v.first),
+		Message: strconv.Itoa(v.failed) + " of " + layout.CountText(v.total, "archive", "archives") + " failed; the first"}
+}
+
+// concernsOne reports whether an error leaves other archives worth reading.
+func concernsOne(err error) bool {
+	return repo.IsUnreadable(err) || errors.Is(err, crypt.ErrNoKey) || errors.Is(err, errs.Version)
+}
+
+func (v *verification) checkVolume(ctx context.Context, n layout.VolumeName) error {
+	list, err := v.store.listVolume(ctx, n)
+	list = slices.DeleteFunc(list, func(a Info) bool {
+		return a.State == StateUnfinished || v.onlyCheckpoints && a.Kind != format.KindCheckpoint
+	})
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	v.repo, v.checked = v.store.repo(n), map[format.Ref]error{}
+	if v.stored, err = v.repo.Inventory(ctx); err != nil {
+		return err
+	}
+	for _, a := range list {
+		before := v.meter.done
+		_, record, err := v.store.lookUp(ctx, a.Name)
+		if err == nil {
+			err = v.checkArchive(ctx, record.Manifest)
+		}
+		if err != nil {
+			if _, _, now := v.store.lookUp(ctx, a.Name); errors.Is(now, errNoArchive) { // it was removed meanwhile
+				continue
+			} else if !concernsOne(err) {
+				return err
+			}
+			err = errs.Wrap(err, "%s", a.Name)
+			v.failed, v.first = v.failed+1, cmp.Or(v.first, err)
+		} else if a.Damaged {
+			a.Damaged, a.Problem = false, ""
+			_ = v.repo.ClearDamage(ctx, record.Manifest) // the keys may be read-only
+		}
+		v.total++
+		v.report(Result{Info: a, Transferred: v.meter.done - before}, err)
+	}
+	return nil
+}
+
+// checkArchive returns the first damage in an archive, or the error that has ended the check.
+func (v *verification) checkArchive(ctx context.Context, m *format.Manifest) (damage error) {
+	for _, image := range m.Images {
+		for _, ref := range image.Pages {
+			err, seen := v.checked[ref.Ref]
+			if !seen {
+				err = v.checkPage(ctx, image, ref)
+				v.checked[ref.Ref] = err
+			}
+			if damage = cmp.Or(damage, err); err != nil && !concernsOne(err) {
+				return err
+			}
+		}
+	}
+	return damage
+}
+
+func (v *verification) checkPage(ctx context.Context, image format.Image, ref format.PageRef) (damage error) {
+	page, err := v.repo.Page(ctx, image, ref.Offset)
+	if err != nil {
+		return v.repo.RecordDamage(ctx, ref.Ref, err)
+	}
+	err = pipeline.Run(ctx, workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
+		for chunk := range page.Chunks() {
+			for _, l := range chunk.Layers {
+				known, seen := v.checked[l.Ref]
+				if damage = cmp.Or(damage, known); seen {
+					continue
+				}
+				one := format.Chunk{Layers: []format.Layer{l}}
+				if v.checked[l.Ref] = nil; v.percent > 0 && 100*rand.Float64() >= v.percent && !v.stored.Lacks(one) {
+					continue
+				}
+				var found error
+				err := p.Go(func(ctx context.Context, buf []byte) error {
+					if found = v.repo.ReadChunk(ctx, one.Layers, buf); concernsOne(found) {
+						return nil
+					}
+					return found
+				}, func([]byte) error {
+					v.checked[l.Ref], damage = found, cmp.Or(damage, found)
+					v.meter.add(l.Bytes)
+					return nil
+				})
+				if err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	return cmp.Or(err, damage)
+}

@@ -1,0 +1,63 @@
+package archivecmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"strake/client"
+	"strake/client/archive"
+	"strake/ctl/hostio"
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/dcp"
+	"strake/internal/errs"
+)
+
+// restoreToFile needs no cell.
+func (a *app) restoreToFile(ctx context.Context, store *archive.Store, name, path string, force bool) error {
+	report := func(r archive.Result, form string) func(io.Writer) {
+		return func(w io.Writer) {
+			fmt.Fprintf(w, "restored %s to %s, as %s: %s of data\n", r.Name, path, form, sizeText(r.Content))
+		}
+	}
+	switch c, err := store.OpenCheckpoint(ctx, name); {
+	case err == nil && (path == "" || path == "-"):
+		return cli.Usagef("a checkpoint needs the name of a directory")
+	case err == nil:
+		r, err := withProgress(a, func(p archive.Progress) (archive.Result, error) {
+			return archive.Result{Info: c.Info, Transferred: c.Size}, exportCheckpoint(ctx, c, path, p)
+		})
+		if err != nil {
+			return err
+		}
+		return a.Print(r, report(r, "a directory for PyTorch"))
+	case errs.KindOf(err) != errs.InvalidArgument:
+		return err
+	}
+	return a.WithTarget(ctx, path, force, a.NewNotes(), func(to *hostio.Target) error {
+		r, err := withProgress(a, func(p archive.Progress) (archive.Result, error) { return store.Export(ctx, name, to, p) })
+		if err == nil {
+			err = to.Commit(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		if r.FileSystem {
+			return a.PrintBeside(to, r, report(r, "a tar file"))
+		}
+		return a.PrintBeside(to, r, report(r, "a raw image"))
+	})
+}
+
+func exportCheckpoint(ctx context.Context, c *archive.Checkpoint, dir string, progress archive.Progress) error {
+	var done int64
+	open := func(ctx context.Context, rank int64) (dcp.ReadFunc, func(), error) {
+		return func(p []byte, offset int64) (int, error) {
+			return len(p), c.Ranks[rank].ReadBatch(ctx, []client.Range{{Offset: offset, Buf: p}})
+		}, func() {}, nil
+	}
+	return errs.Wrap(dcp.Write(ctx, dcp.Source{Metadata: c.Metadata, RankBytes: c.RankBytes, Open: open}, dir, func(n int64) {
+		done += n
+		progress("restoring", done, c.Size)
+	}), "restore %s", c.Name)
+}

@@ -1,0 +1,90 @@
+package console
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"strake/client"
+	"strake/client/checkpoint"
+	"strake/e2e/inprocess"
+	"strake/internal/identity"
+)
+
+func TestAnAdministratorSeesTenantsBackupsCheckpointsAccessAndAudit(t *testing.T) {
+	withCell(t, inprocess.Options{TLS: true}, func(t *testing.T, cell *inprocess.Cell, admin *client.Cell) {
+		ctx := t.Context()
+		_, err := admin.CreateTenant(ctx, "acme", client.TenantChange{QuotaBytes: new(uint64(1 << 30)), QuotaVolumes: new(uint64(9))})
+		must(t, err)
+		writeVolume(t, admin, "acme/own")
+		writeVolume(t, admin, "forgotten")
+		must(t, admin.SetPolicy(ctx, client.Policy{Volume: "acme/", Every: time.Hour, Keep: 1, URL: "s3://backup/", CredentialsFile: t.TempDir() + "/missing"}))
+		save, err := checkpoint.Begin(ctx, admin, "llama", 700)
+		must(t, err)
+		_, err = save.Commit(ctx, []int64{0}, []byte("metadata"))
+		must(t, err)
+		visit(t, cell, cell.PolicyOf(identity.Client, "alice", "acme")).sees("/", "Healthy|Degraded")
+		v := visit(t, cell, cell.PolicyOf(identity.Admin, "root"))
+		v.sees("/tenants", "2 tenants", "acme .* 64 MiB of 1 GiB 1 of 9")
+		v.sees("/backups", `acme/own from acme/\* failing`, `acme/\* pattern`, "1 volume that no policy archives .* forgotten")
+		v.sees("/checkpoints", "1 checkpoint", "llama 700")
+		v.sees("/access", "client/alice valid acme")
+		v.sees("/audit?q=createtenant", "1 recent call", "CreateTenant ok .*acme")
+		v.sees("/events", "acme/own was created")
+	})
+}
+
+func TestBackupsShowTheirAgeAndTheLateOnesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixed{}
+		for i, age := range []time.Duration{20 * time.Minute, 5 * time.Hour} {
+			f.Cell.Policies.Value = append(f.Cell.Policies.Value, client.Policy{Volume: fmt.Sprint("v", i), Every: time.Hour, URL: "s3://b/", ArchivedAt: time.Now().Add(-age)})
+		}
+		if got := textOf(request(f.site(t), "GET", "/backups").Body.String()); !strings.Contains(got, "v1 late 5 h 0 min 1 h 0 min s3://b/ – v0 ok 20 min") {
+			t.Error(got)
+		}
+	})
+}
+
+func TestAFailedServerComesBeforeItsEffects(t *testing.T) {
+	h := healthOf(client.CellStatus{Health: "at-risk", SegmentsDegraded: 1, Problems: []string{"a", "b", "volume v is too wide\nremove it", "chunk server 3 at 10.0.0.3:7401 is down"}})
+	if !strings.Contains(h.Findings[0].Text, "is down") || strings.Contains(h.NextStep, "remove it") {
+		t.Errorf("%+v", h)
+	}
+}
+
+func TestLoginsAreLimitedAndLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		site := guard((&fixed{}).site(t), "the password", slog.New(slog.NewTextHandler(&log, nil)))
+		try := func(from, password string, times, want int) {
+			t.Helper()
+			for range times {
+				r, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
+				if r.RemoteAddr = from; password != "" {
+					r.SetBasicAuth("ann", password)
+				}
+				if site.ServeHTTP(w, r); w.Code != want {
+					t.Fatalf("%s with %q: status %d, want %d", from, password, w.Code, want)
+				}
+			}
+		}
+		try("[2001:db8::1]:1", "", 20, http.StatusUnauthorized)
+		try("[2001:db8::1]:2", "a guess", 9, http.StatusUnauthorized)
+		try("[2001:db8::1]:3", "the password", 3, http.StatusOK)
+		try("[2001:db8::2]:4", "a guess", 1, http.StatusUnauthorized)
+		try("[2001:db8::3]:5", "the password", 50, http.StatusTooManyRequests)
+		try("192.0.2.1:1", "the password", 1, http.StatusOK)
+		time.Sleep(time.Minute)
+		try("[2001:db8::1]:6", "the password", 1, http.StatusOK)
+		if text := log.String(); strings.Count(text, "login failed") != 10 || strings.Count(text, "user=ann") != 2 || strings.Contains(text, "guess") {
+			t.Error(text)
+		}
+	})
+}
