@@ -24,7 +24,10 @@ PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
 SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
   $(addprefix client/internal/,extent reader/read takeover/recovery writer/write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
-RACE_PACKAGES = $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
+# The slowest packages whose tests run on fake time, so that CI can give them the lowest priority.
+FAKE_TIME     = $(addprefix strake/,meta e2e/inprocess client/archive client/checkpoint)
+RACE_ALL      = $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
+RACE_PACKAGES = $(if $(filter fake,$(CLOCK)),$(FAKE_TIME),$(filter-out $(if $(CLOCK),$(FAKE_TIME)),$(RACE_ALL)))
 SECONDS ?= 20
 SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
@@ -104,8 +107,8 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 	$(GO) vet ./...
 	$(GO) tool staticcheck -tags chromium ./...
 
-race: ## `make test` under the race detector, without its long tests
-	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(RACE_PACKAGES)
+race: ## `make test` under the race detector, without its long tests; in two halves: [CLOCK=fake|real]
+	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m $(RACE_PACKAGES)
 
 build-race: ## compile what `make race` runs
 	@CGO_ENABLED=1 $(GO) list -race -export -test $(RACE_PACKAGES) >/dev/null

@@ -30,7 +30,7 @@ const longRun = 10
 type target struct{ dir, name string }
 
 func main() {
-	seconds := flag.Int("seconds", 20, "of each target")
+	seconds := flag.Int("seconds", 20, "of each target; 0 only compiles what a short run needs")
 	flag.Parse()
 	targets, err := find(".")
 	if err != nil || len(targets) == 0 {
@@ -106,7 +106,7 @@ func runAll(targets []target, seconds int) (failed []string, err error) {
 			}
 			built = t.dir
 		}
-		if !t.run(binary, filepath.Join(strings.TrimSpace(string(cache)), "fuzz", "strake", t.dir), seconds) {
+		if seconds > 0 && !t.run(binary, filepath.Join(strings.TrimSpace(string(cache)), "fuzz", "strake", t.dir), seconds) {
 			failed = append(failed, t.name+" in "+t.dir)
 		}
 	}

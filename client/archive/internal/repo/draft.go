@@ -140,7 +140,7 @@ func (d *Draft) PutLayer(ctx context.Context, entries []format.Entry, chunk []by
 	}
 	key, header := d.repo.Keys.Current(), parts[0]
 	l := format.Layer{Entries: len(entries), Key: key.ID()}
-	if key != nil || d.compress {
+	if key != nil || d.compress && slices.ContainsFunc(parts[1:], mayShrink) {
 		out := objectPool.Get().(*bytes.Buffer)
 		out.Reset()
 		frames, compressed, err := d.repo.Codec.encodeFrames(out, header, parts[1:], key, d.compress)

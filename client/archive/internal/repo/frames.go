@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"io"
 	"runtime"
+	"slices"
 	"sync"
 
+	"github.com/klauspost/compress"
 	"github.com/klauspost/compress/zstd"
 
 	"strake/client/archive/internal/crypt"
@@ -43,7 +45,7 @@ var (
 )
 
 // encodeFrames writes a header and the blocks in runs to out, and returns the length of each frame.
-func (c *Codec) encodeFrames(out *bytes.Buffer, header []byte, runs [][]byte, key *crypt.Key, compress bool) (lengths []int32, compressed bool, err error) {
+func (c *Codec) encodeFrames(out *bytes.Buffer, header []byte, runs [][]byte, key *crypt.Key, shrink bool) (lengths []int32, compressed bool, err error) {
 	add := func(p []byte) {
 		before := out.Len()
 		err = key.Encrypt(out, p)
@@ -63,7 +65,7 @@ func (c *Codec) encodeFrames(out *bytes.Buffer, header []byte, runs [][]byte, ke
 			n := min(len(rest), 1+format.FrameBytes-len(frame))
 			frame, rest = append(frame, rest[:n]...), rest[n:]
 		}
-		if compress {
+		if shrink && mayShrink(frame[1:]) {
 			if short := c.started().encoder.EncodeAll(frame[1:], append(b.coded[:0], format.FrameZstd)); len(short) < len(frame)-len(frame)/minSaving {
 				frame, compressed = short, true
 			}
@@ -71,6 +73,22 @@ func (c *Codec) encodeFrames(out *bytes.Buffer, header []byte, runs [][]byte, ke
 		add(frame)
 	}
 	return lengths, compressed, err
+}
+
+// mayShrink estimates the entropy of some blocks from the start of each, which costs a tenth of compressing them.
+func mayShrink(blocks []byte) bool {
+	const sampleBytes = 256
+	var sample [format.FrameBytes / format.BlockBytes * sampleBytes]byte
+	for frame := range slices.Chunk(blocks, format.FrameBytes) {
+		n := 0
+		for block := range slices.Chunk(frame, format.BlockBytes) {
+			n += copy(sample[n:n+sampleBytes], block)
+		}
+		if compress.ShannonEntropyBits(sample[:n]) < 8*(n-n/minSaving) {
+			return true
+		}
+	}
+	return false
 }
 
 // frameReader decodes the frames of a layer. A damaged frame reads as zeros, which fail the check
