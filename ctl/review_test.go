@@ -67,6 +67,11 @@ func TestAccessIsListedAndTakenAway(t *testing.T) {
 			c.refused("0", "access rm "+token, "not-found", "no certificate or unused token")
 		}
 
+		c.ok("0", "ca token --role client --tenant speech --name never")
+		if c.ok("0", "access rm client/never --tenant speech --yes"); c.access("client/never").State != "revoked" {
+			t.Errorf("the token of a revoked name: %+v", c.access("client/never"))
+		}
+
 		c.ok("0", "ca rotate")
 		time.Sleep(time.Minute)
 		if bob, server := c.access("client/bob"), c.access("chunk/1"); bob.State != "not-renewed" || server.State != "valid" {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
 	"strake/internal/errs"
@@ -104,6 +105,7 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 			return existing, Result{Info: infoOf(src.name, existing), Existed: keep}, err
 		}
 		src.manifest.TakenAt, src.manifest.Origin = existing.Manifest.TakenAt, existing.Manifest.Origin // it keeps its place
+	case errors.Is(err, crypt.ErrNoKey) && len(s.keys) > 0 && s.hasArchiveOf(ctx, src): // baseFor refuses a key that is only wrong
 	case !o.Full || !errors.Is(err, errs.Corrupt):
 		return repo.Record{}, Result{}, err
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf16"
 
 	"strake/client"
@@ -65,7 +66,7 @@ func (b *buffer) WriteHole(ctx context.Context, n int64) error { return b.Write(
 func (w *world) exported(name string) []byte {
 	w.Helper()
 	var out buffer
-	w.must(second(w.store.Export(w.Context(), name, &out, nil)))
+	w.must(second(w.store.Export(w.Context(), name, &out, archive.ExportOptions{})))
 	return out.data
 }
 
@@ -153,12 +154,13 @@ func TestWrongRotatedAndLostKeys(t *testing.T) {
 			w.wantError(second(s.Verify(ctx, "v@0", nil)), errs.Unauthenticated, hint)
 			w.wantError(s.VerifyAll(ctx, "", archive.VerifyOptions{}, func(archive.Result, error) {}), errs.Unauthenticated, hint)
 			w.wantError(second(s.Restore(ctx, w.cell, "v@0", archive.RestoreOptions{As: "copy"})), errs.Unauthenticated, hint)
-			w.wantError(second(s.Create(ctx, w.cell, "v@0", archive.CreateOptions{Full: true})), errs.Unauthenticated, hint)
+			w.wantError(second(s.Create(ctx, w.cell, "v@0", archive.CreateOptions{})), errs.Unauthenticated, hint)
 			w.wantError(second(s.Create(ctx, w.cell, "v@1", archive.CreateOptions{})), errs.Unauthenticated, "--full")
 			if list, err := s.List(ctx, ""); err != nil || len(list) != 1 || list[0].Key == "" || list[0].Digest != "" || list[0].Content != block {
 				w.Errorf("without the key: %+v, %v", list, err)
 			}
 		}
+		w.wantError(second(w.newStore().Create(ctx, w.cell, "v@0", archive.CreateOptions{Full: true})), errs.Unauthenticated, "--encryption-key")
 		if len(w.bucket.snapshot()) != before {
 			w.Errorf("a wrong key has changed the store: %v", w.bucket.keys(""))
 		}
@@ -171,9 +173,26 @@ func TestWrongRotatedAndLostKeys(t *testing.T) {
 		w.store = w.withKeys(w.newStore(), newKey())
 		w.uploads("v@2", archive.CreateOptions{Full: true})
 		w.create("v@3")
-		w.wantError(second(w.store.Remove(ctx, "v@0", archive.RemoveOptions{})), errs.Unauthenticated, "it is removed, but")
+		w.wantError(second(w.store.Remove(ctx, "v@0", archive.RemoveOptions{})), errs.Unauthenticated, "again with --encryption-key")
 		w.must(second(w.store.Remove(ctx, "v@1", archive.RemoveOptions{})))
 		if got := w.intact(); len(got) != 2 || len(w.bucket.keys("0000000001-")) > 0 {
+			w.Errorf("got %v in %v", got, w.bucket.keys(""))
+		}
+	})
+}
+
+func TestAPolicyArchivesAgainWhatALostKeyHasEncrypted(t *testing.T) {
+	inWorld(t, func(w *world) {
+		p := client.Policy{Volume: "v", Every: time.Hour, Keep: 1, KeepArchives: 5, Tags: true}
+		w.tag("v@tag", block, writes{0: text(1, block)})
+		w.must(second(w.cell.CreateSnapshots(w.Context(), "v@auto-20200101-000000")))
+		w.must(second(archive.ApplyPolicy(w.Context(), w.cell, p, w.withKeys(w.store, newKey()))))
+		w.must(second(w.cell.CreateSnapshots(w.Context(), "v@auto-20200102-000000")))
+		w.store = w.withKeys(w.newStore(), newKey())
+		w.wantError(second(archive.ApplyPolicy(w.Context(), w.cell, p, w.store)), errs.Unauthenticated, "--full")
+		w.uploads("v@tag", archive.CreateOptions{Full: true})
+		w.must(second(archive.ApplyPolicy(w.Context(), w.cell, p, w.store)))
+		if got := w.intact(); len(got) != 3 || len(w.bucket.keys("0000000001-")) > 0 {
 			w.Errorf("got %v in %v", got, w.bucket.keys(""))
 		}
 	})
@@ -212,10 +231,19 @@ func TestADamagedFrameCostsOnlyItsBlocks(t *testing.T) {
 			damaged := bytes.Clone(objects[layer])
 			damaged[len(damaged)*2/3] ^= 0xff
 			w.bucket.set(layer, damaged)
-			w.wantError(second(w.store.Export(w.Context(), "v@1", &buffer{}, nil)), errs.Corrupt, "SHA-256")
+			w.wantError(second(w.store.Export(w.Context(), "v@1", &buffer{}, archive.ExportOptions{})), errs.Corrupt, "SHA-256")
 			r, err := w.store.Salvage(w.Context(), w.cell, "v@1", archive.RestoreOptions{As: "copy"})
 			if w.must(err); len(r.Unreadable) == 0 || r.Unreadable[len(r.Unreadable)-1].Offset+r.Unreadable[len(r.Unreadable)-1].Bytes-r.Unreadable[0].Offset > 256<<10 {
 				w.Errorf("unreadable: %v", r.Unreadable)
+			}
+			var out buffer
+			toFile, err := w.store.Export(w.Context(), "v@1", &out, archive.ExportOptions{Salvage: true})
+			want := text(1, 2<<20)
+			for _, span := range r.Unreadable {
+				clear(want[span.Offset:][:span.Bytes])
+			}
+			if err != nil || !slices.Equal(toFile.Unreadable, r.Unreadable) || !bytes.Equal(out.data, want) {
+				w.Errorf("to a file: %v, %v", toFile.Unreadable, err)
 			}
 			w.create("v@1")
 			w.intact()
@@ -291,7 +319,7 @@ func TestVerifyAllReadsSharedDataOnceAndNamesEachDamagedArchive(t *testing.T) {
 		if read, _, err := verify(0); err != nil || read/block != 42 {
 			w.Errorf("all: read %d bytes: %v", read, err)
 		}
-		if read, _, err := verify(1e-9); err != nil || read != 0 {
+		if read, _, err := verify(1e-9); err != nil || read/block != 3 { // one object of each archive
 			w.Errorf("a sample: read %d bytes: %v", read, err)
 		}
 		objects := w.bucket.snapshot()

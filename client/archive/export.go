@@ -19,34 +19,47 @@ type Target interface {
 	WriteHole(ctx context.Context, n int64) error
 }
 
+// ExportOptions configure Export. The zero value works.
+type ExportOptions struct {
+	// Salvage writes zeros for what is unreadable, and lists those ranges or files in the result.
+	Salvage  bool
+	Progress Progress
+}
+
 // Export writes an archive to a target, without a cell: a snapshot or tag as a raw image, and a file
 // system as a tar stream. After an error, what it has written must not be used.
 //
 // Errors: ErrInvalidArgument for a checkpoint, which OpenCheckpoint reads; those of Verify and of the target.
-func (s *Store) Export(ctx context.Context, name string, f Target, progress Progress) (Result, error) {
+func (s *Store) Export(ctx context.Context, name string, f Target, o ExportOptions) (Salvaged, error) {
 	n, record, err := s.lookUp(ctx, name)
 	if err != nil {
-		return Result{}, errs.Wrap(err, "restore %s", name)
+		return Salvaged{}, errs.Wrap(err, "restore %s", name)
 	}
-	m := record.Manifest
-	meter := &meter{report: progress, phase: "restoring", total: contentOf(m.Images)}
+	m, r, out := record.Manifest, s.repo(n), Salvaged{Result: Result{Info: infoOf(n, record)}}
+	checking, meter := &meter{report: o.Progress, phase: "verifying", total: out.Content}, &meter{report: o.Progress, phase: "restoring", total: out.Content}
 	switch {
 	case m.Checkpoint != nil:
 		err = errs.New(errs.InvalidArgument, "", "a checkpoint is not one file")
 	case m.FileSystem != nil:
-		err = exportFiles(ctx, s.repo(n), m, f, meter)
+		out.LostFiles, err = exportFiles(ctx, r, m, f, o.Salvage, meter)
+	case o.Salvage:
+		var found *survey
+		if found, err = surveyImage(ctx, r, m.Images[0], checking); err == nil {
+			out.Unreadable, err = found.lost, exportImage(ctx, r, found.intact, (&survey{repo: r, intact: found.intact}).read, f, meter)
+		}
 	default:
-		err = exportImage(ctx, s.repo(n), m.Images[0], f, meter)
+		err = exportImage(ctx, r, m.Images[0], readStrictly(r), f, meter)
 	}
-	return Result{Info: infoOf(n, record), Transferred: meter.done}, errs.Wrap(err, "restore %s", name)
+	out.Transferred = meter.done
+	return out, errs.Wrap(err, "restore %s", name)
 }
 
-func exportImage(ctx context.Context, r repo.Repo, image format.Image, f Target, meter *meter) error {
+func exportImage(ctx context.Context, r repo.Repo, image format.Image, read fetchFunc, f Target, meter *meter) error {
 	if err := f.Begin(ctx, image.Size, image.Content); err != nil {
 		return err
 	}
 	var written int64
-	got, err := digestOf(ctx, r, image, meter, readStrictly(r), func(offset int64, chunk []byte) error {
+	got, err := digestOf(ctx, r, image, meter, read, func(offset int64, chunk []byte) error {
 		for from, data := range nonZero(chunk) {
 			if err := cmp.Or(f.WriteHole(ctx, offset+from-written), f.Write(ctx, data)); err != nil {
 				return err
@@ -66,16 +79,17 @@ type writerFunc func([]byte) error
 // Write implements io.Writer.
 func (f writerFunc) Write(p []byte) (int, error) { return len(p), f(p) }
 
-func exportFiles(ctx context.Context, r repo.Repo, m *format.Manifest, f Target, meter *meter) error {
+func exportFiles(ctx context.Context, r repo.Repo, m *format.Manifest, f Target, salvage bool, meter *meter) (lost []string, _ error) {
 	view, err := readIndex(ctx, r, m)
 	if err == nil {
 		err = f.Begin(ctx, -1, -1)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	meter.total = int64(view.UsedBytes())
 	out := bufio.NewWriterSize(writerFunc(func(p []byte) error { return f.Write(ctx, p) }), 1<<20)
-	from := &filetree.Restorer{From: view, Read: (&dataReaders{repo: r, images: m.Images}).read, Progress: meter.add}
-	return cmp.Or(from.WriteTar(ctx, out), out.Flush())
+	from := &filetree.Restorer{From: view, Read: (&dataReaders{repo: r, images: m.Images}).read, Progress: meter.add, Salvage: salvage}
+	lost, err = from.WriteTar(ctx, out)
+	return lost, cmp.Or(err, out.Flush())
 }

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"slices"
 
 	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/repo"
@@ -49,4 +50,19 @@ func (s *Store) baseFor(ctx context.Context, n layout.VolumeName) (*repo.Record,
 		return nil, nil
 	}
 	return base, nil
+}
+
+// hasArchiveOf reports whether all archives with the source's name were made of its very snapshot. That needs no key.
+func (s *Store) hasArchiveOf(ctx context.Context, src *source) bool {
+	records, err := s.repo(src.name).Named(ctx, src.name.Snapshot)
+	want := src.manifest.Origin
+	return err == nil && !slices.ContainsFunc(records, func(r repo.Record) bool {
+		return isComplete(r) && (r.Manifest.Origin.Cell != want.Cell || r.Manifest.Origin.Snapshot != want.Snapshot)
+	})
+}
+
+// canRead reports whether an archive has no known damage, and its key is there.
+func (s *Store) canRead(a Info) bool {
+	_, err := s.keys.Find(a.Key)
+	return err == nil && !a.Damaged
 }

@@ -196,3 +196,19 @@ func FuzzSettings(f *testing.F) {
 		}
 	})
 }
+
+func TestRestoreAllNamesTheFormerNameOfARenamedVolume(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.tag("z@1", block, writes{0: random(1, block)})
+		w.must(w.cell.SetPolicy(w.Context(), client.Policy{Volume: "z", Every: 1000 * time.Hour, Keep: 1}))
+		w.create("z@1")
+		time.Sleep(time.Second)
+		w.must(second(w.cell.RenameVolume(w.Context(), "z", "a")))
+		w.create("a@1")
+		w.newCell(inprocess.Options{})
+		w.must(w.store.RestoreAll(w.Context(), w.cell, "", archive.RestoreOptions{}, func(archive.Result, error) {}))
+		if r, err := w.store.RestoreSettings(w.Context(), w.cell, "", ""); err != nil || fmt.Sprint(r.Policies) != "[a]" || !strings.Contains(fmt.Sprint(r.Warnings), "z is a former name of a") {
+			w.Errorf("%+v, %v", r, err)
+		}
+	})
+}

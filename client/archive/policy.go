@@ -83,7 +83,7 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 // same period. The new archive is then named SNAPSHOT.ID.
 func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, p client.Policy, snapshot client.SnapshotInfo, stored []Info, recheck bool) error {
 	own := slices.IndexFunc(stored, func(a Info) bool { return a.origin.Cell == cell.ID() && a.origin.Snapshot == snapshot.ID })
-	if own >= 0 && !recheck && !stored[own].Damaged {
+	if own >= 0 && !recheck && s.canRead(stored[own]) {
 		return nil
 	}
 	src, err := snapshotSource(ctx, cell, snapshot.Name)

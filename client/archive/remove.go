@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"strake/client"
+	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/repo"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -44,8 +45,11 @@ func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Remov
 	if err == nil || errors.Is(err, errNoArchive) {
 		var sweepErr error
 		if removal.Freed, sweepErr = s.repo(n).Sweep(ctx); err == nil && sweepErr != nil {
-			err = &errs.Error{Kind: errs.KindOf(sweepErr), Message: "it is removed, but not all its space is freed", Cause: sweepErr,
-				Hint: "fix the cause or remove the damaged archive; the next removal of an archive of this volume frees the rest"}
+			hint := "fix the cause or remove the damaged archive; the next removal of an archive of this volume frees the rest"
+			if errors.Is(sweepErr, crypt.ErrNoKey) {
+				hint = "run it again with --encryption-key; if that key is lost, the space is freed when the last archive with that key is removed"
+			}
+			err = &errs.Error{Kind: errs.KindOf(sweepErr), Message: "it is removed, but not all its space is freed", Cause: sweepErr, Hint: hint}
 		}
 	}
 	return removal, errs.Wrap(err, "remove archive %s", name)

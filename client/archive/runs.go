@@ -68,7 +68,7 @@ func (a Info) isOf(c checkpoint.Info) bool {
 
 // archiveSave reports whether a checkpoint has an archive now. It replaces the policy's archive of an earlier save of the step.
 func (s *Store) archiveSave(ctx context.Context, cell *client.Cell, p client.Policy, info checkpoint.Info, stored []Info) (done bool, err error) {
-	if slices.ContainsFunc(stored, func(a Info) bool { return a.isOf(info) && !a.Damaged }) {
+	if slices.ContainsFunc(stored, func(a Info) bool { return a.isOf(info) && s.canRead(a) }) {
 		return true, nil
 	}
 	defer func() { err = errs.Wrap(err, "archive checkpoint %s step %d", info.Run, info.Step) }()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/archive/internal/format"
 	"strake/client/s3"
 	"strake/internal/errs"
 )
@@ -182,7 +183,12 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 		}
 	}
 	policies := map[string]client.Policy{}
+	renamed := formerNames(list, newest)
 	for _, i := range slices.Sorted(maps.Values(newest)) {
+		if head, _, _ := strings.Cut(list[i].Name, "@"); renamed[head] != "" {
+			r.Warnings = append(r.Warnings, head+" is a former name of "+renamed[head]+"; remove it unless you need its older data or tags")
+			continue
+		}
 		for _, p := range decodeSettings([]byte(list[i].settings)).Policies {
 			policies[p.Volume] = p
 		}
@@ -202,6 +208,21 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 		}
 	}
 	return r, err
+}
+
+// formerNames maps the names that a volume had to its last one. newest has each name's newest archive in list, which is oldest first.
+func formerNames(list []Info, newest map[string]int) map[string]string {
+	renamed, last := map[string]string{}, map[format.Origin]string{}
+	for _, i := range slices.Backward(slices.Sorted(maps.Values(newest))) {
+		o := list[i].origin
+		volume := format.Origin{Cell: o.Cell, Volume: cmp.Or(o.Oldest, o.Volume)}
+		if head, _, _ := strings.Cut(list[i].Name, "@"); last[volume] == "" {
+			last[volume] = head
+		} else {
+			renamed[head] = last[volume]
+		}
+	}
+	return renamed
 }
 
 func restoreTenant(ctx context.Context, cell *client.Cell, name string, t *tenantSettings) (done bool, _ error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -19,8 +20,8 @@ import (
 
 // VerifyOptions configure VerifyAll. The zero value reads everything.
 type VerifyOptions struct {
-	// Percent is the share of the data objects that are read, chosen at random; 0 is 100. All are
-	// checked for their presence and size.
+	// Percent is the share of the data objects that are read, chosen at random; 0 is 100. At least one
+	// is read of each archive that has any of its own, and all are checked for their presence and size.
 	Percent  float64
 	Progress Progress
 }
@@ -153,34 +154,36 @@ func (v *verification) checkPage(ctx context.Context, image format.Image, ref fo
 	if err != nil {
 		return v.repo.RecordDamage(ctx, ref.Ref, err)
 	}
-	err = pipeline.Run(ctx, workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
-		for chunk := range page.Chunks() {
-			for _, l := range chunk.Layers {
-				known, seen := v.checked[l.Ref]
-				if damage = cmp.Or(damage, known); seen {
-					continue
-				}
-				one := format.Chunk{Layers: []format.Layer{l}}
-				if v.checked[l.Ref] = nil; v.percent > 0 && 100*rand.Float64() >= v.percent && !v.stored.Lacks(one) {
-					continue
-				}
-				var found error
-				err := p.Go(func(ctx context.Context, buf []byte) error {
-					if found = v.repo.ReadChunk(ctx, one.Layers, buf); concernsOne(found) {
-						return nil
-					}
-					return found
-				}, func([]byte) error {
-					v.checked[l.Ref], damage = found, cmp.Or(damage, found)
-					v.meter.add(l.Bytes)
-					return nil
-				})
-				if err != nil {
-					return err
-				}
+	var unread []format.Layer
+	for chunk := range page.Chunks() {
+		for _, l := range chunk.Layers {
+			known, seen := v.checked[l.Ref]
+			if damage = cmp.Or(damage, known); !seen {
+				v.checked[l.Ref], unread = nil, append(unread, l)
 			}
 		}
-		return nil
+	}
+	rand.Shuffle(len(unread), func(i, j int) { unread[i], unread[j] = unread[j], unread[i] })
+	sample := int(math.Ceil(float64(len(unread)) * cmp.Or(v.percent, 100) / 100))
+	err = pipeline.Run(ctx, workers, format.ChunkBytes, func(p *pipeline.Pipeline) (err error) {
+		for i := 0; i < len(unread) && err == nil; i++ {
+			one := format.Chunk{Layers: unread[i : i+1]}
+			if i >= sample && !v.stored.Lacks(one) {
+				continue
+			}
+			var found error
+			err = p.Go(func(ctx context.Context, buf []byte) error {
+				if found = v.repo.ReadChunk(ctx, one.Layers, buf); concernsOne(found) {
+					return nil
+				}
+				return found
+			}, func([]byte) error {
+				v.checked[one.Layers[0].Ref], damage = found, cmp.Or(damage, found)
+				v.meter.add(one.Layers[0].Bytes)
+				return nil
+			})
+		}
+		return err
 	})
 	return cmp.Or(err, damage)
 }

@@ -95,10 +95,13 @@ func TestOnePolicyBacksUpATenantAndVerifiesIt(t *testing.T) {
 	s.run("archive keygen " + key)
 	for _, line := range s.manual("Policies", "/etc/strake/s3", s.credentials+" --encryption-key "+key, "--verify-every 7d --verify-sample 5%", "--verify-every 1s") {
 		if strings.Contains(line, "vision/") {
-			s.run(line)
+			if _, notes, err := s.try(line); err != nil || !strings.Contains(notes, "no volume matches vision/*") {
+				t.Fatal(notes, err)
+			}
 		}
 	}
 	s.snapshot("vision/v@mine", random(1, 1<<20))
+	s.refused("policy set vision --every 1h --keep 1", "not-found", "write vision/")
 	s.run("tag create vision/v@v1")
 	cell, err := s.cell.Dial(t.Context())
 	s.must(err)

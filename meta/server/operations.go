@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"time"
 
 	"strake/internal/errs"
@@ -60,7 +61,16 @@ func (o operations) SetGeometry(ctx context.Context, r *opspb.SetGeometryRequest
 		return nil, err
 	}
 	ref := wire.RefIn(r.GetTenant(), r.GetName(), 0)
-	old, _ := o.s.store.View().Resolve(ref)
+	view, err := o.s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	old, missing := view.Resolve(ref)
+	if missing == nil && g.Valid() && !r.GetOvercommit() {
+		if err := o.s.leader.Space.CheckGeometry(view, &old, g); err != nil {
+			return nil, err
+		}
+	}
 	if err := o.s.setGeometry(ctx, ref, g, r.GetOvercommit()); err != nil {
 		return nil, err
 	}
@@ -124,7 +134,7 @@ func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceR
 			return nil
 		})
 	}
-	if err == nil {
+	if _, was := maps.Collect(maintenance.All(view, now))[server.ID]; err == nil && (was || w.UntilUnix != 0) {
 		o.s.leader.Journal.Add("maintenance", fmt.Sprintf("server %d %s", server.ID, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
 	}
 	return &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}, err

@@ -62,7 +62,7 @@ func backupOf(policy client.Policy, now time.Time) backup {
 	switch isPattern := layout.IsPattern(policy.Volume); {
 	case policy.Problem != "":
 		b.Label, b.Tone = "failing", "bad"
-	case isPattern && !policy.Checkpoints:
+	case isPattern && b.Age == 0:
 		b.Label, b.Tone = "pattern", "plain"
 	case policy.URL == "":
 		b.Label, b.Tone = "snapshots only", "plain"
@@ -111,6 +111,7 @@ func checkpointsView(p *page) any {
 }
 
 func accessView(p *page) any {
+	p.Access = p.source.Access(p.request.Context())
 	list := filter(p.Access.Value, func(a client.Access) bool {
 		return p.matches(a.Name, a.Kind, a.State, a.ID, strings.Join(a.Tenants, " "))
 	})

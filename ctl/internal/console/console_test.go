@@ -154,6 +154,10 @@ func TestTheConsoleFollowsTheCellThroughFailures(t *testing.T) {
 	withCell(t, inprocess.Options{}, func(t *testing.T, cell *inprocess.Cell, admin *client.Cell) {
 		writeVolume(t, admin, "scratch")
 		v := visit(t, cell, cell.Policy)
+		if text := v.sees("/audit", "CreateVolume"); strings.Contains(text, "ListAccess") {
+			t.Errorf("the console has caused a refusal: %s", text)
+		}
+		v.sees("/access", "runs without TLS")
 		cell.Chunkds[0].Kill()
 		v.sees("/", "Degraded", `chunk server \d at \S+ is down`, "Next step .*strake rebuild status", "1 of 4 not OK")
 		v.sees("/performance", "1 server did not answer")

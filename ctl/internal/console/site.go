@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"strake/client"
 	"strake/client/checkpoint"
 	"strake/ctl/internal/console/watch"
 )
@@ -25,6 +26,7 @@ type source interface {
 	Volume(ctx context.Context, name string, after uint64, most int) (watch.Volume, error)
 	Datasets(ctx context.Context) (list []watch.Dataset, unchecked int)
 	Checkpoints(ctx context.Context) watch.Reading[[]checkpoint.Info]
+	Access(ctx context.Context) watch.Reading[[]client.Access]
 }
 
 // route is one page.

@@ -42,6 +42,8 @@ func (f *fixed) Checkpoints(context.Context) watch.Reading[[]checkpoint.Info] {
 	return f.Cell.Checkpoints
 }
 
+func (f *fixed) Access(context.Context) watch.Reading[[]client.Access] { return f.Cell.Access }
+
 func (f *fixed) site(t *testing.T) http.Handler {
 	return newSite(f, Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 }

@@ -105,8 +105,12 @@ func (s *Service) unusedTokens(view *state.View) (list []*opspb.Grant) {
 			continue
 		}
 		name := strings.ReplaceAll(identity.Role(g.Roles).String(), " or ", ",") + "/" + cmp.Or(g.Name, "*")
+		status := "unused"
+		if s.isRevoked(holder{Name: name, Tenants: g.Tenants}) {
+			status = "revoked"
+		}
 		list = append(list, &opspb.Grant{Token: true, Id: key[:ca.TokenIDLen], Name: name, Tenants: g.Tenants, ReadOnly: g.ReadOnly, UntilUnix: g.Until,
-			ExpiresUnix: g.Expires, State: "unused", Creator: append(g.Creator, "")[0]})
+			ExpiresUnix: g.Expires, State: status, Creator: append(g.Creator, "")[0]})
 	}
 	slices.SortFunc(list, func(a, b *opspb.Grant) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Id, b.Id)) })
 	return list

@@ -51,6 +51,25 @@ func (g *Governor) CheckReservation(view *state.View, want *state.Volume) error 
 	return g.checkReservation(view, want, used, usedInTier)
 }
 
+// CheckGeometry refuses a geometry in which the data that a volume has would not fit. Error: NoSpace.
+func (g *Governor) CheckGeometry(view *state.View, v *state.Volume, to layout.Geometry) error {
+	stored := g.live(view, v)
+	for _, data := range view.DataVolumes(v.ID) {
+		stored += g.live(view, data)
+	}
+	want := *v
+	want.Geometry = to
+	need := less(stored*uint64(to.Shards())*uint64(v.Geometry.K)/uint64(to.K)/uint64(v.Geometry.Shards()), stored)
+	if need == 0 {
+		return nil
+	}
+	if free := g.guaranteed(view, &want); need > free {
+		return errs.New(errs.NoSpace, "", "its data needs %s more as %v, and the %v tier has %s free for such segments", layout.SizeText(need), to, v.Tier, layout.SizeText(free)).
+			WithHint("delete data or add devices first; --overcommit starts anyway, and can fill the cell")
+	}
+	return g.checkQuota(view, v.Tenant, need, 0)
+}
+
 // CheckSnapshot refuses a snapshot of a volume with reserved space, if there would be no room to
 // overwrite all of the volume afterwards. Error: NoSpace.
 func (g *Governor) CheckSnapshot(view *state.View, v *state.Volume) error {

@@ -3,23 +3,28 @@ package filetree
 import (
 	"archive/tar"
 	"context"
+	"errors"
 	"io"
+	"slices"
 	"syscall"
 	"time"
 
 	"strake/client/internal/pipeline"
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
 
-// WriteTar writes all names as a tar stream, instead of into a file system. Holes become zeros.
-func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) error {
+// WriteTar writes all names as a tar stream, instead of into a file system. Holes become zeros. With Salvage, so does
+// corrupt data, and it returns the paths of those files.
+func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) (lost []string, _ error) {
 	out := tar.NewWriter(w)
 	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error { return r.tarDirectory(p, out, files.RootInode, "") })
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return out.Close()
+	slices.Sort(r.lost)
+	return slices.Compact(r.lost), out.Close()
 }
 
 // tarDirectory goes depth first, because tar sets a directory's time when it leaves it.
@@ -62,7 +67,15 @@ func (r *Restorer) tarFile(p *pipeline.Pipeline, out io.Writer, it item) error {
 			if part.n == 0 {
 				return nil
 			}
-			return it.wrap(r.read(ctx, part, buf))
+			err := r.read(ctx, part, buf)
+			if !r.Salvage || !errors.Is(err, errs.Corrupt) {
+				return it.wrap(err)
+			}
+			clear(buf[:part.n])
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.lost = append(r.lost, "/"+it.path)
+			return nil
 		}, func(buf []byte) error {
 			r.Progress(int64(part.n))
 			if _, err := io.CopyN(out, zeros{}, int64(hole)); err != nil {

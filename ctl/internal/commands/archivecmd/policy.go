@@ -117,7 +117,9 @@ func (a *app) adminHint(err error) error {
 
 func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy, yes bool) error {
 	effect, err := archive.PreviewPolicy(ctx, cell, p)
-	if err != nil {
+	if errs.KindOf(err) == errs.NotFound && isTenant(ctx, cell, p.Volume) {
+		return &errs.Error{Kind: errs.NotFound, Cause: err, Hint: "for all volumes of that tenant, write " + p.Volume + "/"}
+	} else if err != nil {
 		return cli.InvalidAsUsage(a.adminHint(err))
 	}
 	old, _ := cell.Policy(ctx, p.Volume) // zero if there is none
@@ -142,10 +144,28 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 	if dropped := settingsOf(old, p); len(dropped) > 0 {
 		notes.Add("these settings of the previous policy no longer apply: " + strings.Join(dropped, " "))
 	}
+	if layout.IsPattern(p.Volume) && coversNothing(ctx, cell, p) {
+		notes.Add("no volume matches " + p.Volume + " yet; check the spelling")
+	}
 	if effect.StoreError != nil {
 		notes.Add("the policy is set, but the cell could not check its store: " + effect.StoreError.Error())
 	}
 	return a.Print(p, func(w io.Writer) { printPolicies(w, []client.Policy{p}) })
+}
+
+func isTenant(ctx context.Context, cell *client.Cell, name string) bool {
+	tenants, _ := cell.Tenants(ctx) // it only improves a hint
+	return slices.ContainsFunc(tenants, func(t client.TenantInfo) bool { return t.Name == name })
+}
+
+// coversNothing ignores a pattern that is only for checkpoints, and errors.
+func coversNothing(ctx context.Context, cell *client.Cell, p client.Policy) bool {
+	pattern, _ := layout.ParsePattern(p.Volume)
+	volumes, err := cell.Volumes(ctx, "", false)
+	return err == nil && (p.Every > 0 || p.Tags) && !slices.ContainsFunc(volumes, func(v client.VolumeInfo) bool {
+		n, _ := layout.ParseVolumeName(v.Name)
+		return pattern.Covers(n)
+	})
 }
 
 func lossText(e archive.PolicyEffect) string {

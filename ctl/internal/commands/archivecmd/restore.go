@@ -59,10 +59,10 @@ func (a *app) restore() *cobra.Command {
 			o.Tier = tier.String()
 		}
 		if c.Flags().Changed("to-file") {
-			if all || salvage || o.As+o.Tier+o.Class != "" || o.K != 0 {
-				return cli.Usagef("--to-file takes one archive, and no flags for a cell")
+			if all || o.As+o.Tier+o.Class != "" || o.K != 0 {
+				return cli.Usagef("--to-file does not go with --all, --as, --k, --m, --tier or --class")
 			}
-			return a.restoreToFile(c.Context(), store, a.FullName(args[0]), file, force)
+			return a.restoreToFile(c.Context(), store, a.FullName(args[0]), file, force, salvage)
 		}
 		return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
 			if all {
@@ -111,26 +111,34 @@ func (a *app) salvage(ctx context.Context, cell *client.Cell, store *archive.Sto
 	if err != nil {
 		return err
 	}
-	err = a.Print(r, func(w io.Writer) {
+	return cmp.Or(a.Print(r, func(w io.Writer) {
 		printRestored(w, r.Result)
-		for _, s := range r.Unreadable {
-			fmt.Fprintf(w, "unreadable: %d bytes at %d\n", s.Bytes, s.Offset)
-		}
-		for _, path := range r.LostFiles {
-			fmt.Fprintf(w, "unreadable: %q\n", path)
-		}
-	})
-	if err == nil && len(r.LostFiles) > 0 {
-		return errs.New(errs.Corrupt, "salvage "+name, "%s lacks %s that can't be read", r.Name, layout.CountText(len(r.LostFiles), "file", "files"))
+		printUnreadable(w, r)
+	}), gapsIn(r, name, r.Name))
+}
+
+func printUnreadable(w io.Writer, r archive.Salvaged) {
+	for _, s := range r.Unreadable {
+		fmt.Fprintf(w, "unreadable: %d bytes at %d\n", s.Bytes, s.Offset)
+	}
+	for _, path := range r.LostFiles {
+		fmt.Fprintf(w, "unreadable: %q\n", path)
+	}
+}
+
+// gapsIn returns the error for a copy that is incomplete.
+func gapsIn(r archive.Salvaged, name, target string) error {
+	if len(r.LostFiles) > 0 {
+		return errs.New(errs.Corrupt, "salvage "+name, "%s lacks %s that can't be read", target, layout.CountText(len(r.LostFiles), "file", "files"))
 	}
 	var lost int64
 	for _, s := range r.Unreadable {
 		lost += s.Bytes
 	}
-	if err != nil || lost == 0 {
-		return err
+	if lost == 0 {
+		return nil
 	}
-	return errs.New(errs.Corrupt, "salvage "+name, "%s has zeros for %s in %s that can't be read", r.Name, sizeText(lost), layout.CountText(len(r.Unreadable), "range", "ranges")).
+	return errs.New(errs.Corrupt, "salvage "+name, "%s has zeros for %s in %s that can't be read", target, sizeText(lost), layout.CountText(len(r.Unreadable), "range", "ranges")).
 		WithHint("check the copy before you use it, with fsck or `strake dataset verify`")
 }
 

@@ -1,6 +1,7 @@
 package archivecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,13 +15,15 @@ import (
 )
 
 // restoreToFile needs no cell.
-func (a *app) restoreToFile(ctx context.Context, store *archive.Store, name, path string, force bool) error {
+func (a *app) restoreToFile(ctx context.Context, store *archive.Store, name, path string, force, salvage bool) error {
 	report := func(r archive.Result, form string) func(io.Writer) {
 		return func(w io.Writer) {
 			fmt.Fprintf(w, "restored %s to %s, as %s: %s of data\n", r.Name, path, form, sizeText(r.Content))
 		}
 	}
 	switch c, err := store.OpenCheckpoint(ctx, name); {
+	case err == nil && salvage:
+		return cli.Usagef("a checkpoint cannot be salvaged, because jobs would resume from its zeros")
 	case err == nil && (path == "" || path == "-"):
 		return cli.Usagef("a checkpoint needs the name of a directory")
 	case err == nil:
@@ -35,17 +38,23 @@ func (a *app) restoreToFile(ctx context.Context, store *archive.Store, name, pat
 		return err
 	}
 	return a.WithTarget(ctx, path, force, a.NewNotes(), func(to *hostio.Target) error {
-		r, err := withProgress(a, func(p archive.Progress) (archive.Result, error) { return store.Export(ctx, name, to, p) })
+		r, err := withProgress(a, func(p archive.Progress) (archive.Salvaged, error) {
+			return store.Export(ctx, name, to, archive.ExportOptions{Salvage: salvage, Progress: p})
+		})
 		if err == nil {
 			err = to.Commit(ctx)
 		}
 		if err != nil {
 			return err
 		}
+		form := "a raw image"
 		if r.FileSystem {
-			return a.PrintBeside(to, r, report(r, "a tar file"))
+			form = "a tar file"
 		}
-		return a.PrintBeside(to, r, report(r, "a raw image"))
+		return cmp.Or(a.PrintBeside(to, r, func(w io.Writer) {
+			report(r.Result, form)(w)
+			printUnreadable(w, r)
+		}), gapsIn(r, name, path))
 	})
 }
 

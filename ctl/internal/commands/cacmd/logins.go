@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -81,6 +82,9 @@ func loginTable(w io.Writer, list []login) {
 		}
 		if l.ReadOnly {
 			l.Identity += " (read-only)"
+		}
+		if !l.Expires.IsZero() && l.Expires.Before(time.Now()) {
+			l.Identity += " (expired)"
 		}
 		if l.Problem != "" {
 			problems = append(problems, l.Problem)

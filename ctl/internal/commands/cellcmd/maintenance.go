@@ -30,7 +30,7 @@ func (a *app) serverMaintenance() *cobra.Command {
 			}{id, until}
 			return a.Print(result, func(w io.Writer) {
 				if until.IsZero() {
-					fmt.Fprintf(w, "server %d is no longer in maintenance\n", id)
+					fmt.Fprintf(w, "server %d is not in maintenance now\n", id)
 					return
 				}
 				fmt.Fprintf(w, "server %d is in maintenance until %s; you can stop it now\n\nto end that earlier:  strake server maintenance %[1]d --for 0\n", id, cli.TimeText(until, ""))

@@ -28,7 +28,11 @@ func (a *app) scrubStop() *cobra.Command {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				list, err := cell.StopScrub(ctx)
 				if err == nil {
-					err = a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) { scrubText(w, list) })
+					err = a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) {
+						if scrubText(w, list); !slices.ContainsFunc(list, func(d client.ScrubInfo) bool { return d.Running || d.Error != "" }) {
+							fmt.Fprintln(w, "\nno scrub is running now")
+						}
+					})
 				}
 				if i := slices.IndexFunc(list, func(d client.ScrubInfo) bool { return d.Running }); err == nil && i >= 0 {
 					return errs.New(errs.Conflict, "stop the scrub", "it still runs on server %d", list[i].Server).WithHint("retry; a server of an older release cannot stop it")

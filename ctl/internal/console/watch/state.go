@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"strings"
 	"time"
 
 	"strake/client"
@@ -23,10 +24,9 @@ type State struct {
 	Events      Reading[[]client.Event] // newest first
 	Tenants     Reading[[]client.TenantInfo]
 	Policies    Reading[[]client.Policy]
-	Access      Reading[[]client.Access]
+	Access      Reading[[]client.Access]     // as of the last call of Watcher.Access
 	Audit       Reading[[]client.AuditEntry] // newest first
 	Checkpoints Reading[[]checkpoint.Info]   // as of the last call of Watcher.Checkpoints
-	Insecure    bool                         // the cell has no TLS
 }
 
 // Jobs are the cell's reservations, and the capacity that they are admitted against.
@@ -47,6 +47,11 @@ func (r Reading[T]) Known() bool { return !r.At.IsZero() }
 
 // Denied reports whether the credentials lack the right to read the value.
 func (r Reading[T]) Denied() bool { return denied(r.Err) }
+
+// NeedsTLS reports whether the value exists only in a cell with TLS, which this is not.
+func (r Reading[T]) NeedsTLS() bool {
+	return errs.KindOf(r.Err) == errs.Unauthenticated && strings.Contains(r.Err.Error(), "needs TLS")
+}
 
 func denied(err error) bool { return errs.KindOf(err) == errs.PermissionDenied }
 

@@ -29,11 +29,11 @@ const (
 
 // Watcher polls one cell. It is safe for concurrent use.
 type Watcher struct {
-	config          client.Config
-	interval        time.Duration
-	cell            atomic.Pointer[client.Cell] // nil while there is no connection
-	catalog         catalog
-	listCheckpoints chan chan struct{}
+	config              client.Config
+	interval            time.Duration
+	cell                atomic.Pointer[client.Cell] // nil while there is no connection
+	catalog             catalog
+	checkpoints, access demand
 
 	mu    sync.Mutex
 	state State // guarded by mu
@@ -41,7 +41,7 @@ type Watcher struct {
 
 // New returns a Watcher that polls at an interval once Run is called.
 func New(config client.Config, interval time.Duration) *Watcher {
-	return &Watcher{config: config, interval: interval, listCheckpoints: make(chan chan struct{}), catalog: catalog{scanning: make(chan struct{}, 1)}}
+	return &Watcher{config: config, interval: interval, checkpoints: make(demand), access: make(demand), catalog: catalog{scanning: make(chan struct{}, 1)}}
 }
 
 // State returns the latest state. It does not wait for the cell.
@@ -106,8 +106,9 @@ func (w *Watcher) follow(ctx context.Context) error {
 	for _, read := range w.readers(cell) {
 		polls.Go(func() { w.poll(ctx, read) })
 	}
+	polls.Go(func() { w.access.serve(ctx, into(w, &w.state.Access, cell.Access)) })
 	polls.Go(func() {
-		w.onRequest(ctx, into(w, &w.state.Checkpoints, func(ctx context.Context) ([]checkpoint.Info, error) { return checkpoint.List(ctx, cell, "") }))
+		w.checkpoints.serve(ctx, into(w, &w.state.Checkpoints, func(ctx context.Context) ([]checkpoint.Info, error) { return checkpoint.List(ctx, cell, "") }))
 	})
 	return w.pollStatus(ctx, cell)
 }
@@ -144,7 +145,7 @@ func (w *Watcher) poll(ctx context.Context, read reader) {
 // rest waits until the next poll is due. It returns false if ctx ends first.
 func (w *Watcher) rest(ctx context.Context, took time.Duration, err error) bool {
 	wait := max(w.interval, min(restFactor*took, maxRest))
-	if denied(err) || errs.KindOf(err) == errs.Unauthenticated && w.State().Status.Err == nil {
+	if denied(err) {
 		wait = deniedRest
 	}
 	select {
@@ -198,11 +199,6 @@ func (w *Watcher) readers(cell *client.Cell) []reader {
 		into(w, &s.Rebuild, cell.Rebuild),
 		into(w, &s.Rebalance, func(ctx context.Context) (client.RebalanceInfo, error) { return cell.Rebalance(ctx, 0) }),
 		into(w, &s.Policies, cell.Policies),
-		into(w, &s.Access, func(ctx context.Context) ([]client.Access, error) {
-			list, err := cell.Access(ctx)
-			w.change(func(s *State) { s.Insecure = errs.KindOf(err) == errs.Unauthenticated && s.Status.Err == nil })
-			return list, err
-		}),
 		into(w, &s.Scrub, func(ctx context.Context) ([]client.ScrubInfo, error) {
 			list, err := cell.Scrub(ctx, false, false)
 			if load := w.State().Load; err != nil && load.Denied() {

@@ -1,0 +1,26 @@
+package inprocess
+
+import (
+	"testing"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+func TestAGeometryChangeThatDoesNotFitIsRefused(t *testing.T) {
+	long(t)
+	bubble(t, func(t *testing.T) {
+		cell := start(t, Options{Chunkds: 4, DiskBytes: 96 * mib}).Dial()
+		for name, size := range map[string]int{"big": 48 * mib, "other": 64 * mib, "small": mib} {
+			succeeds(t, errOf(cell.CreateVolume(t.Context(), name, client.VolumeOptions{Size: int64(size), K: 2, M: 1})))
+			v := open(t, cell, name, writing)
+			write(t, v, pattern(1, size), 0)
+			succeeds(t, v.Close())
+		}
+		if _, err := cell.SetGeometry(t.Context(), "big", client.GeometryOptions{K: 1, M: 3}); errs.KindOf(err) != errs.NoSpace {
+			t.Errorf("got %v, want no space", err)
+		}
+		succeeds(t, errOf(cell.SetGeometry(t.Context(), "small", client.GeometryOptions{K: 1, M: 3})))
+		succeeds(t, errOf(cell.SetGeometry(t.Context(), "big", client.GeometryOptions{K: 3, M: 1})))
+	})
+}
