@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/internal/errs"
@@ -17,6 +18,8 @@ func TestAGeometryChangeThatDoesNotFitIsRefused(t *testing.T) {
 			write(t, v, pattern(1, size), 0)
 			succeeds(t, v.Close())
 		}
+		succeeds(t, errOf(cell.CreateSnapshots(t.Context(), "big@s")))
+		time.Sleep(5 * time.Second) // fake time, for heartbeats to report the devices' use
 		if _, err := cell.SetGeometry(t.Context(), "big", client.GeometryOptions{K: 1, M: 3}); errs.KindOf(err) != errs.NoSpace {
 			t.Errorf("got %v, want no space", err)
 		}

@@ -53,9 +53,15 @@ func (g *Governor) CheckReservation(view *state.View, want *state.Volume) error 
 
 // CheckGeometry refuses a geometry in which the data that a volume has would not fit. Error: NoSpace.
 func (g *Governor) CheckGeometry(view *state.View, v *state.Volume, to layout.Geometry) error {
-	stored := g.live(view, v)
+	var stored uint64 // with what snapshots hold
+	add := func(one *state.Volume) { stored += less(one.StoredBytes, g.Garbage(one)) }
+	view.EachVolume(func(branch *state.Volume) {
+		if branch.FamilyID() == v.FamilyID() {
+			add(branch)
+		}
+	})
 	for _, data := range view.DataVolumes(v.ID) {
-		stored += g.live(view, data)
+		add(data)
 	}
 	want := *v
 	want.Geometry = to
