@@ -85,6 +85,9 @@ func TestPatternsCoverTodaysAndFutureVolumes(t *testing.T) {
 			w.Errorf("a lower retention for one volume: %+v, %v", effect, err)
 		}
 		set("team/", 5)
+		if p, err := w.cell.Policy(ctx, "team/a"); err != nil || p.Keep != 5 {
+			w.Errorf("right after a change of its pattern: %+v, %v", p, err)
+		}
 		w.must(second(w.cell.RenameVolume(ctx, "team/gold-b", "team/b")))
 		w.must(w.cell.RemovePolicy(ctx, "team/own"))
 		w.must(w.cell.RemoveVolume(ctx, "v", false))

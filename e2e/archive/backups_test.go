@@ -124,3 +124,29 @@ func TestOnePolicyBacksUpATenantAndVerifiesIt(t *testing.T) {
 	s.eventually("events -o json", contains("archive-damaged"))
 	s.eventually("archive verify --all "+store+" --encryption-key "+key, contains("vision/v@v1 is intact")) // the policy has repaired them
 }
+
+func TestAnArchivedCheckpointBecomesTheDirectoryOfAnExport(t *testing.T) {
+	s, dir, ctx := start(t), t.TempDir(), t.Context()
+	metadata, err := os.ReadFile("../../ctl/internal/dcp/testdata/metadata.v1")
+	s.must(err)
+	cell, err := s.cell.Dial(ctx)
+	s.must(err)
+	defer cell.Close()
+	save, err := checkpoint.Begin(ctx, cell, "run", 7)
+	s.must(err)
+	for rank, offsets := range [][]int64{{0, 5 << 30}, {0}} { // where that metadata has its items
+		vol, err := checkpoint.OpenRank(ctx, cell, save.ID(), rank, slices.Max(offsets)+4096)
+		s.must(err)
+		for i, at := range offsets {
+			_, err = vol.WriteAt(random(byte(2*rank+i), 4096), at)
+			s.must(err)
+		}
+		s.must(vol.Close())
+	}
+	_, err = save.Commit(ctx, []int64{5<<30 + 864, 12}, metadata)
+	s.must(err)
+	s.run("checkpoint export run " + dir + "/exported")
+	s.run("archive create run --checkpoint " + store)
+	s.run("archive restore run@step-7 "+store+" --to-file "+dir+"/restored", "STRAKE_CELL=127.0.0.1:1")
+	s.tool("diff", "-r", dir+"/exported", dir+"/restored")
+}

@@ -218,9 +218,13 @@ func (c *Controller) RemovePolicy(ctx context.Context, r *pb.RemovePolicyRequest
 func findPolicy(view *state.View, tenant, volume string) (policy, error) {
 	p, ok := policies.Get(view, policyKey(tenant, volume))
 	if !ok || p.isOrphan(view) {
-		return p, errs.New(errs.NotFound, "", "the volume has no policy").WithHint("list the policies with `strake policy ls`")
+		return p, errNoPolicy()
 	}
 	return p, nil
+}
+
+func errNoPolicy() error {
+	return errs.New(errs.NotFound, "", "the volume has no policy").WithHint("list the policies with `strake policy ls`")
 }
 
 // ListPolicies implements pb.ArchivesServer.
@@ -237,8 +241,13 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 		return reply, nil
 	}
 	p, err := findPolicy(view, r.GetTenant(), r.GetVolume())
-	if p.From != "" && !p.isCurrent(view, patternsOf(view)) { // a job must not apply a retention that has been raised
-		err = errs.New(errs.Busy, "", "its pattern has just changed")
+	if v, missing := p.volume(view); p.From != "" && missing == nil { // the copy may lag, and a job must not apply a retention that has been raised
+		want, covered := wantedFor(patternsOf(view), &v)
+		if !covered {
+			return nil, errNoPolicy()
+		} else if want != p.settings() {
+			p = want.continuing(p)
+		}
 	}
 	out := c.policyOut(p)
 	for _, tag := range c.idleTags(view, p) {
