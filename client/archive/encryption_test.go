@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unicode/utf16"
@@ -111,8 +112,11 @@ func TestTheStoreSeesNoDataHashOrSetting(t *testing.T) {
 		tag := w.tag("v@1", 1<<20, writes{0: data})
 		w.create("v@1")
 		plain, seen := w.bucket.keys("/data/"), map[string][]byte{}
+		var mu sync.Mutex
 		key := newKey()
 		w.store = w.withKeys((&process{bucket: w.bucket, before: func(string) error { // drafts too
+			mu.Lock()
+			defer mu.Unlock()
 			for name, p := range w.bucket.snapshot() {
 				if !strings.Contains(name, "0000000001-") {
 					seen[name] = p
