@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"time"
 
 	"strake/internal/errs"
@@ -134,7 +133,7 @@ func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceR
 			return nil
 		})
 	}
-	if _, was := maps.Collect(maintenance.All(view, now))[server.ID]; err == nil && (was || w.UntilUnix != 0) {
+	if _, was := maintenance.Of(view, server.ID, now); err == nil && (was || w.UntilUnix != 0) {
 		o.s.leader.Journal.Add("maintenance", fmt.Sprintf("server %d %s", server.ID, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
 	}
 	return &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}, err

@@ -98,7 +98,7 @@ func PrintWarnings(w io.Writer, warnings []string) {
 // followPause is how often Follow asks for more.
 const followPause = time.Second
 
-// Follow prints a list, and then what next returns after each, until ctx ends, which is no error. With JSON,
+// Follow prints a list, and then polls next for new items. It returns nil when ctx is canceled. With JSON,
 // each item takes one line.
 func Follow[T any](ctx context.Context, a *App, list []T, text func(T), next func(last []T) ([]T, error)) (err error) {
 	for {

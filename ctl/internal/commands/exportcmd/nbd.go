@@ -43,7 +43,7 @@ A dropped export takes no new clients, and is closed when its last one has gone.
 default export.
 
 With credentials, TCP clients must use TLS and a certificate of the cell, and each gets only
-its own tenant's exports. A Unix socket serves whoever may open it.`
+its own tenant's exports. On a Unix socket, its file permissions control access.`
 
 func (a *app) nbdServeCommand() *cobra.Command {
 	var listen, file string

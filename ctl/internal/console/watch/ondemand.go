@@ -20,7 +20,7 @@ const (
 // demand carries the requests for one list. Each is closed when the list has been read.
 type demand chan chan struct{}
 
-// ask has the list read, unless that is in progress or there is no connection.
+// ask requests a refresh and waits briefly for it. It does nothing during another refresh, or without a connection.
 func (d demand) ask(ctx context.Context) {
 	done := make(chan struct{})
 	select {
