@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"strake/client"
 )
@@ -88,6 +89,33 @@ func TestAReaderCatchesUpThroughFailoversWritersAndCleaning(t *testing.T) {
 			t.Error("a position beyond the log was reached")
 		}
 		catchUp(t, r, flushedAt(t, w))
+	})
+}
+
+// In a rolling restart, a client may still be backing off from one server when the next goes down.
+func TestARefreshAsksAServerThatHasJustComeBack(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 2})
+		_, w := volume(t, c, mib, 1, 1)
+		write(t, w, pattern(1, block), 0)
+		flush(t, w)
+		r := open(t, c.Dial(), "v", client.OpenOptions{})
+		refresh := func() {
+			t.Helper()
+			if err := r.Refresh(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.Chunkds[0].Kill()
+		for pause := 50 * time.Millisecond; pause < time.Second; pause *= 2 {
+			refresh()
+			time.Sleep(pause)
+		}
+		refresh()
+		c.Chunkds[0].Restart()
+		c.Chunkds[1].Kill()
+		refresh()
+		holds(t, r, pattern(1, block), 0)
 	})
 }
 

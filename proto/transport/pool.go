@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/proto/frame"
 )
 
@@ -106,7 +107,7 @@ func (p *Pool) GetLane(ctx context.Context, addr string, lane Lane) (Conn, error
 			touch(conn)
 			return conn, nil
 		}
-		if l.dialing == nil && l.err != nil && l.used.Before(l.retry) {
+		if l.dialing == nil && l.err != nil && l.used.Before(l.retry) && !retriesEarly(ctx, l.err) {
 			defer p.mu.Unlock()
 			return nil, errs.Wrap(l.err, "backing off after a failure")
 		}
@@ -122,6 +123,11 @@ func (p *Pool) GetLane(ctx context.Context, addr string, lane Lane) (Conn, error
 			return nil, err
 		}
 	}
+}
+
+// retriesEarly reports whether a caller may dial during a backoff. Repeating a timeout would only delay its error.
+func retriesEarly(ctx context.Context, last error) bool {
+	return network.IsLastResort(ctx) && errs.KindOf(last) != errs.Deadline
 }
 
 // lane finds or makes a lane. mu is held.

@@ -12,6 +12,7 @@ import (
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -48,16 +49,23 @@ func (l *Log) headerLists(ctx context.Context, covers layout.Seq, segments []*pb
 	lists := make([]headerList, len(segments))
 	return lists, l.forEach(ctx, len(segments), SegmentParallel, func(ctx context.Context, i int) (err error) {
 		s := session.SegmentFromPB(segments[i])
-		switch {
-		case s.IsMap || s.Sealed && s.Last <= covers:
-		case s.Sealed && !l.Session.Tokens.Hides(s.Volume, s.Last): // a partial list cannot match the seal
-			lists[i].flushed = s.Last
-			lists[i].durable, err = l.sealedHeaders(ctx, s, session.SealFromPB(segments[i].Seal))
-		default:
-			lists[i], err = l.unsealedHeaders(ctx, s, covers)
+		if s.IsMap || s.Sealed && s.Last <= covers {
+			return nil
+		}
+		if lists[i], err = l.headersOf(ctx, s, segments[i].Seal, covers); errs.KindOf(err) == errs.Unavailable {
+			lists[i], err = l.headersOf(network.LastResort(ctx), s, segments[i].Seal, covers)
 		}
 		return errs.Wrap(err, "segment %d", s.ID)
 	})
+}
+
+// headersOf reads the headers of one segment.
+func (l *Log) headersOf(ctx context.Context, s *session.Segment, seal *pb.Seal, covers layout.Seq) (headerList, error) {
+	if !s.Sealed || l.Session.Tokens.Hides(s.Volume, s.Last) { // a partial list cannot match the seal
+		return l.unsealedHeaders(ctx, s, covers)
+	}
+	durable, err := l.sealedHeaders(ctx, s, session.SealFromPB(seal))
+	return headerList{durable: durable, flushed: s.Last}, err
 }
 
 // sealedHeaders returns the headers of a sealed segment. Each parity shard holds all of
