@@ -60,6 +60,7 @@ type HelloBody struct {
 	Volume layout.VolumeID // unused: the token names the volume
 	Token  []byte          // empty in the first hello
 	Job    qos.JobID       // of all the connection's requests; only the first hello's counts
+	Class  layout.Class    // of the connection's requests, for RDMA's traffic class; it travels in the header
 }
 
 // HelloReply answers it.

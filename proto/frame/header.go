@@ -61,9 +61,12 @@ const (
 	// whole stripe headers that cover the ranges (a degraded read checks what it
 	// decodes by the lost unit's CRCs, which every participant's header has).
 	Headers Flags = 8
+	// Upgrade on a connection's first Hello: the client wants to negotiate RDMA. A server that
+	// knows the flag appends a version byte to its reply, and the negotiation follows. Others ignore it.
+	Upgrade Flags = 16
 )
 
-// KnownFlags are the flags of requests that have a meaning.
+// KnownFlags are the flags that have a meaning in requests other than Hello.
 const KnownFlags = Durable | Recovery | NoCRCs | Headers
 
 const replyBit = 0x80

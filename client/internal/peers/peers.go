@@ -3,6 +3,7 @@ package peers
 import (
 	"cmp"
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +20,8 @@ import (
 )
 
 const (
-	// windowRetry is the delay before a call is submitted again to a full connection.
+	// windowRetry is the delay before a call is submitted again to a full connection. It grows by
+	// itself every 50 attempts, because a slow link can keep many calls waiting for long.
 	windowRetry = 500 * time.Microsecond
 )
 
@@ -30,10 +32,11 @@ type Peers struct {
 	Builder *build.Builder
 	Health  *Health
 
-	pool   Pool
-	limits limits
-	tasks  task.Scope   // calls that wait for a connection, probes and read-ahead
-	readAt atomic.Int64 // Unix ns: when a server last reported foreground reads
+	pool     Pool
+	limits   limits
+	refusals sync.Map     // by server: why the last attempt to connect failed
+	tasks    task.Scope   // calls that wait for a connection, probes and read-ahead
+	readAt   atomic.Int64 // Unix ns: when a server last reported foreground reads
 }
 
 // Target is a server, and one of its segments by which a new address can be looked up.
@@ -45,7 +48,7 @@ type Target struct {
 // New returns Peers that connect over t on first use.
 func New(s *session.Session, t transport.Transport, y *yield.Yielder) *Peers {
 	hello := func(_ string, lane transport.Lane) frame.HelloBody {
-		return frame.HelloBody{Cell: s.Cell(), Job: jobOf(lane)}
+		return frame.HelloBody{Cell: s.Cell(), Job: jobOf(lane), Class: classOf(lane)}
 	}
 	return NewWith(s, transport.NewPool(t, transport.PoolOptions{LaneHello: hello}), &erasure.Set{}, y)
 }
@@ -109,7 +112,7 @@ func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, subm
 	if err != nil {
 		return err
 	}
-	for {
+	for try := 0; ; try++ {
 		err := submit(conn)
 		if missing, ok := err.(errNotPresented); ok {
 			if err = s.present(ctx, conn, t.Segment, missing.write); err == nil {
@@ -119,7 +122,7 @@ func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, subm
 		if errs.KindOf(err) != errs.Overloaded {
 			return err
 		}
-		_ = s.Session.RT.Sleep(ctx, windowRetry)
+		_ = s.Session.RT.Sleep(ctx, windowRetry*time.Duration(1+min(try/50, 50)))
 		if ctx.Err() != nil {
 			return errs.Wrap(ctx.Err(), "wait for capacity on the connection to server %d", t.Server)
 		}
@@ -148,6 +151,14 @@ func jobOf(lane transport.Lane) qos.JobID {
 	return qos.JobID(lane &^ 0xff)
 }
 
+// classOf returns the class whose requests a lane carries.
+func classOf(lane transport.Lane) layout.Class {
+	if lane == transport.Shared {
+		return layout.ClassTraining
+	}
+	return layout.Class(lane & 0xff)
+}
+
 // pingLane carries only pings, so that they never queue behind payload.
 const pingLane transport.Lane = 1
 
@@ -171,7 +182,19 @@ func (s *Peers) connect(ctx context.Context, t Target, lane transport.Lane) (tra
 	if err != nil && ctx.Err() == nil && s.Session.Places.Moved(ctx, t.Server, t.Segment) {
 		conn, err = s.dial(ctx, t.Server, lane)
 	}
+	if err == nil {
+		s.refusals.Delete(t.Server)
+	} else if ctx.Err() == nil {
+		s.refusals.Store(t.Server, err)
+	}
 	return conn, errs.Wrap(err, "server %d", t.Server)
+}
+
+// ConnectError returns why the last attempt to connect to a server failed, or nil.
+func (s *Peers) ConnectError(server layout.ServerID) error {
+	last, _ := s.refusals.Load(server)
+	err, _ := last.(error)
+	return err
 }
 
 // dial returns a lane's connection, or the shared one if there are too many.

@@ -164,8 +164,10 @@ func (*memCell) InOrder(*session.Segment, layout.Mask) []layout.ShardIndex {
 	return []layout.ShardIndex{2}
 }
 func (*memCell) AskThrottled(context.Context, peers.Flow) (bool, bool) { return true, false }
-func (*memCell) NoteReply(layout.Class, *frame.Reply, time.Time)       {}
-func (*memCell) Unlimited(layout.Class, time.Time) bool                { return false }
+
+func (*memCell) ConnectError(layout.ServerID) error              { return nil }
+func (*memCell) NoteReply(layout.Class, *frame.Reply, time.Time) {}
+func (*memCell) Unlimited(layout.Class, time.Time) bool          { return false }
 
 // fetch reads an extent from the data shards.
 func (c *memCell) fetch(_ context.Context, dst []byte, e extent.Extent) error {

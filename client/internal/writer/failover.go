@@ -75,6 +75,10 @@ func (w *Writer) ping(c core, server layout.ServerID) {
 func (w *Writer) avoid(server layout.ServerID) {
 	timeout := w.outstanding.timedOut(server)
 	for w.outstanding.overdue(timeout) && w.rt.Sleep(w.ctx, avoidEvery) == nil && w.outstanding.overdue(timeout) {
-		w.ServerDown(server)
+		w.m.Lock()
+		draining := w.core.Draining(w.now(), server)
+		if w.m.Unlock(); !draining {
+			w.ServerDown(server)
+		}
 	}
 }

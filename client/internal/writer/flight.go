@@ -37,10 +37,11 @@ type flight struct {
 // appendCall is the append to one participant.
 type appendCall struct {
 	transport.Call
-	f     *flight
-	shard layout.ShardIndex
-	sent  period
-	meta  []byte
+	sentAt time.Duration
+	f      *flight
+	shard  layout.ShardIndex
+	sent   period
+	meta   []byte
 }
 
 // newFlight returns a flight to which the caller adds the parts.
@@ -109,7 +110,7 @@ func (c *appendCall) send(shard layout.ShardIndex) {
 	if f.s.Durable {
 		c.Request.Flags |= frame.Durable
 	}
-	c.sent = w.outstanding.sent(at.Server)
+	c.sent, c.sentAt = w.outstanding.sent(at.Server), w.now()
 	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: at.Server, Segment: ref.Segment}, &c.Call)
 }
 
@@ -117,7 +118,8 @@ func (c *appendCall) send(shard layout.ShardIndex) {
 func (c *appendCall) replied() {
 	f := c.f
 	w, to, err := f.w, f.core, c.Err
-	reply := write.Reply{Seq: f.s.Seq(), Copy: f.s.Copy, Shard: c.shard, Incarnation: c.Reply.Incarnation}
+	reply := write.Reply{Seq: f.s.Seq(), Copy: f.s.Copy, Shard: c.shard, Incarnation: c.Reply.Incarnation,
+		Server: f.s.Segment.Shards[c.shard].Server, SentAt: c.sentAt}
 	if c.Reply.Kind != 0 {
 		w.cfg.Peers.NoteReply(c.Request.Class, &c.Reply, w.rt.Now())
 		w.cfg.Stats.Tally(c.Request.Class).Reply(c.Reply.Queue, c.Reply.Throttled)

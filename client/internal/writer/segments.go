@@ -47,6 +47,9 @@ func (w *Writer) Blocked(outage string) (one session.Waiting, server layout.Serv
 		if refused != nil {
 			one.Reason += ": " + refused.Error()
 		}
+		if err := w.cfg.Peers.ConnectError(server); err != nil {
+			one.Reason += "; the last attempt to connect: " + err.Error()
+		}
 	case outage != "":
 		one.Reason = outage
 	case refused != nil:

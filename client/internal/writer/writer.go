@@ -24,6 +24,8 @@ import (
 
 // Peers reaches the chunk servers.
 type Peers interface {
+	// ConnectError returns why the last attempt to connect to a server failed, or nil.
+	ConnectError(server layout.ServerID) error
 	// Submit sends a call without blocking. The call's Done runs exactly once.
 	Submit(ctx context.Context, to peers.Target, call *transport.Call)
 	// AskThrottled pings a server. It reports whether the server holds the flow's requests

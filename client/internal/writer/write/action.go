@@ -1,6 +1,8 @@
 package write
 
 import (
+	"time"
+
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/stripe"
@@ -181,4 +183,7 @@ type Reply struct {
 	Copy        Copy
 	Shard       layout.ShardIndex
 	Incarnation layout.Incarnation
+	// Server and SentAt are for the reply to an abandoned copy, which the core has forgotten.
+	Server layout.ServerID
+	SentAt time.Duration
 }

@@ -33,6 +33,7 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 	case e.seg != nil: // checkIncarnation may have just abandoned the segment
 		c.peers.answered(sh.device.server, e.sentAt)
 		c.timeoutFloor.answered(now, e.sentAt)
+		c.congestion.answered(now, sh.device.server, now-e.sentAt)
 		sh.device.server.appends.add(now, now-e.sentAt)
 		sh.device.stored(now, e.sentAt)
 		c.store(e, sh, r.Shard)

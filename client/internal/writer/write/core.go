@@ -66,6 +66,7 @@ type Core struct {
 	failures     int           // server failures so far
 	pauseUntil   time.Duration // no stripe is placed before this time
 	timeoutFloor timeoutFloor
+	congestion   congestion
 	scanAt       time.Duration // time of the next scan for late participants
 
 	waiting    bool // Wait was emitted, and no Resume since

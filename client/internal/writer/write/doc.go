@@ -35,7 +35,7 @@
 //
 // A participant is late when a reply takes over four times its recent p99, and at least 20 ms, while another
 // server has answered a request that is no older. After 2 s it is late regardless (see overdue, timerStart
-// and timeoutFloor). A rejection for overload is retried, and does not itself make a participant late. The
+// and timeoutFloor), unless the link is congested (see congestion). A rejection for overload is retried, and does not itself make a participant late. The
 // core asks for permission to leave a late server (RequestMove), even right after another failover. The
 // budget allows one per second, but leaving an unresponsive server needs no budget. A server is pinged once a
 // request has been outstanding for a second, so that the result is known by the time it is late.

@@ -62,9 +62,13 @@ func (c *Core) abandonIfLate(now time.Duration, v *server) {
 // staleReply notes what a reply that no longer counts says of a timeout. shardGone also shows
 // that the server works, because the abandoned shard may have been sealed in the meantime.
 func (c *Core) staleReply(now time.Duration, o requestKey, f fault) {
-	if o.append.Incarnation = 0; f != none && f != retryable && f != shardGone {
+	if f != none && f != retryable && f != shardGone {
 		return
 	}
+	if s := c.peers.servers[o.append.Server]; s != nil {
+		c.congestion.staleReply(now, s, now-o.append.SentAt, c.peers.order)
+	}
+	o.append = Reply{Seq: o.append.Seq, Copy: o.append.Copy, Shard: o.append.Shard}
 	c.timeoutFloor.staleReply(now, o)
 	for _, s := range c.peers.order {
 		s.caughtUp = s.caughtUp || s.timedOut == o
@@ -84,11 +88,14 @@ func (c *Core) UseLateServers(now time.Duration) (avoiding bool) {
 	return avoiding
 }
 
-// overdue reports whether a request has timed out. It always has at MaxLate after d.start. It times out
-// sooner if it exceeds both the server's latency limit and the floor, or was sent over MaxBehind ago. Those
+// overdue reports whether a request has timed out. Unless the link is congested, it always has at MaxLate after
+// d.start. It times out sooner if it exceeds both the server's latency limit and the floor, or was sent over MaxBehind ago. Those
 // two cases apply only if another server has answered a request that is no older. Otherwise the client or the
 // network is slow, and a failover would not help.
 func (c *Core) overdue(now time.Duration, d outstanding) bool {
+	if congested, late := c.congestion.overdue(now, d); congested {
+		return late
+	}
 	age := now - d.start
 	slow := age > c.timeoutFloor.current(now) && age > d.times.limit() || now-d.sentAt > MaxBehind
 	return age > MaxLate || slow && c.peers.othersAnswered(d.server, d.sentAt)

@@ -15,6 +15,8 @@ type server struct {
 	syncs      replyTimes
 	avoidUntil time.Duration
 	timedOut   requestKey    // the last request for which it was abandoned as late
+	slowUntil  time.Duration // it counts as a sign of congestion until then
+	repliedAt  time.Duration // its latest reply to an append, even an abandoned one
 	caughtUp   bool          // it has answered that request since its last failure
 	failure    int           // Core.failures as of this server's last failure
 	asked      bool          // a RequestMove is in flight

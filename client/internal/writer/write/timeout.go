@@ -12,7 +12,7 @@ const (
 // requestKey identifies a sync or an append.
 type requestKey struct {
 	sync   SyncID
-	append Reply // without the incarnation
+	append Reply // only its seq, copy and shard
 }
 
 // timeoutFloor keeps a writer from failing over from one busy server to the next, which costs seals each
