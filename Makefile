@@ -1,4 +1,4 @@
-# Most targets need only Go. `race` also needs gcc, `dist` GNU tar and dpkg-deb,
+# Most targets need only Go. `race` also needs gcc, RDMA=1 libibverbs-dev, `dist` GNU tar and dpkg-deb,
 # `test-install` and `test-compat` git, and the container targets Docker.
 GO      ?= go
 VERSION ?= $(shell sed -n 's/^var Version = "\(.*\)"/\1/p' ctl/version.go)
@@ -6,7 +6,16 @@ COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 PREFIX  ?= /usr/local
 ARCHES  ?= amd64 arm64
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-BUILD   = CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w -X strake/ctl.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)"
+LDFLAGS_GO = -ldflags "-s -w -X strake/ctl.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)"
+BUILD   = CGO_ENABLED=0 $(GO) build -trimpath $(LDFLAGS_GO)
+# The RDMA binary links libibverbs statically. Names, users and zstd stay in Go, as in the default one.
+RDMA_TAGS  = strake_rdma,netgo,osusergo,pebblegozstd
+BUILD_RDMA = CGO_ENABLED=1 $(GO) build -trimpath -tags $(RDMA_TAGS) $(LDFLAGS_GO)
+HAS_VERBS  = pkg-config --static --exists libibverbs 2>/dev/null && command -v gcc >/dev/null
+NO_VERBS   = the RDMA binary needs: apt-get install gcc pkgconf libibverbs-dev
+BINARY     = bin/strake$(if $(filter 1,$(RDMA)),-rdma)
+# Of ARCHES, the one for which `make dist` can link C.
+RDMA_ARCH  = $(if $(filter 0,$(RDMA)),,$(filter $(shell $(GO) env GOHOSTARCH),$(ARCHES)))
 GENERATE = CGO_ENABLED=0 $(GO) run -trimpath ./ctl/generate
 # Generates man pages, completions and licence notices into $share for the command that follows.
 # The directory is temporary so that `sudo make install` leaves none that root owns.
@@ -38,31 +47,40 @@ COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compos
 
 ##@ Build
 
-build: ## the static binary bin/strake
-	$(BUILD) -o bin/strake ./cmd/strake
+build: ## the static binary bin/strake; with RDMA=1, bin/strake-rdma
+ifeq ($(RDMA),1)
+	@$(HAS_VERBS) || { echo "$(NO_VERBS)" >&2; exit 1; }
+	$(BUILD_RDMA) -o $(BINARY) ./cmd/strake
+else
+	$(BUILD) -o $(BINARY) ./cmd/strake
+endif
 
-install: build ## binary, systemd units, man pages and completions: [PREFIX=/usr/local] [DESTDIR=dir]
-	$(WITH_SHARE) deploy/package/install.sh bin/strake "$$share" "$(PREFIX)" "$(DESTDIR)"
+install: build ## binary, systemd units, man pages and completions: [PREFIX=/usr/local] [DESTDIR=dir] [RDMA=1]
+	$(WITH_SHARE) deploy/package/install.sh $(BINARY) "$$share" "$(PREFIX)" "$(DESTDIR)"
 
-dist: ## reproducible tar.gz and .deb packages in dist/: [ARCHES="amd64 arm64"]
+dist: ## reproducible tar.gz and .deb packages in dist/, and strake-rdma for this machine's architecture: [ARCHES="amd64 arm64"] [RDMA=0]
 	@command -v dpkg-deb >/dev/null || { echo "make dist: dpkg-deb not found: install the dpkg package" >&2; exit 1; }
 	for arch in $(ARCHES); do \
+	  rm -f bin/linux-$$arch/strake-rdma; \
 	  GOOS=linux GOARCH=$$arch GOAMD64=v1 GOARM64=v8.0 $(BUILD) -buildvcs=false -o bin/linux-$$arch/strake ./cmd/strake || exit; done
+	for arch in $(RDMA_ARCH); do \
+	  $(HAS_VERBS) || { echo "make dist: leaving out strake-rdma; $(NO_VERBS)" >&2; [ "$(RDMA)" != 1 ]; exit; }; \
+	  GOOS=linux GOARCH=$$arch GOAMD64=v1 GOARM64=v8.0 $(BUILD_RDMA) -buildvcs=false -o bin/linux-$$arch/strake-rdma ./cmd/strake || exit; done
 	$(WITH_SHARE) deploy/package/dist.sh "$(VERSION)" "$$share" $(ARCHES)
 
 capi: ## the C library in bin/capi
 	$(MAKE) -C client/capi
 
-wheel: build ## the Python wheel, with the binary in it, in dist/
-	STRAKE_BIN=bin/strake STRAKE_VERSION="$(VERSION)" python3 client/python/build_backend.py dist
+wheel: build ## the Python wheel, with the binary in it, in dist/: [RDMA=1]
+	STRAKE_BIN=$(BINARY) STRAKE_VERSION="$(VERSION)" python3 client/python/build_backend.py dist
 
-image: build bin/etcd bin/etcdctl ## the container images strake and strake-etcd
-	rm -rf bin/image && mkdir -p bin/image/empty && cp bin/strake bin/etcd bin/etcdctl bin/image
+image: build bin/etcd bin/etcdctl ## the container images strake and strake-etcd: [RDMA=1]
+	rm -rf bin/image && mkdir -p bin/image/empty && cp $(BINARY) bin/image/strake && cp bin/etcd bin/etcdctl bin/image
 	docker build -q -t strake:$(IMAGE_TAG) -t strake:latest -f deploy/image/Dockerfile bin/image
 	docker build -q -t strake-etcd:latest -f deploy/etcd/Dockerfile bin/image
 
-image-csi: build ## the container image strake-csi, for the CSI node plugin and launcher
-	rm -rf bin/image-csi && mkdir -p bin/image-csi && cp bin/strake bin/image-csi
+image-csi: build ## the container image strake-csi, for the CSI node plugin and launcher: [RDMA=1]
+	rm -rf bin/image-csi && mkdir -p bin/image-csi && cp $(BINARY) bin/image-csi/strake
 	docker build -q -t strake-csi:$(IMAGE_TAG) -t strake-csi:latest -f deploy/kubernetes/csi/Dockerfile bin/image-csi
 
 bin/etcd: deploy/etcd/go.mod deploy/etcd/go.sum
@@ -106,6 +124,11 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 	$(GO) mod tidy -diff
 	$(GO) vet ./...
 	$(GO) tool staticcheck -tags chromium ./...
+
+lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the code that only it has
+	$(MAKE) build RDMA=1
+	CGO_ENABLED=1 $(GO) vet -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
+	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 
 race: ## `make test` under the race detector, without its long tests; in two halves: [CLOCK=fake|real]
 	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m $(RACE_PACKAGES)
@@ -161,9 +184,14 @@ test-console: build ## the web console in headless Chromium, also at 1,000 serve
 test-dashboards: build ## every dashboard query against Prometheus scraping a live cell
 	$(GO) test ./e2e/dashboards -count=1 -timeout 10m -v -args -dashboards -strake=$(abspath bin/strake)
 
-test-kernel: ## ublk, nbd, NVMe over Fabrics and systemd on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
+test-kernel: ## ublk, nbd, NVMe over Fabrics, RDMA and systemd on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
 	e2e/guest/build.sh $(or $(GUEST),bin/guest)
 	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
+
+.PHONY: rdma-programs
+rdma-programs: # what the RDMA tests of test-kernel put into the guests
+	$(BUILD_RDMA) -o $(DIR)/strake-rdma ./cmd/strake
+	CGO_ENABLED=1 $(GO) test -c -tags $(RDMA_TAGS) -o $(DIR)/rdma.test ./internal/network/rdma
 
 test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
 	$(GO) test ./e2e/install -count=1 -timeout 20m -v -args -install -arches="$(TEST_ARCHES)"

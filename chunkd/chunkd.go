@@ -45,6 +45,7 @@ type Server struct {
 	failed   chan struct{} // closed when all devices have failed
 
 	restored atomic.Uint64 // number of the latest known restore of the cell
+	rdma     atomic.Pointer[rdmaState]
 
 	metas      []string // metadata addresses saved on the devices; after startup only noteWriter uses it
 	noteWriter bounded.Call
@@ -124,6 +125,9 @@ func (s *Server) start(ctx context.Context) (err error) {
 	if err = s.listen(ctx); err != nil {
 		return err
 	}
+	if err = s.startRDMA(ctx); err != nil {
+		return err
+	}
 	s.renewIfExpired(ctx)
 	if err = s.inspect(ctx); err != nil {
 		return err
@@ -170,7 +174,7 @@ func (s *Server) listen(ctx context.Context) (err error) {
 // serve starts all goroutines.
 func (s *Server) serve() {
 	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Policy: s.cfg.Policy, Logger: s.log, Yield: s.cfg.yield}
-	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), Logger: s.log, Yield: s.cfg.yield,
+	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
 		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched, Engine: d.engine})
@@ -210,6 +214,7 @@ func (s *Server) serve() {
 	}
 	s.done.Go(func() { s.heartbeats(ctx) })
 	s.done.Go(func() { reporter.Run(ctx) })
+	s.done.Go(func() { s.watchRDMA(ctx) })
 	s.done.Go(func() { s.keepCredentials(ctx) })
 	if s.cfg.Tuning.OwnProcess {
 		s.done.Go(func() { steady.Run(ctx, len(s.devices), s.blocksMoved) })

@@ -26,6 +26,8 @@ type collector struct {
 	volDevice *prometheus.Desc
 	objective *prometheus.Desc
 
+	connections prometheus.Collector
+
 	reads, maintenance prometheus.CollectorFunc // both may be nil
 }
 
@@ -38,6 +40,7 @@ func (s *Server) Figures() prometheus.Collector {
 
 func newCollector(plane *server.Server, name func(layout.Class) string) *collector {
 	f := &collector{plane: plane, name: name, byClass: map[string]*prometheus.Desc{}, byDevice: map[string]*prometheus.Desc{}}
+	f.connections = telemetry.Connections("strake_", &plane.Transports)
 	class := func(key, name, help string, more ...string) {
 		f.byClass[key] = prometheus.NewDesc("strake_"+name, help, append([]string{"device", "class", "tenant"}, more...), nil)
 	}
@@ -82,6 +85,7 @@ func (f *collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- f.volQueue
 	ch <- f.volDevice
 	ch <- f.objective
+	f.connections.Describe(ch)
 	if f.reads != nil {
 		f.reads.Describe(ch)
 		f.maintenance.Describe(ch)
@@ -94,6 +98,7 @@ func (f *collector) Collect(ch chan<- prometheus.Metric) {
 		f.reads(ch)
 		f.maintenance(ch)
 	}
+	f.connections.Collect(ch)
 	for _, d := range f.plane.Stats() {
 		device := strconv.FormatUint(uint64(d.Device), 10)
 		for key, v := range map[string]int{"width": d.Width, "running": d.Running, "waiting": d.Waiting} {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"strake/client/admin"
@@ -18,6 +19,7 @@ import (
 	"strake/client/internal/volume"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/network/rdma"
 	"strake/internal/yield"
 	"strake/proto/transport"
 )
@@ -70,6 +72,13 @@ type Config struct {
 	// TrustedFabric leaves the payload of data connections unencrypted, if the chunk server
 	// agrees. They are still authenticated.
 	TrustedFabric bool
+	// RDMA is "auto", "require" or "off". It needs the build tag strake_rdma. RDMADevice, NAME[:PORT[:GID]], overrides the
+	// device on TCP's route. RDMAMemory bounds the bytes that the process's connections lock.
+	// Defaults: STRAKE_RDMA, STRAKE_RDMA_DEVICE and STRAKE_RDMA_MEMORY, or else auto, none and 2 GiB.
+	RDMA, RDMADevice string
+	RDMAMemory       int64
+	// RDMAFallback, if there is no Logger, is told once for each reason why connections use TCP. It must not block.
+	RDMAFallback func(error)
 	// Network carries the connections. Default: TCP.
 	Network Network
 	// Deprecated: Tuning exists for strake's own tests. Leave it zero.
@@ -77,6 +86,7 @@ type Config struct {
 
 	transport transport.Transport // set by Counted; nil: a new one
 	yield     *yield.Yielder      // shared with the transport; nil: a new one
+	rdma      *rdma.Host          // likewise
 	cell      layout.CellID       // the only cell that may answer; 0: any
 	janitor   bool                // other clients may take its leases without force
 }
@@ -142,12 +152,17 @@ type Cell struct {
 	session *session.Session
 	peers   *peers.Peers
 	volumes *volume.Set
+
+	rdmaWorks atomic.Bool // see checkRDMA
 }
 
 // Dial connects to a cell and opens a session there. It fails within 5 s when no
 // metadata server answers; the error names the address tried and the reason.
 func Dial(ctx context.Context, cfg Config) (*Cell, error) {
-	cfg, err := cfg.withDefaults().withCredentials()
+	cfg, err := cfg.withRDMA()
+	if err == nil {
+		cfg, err = cfg.withDefaults().withCredentials()
+	}
 	if err != nil {
 		return nil, err
 	}

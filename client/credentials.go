@@ -63,7 +63,7 @@ func (c Config) withCredentials() (_ Config, err error) {
 }
 
 func (c Config) policy() network.Policy {
-	policy := network.Policy{Network: c.Network, TrustedFabric: c.TrustedFabric}
+	policy := network.Policy{Network: c.Network, TrustedFabric: c.TrustedFabric, RDMA: c.rdma}
 	if own := c.Credentials; own != nil {
 		policy.Credentials, policy.Insecure, policy.PlainLoopback = own.loaded(), own.Optional, own.OptionalOnLoopback
 	}

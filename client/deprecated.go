@@ -17,6 +17,7 @@ type TransportCounters = transport.Counters
 // Deprecated: It exists for strake's own benchmarks. Use [Meter] or [Volume.Stats].
 func Counted(cfg Config) (Config, func() TransportCounters) {
 	cfg, _ = cfg.withCredentials() // Dial tries again, and reports the error
+	cfg, _ = cfg.withRDMA()
 	cfg.yield = yield.New()
 	tcp := transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
 	cfg.transport = tcp

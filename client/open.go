@@ -40,6 +40,9 @@ type OpenOptions struct {
 // service responds to an open for writing, Open takes up to 2 s longer to release any
 // lease that it acquired.
 func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (v *Volume, err error) {
+	if err := c.checkRDMA(); err != nil {
+		return nil, errs.Wrap(err, "open volume %s", name)
+	}
 	if o.salvage != nil { // it has given the servers up
 		return c.open(ctx, name, o)
 	}

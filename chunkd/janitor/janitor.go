@@ -10,6 +10,7 @@ import (
 	"strake/chunkd/internal/rebuild"
 	"strake/chunkd/internal/scrub"
 	"strake/internal/layout"
+	"strake/internal/network/rdma"
 	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -22,6 +23,7 @@ type Config struct {
 	Devices []Device
 	Meta    Meta
 	Dial    func(ctx context.Context, addr string) (net.Conn, error) // connects to other servers' data addresses
+	RDMA    *rdma.Host                                               // of those connections; may be nil
 	// Made and Gone are called for each shard that is added to a device or removed from it.
 	Made, Gone func(ref frame.ShardRef, device layout.DeviceID)
 
@@ -47,7 +49,7 @@ type Janitor struct {
 
 // New starts a Janitor. The caller must close it.
 func New(cfg Config) *Janitor {
-	r := rebuild.New(rebuild.Config{Cell: cfg.Cell, Devices: cfg.Devices, Dial: cfg.Dial, Made: cfg.Made, Rate: cfg.RebuildRate, Yield: cfg.Yield})
+	r := rebuild.New(rebuild.Config{Cell: cfg.Cell, Devices: cfg.Devices, Dial: cfg.Dial, RDMA: cfg.RDMA, Made: cfg.Made, Rate: cfg.RebuildRate, Yield: cfg.Yield})
 	return &Janitor{r, scrub.New(scrub.Config{Server: cfg.Server, Devices: cfg.Devices, Meta: cfg.Meta, Rebuilder: r, Gone: cfg.Gone,
 		Rate: cfg.ScrubRate, Cycle: cfg.ScrubCycle, SweepEvery: cfg.SweepEvery, Logger: cfg.Logger})}
 }

@@ -31,6 +31,7 @@ type conn struct {
 	current *request
 	access  access.Conn
 	job     qos.JobID // named by the first hello
+	uncount func()    // ends its count in Transports; nil before the first hello
 
 	slots chan struct{}  // request slots: one element per request that was handed over
 	jobs  sync.WaitGroup // counts asynchronous reads and goroutines
@@ -225,5 +226,8 @@ func (c *conn) end(err error) {
 	c.out.clear()
 	c.in.release()
 	c.srv.putRequest(c.current)
+	if c.uncount != nil {
+		c.uncount()
+	}
 	c.srv.ended(c, err)
 }

@@ -47,6 +47,7 @@ func (c *conn) allowed(r *request) error {
 // hello opens the connection to requests under a token.
 func (c *conn) hello(r *request) error {
 	body := frame.HelloReply{Server: c.srv.id}
+	first := !c.access.Greeted()
 	h, err := frame.DecodeHello(r.meta)
 	switch {
 	case err != nil:
@@ -54,7 +55,7 @@ func (c *conn) hello(r *request) error {
 		err = errs.New(errs.WrongCell, "hello", "this server belongs to cell %x, the request to cell %x", c.srv.cell, h.Cell).
 			WithHint("check the addresses given to --cell")
 	default:
-		if !c.access.Greeted() {
+		if first {
 			c.job = h.Job
 		}
 		body.Handle, err = c.access.Hello(h.Token)
@@ -62,7 +63,9 @@ func (c *conn) hello(r *request) error {
 	if err != nil {
 		return c.refuse(r, err)
 	}
-	network.Admit(c.nc)
+	if network.Admit(c.nc); first {
+		return c.welcome(r, body.AppendTo(nil))
+	}
 	return c.answer(r, body.AppendTo(nil))
 }
 

@@ -16,6 +16,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/network/rdma"
 	"strake/internal/yield"
 )
 
@@ -87,6 +88,8 @@ type Server struct {
 	tokens   access.Verifier
 	log      *slog.Logger
 	Counters Counters
+	// Transports counts the connections by what carries them.
+	Transports rdma.Tally
 
 	pool      buffers
 	yield     *yield.Yielder

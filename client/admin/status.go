@@ -31,6 +31,8 @@ type CellStatus struct {
 	Tiers            []TierStatus   `json:"tiers,omitempty"` // empty while all devices are hot
 	// Tenant is set for a confined caller. Volumes, segments, and used and reserved bytes are then its own.
 	Tenant string `json:"tenant,omitempty"`
+	// RDMA is nil while no chunk server or client wants it.
+	RDMA *RDMAStatus `json:"rdma,omitempty"`
 }
 
 // MemberStatus is one metadata server.
@@ -55,6 +57,8 @@ type ServerInfo struct {
 	Devices  []DeviceInfo `json:"devices"`
 	// MaintenanceUntil is set while its absence starts no rebuild.
 	MaintenanceUntil time.Time `json:"maintenance_until,omitzero"`
+	// Transport is nil for a server that is down, or of an earlier release.
+	Transport *TransportInfo `json:"transport,omitempty"`
 }
 
 // DeviceInfo is one device of a chunk server. Sizes are in bytes.
@@ -85,6 +89,7 @@ func (c *Client) Status(ctx context.Context) (CellStatus, error) {
 		Volumes: r.Volumes, Segments: r.Segments, SegmentsDegraded: r.SegmentsDegraded, SegmentsAtRisk: r.SegmentsAtRisk,
 		SegmentsLost: r.SegmentsLost, TotalBytes: r.TotalBytes, UsedBytes: r.UsedBytes, ReservedBytes: r.ReservedBytes, OtherBytes: r.OtherBytes,
 		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...), Tiers: tiersFromPB(r.Tiers), Tenant: r.Tenant,
+		RDMA: rdmaStatusFromPB(r.Rdma),
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})
@@ -107,7 +112,8 @@ func (c *Client) Servers(ctx context.Context) ([]ServerInfo, error) {
 	var list []ServerInfo
 	for _, s := range r.Servers {
 		info := ServerInfo{ID: s.Id, Address: s.DataAddress, Control: s.ControlAddress, Domain: s.Domain,
-			State: s.State, Drained: s.Drained, SilentMs: s.SilentMs, Version: s.Version, MaintenanceUntil: unixTime(s.MaintenanceUntilUnix)}
+			State: s.State, Drained: s.Drained, SilentMs: s.SilentMs, Version: s.Version, MaintenanceUntil: unixTime(s.MaintenanceUntilUnix),
+			Transport: transportFromPB(s.Transport)}
 		for _, d := range s.Devices {
 			info.Devices = append(info.Devices, DeviceInfo{d.Id, uuidText(d.Uuid), d.Path, d.State,
 				d.TotalBytes, d.UsedBytes, d.ReservedBytes, d.OtherBytes, d.Incarnation, d.Note, capacityFromPB(d.Capacity), layout.Tier(d.Tier).String()})

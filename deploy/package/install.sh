@@ -29,6 +29,9 @@ done
 (cd "$share" && find . -type f) | while read -r file; do
   put 644 "$share/$file" "share/$file"
 done
+case $binary in *-rdma)
+  deploy/package/notices-rdma.sh >"$to/share/doc/strake/THIRD_PARTY_NOTICES_RDMA" ;;
+esac
 find README.md CHANGELOG.md docs -name '*.md' | while read -r file; do
   put 644 "$file" "share/doc/strake/$file"
 done

@@ -3,6 +3,7 @@ package guest
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -38,10 +39,32 @@ func NewImage(ctx context.Context, cache, binary, dir string) (Image, error) {
 			return image, err
 		}
 	}
-	if err := appendOverlay(ctx, out, binary, filepath.Join(dir, "overlay")); err != nil {
+	program, err := os.ReadFile(binary)
+	if err != nil {
+		return image, err
+	}
+	if err := appendOverlay(ctx, out, dir, map[string][]byte{"init": initScript, "steps.sh": stepsScript, "usr/bin/strake": program}); err != nil {
 		return image, err
 	}
 	return image, out.Close()
+}
+
+// With returns a copy of the image that has more static programs. It keeps its files in dir.
+func (i Image) With(ctx context.Context, dir string, programs ...string) (Image, error) {
+	files := map[string][]byte{}
+	for _, path := range programs {
+		program, err := os.ReadFile(path)
+		if err != nil {
+			return i, err
+		}
+		files["usr/bin/"+filepath.Base(path)] = program
+	}
+	image := Image{kernel: i.kernel, initramfs: filepath.Join(dir, "initramfs")}
+	out, err := os.Create(image.initramfs)
+	if err != nil {
+		return image, err
+	}
+	return image, errors.Join(appendFile(out, i.initramfs), appendOverlay(ctx, out, dir, files), out.Close())
 }
 
 func appendFile(out io.Writer, path string) error {
@@ -54,16 +77,13 @@ func appendFile(out io.Writer, path string) error {
 	return err
 }
 
-func appendOverlay(ctx context.Context, out io.Writer, binary, dir string) error {
-	program, err := os.ReadFile(binary)
-	if err != nil {
-		return err
-	}
+func appendOverlay(ctx context.Context, out io.Writer, dir string, files map[string][]byte) error {
+	dir = filepath.Join(dir, "overlay")
 	if err := os.MkdirAll(filepath.Join(dir, "usr/bin"), 0o755); err != nil {
 		return err
 	}
 	var names, stderr strings.Builder
-	for name, content := range map[string][]byte{"init": initScript, "steps.sh": stepsScript, "usr/bin/strake": program} {
+	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o755); err != nil {
 			return err
 		}

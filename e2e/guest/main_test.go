@@ -1,6 +1,7 @@
 package guest_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -113,16 +114,25 @@ var kernelBug = regexp.MustCompile(`(?m)^.*(WARNING: CPU|BUG:|Kernel panic).*$`)
 
 func boot(t *testing.T, cell *cluster.Cluster) *machine { return bootAll(t, cell, guest.Options{})[0] }
 
-// bootAll boots machines concurrently.
-func bootAll(t *testing.T, cell *cluster.Cluster, options ...guest.Options) (machines []*machine) {
+// bootAll boots machines that use a cell on the host.
+func bootAll(t *testing.T, cell *cluster.Cluster, options ...guest.Options) []*machine {
+	t.Helper()
+	machines := bootMachines(t, options...)
+	for _, m := range machines {
+		m.set("STRAKE_CELL", strings.ReplaceAll(cell.Cell, "127.0.0.1", "localhost"))
+	}
+	return machines
+}
+
+// bootMachines boots machines concurrently.
+func bootMachines(t *testing.T, options ...guest.Options) (machines []*machine) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
 	defer cancel()
 	var group errgroup.Group
 	for _, o := range options {
-		o.Image, o.Log = image, filepath.Join(t.TempDir(), "kernel.log")
+		o.Image, o.Log = cmp.Or(o.Image, image), filepath.Join(t.TempDir(), "kernel.log")
 		m := &machine{}
-		m.set("STRAKE_CELL", strings.ReplaceAll(cell.Cell, "127.0.0.1", "localhost"))
 		machines = append(machines, m)
 		t.Cleanup(func() { m.finish(t, o) })
 		group.Go(func() (err error) {

@@ -11,6 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/identity"
+	"strake/internal/network/rdma"
 )
 
 // Conn is a connection whose peer is known. Close the Conn, not what Raw returns.
@@ -72,7 +73,7 @@ func Encrypted(c net.Conn) bool {
 }
 
 // Raw returns the connection beneath TLS and the limits: a *net.TCPConn, unless the policy
-// has a Network. Revoking the peer closes it too.
+// has a Network or the connection has moved to RDMA. Revoking the peer closes it too.
 func Raw(c net.Conn) net.Conn {
 	conn := ConnOf(c)
 	switch {
@@ -81,7 +82,7 @@ func Raw(c net.Conn) net.Conn {
 	case len(conn.socket.ahead) > 0:
 		return conn.socket
 	}
-	return conn.socket.Conn
+	return conn.socket.current()
 }
 
 // Redirect makes an encrypted connection move its ciphertext through wire, which uses Raw. No
@@ -127,9 +128,10 @@ const unlimited = -1
 // socket counts what a peer sends before it is admitted.
 type socket struct {
 	net.Conn
-	budget atomic.Int64  // bytes that may still be read
-	ahead  []byte        // what peek had to consume; the reader's alone
-	wire   io.ReadWriter // see Redirect; may be nil
+	budget atomic.Int64              // bytes that may still be read
+	ahead  []byte                    // what peek had to consume; the reader's alone
+	wire   io.ReadWriter             // see Redirect; may be nil
+	moved  atomic.Pointer[rdma.Conn] // see Move
 }
 
 func (s *socket) Write(p []byte) (int, error) {

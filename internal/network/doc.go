@@ -10,6 +10,8 @@
 // can cost before it is known. Their clients use [Policy.DialServer], which checks the
 // server's role. [Policy.Peer] says who is at the other end.
 //
+// A data connection can [Move] to RDMA, which package rdma negotiates.
+//
 // A Policy uses the machine's TCP stack, or the [Network] that it is given. Package memnet
 // is an in-memory Network, on which a whole cell runs under testing/synctest.
 package network

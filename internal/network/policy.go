@@ -9,6 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/identity"
+	"strake/internal/network/rdma"
 )
 
 // InsecureFlag is the command-line flag that lifts the loopback rule.
@@ -33,6 +34,8 @@ type Policy struct {
 	TrustedFabric bool
 	// Network carries the connections. Default: the machine's TCP stack.
 	Network Network
+	// RDMA lets data connections move there after their first hello. nil: they stay on TCP.
+	RDMA *rdma.Host
 }
 
 // Listen opens a TCP listener without TLS or limits. Errors: PermissionDenied for an address beyond

@@ -19,11 +19,11 @@ var mayImport = map[string][]string{
 	"internal/erasure":   {"internal/errs", "internal/layout"},
 	"internal/vfs":       {"internal/errs", "internal/layout", "internal/uring", "internal/vfs/"},
 	"internal/identity":  {"internal/errs", "internal/layout", "internal/identity/"},
-	"internal/network":   {"internal/errs", "internal/identity", "internal/network"},
+	"internal/network":   {"internal/errs", "internal/identity", "internal/layout", "internal/network/"},
 	"internal/discovery": {"internal/errs", "internal/network", "internal/layout", "internal/task"},
 	"internal/tidy":      {},
 	"internal/qos":       {"internal/errs", "internal/layout"},
-	"internal/telemetry": {"internal/errs", "internal/identity", "internal/network"},
+	"internal/telemetry": {"internal/errs", "internal/identity", "internal/network/"},
 	"internal":           {"internal/"},
 	// The contract.
 	"proto/stripe":       {"internal/errs", "internal/layout"},
@@ -81,6 +81,9 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		}
 		if f.test && f.dir == "ctl/internal/console" {
 			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell
+		}
+		if f.test && f.dir == "internal/network/rdma" {
+			allowed = append(allowed, "proto/") // the transport's conformance suite runs over it
 		}
 		if f.test && f.dir == "proto/rpc" {
 			allowed = append(allowed, "internal/files/filespb", "internal/opspb") // it checks the policy of every service

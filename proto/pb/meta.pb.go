@@ -80,7 +80,7 @@ func (x SessionEvent_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionEvent_Kind.Descriptor instead.
 func (SessionEvent_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40, 0}
+	return file_meta_proto_rawDescGZIP(), []int{43, 0}
 }
 
 type RebalanceRequest_Change int32
@@ -129,7 +129,7 @@ func (x RebalanceRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RebalanceRequest_Change.Descriptor instead.
 func (RebalanceRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128, 0}
+	return file_meta_proto_rawDescGZIP(), []int{131, 0}
 }
 
 type ChangeDevicesRequest_Change int32
@@ -181,7 +181,7 @@ func (x ChangeDevicesRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeDevicesRequest_Change.Descriptor instead.
 func (ChangeDevicesRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131, 0}
+	return file_meta_proto_rawDescGZIP(), []int{134, 0}
 }
 
 type PeekRequest struct {
@@ -542,6 +542,7 @@ type StatusReply struct {
 	Warnings              []string               `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // one sentence each; they do not make the cell unhealthy
 	Tiers                 []*TierStatus          `protobuf:"bytes,50,rep,name=tiers,proto3" json:"tiers,omitempty"`                              // empty while all devices are hot
 	Tenant                string                 `protobuf:"bytes,73,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // if set, the volumes, segments, used and reserved bytes are only this tenant's
+	Rdma                  *RdmaStatus            `protobuf:"bytes,74,opt,name=rdma,proto3" json:"rdma,omitempty"`                                // absent while no server or client wants RDMA
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -714,6 +715,13 @@ func (x *StatusReply) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *StatusReply) GetRdma() *RdmaStatus {
+	if x != nil {
+		return x.Rdma
+	}
+	return nil
 }
 
 type Member struct {
@@ -1259,6 +1267,7 @@ type Server struct {
 	Version              string                 `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
 	Drained              bool                   `protobuf:"varint,10,opt,name=drained,proto3" json:"drained,omitempty"`                                                         // its drain is done: no device of it holds or takes a shard
 	MaintenanceUntilUnix int64                  `protobuf:"varint,11,opt,name=maintenance_until_unix,json=maintenanceUntilUnix,proto3" json:"maintenance_until_unix,omitempty"` // 0: it is not in maintenance
+	Transport            *Transport             `protobuf:"bytes,12,opt,name=transport,proto3" json:"transport,omitempty"`                                                      // absent while it is down
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -1368,6 +1377,13 @@ func (x *Server) GetMaintenanceUntilUnix() int64 {
 		return x.MaintenanceUntilUnix
 	}
 	return 0
+}
+
+func (x *Server) GetTransport() *Transport {
+	if x != nil {
+		return x.Transport
+	}
+	return nil
 }
 
 type CheckDevicesRequest struct {
@@ -1824,6 +1840,7 @@ type HeartbeatRequest struct {
 	Restored      uint64                 `protobuf:"varint,9,opt,name=restored,proto3" json:"restored,omitempty"`                          // the latest restore that the server knows of, see HeartbeatReply
 	JobDemands    []*JobDemand           `protobuf:"bytes,31,rep,name=job_demands,json=jobDemands,proto3" json:"job_demands,omitempty"`    // of the reserved jobs that had work
 	TenantRates   []*TenantRate          `protobuf:"bytes,32,rep,name=tenant_rates,json=tenantRates,proto3" json:"tenant_rates,omitempty"` // of the tenants that had work
+	Transport     *Transport             `protobuf:"bytes,33,opt,name=transport,proto3" json:"transport,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1935,6 +1952,220 @@ func (x *HeartbeatRequest) GetTenantRates() []*TenantRate {
 	return nil
 }
 
+func (x *HeartbeatRequest) GetTransport() *Transport {
+	if x != nil {
+		return x.Transport
+	}
+	return nil
+}
+
+// Transport says what carries a chunk server's data connections.
+type Transport struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	RdmaDevice      string                 `protobuf:"bytes,1,opt,name=rdma_device,json=rdmaDevice,proto3" json:"rdma_device,omitempty"` // DEVICE:PORT:GID
+	NoRdma          *RdmaCause             `protobuf:"bytes,2,opt,name=no_rdma,json=noRdma,proto3" json:"no_rdma,omitempty"`             // set if there is none
+	RdmaConnections uint32                 `protobuf:"varint,3,opt,name=rdma_connections,json=rdmaConnections,proto3" json:"rdma_connections,omitempty"`
+	TcpConnections  uint32                 `protobuf:"varint,4,opt,name=tcp_connections,json=tcpConnections,proto3" json:"tcp_connections,omitempty"`
+	Fallbacks       []*RdmaCause           `protobuf:"bytes,5,rep,name=fallbacks,proto3" json:"fallbacks,omitempty"` // of TCP connections that are open or recent
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Transport) Reset() {
+	*x = Transport{}
+	mi := &file_meta_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transport) ProtoMessage() {}
+
+func (x *Transport) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transport.ProtoReflect.Descriptor instead.
+func (*Transport) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Transport) GetRdmaDevice() string {
+	if x != nil {
+		return x.RdmaDevice
+	}
+	return ""
+}
+
+func (x *Transport) GetNoRdma() *RdmaCause {
+	if x != nil {
+		return x.NoRdma
+	}
+	return nil
+}
+
+func (x *Transport) GetRdmaConnections() uint32 {
+	if x != nil {
+		return x.RdmaConnections
+	}
+	return 0
+}
+
+func (x *Transport) GetTcpConnections() uint32 {
+	if x != nil {
+		return x.TcpConnections
+	}
+	return 0
+}
+
+func (x *Transport) GetFallbacks() []*RdmaCause {
+	if x != nil {
+		return x.Fallbacks
+	}
+	return nil
+}
+
+// RdmaCause says why RDMA is not used. Detail and peer are those of the latest connection.
+type RdmaCause struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Detail        string                 `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	Peer          string                 `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"`
+	Open          uint32                 `protobuf:"varint,4,opt,name=open,proto3" json:"open,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RdmaCause) Reset() {
+	*x = RdmaCause{}
+	mi := &file_meta_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RdmaCause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RdmaCause) ProtoMessage() {}
+
+func (x *RdmaCause) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RdmaCause.ProtoReflect.Descriptor instead.
+func (*RdmaCause) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *RdmaCause) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RdmaCause) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *RdmaCause) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *RdmaCause) GetOpen() uint32 {
+	if x != nil {
+		return x.Open
+	}
+	return 0
+}
+
+// RdmaStatus sums up the servers that are up. Servers counts those with a device.
+type RdmaStatus struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Servers         uint32                 `protobuf:"varint,1,opt,name=servers,proto3" json:"servers,omitempty"`
+	RdmaConnections uint32                 `protobuf:"varint,2,opt,name=rdma_connections,json=rdmaConnections,proto3" json:"rdma_connections,omitempty"`
+	TcpConnections  uint32                 `protobuf:"varint,3,opt,name=tcp_connections,json=tcpConnections,proto3" json:"tcp_connections,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *RdmaStatus) Reset() {
+	*x = RdmaStatus{}
+	mi := &file_meta_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RdmaStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RdmaStatus) ProtoMessage() {}
+
+func (x *RdmaStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RdmaStatus.ProtoReflect.Descriptor instead.
+func (*RdmaStatus) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *RdmaStatus) GetServers() uint32 {
+	if x != nil {
+		return x.Servers
+	}
+	return 0
+}
+
+func (x *RdmaStatus) GetRdmaConnections() uint32 {
+	if x != nil {
+		return x.RdmaConnections
+	}
+	return 0
+}
+
+func (x *RdmaStatus) GetTcpConnections() uint32 {
+	if x != nil {
+		return x.TcpConnections
+	}
+	return 0
+}
+
 type TenantRate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        uint32                 `protobuf:"varint,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1945,7 +2176,7 @@ type TenantRate struct {
 
 func (x *TenantRate) Reset() {
 	*x = TenantRate{}
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2188,7 @@ func (x *TenantRate) String() string {
 func (*TenantRate) ProtoMessage() {}
 
 func (x *TenantRate) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2201,7 @@ func (x *TenantRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantRate.ProtoReflect.Descriptor instead.
 func (*TenantRate) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{21}
+	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TenantRate) GetTenant() uint32 {
@@ -2001,7 +2232,7 @@ type DeviceLatency struct {
 
 func (x *DeviceLatency) Reset() {
 	*x = DeviceLatency{}
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2013,7 +2244,7 @@ func (x *DeviceLatency) String() string {
 func (*DeviceLatency) ProtoMessage() {}
 
 func (x *DeviceLatency) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2026,7 +2257,7 @@ func (x *DeviceLatency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceLatency.ProtoReflect.Descriptor instead.
 func (*DeviceLatency) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{22}
+	return file_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeviceLatency) GetDevice() uint64 {
@@ -2077,7 +2308,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2089,7 +2320,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2102,7 +2333,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{23}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HeartbeatReply) GetIntervalMs() uint32 {
@@ -2201,7 +2432,7 @@ type RefusedDevice struct {
 
 func (x *RefusedDevice) Reset() {
 	*x = RefusedDevice{}
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2444,7 @@ func (x *RefusedDevice) String() string {
 func (*RefusedDevice) ProtoMessage() {}
 
 func (x *RefusedDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2457,7 @@ func (x *RefusedDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedDevice.ProtoReflect.Descriptor instead.
 func (*RefusedDevice) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{24}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RefusedDevice) GetDevice() uint64 {
@@ -2268,7 +2499,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2511,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2524,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Rate) GetBytes() int64 {
@@ -2327,7 +2558,7 @@ type ClassDemand struct {
 
 func (x *ClassDemand) Reset() {
 	*x = ClassDemand{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2570,7 @@ func (x *ClassDemand) String() string {
 func (*ClassDemand) ProtoMessage() {}
 
 func (x *ClassDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2583,7 @@ func (x *ClassDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassDemand.ProtoReflect.Descriptor instead.
 func (*ClassDemand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ClassDemand) GetDevice() uint64 {
@@ -2409,7 +2640,7 @@ type FlowLimit struct {
 
 func (x *FlowLimit) Reset() {
 	*x = FlowLimit{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2652,7 @@ func (x *FlowLimit) String() string {
 func (*FlowLimit) ProtoMessage() {}
 
 func (x *FlowLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2665,7 @@ func (x *FlowLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowLimit.ProtoReflect.Descriptor instead.
 func (*FlowLimit) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FlowLimit) GetClass() uint32 {
@@ -2473,7 +2704,7 @@ type ClassShare struct {
 
 func (x *ClassShare) Reset() {
 	*x = ClassShare{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2716,7 @@ func (x *ClassShare) String() string {
 func (*ClassShare) ProtoMessage() {}
 
 func (x *ClassShare) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2729,7 @@ func (x *ClassShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassShare.ProtoReflect.Descriptor instead.
 func (*ClassShare) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ClassShare) GetDevice() uint64 {
@@ -2548,7 +2779,7 @@ type JobKey struct {
 
 func (x *JobKey) Reset() {
 	*x = JobKey{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2560,7 +2791,7 @@ func (x *JobKey) String() string {
 func (*JobKey) ProtoMessage() {}
 
 func (x *JobKey) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2573,7 +2804,7 @@ func (x *JobKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobKey.ProtoReflect.Descriptor instead.
 func (*JobKey) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JobKey) GetClass() uint32 {
@@ -2610,7 +2841,7 @@ type JobDemand struct {
 
 func (x *JobDemand) Reset() {
 	*x = JobDemand{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2853,7 @@ func (x *JobDemand) String() string {
 func (*JobDemand) ProtoMessage() {}
 
 func (x *JobDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2866,7 @@ func (x *JobDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDemand.ProtoReflect.Descriptor instead.
 func (*JobDemand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *JobDemand) GetDevice() uint64 {
@@ -2678,7 +2909,7 @@ type JobShare struct {
 
 func (x *JobShare) Reset() {
 	*x = JobShare{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2921,7 @@ func (x *JobShare) String() string {
 func (*JobShare) ProtoMessage() {}
 
 func (x *JobShare) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2934,7 @@ func (x *JobShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobShare.ProtoReflect.Descriptor instead.
 func (*JobShare) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *JobShare) GetDevice() uint64 {
@@ -2742,7 +2973,7 @@ type DeviceCapacity struct {
 
 func (x *DeviceCapacity) Reset() {
 	*x = DeviceCapacity{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2754,7 +2985,7 @@ func (x *DeviceCapacity) String() string {
 func (*DeviceCapacity) ProtoMessage() {}
 
 func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2767,7 +2998,7 @@ func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCapacity.ProtoReflect.Descriptor instead.
 func (*DeviceCapacity) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeviceCapacity) GetDevice() uint64 {
@@ -2832,7 +3063,7 @@ type QosClass struct {
 
 func (x *QosClass) Reset() {
 	*x = QosClass{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +3075,7 @@ func (x *QosClass) String() string {
 func (*QosClass) ProtoMessage() {}
 
 func (x *QosClass) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +3088,7 @@ func (x *QosClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QosClass.ProtoReflect.Descriptor instead.
 func (*QosClass) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *QosClass) GetNumber() uint32 {
@@ -2952,7 +3183,7 @@ type ListServersRequest struct {
 
 func (x *ListServersRequest) Reset() {
 	*x = ListServersRequest{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3195,7 @@ func (x *ListServersRequest) String() string {
 func (*ListServersRequest) ProtoMessage() {}
 
 func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3208,7 @@ func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersRequest.ProtoReflect.Descriptor instead.
 func (*ListServersRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 type ListServersReply struct {
@@ -2989,7 +3220,7 @@ type ListServersReply struct {
 
 func (x *ListServersReply) Reset() {
 	*x = ListServersReply{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3232,7 @@ func (x *ListServersReply) String() string {
 func (*ListServersReply) ProtoMessage() {}
 
 func (x *ListServersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3245,7 @@ func (x *ListServersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersReply.ProtoReflect.Descriptor instead.
 func (*ListServersReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListServersReply) GetServers() []*Server {
@@ -3035,7 +3266,7 @@ type OpenSessionRequest struct {
 
 func (x *OpenSessionRequest) Reset() {
 	*x = OpenSessionRequest{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3047,7 +3278,7 @@ func (x *OpenSessionRequest) String() string {
 func (*OpenSessionRequest) ProtoMessage() {}
 
 func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3060,7 +3291,7 @@ func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionRequest.ProtoReflect.Descriptor instead.
 func (*OpenSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OpenSessionRequest) GetCommand() uint64 {
@@ -3096,7 +3327,7 @@ type OpenSessionReply struct {
 
 func (x *OpenSessionReply) Reset() {
 	*x = OpenSessionReply{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3339,7 @@ func (x *OpenSessionReply) String() string {
 func (*OpenSessionReply) ProtoMessage() {}
 
 func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3121,7 +3352,7 @@ func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionReply.ProtoReflect.Descriptor instead.
 func (*OpenSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *OpenSessionReply) GetSession() uint64 {
@@ -3164,7 +3395,7 @@ type KeepSessionRequest struct {
 
 func (x *KeepSessionRequest) Reset() {
 	*x = KeepSessionRequest{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3176,7 +3407,7 @@ func (x *KeepSessionRequest) String() string {
 func (*KeepSessionRequest) ProtoMessage() {}
 
 func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3189,7 +3420,7 @@ func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionRequest.ProtoReflect.Descriptor instead.
 func (*KeepSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *KeepSessionRequest) GetSession() uint64 {
@@ -3231,7 +3462,7 @@ type JobStall struct {
 
 func (x *JobStall) Reset() {
 	*x = JobStall{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3243,7 +3474,7 @@ func (x *JobStall) String() string {
 func (*JobStall) ProtoMessage() {}
 
 func (x *JobStall) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3256,7 +3487,7 @@ func (x *JobStall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStall.ProtoReflect.Descriptor instead.
 func (*JobStall) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JobStall) GetJob() string {
@@ -3287,7 +3518,7 @@ type SessionEvent struct {
 
 func (x *SessionEvent) Reset() {
 	*x = SessionEvent{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3299,7 +3530,7 @@ func (x *SessionEvent) String() string {
 func (*SessionEvent) ProtoMessage() {}
 
 func (x *SessionEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3312,7 +3543,7 @@ func (x *SessionEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvent.ProtoReflect.Descriptor instead.
 func (*SessionEvent) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SessionEvent) GetId() uint64 {
@@ -3370,7 +3601,7 @@ type KeepSessionReply struct {
 
 func (x *KeepSessionReply) Reset() {
 	*x = KeepSessionReply{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3613,7 @@ func (x *KeepSessionReply) String() string {
 func (*KeepSessionReply) ProtoMessage() {}
 
 func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3626,7 @@ func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionReply.ProtoReflect.Descriptor instead.
 func (*KeepSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *KeepSessionReply) GetEvents() []*SessionEvent {
@@ -3443,7 +3674,7 @@ type CloseSessionRequest struct {
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3686,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3699,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CloseSessionRequest) GetSession() uint64 {
@@ -3493,7 +3724,7 @@ type CloseSessionReply struct {
 
 func (x *CloseSessionReply) Reset() {
 	*x = CloseSessionReply{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3505,7 +3736,7 @@ func (x *CloseSessionReply) String() string {
 func (*CloseSessionReply) ProtoMessage() {}
 
 func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3518,7 +3749,7 @@ func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionReply.ProtoReflect.Descriptor instead.
 func (*CloseSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 type Volume struct {
@@ -3579,7 +3810,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3591,7 +3822,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3604,7 +3835,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Volume) GetId() uint64 {
@@ -3970,7 +4201,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3982,7 +4213,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3995,7 +4226,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Loss) GetEpoch() uint64 {
@@ -4052,7 +4283,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4064,7 +4295,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4077,7 +4308,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CreateVolumeRequest) GetCommand() uint64 {
@@ -4167,7 +4398,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4410,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4423,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CreateVolumeReply) GetVolume() *Volume {
@@ -4220,7 +4451,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4232,7 +4463,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4245,7 +4476,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetVolumeRequest) GetTenant() string {
@@ -4278,7 +4509,7 @@ type GetVolumeReply struct {
 
 func (x *GetVolumeReply) Reset() {
 	*x = GetVolumeReply{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4290,7 +4521,7 @@ func (x *GetVolumeReply) String() string {
 func (*GetVolumeReply) ProtoMessage() {}
 
 func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4303,7 +4534,7 @@ func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeReply.ProtoReflect.Descriptor instead.
 func (*GetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GetVolumeReply) GetVolume() *Volume {
@@ -4325,7 +4556,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4568,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4581,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -4391,7 +4622,7 @@ type ListVolumesReply struct {
 
 func (x *ListVolumesReply) Reset() {
 	*x = ListVolumesReply{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4403,7 +4634,7 @@ func (x *ListVolumesReply) String() string {
 func (*ListVolumesReply) ProtoMessage() {}
 
 func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4416,7 +4647,7 @@ func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesReply.ProtoReflect.Descriptor instead.
 func (*ListVolumesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListVolumesReply) GetVolumes() []*Volume {
@@ -4449,7 +4680,7 @@ type ResizeVolumeRequest struct {
 
 func (x *ResizeVolumeRequest) Reset() {
 	*x = ResizeVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4461,7 +4692,7 @@ func (x *ResizeVolumeRequest) String() string {
 func (*ResizeVolumeRequest) ProtoMessage() {}
 
 func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,7 +4705,7 @@ func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ResizeVolumeRequest) GetCommand() uint64 {
@@ -4542,7 +4773,7 @@ type ResizeVolumeReply struct {
 
 func (x *ResizeVolumeReply) Reset() {
 	*x = ResizeVolumeReply{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4785,7 @@ func (x *ResizeVolumeReply) String() string {
 func (*ResizeVolumeReply) ProtoMessage() {}
 
 func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4798,7 @@ func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeReply.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ResizeVolumeReply) GetVolume() *Volume {
@@ -4590,7 +4821,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4602,7 +4833,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4615,7 +4846,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RemoveVolumeRequest) GetCommand() uint64 {
@@ -4661,7 +4892,7 @@ type RemoveVolumeReply struct {
 
 func (x *RemoveVolumeReply) Reset() {
 	*x = RemoveVolumeReply{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4904,7 @@ func (x *RemoveVolumeReply) String() string {
 func (*RemoveVolumeReply) ProtoMessage() {}
 
 func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4917,7 @@ func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeReply.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 type UndeleteVolumeRequest struct {
@@ -4701,7 +4932,7 @@ type UndeleteVolumeRequest struct {
 
 func (x *UndeleteVolumeRequest) Reset() {
 	*x = UndeleteVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4944,7 @@ func (x *UndeleteVolumeRequest) String() string {
 func (*UndeleteVolumeRequest) ProtoMessage() {}
 
 func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4957,7 @@ func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *UndeleteVolumeRequest) GetCommand() uint64 {
@@ -4767,7 +4998,7 @@ type UndeleteVolumeReply struct {
 
 func (x *UndeleteVolumeReply) Reset() {
 	*x = UndeleteVolumeReply{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4779,7 +5010,7 @@ func (x *UndeleteVolumeReply) String() string {
 func (*UndeleteVolumeReply) ProtoMessage() {}
 
 func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4792,7 +5023,7 @@ func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeReply.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *UndeleteVolumeReply) GetVolume() *Volume {
@@ -4842,7 +5073,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4854,7 +5085,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4867,7 +5098,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Snapshot) GetId() uint64 {
@@ -5056,7 +5287,7 @@ type CreateSnapshotsRequest struct {
 
 func (x *CreateSnapshotsRequest) Reset() {
 	*x = CreateSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5068,7 +5299,7 @@ func (x *CreateSnapshotsRequest) String() string {
 func (*CreateSnapshotsRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5081,7 +5312,7 @@ func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CreateSnapshotsRequest) GetCommand() uint64 {
@@ -5114,7 +5345,7 @@ type CreateSnapshotsReply struct {
 
 func (x *CreateSnapshotsReply) Reset() {
 	*x = CreateSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5126,7 +5357,7 @@ func (x *CreateSnapshotsReply) String() string {
 func (*CreateSnapshotsReply) ProtoMessage() {}
 
 func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5139,7 +5370,7 @@ func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CreateSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -5162,7 +5393,7 @@ type AnswerBarrierRequest struct {
 
 func (x *AnswerBarrierRequest) Reset() {
 	*x = AnswerBarrierRequest{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5174,7 +5405,7 @@ func (x *AnswerBarrierRequest) String() string {
 func (*AnswerBarrierRequest) ProtoMessage() {}
 
 func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5187,7 +5418,7 @@ func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierRequest.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *AnswerBarrierRequest) GetSession() uint64 {
@@ -5233,7 +5464,7 @@ type AnswerBarrierReply struct {
 
 func (x *AnswerBarrierReply) Reset() {
 	*x = AnswerBarrierReply{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5245,7 +5476,7 @@ func (x *AnswerBarrierReply) String() string {
 func (*AnswerBarrierReply) ProtoMessage() {}
 
 func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5258,7 +5489,7 @@ func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierReply.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 type ListSnapshotsRequest struct {
@@ -5275,7 +5506,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5287,7 +5518,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5300,7 +5531,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListSnapshotsRequest) GetTenant() string {
@@ -5356,7 +5587,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5368,7 +5599,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5381,7 +5612,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -5417,7 +5648,7 @@ type GetSnapshotRequest struct {
 
 func (x *GetSnapshotRequest) Reset() {
 	*x = GetSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5429,7 +5660,7 @@ func (x *GetSnapshotRequest) String() string {
 func (*GetSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5442,7 +5673,7 @@ func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetSnapshotRequest) GetTenant() string {
@@ -5484,7 +5715,7 @@ type GetSnapshotReply struct {
 
 func (x *GetSnapshotReply) Reset() {
 	*x = GetSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5496,7 +5727,7 @@ func (x *GetSnapshotReply) String() string {
 func (*GetSnapshotReply) ProtoMessage() {}
 
 func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5509,7 +5740,7 @@ func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotReply.ProtoReflect.Descriptor instead.
 func (*GetSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetSnapshotReply) GetSnapshot() *Snapshot {
@@ -5538,7 +5769,7 @@ type RemoveSnapshotRequest struct {
 
 func (x *RemoveSnapshotRequest) Reset() {
 	*x = RemoveSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5550,7 +5781,7 @@ func (x *RemoveSnapshotRequest) String() string {
 func (*RemoveSnapshotRequest) ProtoMessage() {}
 
 func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5563,7 +5794,7 @@ func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RemoveSnapshotRequest) GetCommand() uint64 {
@@ -5602,7 +5833,7 @@ type RemoveSnapshotReply struct {
 
 func (x *RemoveSnapshotReply) Reset() {
 	*x = RemoveSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5614,7 +5845,7 @@ func (x *RemoveSnapshotReply) String() string {
 func (*RemoveSnapshotReply) ProtoMessage() {}
 
 func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5627,7 +5858,7 @@ func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotReply.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 type OpenSnapshotRequest struct {
@@ -5643,7 +5874,7 @@ type OpenSnapshotRequest struct {
 
 func (x *OpenSnapshotRequest) Reset() {
 	*x = OpenSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5655,7 +5886,7 @@ func (x *OpenSnapshotRequest) String() string {
 func (*OpenSnapshotRequest) ProtoMessage() {}
 
 func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5668,7 +5899,7 @@ func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *OpenSnapshotRequest) GetSession() uint64 {
@@ -5716,7 +5947,7 @@ type OpenSnapshotReply struct {
 
 func (x *OpenSnapshotReply) Reset() {
 	*x = OpenSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +5959,7 @@ func (x *OpenSnapshotReply) String() string {
 func (*OpenSnapshotReply) ProtoMessage() {}
 
 func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +5972,7 @@ func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotReply.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *OpenSnapshotReply) GetOpen() *OpenVolumeReply {
@@ -5768,7 +5999,7 @@ type CloseSnapshotRequest struct {
 
 func (x *CloseSnapshotRequest) Reset() {
 	*x = CloseSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5780,7 +6011,7 @@ func (x *CloseSnapshotRequest) String() string {
 func (*CloseSnapshotRequest) ProtoMessage() {}
 
 func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5793,7 +6024,7 @@ func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *CloseSnapshotRequest) GetSession() uint64 {
@@ -5818,7 +6049,7 @@ type CloseSnapshotReply struct {
 
 func (x *CloseSnapshotReply) Reset() {
 	*x = CloseSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5830,7 +6061,7 @@ func (x *CloseSnapshotReply) String() string {
 func (*CloseSnapshotReply) ProtoMessage() {}
 
 func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5843,7 +6074,7 @@ func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotReply.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 type CloneVolumeRequest struct {
@@ -5861,7 +6092,7 @@ type CloneVolumeRequest struct {
 
 func (x *CloneVolumeRequest) Reset() {
 	*x = CloneVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5873,7 +6104,7 @@ func (x *CloneVolumeRequest) String() string {
 func (*CloneVolumeRequest) ProtoMessage() {}
 
 func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5886,7 +6117,7 @@ func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CloneVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CloneVolumeRequest) GetCommand() uint64 {
@@ -5947,7 +6178,7 @@ type CloneVolumeReply struct {
 
 func (x *CloneVolumeReply) Reset() {
 	*x = CloneVolumeReply{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5959,7 +6190,7 @@ func (x *CloneVolumeReply) String() string {
 func (*CloneVolumeReply) ProtoMessage() {}
 
 func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5972,7 +6203,7 @@ func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeReply.ProtoReflect.Descriptor instead.
 func (*CloneVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *CloneVolumeReply) GetVolume() *Volume {
@@ -5994,7 +6225,7 @@ type RollbackVolumeRequest struct {
 
 func (x *RollbackVolumeRequest) Reset() {
 	*x = RollbackVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6006,7 +6237,7 @@ func (x *RollbackVolumeRequest) String() string {
 func (*RollbackVolumeRequest) ProtoMessage() {}
 
 func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6019,7 +6250,7 @@ func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RollbackVolumeRequest) GetCommand() uint64 {
@@ -6060,7 +6291,7 @@ type RollbackVolumeReply struct {
 
 func (x *RollbackVolumeReply) Reset() {
 	*x = RollbackVolumeReply{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6072,7 +6303,7 @@ func (x *RollbackVolumeReply) String() string {
 func (*RollbackVolumeReply) ProtoMessage() {}
 
 func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6085,7 +6316,7 @@ func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeReply.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RollbackVolumeReply) GetVolume() *Volume {
@@ -6115,7 +6346,7 @@ type HoldTagRequest struct {
 
 func (x *HoldTagRequest) Reset() {
 	*x = HoldTagRequest{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6127,7 +6358,7 @@ func (x *HoldTagRequest) String() string {
 func (*HoldTagRequest) ProtoMessage() {}
 
 func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6140,7 +6371,7 @@ func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagRequest.ProtoReflect.Descriptor instead.
 func (*HoldTagRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *HoldTagRequest) GetTenant() string {
@@ -6187,7 +6418,7 @@ type HoldTagReply struct {
 
 func (x *HoldTagReply) Reset() {
 	*x = HoldTagReply{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6199,7 +6430,7 @@ func (x *HoldTagReply) String() string {
 func (*HoldTagReply) ProtoMessage() {}
 
 func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6212,7 +6443,7 @@ func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagReply.ProtoReflect.Descriptor instead.
 func (*HoldTagReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *HoldTagReply) GetSnapshot() *Snapshot {
@@ -6235,7 +6466,7 @@ type MarkTagReadyRequest struct {
 
 func (x *MarkTagReadyRequest) Reset() {
 	*x = MarkTagReadyRequest{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6478,7 @@ func (x *MarkTagReadyRequest) String() string {
 func (*MarkTagReadyRequest) ProtoMessage() {}
 
 func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6491,7 @@ func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyRequest.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *MarkTagReadyRequest) GetSnapshot() uint64 {
@@ -6306,7 +6537,7 @@ type MarkTagReadyReply struct {
 
 func (x *MarkTagReadyReply) Reset() {
 	*x = MarkTagReadyReply{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6318,7 +6549,7 @@ func (x *MarkTagReadyReply) String() string {
 func (*MarkTagReadyReply) ProtoMessage() {}
 
 func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6331,7 +6562,7 @@ func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyReply.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 type Placement struct {
@@ -6345,7 +6576,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6357,7 +6588,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6370,7 +6601,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Placement) GetDevice() uint64 {
@@ -6412,7 +6643,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6424,7 +6655,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6437,7 +6668,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Segment) GetId() uint64 {
@@ -6523,7 +6754,7 @@ type ServerAddress struct {
 
 func (x *ServerAddress) Reset() {
 	*x = ServerAddress{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6535,7 +6766,7 @@ func (x *ServerAddress) String() string {
 func (*ServerAddress) ProtoMessage() {}
 
 func (x *ServerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6548,7 +6779,7 @@ func (x *ServerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerAddress.ProtoReflect.Descriptor instead.
 func (*ServerAddress) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ServerAddress) GetServer() uint64 {
@@ -6593,7 +6824,7 @@ type Root struct {
 
 func (x *Root) Reset() {
 	*x = Root{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6605,7 +6836,7 @@ func (x *Root) String() string {
 func (*Root) ProtoMessage() {}
 
 func (x *Root) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6618,7 +6849,7 @@ func (x *Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Root.ProtoReflect.Descriptor instead.
 func (*Root) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Root) GetNumber() uint64 {
@@ -6674,7 +6905,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6686,7 +6917,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6699,7 +6930,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Cut) GetBeforeEpoch() uint64 {
@@ -6727,7 +6958,7 @@ type OpenVolumeRequest struct {
 
 func (x *OpenVolumeRequest) Reset() {
 	*x = OpenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6739,7 +6970,7 @@ func (x *OpenVolumeRequest) String() string {
 func (*OpenVolumeRequest) ProtoMessage() {}
 
 func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6752,7 +6983,7 @@ func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*OpenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *OpenVolumeRequest) GetSession() uint64 {
@@ -6790,7 +7021,7 @@ type OpenVolumeReply struct {
 
 func (x *OpenVolumeReply) Reset() {
 	*x = OpenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6802,7 +7033,7 @@ func (x *OpenVolumeReply) String() string {
 func (*OpenVolumeReply) ProtoMessage() {}
 
 func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6815,7 +7046,7 @@ func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeReply.ProtoReflect.Descriptor instead.
 func (*OpenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *OpenVolumeReply) GetVolume() *Volume {
@@ -6873,7 +7104,7 @@ type Ancestor struct {
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6885,7 +7116,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6898,7 +7129,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Ancestor) GetVolume() uint64 {
@@ -6941,7 +7172,7 @@ type AcquireLeaseRequest struct {
 
 func (x *AcquireLeaseRequest) Reset() {
 	*x = AcquireLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6953,7 +7184,7 @@ func (x *AcquireLeaseRequest) String() string {
 func (*AcquireLeaseRequest) ProtoMessage() {}
 
 func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6966,7 +7197,7 @@ func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseRequest.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AcquireLeaseRequest) GetCommand() uint64 {
@@ -7060,7 +7291,7 @@ type AcquireLeaseReply struct {
 
 func (x *AcquireLeaseReply) Reset() {
 	*x = AcquireLeaseReply{}
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7072,7 +7303,7 @@ func (x *AcquireLeaseReply) String() string {
 func (*AcquireLeaseReply) ProtoMessage() {}
 
 func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7085,7 +7316,7 @@ func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseReply.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{90}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AcquireLeaseReply) GetEpoch() uint64 {
@@ -7144,7 +7375,7 @@ type ReleaseLeaseRequest struct {
 
 func (x *ReleaseLeaseRequest) Reset() {
 	*x = ReleaseLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7156,7 +7387,7 @@ func (x *ReleaseLeaseRequest) String() string {
 func (*ReleaseLeaseRequest) ProtoMessage() {}
 
 func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7169,7 +7400,7 @@ func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{91}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ReleaseLeaseRequest) GetCommand() uint64 {
@@ -7222,7 +7453,7 @@ type ReleaseLeaseReply struct {
 
 func (x *ReleaseLeaseReply) Reset() {
 	*x = ReleaseLeaseReply{}
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7234,7 +7465,7 @@ func (x *ReleaseLeaseReply) String() string {
 func (*ReleaseLeaseReply) ProtoMessage() {}
 
 func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7247,7 +7478,7 @@ func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseReply.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{92}
+	return file_meta_proto_rawDescGZIP(), []int{95}
 }
 
 type AllocateSegmentsRequest struct {
@@ -7271,7 +7502,7 @@ type AllocateSegmentsRequest struct {
 
 func (x *AllocateSegmentsRequest) Reset() {
 	*x = AllocateSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7283,7 +7514,7 @@ func (x *AllocateSegmentsRequest) String() string {
 func (*AllocateSegmentsRequest) ProtoMessage() {}
 
 func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7296,7 +7527,7 @@ func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{93}
+	return file_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AllocateSegmentsRequest) GetCommand() uint64 {
@@ -7400,7 +7631,7 @@ type AllocateSegmentsReply struct {
 
 func (x *AllocateSegmentsReply) Reset() {
 	*x = AllocateSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7412,7 +7643,7 @@ func (x *AllocateSegmentsReply) String() string {
 func (*AllocateSegmentsReply) ProtoMessage() {}
 
 func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7425,7 +7656,7 @@ func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsReply.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{94}
+	return file_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *AllocateSegmentsReply) GetSegments() []*Segment {
@@ -7454,7 +7685,7 @@ type SealSegmentsRequest struct {
 
 func (x *SealSegmentsRequest) Reset() {
 	*x = SealSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7466,7 +7697,7 @@ func (x *SealSegmentsRequest) String() string {
 func (*SealSegmentsRequest) ProtoMessage() {}
 
 func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7479,7 +7710,7 @@ func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*SealSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{95}
+	return file_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SealSegmentsRequest) GetCommand() uint64 {
@@ -7518,7 +7749,7 @@ type SealSegmentsReply struct {
 
 func (x *SealSegmentsReply) Reset() {
 	*x = SealSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7530,7 +7761,7 @@ func (x *SealSegmentsReply) String() string {
 func (*SealSegmentsReply) ProtoMessage() {}
 
 func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7543,7 +7774,7 @@ func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsReply.ProtoReflect.Descriptor instead.
 func (*SealSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{96}
+	return file_meta_proto_rawDescGZIP(), []int{99}
 }
 
 type CloseEpochRequest struct {
@@ -7562,7 +7793,7 @@ type CloseEpochRequest struct {
 
 func (x *CloseEpochRequest) Reset() {
 	*x = CloseEpochRequest{}
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7574,7 +7805,7 @@ func (x *CloseEpochRequest) String() string {
 func (*CloseEpochRequest) ProtoMessage() {}
 
 func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7587,7 +7818,7 @@ func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochRequest.ProtoReflect.Descriptor instead.
 func (*CloseEpochRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{97}
+	return file_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CloseEpochRequest) GetCommand() uint64 {
@@ -7654,7 +7885,7 @@ type CloseEpochReply struct {
 
 func (x *CloseEpochReply) Reset() {
 	*x = CloseEpochReply{}
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7666,7 +7897,7 @@ func (x *CloseEpochReply) String() string {
 func (*CloseEpochReply) ProtoMessage() {}
 
 func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7679,7 +7910,7 @@ func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochReply.ProtoReflect.Descriptor instead.
 func (*CloseEpochReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{98}
+	return file_meta_proto_rawDescGZIP(), []int{101}
 }
 
 type RecordRootRequest struct {
@@ -7700,7 +7931,7 @@ type RecordRootRequest struct {
 
 func (x *RecordRootRequest) Reset() {
 	*x = RecordRootRequest{}
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7712,7 +7943,7 @@ func (x *RecordRootRequest) String() string {
 func (*RecordRootRequest) ProtoMessage() {}
 
 func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7725,7 +7956,7 @@ func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootRequest.ProtoReflect.Descriptor instead.
 func (*RecordRootRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{99}
+	return file_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RecordRootRequest) GetCommand() uint64 {
@@ -7807,7 +8038,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7819,7 +8050,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7832,7 +8063,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{100}
+	return file_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Compaction) GetShared() []*Seal {
@@ -7895,7 +8126,7 @@ type SnapshotMap struct {
 
 func (x *SnapshotMap) Reset() {
 	*x = SnapshotMap{}
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7907,7 +8138,7 @@ func (x *SnapshotMap) String() string {
 func (*SnapshotMap) ProtoMessage() {}
 
 func (x *SnapshotMap) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7920,7 +8151,7 @@ func (x *SnapshotMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotMap.ProtoReflect.Descriptor instead.
 func (*SnapshotMap) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{101}
+	return file_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SnapshotMap) GetSnapshot() uint64 {
@@ -7946,7 +8177,7 @@ type RecordRootReply struct {
 
 func (x *RecordRootReply) Reset() {
 	*x = RecordRootReply{}
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7958,7 +8189,7 @@ func (x *RecordRootReply) String() string {
 func (*RecordRootReply) ProtoMessage() {}
 
 func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7971,7 +8202,7 @@ func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootReply.ProtoReflect.Descriptor instead.
 func (*RecordRootReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{102}
+	return file_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *RecordRootReply) GetRetired() []uint64 {
@@ -7993,7 +8224,7 @@ type RequestMoveRequest struct {
 
 func (x *RequestMoveRequest) Reset() {
 	*x = RequestMoveRequest{}
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8005,7 +8236,7 @@ func (x *RequestMoveRequest) String() string {
 func (*RequestMoveRequest) ProtoMessage() {}
 
 func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8018,7 +8249,7 @@ func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveRequest.ProtoReflect.Descriptor instead.
 func (*RequestMoveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{103}
+	return file_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RequestMoveRequest) GetSession() uint64 {
@@ -8059,7 +8290,7 @@ type RequestMoveReply struct {
 
 func (x *RequestMoveReply) Reset() {
 	*x = RequestMoveReply{}
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8071,7 +8302,7 @@ func (x *RequestMoveReply) String() string {
 func (*RequestMoveReply) ProtoMessage() {}
 
 func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8084,7 +8315,7 @@ func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveReply.ProtoReflect.Descriptor instead.
 func (*RequestMoveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{104}
+	return file_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RequestMoveReply) GetGranted() bool {
@@ -8110,7 +8341,7 @@ type GetSegmentsRequest struct {
 
 func (x *GetSegmentsRequest) Reset() {
 	*x = GetSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8122,7 +8353,7 @@ func (x *GetSegmentsRequest) String() string {
 func (*GetSegmentsRequest) ProtoMessage() {}
 
 func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8135,7 +8366,7 @@ func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*GetSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{105}
+	return file_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *GetSegmentsRequest) GetIds() []uint64 {
@@ -8155,7 +8386,7 @@ type GetSegmentsReply struct {
 
 func (x *GetSegmentsReply) Reset() {
 	*x = GetSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8167,7 +8398,7 @@ func (x *GetSegmentsReply) String() string {
 func (*GetSegmentsReply) ProtoMessage() {}
 
 func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8180,7 +8411,7 @@ func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsReply.ProtoReflect.Descriptor instead.
 func (*GetSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{106}
+	return file_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *GetSegmentsReply) GetSegments() []*Segment {
@@ -8208,7 +8439,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8220,7 +8451,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8233,7 +8464,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{107}
+	return file_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListSegmentsRequest) GetVolume() uint64 {
@@ -8270,7 +8501,7 @@ type ListSegmentsReply struct {
 
 func (x *ListSegmentsReply) Reset() {
 	*x = ListSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8282,7 +8513,7 @@ func (x *ListSegmentsReply) String() string {
 func (*ListSegmentsReply) ProtoMessage() {}
 
 func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8295,7 +8526,7 @@ func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsReply.ProtoReflect.Descriptor instead.
 func (*ListSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{108}
+	return file_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListSegmentsReply) GetSegments() []*Segment {
@@ -8345,7 +8576,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8357,7 +8588,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8370,7 +8601,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{109}
+	return file_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ShardReport) GetShard() *ShardRef {
@@ -8415,7 +8646,7 @@ type DeviceReport struct {
 
 func (x *DeviceReport) Reset() {
 	*x = DeviceReport{}
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8427,7 +8658,7 @@ func (x *DeviceReport) String() string {
 func (*DeviceReport) ProtoMessage() {}
 
 func (x *DeviceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8440,7 +8671,7 @@ func (x *DeviceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceReport.ProtoReflect.Descriptor instead.
 func (*DeviceReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110}
+	return file_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *DeviceReport) GetDevice() uint64 {
@@ -8482,7 +8713,7 @@ type ReportShardsRequest struct {
 
 func (x *ReportShardsRequest) Reset() {
 	*x = ReportShardsRequest{}
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +8725,7 @@ func (x *ReportShardsRequest) String() string {
 func (*ReportShardsRequest) ProtoMessage() {}
 
 func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +8738,7 @@ func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsRequest.ProtoReflect.Descriptor instead.
 func (*ReportShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{111}
+	return file_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ReportShardsRequest) GetSession() uint64 {
@@ -8539,7 +8770,7 @@ type ReportShardsReply struct {
 
 func (x *ReportShardsReply) Reset() {
 	*x = ReportShardsReply{}
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8551,7 +8782,7 @@ func (x *ReportShardsReply) String() string {
 func (*ReportShardsReply) ProtoMessage() {}
 
 func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8564,7 +8795,7 @@ func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsReply.ProtoReflect.Descriptor instead.
 func (*ReportShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{112}
+	return file_meta_proto_rawDescGZIP(), []int{115}
 }
 
 type CheckShardsRequest struct {
@@ -8580,7 +8811,7 @@ type CheckShardsRequest struct {
 
 func (x *CheckShardsRequest) Reset() {
 	*x = CheckShardsRequest{}
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8592,7 +8823,7 @@ func (x *CheckShardsRequest) String() string {
 func (*CheckShardsRequest) ProtoMessage() {}
 
 func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8605,7 +8836,7 @@ func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsRequest.ProtoReflect.Descriptor instead.
 func (*CheckShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113}
+	return file_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CheckShardsRequest) GetServer() uint64 {
@@ -8656,7 +8887,7 @@ type CheckShardsReply struct {
 
 func (x *CheckShardsReply) Reset() {
 	*x = CheckShardsReply{}
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8668,7 +8899,7 @@ func (x *CheckShardsReply) String() string {
 func (*CheckShardsReply) ProtoMessage() {}
 
 func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8681,7 +8912,7 @@ func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsReply.ProtoReflect.Descriptor instead.
 func (*CheckShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{114}
+	return file_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CheckShardsReply) GetLeftovers() []*ShardRef {
@@ -8730,7 +8961,7 @@ type StrayShard struct {
 
 func (x *StrayShard) Reset() {
 	*x = StrayShard{}
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8742,7 +8973,7 @@ func (x *StrayShard) String() string {
 func (*StrayShard) ProtoMessage() {}
 
 func (x *StrayShard) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8755,7 +8986,7 @@ func (x *StrayShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrayShard.ProtoReflect.Descriptor instead.
 func (*StrayShard) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115}
+	return file_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *StrayShard) GetShard() *ShardRef {
@@ -8782,7 +9013,7 @@ type OfferShardRequest struct {
 
 func (x *OfferShardRequest) Reset() {
 	*x = OfferShardRequest{}
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8794,7 +9025,7 @@ func (x *OfferShardRequest) String() string {
 func (*OfferShardRequest) ProtoMessage() {}
 
 func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8807,7 +9038,7 @@ func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardRequest.ProtoReflect.Descriptor instead.
 func (*OfferShardRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116}
+	return file_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *OfferShardRequest) GetServer() uint64 {
@@ -8832,7 +9063,7 @@ type OfferShardReply struct {
 
 func (x *OfferShardReply) Reset() {
 	*x = OfferShardReply{}
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8844,7 +9075,7 @@ func (x *OfferShardReply) String() string {
 func (*OfferShardReply) ProtoMessage() {}
 
 func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8857,7 +9088,7 @@ func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardReply.ProtoReflect.Descriptor instead.
 func (*OfferShardReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{117}
+	return file_meta_proto_rawDescGZIP(), []int{120}
 }
 
 type ExplainVolumeRequest struct {
@@ -8870,7 +9101,7 @@ type ExplainVolumeRequest struct {
 
 func (x *ExplainVolumeRequest) Reset() {
 	*x = ExplainVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8882,7 +9113,7 @@ func (x *ExplainVolumeRequest) String() string {
 func (*ExplainVolumeRequest) ProtoMessage() {}
 
 func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8895,7 +9126,7 @@ func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118}
+	return file_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ExplainVolumeRequest) GetTenant() string {
@@ -8924,7 +9155,7 @@ type ExplainVolumeReply struct {
 
 func (x *ExplainVolumeReply) Reset() {
 	*x = ExplainVolumeReply{}
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8936,7 +9167,7 @@ func (x *ExplainVolumeReply) String() string {
 func (*ExplainVolumeReply) ProtoMessage() {}
 
 func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8949,7 +9180,7 @@ func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeReply.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119}
+	return file_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ExplainVolumeReply) GetVolume() *Volume {
@@ -8992,7 +9223,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9004,7 +9235,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9017,7 +9248,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120}
+	return file_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Finding) GetBad() bool {
@@ -9060,7 +9291,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9072,7 +9303,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9085,7 +9316,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{121}
+	return file_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Blocked) GetServer() uint64 {
@@ -9130,7 +9361,7 @@ type ReportBlockedRequest struct {
 
 func (x *ReportBlockedRequest) Reset() {
 	*x = ReportBlockedRequest{}
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9142,7 +9373,7 @@ func (x *ReportBlockedRequest) String() string {
 func (*ReportBlockedRequest) ProtoMessage() {}
 
 func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9155,7 +9386,7 @@ func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ReportBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122}
+	return file_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ReportBlockedRequest) GetSession() uint64 {
@@ -9208,7 +9439,7 @@ type ReportBlockedReply struct {
 
 func (x *ReportBlockedReply) Reset() {
 	*x = ReportBlockedReply{}
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9220,7 +9451,7 @@ func (x *ReportBlockedReply) String() string {
 func (*ReportBlockedReply) ProtoMessage() {}
 
 func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9233,7 +9464,7 @@ func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedReply.ProtoReflect.Descriptor instead.
 func (*ReportBlockedReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123}
+	return file_meta_proto_rawDescGZIP(), []int{126}
 }
 
 type BackupRequest struct {
@@ -9244,7 +9475,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9256,7 +9487,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9269,7 +9500,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124}
+	return file_meta_proto_rawDescGZIP(), []int{127}
 }
 
 type BackupPart struct {
@@ -9281,7 +9512,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9293,7 +9524,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9306,7 +9537,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{125}
+	return file_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -9324,7 +9555,7 @@ type RebuildStatusRequest struct {
 
 func (x *RebuildStatusRequest) Reset() {
 	*x = RebuildStatusRequest{}
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9336,7 +9567,7 @@ func (x *RebuildStatusRequest) String() string {
 func (*RebuildStatusRequest) ProtoMessage() {}
 
 func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9349,7 +9580,7 @@ func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebuildStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126}
+	return file_meta_proto_rawDescGZIP(), []int{129}
 }
 
 type RebuildStatusReply struct {
@@ -9378,7 +9609,7 @@ type RebuildStatusReply struct {
 
 func (x *RebuildStatusReply) Reset() {
 	*x = RebuildStatusReply{}
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9390,7 +9621,7 @@ func (x *RebuildStatusReply) String() string {
 func (*RebuildStatusReply) ProtoMessage() {}
 
 func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9403,7 +9634,7 @@ func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusReply.ProtoReflect.Descriptor instead.
 func (*RebuildStatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127}
+	return file_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RebuildStatusReply) GetLostShards() uint64 {
@@ -9542,7 +9773,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9554,7 +9785,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9567,7 +9798,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128}
+	return file_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RebalanceRequest) GetCommand() uint64 {
@@ -9602,7 +9833,7 @@ type RebalanceReply struct {
 
 func (x *RebalanceReply) Reset() {
 	*x = RebalanceReply{}
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9614,7 +9845,7 @@ func (x *RebalanceReply) String() string {
 func (*RebalanceReply) ProtoMessage() {}
 
 func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9627,7 +9858,7 @@ func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceReply.ProtoReflect.Descriptor instead.
 func (*RebalanceReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129}
+	return file_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RebalanceReply) GetRunning() bool {
@@ -9712,7 +9943,7 @@ type DeviceFill struct {
 
 func (x *DeviceFill) Reset() {
 	*x = DeviceFill{}
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9724,7 +9955,7 @@ func (x *DeviceFill) String() string {
 func (*DeviceFill) ProtoMessage() {}
 
 func (x *DeviceFill) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9737,7 +9968,7 @@ func (x *DeviceFill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceFill.ProtoReflect.Descriptor instead.
 func (*DeviceFill) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{130}
+	return file_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *DeviceFill) GetDevice() uint64 {
@@ -9782,7 +10013,7 @@ type ChangeDevicesRequest struct {
 
 func (x *ChangeDevicesRequest) Reset() {
 	*x = ChangeDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9794,7 +10025,7 @@ func (x *ChangeDevicesRequest) String() string {
 func (*ChangeDevicesRequest) ProtoMessage() {}
 
 func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9807,7 +10038,7 @@ func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131}
+	return file_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ChangeDevicesRequest) GetCommand() uint64 {
@@ -9862,7 +10093,7 @@ type ChangeDevicesReply struct {
 
 func (x *ChangeDevicesReply) Reset() {
 	*x = ChangeDevicesReply{}
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9874,7 +10105,7 @@ func (x *ChangeDevicesReply) String() string {
 func (*ChangeDevicesReply) ProtoMessage() {}
 
 func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9887,7 +10118,7 @@ func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesReply.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{132}
+	return file_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
@@ -9914,7 +10145,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9926,7 +10157,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9939,7 +10170,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{133}
+	return file_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *RemoveServerRequest) GetServer() uint64 {
@@ -9966,7 +10197,7 @@ type RemoveServerReply struct {
 
 func (x *RemoveServerReply) Reset() {
 	*x = RemoveServerReply{}
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9978,7 +10209,7 @@ func (x *RemoveServerReply) String() string {
 func (*RemoveServerReply) ProtoMessage() {}
 
 func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9991,7 +10222,7 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{134}
+	return file_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RemoveServerReply) GetRevoked() []string {
@@ -10018,7 +10249,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10030,7 +10261,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10043,7 +10274,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{135}
+	return file_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListEventsRequest) GetAfter() uint64 {
@@ -10069,7 +10300,7 @@ type ListEventsReply struct {
 
 func (x *ListEventsReply) Reset() {
 	*x = ListEventsReply{}
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10081,7 +10312,7 @@ func (x *ListEventsReply) String() string {
 func (*ListEventsReply) ProtoMessage() {}
 
 func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10094,7 +10325,7 @@ func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsReply.ProtoReflect.Descriptor instead.
 func (*ListEventsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{136}
+	return file_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListEventsReply) GetEvents() []*Event {
@@ -10120,7 +10351,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10132,7 +10363,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10145,7 +10376,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{137}
+	return file_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Event) GetId() uint64 {
@@ -10212,7 +10443,7 @@ type ListClassesRequest struct {
 
 func (x *ListClassesRequest) Reset() {
 	*x = ListClassesRequest{}
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10224,7 +10455,7 @@ func (x *ListClassesRequest) String() string {
 func (*ListClassesRequest) ProtoMessage() {}
 
 func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10237,7 +10468,7 @@ func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesRequest.ProtoReflect.Descriptor instead.
 func (*ListClassesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{138}
+	return file_meta_proto_rawDescGZIP(), []int{141}
 }
 
 type ListClassesReply struct {
@@ -10250,7 +10481,7 @@ type ListClassesReply struct {
 
 func (x *ListClassesReply) Reset() {
 	*x = ListClassesReply{}
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10262,7 +10493,7 @@ func (x *ListClassesReply) String() string {
 func (*ListClassesReply) ProtoMessage() {}
 
 func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10275,7 +10506,7 @@ func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesReply.ProtoReflect.Descriptor instead.
 func (*ListClassesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{139}
+	return file_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListClassesReply) GetClasses() []*QosClass {
@@ -10305,7 +10536,7 @@ type SetClassRequest struct {
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10317,7 +10548,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10330,7 +10561,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{140}
+	return file_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *SetClassRequest) GetCommand() uint64 {
@@ -10377,7 +10608,7 @@ type SetClassReply struct {
 
 func (x *SetClassReply) Reset() {
 	*x = SetClassReply{}
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10389,7 +10620,7 @@ func (x *SetClassReply) String() string {
 func (*SetClassReply) ProtoMessage() {}
 
 func (x *SetClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10402,7 +10633,7 @@ func (x *SetClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassReply.ProtoReflect.Descriptor instead.
 func (*SetClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{141}
+	return file_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SetClassReply) GetClass() *QosClass {
@@ -10422,7 +10653,7 @@ type RemoveClassRequest struct {
 
 func (x *RemoveClassRequest) Reset() {
 	*x = RemoveClassRequest{}
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10434,7 +10665,7 @@ func (x *RemoveClassRequest) String() string {
 func (*RemoveClassRequest) ProtoMessage() {}
 
 func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10447,7 +10678,7 @@ func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassRequest.ProtoReflect.Descriptor instead.
 func (*RemoveClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{142}
+	return file_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *RemoveClassRequest) GetCommand() uint64 {
@@ -10472,7 +10703,7 @@ type RemoveClassReply struct {
 
 func (x *RemoveClassReply) Reset() {
 	*x = RemoveClassReply{}
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10484,7 +10715,7 @@ func (x *RemoveClassReply) String() string {
 func (*RemoveClassReply) ProtoMessage() {}
 
 func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10497,7 +10728,7 @@ func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassReply.ProtoReflect.Descriptor instead.
 func (*RemoveClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{143}
+	return file_meta_proto_rawDescGZIP(), []int{146}
 }
 
 type Reservation struct {
@@ -10522,7 +10753,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10534,7 +10765,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10547,7 +10778,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{144}
+	return file_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Reservation) GetId() uint64 {
@@ -10659,7 +10890,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10671,7 +10902,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10684,7 +10915,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{145}
+	return file_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ReserveRequest) GetCommand() uint64 {
@@ -10724,7 +10955,7 @@ type ReserveReply struct {
 
 func (x *ReserveReply) Reset() {
 	*x = ReserveReply{}
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10736,7 +10967,7 @@ func (x *ReserveReply) String() string {
 func (*ReserveReply) ProtoMessage() {}
 
 func (x *ReserveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10749,7 +10980,7 @@ func (x *ReserveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveReply.ProtoReflect.Descriptor instead.
 func (*ReserveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{146}
+	return file_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ReserveReply) GetReservation() *Reservation {
@@ -10819,7 +11050,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_meta_proto_msgTypes[147]
+	mi := &file_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10831,7 +11062,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[147]
+	mi := &file_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10844,7 +11075,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{147}
+	return file_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *RenewReservationRequest) GetCommand() uint64 {
@@ -10877,7 +11108,7 @@ type RenewReservationReply struct {
 
 func (x *RenewReservationReply) Reset() {
 	*x = RenewReservationReply{}
-	mi := &file_meta_proto_msgTypes[148]
+	mi := &file_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10889,7 +11120,7 @@ func (x *RenewReservationReply) String() string {
 func (*RenewReservationReply) ProtoMessage() {}
 
 func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[148]
+	mi := &file_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10902,7 +11133,7 @@ func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationReply.ProtoReflect.Descriptor instead.
 func (*RenewReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{148}
+	return file_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RenewReservationReply) GetReservation() *Reservation {
@@ -10922,7 +11153,7 @@ type EndReservationRequest struct {
 
 func (x *EndReservationRequest) Reset() {
 	*x = EndReservationRequest{}
-	mi := &file_meta_proto_msgTypes[149]
+	mi := &file_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10934,7 +11165,7 @@ func (x *EndReservationRequest) String() string {
 func (*EndReservationRequest) ProtoMessage() {}
 
 func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[149]
+	mi := &file_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10947,7 +11178,7 @@ func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationRequest.ProtoReflect.Descriptor instead.
 func (*EndReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{149}
+	return file_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *EndReservationRequest) GetCommand() uint64 {
@@ -10972,7 +11203,7 @@ type EndReservationReply struct {
 
 func (x *EndReservationReply) Reset() {
 	*x = EndReservationReply{}
-	mi := &file_meta_proto_msgTypes[150]
+	mi := &file_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10984,7 +11215,7 @@ func (x *EndReservationReply) String() string {
 func (*EndReservationReply) ProtoMessage() {}
 
 func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[150]
+	mi := &file_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10997,7 +11228,7 @@ func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationReply.ProtoReflect.Descriptor instead.
 func (*EndReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{150}
+	return file_meta_proto_rawDescGZIP(), []int{153}
 }
 
 type ListReservationsRequest struct {
@@ -11009,7 +11240,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_meta_proto_msgTypes[151]
+	mi := &file_meta_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11021,7 +11252,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[151]
+	mi := &file_meta_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11034,7 +11265,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{151}
+	return file_meta_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ListReservationsRequest) GetJob() string {
@@ -11057,7 +11288,7 @@ type ListReservationsReply struct {
 
 func (x *ListReservationsReply) Reset() {
 	*x = ListReservationsReply{}
-	mi := &file_meta_proto_msgTypes[152]
+	mi := &file_meta_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11069,7 +11300,7 @@ func (x *ListReservationsReply) String() string {
 func (*ListReservationsReply) ProtoMessage() {}
 
 func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[152]
+	mi := &file_meta_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11082,7 +11313,7 @@ func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsReply.ProtoReflect.Descriptor instead.
 func (*ListReservationsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{152}
+	return file_meta_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ListReservationsReply) GetReservations() []*Reservation {
@@ -11131,7 +11362,7 @@ type FlattenVolumeRequest struct {
 
 func (x *FlattenVolumeRequest) Reset() {
 	*x = FlattenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[153]
+	mi := &file_meta_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11143,7 +11374,7 @@ func (x *FlattenVolumeRequest) String() string {
 func (*FlattenVolumeRequest) ProtoMessage() {}
 
 func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[153]
+	mi := &file_meta_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11156,7 +11387,7 @@ func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{153}
+	return file_meta_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *FlattenVolumeRequest) GetTenant() string {
@@ -11189,7 +11420,7 @@ type FlattenVolumeReply struct {
 
 func (x *FlattenVolumeReply) Reset() {
 	*x = FlattenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[154]
+	mi := &file_meta_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11201,7 +11432,7 @@ func (x *FlattenVolumeReply) String() string {
 func (*FlattenVolumeReply) ProtoMessage() {}
 
 func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[154]
+	mi := &file_meta_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11214,7 +11445,7 @@ func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeReply.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{154}
+	return file_meta_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *FlattenVolumeReply) GetVolume() *Volume {
@@ -11235,7 +11466,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[155]
+	mi := &file_meta_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11247,7 +11478,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[155]
+	mi := &file_meta_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11260,7 +11491,7 @@ func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest_Item.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest_Item) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59, 0}
+	return file_meta_proto_rawDescGZIP(), []int{62, 0}
 }
 
 func (x *CreateSnapshotsRequest_Item) GetTenant() string {
@@ -11323,7 +11554,7 @@ const file_meta_proto_rawDesc = "" +
 	"used_bytes\x18\x05 \x01(\x04R\tusedBytes\x12%\n" +
 	"\x0ereserved_bytes\x18\x06 \x01(\x04R\rreservedBytes\x12\x1f\n" +
 	"\vother_bytes\x18\a \x01(\x04R\n" +
-	"otherBytes\"\xc7\x05\n" +
+	"otherBytes\"\xf2\x05\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -11349,7 +11580,8 @@ const file_meta_proto_rawDesc = "" +
 	"otherBytes\x12\x1a\n" +
 	"\bwarnings\x18\x12 \x03(\tR\bwarnings\x12+\n" +
 	"\x05tiers\x182 \x03(\v2\x15.strake.v1.TierStatusR\x05tiers\x12\x16\n" +
-	"\x06tenant\x18I \x01(\tR\x06tenant\"\x80\x01\n" +
+	"\x06tenant\x18I \x01(\tR\x06tenant\x12)\n" +
+	"\x04rdma\x18J \x01(\v2\x15.strake.v1.RdmaStatusR\x04rdma\"\x80\x01\n" +
 	"\x06Member\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x14\n" +
@@ -11395,7 +11627,7 @@ const file_meta_proto_rawDesc = "" +
 	"\fUnusedDevice\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04hint\x18\x03 \x01(\tR\x04hint\"\xda\x02\n" +
+	"\x04hint\x18\x03 \x01(\tR\x04hint\"\x8e\x03\n" +
 	"\x06Server\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12!\n" +
@@ -11408,7 +11640,8 @@ const file_meta_proto_rawDesc = "" +
 	"\aversion\x18\t \x01(\tR\aversion\x12\x18\n" +
 	"\adrained\x18\n" +
 	" \x01(\bR\adrained\x124\n" +
-	"\x16maintenance_until_unix\x18\v \x01(\x03R\x14maintenanceUntilUnix\"\xc8\x01\n" +
+	"\x16maintenance_until_unix\x18\v \x01(\x03R\x14maintenanceUntilUnix\x122\n" +
+	"\ttransport\x18\f \x01(\v2\x14.strake.v1.TransportR\ttransport\"\xc8\x01\n" +
 	"\x13CheckDevicesRequest\x12!\n" +
 	"\fdata_address\x18\x01 \x01(\tR\vdataAddress\x12\x16\n" +
 	"\x06domain\x18\x02 \x01(\tR\x06domain\x120\n" +
@@ -11444,7 +11677,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13RegisterServerReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12+\n" +
-	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\xfe\x03\n" +
+	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\xb2\x04\n" +
 	"\x10HeartbeatRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x02 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x1f\n" +
@@ -11460,7 +11693,25 @@ const file_meta_proto_rawDesc = "" +
 	"\brestored\x18\t \x01(\x04R\brestored\x125\n" +
 	"\vjob_demands\x18\x1f \x03(\v2\x14.strake.v1.JobDemandR\n" +
 	"jobDemands\x128\n" +
-	"\ftenant_rates\x18  \x03(\v2\x15.strake.v1.TenantRateR\vtenantRates\"M\n" +
+	"\ftenant_rates\x18  \x03(\v2\x15.strake.v1.TenantRateR\vtenantRates\x122\n" +
+	"\ttransport\x18! \x01(\v2\x14.strake.v1.TransportR\ttransport\"\xe3\x01\n" +
+	"\tTransport\x12\x1f\n" +
+	"\vrdma_device\x18\x01 \x01(\tR\n" +
+	"rdmaDevice\x12-\n" +
+	"\ano_rdma\x18\x02 \x01(\v2\x14.strake.v1.RdmaCauseR\x06noRdma\x12)\n" +
+	"\x10rdma_connections\x18\x03 \x01(\rR\x0frdmaConnections\x12'\n" +
+	"\x0ftcp_connections\x18\x04 \x01(\rR\x0etcpConnections\x122\n" +
+	"\tfallbacks\x18\x05 \x03(\v2\x14.strake.v1.RdmaCauseR\tfallbacks\"c\n" +
+	"\tRdmaCause\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x12\n" +
+	"\x04peer\x18\x03 \x01(\tR\x04peer\x12\x12\n" +
+	"\x04open\x18\x04 \x01(\rR\x04open\"z\n" +
+	"\n" +
+	"RdmaStatus\x12\x18\n" +
+	"\aservers\x18\x01 \x01(\rR\aservers\x12)\n" +
+	"\x10rdma_connections\x18\x02 \x01(\rR\x0frdmaConnections\x12'\n" +
+	"\x0ftcp_connections\x18\x03 \x01(\rR\x0etcpConnections\"M\n" +
 	"\n" +
 	"TenantRate\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\rR\x06tenant\x12'\n" +
@@ -12323,7 +12574,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 156)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 159)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -12349,396 +12600,404 @@ var file_meta_proto_goTypes = []any{
 	(*RegisterServerRequest)(nil),       // 21: strake.v1.RegisterServerRequest
 	(*RegisterServerReply)(nil),         // 22: strake.v1.RegisterServerReply
 	(*HeartbeatRequest)(nil),            // 23: strake.v1.HeartbeatRequest
-	(*TenantRate)(nil),                  // 24: strake.v1.TenantRate
-	(*DeviceLatency)(nil),               // 25: strake.v1.DeviceLatency
-	(*HeartbeatReply)(nil),              // 26: strake.v1.HeartbeatReply
-	(*RefusedDevice)(nil),               // 27: strake.v1.RefusedDevice
-	(*Rate)(nil),                        // 28: strake.v1.Rate
-	(*ClassDemand)(nil),                 // 29: strake.v1.ClassDemand
-	(*FlowLimit)(nil),                   // 30: strake.v1.FlowLimit
-	(*ClassShare)(nil),                  // 31: strake.v1.ClassShare
-	(*JobKey)(nil),                      // 32: strake.v1.JobKey
-	(*JobDemand)(nil),                   // 33: strake.v1.JobDemand
-	(*JobShare)(nil),                    // 34: strake.v1.JobShare
-	(*DeviceCapacity)(nil),              // 35: strake.v1.DeviceCapacity
-	(*QosClass)(nil),                    // 36: strake.v1.QosClass
-	(*ListServersRequest)(nil),          // 37: strake.v1.ListServersRequest
-	(*ListServersReply)(nil),            // 38: strake.v1.ListServersReply
-	(*OpenSessionRequest)(nil),          // 39: strake.v1.OpenSessionRequest
-	(*OpenSessionReply)(nil),            // 40: strake.v1.OpenSessionReply
-	(*KeepSessionRequest)(nil),          // 41: strake.v1.KeepSessionRequest
-	(*JobStall)(nil),                    // 42: strake.v1.JobStall
-	(*SessionEvent)(nil),                // 43: strake.v1.SessionEvent
-	(*KeepSessionReply)(nil),            // 44: strake.v1.KeepSessionReply
-	(*CloseSessionRequest)(nil),         // 45: strake.v1.CloseSessionRequest
-	(*CloseSessionReply)(nil),           // 46: strake.v1.CloseSessionReply
-	(*Volume)(nil),                      // 47: strake.v1.Volume
-	(*Loss)(nil),                        // 48: strake.v1.Loss
-	(*CreateVolumeRequest)(nil),         // 49: strake.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),           // 50: strake.v1.CreateVolumeReply
-	(*GetVolumeRequest)(nil),            // 51: strake.v1.GetVolumeRequest
-	(*GetVolumeReply)(nil),              // 52: strake.v1.GetVolumeReply
-	(*ListVolumesRequest)(nil),          // 53: strake.v1.ListVolumesRequest
-	(*ListVolumesReply)(nil),            // 54: strake.v1.ListVolumesReply
-	(*ResizeVolumeRequest)(nil),         // 55: strake.v1.ResizeVolumeRequest
-	(*ResizeVolumeReply)(nil),           // 56: strake.v1.ResizeVolumeReply
-	(*RemoveVolumeRequest)(nil),         // 57: strake.v1.RemoveVolumeRequest
-	(*RemoveVolumeReply)(nil),           // 58: strake.v1.RemoveVolumeReply
-	(*UndeleteVolumeRequest)(nil),       // 59: strake.v1.UndeleteVolumeRequest
-	(*UndeleteVolumeReply)(nil),         // 60: strake.v1.UndeleteVolumeReply
-	(*Snapshot)(nil),                    // 61: strake.v1.Snapshot
-	(*CreateSnapshotsRequest)(nil),      // 62: strake.v1.CreateSnapshotsRequest
-	(*CreateSnapshotsReply)(nil),        // 63: strake.v1.CreateSnapshotsReply
-	(*AnswerBarrierRequest)(nil),        // 64: strake.v1.AnswerBarrierRequest
-	(*AnswerBarrierReply)(nil),          // 65: strake.v1.AnswerBarrierReply
-	(*ListSnapshotsRequest)(nil),        // 66: strake.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),          // 67: strake.v1.ListSnapshotsReply
-	(*GetSnapshotRequest)(nil),          // 68: strake.v1.GetSnapshotRequest
-	(*GetSnapshotReply)(nil),            // 69: strake.v1.GetSnapshotReply
-	(*RemoveSnapshotRequest)(nil),       // 70: strake.v1.RemoveSnapshotRequest
-	(*RemoveSnapshotReply)(nil),         // 71: strake.v1.RemoveSnapshotReply
-	(*OpenSnapshotRequest)(nil),         // 72: strake.v1.OpenSnapshotRequest
-	(*OpenSnapshotReply)(nil),           // 73: strake.v1.OpenSnapshotReply
-	(*CloseSnapshotRequest)(nil),        // 74: strake.v1.CloseSnapshotRequest
-	(*CloseSnapshotReply)(nil),          // 75: strake.v1.CloseSnapshotReply
-	(*CloneVolumeRequest)(nil),          // 76: strake.v1.CloneVolumeRequest
-	(*CloneVolumeReply)(nil),            // 77: strake.v1.CloneVolumeReply
-	(*RollbackVolumeRequest)(nil),       // 78: strake.v1.RollbackVolumeRequest
-	(*RollbackVolumeReply)(nil),         // 79: strake.v1.RollbackVolumeReply
-	(*HoldTagRequest)(nil),              // 80: strake.v1.HoldTagRequest
-	(*HoldTagReply)(nil),                // 81: strake.v1.HoldTagReply
-	(*MarkTagReadyRequest)(nil),         // 82: strake.v1.MarkTagReadyRequest
-	(*MarkTagReadyReply)(nil),           // 83: strake.v1.MarkTagReadyReply
-	(*Placement)(nil),                   // 84: strake.v1.Placement
-	(*Segment)(nil),                     // 85: strake.v1.Segment
-	(*ServerAddress)(nil),               // 86: strake.v1.ServerAddress
-	(*Root)(nil),                        // 87: strake.v1.Root
-	(*Cut)(nil),                         // 88: strake.v1.Cut
-	(*OpenVolumeRequest)(nil),           // 89: strake.v1.OpenVolumeRequest
-	(*OpenVolumeReply)(nil),             // 90: strake.v1.OpenVolumeReply
-	(*Ancestor)(nil),                    // 91: strake.v1.Ancestor
-	(*AcquireLeaseRequest)(nil),         // 92: strake.v1.AcquireLeaseRequest
-	(*AcquireLeaseReply)(nil),           // 93: strake.v1.AcquireLeaseReply
-	(*ReleaseLeaseRequest)(nil),         // 94: strake.v1.ReleaseLeaseRequest
-	(*ReleaseLeaseReply)(nil),           // 95: strake.v1.ReleaseLeaseReply
-	(*AllocateSegmentsRequest)(nil),     // 96: strake.v1.AllocateSegmentsRequest
-	(*AllocateSegmentsReply)(nil),       // 97: strake.v1.AllocateSegmentsReply
-	(*SealSegmentsRequest)(nil),         // 98: strake.v1.SealSegmentsRequest
-	(*SealSegmentsReply)(nil),           // 99: strake.v1.SealSegmentsReply
-	(*CloseEpochRequest)(nil),           // 100: strake.v1.CloseEpochRequest
-	(*CloseEpochReply)(nil),             // 101: strake.v1.CloseEpochReply
-	(*RecordRootRequest)(nil),           // 102: strake.v1.RecordRootRequest
-	(*Compaction)(nil),                  // 103: strake.v1.Compaction
-	(*SnapshotMap)(nil),                 // 104: strake.v1.SnapshotMap
-	(*RecordRootReply)(nil),             // 105: strake.v1.RecordRootReply
-	(*RequestMoveRequest)(nil),          // 106: strake.v1.RequestMoveRequest
-	(*RequestMoveReply)(nil),            // 107: strake.v1.RequestMoveReply
-	(*GetSegmentsRequest)(nil),          // 108: strake.v1.GetSegmentsRequest
-	(*GetSegmentsReply)(nil),            // 109: strake.v1.GetSegmentsReply
-	(*ListSegmentsRequest)(nil),         // 110: strake.v1.ListSegmentsRequest
-	(*ListSegmentsReply)(nil),           // 111: strake.v1.ListSegmentsReply
-	(*ShardReport)(nil),                 // 112: strake.v1.ShardReport
-	(*DeviceReport)(nil),                // 113: strake.v1.DeviceReport
-	(*ReportShardsRequest)(nil),         // 114: strake.v1.ReportShardsRequest
-	(*ReportShardsReply)(nil),           // 115: strake.v1.ReportShardsReply
-	(*CheckShardsRequest)(nil),          // 116: strake.v1.CheckShardsRequest
-	(*CheckShardsReply)(nil),            // 117: strake.v1.CheckShardsReply
-	(*StrayShard)(nil),                  // 118: strake.v1.StrayShard
-	(*OfferShardRequest)(nil),           // 119: strake.v1.OfferShardRequest
-	(*OfferShardReply)(nil),             // 120: strake.v1.OfferShardReply
-	(*ExplainVolumeRequest)(nil),        // 121: strake.v1.ExplainVolumeRequest
-	(*ExplainVolumeReply)(nil),          // 122: strake.v1.ExplainVolumeReply
-	(*Finding)(nil),                     // 123: strake.v1.Finding
-	(*Blocked)(nil),                     // 124: strake.v1.Blocked
-	(*ReportBlockedRequest)(nil),        // 125: strake.v1.ReportBlockedRequest
-	(*ReportBlockedReply)(nil),          // 126: strake.v1.ReportBlockedReply
-	(*BackupRequest)(nil),               // 127: strake.v1.BackupRequest
-	(*BackupPart)(nil),                  // 128: strake.v1.BackupPart
-	(*RebuildStatusRequest)(nil),        // 129: strake.v1.RebuildStatusRequest
-	(*RebuildStatusReply)(nil),          // 130: strake.v1.RebuildStatusReply
-	(*RebalanceRequest)(nil),            // 131: strake.v1.RebalanceRequest
-	(*RebalanceReply)(nil),              // 132: strake.v1.RebalanceReply
-	(*DeviceFill)(nil),                  // 133: strake.v1.DeviceFill
-	(*ChangeDevicesRequest)(nil),        // 134: strake.v1.ChangeDevicesRequest
-	(*ChangeDevicesReply)(nil),          // 135: strake.v1.ChangeDevicesReply
-	(*RemoveServerRequest)(nil),         // 136: strake.v1.RemoveServerRequest
-	(*RemoveServerReply)(nil),           // 137: strake.v1.RemoveServerReply
-	(*ListEventsRequest)(nil),           // 138: strake.v1.ListEventsRequest
-	(*ListEventsReply)(nil),             // 139: strake.v1.ListEventsReply
-	(*Event)(nil),                       // 140: strake.v1.Event
-	(*ListClassesRequest)(nil),          // 141: strake.v1.ListClassesRequest
-	(*ListClassesReply)(nil),            // 142: strake.v1.ListClassesReply
-	(*SetClassRequest)(nil),             // 143: strake.v1.SetClassRequest
-	(*SetClassReply)(nil),               // 144: strake.v1.SetClassReply
-	(*RemoveClassRequest)(nil),          // 145: strake.v1.RemoveClassRequest
-	(*RemoveClassReply)(nil),            // 146: strake.v1.RemoveClassReply
-	(*Reservation)(nil),                 // 147: strake.v1.Reservation
-	(*ReserveRequest)(nil),              // 148: strake.v1.ReserveRequest
-	(*ReserveReply)(nil),                // 149: strake.v1.ReserveReply
-	(*RenewReservationRequest)(nil),     // 150: strake.v1.RenewReservationRequest
-	(*RenewReservationReply)(nil),       // 151: strake.v1.RenewReservationReply
-	(*EndReservationRequest)(nil),       // 152: strake.v1.EndReservationRequest
-	(*EndReservationReply)(nil),         // 153: strake.v1.EndReservationReply
-	(*ListReservationsRequest)(nil),     // 154: strake.v1.ListReservationsRequest
-	(*ListReservationsReply)(nil),       // 155: strake.v1.ListReservationsReply
-	(*FlattenVolumeRequest)(nil),        // 156: strake.v1.FlattenVolumeRequest
-	(*FlattenVolumeReply)(nil),          // 157: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 158: strake.v1.CreateSnapshotsRequest.Item
-	(*ErrorDetail)(nil),                 // 159: strake.v1.ErrorDetail
-	(*Geometry)(nil),                    // 160: strake.v1.Geometry
-	(*Seal)(nil),                        // 161: strake.v1.Seal
-	(*ShardRef)(nil),                    // 162: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 163: strake.v1.ShardSeal
+	(*Transport)(nil),                   // 24: strake.v1.Transport
+	(*RdmaCause)(nil),                   // 25: strake.v1.RdmaCause
+	(*RdmaStatus)(nil),                  // 26: strake.v1.RdmaStatus
+	(*TenantRate)(nil),                  // 27: strake.v1.TenantRate
+	(*DeviceLatency)(nil),               // 28: strake.v1.DeviceLatency
+	(*HeartbeatReply)(nil),              // 29: strake.v1.HeartbeatReply
+	(*RefusedDevice)(nil),               // 30: strake.v1.RefusedDevice
+	(*Rate)(nil),                        // 31: strake.v1.Rate
+	(*ClassDemand)(nil),                 // 32: strake.v1.ClassDemand
+	(*FlowLimit)(nil),                   // 33: strake.v1.FlowLimit
+	(*ClassShare)(nil),                  // 34: strake.v1.ClassShare
+	(*JobKey)(nil),                      // 35: strake.v1.JobKey
+	(*JobDemand)(nil),                   // 36: strake.v1.JobDemand
+	(*JobShare)(nil),                    // 37: strake.v1.JobShare
+	(*DeviceCapacity)(nil),              // 38: strake.v1.DeviceCapacity
+	(*QosClass)(nil),                    // 39: strake.v1.QosClass
+	(*ListServersRequest)(nil),          // 40: strake.v1.ListServersRequest
+	(*ListServersReply)(nil),            // 41: strake.v1.ListServersReply
+	(*OpenSessionRequest)(nil),          // 42: strake.v1.OpenSessionRequest
+	(*OpenSessionReply)(nil),            // 43: strake.v1.OpenSessionReply
+	(*KeepSessionRequest)(nil),          // 44: strake.v1.KeepSessionRequest
+	(*JobStall)(nil),                    // 45: strake.v1.JobStall
+	(*SessionEvent)(nil),                // 46: strake.v1.SessionEvent
+	(*KeepSessionReply)(nil),            // 47: strake.v1.KeepSessionReply
+	(*CloseSessionRequest)(nil),         // 48: strake.v1.CloseSessionRequest
+	(*CloseSessionReply)(nil),           // 49: strake.v1.CloseSessionReply
+	(*Volume)(nil),                      // 50: strake.v1.Volume
+	(*Loss)(nil),                        // 51: strake.v1.Loss
+	(*CreateVolumeRequest)(nil),         // 52: strake.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),           // 53: strake.v1.CreateVolumeReply
+	(*GetVolumeRequest)(nil),            // 54: strake.v1.GetVolumeRequest
+	(*GetVolumeReply)(nil),              // 55: strake.v1.GetVolumeReply
+	(*ListVolumesRequest)(nil),          // 56: strake.v1.ListVolumesRequest
+	(*ListVolumesReply)(nil),            // 57: strake.v1.ListVolumesReply
+	(*ResizeVolumeRequest)(nil),         // 58: strake.v1.ResizeVolumeRequest
+	(*ResizeVolumeReply)(nil),           // 59: strake.v1.ResizeVolumeReply
+	(*RemoveVolumeRequest)(nil),         // 60: strake.v1.RemoveVolumeRequest
+	(*RemoveVolumeReply)(nil),           // 61: strake.v1.RemoveVolumeReply
+	(*UndeleteVolumeRequest)(nil),       // 62: strake.v1.UndeleteVolumeRequest
+	(*UndeleteVolumeReply)(nil),         // 63: strake.v1.UndeleteVolumeReply
+	(*Snapshot)(nil),                    // 64: strake.v1.Snapshot
+	(*CreateSnapshotsRequest)(nil),      // 65: strake.v1.CreateSnapshotsRequest
+	(*CreateSnapshotsReply)(nil),        // 66: strake.v1.CreateSnapshotsReply
+	(*AnswerBarrierRequest)(nil),        // 67: strake.v1.AnswerBarrierRequest
+	(*AnswerBarrierReply)(nil),          // 68: strake.v1.AnswerBarrierReply
+	(*ListSnapshotsRequest)(nil),        // 69: strake.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),          // 70: strake.v1.ListSnapshotsReply
+	(*GetSnapshotRequest)(nil),          // 71: strake.v1.GetSnapshotRequest
+	(*GetSnapshotReply)(nil),            // 72: strake.v1.GetSnapshotReply
+	(*RemoveSnapshotRequest)(nil),       // 73: strake.v1.RemoveSnapshotRequest
+	(*RemoveSnapshotReply)(nil),         // 74: strake.v1.RemoveSnapshotReply
+	(*OpenSnapshotRequest)(nil),         // 75: strake.v1.OpenSnapshotRequest
+	(*OpenSnapshotReply)(nil),           // 76: strake.v1.OpenSnapshotReply
+	(*CloseSnapshotRequest)(nil),        // 77: strake.v1.CloseSnapshotRequest
+	(*CloseSnapshotReply)(nil),          // 78: strake.v1.CloseSnapshotReply
+	(*CloneVolumeRequest)(nil),          // 79: strake.v1.CloneVolumeRequest
+	(*CloneVolumeReply)(nil),            // 80: strake.v1.CloneVolumeReply
+	(*RollbackVolumeRequest)(nil),       // 81: strake.v1.RollbackVolumeRequest
+	(*RollbackVolumeReply)(nil),         // 82: strake.v1.RollbackVolumeReply
+	(*HoldTagRequest)(nil),              // 83: strake.v1.HoldTagRequest
+	(*HoldTagReply)(nil),                // 84: strake.v1.HoldTagReply
+	(*MarkTagReadyRequest)(nil),         // 85: strake.v1.MarkTagReadyRequest
+	(*MarkTagReadyReply)(nil),           // 86: strake.v1.MarkTagReadyReply
+	(*Placement)(nil),                   // 87: strake.v1.Placement
+	(*Segment)(nil),                     // 88: strake.v1.Segment
+	(*ServerAddress)(nil),               // 89: strake.v1.ServerAddress
+	(*Root)(nil),                        // 90: strake.v1.Root
+	(*Cut)(nil),                         // 91: strake.v1.Cut
+	(*OpenVolumeRequest)(nil),           // 92: strake.v1.OpenVolumeRequest
+	(*OpenVolumeReply)(nil),             // 93: strake.v1.OpenVolumeReply
+	(*Ancestor)(nil),                    // 94: strake.v1.Ancestor
+	(*AcquireLeaseRequest)(nil),         // 95: strake.v1.AcquireLeaseRequest
+	(*AcquireLeaseReply)(nil),           // 96: strake.v1.AcquireLeaseReply
+	(*ReleaseLeaseRequest)(nil),         // 97: strake.v1.ReleaseLeaseRequest
+	(*ReleaseLeaseReply)(nil),           // 98: strake.v1.ReleaseLeaseReply
+	(*AllocateSegmentsRequest)(nil),     // 99: strake.v1.AllocateSegmentsRequest
+	(*AllocateSegmentsReply)(nil),       // 100: strake.v1.AllocateSegmentsReply
+	(*SealSegmentsRequest)(nil),         // 101: strake.v1.SealSegmentsRequest
+	(*SealSegmentsReply)(nil),           // 102: strake.v1.SealSegmentsReply
+	(*CloseEpochRequest)(nil),           // 103: strake.v1.CloseEpochRequest
+	(*CloseEpochReply)(nil),             // 104: strake.v1.CloseEpochReply
+	(*RecordRootRequest)(nil),           // 105: strake.v1.RecordRootRequest
+	(*Compaction)(nil),                  // 106: strake.v1.Compaction
+	(*SnapshotMap)(nil),                 // 107: strake.v1.SnapshotMap
+	(*RecordRootReply)(nil),             // 108: strake.v1.RecordRootReply
+	(*RequestMoveRequest)(nil),          // 109: strake.v1.RequestMoveRequest
+	(*RequestMoveReply)(nil),            // 110: strake.v1.RequestMoveReply
+	(*GetSegmentsRequest)(nil),          // 111: strake.v1.GetSegmentsRequest
+	(*GetSegmentsReply)(nil),            // 112: strake.v1.GetSegmentsReply
+	(*ListSegmentsRequest)(nil),         // 113: strake.v1.ListSegmentsRequest
+	(*ListSegmentsReply)(nil),           // 114: strake.v1.ListSegmentsReply
+	(*ShardReport)(nil),                 // 115: strake.v1.ShardReport
+	(*DeviceReport)(nil),                // 116: strake.v1.DeviceReport
+	(*ReportShardsRequest)(nil),         // 117: strake.v1.ReportShardsRequest
+	(*ReportShardsReply)(nil),           // 118: strake.v1.ReportShardsReply
+	(*CheckShardsRequest)(nil),          // 119: strake.v1.CheckShardsRequest
+	(*CheckShardsReply)(nil),            // 120: strake.v1.CheckShardsReply
+	(*StrayShard)(nil),                  // 121: strake.v1.StrayShard
+	(*OfferShardRequest)(nil),           // 122: strake.v1.OfferShardRequest
+	(*OfferShardReply)(nil),             // 123: strake.v1.OfferShardReply
+	(*ExplainVolumeRequest)(nil),        // 124: strake.v1.ExplainVolumeRequest
+	(*ExplainVolumeReply)(nil),          // 125: strake.v1.ExplainVolumeReply
+	(*Finding)(nil),                     // 126: strake.v1.Finding
+	(*Blocked)(nil),                     // 127: strake.v1.Blocked
+	(*ReportBlockedRequest)(nil),        // 128: strake.v1.ReportBlockedRequest
+	(*ReportBlockedReply)(nil),          // 129: strake.v1.ReportBlockedReply
+	(*BackupRequest)(nil),               // 130: strake.v1.BackupRequest
+	(*BackupPart)(nil),                  // 131: strake.v1.BackupPart
+	(*RebuildStatusRequest)(nil),        // 132: strake.v1.RebuildStatusRequest
+	(*RebuildStatusReply)(nil),          // 133: strake.v1.RebuildStatusReply
+	(*RebalanceRequest)(nil),            // 134: strake.v1.RebalanceRequest
+	(*RebalanceReply)(nil),              // 135: strake.v1.RebalanceReply
+	(*DeviceFill)(nil),                  // 136: strake.v1.DeviceFill
+	(*ChangeDevicesRequest)(nil),        // 137: strake.v1.ChangeDevicesRequest
+	(*ChangeDevicesReply)(nil),          // 138: strake.v1.ChangeDevicesReply
+	(*RemoveServerRequest)(nil),         // 139: strake.v1.RemoveServerRequest
+	(*RemoveServerReply)(nil),           // 140: strake.v1.RemoveServerReply
+	(*ListEventsRequest)(nil),           // 141: strake.v1.ListEventsRequest
+	(*ListEventsReply)(nil),             // 142: strake.v1.ListEventsReply
+	(*Event)(nil),                       // 143: strake.v1.Event
+	(*ListClassesRequest)(nil),          // 144: strake.v1.ListClassesRequest
+	(*ListClassesReply)(nil),            // 145: strake.v1.ListClassesReply
+	(*SetClassRequest)(nil),             // 146: strake.v1.SetClassRequest
+	(*SetClassReply)(nil),               // 147: strake.v1.SetClassReply
+	(*RemoveClassRequest)(nil),          // 148: strake.v1.RemoveClassRequest
+	(*RemoveClassReply)(nil),            // 149: strake.v1.RemoveClassReply
+	(*Reservation)(nil),                 // 150: strake.v1.Reservation
+	(*ReserveRequest)(nil),              // 151: strake.v1.ReserveRequest
+	(*ReserveReply)(nil),                // 152: strake.v1.ReserveReply
+	(*RenewReservationRequest)(nil),     // 153: strake.v1.RenewReservationRequest
+	(*RenewReservationReply)(nil),       // 154: strake.v1.RenewReservationReply
+	(*EndReservationRequest)(nil),       // 155: strake.v1.EndReservationRequest
+	(*EndReservationReply)(nil),         // 156: strake.v1.EndReservationReply
+	(*ListReservationsRequest)(nil),     // 157: strake.v1.ListReservationsRequest
+	(*ListReservationsReply)(nil),       // 158: strake.v1.ListReservationsReply
+	(*FlattenVolumeRequest)(nil),        // 159: strake.v1.FlattenVolumeRequest
+	(*FlattenVolumeReply)(nil),          // 160: strake.v1.FlattenVolumeReply
+	(*CreateSnapshotsRequest_Item)(nil), // 161: strake.v1.CreateSnapshotsRequest.Item
+	(*ErrorDetail)(nil),                 // 162: strake.v1.ErrorDetail
+	(*Geometry)(nil),                    // 163: strake.v1.Geometry
+	(*Seal)(nil),                        // 164: strake.v1.Seal
+	(*ShardRef)(nil),                    // 165: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 166: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	8,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
 	6,   // 1: strake.v1.StatusReply.tiers:type_name -> strake.v1.TierStatus
-	35,  // 2: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
-	14,  // 3: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
-	13,  // 4: strake.v1.Server.devices:type_name -> strake.v1.Device
-	18,  // 5: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
-	20,  // 6: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
-	159, // 7: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
-	13,  // 8: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
-	13,  // 9: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
-	13,  // 10: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
-	29,  // 11: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
-	35,  // 12: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
-	25,  // 13: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
-	15,  // 14: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
-	33,  // 15: strake.v1.HeartbeatRequest.job_demands:type_name -> strake.v1.JobDemand
-	24,  // 16: strake.v1.HeartbeatRequest.tenant_rates:type_name -> strake.v1.TenantRate
-	28,  // 17: strake.v1.TenantRate.served:type_name -> strake.v1.Rate
-	36,  // 18: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
-	31,  // 19: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
-	27,  // 20: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
-	32,  // 21: strake.v1.HeartbeatReply.jobs:type_name -> strake.v1.JobKey
-	34,  // 22: strake.v1.HeartbeatReply.job_shares:type_name -> strake.v1.JobShare
-	30,  // 23: strake.v1.HeartbeatReply.flow_limits:type_name -> strake.v1.FlowLimit
-	28,  // 24: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
-	28,  // 25: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
-	28,  // 26: strake.v1.FlowLimit.limit:type_name -> strake.v1.Rate
-	28,  // 27: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
-	28,  // 28: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
-	32,  // 29: strake.v1.JobDemand.key:type_name -> strake.v1.JobKey
-	28,  // 30: strake.v1.JobDemand.wanted:type_name -> strake.v1.Rate
-	28,  // 31: strake.v1.JobDemand.served:type_name -> strake.v1.Rate
-	32,  // 32: strake.v1.JobShare.key:type_name -> strake.v1.JobKey
-	28,  // 33: strake.v1.JobShare.reservation:type_name -> strake.v1.Rate
-	28,  // 34: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
-	28,  // 35: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
-	28,  // 36: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
-	16,  // 37: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
-	42,  // 38: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
-	0,   // 39: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
-	43,  // 40: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	42,  // 41: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
-	160, // 42: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
-	48,  // 43: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	28,  // 44: strake.v1.Volume.limit:type_name -> strake.v1.Rate
-	160, // 45: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	47,  // 46: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	47,  // 47: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	47,  // 48: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	47,  // 49: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	47,  // 50: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	158, // 51: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	61,  // 52: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	61,  // 53: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	61,  // 54: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	61,  // 55: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
-	90,  // 56: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	61,  // 57: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	47,  // 58: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	47,  // 59: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	61,  // 60: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	61,  // 61: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	160, // 62: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	84,  // 63: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	161, // 64: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	47,  // 65: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	87,  // 66: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	88,  // 67: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	85,  // 68: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	86,  // 69: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	91,  // 70: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	85,  // 71: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	90,  // 72: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	85,  // 73: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	86,  // 74: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	161, // 75: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	161, // 76: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	87,  // 77: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	161, // 78: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	103, // 79: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
-	161, // 80: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
-	161, // 81: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
-	161, // 82: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
-	104, // 83: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
-	85,  // 84: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	86,  // 85: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	85,  // 86: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	86,  // 87: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	162, // 88: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	112, // 89: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	113, // 90: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	162, // 91: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	162, // 92: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	162, // 93: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	162, // 94: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	118, // 95: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	162, // 96: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	163, // 97: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	118, // 98: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	47,  // 99: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	123, // 100: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	124, // 101: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 102: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	133, // 103: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 104: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	140, // 105: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	36,  // 106: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	36,  // 107: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	36,  // 108: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	28,  // 109: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	28,  // 110: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	28,  // 111: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
-	28,  // 112: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
-	147, // 113: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	147, // 114: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	28,  // 115: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	28,  // 116: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	28,  // 117: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	35,  // 118: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	147, // 119: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	147, // 120: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	28,  // 121: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	35,  // 122: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	28,  // 123: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	47,  // 124: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 125: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 126: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 127: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 128: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 129: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 130: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 131: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	37,  // 132: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	39,  // 133: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	41,  // 134: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	45,  // 135: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	49,  // 136: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	51,  // 137: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	53,  // 138: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	55,  // 139: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	57,  // 140: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	59,  // 141: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	62,  // 142: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	64,  // 143: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	66,  // 144: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	68,  // 145: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	70,  // 146: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	72,  // 147: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	74,  // 148: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	76,  // 149: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	78,  // 150: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	156, // 151: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	80,  // 152: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	82,  // 153: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	89,  // 154: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	92,  // 155: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	94,  // 156: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	96,  // 157: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	98,  // 158: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	100, // 159: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	102, // 160: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	106, // 161: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	108, // 162: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	110, // 163: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	114, // 164: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	116, // 165: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	119, // 166: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	129, // 167: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	131, // 168: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	134, // 169: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	136, // 170: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	134, // 171: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	136, // 172: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	138, // 173: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	141, // 174: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	143, // 175: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	145, // 176: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	148, // 177: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	150, // 178: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	152, // 179: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	154, // 180: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	121, // 181: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	125, // 182: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	127, // 183: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 184: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 185: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 186: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 187: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 188: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 189: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	26,  // 190: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	38,  // 191: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	40,  // 192: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	44,  // 193: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	46,  // 194: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	50,  // 195: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	52,  // 196: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	54,  // 197: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	56,  // 198: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	58,  // 199: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	60,  // 200: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	63,  // 201: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	65,  // 202: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	67,  // 203: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	69,  // 204: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	71,  // 205: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	73,  // 206: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	75,  // 207: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	77,  // 208: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	79,  // 209: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	157, // 210: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	81,  // 211: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	83,  // 212: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	90,  // 213: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	93,  // 214: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	95,  // 215: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	97,  // 216: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	99,  // 217: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	101, // 218: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	105, // 219: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	107, // 220: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	109, // 221: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	111, // 222: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	115, // 223: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	117, // 224: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	120, // 225: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	130, // 226: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	132, // 227: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	135, // 228: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	137, // 229: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	135, // 230: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	137, // 231: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	139, // 232: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	142, // 233: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	144, // 234: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	146, // 235: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	149, // 236: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	151, // 237: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	153, // 238: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	155, // 239: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	122, // 240: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	126, // 241: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	128, // 242: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	184, // [184:243] is the sub-list for method output_type
-	125, // [125:184] is the sub-list for method input_type
-	125, // [125:125] is the sub-list for extension type_name
-	125, // [125:125] is the sub-list for extension extendee
-	0,   // [0:125] is the sub-list for field type_name
+	26,  // 2: strake.v1.StatusReply.rdma:type_name -> strake.v1.RdmaStatus
+	38,  // 3: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
+	14,  // 4: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
+	13,  // 5: strake.v1.Server.devices:type_name -> strake.v1.Device
+	24,  // 6: strake.v1.Server.transport:type_name -> strake.v1.Transport
+	18,  // 7: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
+	20,  // 8: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
+	162, // 9: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
+	13,  // 10: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
+	13,  // 11: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
+	13,  // 12: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
+	32,  // 13: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
+	38,  // 14: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
+	28,  // 15: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
+	15,  // 16: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
+	36,  // 17: strake.v1.HeartbeatRequest.job_demands:type_name -> strake.v1.JobDemand
+	27,  // 18: strake.v1.HeartbeatRequest.tenant_rates:type_name -> strake.v1.TenantRate
+	24,  // 19: strake.v1.HeartbeatRequest.transport:type_name -> strake.v1.Transport
+	25,  // 20: strake.v1.Transport.no_rdma:type_name -> strake.v1.RdmaCause
+	25,  // 21: strake.v1.Transport.fallbacks:type_name -> strake.v1.RdmaCause
+	31,  // 22: strake.v1.TenantRate.served:type_name -> strake.v1.Rate
+	39,  // 23: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
+	34,  // 24: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
+	30,  // 25: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
+	35,  // 26: strake.v1.HeartbeatReply.jobs:type_name -> strake.v1.JobKey
+	37,  // 27: strake.v1.HeartbeatReply.job_shares:type_name -> strake.v1.JobShare
+	33,  // 28: strake.v1.HeartbeatReply.flow_limits:type_name -> strake.v1.FlowLimit
+	31,  // 29: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
+	31,  // 30: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
+	31,  // 31: strake.v1.FlowLimit.limit:type_name -> strake.v1.Rate
+	31,  // 32: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
+	31,  // 33: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
+	35,  // 34: strake.v1.JobDemand.key:type_name -> strake.v1.JobKey
+	31,  // 35: strake.v1.JobDemand.wanted:type_name -> strake.v1.Rate
+	31,  // 36: strake.v1.JobDemand.served:type_name -> strake.v1.Rate
+	35,  // 37: strake.v1.JobShare.key:type_name -> strake.v1.JobKey
+	31,  // 38: strake.v1.JobShare.reservation:type_name -> strake.v1.Rate
+	31,  // 39: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
+	31,  // 40: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
+	31,  // 41: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
+	16,  // 42: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
+	45,  // 43: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
+	0,   // 44: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
+	46,  // 45: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
+	45,  // 46: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
+	163, // 47: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	51,  // 48: strake.v1.Volume.losses:type_name -> strake.v1.Loss
+	31,  // 49: strake.v1.Volume.limit:type_name -> strake.v1.Rate
+	163, // 50: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	50,  // 51: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 52: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 53: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	50,  // 54: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 55: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	161, // 56: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	64,  // 57: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	64,  // 58: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	64,  // 59: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	64,  // 60: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	93,  // 61: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	64,  // 62: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	50,  // 63: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 64: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	64,  // 65: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	64,  // 66: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	163, // 67: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	87,  // 68: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	164, // 69: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	50,  // 70: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	90,  // 71: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	91,  // 72: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	88,  // 73: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	89,  // 74: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	94,  // 75: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	88,  // 76: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	93,  // 77: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	88,  // 78: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 79: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	164, // 80: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	164, // 81: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	90,  // 82: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	164, // 83: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	106, // 84: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
+	164, // 85: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
+	164, // 86: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
+	164, // 87: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
+	107, // 88: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
+	88,  // 89: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 90: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	88,  // 91: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 92: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	165, // 93: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	115, // 94: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	116, // 95: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	165, // 96: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	165, // 97: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	165, // 98: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	165, // 99: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	121, // 100: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	165, // 101: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	166, // 102: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	121, // 103: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	50,  // 104: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	126, // 105: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	127, // 106: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 107: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	136, // 108: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 109: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	143, // 110: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	39,  // 111: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	39,  // 112: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	39,  // 113: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	31,  // 114: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	31,  // 115: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	31,  // 116: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	31,  // 117: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
+	150, // 118: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	150, // 119: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	31,  // 120: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	31,  // 121: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	31,  // 122: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	38,  // 123: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	150, // 124: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	150, // 125: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	31,  // 126: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	38,  // 127: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	31,  // 128: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	50,  // 129: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 130: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 131: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 132: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 133: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 134: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 135: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 136: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	40,  // 137: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	42,  // 138: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	44,  // 139: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	48,  // 140: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	52,  // 141: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	54,  // 142: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	56,  // 143: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	58,  // 144: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	60,  // 145: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	62,  // 146: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	65,  // 147: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	67,  // 148: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	69,  // 149: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	71,  // 150: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	73,  // 151: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	75,  // 152: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	77,  // 153: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	79,  // 154: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	81,  // 155: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	159, // 156: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	83,  // 157: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	85,  // 158: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	92,  // 159: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	95,  // 160: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	97,  // 161: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	99,  // 162: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	101, // 163: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	103, // 164: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	105, // 165: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	109, // 166: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	111, // 167: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	113, // 168: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	117, // 169: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	119, // 170: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	122, // 171: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	132, // 172: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	134, // 173: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	137, // 174: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 175: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	137, // 176: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 177: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	141, // 178: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	144, // 179: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	146, // 180: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	148, // 181: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	151, // 182: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	153, // 183: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	155, // 184: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	157, // 185: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	124, // 186: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	128, // 187: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	130, // 188: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 189: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 190: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 191: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 192: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 193: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 194: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	29,  // 195: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	41,  // 196: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	43,  // 197: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	47,  // 198: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	49,  // 199: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	53,  // 200: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	55,  // 201: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	57,  // 202: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	59,  // 203: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	61,  // 204: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	63,  // 205: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	66,  // 206: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	68,  // 207: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	70,  // 208: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	72,  // 209: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	74,  // 210: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	76,  // 211: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	78,  // 212: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	80,  // 213: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	82,  // 214: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	160, // 215: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	84,  // 216: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	86,  // 217: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	93,  // 218: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	96,  // 219: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	98,  // 220: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	100, // 221: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	102, // 222: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	104, // 223: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	108, // 224: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	110, // 225: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	112, // 226: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	114, // 227: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	118, // 228: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	120, // 229: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	123, // 230: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	133, // 231: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	135, // 232: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	138, // 233: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 234: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	138, // 235: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 236: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	142, // 237: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	145, // 238: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	147, // 239: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	149, // 240: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	152, // 241: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	154, // 242: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	156, // 243: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	158, // 244: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	125, // 245: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	129, // 246: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	131, // 247: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	189, // [189:248] is the sub-list for method output_type
+	130, // [130:189] is the sub-list for method input_type
+	130, // [130:130] is the sub-list for extension type_name
+	130, // [130:130] is the sub-list for extension extendee
+	0,   // [0:130] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -12753,7 +13012,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   156,
+			NumMessages:   159,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,6 +35,7 @@ type conn struct {
 	yield    *yield.Yielder
 	link     link
 	addr     string
+	route    *route
 	window   int
 	idle     time.Duration
 	counters *counters
@@ -68,8 +69,8 @@ type conn struct {
 	turn    chan struct{}  // one slot: the duty, for the reader
 }
 
-func newConn(l link, addr string, s Settings, n *counters) *conn {
-	c := &conn{link: l, addr: addr, window: s.Window, idle: s.Idle, counters: n, reader: make(chan struct{}), turn: make(chan struct{}, 1)}
+func newConn(l link, addr string, r *route, s Settings, n *counters) *conn {
+	c := &conn{link: l, addr: addr, route: r, window: s.Window, idle: s.Idle, counters: n, reader: make(chan struct{}), turn: make(chan struct{}, 1)}
 	if !s.IgnoreQuick {
 		c.yield = s.Yield
 	}

@@ -5,7 +5,8 @@
 //
 // A Transport opens connections and a Pool keeps them. A Conn carries many calls at once and
 // completes each exactly once. Sockets are read and written directly; any other stream, such
-// as the in-memory network's, goes through buffers. Both pass the suite in transporttest.
+// as the in-memory network's, goes through buffers. A connection can also move to
+// RDMA after its hello. All three pass the suite in transporttest.
 //
 // The caller fills in a Call and passes it to Submit. From then on the Call and its Meta,
 // Payload and Into belong to the connection. The connection sends waiting calls in one system

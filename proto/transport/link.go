@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"strake/internal/network"
+	"strake/internal/network/rdma"
 	"strake/internal/yield"
 )
 
@@ -45,7 +46,7 @@ type link interface {
 	Close() error
 }
 
-// newLink takes the direct way for sockets; other streams go through buffers.
+// newLink takes the direct way for sockets and RDMA; other streams go through buffers.
 func newLink(c net.Conn, y *yield.Yielder) link {
 	raw := network.Raw(c)
 	var l link = &stream{conn: raw, closer: c}
@@ -53,6 +54,9 @@ func newLink(c net.Conn, y *yield.Yielder) link {
 		if direct, err := newSocket(c, s, y); err == nil {
 			l = direct
 		}
+	}
+	if moved, ok := raw.(*rdma.Conn); ok {
+		l = &rdmaLink{moved, c, y}
 	}
 	if network.Encrypted(c) && !network.Cleartext(c) {
 		return newTLSLink(l, c)

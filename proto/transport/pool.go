@@ -68,6 +68,8 @@ type lane struct {
 	pause   time.Duration // after the last attempt
 	retry   time.Time     // no attempt before
 	used    time.Time
+
+	replacement replacement
 }
 
 // NewPool makes an empty pool.
@@ -102,6 +104,7 @@ func (p *Pool) GetLane(ctx context.Context, addr string, lane Lane) (Conn, error
 			return nil, err
 		}
 		if l.conn != nil && l.conn.Err() == nil {
+			p.refresh(l, laneKey{addr, lane})
 			conn := l.conn
 			p.mu.Unlock()
 			touch(conn)
@@ -165,6 +168,7 @@ func (p *Pool) evict() bool {
 	if found == nil {
 		return false
 	}
+	p.dropReplacement(found)
 	delete(p.lanes, oldest)
 	return true
 }
@@ -175,6 +179,7 @@ func (p *Pool) dial(l *lane, key laneKey) {
 	if l.dialing != nil {
 		return
 	}
+	p.dropReplacement(l)
 	l.dialing = make(chan struct{})
 	old := l.conn
 	l.conn = nil
@@ -195,8 +200,7 @@ func (p *Pool) settle(l *lane, conn Conn, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil && p.closed {
-		late := conn
-		p.dials.Go(func() { late.Close() })
+		p.closeLater(conn)
 		conn, err = nil, errs.New(errs.Closed, "connect", "the pool is closed")
 	}
 	l.err = err
@@ -237,7 +241,7 @@ func (p *Pool) Close() {
 	lanes := p.lanes
 	p.lanes = nil
 	for _, l := range lanes {
-		if l.dialing != nil {
+		if p.dropReplacement(l); l.dialing != nil {
 			l.cancel()
 		}
 	}
@@ -259,6 +263,7 @@ func (p *Pool) Peek(addr string, lane Lane) (Conn, bool) {
 		p.mu.Unlock()
 		return nil, false
 	}
+	p.refresh(l, laneKey{addr, lane})
 	conn := l.conn
 	p.mu.Unlock()
 	touch(conn)

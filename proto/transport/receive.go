@@ -55,6 +55,7 @@ func (c *conn) read() {
 		}
 	}
 	c.recv.release()
+	c.route.closed()
 	c.sweep()
 }
 
@@ -152,6 +153,7 @@ func (c *conn) begin(f *flight, reply *frame.Reply, meta []byte) error {
 	if !r.throw && reply.Payload != f.in && (reply.Kind != frame.List || reply.Payload > f.in) {
 		return errs.New(errs.Corrupt, "match reply", "%v returned %d bytes, requested %d", reply.Kind, reply.Payload, f.in)
 	}
+	c.route.observe(&call.Request, reply.DSCP)
 	call.Reply = *reply
 	call.ReplyMeta = append(call.ReplyMeta[:0], meta...)
 	return nil

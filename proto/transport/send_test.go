@@ -59,7 +59,7 @@ func (l *narrowLink) Close() error {
 
 func TestCallsThatWaitShareOneWrite(t *testing.T) {
 	l := &narrowLink{room: make(chan struct{}), closed: make(chan struct{}), writes: make(chan int, 1000)}
-	c := newConn(l, "narrow", Settings{Window: DefaultWindow, Idle: time.Hour}, &counters{})
+	c := newConn(l, "narrow", &route{closed: func() {}}, Settings{Window: DefaultWindow, Idle: time.Hour}, &counters{})
 	for range 101 {
 		call := &Call{Request: frame.Request{Kind: frame.Ping}, Done: func(*Call) {}}
 		if err := c.Submit(call); err != nil {
@@ -76,7 +76,7 @@ func TestCallsThatWaitShareOneWrite(t *testing.T) {
 
 func TestCancelTakesUnsentFramesOut(t *testing.T) {
 	l := &narrowLink{room: make(chan struct{}), closed: make(chan struct{}), writes: make(chan int, 1000)}
-	c := newConn(l, "narrow", Settings{Window: DefaultWindow, Idle: time.Hour}, &counters{})
+	c := newConn(l, "narrow", &route{closed: func() {}}, Settings{Window: DefaultWindow, Idle: time.Hour}, &counters{})
 	var calls [3]Call
 	for i := range calls {
 		calls[i] = Call{Request: frame.Request{Kind: frame.Append}, Payload: [][]byte{make([]byte, 4096)}, Done: func(*Call) {}}

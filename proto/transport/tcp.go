@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
+	"strake/internal/network/rdma"
 	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/tlsconn"
@@ -28,9 +30,11 @@ type Settings struct {
 	Yield  *yield.Yielder // is asked when a reply says Quick, and followed by large transfers; may be nil
 	// IgnoreQuick keeps replies from asking Yield: a chunk server goes by its own devices.
 	IgnoreQuick bool
+	// RDMA moves connections there. Default for NewTCP: the policy's.
+	RDMA *rdma.Host
 }
 
-// TCP is the transport over TCP. Safe for concurrent use.
+// TCP is the transport whose connections begin on TCP. Safe for concurrent use.
 type TCP struct {
 	dial     func(ctx context.Context, addr string) (net.Conn, error)
 	settings Settings
@@ -39,7 +43,10 @@ type TCP struct {
 }
 
 // NewTCP makes a TCP transport.
-func NewTCP(policy network.Policy, s Settings) *TCP { return NewTCPOver(Dialer(policy), s) }
+func NewTCP(policy network.Policy, s Settings) *TCP {
+	s.RDMA = cmp.Or(s.RDMA, policy.RDMA)
+	return NewTCPOver(Dialer(policy), s)
+}
 
 // Dialer returns the function that connects to chunk servers' data addresses.
 func Dialer(policy network.Policy) func(ctx context.Context, addr string) (net.Conn, error) {
@@ -69,8 +76,19 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 		raw.Close()
 		return nil, errs.As(err, errs.Unavailable, "handshake with %s", addr)
 	}
-	c := newConn(t.link(raw), addr, t.settings, &t.counters)
-	c.recv.marker = network.NewMarker(raw)
+	r := &route{host: t.settings.RDMA, why: t.settings.RDMA.Disabled(), class: hello.Class}
+	greeted, peer := r.why == nil, frame.HelloReply{}
+	if greeted {
+		if raw, peer, err = t.upgrade(ctx, raw, addr, hello, r); err != nil {
+			return nil, err
+		}
+	}
+	r.closed = rdma.Dialed.Add(addr, r.why)
+	c := newConn(t.link(raw), addr, r, t.settings, &t.counters)
+	c.recv.marker, c.peer = network.NewMarker(raw), peer
+	if greeted {
+		return c, nil
+	}
 	if err := c.hello(ctx, hello); err != nil {
 		c.Close()
 		return nil, err

@@ -27,8 +27,8 @@ type peers struct {
 }
 
 func newPeers(cfg Config) *peers {
-	hello := func(string) frame.HelloBody { return frame.HelloBody{Cell: cfg.Cell} }
-	tcp := transport.NewTCPOver(cfg.Dial, transport.Settings{Yield: cfg.Yield, IgnoreQuick: true})
+	hello := func(string) frame.HelloBody { return frame.HelloBody{Cell: cfg.Cell, Class: layout.ClassBackground} }
+	tcp := transport.NewTCPOver(cfg.Dial, transport.Settings{Yield: cfg.Yield, IgnoreQuick: true, RDMA: cfg.RDMA})
 	return &peers{pool: transport.NewPool(tcp, transport.PoolOptions{Hello: hello}), busy: map[string][]transport.Lane{}}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/internal/network/rdma"
 	"strake/internal/yield"
 )
 
@@ -21,6 +22,7 @@ const maxPieces = 1024
 type Socket struct {
 	nc    net.Conn
 	raw   syscall.RawConn // nil: not a socket
+	rdma  *rdma.Conn      // nil: not RDMA
 	calls *atomic.Uint64  // system calls of all sockets, counted
 	yield *yield.Yielder
 
@@ -54,6 +56,7 @@ func New(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *Socket {
 	if c, ok := nc.(syscall.Conn); ok {
 		s.raw, _ = c.SyscallConn()
 	}
+	s.rdma, _ = nc.(*rdma.Conn)
 	s.readFn, s.writeFn, s.writevFn = s.tryRead, s.tryWrite, s.tryWritev
 	s.onceFn = func(fd uintptr) bool { s.tryWritev(fd); return true }
 	return s
@@ -61,6 +64,11 @@ func New(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *Socket {
 
 // Read reads once, as net.Conn does.
 func (s *Socket) Read(p []byte) (int, error) {
+	if s.rdma != nil {
+		n, err := s.rdma.Read(p[:s.yield.Limit(len(p))])
+		s.yield.After(n)
+		return n, err
+	}
 	if s.raw == nil || len(p) == 0 {
 		return s.nc.Read(p)
 	}
@@ -137,12 +145,16 @@ func (s *Socket) Writev(pieces net.Buffers) error {
 }
 
 // CanTry reports whether TryWritev can write anything.
-func (s *Socket) CanTry() bool { return s.raw != nil }
+func (s *Socket) CanTry() bool { return s.raw != nil || s.rdma != nil }
 
 // TryWritev writes as much as the socket takes without waiting, and returns the rest of pieces. It
 // reports no error, because writing the rest does.
 func (s *Socket) TryWritev(pieces net.Buffers) net.Buffers {
-	if s.CanTry() {
+	if s.rdma != nil {
+		n, _ := s.rdma.TryWritev(pieces)
+		return rdma.Skip(pieces, n)
+	}
+	if s.raw != nil {
 		pieces, _ = s.writev(pieces, s.onceFn)
 	}
 	return pieces

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -59,7 +60,7 @@ type load struct {
 
 // newLoad connects, and opens the volume unless that belongs to the time.
 func newLoad(ctx context.Context, j Job) (*load, error) {
-	cfg, counters := client.Counted(client.Config{Addresses: j.Cell, Job: j.Name})
+	cfg, counters := client.Counted(client.Config{Addresses: j.Cell, Job: j.Name, TrustedFabric: os.Getenv("STRAKE_TRUSTED_FABRIC") == "true"})
 	cell, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return nil, err

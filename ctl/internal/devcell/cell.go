@@ -19,6 +19,7 @@ import (
 	"strake/client/archive/jobs"
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/network/rdma"
 	"strake/internal/telemetry"
 	"strake/internal/vfs"
 	"strake/meta"
@@ -38,6 +39,7 @@ type Options struct {
 	Chunkds int
 	Listen  string
 	Metrics string
+	RDMA    *rdma.Host // of the chunk servers; may be nil
 	Verbose bool
 	Version string
 	Network network.Network // of the servers; nil: TCP
@@ -92,7 +94,7 @@ func (d *Cell) startChunkds(ctx context.Context, devices []string, o Options, lo
 	for i, dir := range devices {
 		s, err := chunkd.Start(ctx, chunkd.Config{ReserveBytes: o.ReserveBytes, Calibrate: o.Calibrate, Cell: d.Address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
 			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: jobs.Server{Janitor: d.janitor}, Logger: log, Version: o.Version,
-			Policy: network.Policy{Network: o.Network}, FS: sharedBy(len(devices))})
+			Policy: network.Policy{Network: o.Network, RDMA: o.RDMA}, FS: sharedBy(len(devices))})
 		if err != nil {
 			return errs.Wrap(err, "chunk server %d", i+1)
 		}

@@ -9,7 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/internal/identity"
+	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/network/rdma"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -36,6 +38,8 @@ type Cell struct {
 
 	Servers    []Server // chunk servers that are up
 	ServersErr error
+
+	id layout.CellID
 }
 
 // Member is a metadata server.
@@ -51,7 +55,9 @@ type Member struct {
 type Server struct {
 	Address, Version string
 	Dialed           bool
-	Err              error // of connecting to its data or control port
+	Err              error          // of connecting to its data or control port
+	RDMA             bool           // a connection from here has used it
+	NoRDMA           *rdma.Fallback // why not, if that was tested
 }
 
 // Answers reports whether a metadata server answered.
@@ -79,6 +85,7 @@ func AskCell(ctx context.Context, address string, policy network.Policy) Cell {
 	if c.askMembers(ctx, meta, addresses); c.Answers() {
 		c.askLeader(ctx, meta)
 		c.dialServers(ctx, meta, policy)
+		c.probeRDMA(ctx, policy)
 		c.askObjectives(ctx, meta)
 	}
 	return c
@@ -127,7 +134,7 @@ func (c *Cell) askLeader(ctx context.Context, meta *rpc.Meta) {
 	limited, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	status, err := pb.NewMetaClient(meta.Leader()).Status(limited, &pb.StatusRequest{})
-	c.Leader, c.Trouble = err, status.GetProblems()
+	c.Leader, c.Trouble, c.id = err, status.GetProblems(), layout.CellID(status.GetCell())
 	var addresses []string
 	for _, m := range status.GetMembers() {
 		addresses = append(addresses, m.Address)

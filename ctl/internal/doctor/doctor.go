@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/ctl/hostio"
+	"strake/internal/network/rdma"
 )
 
 // checkTimeout bounds each check. A disk that hangs blocks even stat.
@@ -63,6 +64,8 @@ type Exam struct {
 	Services    []Service
 	Credentials []string // directories that may hold credentials, themselves or by role
 	Cell        Cell
+	RDMA        *rdma.Host // of this program
+	WantsRDMA   bool       // it is not turned off
 }
 
 // check adds findings under a name.
@@ -82,7 +85,7 @@ func (e *Exam) Run(ctx context.Context) []Finding {
 	return runAll(ctx, append(checks,
 		check{"file-system", e.checkSharing}, check{"write-cache", e.checkWriteCaches}, check{"limits", e.checkLimits},
 		check{"io-uring", e.checkEngine}, check{"modules", e.checkModules}, check{"mtu", e.checkMTU}, check{"ports", e.checkPorts},
-		check{"rdma", e.checkRDMA}, check{"pfc", e.checkPFC}, check{"ecn", e.checkECN}, check{"gpudirect", e.checkGPUDirect},
+		check{"rdma", e.checkRDMA}, check{"rdma", e.checkTransport}, check{"pfc", e.checkPFC}, check{"ecn", e.checkECN}, check{"gpudirect", e.checkGPUDirect},
 		check{"certificates", e.checkCertificates}, check{"cell", e.checkCell}, check{"agent", e.checkAgent},
 		check{"clock", e.checkClock}, check{"versions", e.checkVersions}, check{"versions", e.checkKernelVersion}, check{"versions", e.checkQEMU}))
 }

@@ -81,7 +81,7 @@ func (m Machine) rocePorts() (list []rdmaPort) {
 func (e *Exam) checkRDMA(_ context.Context, f *findings) {
 	ports := e.rdmaPorts()
 	if len(ports) == 0 {
-		f.add(OK, "there is no RDMA device; only NVMe/RDMA and GPUDirect Storage need one")
+		f.add(OK, "there is no RDMA device; strake works without one")
 	}
 	for _, p := range ports {
 		if p.active {
@@ -121,7 +121,7 @@ func (e *Exam) checkPFC(_ context.Context, f *findings) {
 	if len(ports) == 0 {
 		f.add(OK, "no interface carries RoCE, and TCP needs no PFC")
 	} else {
-		f.add(Unchecked, "the switches' PFC and ECN settings").fix("compare them with \"RDMA and network settings\" in docs/nvme.md")
+		f.add(Unchecked, "the switches' PFC and ECN settings").fix("compare them with \"Set up the network\" in docs/rdma.md")
 	}
 }
 

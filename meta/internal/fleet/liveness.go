@@ -25,12 +25,13 @@ type Liveness struct {
 	silence time.Duration
 	short   [len(layout.Tiers)]Summary[bool] // see ShortOfSpace
 
-	mu        sync.Mutex
-	begun     time.Time                       // guarded by mu: the term
-	arrivals  uint64                          // guarded by mu: see Arrivals
-	lastHeard map[layout.ServerID]time.Time   // guarded by mu: in this term
-	stats     map[layout.DeviceID]DeviceStats // guarded by mu: from the last heartbeat
-	refused   map[layout.DeviceID]refusal     // guarded by mu: older incarnations that still send heartbeats
+	mu         sync.Mutex
+	begun      time.Time                         // guarded by mu: the term
+	arrivals   uint64                            // guarded by mu: see Arrivals
+	lastHeard  map[layout.ServerID]time.Time     // guarded by mu: in this term
+	stats      map[layout.DeviceID]DeviceStats   // guarded by mu: from the last heartbeat
+	refused    map[layout.DeviceID]refusal       // guarded by mu: older incarnations that still send heartbeats
+	transports map[layout.ServerID]*pb.Transport // guarded by mu: from the last heartbeat; never changed
 }
 
 // DeviceStats is what a heartbeat reported about a device.
@@ -81,6 +82,7 @@ func (l *Liveness) Begin() {
 	defer l.mu.Unlock()
 	l.begun = l.rt.Now()
 	l.lastHeard, l.stats, l.refused = map[layout.ServerID]time.Time{}, map[layout.DeviceID]DeviceStats{}, map[layout.DeviceID]refusal{}
+	l.transports = map[layout.ServerID]*pb.Transport{}
 }
 
 // Report records a sign of life, with the statistics that came with it.
@@ -94,6 +96,20 @@ func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
 	for _, d := range devices {
 		l.stats[d.Device] = d
 	}
+}
+
+// SetTransport records what a heartbeat says about a server's connections.
+func (l *Liveness) SetTransport(id layout.ServerID, t *pb.Transport) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.transports[id] = t
+}
+
+// Transport returns that, or nil.
+func (l *Liveness) Transport(id layout.ServerID) *pb.Transport {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.transports[id]
 }
 
 // Arrivals counts how often a server was heard for the first time in a term.

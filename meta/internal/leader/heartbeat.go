@@ -64,6 +64,7 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	if reply.Refused = append(reply.Refused, moved...); len(reply.Refused) > len(moved) {
 		return reply, nil
 	}
+	l.Alive.SetTransport(srv.ID, r.GetTransport())
 	l.heard(srv.ID, append(updates, omitted(view, &srv, updates)...))
 	if !srv.Up {
 		l.Wake()

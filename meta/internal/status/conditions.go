@@ -35,6 +35,8 @@ const (
 	kindPolicyIncomplete   = "policy_incomplete"
 	kindFilesNearlyFull    = "files_nearly_full"
 	kindNoServers          = "no_servers"
+	kindNoRDMA             = "no_rdma"
+	kindRDMAFallback       = "rdma_fallback"
 	kindSingleHost         = "single_host"
 	kindSharedFileSystem   = "shared_file_system"
 	kindUntestedFileSystem = "untested_file_system"
@@ -46,7 +48,7 @@ var (
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull}
+		kindFilesNearlyFull, kindNoRDMA, kindRDMAFallback}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -68,7 +68,7 @@ func (rp *Reporter) Volumes(view *state.View, page []state.Volume) (list []*pb.V
 func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 	out := &pb.Server{
 		Id: uint64(srv.ID), Uuid: slices.Clone(srv.UUID[:]), DataAddress: srv.DataAddress, ControlAddress: srv.ControlAddress,
-		Domain: srv.Domain, Version: srv.Version, State: "down", Drained: drained(view, srv),
+		Domain: srv.Domain, Version: srv.Version, State: "down", Drained: drained(view, srv), Transport: rp.transport(srv),
 	}
 	if srv.Up && rp.Alive.Up(srv.ID) {
 		out.State = "up"

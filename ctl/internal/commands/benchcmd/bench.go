@@ -1,9 +1,11 @@
 package benchcmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -118,7 +120,8 @@ func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 	if cmd.Flags().Changed("cell") {
 		o.Cell, credentials = a.Config.Cell, a.Config.Credentials
 	}
-	if err := os.Setenv(identity.Variable, credentials); err != nil { // also for the worker processes
+	// These are also for the worker processes.
+	if err := cmp.Or(os.Setenv(identity.Variable, credentials), os.Setenv(cli.VariableOf("trusted-fabric"), strconv.FormatBool(a.Config.TrustedFabric))); err != nil {
 		return errs.As(err, errs.InvalidArgument, "pass on the credentials")
 	}
 	o.Binary, o.Version, o.Commit, o.Progress = binary, a.Program.Version, a.Program.Commit, a.benchProgress()

@@ -76,6 +76,7 @@ func statusText(w io.Writer, s client.CellStatus) {
 	cli.Pairs(w, [][2]string{
 		{"cell", s.Cell}, {"health", s.Health},
 		{"chunk servers", fmt.Sprintf("%d up, %d down", s.ServersUp, s.ServersDown)},
+		{"RDMA", rdmaText(s.RDMA)},
 		{"tenant", scope},
 		{"volumes", strconv.FormatUint(s.Volumes, 10)},
 		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
@@ -142,6 +143,7 @@ func serverTable(w io.Writer, list []client.ServerInfo) {
 		}
 	}
 	cli.Table(w, []string{"ID", "ADDRESS", "DOMAIN", "STATE", "DEVICE", "DEVICE STATE", "USED", "RESERVED", "TOTAL", "CAPACITY", "PATH"}, rows)
+	transportTable(w, list)
 	for _, s := range list {
 		if !s.MaintenanceUntil.IsZero() {
 			fmt.Fprintf(w, "\nserver %d is in maintenance until %s\n", s.ID, cli.TimeText(s.MaintenanceUntil, ""))

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
@@ -123,6 +124,9 @@ Import a directory:                   tar c DIR | strake volume import demo -`,
 	flags.String("tenant", "", "tenant to act for, and of names without one (default: the certificate's, else default; STRAKE_TENANT)")
 	flags.String("credentials", "", "directory with the certificate for TLS, or none (default ~/.config/strake/credentials, then "+identity.SystemDir+"; "+identity.Variable+")")
 	flags.Bool("trusted-fabric", false, "with TLS, leave the payload of data connections unencrypted if both ends agree (STRAKE_TRUSTED_FABRIC)")
+	flags.String("rdma", "", "RDMA for data connections: auto (where it works, else TCP), require or off; needs strake-rdma (default auto; STRAKE_RDMA)")
+	flags.String("rdma-device", "", "RDMA device, as NAME[:PORT[:GID]] (default: the one on TCP's route; STRAKE_RDMA_DEVICE)")
+	flags.String("rdma-memory", "", "most memory that RDMA connections lock, 2.1 MiB each (default 2GiB; STRAKE_RDMA_MEMORY)")
 	flags.String("config", "", "configuration file (default "+defaultConfig+"; STRAKE_CONFIG)")
 	flags.StringVar(&a.trace, "trace", "", "record this command's volume reads and writes in a file")
 	root.AddCommand(a.configCommand())
@@ -150,7 +154,7 @@ func (a *App) prepare(cmd *cobra.Command) (err error) {
 	if a.Config, err = loadConfig(cmd, os.Getenv); err != nil {
 		return err
 	}
-	return a.checkTenantFlag()
+	return cmp.Or(a.checkRDMA(cmd), a.checkTenantFlag())
 }
 
 // markBegin has a verb record that it runs, after the command line

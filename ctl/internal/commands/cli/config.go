@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,11 +16,19 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/identity"
+	"strake/internal/layout"
+	"strake/internal/network"
+	"strake/internal/network/rdma"
 )
 
 const (
 	DefaultCell   = "127.0.0.1:7400"
 	defaultConfig = "/etc/strake/strake.toml"
+)
+
+var (
+	rdmaKeys   = []string{"rdma", "rdma-device", "rdma-memory"}
+	globalKeys = append([]string{"cell", "class", "tenant", "credentials", "trusted-fabric"}, rdmaKeys...)
 )
 
 // daemonSections are the tables of the configuration file: the flags of these
@@ -35,6 +45,7 @@ type config struct {
 	Tenant        string // that clients act for; empty: the certificate decides
 	Credentials   string // an absolute path, identity.None or empty
 	TrustedFabric bool
+	RDMA          rdma.Settings
 
 	file string            // the file that was read, empty when there is none
 	from map[string]string // setting -> flag, variable, file or "default"
@@ -57,6 +68,9 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
 	c.Job = strings.TrimSpace(c.choose(cmd.Flags(), getenv, "job", "", ""))
 	if err := c.chooseSecurity(cmd.Flags(), getenv, values); err != nil {
+		return c, err
+	}
+	if err := c.chooseRDMA(cmd.Flags(), getenv, values); err != nil {
 		return c, err
 	}
 	c.recallCell(cmd)
@@ -102,7 +116,7 @@ func (c *config) read(flags *pflag.FlagSet, getenv func(string) string) (fileVal
 		return values, errs.As(err, errs.InvalidArgument, "read configuration %s", path)
 	}
 	c.file = path
-	return values, c.refuse(unknown, append([]string{"cell", "class", "tenant", "credentials", "trusted-fabric"}, daemonSections...))
+	return values, c.refuse(unknown, slices.Concat(globalKeys, daemonSections))
 }
 
 // refuse rejects a file with unknown keys, so that a misspelled setting is not ignored.
@@ -111,7 +125,7 @@ func (c *config) refuse(unknown, known []string) error {
 		return nil
 	}
 	slices.Sort(unknown)
-	hint := fmt.Sprintf("the keys are cell, class, tenant, credentials and trusted-fabric, at the top of the file, and each daemon's flags under [%s]", strings.Join(daemonSections, "], ["))
+	hint := fmt.Sprintf("the keys are %s, at the top of the file, and each daemon's flags under [%s]", strings.Join(globalKeys, ", "), strings.Join(daemonSections, "], ["))
 	if similar := closest(unknown[0], known); len(similar) > 0 {
 		hint = didYouMean(similar) + "\n" + hint
 	}
@@ -149,6 +163,47 @@ func (c *config) chooseSecurity(flags *pflag.FlagSet, getenv func(string) string
 	fabric, err = canonicalSwitch("true", "false")(fabric)
 	c.TrustedFabric = fabric == "true"
 	return errs.As(err, errs.InvalidArgument, "read trusted-fabric from %s", c.from["trusted-fabric"])
+}
+
+// chooseRDMA settles the settings for RDMA. It also sets their variables, for the agents, benchmark workers and
+// other clients that this process starts.
+func (c *config) chooseRDMA(flags *pflag.FlagSet, getenv func(string) string, file fileValues) (err error) {
+	choose := func(key string, inFile any, otherwise string) string {
+		return c.choose(flags, getenv, key, strings.Join(texts(inFile), ","), otherwise)
+	}
+	c.RDMA, err = rdma.Parse(choose("rdma", file.RDMA, string(rdma.Auto)), choose("rdma-device", file.RDMADevice, ""),
+		choose("rdma-memory", file.RDMAMemory, strings.ReplaceAll(layout.SizeText(rdma.DefaultMemory), " ", "")))
+	for _, key := range rdmaKeys {
+		if err == nil && c.from[key] != "default" {
+			err = os.Setenv(VariableOf(key), c.all[key])
+		}
+	}
+	return err
+}
+
+// RDMAHost returns the host for this command's own data connections, which logs its fallbacks. log may be nil.
+func (a *App) RDMAHost(log *slog.Logger) (*rdma.Host, error) {
+	if log == nil {
+		return network.NewRDMA(a.Program.Network, a.Config.RDMA, nil)
+	}
+	return network.NewRDMA(a.Program.Network, a.Config.RDMA, func(server string, why *rdma.Fallback) { why.Log(log, server) })
+}
+
+// checkRDMA tells a user who asks a program without RDMA for it which one to install.
+func (a *App) checkRDMA(cmd *cobra.Command) error {
+	host, err := a.RDMAHost(nil)
+	asked := func(key string) bool { return a.Config.from[key] != "default" }
+	if err == nil && host == nil && a.Config.RDMA.Mode == rdma.Auto && slices.ContainsFunc(rdmaKeys, asked) && !cmd.Hidden {
+		a.Warnf("this program was built without RDMA, and uses TCP; %s", rdma.Install)
+	}
+	return err
+}
+
+// WarnOfAgentsRDMA warns that --rdma does not reach an agent that is running.
+func (a *App) WarnOfAgentsRDMA() {
+	if a.Config.from["rdma"] == "--rdma" {
+		a.Warnf("--rdma %s does not apply: the data goes through the agent, which has its own setting", a.Config.RDMA.Mode)
+	}
 }
 
 // CellChosen reports whether a flag, a variable, the configuration file or a login names the cell.

@@ -20,6 +20,9 @@ type fileValues struct {
 	Tenant        string         `toml:"tenant"`
 	Credentials   string         `toml:"credentials"`
 	TrustedFabric any            `toml:"trusted-fabric"`
+	RDMA          any            `toml:"rdma"`
+	RDMADevice    any            `toml:"rdma-device"`
+	RDMAMemory    any            `toml:"rdma-memory"`
 	Meta          map[string]any `toml:"meta"`
 	Chunkd        map[string]any `toml:"chunkd"`
 	Agent         map[string]any `toml:"agent"`

@@ -63,7 +63,9 @@ func (a *App) ClientConfig() client.Config {
 		own = &client.Credentials{Files: files}
 	}
 	return client.Config{Addresses: a.Config.Cell, Network: a.Program.Network, Tenant: a.Config.Tenant, Job: a.Config.Job, Class: a.Config.ProcessClass(),
-		Credentials: own, CredentialsDir: a.Config.Credentials, TrustedFabric: a.Config.TrustedFabric}
+		Credentials: own, CredentialsDir: a.Config.Credentials, TrustedFabric: a.Config.TrustedFabric,
+		RDMA: string(a.Config.RDMA.Mode), RDMADevice: a.Config.all["rdma-device"], RDMAMemory: a.Config.RDMA.Memory,
+		RDMAFallback: func(err error) { a.Warnf("%v\n  %s", err, errs.HintOf(err)) }}
 }
 
 // WithCell dials the cell, runs f and closes.

@@ -41,6 +41,9 @@ func (a *app) chunkdServe() *cobra.Command {
 				return err
 			}
 			cfg.Logger, cfg.Version = a.Logger(), a.Program.Version
+			if cfg.Policy.RDMA, err = a.RDMAHost(cfg.Logger); err != nil {
+				return err
+			}
 			if err := upkeep.into(&cfg.Upkeep); err != nil {
 				return cli.Usage(err)
 			}

@@ -83,6 +83,9 @@ func (a *app) dev(ctx context.Context, o devcell.Options, consoleAt string) (err
 			defer func() { err = errors.Join(err, os.RemoveAll(o.Dir)) }()
 		}
 	}
+	if o.RDMA, err = a.RDMAHost(nil); err != nil {
+		return err
+	}
 	cell, err := devcell.Start(ctx, o, a.devLogger(o.Verbose), a.Infof)
 	if err != nil {
 		if ctx.Err() != nil {

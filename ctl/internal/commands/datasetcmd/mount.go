@@ -165,6 +165,7 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(
 			if err != nil {
 				return err
 			}
+			a.WarnOfAgentsRDMA()
 			return f(d, shared, false)
 		case !errors.Is(err, agent.ErrNoAgent):
 			return err

@@ -17,6 +17,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/network/rdma"
 )
 
 type app struct{ *cli.App }
@@ -80,7 +81,9 @@ func (a *app) examine(cmd *cobra.Command, o options) (*doctor.Exam, report, erro
 	if _, err := o.named(); err != nil { // before the cell is asked, which can take seconds
 		return nil, report{}, err
 	}
-	e.Cell = a.askCell(cmd.Context(), o)
+	e.RDMA, _ = a.RDMAHost(nil) // the check of the configuration reports the error
+	e.WantsRDMA = a.Config.RDMA.Mode != rdma.Off
+	e.Cell = a.askCell(cmd.Context(), o, e.RDMA)
 	o.members = e.Cell.Members
 	services, notes, err := a.services(cmd, e.Machine, o)
 	if err != nil {
@@ -113,7 +116,7 @@ func (a *app) policy() (network.Policy, error) {
 	return network.Policy{Network: a.Program.Network, Credentials: own, PlainLoopback: a.Config.Credentials == ""}, err
 }
 
-func (a *app) askCell(ctx context.Context, o options) doctor.Cell {
+func (a *app) askCell(ctx context.Context, o options, host *rdma.Host) doctor.Cell {
 	cell := doctor.Cell{Address: a.Config.Cell}
 	switch policy, err := a.policy(); {
 	case o.offline:
@@ -123,7 +126,7 @@ func (a *app) askCell(ctx context.Context, o options) doctor.Cell {
 	case err != nil:
 		cell.Skipped = err
 	default:
-		if policy.Credentials == nil {
+		if policy.RDMA = host; policy.Credentials == nil {
 			policy.Credentials = a.FromAgent()
 		}
 		cell = doctor.AskCell(ctx, a.Config.Cell, policy)

@@ -1,0 +1,99 @@
+package chunkd
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"time"
+
+	"strake/internal/network/rdma"
+	"strake/proto/pb"
+)
+
+const (
+	// rdmaCheckEvery is how often the RDMA device is checked. A faulty one can block, so heartbeats do not ask it.
+	rdmaCheckEvery = 2 * time.Second
+	// keptFallback is how long a fallback is reported after its connection began, so that those of short commands show.
+	keptFallback = 10 * time.Minute
+)
+
+// rdmaState is the device of the server's data address, or why there is none.
+type rdmaState struct {
+	local  netip.Addr
+	device string
+	why    *rdma.Fallback
+}
+
+// startRDMA finds the RDMA device. It fails if that is required and missing.
+func (s *Server) startRDMA(ctx context.Context) error {
+	host := s.cfg.Policy.RDMA
+	if why := host.Disabled(); why != nil {
+		s.rdma.Store(&rdmaState{why: why})
+		return nil
+	}
+	bound, _ := netip.ParseAddrPort(s.data.Addr().String())
+	local := bound.Addr()
+	if local.IsUnspecified() {
+		name, _, _ := net.SplitHostPort(s.dataAddress)
+		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+		local = append(found, netip.Addr{})[0]
+	}
+	if why := s.checkRDMA(local); why != nil && host.Requires() {
+		return why.Refusal("the server")
+	}
+	return nil
+}
+
+// checkRDMA updates the state, and logs a change.
+func (s *Server) checkRDMA(local netip.Addr) *rdma.Fallback {
+	check, old := s.cfg.Policy.RDMA.Check, s.rdma.Load()
+	if old != nil && old.why == nil {
+		check = s.cfg.Policy.RDMA.Port // connections report what else goes wrong
+	}
+	port, why := check(local)
+	now := &rdmaState{local: local, why: why}
+	if why == nil {
+		now.device = port.String()
+	}
+	s.rdma.Store(now)
+	switch {
+	case old != nil && old.device == now.device:
+	case why == nil:
+		s.log.Info("RDMA is ready", "device", now.device, "gid", port.GID)
+	case !why.Reason.Lasting():
+		s.log.Warn("cannot use RDMA", "reason", why.Detail, "hint", why.Reason.Hint())
+	}
+	return why
+}
+
+func (s *Server) watchRDMA(ctx context.Context) {
+	for s.cfg.Policy.RDMA.Disabled() == nil {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(rdmaCheckEvery):
+			s.checkRDMA(s.rdma.Load().local)
+		}
+	}
+}
+
+// transport describes the data connections for a heartbeat.
+func (s *Server) transport(now time.Time) *pb.Transport {
+	state := s.rdma.Load()
+	t := &pb.Transport{RdmaDevice: state.device}
+	if state.why != nil {
+		t.NoRdma = &pb.RdmaCause{Reason: string(state.why.Reason), Detail: state.why.Detail}
+	}
+	for _, c := range s.plane.Transports.Counts() {
+		if c.Reason == "" {
+			t.RdmaConnections = uint32(c.Open)
+			continue
+		}
+		t.TcpConnections += uint32(c.Open)
+		unremarkable := c.Reason == rdma.NotOffered && s.cfg.Policy.RDMA.Disabled() != nil // neither end wants RDMA
+		if !unremarkable && (c.Open > 0 || now.Sub(c.At) < keptFallback) {
+			t.Fallbacks = append(t.Fallbacks, &pb.RdmaCause{Reason: string(c.Reason), Detail: c.Detail, Peer: c.Peer, Open: uint32(c.Open)})
+		}
+	}
+	return t
+}

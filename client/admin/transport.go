@@ -1,0 +1,51 @@
+package admin
+
+import "strake/proto/pb"
+
+// TransportInfo says what carries a chunk server's data connections.
+type TransportInfo struct {
+	// RDMADevice is the DEVICE:PORT:GID of its address. If it is empty, NoRDMA says why.
+	RDMADevice      string     `json:"rdma_device,omitempty"`
+	NoRDMA          *RDMACause `json:"no_rdma,omitempty"`
+	RDMAConnections uint32     `json:"rdma_connections"`
+	TCPConnections  uint32     `json:"tcp_connections"`
+	// Fallbacks are the reasons for the TCP connections that are open, or began in the last 10 minutes.
+	Fallbacks []RDMACause `json:"fallbacks,omitempty"`
+}
+
+// RDMACause says why RDMA is not used.
+type RDMACause struct {
+	Reason string `json:"reason"` // not-offered, not-built, off, loopback, no-device, memory, no-path, failed
+	Detail string `json:"detail"`
+	Peer   string `json:"peer,omitempty"` // of the latest connection
+	Open   uint32 `json:"open,omitempty"` // connections
+}
+
+// RDMAStatus sums up the transports of the chunk servers that are up.
+type RDMAStatus struct {
+	Servers         uint32 `json:"servers"` // that have a working device
+	RDMAConnections uint32 `json:"rdma_connections"`
+	TCPConnections  uint32 `json:"tcp_connections"`
+}
+
+func transportFromPB(t *pb.Transport) *TransportInfo {
+	if t == nil {
+		return nil
+	}
+	cause := func(c *pb.RdmaCause) RDMACause { return RDMACause{c.Reason, c.Detail, c.Peer, c.Open} }
+	info := &TransportInfo{RDMADevice: t.RdmaDevice, RDMAConnections: t.RdmaConnections, TCPConnections: t.TcpConnections}
+	if t.NoRdma != nil {
+		info.NoRDMA = new(cause(t.NoRdma))
+	}
+	for _, c := range t.Fallbacks {
+		info.Fallbacks = append(info.Fallbacks, cause(c))
+	}
+	return info
+}
+
+func rdmaStatusFromPB(s *pb.RdmaStatus) *RDMAStatus {
+	if s == nil {
+		return nil
+	}
+	return &RDMAStatus{s.Servers, s.RdmaConnections, s.TcpConnections}
+}

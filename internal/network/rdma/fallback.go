@@ -1,0 +1,74 @@
+package rdma
+
+import (
+	"fmt"
+	"log/slog"
+
+	"strake/internal/errs"
+)
+
+// Reason is the kind of a Fallback. The values are in the protocol, metrics and JSON.
+type Reason string
+
+// The reasons.
+const (
+	NotOffered Reason = "not-offered" // the peer did not negotiate
+	NotBuilt   Reason = "not-built"
+	TurnedOff  Reason = "off"
+	Loopback   Reason = "loopback" // both ends are on one machine
+	NoDevice   Reason = "no-device"
+	NoMemory   Reason = "memory"
+	NoPath     Reason = "no-path"
+	Failed     Reason = "failed"
+)
+
+var hints = map[Reason]string{
+	NotOffered: "run strake-rdma at both ends, without --rdma off",
+	NotBuilt:   Install,
+	TurnedOff:  "restart it with --rdma auto",
+	Loopback:   "nothing, unless the server should listen on the address of an RDMA interface",
+	NoDevice:   "check `rdma link`; name a device that is not on TCP's route with --rdma-device; in a container, pass /dev/infiniband",
+	NoMemory:   "raise the limit that is named: `ulimit -l unlimited`, LimitMEMLOCK=infinity in a unit, or --rdma-memory",
+	NoPath:     "check that both GIDs are on one network, and that every switch passes UDP port 4791 and the interfaces' MTU",
+	Failed:     "see the kernel's log: dmesg",
+}
+
+// Hint says what to do about it.
+func (r Reason) Hint() string { return hints[r] }
+
+// Lasting reports whether it comes from how a process was started, and not from a fault.
+func (r Reason) Lasting() bool {
+	return r == NotOffered || r == NotBuilt || r == TurnedOff || r == Loopback
+}
+
+// Fallback says why a connection does not use RDMA.
+type Fallback struct {
+	Reason Reason `json:"reason"`
+	Detail string `json:"detail"`
+}
+
+func fallback(reason Reason, format string, args ...any) *Fallback {
+	return &Fallback{reason, fmt.Sprintf(format, args...)}
+}
+
+// at names the end that has the problem.
+func (f *Fallback) at(end string) *Fallback {
+	return fallback(f.Reason, "at the %s: %s", end, f.Detail)
+}
+
+// ClientSilent is the fallback for a client that does not negotiate.
+func ClientSilent() *Fallback {
+	return fallback(NotOffered, "the client has no RDMA support, or has it off")
+}
+
+// ServerSilent: see ClientSilent.
+
+// Refusal is the error of a connection that who accepts only with RDMA.
+func (f *Fallback) Refusal(who string) error {
+	return errs.New(errs.Unavailable, "", "%s requires RDMA, which cannot be used: %s", who, f.Detail).WithHint("%s", f.Reason.Hint())
+}
+
+// Log warns that the connections to a server use TCP.
+func (f *Fallback) Log(log *slog.Logger, server string) {
+	log.Warn("using TCP instead of RDMA", "server", server, "reason", f.Detail, "hint", f.Reason.Hint())
+}

@@ -1,0 +1,76 @@
+package transport
+
+import (
+	"context"
+	"time"
+)
+
+// replaceCheck is how often a lane with an outdated connection asks whether to replace it.
+const replaceCheck = time.Second
+
+// replacement is a lane's move to a better connection. Guarded by Pool.mu.
+type replacement struct {
+	due     time.Time
+	cancel  func() // ends the dial in flight; nil: none
+	next    Conn   // waits for a moment without calls
+	retired Conn   // closes when it is idle
+}
+
+// refresh replaces a working connection that is outdated, without failing or delaying a call. It dials in
+// the background, and switches when no call is in flight, so that calls stay in order. mu is held.
+func (p *Pool) refresh(l *lane, key laneKey) {
+	old, ok := l.conn.(*conn)
+	if !ok || !old.route.outdated.Load() {
+		return
+	}
+	switch r := &l.replacement; {
+	case r.next != nil && r.next.Err() != nil:
+		p.closeLater(r.next)
+		r.next = nil
+	case r.next != nil && old.calls.Load() == 0:
+		p.closeLater(r.retired)
+		l.conn, r.next, r.retired = r.next, nil, old
+	case r.next == nil && r.cancel == nil && !time.Now().Before(r.due):
+		if r.due = time.Now().Add(replaceCheck); old.route.host.Due(key.addr) {
+			p.dialReplacement(r, key)
+		}
+	}
+}
+
+// dialReplacement keeps the new connection only if it uses RDMA. mu is held.
+func (p *Pool) dialReplacement(r *replacement, key laneKey) {
+	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), retryKey{}, true), dialTimeout)
+	r.cancel = cancel
+	p.dials.Go(func() {
+		defer cancel()
+		c, err := p.transport.Dial(ctx, key.addr, p.options.LaneHello(key.addr, key.lane))
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if r.cancel = nil; err != nil {
+			return
+		}
+		if c.(*conn).route.why == nil && ctx.Err() == nil {
+			r.next = c
+		} else {
+			p.closeLater(c)
+		}
+	})
+}
+
+// dropReplacement ends a lane's replacement. mu is held.
+func (p *Pool) dropReplacement(l *lane) {
+	r := &l.replacement
+	if r.cancel != nil {
+		r.cancel()
+	}
+	p.closeLater(r.next)
+	p.closeLater(r.retired)
+	r.next, r.retired = nil, nil
+}
+
+// closeLater closes c, which may be nil, on another goroutine. mu is held.
+func (p *Pool) closeLater(c Conn) {
+	if c != nil {
+		p.dials.Go(func() { c.Close() })
+	}
+}

@@ -1,0 +1,98 @@
+package transport
+
+import (
+	"context"
+	"io"
+	"net"
+	"sync/atomic"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/network"
+	"strake/internal/network/rdma"
+	"strake/proto/frame"
+)
+
+// route is what carries a connection.
+type route struct {
+	host   *rdma.Host
+	why    *rdma.Fallback // nil: RDMA
+	class  layout.Class   // whose DSCP an RDMA connection has
+	dscp   uint8
+	closed func() // ends its count in rdma.Dialed
+	// outdated says that a new connection may be better: this one fell back to TCP for a reason that
+	// can end, or its class has another DSCP now.
+	outdated atomic.Bool
+}
+
+// observe takes note of the DSCP in the reply to a request.
+func (r *route) observe(request *frame.Request, dscp uint8) {
+	if dscp != r.dscp && r.why == nil && request.Class == r.class && request.Kind != frame.Hello && request.Kind != frame.Ping {
+		r.outdated.Store(true)
+	}
+}
+
+// retryKey marks the context of a dial that replaces a working connection.
+type retryKey struct{}
+
+// upgrade says hello and negotiates RDMA, before the connection has any goroutine. It returns the
+// connection to use.
+func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.HelloBody, r *route) (_ net.Conn, peer frame.HelloReply, err error) {
+	l := rdma.Link{Messages: c, TCP: network.Raw(c)}
+	if network.Cleartext(c) {
+		l.Messages = l.TCP
+	}
+	abort := context.AfterFunc(ctx, func() { l.TCP.Close() })
+	defer abort()
+	peer, negotiates, err := greet(l.Messages, hello)
+	if !negotiates {
+		l.Messages = nil
+	}
+	var moved *rdma.Conn
+	if err == nil {
+		moved, r.why, err = r.host.Offer(l, addr, ctx.Value(retryKey{}) != nil)
+	}
+	if moved != nil {
+		c, r.dscp = network.Move(c, moved), moved.DSCP()
+	}
+	r.outdated.Store(r.why != nil && !r.why.Reason.Lasting())
+	if !abort() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		c.Close()
+		if errs.KindOf(err) == errs.Internal { // an error of the network
+			err = errs.As(err, errs.Unavailable, "")
+		}
+	}
+	return c, peer, errs.Wrap(err, "handshake with %s", addr)
+}
+
+// greet makes the first call. A server that knows frame.Upgrade appends rdma.Version to its reply.
+func greet(c io.ReadWriter, hello frame.HelloBody) (peer frame.HelloReply, negotiates bool, err error) {
+	request, header, meta := frame.Request{Kind: frame.Hello, Class: hello.Class, Flags: frame.Upgrade}, make([]byte, frame.HeaderLen), hello.AppendTo(nil)
+	request.Encode(header, meta)
+	if _, err := c.Write(append(header, meta...)); err != nil {
+		return peer, false, err
+	}
+	if _, err := io.ReadFull(c, header); err != nil {
+		return peer, false, err
+	}
+	reply, err := frame.DecodeReply(header)
+	if err != nil {
+		return peer, false, errs.As(err, errs.Unavailable, "")
+	}
+	meta = make([]byte, reply.Meta)
+	if _, err := io.ReadFull(c, meta); err != nil {
+		return peer, false, err
+	}
+	if err := frame.Verify(header, meta); err != nil {
+		return peer, false, errs.As(err, errs.Unavailable, "")
+	}
+	if reply.Status != errs.OK {
+		return peer, false, frame.DecodeError(reply.Status, meta)
+	}
+	plain := min(len(meta), len(peer.AppendTo(nil)))
+	peer, err = frame.DecodeHelloReply(meta[:plain])
+	return peer, len(meta) > plain, errs.As(err, errs.Unavailable, "")
+}
