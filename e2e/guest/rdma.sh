@@ -77,7 +77,7 @@ finish() {
 
 # keep_reading starts a client that lives through the following faults, and checks what it reads every second.
 keep_reading() {
-  rm -rf /tmp/stop /tmp/wrong /tmp/small && mkdir -p /tmp/small /mnt/small
+  rm -rf /tmp/stop /tmp/stopped /tmp/wrong /tmp/small && mkdir -p /tmp/small /mnt/small
   head -c $((mib / 2)) /dev/urandom >/tmp/small/file
   local name=small$RANDOM@1
   strake-rdma dataset import $name /tmp/small --k 2 --m 1 >/dev/null
@@ -87,7 +87,7 @@ keep_reading() {
   while [[ ! -e /tmp/stop ]]; do
     dd if=/mnt/small/file bs=$mib iflag=direct status=none | cmp - /tmp/small/file || touch /tmp/wrong
     sleep 1
-  done >/tmp/reads.log 2>&1 &
+  done >/tmp/reads.log 2>&1 && touch /tmp/stopped &
 }
 
 # reads_over_rdma reports whether a whole file has arrived over RDMA in the next seconds.
@@ -100,6 +100,7 @@ reads_over_rdma() {
 
 stop_reading() {
   touch /tmp/stop
+  await test -e /tmp/stopped
   await umount /mnt/small
   [[ ! -e /tmp/wrong ]] || fail "a read has failed: $(cat /tmp/reads.log)"
 }
