@@ -80,7 +80,7 @@ func (s *Server) watchRDMA(ctx context.Context) {
 // transport describes the data connections for a heartbeat.
 func (s *Server) transport(now time.Time) *pb.Transport {
 	state := s.rdma.Load()
-	t := &pb.Transport{RdmaDevice: state.device}
+	t := &pb.Transport{RdmaDevice: state.device, Required: s.cfg.Policy.RDMA.Requires()}
 	if state.why != nil {
 		t.NoRdma = &pb.RdmaCause{Reason: string(state.why.Reason), Detail: state.why.Detail}
 	}

@@ -77,7 +77,7 @@ type Config struct {
 	// Defaults: STRAKE_RDMA, STRAKE_RDMA_DEVICE and STRAKE_RDMA_MEMORY, or else auto, none and 2 GiB.
 	RDMA, RDMADevice string
 	RDMAMemory       int64
-	// RDMAFallback, if there is no Logger, is told once for each reason why connections use TCP. It must not block.
+	// RDMAFallback, if there is no Logger, is told once for each reason why connections cannot use RDMA. It must not block.
 	RDMAFallback func(error)
 	// Network carries the connections. Default: TCP.
 	Network Network
@@ -153,7 +153,7 @@ type Cell struct {
 	peers   *peers.Peers
 	volumes *volume.Set
 
-	rdmaWorks atomic.Bool // see checkRDMA
+	rdmaWorks *atomic.Bool // see checkRDMA
 }
 
 // Dial connects to a cell and opens a session there. It fails within 5 s when no
@@ -169,7 +169,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	if cfg.yield == nil {
 		cfg.yield = yield.New()
 	}
-	c := &Cell{cfg: cfg.withJob()}
+	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
 		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {

@@ -29,7 +29,7 @@ func (c Config) fellBack(server string, why *rdma.Fallback) {
 	case c.Logger != nil:
 		why.Log(c.Logger, server)
 	case c.RDMAFallback != nil:
-		c.RDMAFallback(errs.New(errs.Unavailable, "using TCP instead of RDMA to "+server, "%s", why.Detail).WithHint("%s", why.Reason.Hint()))
+		c.RDMAFallback(errs.New(errs.Unavailable, why.Outcome(), "%s: %s", server, why.Detail).WithHint("%s", why.Reason.Hint()))
 	}
 }
 

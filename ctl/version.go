@@ -20,6 +20,7 @@ import (
 	"strake/client/dataset"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/files"
+	adapter "strake/internal/network/rdma/verbs"
 	"strake/meta/backup"
 	"strake/meta/replica/logstore"
 	"strake/meta/state"
@@ -38,8 +39,12 @@ func versionCommands(a *cli.App) []*cobra.Command {
 		Use: "version", Short: "print the version", Args: cli.ExactArgs(0), Example: "  strake version",
 		RunE: func(*cobra.Command, []string) error {
 			info, _ := debug.ReadBuildInfo()
-			v := build{Version: Version, Go: runtime.Version(), Commit: cmp.Or(Commit, recordedCommit(info)), Formats: formats()}
-			return a.Print(v, func(w io.Writer) { fmt.Fprintln(w, strings.TrimSpace("strake "+v.Version+" "+v.Commit), v.Go) })
+			v := build{Version: Version, Go: runtime.Version(), Commit: cmp.Or(Commit, recordedCommit(info)), Formats: formats(), RDMA: adapter.Built}
+			line := strings.TrimSpace("strake "+v.Version+" "+v.Commit) + " " + v.Go
+			if v.RDMA {
+				line += " with RDMA"
+			}
+			return a.Print(v, func(w io.Writer) { fmt.Fprintln(w, line) })
 		},
 	}}
 }
@@ -75,6 +80,7 @@ type build struct {
 	Go      string         `json:"go"`
 	Commit  string         `json:"commit"`
 	Formats map[string]int `json:"formats"` // what it writes, and in which version
+	RDMA    bool           `json:"rdma,omitempty"`
 }
 
 // formats are the versions of all that this program writes. Two builds with the

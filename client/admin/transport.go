@@ -9,13 +9,15 @@ type TransportInfo struct {
 	NoRDMA          *RDMACause `json:"no_rdma,omitempty"`
 	RDMAConnections uint32     `json:"rdma_connections"`
 	TCPConnections  uint32     `json:"tcp_connections"`
+	// Required says that it refuses TCP. Its Fallbacks are then connections that it refused.
+	Required bool `json:"required"`
 	// Fallbacks are the reasons for the TCP connections that are open, or began in the last 10 minutes.
 	Fallbacks []RDMACause `json:"fallbacks,omitempty"`
 }
 
 // RDMACause says why RDMA is not used.
 type RDMACause struct {
-	Reason string `json:"reason"` // not-offered, not-built, off, loopback, no-device, memory, no-path, failed
+	Reason string `json:"reason"` // not-offered, not-built, off, loopback, no-device, memory, no-path, timeout, failed
 	Detail string `json:"detail"`
 	Peer   string `json:"peer,omitempty"` // of the latest connection
 	Open   uint32 `json:"open,omitempty"` // connections
@@ -33,7 +35,7 @@ func transportFromPB(t *pb.Transport) *TransportInfo {
 		return nil
 	}
 	cause := func(c *pb.RdmaCause) RDMACause { return RDMACause{c.Reason, c.Detail, c.Peer, c.Open} }
-	info := &TransportInfo{RDMADevice: t.RdmaDevice, RDMAConnections: t.RdmaConnections, TCPConnections: t.TcpConnections}
+	info := &TransportInfo{RDMADevice: t.RdmaDevice, RDMAConnections: t.RdmaConnections, TCPConnections: t.TcpConnections, Required: t.Required}
 	if t.NoRdma != nil {
 		info.NoRDMA = new(cause(t.NoRdma))
 	}

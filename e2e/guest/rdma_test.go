@@ -224,6 +224,7 @@ func (f fabric) outage(t *testing.T) {
 	f.wire.limit(0)
 	f.client.sh(t, `
 		finish; grep 'using TCP instead of RDMA' /tmp/client.log; compare
+		(( $(counter retry_exceeded_err) > 0 )) # the adapter has given up
 		await grep 'using TCP instead of RDMA' /tmp/reader.log`)
 	f.wire.limit(unlimited)
 	f.client.sh(t, "await reads_over_rdma; stop_reading")

@@ -209,6 +209,12 @@ func TestWhoRequiresRDMARefusesTCP(t *testing.T) {
 				if got := <-waits; !strings.Contains(got, want) {
 					t.Errorf("the write waits for %q, want %q", got, want)
 				}
+				if modes[0] != rdma.Off {
+					c.wantWarning(t, "leaving out a chunk server")
+				}
+				if status, _ := c.report(t); mentions(status.Warnings, "refused clients") != (modes[1] == rdma.Require) {
+					t.Errorf("status warns: %q", status.Warnings)
+				}
 			})
 		})
 	}

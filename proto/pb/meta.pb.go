@@ -1967,6 +1967,7 @@ type Transport struct {
 	RdmaConnections uint32                 `protobuf:"varint,3,opt,name=rdma_connections,json=rdmaConnections,proto3" json:"rdma_connections,omitempty"`
 	TcpConnections  uint32                 `protobuf:"varint,4,opt,name=tcp_connections,json=tcpConnections,proto3" json:"tcp_connections,omitempty"`
 	Fallbacks       []*RdmaCause           `protobuf:"bytes,5,rep,name=fallbacks,proto3" json:"fallbacks,omitempty"` // of TCP connections that are open or recent
+	Required        bool                   `protobuf:"varint,6,opt,name=required,proto3" json:"required,omitempty"`  // it refuses TCP, so the fallbacks were refused
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2034,6 +2035,13 @@ func (x *Transport) GetFallbacks() []*RdmaCause {
 		return x.Fallbacks
 	}
 	return nil
+}
+
+func (x *Transport) GetRequired() bool {
+	if x != nil {
+		return x.Required
+	}
+	return false
 }
 
 // RdmaCause says why RDMA is not used. Detail and peer are those of the latest connection.
@@ -11694,14 +11702,15 @@ const file_meta_proto_rawDesc = "" +
 	"\vjob_demands\x18\x1f \x03(\v2\x14.strake.v1.JobDemandR\n" +
 	"jobDemands\x128\n" +
 	"\ftenant_rates\x18  \x03(\v2\x15.strake.v1.TenantRateR\vtenantRates\x122\n" +
-	"\ttransport\x18! \x01(\v2\x14.strake.v1.TransportR\ttransport\"\xe3\x01\n" +
+	"\ttransport\x18! \x01(\v2\x14.strake.v1.TransportR\ttransport\"\xff\x01\n" +
 	"\tTransport\x12\x1f\n" +
 	"\vrdma_device\x18\x01 \x01(\tR\n" +
 	"rdmaDevice\x12-\n" +
 	"\ano_rdma\x18\x02 \x01(\v2\x14.strake.v1.RdmaCauseR\x06noRdma\x12)\n" +
 	"\x10rdma_connections\x18\x03 \x01(\rR\x0frdmaConnections\x12'\n" +
 	"\x0ftcp_connections\x18\x04 \x01(\rR\x0etcpConnections\x122\n" +
-	"\tfallbacks\x18\x05 \x03(\v2\x14.strake.v1.RdmaCauseR\tfallbacks\"c\n" +
+	"\tfallbacks\x18\x05 \x03(\v2\x14.strake.v1.RdmaCauseR\tfallbacks\x12\x1a\n" +
+	"\brequired\x18\x06 \x01(\bR\brequired\"c\n" +
 	"\tRdmaCause\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x12\n" +

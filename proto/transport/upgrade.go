@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -42,7 +43,13 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 	if network.Cleartext(c) {
 		l.Messages = l.TCP
 	}
-	abort := context.AfterFunc(ctx, func() { l.TCP.Close() })
+	abort := context.AfterFunc(ctx, func() {
+		if ctx.Err() == context.DeadlineExceeded { // only that says something about the server
+			l.TCP.SetDeadline(time.Unix(1, 0))
+		} else {
+			l.TCP.Close()
+		}
+	})
 	defer abort()
 	peer, negotiates, err := greet(l.Messages, hello)
 	if !negotiates {

@@ -19,6 +19,7 @@ const (
 	NoDevice   Reason = "no-device"
 	NoMemory   Reason = "memory"
 	NoPath     Reason = "no-path"
+	TimedOut   Reason = "timeout" // the negotiation took longer than a client waits for a connection
 	Failed     Reason = "failed"
 )
 
@@ -26,10 +27,11 @@ var hints = map[Reason]string{
 	NotOffered: "run strake-rdma at both ends, without --rdma off",
 	NotBuilt:   Install,
 	TurnedOff:  "restart it with --rdma auto",
-	Loopback:   "nothing, unless the server should listen on the address of an RDMA interface",
+	Loopback:   "use --rdma auto, or have the server listen on the address of an RDMA interface",
 	NoDevice:   "check `rdma link`; name a device that is not on TCP's route with --rdma-device; in a container, pass /dev/infiniband",
 	NoMemory:   "raise the limit that is named: `ulimit -l unlimited`, LimitMEMLOCK=infinity in a unit, or --rdma-memory",
 	NoPath:     "check that both GIDs are on one network, and that every switch passes UDP port 4791 and the interfaces' MTU",
+	TimedOut:   "nothing if a machine was overloaded, because RDMA is tried again; if it persists, check that both GIDs are on one network",
 	Failed:     "see the kernel's log: dmesg",
 }
 
@@ -45,10 +47,12 @@ func (r Reason) Lasting() bool {
 type Fallback struct {
 	Reason Reason `json:"reason"`
 	Detail string `json:"detail"`
+	// Refuser is the end that requires RDMA, so that there is no connection at all; "" if it uses TCP.
+	Refuser string `json:"-"`
 }
 
 func fallback(reason Reason, format string, args ...any) *Fallback {
-	return &Fallback{reason, fmt.Sprintf(format, args...)}
+	return &Fallback{Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
 // at names the end that has the problem.
@@ -68,7 +72,15 @@ func (f *Fallback) Refusal(who string) error {
 	return errs.New(errs.Unavailable, "", "%s requires RDMA, which cannot be used: %s", who, f.Detail).WithHint("%s", f.Reason.Hint())
 }
 
-// Log warns that the connections to a server use TCP.
+// Outcome says what becomes of the connections to a server.
+func (f *Fallback) Outcome() string {
+	if f.Refuser != "" {
+		return "leaving out a chunk server, because " + f.Refuser + " requires RDMA"
+	}
+	return "using TCP instead of RDMA"
+}
+
+// Log warns that the connections to a server do not use RDMA.
 func (f *Fallback) Log(log *slog.Logger, server string) {
-	log.Warn("using TCP instead of RDMA", "server", server, "reason", f.Detail, "hint", f.Reason.Hint())
+	log.Warn(f.Outcome(), "server", server, "reason", f.Detail, "hint", f.Reason.Hint())
 }

@@ -69,7 +69,7 @@ type failure struct {
 	retry time.Time
 }
 
-// Warn is told when connections to a server fall back to TCP, once for each reason. It may be nil.
+// Warn is told when connections to a server do not use RDMA, once for each reason. It may be nil.
 type Warn func(server string, why *Fallback)
 
 // New returns a host for some adapters, or with nil for the machine's.
@@ -197,7 +197,7 @@ func (h *Host) record(server string, why *Fallback) {
 	}
 	f := cmp.Or(h.failures[server], &failure{pause: firstRetry, retry: time.Now().Add(firstRetry)})
 	f.why, h.failures[server] = why, f
-	if h.warn != nil && !h.warned[why.Reason] && !h.Requires() && why.Reason != Loopback {
+	if h.warn != nil && !h.warned[why.Reason] && (why.Reason != Loopback || why.Refuser != "") {
 		h.warned[why.Reason] = true
 		h.warn(server, why)
 	}

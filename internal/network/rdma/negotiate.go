@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"time"
 	"unicode"
@@ -101,20 +102,21 @@ func (h *Host) Offer(l Link, server string, retry bool) (c *Conn, why *Fallback,
 	if err != nil && why == nil {
 		return nil, nil, err
 	}
-	h.record(server, why)
-	switch {
-	case why != nil && h.Requires():
-		return nil, why, why.Refusal("this client")
-	case why != nil && answer.Required:
-		return nil, why, why.Refusal("the server")
+	if why != nil && (h.Requires() || answer.Required) {
+		why = &Fallback{why.Reason, why.Detail, "the server"}
+		if h.Requires() {
+			why.Refuser = "this client"
+		}
+		err = why.Refusal(why.Refuser)
 	}
+	h.record(server, why)
 	return c, why, err
 }
 
 // offer returns the connection, or else the server's answer with the fallback that applies.
 func (h *Host) offer(l Link, server string, retry bool) (c *Conn, answer message, err error) {
 	offer := message{Fallback: h.Failure(server)}
-	if last := offer.Fallback; last == nil || last.Reason != NoPath || retry || h.Requires() {
+	if last := offer.Fallback; last == nil || last.Reason != NoPath && last.Reason != TimedOut || last.Refuser != "" || retry {
 		c, offer = h.prepare(l, "client")
 	}
 	if err = send(l.Messages, offer); err == nil {
@@ -125,8 +127,8 @@ func (h *Host) offer(l Link, server string, retry bool) (c *Conn, answer message
 			answer.Fallback = c.probe(*answer.Endpoint)
 		}
 		err = send(l.Messages, message{Fallback: answer.Fallback})
-	} else if errors.Is(err, net.ErrClosed) && c != nil { // resolving a wrong GID can take longer than the caller waits
-		answer.Fallback = fallback(NoPath, "the server took too long to connect to %s", offer.Endpoint.GID)
+	} else if errors.Is(err, os.ErrDeadlineExceeded) && c != nil { // resolving a wrong GID can take longer than the caller waits
+		answer.Fallback = fallback(TimedOut, "the server did not connect to %s in time", offer.Endpoint.GID)
 	}
 	if err != nil || answer.Fallback != nil {
 		c.discard()

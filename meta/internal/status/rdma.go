@@ -22,7 +22,7 @@ func (rp *Reporter) transport(srv *state.Server) *pb.Transport {
 // cell where no server or client wants RDMA.
 func (rp *Reporter) checkRDMA(view *state.View, c *conditions) *pb.RdmaStatus {
 	sum, offered := &pb.RdmaStatus{}, false
-	var without, fallbacks rdmaFaults
+	var without, fallbacks, refusals rdmaFaults
 	for _, srv := range view.Servers() {
 		t := rp.transport(&srv)
 		if t == nil {
@@ -31,11 +31,16 @@ func (rp *Reporter) checkRDMA(view *state.View, c *conditions) *pb.RdmaStatus {
 		sum.RdmaConnections, sum.TcpConnections = sum.RdmaConnections+t.RdmaConnections, sum.TcpConnections+t.TcpConnections
 		if t.NoRdma == nil || t.RdmaConnections > 0 {
 			sum.Servers++
-		} else if without.add(srv.ID, t.NoRdma) {
+		} else if !rdma.Reason(t.NoRdma.Reason).Lasting() {
+			without.add(srv.ID, t.NoRdma)
 			continue
 		}
 		for _, f := range t.Fallbacks {
-			fallbacks.add(srv.ID, f)
+			if t.Required {
+				refusals.add(srv.ID, f)
+			} else if !rdma.Reason(f.Reason).Lasting() {
+				fallbacks.add(srv.ID, f)
+			}
 			offered = offered || t.GetNoRdma().GetReason() != string(rdma.Loopback) && f.Reason != string(rdma.Loopback)
 		}
 	}
@@ -44,6 +49,10 @@ func (rp *Reporter) checkRDMA(view *state.View, c *conditions) *pb.RdmaStatus {
 	}
 	for _, f := range fallbacks {
 		c.warning(kindRDMAFallback, "connections to %s could not use RDMA; one from %s: %s\n%s", f.servers(), f.Peer, f.Detail, rdma.Reason(f.Reason).Hint())
+	}
+	for _, f := range refusals {
+		c.warning(kindRDMAFallback, "%s refused clients because of --rdma require, so their writes go to fewer servers or wait; one from %s: %s\n%s",
+			f.servers(), f.Peer, f.Detail, rdma.Reason(f.Reason).Hint())
 	}
 	if !offered && len(without) == 0 && sum.Servers == 0 {
 		return nil
@@ -60,17 +69,12 @@ type rdmaFault struct {
 	others        int
 }
 
-// add reports whether the cause is a fault, and not a choice.
-func (list *rdmaFaults) add(server layout.ServerID, cause *pb.RdmaCause) bool {
-	if rdma.Reason(cause.Reason).Lasting() {
-		return false
-	}
+func (list *rdmaFaults) add(server layout.ServerID, cause *pb.RdmaCause) {
 	if i := slices.IndexFunc(*list, func(f rdmaFault) bool { return f.Reason == cause.Reason }); i >= 0 {
 		(*list)[i].others++
 	} else {
 		*list = append(*list, rdmaFault{cause, server, 0})
 	}
-	return true
 }
 
 func (f rdmaFault) servers() string {

@@ -124,6 +124,9 @@ func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 	if err := cmp.Or(os.Setenv(identity.Variable, credentials), os.Setenv(cli.VariableOf("trusted-fabric"), strconv.FormatBool(a.Config.TrustedFabric))); err != nil {
 		return errs.As(err, errs.InvalidArgument, "pass on the credentials")
 	}
+	if host, _ := a.RDMAHost(nil); host != nil {
+		a.Infof("data connections have --rdma %s; the ceilings, such as VS TCP, are bare TCP on this machine", a.Config.RDMA.Mode)
+	}
 	o.Binary, o.Version, o.Commit, o.Progress = binary, a.Program.Version, a.Program.Commit, a.benchProgress()
 	o.Command = "strake " + shellWords(os.Args[1:])
 	return nil

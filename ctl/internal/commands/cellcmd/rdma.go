@@ -46,7 +46,13 @@ func transportTable(w io.Writer, list []client.ServerInfo) {
 			rows = append(rows, []string{id, "-", "0", fmt.Sprint(t.TCPConnections), t.NoRDMA.Detail})
 		default:
 			rows = append(rows, []string{id, cmp.Or(t.RDMADevice, "-"), fmt.Sprint(t.RDMAConnections), "0", ""})
+			if t.Required {
+				rows[len(rows)-1][1] += " (required)"
+			}
 			for i, f := range t.Fallbacks {
+				if t.Required {
+					f.Detail = "refused: " + f.Detail
+				}
 				if i > 0 {
 					rows = append(rows, make([]string, 5))
 				}

@@ -126,7 +126,9 @@ func (c *config) refuse(unknown, known []string) error {
 	}
 	slices.Sort(unknown)
 	hint := fmt.Sprintf("the keys are %s, at the top of the file, and each daemon's flags under [%s]", strings.Join(globalKeys, ", "), strings.Join(daemonSections, "], ["))
-	if similar := closest(unknown[0], known); len(similar) > 0 {
+	if _, key, _ := strings.Cut(unknown[0], "."); slices.Contains(globalKeys, key) {
+		hint = "move " + key + " to the top of the file, above the first [section]"
+	} else if similar := closest(unknown[0], known); len(similar) > 0 {
 		hint = didYouMean(similar) + "\n" + hint
 	}
 	return errs.New(errs.InvalidArgument, "read configuration "+c.file, "unknown keys: %s", strings.Join(unknown, ", ")).WithHint("%s", hint)
@@ -173,12 +175,16 @@ func (c *config) chooseRDMA(flags *pflag.FlagSet, getenv func(string) string, fi
 	}
 	c.RDMA, err = rdma.Parse(choose("rdma", file.RDMA, string(rdma.Auto)), choose("rdma-device", file.RDMADevice, ""),
 		choose("rdma-memory", file.RDMAMemory, strings.ReplaceAll(layout.SizeText(rdma.DefaultMemory), " ", "")))
+	var sources []string
 	for _, key := range rdmaKeys {
-		if err == nil && c.from[key] != "default" {
+		if c.from[key] == "default" {
+			continue
+		}
+		if sources = append(sources, c.from[key]); err == nil {
 			err = os.Setenv(VariableOf(key), c.all[key])
 		}
 	}
-	return err
+	return errs.Wrap(err, "read the RDMA settings from %s", strings.Join(slices.Compact(sources), ", "))
 }
 
 // RDMAHost returns the host for this command's own data connections, which logs its fallbacks. log may be nil.

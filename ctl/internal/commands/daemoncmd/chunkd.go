@@ -3,6 +3,7 @@ package daemoncmd
 import (
 	"cmp"
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,7 +85,7 @@ func (a *app) chunkdServe() *cobra.Command {
 		if cfg.Logger = log; len(cfg.Devices) == 0 {
 			cfg.Devices = []string{"one that the command line gives"}
 		}
-		return cmp.Or(upkeep.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)))
+		return cmp.Or(upkeep.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)), a.checkRequiredRDMA())
 	})
 	return a.WithPprof(c)
 }
@@ -148,4 +149,15 @@ func (q *qosSwitch) Set(text string) error {
 	}
 	*q = text == "off"
 	return nil
+}
+
+// checkRequiredRDMA fails if a chunk server would not start here for lack of an RDMA device.
+func (a *app) checkRequiredRDMA() error {
+	host, err := a.RDMAHost(nil)
+	if host.Requires() {
+		if _, why := host.Check(netip.Addr{}); why != nil {
+			return why.Refusal("the server")
+		}
+	}
+	return err
 }

@@ -7,9 +7,10 @@
 #include <string.h>
 
 enum {
-	// A packet is sent again after 4.096 us * 2^16 = 268 ms, 7 times: a dead path fails after about 2 s.
+	// A packet is sent again after 4.096 us * 2^16 = 268 ms, 6 times: a dead path fails after about 2 s.
+	// Soft-RoCE takes a count of 7 for unlimited.
 	ACK_TIMEOUT = 16,
-	RETRIES = 7,
+	RETRIES = 6,
 	// Credits keep a receiver from being "not ready". The count is finite (7 is not), so that a peer
 	// that posts no buffers fails its connection.
 	RNR_RETRIES = 6,
