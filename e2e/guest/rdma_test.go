@@ -207,15 +207,20 @@ func (f fabric) wrongMTU(t *testing.T) {
 		ip link set eth1 mtu 9000`)
 }
 
+// linkDown cuts TCP too, until the writer has lost its lease. A reader waits, and loses nothing.
 func (f fabric) linkDown(t *testing.T) {
-	f.wire.take()
 	f.client.sh(t, `
-		new_volume 16; begin_import --rdma require
-		ip link set eth1 down; resume
-		await grep -q 'has waited' /tmp/client.log
-		ip link set eth1 up; finish
-		compare --rdma require`)
-	f.overRDMA(t, 32*mib)
+		new_volume 8; import; keep_reading
+		begin_import --rdma require # the same data again
+		ip link set eth1 down; resume`)
+	f.servers.sh(t, `await check prints '"idle"' strake volume show v -o json`)
+	f.client.sh(t, `
+		ip link set eth1 up
+		await test -s /tmp/status; grep 'resume: strake volume import' /tmp/client.log
+		await reads_over_rdma; stop_reading`)
+	f.wire.take()
+	f.client.sh(t, "compare --rdma require")
+	f.overRDMA(t, 8*mib)
 }
 
 // outage breaks RoCE alone, under one client that writes and one that keeps reading.
