@@ -21,9 +21,11 @@ import (
 
 const (
 	// A collection that has no room for relocated blocks waits spaceDelay, at most spaceTries
-	// times in a row, for the segments that earlier roots retired.
-	spaceTries = 100
-	spaceDelay = 100 * time.Millisecond
+	// times in a row, for the segments that earlier roots retired. While writes wait, it stops after
+	// starvedWait: only then do writers return their unused space, which may be what it lacks.
+	spaceTries  = 100
+	starvedWait = 3 * time.Second
+	spaceDelay  = 100 * time.Millisecond
 	// A flatten that has no room waits flattenTries times, because the reported room lags by a heartbeat.
 	flattenTries = 30
 )
@@ -210,7 +212,7 @@ func (c *Collector) collect(ctx context.Context, s state) (r Report, err error) 
 
 // runRounds runs rounds until there is nothing left to do.
 func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
-	for noSpace := 0; ; {
+	for noSpace, progress := 0, c.cfg.RT.Now(); ; {
 		if !s.busy && !s.reordered && !c.pressure.short() {
 			interrupted, err := c.reorder(ctx, r)
 			if err != nil {
@@ -238,12 +240,12 @@ func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
 			c.pressure.pace.Moved(moved, c.cfg.RT.Now().Sub(began))
 		}
 		if noSpace++; err == nil || moved > 0 {
-			noSpace = 0
+			noSpace, progress = 0, c.cfg.RT.Now()
 		}
 		if err == nil {
 			continue
 		}
-		if errs.KindOf(err) != errs.NoSpace || noSpace == spaceTries {
+		if errs.KindOf(err) != errs.NoSpace || noSpace == spaceTries || c.cfg.RT.Now().Sub(progress) > starvedWait && c.cfg.Writer.Starved() {
 			return err
 		}
 		s.retry(next)

@@ -36,6 +36,7 @@ type model struct {
 	writes  uint64
 	readers bool
 	flat    bool
+	starved bool
 	outage  error       // of the metadata service
 	refused []time.Time // when calls met it
 }
@@ -77,7 +78,7 @@ func (*model) UseLateServers() bool                                          { r
 func (*model) SetWriteLimit(int64)                                           {}
 func (*model) CollectRequests() <-chan struct{}                              { return nil }
 func (*model) WaitForSpace(bool)                                             {}
-func (*model) Starved() bool                                                 { return false }
+func (m *model) Starved() bool                                               { return m.starved }
 func (*model) StopWaiting(layout.Seq)                                        {}
 func (*model) SetGeometry(layout.Geometry)                                   {}
 func (*model) CloseCold()                                                    {}
@@ -173,6 +174,17 @@ func TestACollectionWaitsForSpaceButNotForEver(t *testing.T) {
 		}
 		m.noSpace = spaceTries - 1
 		m.wantLeft(t, c)
+	})
+}
+
+func TestACollectionWithoutSpaceGivesUpSoonWhileWritesWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(8)
+		m.noSpace, m.starved = 1000, true
+		began := time.Now()
+		if _, err := m.start(0).Collect(t.Context()); errs.KindOf(err) != errs.NoSpace || time.Since(began) > starvedWait+time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
 	})
 }
 
