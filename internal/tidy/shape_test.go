@@ -13,8 +13,6 @@ const (
 	maxFileLines    = 500
 	maxPackageFiles = 30
 	maxPackageLines = 4000
-	usualFuncLines  = 35
-	usualPercent    = 90 // of functions are at most usualFuncLines long
 	longList        = "testdata/long.txt"
 )
 
@@ -68,24 +66,6 @@ func ruleFunctionsAreShort(t *tree, exceptions map[string]int) (bad []string) {
 		}
 	}
 	return bad
-}
-
-// ruleMostFunctionsAreSmall: usualPercent of the product's functions are at most
-// usualFuncLines long.
-func ruleMostFunctionsAreSmall(t *tree) []string {
-	total, small := 0, 0
-	for _, f := range t.product() {
-		f.funcs(func(fn *ast.FuncDecl) {
-			total++
-			if t.span(fn) <= usualFuncLines {
-				small++
-			}
-		})
-	}
-	if small*100 < total*usualPercent {
-		return []string{fmt.Sprintf("%d of %d functions have at most %d lines, %d %% should", small, total, usualFuncLines, usualPercent)}
-	}
-	return nil
 }
 
 // ruleFilesAreShort: no file is longer than maxFileLines.

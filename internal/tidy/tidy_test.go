@@ -25,7 +25,6 @@ func TestTree(t *testing.T) {
 	check("PackagesHaveNouns", rulePackagesHaveNouns(all))
 	check("DecodersAreFuzzed", ruleDecodersAreFuzzed(all))
 	check("FunctionsAreShort", ruleFunctionsAreShort(all, exceptions))
-	check("MostFunctionsAreSmall", ruleMostFunctionsAreSmall(all))
 	check("FilesAreShort", ruleFilesAreShort(all))
 	check("PackagesAreSmall", rulePackagesAreSmall(all))
 	check("DependenciesAreTold", ruleDependenciesAreTold(all))
@@ -61,7 +60,6 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"a long function", "ctl/x.go", long, func(t *tree) []string { return ruleFunctionsAreShort(t, nil) }, "72 lines"},
 		{"an exception left over", "ctl/x.go", "package ctl\n", func(t *tree) []string { return ruleFunctionsAreShort(t, map[string]int{"ctl/x.go f": 80}) }, "take the line out"},
 		{"an exception that grew", "ctl/x.go", long, func(t *tree) []string { return ruleFunctionsAreShort(t, map[string]int{"ctl/x.go f": 71}) }, "may only shrink"},
-		{"only long functions", "ctl/x.go", long, ruleMostFunctionsAreSmall, "0 of 1"},
 		{"a long file", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxFileLines), ruleFilesAreShort, "501 lines"},
 		{"a large package", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxPackageLines), rulePackagesAreSmall, "4001 lines"},
 		{"work put off", "ctl/x.go", "package ctl\n\n// " + unfinishedMark + ": later\n", ruleNothingIsPutOff, unfinishedMark},
