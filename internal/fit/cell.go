@@ -1,0 +1,142 @@
+package fit
+
+import (
+	"cmp"
+	"slices"
+
+	"strake/internal/layout"
+)
+
+// Device is a device that takes new shards.
+type Device struct {
+	Server layout.ServerID
+	Domain string // its server's: zone/rack/host, outermost first
+	Total  uint64
+	Used   uint64 // by shards
+	// Free is what new shards may take. It is negative if shards lie in the device's reserve.
+	Free int64
+}
+
+// Load is an amount of data in segments of one geometry.
+type Load struct {
+	Geometry layout.Geometry
+	Bytes    uint64 // with parity
+}
+
+// Cell is the devices of one tier, and what has been promised of them. Its methods do not
+// change it.
+type Cell struct {
+	Devices []Device
+	// Single says that the cell has one server only, whose devices then stand for servers.
+	Single bool
+	// Promised is the data that is not stored yet, and must find room whenever it is written.
+	Promised []Load
+}
+
+// Room returns how many more bytes fit in segments of a geometry, such that everything that is
+// promised still fits afterwards. If the promises do not fit even now, it is negative by what
+// they lack. The room of a volume with a promise of its own is Room plus that promise.
+//
+// Segments are as wide as [Cell.Geometry] says. Room does not count the narrower ones that
+// placement resorts to when devices are full.
+func (c Cell) Room(g layout.Geometry) int64 {
+	now := newFill(c)
+	promised := c.promises(now)
+	if lacking := now.clone().placeAll(promised); lacking > 0 {
+		return -int64(lacking)
+	}
+	g = c.Geometry(g)
+	most := now.clone().place(g, unlimited)
+	if len(promised) == 0 {
+		return int64(most)
+	}
+	// The new data comes first, because its writer does not wait for the promised data.
+	var least float64
+	for most-least > max(layout.BlockSize, least/precision) {
+		try, after := (least+most)/2, now.clone()
+		after.place(g, try)
+		if after.placeAll(promised) > 0 {
+			most = try
+		} else {
+			least = try
+		}
+	}
+	return int64(least)
+}
+
+// precision bounds the search of Room: its result is at most this part too low.
+const precision = 1024
+
+// Fits reports whether the loads fit at their full width, beside what is promised.
+func (c Cell) Fits(loads ...Load) bool {
+	for _, l := range loads {
+		if l.Bytes > 0 && l.Geometry.Shards() > c.Servers() {
+			return false
+		}
+	}
+	c.Promised = slices.Concat(c.Promised, loads)
+	now := newFill(c)
+	return now.placeAll(c.promises(now)) == 0
+}
+
+// promises adds up the promises by the geometry that they would get, each with its margin. The
+// narrowest come first, which is the worst order: they can use up a server without which the wider
+// ones do not fit.
+func (c Cell) promises(f fill) []Load {
+	var sums []Load
+	for _, p := range c.Promised {
+		i := slices.IndexFunc(sums, func(sum Load) bool { return sum.Geometry == p.Geometry })
+		if i >= 0 {
+			sums[i].Bytes += p.Bytes
+		} else if p.Bytes > 0 {
+			sums = append(sums, p)
+		}
+	}
+	for i := range sums {
+		sums[i].Geometry = c.Geometry(sums[i].Geometry)
+		sums[i].Bytes += uint64(f.margin(sums[i].Geometry) * float64(sums[i].Bytes))
+	}
+	slices.SortFunc(sums, func(a, b Load) int {
+		return cmp.Or(cmp.Compare(a.Geometry.Shards(), b.Geometry.Shards()), cmp.Compare(a.Geometry.M, b.Geometry.M))
+	})
+	return sums
+}
+
+// Servers returns how many shards a segment can have at most.
+func (c Cell) Servers() int {
+	if c.Single {
+		return len(c.Devices)
+	}
+	servers := map[layout.ServerID]bool{}
+	for _, d := range c.Devices {
+		servers[d.Server] = true
+	}
+	return len(servers)
+}
+
+// Geometry returns the geometry of new segments: g, with a lower k if there are too few servers.
+// With m servers or fewer it returns g, of which nothing fits.
+func (c Cell) Geometry(g layout.Geometry) layout.Geometry {
+	if k := c.Servers() - int(g.M); k >= 1 && k < int(g.K) {
+		g.K = uint8(k)
+	}
+	return g
+}
+
+// Reclaimed returns the cell after so many bytes of its shards were deleted. Each device frees
+// the same part of what it holds.
+func (c Cell) Reclaimed(bytes uint64) Cell {
+	var used uint64
+	for _, d := range c.Devices {
+		used += d.Used
+	}
+	part := min(1, float64(bytes)/float64(max(used, 1)))
+	c.Devices = slices.Clone(c.Devices)
+	for i := range c.Devices {
+		d := &c.Devices[i]
+		freed := min(d.Used, uint64(part*float64(d.Used)))
+		d.Used -= freed
+		d.Free += int64(freed)
+	}
+	return c
+}

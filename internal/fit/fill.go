@@ -1,0 +1,226 @@
+package fit
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"strake/internal/layout"
+)
+
+const (
+	unlimited = math.MaxFloat64
+	// rounding is the number of bytes below which a difference comes from floating point.
+	rounding = layout.BlockSize / 4
+	// Placement treats devices as equally empty if their free parts differ by less than a quarter,
+	// or by less than a hundredth of the device. A fill lowers its mark in such steps.
+	markStep   = 0.75
+	lowestMark = 0.01
+	// pathLevels is the depth of a domain path: zone, rack and host.
+	pathLevels = 3
+)
+
+// fill is a cell into which data is being placed.
+type fill struct {
+	*topology
+	free []float64 // by device
+}
+
+// topology is what placing does not change. Servers and domains are numbered from 0.
+type topology struct {
+	total   []float64 // by device
+	server  []int     // by device
+	servers int
+	levels  [pathLevels]domains // the widest first
+
+	// These are the buffers of one step, which all clones of a fill share.
+	offered []float64 // by server: its free bytes above the mark
+	supply  []supply  // by domain
+}
+
+// domains are the failure domains of one level.
+type domains struct {
+	of    []int // by server
+	count int
+}
+
+// supply is what some servers can take if each gets at most a depth: bytes + depths*depth.
+type supply struct {
+	bytes  float64
+	depths int
+}
+
+func (s supply) at(depth float64) float64 { return s.bytes + float64(s.depths)*depth }
+
+func newFill(c Cell) fill {
+	f := fill{topology: &topology{}}
+	var paths []string // by server
+	numbers := map[layout.ServerID]int{}
+	for _, d := range c.Devices {
+		n, known := numbers[d.Server]
+		if !known || c.Single {
+			n = len(paths)
+			numbers[d.Server] = n
+			paths = append(paths, d.Domain)
+		}
+		f.server = append(f.server, n)
+		f.total = append(f.total, float64(d.Total))
+		f.free = append(f.free, float64(max(d.Free, 0)))
+	}
+	if c.Single {
+		clear(paths)
+	}
+	f.servers = len(paths)
+	for level := range f.levels {
+		f.levels[level] = domainsAt(paths, level)
+	}
+	f.offered, f.supply = make([]float64, f.servers), make([]supply, f.servers)
+	return f
+}
+
+// domainsAt numbers the domains of a level. A server without a path is a domain of its own.
+func domainsAt(paths []string, level int) (d domains) {
+	numbers := map[string]int{}
+	for _, path := range paths {
+		parts := strings.SplitN(path, "/", pathLevels)
+		name := strings.Join(parts[:min(level+1, len(parts))], "/")
+		n, known := numbers[name]
+		if !known || path == "" {
+			n = d.count
+			numbers[name] = n
+			d.count++
+		}
+		d.of = append(d.of, n)
+	}
+	return d
+}
+
+func (f fill) clone() fill { return fill{f.topology, slices.Clone(f.free)} }
+
+// margin returns the part by which a promise is raised, because real placement may store less than
+// the model. The figures are from the test that compares the two.
+func (f fill) margin(g layout.Geometry) float64 {
+	hosts := f.levels[pathLevels-1].count
+	switch {
+	case f.servers <= g.Shards(): // Each server gets a shard of every segment, and nothing is left to chance.
+		return 0
+	case hosts > 1 && hosts < f.servers && hosts < g.Shards(): // Placement moves shards off a crowded host without regard to space.
+		return 1.0 / 4
+	}
+	return 1.0 / 16
+}
+
+// placeAll places the loads in order, and returns the bytes that found no room.
+func (f fill) placeAll(loads []Load) (lacking float64) {
+	for _, l := range loads {
+		if left := float64(l.Bytes) - f.place(l.Geometry, float64(l.Bytes)); left > rounding {
+			lacking += left
+		}
+	}
+	return lacking
+}
+
+// place places up to so many bytes, and returns how many found room. Like placement, it gives each
+// shard a zone of its own for as long as it can, then a rack, then a host. After that a host
+// gets m shards of a segment, and more only if the other hosts cannot take them.
+func (f fill) place(g layout.Geometry, bytes float64) (placed float64) {
+	width := g.Shards()
+	for _, level := range f.levels {
+		placed += f.placeApart(level, 1, width, bytes-placed)
+	}
+	hosts := f.levels[pathLevels-1]
+	for share := max(2, int(g.M)); share <= width && hosts.count < f.servers; share++ {
+		placed += f.placeApart(hosts, share, width, bytes-placed)
+	}
+	return placed
+}
+
+// placeApart places segments of which each domain gets at most share shards. Like placement, it
+// uses the emptiest devices first: it lowers a mark, and takes only what is free above it.
+func (f fill) placeApart(level domains, share, width int, bytes float64) (placed float64) {
+	if level.count*share < width {
+		return 0
+	}
+	var mark float64
+	for i, free := range f.free {
+		mark = max(mark, free/max(f.total[i], 1))
+	}
+	for mark > 0 && bytes-placed > rounding/2 {
+		mark *= markStep
+		if mark < lowestMark {
+			mark = 0
+		}
+		clear(f.offered)
+		for i := range f.free {
+			f.offered[f.server[i]] += f.above(i, mark)
+		}
+		depth := f.deepest(level, share, width)
+		part := min(1, (bytes-placed)/max(depth*float64(width), 1))
+		f.take(level, share, mark, depth, part)
+		placed += depth * float64(width) * part
+	}
+	return placed
+}
+
+// above returns what a device has free above a mark, which is a part of its size.
+func (f fill) above(device int, mark float64) float64 {
+	return max(0, f.free[device]-mark*f.total[device])
+}
+
+// deepest returns the greatest depth, the sum of the shard lengths of segments, that the offered
+// bytes hold. A server takes at most the depth, a domain share times it, and all of them together
+// must take width times it. Each pass lowers the depth to what the servers and domains that are
+// not at their limit can support, which brings at least one more to its limit.
+func (f fill) deepest(level domains, share, width int) float64 {
+	depth := math.MaxFloat64 / float64(f.servers+width)
+	for {
+		var sum supply
+		for _, s := range f.supplies(level, depth) {
+			if s.at(depth) >= float64(share)*depth {
+				s = supply{depths: share}
+			}
+			sum.bytes += s.bytes
+			sum.depths += s.depths
+		}
+		if sum.depths >= width {
+			return depth
+		}
+		next := sum.bytes / float64(width-sum.depths)
+		if next >= depth {
+			return depth
+		}
+		depth = next
+	}
+}
+
+// supplies returns what the servers of each domain can take at a depth.
+func (f fill) supplies(level domains, depth float64) []supply {
+	list := f.supply[:level.count]
+	clear(list)
+	for server, bytes := range f.offered {
+		if bytes >= depth {
+			list[level.of[server]].depths++
+		} else {
+			list[level.of[server]].bytes += bytes
+		}
+	}
+	return list
+}
+
+// take takes a part of the segments of a depth from the devices.
+func (f fill) take(level domains, share int, mark, depth, part float64) {
+	if depth == 0 {
+		return
+	}
+	supplies := f.supplies(level, depth)
+	for i := range f.free {
+		server := f.server[i]
+		offered := f.offered[server]
+		if offered == 0 {
+			continue
+		}
+		ofServer := min(1, depth/offered)
+		ofDomain := min(1, float64(share)*depth/supplies[level.of[server]].at(depth))
+		f.free[i] -= f.above(i, mark) * ofServer * ofDomain * part
+	}
+}
