@@ -12,30 +12,51 @@ import (
 	"strake/meta/state"
 )
 
+// defaultRetry is the pause between attempts to set the default objective.
 const defaultRetry = time.Second
 
-// ProtectInference gives a new cell its default objective. That needs an answer from every metadata server, so if
-// one is down, it retries in the background until ctx ends. The returned function waits for that. Every leader
-// calls it, because an earlier one may not have finished. It does nothing once the class has been changed, so it
-// never replaces a setting of an administrator.
+// ProtectInference gives a new cell its default objective. Every leader calls it, because an earlier one may not
+// have finished. It does nothing once the class has been changed, so it never replaces an administrator's setting.
+//
+// Setting the objective needs an answer from every metadata server. If one is down, ProtectInference retries in
+// the background until ctx ends. The returned function waits for those retries.
 func (s *Service) ProtectInference(ctx context.Context) (wait func()) {
-	const n = layout.ClassInference
+	const number = layout.ClassInference
 	view := s.store.View()
-	if class, _ := view.ClassByNumber(n); class.Changed != 0 || !consensus.WantsObjective(view.Cell().ID) {
+	class, _ := view.ClassByNumber(number)
+	if class.Changed != 0 || !consensus.WantsObjective(view.Cell().ID) {
 		return func() {}
 	}
-	record := state.RecordOf(qos.Class{Number: n, Name: n.String(), Params: qos.Defaults(n), SLO: qos.DefaultObjective()})
-	cmd := state.SetClass{ID: state.CommandID(view.Cell().ID), Class: record} // Seen is 0, so any other change wins
-	try := func() (done bool) {
-		kind := errs.KindOf(s.store.Do(ctx, cmd))
-		return kind != errs.Unavailable && kind != errs.Overloaded
-	}
+	record := state.RecordOf(qos.Class{
+		Number: number,
+		Name:   number.String(),
+		Params: qos.Defaults(number),
+		SLO:    qos.DefaultObjective(),
+	})
+	// The command leaves Seen at 0, so the state machine refuses it if the class is changed in the meantime.
+	cmd := state.SetClass{ID: state.CommandID(view.Cell().ID), Class: record}
+
 	retries := &task.Scope{RT: s.store.Runtime}
-	if !try() {
-		retries.Go(func() {
-			for s.store.Runtime.Sleep(ctx, defaultRetry) == nil && !try() {
-			}
-		})
+	err := s.store.Do(ctx, cmd)
+	if isTemporary(err) {
+		retries.Go(func() { s.retry(ctx, cmd) })
 	}
 	return retries.Close
+}
+
+// retry repeats a command until it succeeds, it is refused for good, or ctx ends.
+func (s *Service) retry(ctx context.Context, cmd state.SetClass) {
+	for {
+		if err := s.store.Runtime.Sleep(ctx, defaultRetry); err != nil {
+			return
+		}
+		if err := s.store.Do(ctx, cmd); !isTemporary(err) {
+			return
+		}
+	}
+}
+
+func isTemporary(err error) bool {
+	kind := errs.KindOf(err)
+	return kind == errs.Unavailable || kind == errs.Overloaded
 }

@@ -1,5 +1,6 @@
-// Package objective enforces latency objectives on the metadata leader. It is the shell of package feedback,
-// and keeps only soft state: a new leader continues from the ceilings that the chunk servers report.
+// Package objective enforces latency objectives on the metadata leader. Package feedback makes the decisions;
+// this package gives it the clock, the classes and the chunk servers' reports. It keeps its state only in
+// memory: a new leader continues from the ceilings that the chunk servers report.
 package objective
 
 import (
@@ -27,19 +28,25 @@ type Service struct {
 	pb.UnimplementedObjectivesServer
 	store   *consensus.Store
 	journal *journal.Journal
-	began   time.Time
+	// began is the origin of the times that the controllers get.
+	began time.Time
 
-	mu        sync.Mutex
-	version   uint64                      // guarded by mu: the QoSChanged that protected reflects
-	protected map[layout.Class]*protected // guarded by mu
+	// mu guards the fields below, and the controllers in them.
+	mu sync.Mutex
+	// version is the View.QoSChanged from which protected was built.
+	version   uint64
+	protected map[layout.Class]*protected
 }
 
 // protected is a class with an enforced objective.
 type protected struct {
-	class      qos.Class
-	lower      []layout.Class
-	controller *feedback.Controller // nil until the first report
-	quietUntil time.Duration        // no event before then
+	class qos.Class
+	// lower lists the classes that may be slowed for it, that of the lowest weight first.
+	lower []layout.Class
+	// controller is nil until the first report, because only a new controller adopts the previous leader's ceilings.
+	controller *feedback.Controller
+	// nextEvent is the earliest time for another event about the class.
+	nextEvent time.Duration
 }
 
 // New returns a Service that adds its events to a journal.
@@ -47,48 +54,62 @@ func New(store *consensus.Store, events *journal.Journal) *Service {
 	return &Service{store: store, journal: events, began: store.Runtime.Now()}
 }
 
-// Begin starts a term.
+// Begin starts a term as leader. It drops the controllers of an earlier term, whose ceilings are outdated.
 func (s *Service) Begin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.version, s.protected = 0, nil
+	s.version = 0
+	s.protected = nil
 }
 
 func (s *Service) now() time.Duration { return s.store.Runtime.Now().Sub(s.began) }
 
-// follow updates the protected classes. One whose objective or lower classes have changed gets a new
-// controller. The caller holds s.mu.
-func (s *Service) follow(view *state.View) {
+// refresh rebuilds s.protected if the classes have changed. A class keeps its controller unless
+// its objective or its lower classes have changed. The caller holds s.mu.
+func (s *Service) refresh(view *state.View) {
 	if view.QoSChanged() <= s.version {
 		return
 	}
-	was, classes := s.protected, view.Classes()
-	s.version, s.protected = view.QoSChanged(), map[layout.Class]*protected{}
-	weight := func(c state.ClassRecord) int64 { return cmp.Or(c.Weight, qos.DefaultWeight) }
+	previous := s.protected
+	s.version = view.QoSChanged()
+	s.protected = map[layout.Class]*protected{}
+
+	classes := view.Classes()
 	slices.SortStableFunc(classes, func(a, b state.ClassRecord) int { return cmp.Compare(weight(a), weight(b)) })
 	for _, c := range classes {
 		if !c.Enforce {
 			continue
 		}
-		p := &protected{class: c.Class()}
-		for _, other := range classes {
-			if weight(other) < weight(c) {
-				p.lower = append(p.lower, other.Number)
-			}
-		}
-		if old := was[c.Number]; old != nil && old.class.SLO == p.class.SLO && slices.Equal(old.lower, p.lower) {
+		p := &protected{class: c.Class(), lower: lowerThan(c, classes)}
+		old := previous[c.Number]
+		unchanged := old != nil && old.class.SLO == p.class.SLO && slices.Equal(old.lower, p.lower)
+		if unchanged {
 			p = old
 		}
 		s.protected[c.Number] = p
 	}
 }
 
-// ReportLatency implements pb.ObjectivesServer.
+func weight(c state.ClassRecord) int64 { return cmp.Or(c.Weight, qos.DefaultWeight) }
+
+// lowerThan returns the classes of lower weight than c, in the order given.
+func lowerThan(c state.ClassRecord, classes []state.ClassRecord) (lower []layout.Class) {
+	for _, other := range classes {
+		if weight(other) < weight(c) {
+			lower = append(lower, other.Number)
+		}
+	}
+	return lower
+}
+
+// ReportLatency implements pb.ObjectivesServer. It passes a chunk server's report to the controller
+// of each protected class that was used there, and replies with their ceilings.
 func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (*pb.ReportLatencyReply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.follow(s.store.View())
-	reply, now := &pb.ReportLatencyReply{}, s.now()
+	s.refresh(s.store.View())
+	now := s.now()
+	reply := &pb.ReportLatencyReply{}
 	for number, p := range s.protected {
 		report := reportOn(number, r)
 		if len(report.Counts) == 0 {
@@ -98,33 +119,58 @@ func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (
 			p.controller = feedback.New(now, p.lower)
 		}
 		for _, c := range p.controller.Report(now, report) {
-			reply.Ceilings = append(reply.Ceilings, &pb.Ceiling{Class: uint32(c.Class), Protected: uint32(number), Work: c.Work, Busiest: c.Busiest, Before: c.Before})
+			reply.Ceilings = append(reply.Ceilings, &pb.Ceiling{
+				Class:     uint32(c.Class),
+				Protected: uint32(number),
+				Work:      c.Work,
+				Busiest:   c.Busiest,
+				Before:    c.Before,
+			})
 		}
-		if now >= p.quietUntil && p.controller.OutOfReach() {
-			p.quietUntil = now + announceEvery
-			s.journal.Add("objective-out-of-reach", "class "+p.class.Name+" misses its objective of "+p.class.SLO.P99.String()+" however far the other classes are slowed")
-		}
+		s.announceIfOutOfReach(now, p)
 	}
 	return reply, nil
 }
 
+// announceIfOutOfReach adds an event if slowing the lower classes cannot meet the objective. The caller holds s.mu.
+func (s *Service) announceIfOutOfReach(now time.Duration, p *protected) {
+	if now < p.nextEvent || !p.controller.OutOfReach() {
+		return
+	}
+	p.nextEvent = now + announceEvery
+	s.journal.Add("objective-out-of-reach",
+		"class "+p.class.Name+" misses its objective of "+p.class.SLO.P99.String()+" however far the other classes are slowed")
+}
+
 // reportOn returns the part of a request that concerns one protected class.
 func reportOn(class layout.Class, r *pb.ReportLatencyRequest) feedback.Report {
-	out := feedback.Report{Server: layout.ServerID(r.GetServer()), Loads: map[layout.Class]feedback.Load{}}
-	for _, n := range r.GetCounts() {
-		if n.GetClass() == uint32(class) {
-			out.Counts = append(out.Counts, feedback.Count{Tenant: layout.TenantID(n.Tenant), Requests: n.Requests, Late: n.Late, ClientLate: n.ClientLate})
+	report := feedback.Report{Server: layout.ServerID(r.GetServer()), Loads: map[layout.Class]feedback.Load{}}
+	for _, count := range r.GetCounts() {
+		if count.GetClass() != uint32(class) {
+			continue
 		}
+		report.Counts = append(report.Counts, feedback.Count{
+			Tenant:     layout.TenantID(count.Tenant),
+			Requests:   count.Requests,
+			Late:       count.Late,
+			ClientLate: count.ClientLate,
+		})
 	}
-	for _, l := range r.GetLoads() {
-		out.Loads[layout.Class(l.Class)] = feedback.Load{Work: l.Work, Busiest: l.Busiest, Throttled: l.Throttled}
+	for _, load := range r.GetLoads() {
+		report.Loads[layout.Class(load.Class)] = feedback.Load{Work: load.Work, Busiest: load.Busiest, Throttled: load.Throttled}
 	}
-	for _, c := range r.GetCeilings() {
-		if c.GetProtected() == uint32(class) {
-			out.Ceilings = append(out.Ceilings, feedback.Ceiling{Class: layout.Class(c.Class), Work: c.Work, Busiest: c.Busiest, Before: c.Before})
+	for _, ceiling := range r.GetCeilings() {
+		if ceiling.GetProtected() != uint32(class) {
+			continue
 		}
+		report.Ceilings = append(report.Ceilings, feedback.Ceiling{
+			Class:   layout.Class(ceiling.Class),
+			Work:    ceiling.Work,
+			Busiest: ceiling.Busiest,
+			Before:  ceiling.Before,
+		})
 	}
-	return out
+	return report
 }
 
 // ListEnforcements implements pb.ObjectivesServer.
@@ -136,25 +182,37 @@ func (s *Service) ListEnforcements(ctx context.Context, _ *pb.ListEnforcementsRe
 	return &pb.ListEnforcementsReply{Enforcements: s.Enforcements(view)}, nil
 }
 
-// Enforcements describes the enforced objectives, by class number.
+// Enforcements describes the enforced objectives, in the order of their class numbers.
 func (s *Service) Enforcements(view *state.View) (list []*pb.Enforcement) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.follow(view)
+	s.refresh(view)
 	for _, number := range slices.Sorted(maps.Keys(s.protected)) {
-		p, status := s.protected[number], feedback.Status{}
-		if p.controller != nil {
-			status = p.controller.Status(s.now())
-		}
-		e := &pb.Enforcement{Class: p.class.Name, State: stateOf(status), Late: status.Late}
-		for _, slowed := range status.Slowed {
-			if class, ok := view.ClassByNumber(slowed.Class); ok {
-				e.Slowed = append(e.Slowed, &pb.Slowdown{Class: class.Name, Work: slowed.Work, Before: slowed.Before, Servers: uint32(status.Servers)})
-			}
-		}
-		list = append(list, e)
+		list = append(list, s.describe(view, s.protected[number]))
 	}
 	return list
+}
+
+// describe returns the state of one objective. The caller holds s.mu.
+func (s *Service) describe(view *state.View, p *protected) *pb.Enforcement {
+	var status feedback.Status
+	if p.controller != nil {
+		status = p.controller.Status(s.now())
+	}
+	e := &pb.Enforcement{Class: p.class.Name, State: stateOf(status), Late: status.Late}
+	for _, slowed := range status.Slowed {
+		class, exists := view.ClassByNumber(slowed.Class)
+		if !exists {
+			continue
+		}
+		e.Slowed = append(e.Slowed, &pb.Slowdown{
+			Class:   class.Name,
+			Work:    slowed.Work,
+			Before:  slowed.Before,
+			Servers: uint32(status.Servers),
+		})
+	}
+	return e
 }
 
 func stateOf(s feedback.Status) string {

@@ -1,9 +1,21 @@
 // Package feedback decides how far to slow other classes so that one class keeps its latency objective
 // (docs/qos.md#enforce-an-objective). It is pure: time is an argument.
 //
+// # Terms
+//
+//   - The protected class is the one with the objective. A request of it is late if it exceeds the objective's latency.
+//   - The lower classes are those of lower weight. Only they are slowed.
+//   - A ceiling is the rate limit that slows a lower class. Its floor is the lowest value that it may take.
+//   - A step is one run of the control loop. There is at most one in each qos.ReportInterval.
+//
+// # The control loop
+//
 // A [Controller] steers the share of late requests. Each late request lowers a ceiling by a fixed factor and
 // each timely one raises it a little, so the ceiling settles where that share is on budget. The reports of all
 // servers are pooled, because one server sees too few requests to estimate a 99th percentile.
+//
+// controller.go collects the reports, step.go decides whether to slow down or speed up and by how much,
+// ceilings.go applies that to a class, and tenants.go finds the tenants that slowing does not help.
 //
 // # Invariants
 //

@@ -7,112 +7,148 @@ import (
 )
 
 const (
-	// A verdict on a tenant takes verdictSteps with every class at its floor, and verdictLate late requests.
+	// A verdict on a tenant takes verdictSteps steps with every class at its floor, and verdictLate late requests in them.
 	verdictSteps = 10
 	verdictLate  = 5
-	// A verdict holds for firstBackoff. Each further one holds four times as long, up to maxBackoff.
+	// The first verdict holds for firstBackoff. Each further one holds four times as long, up to maxBackoff.
 	firstBackoff = time.Minute
 	maxBackoff   = 16 * time.Minute
-	// hopeless is the share of late requests, with every class at its floor, from which a tenant is ignored.
+	// hopeless is the baseline from which a tenant's requests are ignored altogether.
 	hopeless = 0.1
-	// decay is what remains of the recent requests after a step.
+	// decay is the share of Controller.recent that remains after a step.
 	decay = 0.98
 )
 
-type tally struct{ requests, late, serverLate float64 }
-
-func (t *tally) add(o tally) {
-	*t = tally{t.requests + o.requests, t.late + o.late, t.serverLate + o.serverLate}
+// tally counts requests of the protected class.
+type tally struct {
+	requests float64
+	// late counts the requests that were late by any clock.
+	late float64
+	// serverLate counts those that were late by a server's clock.
+	serverLate float64
 }
 
-func (t tally) share() float64 { return t.late / max(1, t.requests) }
+func (t *tally) add(other tally) {
+	t.requests += other.requests
+	t.late += other.late
+	t.serverLate += other.serverLate
+}
 
-// tenant is a user of the protected class. Each has its own verdict, so that one with a slow client
-// neither holds the other classes down nor ends the protection of the other tenants.
+func (t tally) lateShare() float64 { return t.late / max(1, t.requests) }
+
+// tenant is a user of the protected class.
+//
+// If a tenant's requests are still late with every class at its floor, the cause lies elsewhere, for example in
+// a slow client. The controller then reaches a verdict: for a while, it accepts that share of late requests as the
+// tenant's baseline. Each tenant has its own verdict, so that one with a slow client neither holds the lower
+// classes down nor ends the protection of the other tenants.
 type tenant struct {
-	heard time.Duration
-	step  tally   // since the last step
-	calm  float64 // requests since its last late one
+	lastReport time.Duration
+	// thisStep counts its requests since the last step.
+	thisStep tally
+	// timelyRun counts its requests since the last step that had a late one.
+	timelyRun float64
 
-	atFloor tally // since every class has been at its floor
-	steps   int   // of atFloor
+	// trial counts its requests while every class is at its floor, and trialSteps the steps. They are the evidence for a verdict.
+	trial      tally
+	trialSteps int
 
-	baseline       float64 // the verdict: its share of late requests that slowing cannot remove
-	until, backoff time.Duration
+	// baseline is the share of late requests that slowing cannot remove. It is 0 while no verdict holds.
+	baseline float64
+	// verdictEnd is when the last verdict expires, and backoff for how long it was given.
+	verdictEnd, backoff time.Duration
 }
 
+// ignored reports whether so many of the tenant's requests are late in any case that they say nothing about the ceilings.
 func (t *tenant) ignored() bool { return t.baseline >= hopeless }
 
-// budget returns the share of late requests to steer to. Above the baseline, it releases the other classes
-// as far as slowing them does not help.
+// outOfReach reports whether the tenant misses the objective however far the lower classes are slowed.
+func (t *tenant) outOfReach() bool { return t.baseline >= allowed }
+
+// budget returns the share of late requests to steer to. It lies above the baseline, so that the lower
+// classes speed up as far as slowing them does not help.
 func (t *tenant) budget() float64 {
 	switch {
 	case t.baseline == 0:
 		return budget
-	case t.baseline < allowed:
+	case !t.outOfReach():
 		return allowed
 	}
 	return 2*t.baseline + allowed
 }
 
-// judge updates the verdict after a step.
-func (t *tenant) judge(now time.Duration, exhausted bool) {
-	if t.calm += t.step.requests; t.step.late > 0 {
-		t.calm = 0
-	}
-	if now >= t.until || t.baseline >= allowed && t.calm > calmRun && !exhausted {
+// judge updates the verdict at the end of a step. atFloor says that no class could be slowed further during that step.
+func (t *tenant) judge(now time.Duration, atFloor bool) {
+	t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep)
+	recovered := t.outOfReach() && t.timelyRun > calmRun && !atFloor
+	if now >= t.verdictEnd || recovered {
 		t.baseline = 0
 	}
-	if now > t.until+maxBackoff {
+	if now > t.verdictEnd+maxBackoff {
 		t.backoff = 0
 	}
-	if !exhausted || t.ignored() {
-		t.atFloor, t.steps = tally{}, 0
+	if !atFloor || t.ignored() {
+		t.endTrial()
 		return
 	}
-	t.atFloor.add(t.step)
-	if t.steps++; t.steps < verdictSteps || t.atFloor.late < verdictLate {
+
+	t.trial.add(t.thisStep)
+	t.trialSteps++
+	if t.trialSteps < verdictSteps || t.trial.late < verdictLate {
 		return
 	}
-	if share := t.atFloor.share(); share > t.budget() {
+	if share := t.trial.lateShare(); share > t.budget() {
+		t.baseline = share
 		t.backoff = min(max(firstBackoff, 4*t.backoff), maxBackoff)
-		t.baseline, t.until = share, now+t.backoff
+		t.verdictEnd = now + t.backoff
 	}
-	t.atFloor, t.steps = tally{}, 0
+	t.endTrial()
 }
 
-// pool ends the tenants' step. It returns the requests that count, and how many of them may be late. If
-// only ignored tenants are active, it releases all classes.
-func (c *Controller) pool(now time.Duration) (sum tally, expected float64) {
-	exhausted, ignored, others := c.exhausted() && c.stepped >= c.settled, false, false
+func (t *tenant) endTrial() {
+	t.trial = tally{}
+	t.trialSteps = 0
+}
+
+// endTenantSteps ends the step of each tenant, and returns the requests that count. If only ignored
+// tenants are active, it releases all classes. settled says that the step ran with the current ceilings.
+func (c *Controller) endTenantSteps(now time.Duration, settled bool) (sum sample) {
+	atFloor := settled && c.exhausted()
 	c.recent = tally{requests: c.recent.requests * decay, late: c.recent.late * decay}
+	var anyIgnored, anyCounted bool
+	// The order is fixed because it affects how the sums are rounded.
 	for _, id := range slices.Sorted(maps.Keys(c.tenants)) {
 		t := c.tenants[id]
-		c.recent.add(t.step)
-		switch t.judge(now, exhausted); {
-		case now-t.heard > maxBackoff:
+		c.recent.add(t.thisStep)
+		t.judge(now, atFloor)
+		idle := now - t.lastReport
+		switch {
+		case idle > maxBackoff:
 			delete(c.tenants, id)
-		case now-t.heard > reportTTL:
+		case idle > reportTTL:
+			// The tenant is inactive, but keeps its verdict in case it returns.
 		case t.ignored():
-			ignored = true
+			anyIgnored = true
 		default:
-			sum.add(t.step)
-			expected, others = expected+t.budget()*t.step.requests, true
+			anyCounted = true
+			sum.add(t.thisStep)
+			sum.budgeted += t.budget() * t.thisStep.requests
 		}
-		t.step = tally{}
+		t.thisStep = tally{}
 	}
-	if ignored && !others {
+	if anyIgnored && !anyCounted {
 		for _, cl := range c.lower {
 			cl.release()
 		}
 	}
-	return sum, expected
+	return sum
 }
 
-// OutOfReach reports whether some active tenant misses the objective however far the others are slowed.
+// OutOfReach reports whether some active tenant misses the objective however far the lower classes are slowed.
 func (c *Controller) OutOfReach() bool {
 	for _, t := range c.tenants {
-		if t.baseline >= allowed && c.stepped-t.heard <= reportTTL {
+		active := c.lastStep-t.lastReport <= reportTTL
+		if active && t.outOfReach() {
 			return true
 		}
 	}

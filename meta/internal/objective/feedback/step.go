@@ -1,0 +1,139 @@
+package feedback
+
+import (
+	"maps"
+	"math"
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	// allowed is the share of requests that an objective lets be late.
+	allowed = 0.01
+	// budget is the share of late requests to steer to. The margin below allowed is for chance,
+	// and for requests that wait in the application behind a late one.
+	budget = 0.004
+	// engageAt is the debt, in late requests, at which one more class may be slowed.
+	engageAt = 3
+	// confirmAt is the debt by the servers' own clocks at which a miss counts as confirmed.
+	confirmAt = 1.5
+	// calmRun is the number of timely requests in a row that shows that there is room to spare.
+	calmRun = 3 / budget
+)
+
+// A change of a ceiling is the natural logarithm of the factor by which it moves: -0.1 lowers it by about a tenth.
+const (
+	// gain is the cut for one late request while requests are few. It is also the raise after a calm run.
+	gain = 0.1
+	// firstCut is the largest cut after a step that met the objective. It is small because a single stall makes many requests late.
+	firstCut = 0.15
+	// maxCut is the largest cut after a step that missed it.
+	maxCut = 1.1
+	// steepness is the cut for each factor of e by which two steps in a row have missed the objective.
+	steepness = 0.45
+	// largeCut is the cut from which the controller waits for the effect before it acts again.
+	largeCut = 0.3
+	// drift is the least raise in a step, so that a trickle of requests cannot hold a ceiling down.
+	drift = 0.002
+)
+
+// sample is the requests of one step, summed over the tenants that count.
+type sample struct {
+	tally
+	// budgeted is how many of the requests would be late if each tenant were exactly on its budget.
+	budgeted float64
+}
+
+// tolerated returns how many requests may be late before the step misses the objective.
+func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests) }
+
+// stepOutcome says whether a step has missed the objective, and how badly.
+type stepOutcome struct {
+	missed bool
+	// excess is the ratio of late to tolerated requests. It is 0 unless more than one was late,
+	// because a single request says nothing about a ratio.
+	excess float64
+}
+
+func (s sample) outcome() stepOutcome {
+	outcome := stepOutcome{missed: s.late > s.tolerated()}
+	if s.late > 1 {
+		outcome.excess = s.late / s.tolerated()
+	}
+	return outcome
+}
+
+// step runs the control loop once, on the requests that were reported since the last step.
+func (c *Controller) step(now time.Duration) {
+	maps.DeleteFunc(c.servers, func(_ layout.ServerID, s *server) bool { return now-s.lastReport > memory })
+	c.measureLoads(now)
+
+	// A step that began before a large cut took effect shows the old ceilings. Acting on it would cut twice for one miss.
+	settled := c.lastStep >= c.settledAt
+	requests := c.endTenantSteps(now, settled)
+	c.lastStep = now
+
+	c.serverDebt = clamp(c.serverDebt+requests.serverLate-allowed*requests.requests, confirmAt)
+	if c.serverDebt == confirmAt {
+		c.confirmed = true
+	}
+	if settled {
+		c.steer(now, requests)
+	}
+}
+
+// steer moves the ceilings according to the requests of one step.
+func (c *Controller) steer(now time.Duration, requests sample) {
+	c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally)
+	c.debt = clamp(c.debt+requests.late-requests.tolerated(), engageAt)
+	change := c.change(requests)
+	c.previous = requests.outcome()
+
+	switch {
+	case c.debt == 0 && !c.slowing():
+		c.standDown()
+	case change >= 0:
+		c.raise(math.Exp(change))
+	default:
+		c.cut(now, math.Exp(change), change <= -largeCut)
+	}
+}
+
+// change returns by how much the requests of a step should move a ceiling. It is negative for a cut.
+func (c *Controller) change(requests sample) float64 {
+	if c.timelyRun > calmRun {
+		return gain
+	}
+	// The divisor keeps the change from growing with the number of requests.
+	proportional := gain * (requests.budgeted - requests.late) / max(1, 2*requests.budgeted)
+	if proportional >= 0 {
+		return max(proportional, drift)
+	}
+	if !c.previous.missed {
+		return max(proportional, -firstCut)
+	}
+	// The miss persists. The milder of the two steps sets the cut, so that one stall cannot cause a deep one.
+	excess := max(1, min(requests.outcome().excess, c.previous.excess))
+	steep := -steepness * math.Log(excess)
+	return max(min(proportional, steep), -maxCut)
+}
+
+// standDown forgets where and how the objective was missed, once it is met with no class slowed.
+func (c *Controller) standDown() {
+	c.confirmed = false
+	for _, s := range c.servers {
+		s.involved = false
+	}
+}
+
+// clamp limits a debt to the range from 0 to most.
+func clamp(debt, most float64) float64 { return min(max(0, debt), most) }
+
+// extendTimelyRun returns the length of a run of timely requests after one more step. A late request ends the run.
+func extendTimelyRun(run float64, step tally) float64 {
+	if step.late > 0 {
+		return 0
+	}
+	return run + step.requests
+}
