@@ -15,219 +15,243 @@ import (
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/meta/backup"
 	"strake/meta/state"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
 
+// AnyChunkServer stands in Restoration.Gone for all chunk servers together.
+const AnyChunkServer = "chunk-servers"
+
 const (
-	// AnyChunkServer stands in Restoration.Gone for all chunk servers together.
-	AnyChunkServer = "chunk-servers"
-	// quiet is for how long no chunk server may have heard a metadata server: longer
-	// than one takes to start again, and the others to elect another leader. What is
-	// left of it is waited for; listenEvery is how often a chunk server is asked then.
-	quiet       = 10 * time.Second
-	listenEvery = 500 * time.Millisecond
-	// askedAtOnce bounds the chunk servers that are asked side by side.
-	askedAtOnce = 64
+	// minSilence is how long every chunk server must have been without contact to a metadata server. It is
+	// longer than a metadata server takes to restart, or the others to elect a new leader.
+	minSilence = 10 * time.Second
+	// silencePoll is how often a chunk server is asked again while its silence is still shorter than that.
+	silencePoll = 500 * time.Millisecond
+	// maxConcurrentQueries is how many chunk servers are asked at a time.
+	maxConcurrentQueries = 64
 )
 
-// life looks for a metadata server of a cell that still runs. Only a refused
-// connection says that none does at an address: a process that stands still, or a
-// machine that is cut off, serves on when it comes back.
-type life struct {
+// survivorSearch looks for a metadata server of a cell that is about to be restored from a backup.
+// If one has survived, the restore would leave two metadata services in charge of the same chunk servers.
+//
+// A timeout proves nothing, because a paused process or a partitioned machine serves again when it
+// comes back. An address is ruled out only if it refuses the connection, if what answers there does not
+// belong to the cell, or if the administrator declares it gone.
+type survivorSearch struct {
 	cell layout.CellID
-	gone []string // what need not answer
-	pool *rpc.Pool
-	tcp  func(ctx context.Context, address string) error
+	// gone lists the addresses that the administrator has declared permanently lost.
+	gone   []string
+	pool   *rpc.Pool
+	policy network.Policy
 
-	mu      sync.Mutex
-	unclear []string // guarded by mu: addresses of which nothing is known
-	why     []string // guarded by mu: the same, with what came of asking
+	// mu guards the fields below while the queries run.
+	mu sync.Mutex
+	// doubtful lists the addresses that could be neither confirmed nor ruled out.
+	doubtful []string
+	// reasons has a line for each of those addresses, which says why.
+	reasons []string
 }
 
-// dead refuses unless the cell is gone, as far as it can be known: those that the backup
-// names, those of `at` (addresses, or an etcd URL), and those that chunk servers heard
-// last are asked.
-func dead(ctx context.Context, cfg Config, about backup.About, view *state.View, at string, gone []string) error {
-	l := &life{cell: layout.CellID(about.Cell), gone: gone, pool: rpc.NewPool(cfg.Policy)}
-	defer l.pool.Close()
-	l.pool.Bind(about.Cell) // another cell's chunk server hears its own leader
-	l.tcp = func(ctx context.Context, address string) error {
-		c, err := cfg.Policy.DialControl(ctx, address)
-		if err == nil {
-			c.Close()
-		}
-		return err
-	}
-	listed, err := l.listed(ctx, at)
+// checkCellIsGone returns a Conflict error if a metadata server of the backup's cell is running, or may be.
+// It tries this server's own address, the members in the backup, the servers at cellAddress (a list or an
+// etcd URL), and the servers that the chunk servers last had contact with.
+func checkCellIsGone(ctx context.Context, cfg Config, about backup.About, view *state.View, cellAddress string, gone []string) error {
+	s := &survivorSearch{cell: layout.CellID(about.Cell), gone: gone, pool: rpc.NewPool(cfg.Policy), policy: cfg.Policy}
+	defer s.pool.Close()
+	// A chunk server of another cell must not answer, because it would report contact with its own leader.
+	s.pool.Bind(about.Cell)
+
+	listed, err := s.listedServers(ctx, cellAddress)
 	if err != nil {
 		return err
 	}
-	heard, err := l.heard(ctx, view)
+	contacted, err := s.askChunkServers(ctx, view)
 	if err != nil {
 		return err
 	}
-	all := slices.Concat([]string{cfg.Advertise}, about.Members, listed, heard)
-	slices.Sort(all)
+	candidates := slices.Concat([]string{cfg.Advertise}, about.Members, listed, contacted)
+	slices.Sort(candidates)
 	var group errgroup.Group
-	for _, address := range slices.Compact(all) {
-		group.Go(func() error { return l.server(ctx, address) })
+	for _, address := range slices.Compact(candidates) {
+		group.Go(func() error { return s.probe(ctx, address) })
 	}
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	return l.known()
+	return s.checkNoDoubts()
 }
 
-// listed gives the metadata servers at an address of the cell. In etcd it counts
-// whichever name has the cell's id.
-func (l *life) listed(ctx context.Context, at string) (list []string, err error) {
-	if !discovery.IsURL(at) {
-		return strings.FieldsFunc(at, func(r rune) bool { return r == ',' || r == ' ' }), nil
+// listedServers returns the metadata servers that a cell address stands for. In etcd, it also takes those
+// that are registered with the cell's ID under another name.
+func (s *survivorSearch) listedServers(ctx context.Context, cellAddress string) (addresses []string, err error) {
+	if !discovery.IsURL(cellAddress) {
+		return strings.FieldsFunc(cellAddress, func(r rune) bool { return r == ',' || r == ' ' }), nil
 	}
-	a, err := discovery.Parse(at)
+	etcd, err := discovery.Parse(cellAddress)
 	if err != nil {
 		return nil, err
 	}
-	a.Policy = l.pool.Policy()
-	cells, err := discovery.Cells(ctx, a)
+	etcd.Policy = s.pool.Policy()
+	cells, err := discovery.Cells(ctx, etcd)
 	if err != nil {
 		return nil, errs.New(errs.Conflict, "", "cannot determine whether the cell is still running: %v", err).
 			WithHint("bring etcd back, or list the metadata servers directly: --cell HOST:PORT[,HOST:PORT...]")
 	}
 	for _, c := range cells {
-		if layout.CellID(c.ID) == l.cell || c.Name == a.Cell {
-			list = append(list, c.Addresses...)
+		if layout.CellID(c.ID) == s.cell || c.Name == etcd.Cell {
+			addresses = append(addresses, c.Addresses...)
 		}
 	}
-	return list, nil
+	return addresses, nil
 }
 
-// server asks one address. Error: Conflict, when a server of the cell is there.
-func (l *life) server(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
-	defer cancel()
-	err := l.tcp(ctx, address)
-	if errors.Is(err, syscall.ECONNREFUSED) {
-		return nil
-	}
-	var p *pb.PeekReply
-	if err == nil {
-		p, err = peekAt(ctx, l.pool, address)
-	}
-	switch {
-	case err != nil:
-		l.doubt(address, err)
-	case layout.CellID(p.GetCell()) == l.cell:
-		return errs.New(errs.Conflict, "", "the cell is still running: a metadata server of it answers at %s", address).
-			WithHint("add servers to it instead: strake meta add ADDRESS; if a majority is permanently lost, stop the others, then: strake meta recover")
-	case p.GetCell() == 0 && p.GetFormed():
-		l.doubt(address, errs.New(errs.Unavailable, "", "a metadata server is starting there and has not reported its cell yet"))
-	}
-	return nil
+// contact is a chunk server's last contact with a metadata server.
+type contact struct {
+	// known says that the chunk server has answered the question, or is certainly not running.
+	known bool
+	// address is that of the metadata server. It is empty if the chunk server has named none.
+	address string
+	silence time.Duration
 }
 
-func peekAt(ctx context.Context, pool *rpc.Pool, address string) (*pb.PeekReply, error) {
-	conn, err := pool.Get(address)
-	if err != nil {
-		return nil, err
-	}
-	p, err := pb.NewMetaClient(conn).Peek(ctx, &pb.PeekRequest{})
-	return p, pb.FromStatus(err)
-}
-
-// doubt notes an address that may have a server of the cell, unless people said that it
-// has none.
-func (l *life) doubt(address string, why error) {
-	if slices.Contains(l.gone, address) {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.unclear = append(l.unclear, address)
-	l.why = append(l.why, fmt.Sprintf("%s: %v", address, why))
-}
-
-// known refuses while an address is in doubt.
-func (l *life) known() error {
-	if len(l.unclear) == 0 {
-		return nil
-	}
-	slices.Sort(l.unclear)
-	slices.Sort(l.why)
-	return errs.New(errs.Conflict, "", "the cell may still be running: %s", strings.Join(l.why, "; ")).
-		WithHint("if these are permanently lost, add --gone %s", strings.Join(append(l.unclear, l.gone...), ","))
-}
-
-// heard asks the backup's chunk servers for the metadata server that each heard last:
-// the cell may have moved to others since. Error: Conflict, when one goes on hearing it.
-func (l *life) heard(ctx context.Context, view *state.View) (list []string, err error) {
+// askChunkServers returns the metadata servers that the backup's chunk servers last had contact with, since
+// the cell may have moved to other metadata servers after the backup. It returns a Conflict error if a
+// chunk server is still in contact with one.
+func (s *survivorSearch) askChunkServers(ctx context.Context, view *state.View) (addresses []string, err error) {
 	servers := view.Servers()
+	contacts := make([]contact, len(servers))
 	var group errgroup.Group
-	group.SetLimit(askedAtOnce)
-	var mu sync.Mutex
-	told := 0
-	for _, s := range servers {
-		group.Go(func() error {
-			address, ok, err := l.listen(ctx, s.ControlAddress)
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if ok {
-				told++
-			}
-			if address != "" {
-				list = append(list, address)
-			}
-			return nil
+	group.SetLimit(maxConcurrentQueries)
+	for i, server := range servers {
+		group.Go(func() (err error) {
+			contacts[i], err = s.awaitSilence(ctx, server.ControlAddress)
+			return err
 		})
 	}
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	if told == 0 && len(servers) > 0 {
-		l.doubt(AnyChunkServer, errs.New(errs.Unavailable, "", "none of %d reports whether it reaches a metadata server", len(servers)))
+	for _, c := range contacts {
+		if c.address != "" {
+			addresses = append(addresses, c.address)
+		}
 	}
-	return list, nil
+	anyKnown := slices.ContainsFunc(contacts, func(c contact) bool { return c.known })
+	if len(servers) > 0 && !anyKnown {
+		s.doubt(AnyChunkServer, errs.New(errs.Unavailable, "", "none of %d reports whether it reaches a metadata server", len(servers)))
+	}
+	return addresses, nil
 }
 
-// listen asks a chunk server until it has heard nobody for long enough.
-func (l *life) listen(ctx context.Context, control string) (address string, ok bool, err error) {
-	for begun := time.Now(); ; {
-		address, ago, ok := l.lastHeard(ctx, control)
-		switch {
-		case address == "" || ago >= quiet:
-			return address, ok, nil
-		case ago < time.Since(begun):
-			return "", false, errs.New(errs.Conflict, "", "the cell is still running: the chunk server at %s hears its metadata server at %s", control, address).
+// awaitSilence polls a chunk server until its last contact is at least minSilence ago. It returns a
+// Conflict error if the chunk server has a new contact in the meantime.
+func (s *survivorSearch) awaitSilence(ctx context.Context, chunkServer string) (contact, error) {
+	began := time.Now()
+	for {
+		last := s.lastContact(ctx, chunkServer)
+		if last.address == "" || last.silence >= minSilence {
+			return last, nil
+		}
+		newContact := last.silence < time.Since(began)
+		if newContact {
+			return contact{}, errs.New(errs.Conflict, "", "the cell is still running: the chunk server at %s hears its metadata server at %s", chunkServer, last.address).
 				WithHint("add servers to it instead: strake meta add ADDRESS")
 		}
 		select {
 		case <-ctx.Done():
-			return "", false, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "query the chunk servers")
-		case <-time.After(listenEvery):
+			return contact{}, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "query the chunk servers")
+		case <-time.After(silencePoll):
 		}
 	}
 }
 
-// lastHeard asks a chunk server. ok: it runs and answered, or it does not run.
-func (l *life) lastHeard(ctx context.Context, control string) (address string, ago time.Duration, ok bool) {
+// lastContact asks a chunk server once.
+func (s *survivorSearch) lastContact(ctx context.Context, chunkServer string) contact {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
-	if err := l.tcp(ctx, control); err != nil {
-		return "", 0, errors.Is(err, syscall.ECONNREFUSED)
+	if err := s.tryConnect(ctx, chunkServer); err != nil {
+		return contact{known: errors.Is(err, syscall.ECONNREFUSED)}
 	}
-	conn, err := l.pool.Get(control)
+	conn, err := s.pool.Get(chunkServer)
 	if err != nil {
-		return "", 0, false
+		return contact{}
 	}
-	r, err := pb.NewChunkClient(conn).ChunkStatus(ctx, &pb.ChunkStatusRequest{})
-	if err != nil || r.GetMeta() == "" { // an older program does not say
-		return "", 0, false
+	status, err := pb.NewChunkClient(conn).ChunkStatus(ctx, &pb.ChunkStatusRequest{})
+	// An older chunk server does not report its contact.
+	if err != nil || status.GetMeta() == "" {
+		return contact{}
 	}
-	return r.Meta, time.Duration(r.MetaMs) * time.Millisecond, true
+	return contact{known: true, address: status.Meta, silence: time.Duration(status.MetaMs) * time.Millisecond}
+}
+
+// probe returns a Conflict error if a metadata server of the cell answers at an address.
+// If it cannot find out, it records a doubt.
+func (s *survivorSearch) probe(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
+	defer cancel()
+	err := s.tryConnect(ctx, address)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return nil
+	}
+	if err != nil {
+		s.doubt(address, err)
+		return nil
+	}
+	reply, err := peekAt(ctx, s.pool, address)
+	switch {
+	case err != nil:
+		s.doubt(address, err)
+	case layout.CellID(reply.GetCell()) == s.cell:
+		return errs.New(errs.Conflict, "", "the cell is still running: a metadata server of it answers at %s", address).
+			WithHint("add servers to it instead: strake meta add ADDRESS; if a majority is permanently lost, stop the others, then: strake meta recover")
+	case reply.GetCell() == 0 && reply.GetFormed():
+		s.doubt(address, errs.New(errs.Unavailable, "", "a metadata server is starting there and has not reported its cell yet"))
+	}
+	return nil
+}
+
+// tryConnect opens a connection and closes it again. A gRPC call would not tell a refused connection from other failures.
+func (s *survivorSearch) tryConnect(ctx context.Context, address string) error {
+	conn, err := s.policy.DialControl(ctx, address)
+	if err != nil {
+		return err
+	}
+	conn.Close()
+	return nil
+}
+
+// doubt records that a metadata server of the cell may be at an address, unless that is declared gone.
+func (s *survivorSearch) doubt(address string, why error) {
+	if slices.Contains(s.gone, address) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.doubtful = append(s.doubtful, address)
+	s.reasons = append(s.reasons, fmt.Sprintf("%s: %v", address, why))
+}
+
+// checkNoDoubts returns a Conflict error if any address is in doubt. All queries must have ended.
+func (s *survivorSearch) checkNoDoubts() error {
+	if len(s.doubtful) == 0 {
+		return nil
+	}
+	slices.Sort(s.doubtful)
+	slices.Sort(s.reasons)
+	return errs.New(errs.Conflict, "", "the cell may still be running: %s", strings.Join(s.reasons, "; ")).
+		WithHint("if these are permanently lost, add --gone %s", strings.Join(slices.Concat(s.doubtful, s.gone), ","))
+}
+
+// peekAt asks the metadata server at an address for its own state. It need not be the leader.
+func peekAt(ctx context.Context, pool *rpc.Pool, address string) (*pb.PeekReply, error) {
+	conn, err := pool.Get(address)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := pb.NewMetaClient(conn).Peek(ctx, &pb.PeekRequest{})
+	return reply, pb.FromStatus(err)
 }

@@ -61,7 +61,7 @@ func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, 
 		return err
 	}
 	view := machine.View()
-	if err := dead(ctx, cfg, about, view, r.Cell, r.Gone); err != nil {
+	if err := checkCellIsGone(ctx, cfg, about, view, r.Cell, r.Gone); err != nil {
 		return err
 	}
 	if !r.Yes {
