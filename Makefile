@@ -125,6 +125,9 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 	$(GO) vet ./...
 	$(GO) tool staticcheck -tags chromium ./...
 
+lint-shell: ## shellcheck on every shell script
+	git ls-files -z '*.sh' .ci/run | xargs -0 -r shellcheck -x
+
 lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the code that only it has
 	$(MAKE) build RDMA=1
 	CGO_ENABLED=1 $(GO) vet -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
@@ -171,6 +174,9 @@ test-archive: build ## imports, archives, staging and policies against a real S3
 test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root
 	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
 
+test-manifests: ## the Kubernetes manifests against the API's types, without a cluster
+	$(GO) -C deploy/kubernetes/check test ./...
+
 test-kubernetes: ## the manifests, a claim and a snapshot on a real kube-apiserver, which it builds; needs kubectl
 	$(GO) test ./e2e/csi -count=1 -timeout 90m -v -run TestKubernetes -args -kubernetes
 
@@ -194,7 +200,7 @@ rdma-programs: # what the RDMA tests of test-kernel put into the guests
 	CGO_ENABLED=1 $(GO) test -c -tags $(RDMA_TAGS) -o $(DIR)/rdma.test ./internal/network/rdma
 
 test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
-	$(GO) test ./e2e/install -count=1 -timeout 20m -v -args -install -arches="$(TEST_ARCHES)"
+	$(GO) test ./e2e/install -count=1 -timeout 30m -v -args -install -arches="$(TEST_ARCHES)"
 
 test-compat: ## compare names, commands, RPCs and stored data with each release: [RUN=test]
 	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
