@@ -4,25 +4,14 @@ import (
 	"go/build"
 	"go/parser"
 	"go/token"
+	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
-
-// forUsers are the packages that docs/go-client.md offers to programs.
-var forUsers = []string{
-	"strake/client",
-	"strake/client/admin",
-	"strake/client/archive",
-	"strake/client/checkpoint",
-	"strake/client/dataset",
-	"strake/client/dataset/s3input",
-	"strake/client/filesys",
-	"strake/client/metrics",
-	"strake/client/s3",
-	"strake/client/stats",
-}
 
 const frozenMarker = "This package is frozen and not for users"
 
@@ -43,6 +32,35 @@ func TestAPublicPackageIsForUsersOrMarkedFrozen(t *testing.T) {
 			t.Errorf("%s is public: move it under an internal directory, or list it in forUsers. "+
 				"If it was released, its package comment must say %q", path, frozenMarker)
 		}
+	}
+}
+
+func TestAFrozenPackageGainsOnlyFields(t *testing.T) {
+	const released = "package pb\ntype Request struct{ Name string }\n"
+	const promised = "strake/proto/pb.Request comparable\nstrake/proto/pb.Request type struct\nstrake/proto/pb.Request.Name field string\n"
+	for name, test := range map[string]struct{ source, byHand, refused string }{
+		"a field":        {source: "package pb\ntype Request struct{ Name, Tier string }\nfunc (r *Request) GetTier() string { return r.Tier }"},
+		"a message":      {source: released + "type Reply struct{ Size int }", refused: "Reply.Size"},
+		"a service":      {source: released + "type LocksServer interface{ Lock(*Request) }", refused: "LocksServer"},
+		"a method":       {source: released + "func (*Request) GetSize() int { return 0 }", refused: "Request.GetSize"},
+		"a function":     {source: released + "func Parse() {}", refused: "Parse"},
+		"a name by hand": {source: released + "func Parse() {}", byHand: "strake/proto/pb.Parse func()\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			must(t, os.CopyFS(dir, fstest.MapFS{
+				"go.mod":        {Data: []byte("module strake\ngo 1.26\n")},
+				"api.txt":       {Data: []byte(promised + test.byHand)},
+				"proto/pb/a.go": {Data: []byte(test.source)},
+			}))
+			err := accept(dir, io.Discard)
+			if test.refused == "" {
+				must(t, err)
+			} else if err == nil || !strings.Contains(err.Error(), "+ strake/proto/pb."+test.refused+" ") {
+				t.Errorf("got %v, want an error that names %s", err, test.refused)
+			}
+		})
 	}
 }
 

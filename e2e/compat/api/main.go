@@ -1,5 +1,6 @@
 // Command api adds the tree's new exported Go names to api.txt, the list of names
-// that releases promise to keep. It refuses to remove or change a line.
+// that releases promise to keep. It refuses to remove or change a line, and to add
+// names to a frozen package.
 //
 // `make api` runs it. Its tests fail while the tree and api.txt differ.
 package main
@@ -29,6 +30,9 @@ func accept(root string, out io.Writer) error {
 		return err
 	}
 	if err := d.broken(); err != nil {
+		return err
+	}
+	if err := d.thawed(); err != nil {
 		return err
 	}
 	for _, line := range d.added {

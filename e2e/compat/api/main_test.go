@@ -18,7 +18,9 @@ func TestTheTreeExportsExactlyTheNamesInAPITxt(t *testing.T) {
 	if err := d.broken(); err != nil {
 		t.Error(err)
 	}
-	if len(d.added) > 0 {
+	if err := d.thawed(); err != nil {
+		t.Error(err)
+	} else if len(d.added) > 0 {
 		t.Errorf("exported names are not in api.txt:\n  + %s\nMove them under an internal directory, or run `make api` to promise them",
 			strings.Join(d.added, "\n  + "))
 	}
