@@ -81,6 +81,17 @@ func TestBadConfigurationIsNamed(t *testing.T) {
 	}
 }
 
+func TestAConfigurationFileHasASizeLimit(t *testing.T) {
+	comment := strings.Repeat("#", 1<<20)
+	showConfig(t, "--config", writeConfig(t, comment[1:]))
+	for _, file := range []string{writeConfig(t, comment), "/dev/zero"} {
+		_, bad, code := run("config", "check", "--config", file, "-o", "json")
+		if code != cli.ExitFailed || !strings.Contains(bad, "invalid-argument") || !strings.Contains(bad, file+": it has 1 MiB or more") {
+			t.Fatalf("%s: exit %d, %s", file, code, bad)
+		}
+	}
+}
+
 func TestCheckRefusesWhatTheDaemonRefuses(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const chunkd, meta, agent = "[chunkd]\ndevice = ['d']\n", "[meta]\ndir = 'm'\n", "[agent]\n"

@@ -5,13 +5,19 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
 	"unicode/utf16"
 
 	"github.com/BurntSushi/toml"
+
+	"strake/internal/errs"
 )
+
+// maxConfigBytes limits a configuration file, so that a wrong path such as a device or a log cannot use up the memory.
+const maxConfigBytes = 1 << 20
 
 // fileValues are a configuration file: the global keys, and one table per daemon.
 type fileValues struct {
@@ -36,7 +42,7 @@ func (f fileValues) section(name string) map[string]any {
 // readConfigFile returns a file's values, and the keys outside the daemons' tables that
 // mean nothing.
 func readConfigFile(path string) (values fileValues, unknown []string, err error) {
-	raw, err := os.ReadFile(path)
+	raw, err := readSmallFile(path)
 	if err != nil {
 		return values, nil, err
 	}
@@ -48,6 +54,24 @@ func readConfigFile(path string) (values fileValues, unknown []string, err error
 		unknown = append(unknown, k.String())
 	}
 	return values, unknown, err
+}
+
+// readSmallFile returns the content of a file that is shorter than maxConfigBytes.
+func readSmallFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(io.LimitReader(f, maxConfigBytes))
+	if err != nil {
+		return nil, err
+	}
+	if len(raw) == maxConfigBytes {
+		return nil, errs.New(errs.InvalidArgument, "", "it has 1 MiB or more, which is too large for a configuration file").
+			WithHint("check the path in --config or STRAKE_CONFIG")
+	}
+	return raw, nil
 }
 
 // plainText returns a file as UTF-8 with LF line ends and no byte order mark, however an
