@@ -1,6 +1,7 @@
 package volumecmd
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -30,7 +31,8 @@ type settings struct {
 	wait      bool
 }
 
-const setHelp = `Change the settings that are given.
+const setHelp = `Change the settings that are given. If one of several cannot be changed, the command stops, and its
+error says which were changed and which were not.
 
 The class and the limits also cover the volume's snapshots and tags, and reach open handles within a
 second. A handle that was opened with a class of its own keeps that. A limit is for the reads and writes
@@ -132,28 +134,81 @@ func reshapeText(v client.VolumeInfo) string {
 	return layout.SizeText(v.ReshapeBytes) + " still have a former geometry"
 }
 
-func (s *settings) apply(ctx context.Context, cell *client.Cell, name string, given func(flag string) bool) (v client.VolumeInfo, err error) {
-	change := client.QoSChange{Class: s.class}
+// change is one call to the cell, which changes all of its settings or none.
+type change struct {
+	// flags are the given flags that it carries out.
+	flags []string
+	apply func() (client.VolumeInfo, error)
+}
+
+// changes returns the calls that the given flags need, in the order in which they are made.
+func (s *settings) changes(ctx context.Context, cell *client.Cell, name string, given func(flag string) bool) (list []change) {
+	qosChange := client.QoSChange{Class: s.class}
 	if given("limit") {
-		change.LimitBytes = new(int64(s.limit))
+		qosChange.LimitBytes = new(int64(s.limit))
 	}
 	if given("limit-iops") {
-		change.LimitOps = &s.limitOps
+		qosChange.LimitOps = &s.limitOps
 	}
-	if change != (client.QoSChange{}) {
-		v, err = cell.SetVolumeQoS(ctx, name, change)
+	add := func(flags []string, apply func() (client.VolumeInfo, error)) {
+		flags = slices.DeleteFunc(flags, func(flag string) bool { return !given(flag) })
+		if len(flags) > 0 {
+			list = append(list, change{flags, apply})
+		}
 	}
-	if given("emergency-reserve") && err == nil {
-		v, err = cell.ReleaseEmergencyReserve(ctx, name, s.emergency)
+	add([]string{"class", "limit", "limit-iops"}, func() (client.VolumeInfo, error) {
+		return cell.SetVolumeQoS(ctx, name, qosChange)
+	})
+	add([]string{"emergency-reserve"}, func() (client.VolumeInfo, error) {
+		return cell.ReleaseEmergencyReserve(ctx, name, s.emergency)
+	})
+	add([]string{"reserve-space"}, func() (client.VolumeInfo, error) {
+		return cell.ReserveSpace(ctx, name, s.reserve)
+	})
+	add([]string{"k", "m"}, func() (client.VolumeInfo, error) {
+		v, err := cell.SetGeometry(ctx, name, s.geometry)
+		return v, overcommitHint(err, s.geometry.Overcommit)
+	})
+	return list
+}
+
+// apply makes the changes, and stops at the first that fails. It undoes nothing, because that could
+// fail too. If there are several changes, the error says what became of each.
+func (s *settings) apply(ctx context.Context, cell *client.Cell, name string, given func(flag string) bool) (v client.VolumeInfo, err error) {
+	changes := s.changes(ctx, cell, name, given)
+	for i, c := range changes {
+		v, err = c.apply()
+		if err != nil && len(changes) > 1 {
+			return v, errs.Wrap(err, "%s", outcomeText(changes, i, err))
+		}
+		if err != nil {
+			return v, err
+		}
 	}
-	if given("reserve-space") && err == nil {
-		v, err = cell.ReserveSpace(ctx, name, s.reserve)
+	return v, nil
+}
+
+// outcomeText says which flags have taken effect, given the error of changes[failed].
+func outcomeText(changes []change, failed int, err error) string {
+	text := "changed " + cmp.Or(flagsText(changes[:failed]), "nothing")
+	if untried := flagsText(changes[failed+1:]); untried != "" {
+		text += "; did not try " + untried
 	}
-	if given("k") && err == nil {
-		v, err = cell.SetGeometry(ctx, name, s.geometry)
-		err = overcommitHint(err, s.geometry.Overcommit)
+	switch errs.KindOf(err) {
+	case errs.Unavailable, errs.NotLeader, errs.Deadline, errs.Canceled: // The cell may have acted without replying.
+		return text + "; may or may not have changed " + flagsText(changes[failed:failed+1])
 	}
-	return v, err
+	return text + "; could not change " + flagsText(changes[failed:failed+1])
+}
+
+func flagsText(changes []change) string {
+	var flags []string
+	for _, c := range changes {
+		for _, flag := range c.flags {
+			flags = append(flags, "--"+flag)
+		}
+	}
+	return strings.Join(flags, ", ")
 }
 
 func limitText(v client.VolumeInfo) string {
