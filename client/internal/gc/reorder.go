@@ -63,7 +63,7 @@ func (c *Collector) reorderRound(ctx context.Context, writes uint64, report *Rep
 	r, moved := round{Round: Round{Reordered: true}}, int64(0)
 	for first := true; err == nil && moved < roundBytes; first = false {
 		var list []clean.Live
-		if list, more, err = c.planStep(ctx, writes, first); !more {
+		if list, more, err = c.planStep(ctx, writes, first); !more || err != nil {
 			break
 		}
 		var n int64
