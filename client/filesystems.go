@@ -2,10 +2,13 @@ package client
 
 import (
 	"context"
+	"fmt"
 
 	"google.golang.org/grpc"
 
 	"strake/client/admin"
+	"strake/client/internal/salvage"
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/server"
@@ -47,11 +50,24 @@ func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
 type fileBackend struct{ cell *Cell }
 
 func (b fileBackend) Open(ctx context.Context, name string, o files.OpenOptions) (files.Volume, error) {
-	v, err := b.cell.Open(ctx, name, OpenOptions{Write: o.Write, dense: o.Data, index: true})
+	v, err := b.cell.Open(ctx, name, OpenOptions{Write: o.Write, dense: o.Data, noWait: o.Salvage, index: true})
 	if err != nil {
 		return nil, err
 	}
 	return fileVolume{v}, nil
+}
+
+func (b fileBackend) OpenRemains(ctx context.Context, name string) (files.Remains, error) {
+	op := "salvage " + name
+	n, err := layout.ParseVolumeNameIn(b.cell.Tenant(), name)
+	if err != nil {
+		return nil, err
+	}
+	flow, err := b.cell.flow(ctx, op, "")
+	if err != nil {
+		return nil, err
+	}
+	return b.cell.volumes.OpenIndexRemains(ctx, n, flow)
 }
 
 func (b fileBackend) Meta() filespb.FileSystemsClient {
@@ -74,6 +90,9 @@ func (v fileVolume) Plain() *Volume { return v.Volume }
 
 func (v fileVolume) ReadAt(ctx context.Context, p []byte, off int64) error {
 	_, err := v.ReadAtContext(ctx, p, off)
+	if v.h.Reader.Salvage && errs.KindOf(err) == errs.Unavailable && salvage.BeyondParity(err) {
+		return fmt.Errorf("%w: %w", files.ErrUnreachable, err)
+	}
 	return err
 }
 
@@ -102,5 +121,11 @@ func (v fileVolume) Holds(ctx context.Context, off, n int64) (bool, error) {
 	}
 	return false, nil
 }
+
+func (v fileVolume) Doubtful(ctx context.Context, off, n int64) (bool, error) {
+	return v.h.Doubtful(ctx, layout.Range{Start: layout.BlockNumber(off / layout.BlockSize), Count: layout.Blocks(n)})
+}
+
+func (v fileVolume) Stranded() bool { return v.h.Stranded() }
 
 func (v fileVolume) Close(ctx context.Context) error { return v.CloseContext(ctx) }

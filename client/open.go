@@ -29,6 +29,7 @@ type OpenOptions struct {
 	salvage *Salvage // not nil: open what is left of a damaged log
 	index   bool     // it may be the index volume of a file system
 	dense   bool     // see reader.Reader.Dense
+	noWait  bool     // see volume.Flow.Salvage
 }
 
 // Open opens a volume, or a snapshot (volume@snapshot) for reading. If the previous
@@ -63,7 +64,8 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	if err != nil {
 		return nil, err
 	}
-	flow.Dense = o.dense
+	flow.Dense, flow.Salvage = o.dense, o.noWait
+	flow.Plain = !o.Write && !o.index && o.salvage == nil
 	var h *volume.Handle
 	switch {
 	case n.Snapshot != "" && o.Write:
@@ -78,10 +80,6 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 		h, o.salvage.Cut, err = c.volumes.OpenDamaged(ctx, n, flow)
 	default:
 		h, err = c.volumes.OpenReader(ctx, n, flow)
-	}
-	if err == nil && h.Index && !o.Write && !o.index && o.salvage == nil { // a copy of it would pass for a backup
-		_ = (&Volume{c, h}).CloseContext(ctx) // it was only read
-		err = errs.New(errs.InvalidArgument, "", "it is a file system, not a plain volume").WithHint("reach its files with `strake mount`, and manage it with `strake fs`")
 	}
 	if err == nil && !o.Write && o.Resume != nil {
 		err = h.ResumeReader(ctx, volume.Position(*o.Resume))

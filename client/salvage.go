@@ -5,7 +5,6 @@ import (
 	"iter"
 
 	"strake/client/internal/salvage"
-	"strake/client/internal/volmap"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -36,40 +35,12 @@ func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error
 	if err != nil {
 		return nil, err
 	}
-	s.v, v.h.Reader.Salvage = v, true
-	s.source = &salvage.Source{Map: v.h.Map, Places: c.session.Places, Fetch: v.h.Fetch}
-	if err := s.findRemains(ctx); err != nil {
+	s.v = v
+	if s.source, s.Cut, err = v.h.SalvageSource(ctx, s.Cut); err != nil {
 		_ = v.Close() // the first error is the cause
 		return nil, errs.Wrap(err, "salvage %s", v.Name())
 	}
 	return s, nil
-}
-
-// findRemains reads all surviving stripe headers if the log or the map is incomplete.
-func (s *Salvage) findRemains(ctx context.Context) error {
-	cut := volmap.WholeLog
-	if s.Cut != nil {
-		cut = layout.Seq(*s.Cut)
-	}
-	for _, err := range s.v.Extents(ctx, 0, s.Size()) {
-		if salvage.BeyondParity(err) {
-			s.Cut = new(uint64)
-		} else if err != nil {
-			return err
-		}
-	}
-	if s.Cut == nil {
-		return nil
-	}
-	id, last := s.v.h.ID, volmap.WholeLog
-	if snapshot := s.v.h.Snapshot; snapshot != nil {
-		id, last = layout.VolumeID(snapshot.Volume), layout.Seq(snapshot.Seq)
-	}
-	whole, newer, err := s.v.cell.volumes.Log.Remains(ctx, id, cut, last)
-	if err == nil {
-		s.source.Remains, s.source.Newer = whole.Lookup, newer.Lookup
-	}
-	return err
 }
 
 // Name is the volume's name.

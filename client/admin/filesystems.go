@@ -49,6 +49,9 @@ func (c *Client) fileSystemInfo(fs *filespb.FileSystem) FileSystemInfo {
 	info := FileSystemInfo{ID: fs.Id, Name: layout.VolumeName{Tenant: fs.Tenant, Volume: fs.Name}.In(c.session.Tenant), Size: int64(fs.SizeBytes), Cache: fs.Cache,
 		K: int(fs.K), M: int(fs.M), Class: fs.Class, Tier: fs.Tier, Snapshots: fs.Snapshots, StoredBytes: fs.StoredBytes, Health: fs.Health,
 		State: "starting", Problem: s.GetProblem(), Server: s.GetServer(), UsedBytes: s.GetUsedBytes(), Names: s.GetNames(), Nodes: s.GetNodes()}
+	if fs.IndexDamage != "" {
+		info.Problem = "its index is damaged: " + fs.IndexDamage
+	}
 	if info.Problem != "" {
 		info.State = "failing"
 	} else if fs.Restoring {

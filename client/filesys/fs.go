@@ -29,6 +29,9 @@ type Options struct {
 	Class string
 	// Logger reports outages, and changes that were lost. Default: none.
 	Logger *slog.Logger
+	// Salvage opens what is left of a file system or snapshot whose index is damaged, for reading. It needs no name
+	// server. A file that the index has lost part of fails to read, and what has lost its name is in /lost+found.
+	Salvage bool
 }
 
 // FS is an open file system, with the rights of the process's user. It counts as one node, and is safe for
@@ -41,7 +44,7 @@ type FS struct {
 }
 
 // Open opens a file system, or for reading its snapshot NAME@SNAPSHOT. The Cell must stay open until Close.
-// Errors: client.ErrNotFound, client.ErrInvalidArgument.
+// Errors: client.ErrNotFound, client.ErrInvalidArgument, and client.ErrCorrupt if its index is damaged.
 func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, error) {
 	n, err := layout.ParseVolumeNameIn(cell.Tenant(), name)
 	if err != nil {
@@ -57,10 +60,13 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	for _, group := range groups {
 		f.walker.User.Groups = append(f.walker.User.Groups, uint32(group))
 	}
-	f.walker.FS, err = node.Open(ctx, node.Config{RT: task.Real, Log: f.log, Cell: files.CellOf(cell), Name: n,
+	f.walker.FS, err = node.Open(ctx, node.Config{RT: task.Real, Log: f.log, Cell: files.CellOf(cell), Name: n, Salvage: o.Salvage,
 		Owner: fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())})
 	if err != nil {
 		return nil, err
+	}
+	if damage := f.walker.FS.IndexDamage(); damage != "" {
+		f.log.Warn(damage + "; `strake fs check` names the files that are known to be affected")
 	}
 	return f, nil
 }

@@ -36,7 +36,7 @@ func (b fileBackend) Open(ctx context.Context, name string, o files.OpenOptions)
 	if err != nil {
 		return nil, err
 	}
-	v, flow := fileVolume{set: b.c.volumes}, volume.Flow{Dense: o.Data}
+	v, flow := fileVolume{set: b.c.volumes}, volume.Flow{Dense: o.Data, Salvage: o.Salvage}
 	err = v.set.Session.RideOut(ctx, "open", name, func() (err error) {
 		switch {
 		case n.Snapshot != "":
@@ -52,6 +52,14 @@ func (b fileBackend) Open(ctx context.Context, name string, o files.OpenOptions)
 		return nil, err
 	}
 	return v, nil
+}
+
+func (b fileBackend) OpenRemains(ctx context.Context, name string) (files.Remains, error) {
+	n, err := layout.ParseVolumeName(name)
+	if err != nil {
+		return nil, err
+	}
+	return b.c.volumes.OpenIndexRemains(ctx, n, volume.Flow{})
 }
 
 type fileVolume struct {
@@ -91,6 +99,12 @@ func (v fileVolume) Holds(ctx context.Context, off, n int64) (bool, error) {
 	}
 	return false, nil
 }
+
+func (v fileVolume) Doubtful(ctx context.Context, off, n int64) (bool, error) {
+	return v.h.Doubtful(ctx, layout.Range{Start: layout.BlockNumber(off / layout.BlockSize), Count: layout.Blocks(n)})
+}
+
+func (v fileVolume) Stranded() bool { return v.h.Stranded() }
 
 func (v fileVolume) Flush(ctx context.Context) error { return v.h.Writer.Flush(ctx) }
 func (v fileVolume) Err() error                      { return v.h.Map.Err() }

@@ -1,17 +1,12 @@
 package inprocess
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
 	"strake/client"
-	"strake/internal/vfs/memfs"
-	"strake/meta"
 	"strake/proto/pb"
 )
 
@@ -25,32 +20,7 @@ func backUp(t *testing.T, c *Cell) (restore func()) {
 // backUpRestarting is backUp, and only some chunk servers start anew.
 func backUpRestarting(t *testing.T, c *Cell, known []*Chunkd) (restore func()) {
 	t.Helper()
-	var b bytes.Buffer
-	file := filepath.Join(t.TempDir(), "backup")
-	_, err := c.Dial().Backup(t.Context(), &b)
-	if err == nil {
-		err = os.WriteFile(file, b.Bytes(), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return func() {
-		t.Helper()
-		m := c.Metas[0]
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
-		KillAll(known...)
-		m.disk = memfs.New(memfs.Options{})
-		cfg := meta.Config{Policy: c.Policy, Advertise: m.address, FS: m.disk, Raft: quickRaft, Logger: c.logger("restore")}
-		if _, err := meta.Restore(t.Context(), cfg, meta.Restoration{File: file, Yes: true}); err != nil {
-			t.Fatal(err)
-		}
-		m.Start()
-		for _, s := range known {
-			s.Restart()
-		}
-	}
+	return c.BackUp(t.TempDir(), known)
 }
 
 // rewritten writes the beginning of volume v as a new client, and reads it as another.

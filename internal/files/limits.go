@@ -48,5 +48,16 @@ const RestoreAnnotation, Restoring = "restore", "incomplete:"
 // DataVolume returns the name of a file system's nth data volume, without the tenant.
 func DataVolume(fileSystem, n uint64) string { return fmt.Sprintf("fs-data.%d.%d", fileSystem, n) }
 
+// DataVolumeNumber returns the n of a name that DataVolume has returned.
+func DataVolumeNumber(name string) (n uint64, ok bool) {
+	var fileSystem uint64
+	_, err := fmt.Sscanf(name, "fs-data.%d.%d", &fileSystem, &n)
+	return n, err == nil
+}
+
+// RestoreEpochs is how many epochs of each volume a metadata restore skips at least. No volume uses that many, so a higher
+// epoch shows that the volume is older than a restore.
+const RestoreEpochs = 1 << 32
+
 // Blocks returns how many blocks hold so many bytes.
 func Blocks(bytes uint64) uint64 { return (bytes + BlockSize - 1) / BlockSize }

@@ -13,7 +13,7 @@ const backupPart = 256 << 10
 // Backup implements pb.MetaServer. It sends the state of one moment, which includes
 // everything that was acknowledged before the call.
 func (s *Server) Backup(_ *pb.BackupRequest, to grpc.ServerStreamingServer[pb.BackupPart]) error {
-	view, err := s.store.Read(to.Context())
+	view, err := s.names.ViewForBackup(to.Context())
 	if err != nil {
 		return err
 	}

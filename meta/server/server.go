@@ -109,6 +109,7 @@ func New(opts Options) *Server {
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
 	s.names = nameservers.New(l, s.status)
 	s.status.Policies, s.status.NameServers = s.tiering, s.names
+	l.Space.CachesCanGiveWay = s.names.GiveWay
 	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
 	return s
 }

@@ -48,7 +48,8 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 			removed = append(removed, uint64(pin))
 		}
 	}
-	return &pb.KeepSessionReply{RemovedPins: removed, Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(s.leader.Reports.ToVacate(view, id)),
+	vacate := append(s.leader.Reports.ToVacate(view, id), s.names.ToSeal(view, id)...)
+	return &pb.KeepSessionReply{RemovedPins: removed, Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(vacate),
 		QosChanges: view.VolumeQoSChanges()}, nil
 }
 

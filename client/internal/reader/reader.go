@@ -62,6 +62,7 @@ type Reader struct {
 	Immutable bool // the handle reads a snapshot
 	Salvage   bool // skip the servers that are down instead of waiting for them
 	Dense     bool // for a data volume of a file system: see files.OpenOptions.Data
+	Files     bool // for any volume of a file system: a segment that its servers say is gone is Corrupt, and no outage
 
 	// A handle that is open for writing sends its Epoch with each request, and calls Fenced
 	// when a server knows a newer one. Other handles leave both zero.

@@ -111,6 +111,9 @@ func (f *fetcher) explain(ctx context.Context, err error) error {
 		}
 	}
 	if read.MapMayBeStale(f.seen, kind, f.reader.Epoch == 0 && !f.reader.Immutable) {
+		if f.reader.Files && read.Gone(f.seen, kind) {
+			err = errs.As(err, errs.Corrupt, "")
+		}
 		return staleMap{err}
 	}
 	return err

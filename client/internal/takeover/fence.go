@@ -22,6 +22,7 @@ type answer struct {
 	server layout.ServerID
 	asked  []*pb.ShardRef
 	shards map[layout.ShardKey]*recovery.Shard // only those whose list is complete
+	absent []layout.SegmentID                  // one for each shard that the server does not have
 	err    error
 }
 
@@ -32,6 +33,7 @@ func (r *recoverer) fence(ctx context.Context) (superseded error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r.in.Segments = make([]recovery.Segment, len(r.unsealed))
+	r.absent = map[layout.SegmentID]int{}
 	byID := map[layout.SegmentID]*recovery.Segment{}
 	asked := map[layout.ServerID][]*pb.ShardRef{}
 	for i, s := range r.unsealed {
@@ -62,6 +64,9 @@ func (r *recoverer) fence(ctx context.Context) (superseded error) {
 				superseded = a.err
 			}
 			a.addTo(byID)
+			for _, id := range a.absent {
+				r.absent[id]++
+			}
 		}
 		if cancel(); missing > 0 && grace.Over(r.rt.Now().Sub(start), r.in) {
 			break
@@ -101,6 +106,9 @@ func (r *recoverer) fenceServer(ctx context.Context, server layout.ServerID, ref
 		}
 		if piece.Kind != 0 || piece.Wiped {
 			shard.State, shard.Reason = recovery.CannotTell, piece.Message
+		}
+		if errs.Kind(piece.Kind) == errs.NotHere && piece.Done && !piece.Wiped {
+			a.absent = append(a.absent, key.Segment)
 		}
 		for _, s := range piece.Stripes {
 			shard.Stripes = append(shard.Stripes, decodeStripe(s))

@@ -60,6 +60,7 @@ func (m *Manager) RecoverManually(ctx context.Context, n layout.VolumeName, loss
 // decideWithLoss decides again on the last answers, now with loss accepted. If a stripe may
 // exist that no shard showed, it first reads the earlier log, none of which may be lost.
 func (r *recoverer) decideWithLoss(ctx context.Context, loss *Loss, view *pb.OpenVolumeReply) (_ recovery.Plan, err error) {
+	r.in.Flushed = 0 // what a backup has seen can be given up too
 	if r.in.Accept = &loss.After; r.in.Blind() {
 		if r.in.Below, err = loss.Below(ctx, r.in.Covers, view); salvage.BeyondParity(err) {
 			err = errs.As(err, errs.Undecided, "an earlier part of the log is also unreachable")

@@ -24,10 +24,12 @@ type recoverer struct {
 	name     string
 	in       recovery.Input     // Segments has the answers to the last fence
 	unsealed []*session.Segment // data segments
+	volume   *pb.Volume
+	absent   map[layout.SegmentID]int // how many shards of each segment the last fence did not find
 }
 
 func (m *Manager) newRecovery(l session.Lease, granted *pb.AcquireLeaseReply) *recoverer {
-	r := &recoverer{Manager: m, rt: m.Session.RT, lease: l, name: granted.Open.Volume.Name}
+	r := &recoverer{Manager: m, rt: m.Session.RT, lease: l, name: granted.Open.Volume.Name, volume: granted.Open.Volume}
 	// The view lists neither the segments that the newest root covers nor those of ancestors.
 	r.in.Covers = layout.Seq(granted.Open.GetRoot().GetCovers())
 	for _, a := range granted.Open.Ancestors {
@@ -64,6 +66,7 @@ func (r *recoverer) decide(ctx context.Context) (plan recovery.Plan, err error) 
 		if undecided, err = false, r.fence(ctx); err != nil {
 			return false, err
 		}
+		r.dropDeleted(ctx)
 		if plan, err = recovery.Decide(r.in); r.Decided != nil {
 			r.Decided(r.lease, &r.in, &plan, err)
 		}

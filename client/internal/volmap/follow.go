@@ -24,6 +24,8 @@ type follower struct {
 	newest  layout.SegmentID                // has the last stripe that CatchUp applied
 	flushed layout.Seq                      // the highest seq that CatchUp was given
 	epoch   layout.Epoch                    // had flushed a stripe before the last view, so no earlier one can be cut later
+
+	fallback fallback
 }
 
 // remember takes note of the view that the tree was brought up to.
@@ -47,8 +49,15 @@ func (f *follower) remember(view *pb.OpenVolumeReply, unflushed map[layout.Segme
 // ones may be in other segments, so the log may have a gap there, and the map ends at it.
 // During the replay a segment may also be freed, or a recovery may cut off a stripe that was
 // not flushed. Follow then tries again with a fresh view. A gap that persists below a seq
-// that was seen flushed is data loss, and an error.
+// that was seen flushed is data loss, and an error, unless the volume is written once.
 func (m *Map) Follow(ctx context.Context, view *pb.OpenVolumeReply) error {
+	if m.cfg.WriteOnce {
+		return m.followOrFallBack(ctx, view)
+	}
+	return m.followLog(ctx, view)
+}
+
+func (m *Map) followLog(ctx context.Context, view *pb.OpenVolumeReply) error {
 	var first layout.Seq // what the first attempt saw flushed
 	for try := 1; ; try++ {
 		replayedView := view
@@ -101,7 +110,7 @@ func (m *Map) update(ctx context.Context, whole bool) error {
 		return err
 	}
 	m.size.Store(int64(view.Volume.SizeBytes))
-	if m.role != following || !whole && m.extend(ctx, view) {
+	if m.role != following || !whole && !m.FromHeaders() && m.extend(ctx, view) {
 		return nil
 	}
 	return m.Follow(ctx, view)
@@ -157,7 +166,7 @@ func (m *Map) CatchUp(ctx context.Context, epoch layout.Epoch, seq layout.Seq) e
 		}
 		before := f.flushed
 		f.flushed = max(f.flushed, seq)
-		if epoch <= f.epoch && (m.Applied() >= seq || m.extendInOpen(ctx, seq)) {
+		if epoch <= f.epoch && !m.FromHeaders() && (m.Applied() >= seq || m.extendInOpen(ctx, seq)) {
 			return nil
 		}
 		if err := m.update(ctx, false); err != nil {
@@ -165,7 +174,7 @@ func (m *Map) CatchUp(ctx context.Context, epoch layout.Epoch, seq layout.Seq) e
 			return err
 		}
 		f.epoch = max(f.epoch, epoch)
-		return nil
+		return f.fallback.unlisted
 	})
 }
 

@@ -24,6 +24,10 @@ type Config struct {
 	ReadPage func(ctx context.Context, dst []byte, where extent.Extent) error
 	// Reopen returns the current state of a snapshot that is open. It is nil for other maps.
 	Reopen func(ctx context.Context) (*pb.OpenVolumeReply, error)
+	// WriteOnce says that a block never has two contents. A follower can then do without a log or a page that is lost.
+	WriteOnce bool
+	// Salvage makes such a follower count unreachable servers as lost.
+	Salvage bool
 }
 
 // Map is the extent map of one open volume or snapshot. One of LoadForWriting,
@@ -140,6 +144,7 @@ func (m *Map) loadPage(ctx context.Context, ref extent.PageRef) error {
 		Place: extent.Place{Segment: ref.Segment, Offset: ref.Offset, Shape: ref.Shape, Index: ref.Index},
 	}
 	if err := m.cfg.ReadPage(ctx, page, where); err != nil {
+		m.notePageError(err)
 		return err
 	}
 	m.mu.Lock()

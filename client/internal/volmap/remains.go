@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"strake/client/internal/extent"
 	"strake/client/internal/session"
@@ -21,6 +22,8 @@ import (
 type Remains struct {
 	mu   sync.Mutex
 	tree *extent.Map // guarded by mu; it has no pages to load
+	// unlisted counts the segments that may have more stripes on servers that did not answer.
+	unlisted int
 }
 
 // WholeLog is the last seq of a volume, as opposed to that of a snapshot.
@@ -30,6 +33,7 @@ const WholeLog = layout.Seq(math.MaxUint64)
 // that the caller may list. It returns what all of them say, and what those after seq cut say.
 func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last layout.Seq) (whole, newer *Remains, err error) {
 	var all []*stripe.Header
+	var unlisted atomic.Int64
 	for request := (&pb.ListSegmentsRequest{Volume: uint64(volume)}); request.Volume != 0; {
 		page, err := session.Call(ctx, l.Session, "list segments", pb.MetaClient.ListSegments, request)
 		if errs.KindOf(err) == errs.NotFound { // another tenant's
@@ -40,7 +44,11 @@ func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last lay
 		l.Session.Places.Learn(page.Segments, page.Servers)
 		lists := make([][]*stripe.Header, len(page.Segments))
 		if err := l.forEach(ctx, len(lists), SegmentParallel, func(ctx context.Context, i int) error {
-			lists[i] = l.survivingHeaders(ctx, session.SegmentFromPB(page.Segments[i]), last)
+			var complete bool
+			lists[i], complete = l.survivingHeaders(ctx, session.SegmentFromPB(page.Segments[i]), last)
+			if !complete {
+				unlisted.Add(1)
+			}
 			return ctx.Err()
 		}); err != nil {
 			return nil, nil, err
@@ -54,7 +62,7 @@ func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last lay
 	slices.SortFunc(all, func(a, b *stripe.Header) int {
 		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.Segment, b.Segment))
 	})
-	whole, newer = &Remains{tree: extent.NewAfter(0)}, &Remains{tree: extent.NewAfter(0)}
+	whole, newer = &Remains{tree: extent.NewAfter(0), unlisted: int(unlisted.Load())}, &Remains{tree: extent.NewAfter(0)}
 	for _, h := range all {
 		if err = whole.add(*h); err == nil && h.Seq > cut {
 			err = newer.add(*h)
@@ -71,20 +79,24 @@ func (r *Remains) add(h stripe.Header) error {
 	return r.tree.Apply(&h)
 }
 
-// survivingHeaders returns the headers up to seq last that any shard of a data segment lists.
-func (l *Log) survivingHeaders(ctx context.Context, s *session.Segment, last layout.Seq) (found []*stripe.Header) {
+// survivingHeaders returns the headers up to seq last that any shard of a data segment lists. They are
+// complete unless more servers failed to answer than parity covers.
+func (l *Log) survivingHeaders(ctx context.Context, s *session.Segment, last layout.Seq) (found []*stripe.Header, complete bool) {
 	if s.Sealed {
 		last = min(last, s.Last)
 	}
 	if s.IsMap || last == 0 {
-		return nil
+		return nil, true
 	}
 	seen, down := map[layout.Seq]bool{}, l.Session.Places.Down(s)
 	for i := range layout.ShardIndex(len(s.Shards)) {
 		if down.Has(i) {
 			continue
 		}
-		list, _ := l.list(ctx, s, i, 0, last) // the other shards may have them
+		list, err := l.list(ctx, s, i, 0, last) // after an error, the other shards may have them
+		if kind := errs.KindOf(err); kind == errs.Unavailable || kind == errs.Deadline {
+			down = down.With(i)
+		}
 		for _, h := range list {
 			if !seen[h.Seq] {
 				h.CRCs = nil // most of its memory
@@ -92,7 +104,7 @@ func (l *Log) survivingHeaders(ctx context.Context, s *session.Segment, last lay
 			}
 		}
 	}
-	return found
+	return found, down.Count() <= int(s.Geometry.M)
 }
 
 // Lookup returns the extents of a range. Blocks that no header names are Zero.

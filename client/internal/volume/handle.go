@@ -37,6 +37,8 @@ type Handle struct {
 	Writer *writer.Writer // nil when read-only
 	GC     *gc.Collector  // nil when read-only
 
+	doubts doubts
+	plain  bool // see Flow.Plain
 	set    *Set
 	asked  layout.Class // 0: it follows the volume's
 	qos    *throttle.Volume
@@ -51,6 +53,8 @@ type Flow struct {
 	Job       string       // "" is none
 	Unlimited bool         // the volume's rate limit does not apply to its reads
 	Dense     bool         // see reader.Reader
+	Plain     bool         // opening the index volume of a file system fails
+	Salvage   bool         // its reads do not wait for servers that are down
 }
 
 // newHandle returns a handle whose map is not loaded yet.
@@ -60,12 +64,14 @@ func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, flow Flow) *Handle 
 		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}
 	}
 	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), asked: flow.Class, qos: s.qos.Hold(v), Snapshot: snapshot, Index: v.FileSystemBytes > 0,
-		set: s, done: make(chan struct{})}
+		plain: flow.Plain, set: s, done: make(chan struct{})}
 	h.Stats = stats.Recorder{Meter: s.cfg.Meter, Trace: s.cfg.Trace, ID: h.ID, Name: h.Name, ClassName: s.Session.ClassName}
-	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage, Reopen: h.reopenSnapshot}, v)
+	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage, Reopen: h.reopenSnapshot,
+		WriteOnce: flow.Dense, Salvage: flow.Salvage}, v)
 	tenant := cmp.Or(s.Session.Tenant, v.Tenant)
 	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class, Limit: h.qos,
-		Tenant: layout.TenantOf(tenant), Job: qos.JobOf(tenant, flow.Job), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil, Dense: flow.Dense}
+		Tenant: layout.TenantOf(tenant), Job: qos.JobOf(tenant, flow.Job), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil,
+		Dense: flow.Dense, Files: flow.Dense || h.Index, Salvage: flow.Salvage}
 	if flow.Unlimited {
 		h.Reader.Limit = nil
 	}
@@ -84,6 +90,10 @@ func (h *Handle) load(ctx context.Context, loadMap func() error) error {
 		return err
 	}
 	err := tokens.CheckClass(h.ID, h.asked)
+	if h.Index && h.plain { // a copy of it would pass for a backup
+		err = errs.New(errs.InvalidArgument, "", "it is a file system, not a plain volume").
+			WithHint("reach its files with `strake mount`, which also has --salvage, and manage it with `strake fs`")
+	}
 	if err == nil {
 		err = loadMap()
 	}

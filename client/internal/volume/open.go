@@ -17,10 +17,13 @@ import (
 // OpenReader opens a volume for reading what is durable now.
 func (s *Set) OpenReader(ctx context.Context, n layout.VolumeName, flow Flow) (*Handle, error) {
 	view, err := s.Takeover.ViewForReading(ctx, n)
-	if err != nil {
+	// A file system reads only blocks that were flushed, so it need not know where the log ends.
+	endUnknown := errs.KindOf(err) == errs.Undecided || salvage.BeyondParity(err)
+	if err != nil && !(flow.Dense && view != nil && endUnknown) {
 		return nil, err
 	}
 	h := s.newHandle(view.Volume, nil, flow)
+	h.doubts.unrecovered = err != nil || view.Volume.Undecided != ""
 	return h, h.load(ctx, func() error { return h.Map.Follow(ctx, view) })
 }
 
@@ -85,7 +88,7 @@ func (s *Set) openSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest,
 			return h, nil
 		}
 		s.Session.Unpin(ctx, r.Snapshot.Id)
-		if try == volmap.LoadTries || ctx.Err() != nil {
+		if try == volmap.LoadTries || ctx.Err() != nil || h.Index && flow.Plain {
 			return nil, err
 		}
 	}

@@ -24,22 +24,26 @@ const (
 )
 
 type FileSystem struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	SizeBytes     uint64                 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	Cache         bool                   `protobuf:"varint,5,opt,name=cache,proto3" json:"cache,omitempty"`
-	K             uint32                 `protobuf:"varint,6,opt,name=k,proto3" json:"k,omitempty"`
-	M             uint32                 `protobuf:"varint,7,opt,name=m,proto3" json:"m,omitempty"`
-	Class         string                 `protobuf:"bytes,8,opt,name=class,proto3" json:"class,omitempty"`
-	Tier          string                 `protobuf:"bytes,9,opt,name=tier,proto3" json:"tier,omitempty"`
-	Snapshots     uint64                 `protobuf:"varint,10,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
-	StoredBytes   uint64                 `protobuf:"varint,11,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // of all its volumes, in sealed segments, with parity
-	DataVolumes   uint64                 `protobuf:"varint,12,opt,name=data_volumes,json=dataVolumes,proto3" json:"data_volumes,omitempty"`
-	Health        string                 `protobuf:"bytes,13,opt,name=health,proto3" json:"health,omitempty"`        // the worst of its volumes
-	Server        *NameServer            `protobuf:"bytes,14,opt,name=server,proto3" json:"server,omitempty"`        // absent while it has none
-	Restoring     bool                   `protobuf:"varint,15,opt,name=restoring,proto3" json:"restoring,omitempty"` // the restore of an archive has yet to finish
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Tenant      string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Name        string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	SizeBytes   uint64                 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Cache       bool                   `protobuf:"varint,5,opt,name=cache,proto3" json:"cache,omitempty"`
+	K           uint32                 `protobuf:"varint,6,opt,name=k,proto3" json:"k,omitempty"`
+	M           uint32                 `protobuf:"varint,7,opt,name=m,proto3" json:"m,omitempty"`
+	Class       string                 `protobuf:"bytes,8,opt,name=class,proto3" json:"class,omitempty"`
+	Tier        string                 `protobuf:"bytes,9,opt,name=tier,proto3" json:"tier,omitempty"`
+	Snapshots   uint64                 `protobuf:"varint,10,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
+	StoredBytes uint64                 `protobuf:"varint,11,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // of all its volumes, in sealed segments, with parity
+	DataVolumes uint64                 `protobuf:"varint,12,opt,name=data_volumes,json=dataVolumes,proto3" json:"data_volumes,omitempty"`
+	Health      string                 `protobuf:"bytes,13,opt,name=health,proto3" json:"health,omitempty"`        // the worst of its volumes
+	Server      *NameServer            `protobuf:"bytes,14,opt,name=server,proto3" json:"server,omitempty"`        // absent while it has none
+	Restoring   bool                   `protobuf:"varint,15,opt,name=restoring,proto3" json:"restoring,omitempty"` // the restore of an archive has yet to finish
+	// If not empty, no name server can load the index, and the return of no server would change that.
+	IndexDamage string `protobuf:"bytes,16,opt,name=index_damage,json=indexDamage,proto3" json:"index_damage,omitempty"`
+	// If the last metadata backup has protected the index, this is a seq that its log had reached by then.
+	BackedUpSeq   *uint64 `protobuf:"varint,17,opt,name=backed_up_seq,json=backedUpSeq,proto3,oneof" json:"backed_up_seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -177,6 +181,20 @@ func (x *FileSystem) GetRestoring() bool {
 		return x.Restoring
 	}
 	return false
+}
+
+func (x *FileSystem) GetIndexDamage() string {
+	if x != nil {
+		return x.IndexDamage
+	}
+	return ""
+}
+
+func (x *FileSystem) GetBackedUpSeq() uint64 {
+	if x != nil && x.BackedUpSeq != nil {
+		return *x.BackedUpSeq
+	}
+	return 0
 }
 
 // NameServer is what a name server last reported.
@@ -610,12 +628,19 @@ func (x *ReportFileSystemRequest) GetFloor() uint64 {
 }
 
 type ReportFileSystemReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	SizeBytes     uint64                 `protobuf:"varint,1,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	Cache         bool                   `protobuf:"varint,2,opt,name=cache,proto3" json:"cache,omitempty"`
-	Snapshots     []*IndexSnapshot       `protobuf:"bytes,3,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // including removed ones that are still open
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	SizeBytes uint64                 `protobuf:"varint,1,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Cache     bool                   `protobuf:"varint,2,opt,name=cache,proto3" json:"cache,omitempty"`
+	Snapshots []*IndexSnapshot       `protobuf:"bytes,3,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // including removed ones that are still open
+	// If not 0, the index may have been set back, by a metadata restore or an accepted loss. Every clock, inode number and
+	// data volume number that it has forgotten is below this number.
+	Rewind          uint64   `protobuf:"varint,4,opt,name=rewind,proto3" json:"rewind,omitempty"`
+	UnfitVolumes    []uint64 `protobuf:"varint,5,rep,packed,name=unfit_volumes,json=unfitVolumes,proto3" json:"unfit_volumes,omitempty"`       // the data volumes that must take no new data
+	BlockedVolumes  []uint64 `protobuf:"varint,6,rep,packed,name=blocked_volumes,json=blockedVolumes,proto3" json:"blocked_volumes,omitempty"` // those of them whose recovery is blocked
+	CacheLimitBytes uint64   `protobuf:"varint,7,opt,name=cache_limit_bytes,json=cacheLimitBytes,proto3" json:"cache_limit_bytes,omitempty"`   // if not 0, a cache must shrink to this size, because other data needs the space
+	RewriteIndex    bool     `protobuf:"varint,8,opt,name=rewrite_index,json=rewriteIndex,proto3" json:"rewrite_index,omitempty"`              // the stored index has lost a segment, and the one in memory should replace it
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReportFileSystemReply) Reset() {
@@ -667,6 +692,41 @@ func (x *ReportFileSystemReply) GetSnapshots() []*IndexSnapshot {
 		return x.Snapshots
 	}
 	return nil
+}
+
+func (x *ReportFileSystemReply) GetRewind() uint64 {
+	if x != nil {
+		return x.Rewind
+	}
+	return 0
+}
+
+func (x *ReportFileSystemReply) GetUnfitVolumes() []uint64 {
+	if x != nil {
+		return x.UnfitVolumes
+	}
+	return nil
+}
+
+func (x *ReportFileSystemReply) GetBlockedVolumes() []uint64 {
+	if x != nil {
+		return x.BlockedVolumes
+	}
+	return nil
+}
+
+func (x *ReportFileSystemReply) GetCacheLimitBytes() uint64 {
+	if x != nil {
+		return x.CacheLimitBytes
+	}
+	return 0
+}
+
+func (x *ReportFileSystemReply) GetRewriteIndex() bool {
+	if x != nil {
+		return x.RewriteIndex
+	}
+	return false
 }
 
 type IndexSnapshot struct {
@@ -829,7 +889,7 @@ var File_filesystems_proto protoreflect.FileDescriptor
 
 const file_filesystems_proto_rawDesc = "" +
 	"\n" +
-	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\x92\x03\n" +
+	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\xf0\x03\n" +
 	"\n" +
 	"FileSystem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -848,7 +908,10 @@ const file_filesystems_proto_rawDesc = "" +
 	"\fdata_volumes\x18\f \x01(\x04R\vdataVolumes\x12\x16\n" +
 	"\x06health\x18\r \x01(\tR\x06health\x123\n" +
 	"\x06server\x18\x0e \x01(\v2\x1b.strake.files.v1.NameServerR\x06server\x12\x1c\n" +
-	"\trestoring\x18\x0f \x01(\bR\trestoring\"\xf2\x01\n" +
+	"\trestoring\x18\x0f \x01(\bR\trestoring\x12!\n" +
+	"\findex_damage\x18\x10 \x01(\tR\vindexDamage\x12'\n" +
+	"\rbacked_up_seq\x18\x11 \x01(\x04H\x00R\vbackedUpSeq\x88\x01\x01B\x10\n" +
+	"\x0e_backed_up_seq\"\xf2\x01\n" +
 	"\n" +
 	"NameServer\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12\x18\n" +
@@ -880,12 +943,17 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
 	"\x06server\x18\x03 \x01(\v2\x1b.strake.files.v1.NameServerR\x06server\x12\x14\n" +
-	"\x05floor\x18\x04 \x01(\x04R\x05floor\"\x8a\x01\n" +
+	"\x05floor\x18\x04 \x01(\x04R\x05floor\"\xc1\x02\n" +
 	"\x15ReportFileSystemReply\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x04R\tsizeBytes\x12\x14\n" +
 	"\x05cache\x18\x02 \x01(\bR\x05cache\x12<\n" +
-	"\tsnapshots\x18\x03 \x03(\v2\x1e.strake.files.v1.IndexSnapshotR\tsnapshots\"E\n" +
+	"\tsnapshots\x18\x03 \x03(\v2\x1e.strake.files.v1.IndexSnapshotR\tsnapshots\x12\x16\n" +
+	"\x06rewind\x18\x04 \x01(\x04R\x06rewind\x12#\n" +
+	"\runfit_volumes\x18\x05 \x03(\x04R\funfitVolumes\x12'\n" +
+	"\x0fblocked_volumes\x18\x06 \x03(\x04R\x0eblockedVolumes\x12*\n" +
+	"\x11cache_limit_bytes\x18\a \x01(\x04R\x0fcacheLimitBytes\x12#\n" +
+	"\rrewrite_index\x18\b \x01(\bR\frewriteIndex\"E\n" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
@@ -956,6 +1024,7 @@ func file_filesystems_proto_init() {
 	if File_filesystems_proto != nil {
 		return
 	}
+	file_filesystems_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

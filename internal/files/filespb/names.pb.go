@@ -289,6 +289,7 @@ type Request struct {
 	//	*Request_Commit
 	//	*Request_Grant
 	//	*Request_Evict
+	//	*Request_ListNodes
 	Op            isRequest_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -492,6 +493,15 @@ func (x *Request) GetEvict() *Evict {
 	return nil
 }
 
+func (x *Request) GetListNodes() *ListNodes {
+	if x != nil {
+		if x, ok := x.Op.(*Request_ListNodes); ok {
+			return x.ListNodes
+		}
+	}
+	return nil
+}
+
 type isRequest_Op interface {
 	isRequest_Op()
 }
@@ -552,6 +562,10 @@ type Request_Evict struct {
 	Evict *Evict `protobuf:"bytes,23,opt,name=evict,proto3,oneof"`
 }
 
+type Request_ListNodes struct {
+	ListNodes *ListNodes `protobuf:"bytes,24,opt,name=list_nodes,json=listNodes,proto3,oneof"`
+}
+
 func (*Request_OpenSession) isRequest_Op() {}
 
 func (*Request_CloseSession) isRequest_Op() {}
@@ -580,6 +594,8 @@ func (*Request_Grant) isRequest_Op() {}
 
 func (*Request_Evict) isRequest_Op() {}
 
+func (*Request_ListNodes) isRequest_Op() {}
+
 type Reply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Errno   uint32                 `protobuf:"varint,1,opt,name=errno,proto3" json:"errno,omitempty"`     // Linux's generic number
@@ -600,6 +616,7 @@ type Reply struct {
 	Session        uint64            `protobuf:"varint,17,opt,name=session,proto3" json:"session,omitempty"`
 	Ranges         []*Range          `protobuf:"bytes,18,rep,name=ranges,proto3" json:"ranges,omitempty"` // a grant, or the garbage that a node must discard
 	Holder         *LockHolder       `protobuf:"bytes,19,opt,name=holder,proto3" json:"holder,omitempty"` // with EBUSY
+	Nodes          []*Node           `protobuf:"bytes,20,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -749,6 +766,13 @@ func (x *Reply) GetRanges() []*Range {
 func (x *Reply) GetHolder() *LockHolder {
 	if x != nil {
 		return x.Holder
+	}
+	return nil
+}
+
+func (x *Reply) GetNodes() []*Node {
+	if x != nil {
+		return x.Nodes
 	}
 	return nil
 }
@@ -2071,6 +2095,119 @@ func (x *Evict) GetBlocks() uint64 {
 	return 0
 }
 
+// ListNodes asks for the sessions. It needs none itself.
+type ListNodes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListNodes) Reset() {
+	*x = ListNodes{}
+	mi := &file_names_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListNodes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListNodes) ProtoMessage() {}
+
+func (x *ListNodes) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
+func (*ListNodes) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{26}
+}
+
+type Node struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Silent        bool                   `protobuf:"varint,3,opt,name=silent,proto3" json:"silent,omitempty"`  // its heartbeats have stopped
+	Writing       [][]byte               `protobuf:"bytes,4,rep,name=writing,proto3" json:"writing,omitempty"` // the paths of the first files whose locks it has
+	Locks         uint64                 `protobuf:"varint,5,opt,name=locks,proto3" json:"locks,omitempty"`    // how many it has in all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Node) Reset() {
+	*x = Node{}
+	mi := &file_names_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Node) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Node) ProtoMessage() {}
+
+func (x *Node) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Node.ProtoReflect.Descriptor instead.
+func (*Node) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Node) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *Node) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Node) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
+}
+
+func (x *Node) GetWriting() [][]byte {
+	if x != nil {
+		return x.Writing
+	}
+	return nil
+}
+
+func (x *Node) GetLocks() uint64 {
+	if x != nil {
+		return x.Locks
+	}
+	return 0
+}
+
 var File_names_proto protoreflect.FileDescriptor
 
 const file_names_proto_rawDesc = "" +
@@ -2085,7 +2222,7 @@ const file_names_proto_rawDesc = "" +
 	"\x15StopNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13StopNameServerReply\"\x86\a\n" +
+	"\x13StopNameServerReply\"\xc3\a\n" +
 	"\aRequest\x12\x1f\n" +
 	"\vfile_system\x18\x01 \x01(\x04R\n" +
 	"fileSystem\x12\x16\n" +
@@ -2107,8 +2244,10 @@ const file_names_proto_rawDesc = "" +
 	"\bset_attr\x18\x14 \x01(\v2\x18.strake.files.v1.SetAttrH\x00R\asetAttr\x121\n" +
 	"\x06commit\x18\x15 \x01(\v2\x17.strake.files.v1.CommitH\x00R\x06commit\x12.\n" +
 	"\x05grant\x18\x16 \x01(\v2\x16.strake.files.v1.GrantH\x00R\x05grant\x12.\n" +
-	"\x05evict\x18\x17 \x01(\v2\x16.strake.files.v1.EvictH\x00R\x05evictB\x04\n" +
-	"\x02op\"\xcf\x04\n" +
+	"\x05evict\x18\x17 \x01(\v2\x16.strake.files.v1.EvictH\x00R\x05evict\x12;\n" +
+	"\n" +
+	"list_nodes\x18\x18 \x01(\v2\x1a.strake.files.v1.ListNodesH\x00R\tlistNodesB\x04\n" +
+	"\x02op\"\xfc\x04\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
@@ -2128,7 +2267,8 @@ const file_names_proto_rawDesc = "" +
 	"\x04more\x18\x10 \x01(\bR\x04more\x12\x18\n" +
 	"\asession\x18\x11 \x01(\x04R\asession\x12.\n" +
 	"\x06ranges\x18\x12 \x03(\v2\x16.strake.files.v1.RangeR\x06ranges\x123\n" +
-	"\x06holder\x18\x13 \x01(\v2\x1b.strake.files.v1.LockHolderR\x06holder\"\xdc\x01\n" +
+	"\x06holder\x18\x13 \x01(\v2\x1b.strake.files.v1.LockHolderR\x06holder\x12+\n" +
+	"\x05nodes\x18\x14 \x03(\v2\x15.strake.files.v1.NodeR\x05nodes\"\xdc\x01\n" +
 	"\x04Attr\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x10\n" +
@@ -2238,7 +2378,14 @@ const file_names_proto_rawDesc = "" +
 	"\x05Grant\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\"\x1f\n" +
 	"\x05Evict\x12\x16\n" +
-	"\x06blocks\x18\x01 \x01(\x04R\x06blocks2\x8a\x02\n" +
+	"\x06blocks\x18\x01 \x01(\x04R\x06blocks\"\v\n" +
+	"\tListNodes\"~\n" +
+	"\x04Node\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
+	"\x06silent\x18\x03 \x01(\bR\x06silent\x12\x18\n" +
+	"\awriting\x18\x04 \x03(\fR\awriting\x12\x14\n" +
+	"\x05locks\x18\x05 \x01(\x04R\x05locks2\x8a\x02\n" +
 	"\vNameServers\x12a\n" +
 	"\x0fStartNameServer\x12'.strake.files.v1.StartNameServerRequest\x1a%.strake.files.v1.StartNameServerReply\x12^\n" +
 	"\x0eStopNameServer\x12&.strake.files.v1.StopNameServerRequest\x1a$.strake.files.v1.StopNameServerReply\x128\n" +
@@ -2257,7 +2404,7 @@ func file_names_proto_rawDescGZIP() []byte {
 }
 
 var file_names_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_names_proto_goTypes = []any{
 	(Commit_Stage)(0),              // 0: strake.files.v1.Commit.Stage
 	(*StartNameServerRequest)(nil), // 1: strake.files.v1.StartNameServerRequest
@@ -2286,6 +2433,8 @@ var file_names_proto_goTypes = []any{
 	(*Commit)(nil),                 // 24: strake.files.v1.Commit
 	(*Grant)(nil),                  // 25: strake.files.v1.Grant
 	(*Evict)(nil),                  // 26: strake.files.v1.Evict
+	(*ListNodes)(nil),              // 27: strake.files.v1.ListNodes
+	(*Node)(nil),                   // 28: strake.files.v1.Node
 }
 var file_names_proto_depIdxs = []int32{
 	13, // 0: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
@@ -2302,29 +2451,31 @@ var file_names_proto_depIdxs = []int32{
 	24, // 11: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
 	25, // 12: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
 	26, // 13: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
-	7,  // 14: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
-	8,  // 15: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
-	10, // 16: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
-	11, // 17: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
-	9,  // 18: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
-	12, // 19: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
-	7,  // 20: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	9,  // 21: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	9,  // 22: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	8,  // 23: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	10, // 24: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 25: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	1,  // 26: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	3,  // 27: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	5,  // 28: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	2,  // 29: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	4,  // 30: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	6,  // 31: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	29, // [29:32] is the sub-list for method output_type
-	26, // [26:29] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	27, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
+	7,  // 15: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
+	8,  // 16: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
+	10, // 17: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
+	11, // 18: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
+	9,  // 19: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
+	12, // 20: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
+	28, // 21: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
+	7,  // 22: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	9,  // 23: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	9,  // 24: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	8,  // 25: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	10, // 26: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 27: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	1,  // 28: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	3,  // 29: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	5,  // 30: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	2,  // 31: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	4,  // 32: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	6,  // 33: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	31, // [31:34] is the sub-list for method output_type
+	28, // [28:31] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }
@@ -2347,6 +2498,7 @@ func file_names_proto_init() {
 		(*Request_Commit)(nil),
 		(*Request_Grant)(nil),
 		(*Request_Evict)(nil),
+		(*Request_ListNodes)(nil),
 	}
 	file_names_proto_msgTypes[22].OneofWrappers = []any{}
 	file_names_proto_msgTypes[23].OneofWrappers = []any{}
@@ -2356,7 +2508,7 @@ func file_names_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_names_proto_rawDesc), len(file_names_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -78,8 +78,15 @@ func (s superblock) encode() []byte {
 
 func readSuperblock(ctx context.Context, v Reader) (s superblock, err error) {
 	block := make([]byte, files.BlockSize)
-	if err := v.ReadAt(ctx, block, 0); err != nil || [files.BlockSize]byte(block) == [files.BlockSize]byte{} {
+	if err := v.ReadAt(ctx, block, 0); err != nil {
 		return s, err
+	}
+	return decodeSuperblock(block)
+}
+
+func decodeSuperblock(block []byte) (s superblock, err error) {
+	if [files.BlockSize]byte(block) == [files.BlockSize]byte{} {
+		return s, nil
 	}
 	invalid := errs.New(errs.Corrupt, "", "the index volume has no valid superblock")
 	r, ok, err := readRecord(func(n uint64) ([]byte, error) {

@@ -1,6 +1,7 @@
 package names
 
 import (
+	"cmp"
 	"slices"
 	"syscall"
 
@@ -82,7 +83,7 @@ func (s *State) evict(blocks uint64) (some bool) {
 	return some
 }
 
-func (s *State) evictToSize() { s.evict(s.Bytes / files.BlockSize) }
+func (s *State) evictToSize() { s.evict(min(s.Bytes, cmp.Or(s.CacheLimit, s.Bytes)) / files.BlockSize) }
 
 // Evict brings a cache that is over its size nearer to that. A commit can leave it so, or a smaller size.
 func (s *State) Evict(now int64) {

@@ -91,7 +91,7 @@ func (v *View) unlisted(prefix string, list []uint64, seen uint64) (numbers []ui
 
 func (s *State) grant(session, number uint64, reply *filespb.Reply) syscall.Errno {
 	v, _ := s.volume(number)
-	if v.owner != session || v.next >= volumeBlocks {
+	if v.owner != session || v.next >= volumeBlocks || s.Unfit[number] {
 		var ok bool
 		if v, ok = s.freeVolume(); !ok {
 			return syscall.ENOSPC
@@ -109,7 +109,8 @@ func (s *State) grant(session, number uint64, reply *filespb.Reply) syscall.Errn
 func (s *State) freeVolume() (v volume, ok bool) {
 	count := 0
 	for key, value := range s.tree.From(volumes, "") {
-		if v = volumeOf(key, value); v.owner == 0 && v.retired == 0 && v.next < volumeBlocks && !s.Cleaning[v.number] {
+		v = volumeOf(key, value)
+		if v.owner == 0 && v.retired == 0 && v.next < volumeBlocks && !s.Cleaning[v.number] && !s.Unfit[v.number] {
 			return v, true
 		}
 		count++

@@ -20,6 +20,10 @@ type State struct {
 	View
 	// Cleaning holds the volumes that must not be granted now.
 	Cleaning map[uint64]bool
+	// Unfit holds the volumes that the cell has found damaged, or that need a recovery. They are not granted either.
+	Unfit map[uint64]bool
+	// CacheLimit, if not 0, is a size in bytes to which a cache shrinks, because other data needs the space.
+	CacheLimit uint64
 
 	now  uint64     // of the request
 	log  []byte     // entries since Take

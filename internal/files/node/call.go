@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"syscall"
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/task"
@@ -152,7 +154,9 @@ func (fs *FS) send(ctx context.Context, r *filespb.Request) (reply *filespb.Repl
 		if rt.Sleep(ctx, retryDelay.Delay(try)) != nil {
 			return nil, false, errs.New(errs.KindOf(ctx.Err()), "wait for the name server", "%v", err)
 		}
-		fs.locate(ctx)
+		if err := fs.locate(ctx); err != nil {
+			return nil, false, err
+		}
 	}
 }
 
@@ -169,8 +173,8 @@ func (fs *FS) attempt(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	return fs.cfg.Cell.Call(ctx, server.Address, &filespb.Request{FileSystem: fs.id, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Op: r.Op})
 }
 
-// locate asks the leader for the name server. Without an answer, the last one stays.
-func (fs *FS) locate(ctx context.Context) {
+// locate asks the leader for the name server. Without an answer, the last one stays. It fails if none can start.
+func (fs *FS) locate(ctx context.Context) error {
 	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	info, err := fs.cfg.Cell.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.id})
@@ -180,9 +184,12 @@ func (fs *FS) locate(ctx context.Context) {
 	case kind == errs.NotFound || kind == errs.PermissionDenied:
 		fs.gone = errs.Wrap(err, "file system %s is gone", fs.cfg.Name)
 		fs.loseSession(fs.gone)
+	case err == nil && info.IndexDamage != "":
+		return files.IndexDamaged(fs.cfg.Name.String(), errors.New(info.IndexDamage))
 	case err == nil && info.Server != nil:
 		fs.server = info.Server
 	}
+	return nil
 }
 
 // expire handles the end of a session.

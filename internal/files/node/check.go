@@ -7,10 +7,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/filespb"
 )
-
-// maxDamaged bounds the files that a Report names.
-const maxDamaged = 1000
 
 // Report is the result of Check.
 type Report struct {
@@ -18,45 +16,129 @@ type Report struct {
 	Files    uint64   `json:"files"`
 	Bytes    uint64   `json:"bytes"`
 	Problems []string `json:"problems"`
+	// Lost has the paths of all files that cannot be read whole. Problems describes the first of them.
+	Lost []string `json:"lost_files"`
+	// Stranded has the other files with blocks in a data volume that is too damaged to be maintained.
+	Stranded []StrandedFile `json:"stranded_files"`
 }
 
-// Check verifies the index of a snapshot, and that every file's blocks are stored. With data, it also reads them.
-// progress gets the bytes of each extent that is done.
+// StrandedFile is a file that Evacuate should move.
+type StrandedFile struct {
+	Path  string `json:"path"`
+	Inode uint64 `json:"inode"`
+	Bytes int64  `json:"bytes"` // in such volumes
+}
+
+// maxProblems bounds the problems that a Report describes.
+const maxProblems = 1000
+
+func (r *Report) problem(format string, args ...any) {
+	if len(r.Problems) < maxProblems {
+		r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
+	}
+}
+
+// Check verifies the index of a snapshot, and that every file's blocks are stored. It reads the blocks in segments that may be
+// damaged, and with data all others too. progress gets the bytes of each extent that is done.
 func (fs *FS) Check(ctx context.Context, data bool, progress func(bytes int64)) (Report, error) {
 	usage, err := fs.Usage(ctx)
 	if err != nil {
 		return Report{}, err
 	}
-	r, buf := Report{Names: usage.Names, Problems: append([]string{}, fs.snapshot.Check()...)}, make([]byte, bigBuffer)
+	c := &checker{fs: fs, data: data, progress: progress, buf: make([]byte, bigBuffer),
+		report: Report{Names: usage.Names, Problems: []string{}, Lost: []string{}, Stranded: []StrandedFile{}}}
+	if fs.salvaged == nil {
+		c.report.Problems = append(c.report.Problems, fs.snapshot.Check()...)
+	} else {
+		if damage := fs.IndexDamage(); damage != "" {
+			c.report.problem("%s", damage)
+		}
+		c.report.Problems = append(c.report.Problems, fs.salvaged.Problems...)
+	}
 	for path, attr := range fs.snapshot.Files() {
-		r.Files, r.Bytes = r.Files+1, r.Bytes+attr.Size
-		reply := fs.snapshot.Extents(attr.Inode)
-		fs.locked(func() { fs.learn(reply.Positions) })
-		for _, e := range reply.Extents {
-			off, n := int64(e.Address*files.BlockSize), int64(e.Count*files.BlockSize)
-			err := fs.withVolume(ctx, e.Volume, func(v files.Volume) error { return checkRange(ctx, v, off, n, data, buf) })
-			if progress(n); err == nil {
-				continue
-			}
-			if !errors.Is(err, files.ErrHole) && errs.KindOf(err) != errs.Corrupt {
-				return r, errs.Wrap(err, "check %q", path)
-			}
-			if len(r.Problems) < maxDamaged {
-				r.Problems = append(r.Problems, fmt.Sprintf("%q, from byte %d: %v", path, e.Block*files.BlockSize, err))
-			}
-			break
+		c.report.Files++
+		c.report.Bytes += attr.Size
+		if err := c.checkFile(ctx, path, attr.Inode); err != nil {
+			return c.report, errs.Wrap(err, "check %q", path)
 		}
 	}
-	return r, nil
+	return c.report, nil
 }
 
-func checkRange(ctx context.Context, v files.Volume, off, n int64, data bool, buf []byte) error {
+type checker struct {
+	fs       *FS
+	data     bool
+	progress func(bytes int64)
+	buf      []byte
+	report   Report
+}
+
+// checkFile adds what is wrong with a file to the report.
+func (c *checker) checkFile(ctx context.Context, path string, inode uint64) error {
+	fs, r := c.fs, &c.report
+	if fs.salvaged != nil && fs.salvaged.Damaged[inode] {
+		r.Lost = append(r.Lost, path)
+		r.problem("%q: the index has lost where its data is", path)
+		return nil
+	}
+	if fs.salvaged != nil && fs.salvaged.Uncertain[inode] {
+		r.problem("%q: it was written before and after a lost part of the index, so some of its blocks may be out of date", path)
+	}
+	reply := fs.snapshot.Extents(inode)
+	fs.locked(func() { fs.learn(reply.Positions) })
+	var stranded int64
+	for _, e := range reply.Extents {
+		err := fs.withVolume(ctx, e.Volume, func(v files.Volume) error {
+			err := c.checkExtent(ctx, v, e)
+			if err == nil && v.Stranded() {
+				stranded += int64(e.Count * files.BlockSize)
+			}
+			return err
+		})
+		c.progress(int64(e.Count * files.BlockSize))
+		if err == nil {
+			continue
+		}
+		why := whyLost(err)
+		if why == "" {
+			return err
+		}
+		fs.cfg.Log.Debug("a file cannot be read", "path", path, "err", err)
+		r.Lost = append(r.Lost, path)
+		r.problem("%q, from byte %d: %s", path, e.Block*files.BlockSize, why)
+		return nil
+	}
+	if stranded > 0 {
+		r.Stranded = append(r.Stranded, StrandedFile{Path: path, Inode: inode, Bytes: stranded})
+	}
+	return nil
+}
+
+func (c *checker) checkExtent(ctx context.Context, v files.Volume, e *filespb.Extent) error {
+	off, n := int64(e.Address*files.BlockSize), int64(e.Count*files.BlockSize)
 	stored, err := v.Holds(ctx, off, n)
 	if err == nil && !stored {
 		return files.ErrHole
 	}
-	for at := int64(0); err == nil && data && at < n; at += int64(len(buf)) {
-		err = v.ReadAt(ctx, buf[:min(int64(len(buf)), n-at)], off+at)
+	read := c.data
+	if err == nil && !read {
+		read, err = v.Doubtful(ctx, off, n)
+	}
+	for at := int64(0); err == nil && read && at < n; at += int64(len(c.buf)) {
+		err = v.ReadAt(ctx, c.buf[:min(int64(len(c.buf)), n-at)], off+at)
 	}
 	return err
+}
+
+// whyLost words the error of a read for the file's user. It returns "" if the error says nothing about the file.
+func whyLost(err error) string {
+	switch {
+	case errors.Is(err, files.ErrHole):
+		return files.ErrHole.Error()
+	case files.Damaged(err):
+		return "more shards are damaged or missing than parity covers"
+	case errors.Is(err, files.ErrUnreachable):
+		return files.ErrUnreachable.Error()
+	}
+	return ""
 }

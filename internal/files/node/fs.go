@@ -29,6 +29,10 @@ type Config struct {
 	Frozen bool
 	// Restoring opens it even if the restore of an archive has yet to finish.
 	Restoring bool
+	// Salvage reads what is left of a damaged index, like a snapshot. It needs no name server, and changes nothing.
+	Salvage bool
+	// NoWait makes reads of data give up at once on servers that are down.
+	NoWait bool
 }
 
 // FS is an open file system. It is safe for concurrent use.
@@ -38,6 +42,7 @@ type FS struct {
 	cache    bool
 	snapshot *names.View  // nil for a live file system
 	pinned   files.Volume // the snapshot's handle, which keeps its data
+	salvaged *salvaged    // nil without Config.Salvage
 
 	ctx   context.Context // ends with Close
 	stop  context.CancelFunc
@@ -88,13 +93,16 @@ func Open(ctx context.Context, cfg Config) (_ *FS, err error) {
 		fs.free = append(fs.free, slot)
 	}
 	fs.ctx, fs.stop = context.WithCancel(context.Background())
-	if cfg.Name.Snapshot == "" {
+	switch {
+	case cfg.Salvage:
+		err = fs.salvageIndex(ctx, info)
+	case cfg.Name.Snapshot == "":
 		if _, err = fs.connect(ctx); err == nil {
 			fs.tasks.Go(fs.heartbeats)
 		}
 	}
-	if err == nil && (cfg.Name.Snapshot != "" || cfg.Frozen) {
-		err = fs.loadIndex(ctx, info)
+	if err == nil && !cfg.Salvage && (cfg.Name.Snapshot != "" || cfg.Frozen) {
+		err = fs.explainLoad(fs.loadIndex(ctx, info))
 	}
 	if err != nil {
 		return nil, errs.Wrap(errors.Join(err, fs.Close(ctx)), "open file system %s", cfg.Name)
@@ -149,6 +157,9 @@ func (fs *FS) Close(ctx context.Context) (err error) {
 	fs.closeVolumes(ctx)
 	if fs.pinned != nil {
 		_ = fs.pinned.Close(ctx) // it was only read
+	}
+	if fs.salvaged != nil {
+		_ = fs.salvaged.index.Close(ctx) // it was only read
 	}
 	if fs.session != 0 && fs.gone == nil {
 		ctx, cancel := fs.cfg.RT.WithTimeout(ctx, 2*attemptTimeout)

@@ -18,8 +18,10 @@ const (
 	closeTimeout          = 10 * time.Second
 	// maxOpening bounds the volumes that are being opened for reading, each of which replays a log.
 	maxOpening = 4
-	// grantTries is how many volumes the node tries. The last owner of one may still hold its lease.
-	grantTries = 4
+	// grantTries is how many volumes the node tries. The last owner of one may still hold its lease, and one may have
+	// damage that the name server has yet to learn of. Each but the last gets activateTimeout.
+	grantTries      = 4
+	activateTimeout = 10 * time.Second
 )
 
 // volumes is the part of an FS that knows the data volumes.
@@ -55,7 +57,8 @@ func (v *volume) usable() bool { return v.handle != nil && !v.lost && v.handle.E
 func (fs *FS) release(v *volume) { v.users, v.lastUse = v.users-1, fs.cfg.RT.Now() }
 
 func (fs *FS) openVolume(ctx context.Context, number uint64, write bool) (files.Volume, error) {
-	return fs.cfg.Cell.Open(ctx, fs.cfg.Name.Tenant+"/"+files.DataVolume(fs.id, number), files.OpenOptions{Write: write, Data: true})
+	options := files.OpenOptions{Write: write, Data: true, Salvage: fs.cfg.Salvage || fs.cfg.NoWait}
+	return fs.cfg.Cell.Open(ctx, fs.cfg.Name.Tenant+"/"+files.DataVolume(fs.id, number), options)
 }
 
 // learn records how far volumes are flushed. The caller holds mu.
@@ -167,7 +170,7 @@ func (fs *FS) renewGrant(ctx context.Context) (err error) {
 			v.next, wanted.Volume, used = v.end, v.number, append(used, v)
 		}
 	})
-	for range grantTries {
+	for try := 1; try <= grantTries; try++ {
 		var v *volume
 		_, err = fs.call(ctx, &filespb.Request{Op: &filespb.Request_Grant{Grant: wanted}}, func(reply *filespb.Reply) {
 			r := reply.Ranges[0]
@@ -177,15 +180,28 @@ func (fs *FS) renewGrant(ctx context.Context) (err error) {
 			v = fs.own[r.Volume]
 			v.next, v.end, v.users, used = r.Address, r.Address+r.Count, v.users+1, append(used, v)
 		})
+		unusable := false
 		if err == nil {
-			err = fs.activate(ctx, v)
+			unusable, err = fs.tryToActivate(ctx, v, try == grantTries)
 		}
-		if kind := errs.KindOf(err); kind != errs.LeaseHeld && kind != errs.AlreadyExists {
+		if kind := errs.KindOf(err); !unusable && kind != errs.LeaseHeld && kind != errs.AlreadyExists {
 			break
 		}
 		wanted = &filespb.Grant{}
 	}
 	return err
+}
+
+// tryToActivate is activate that reports whether the volume is damaged or, unless it is the last try, takes too long.
+func (fs *FS) tryToActivate(ctx context.Context, v *volume, last bool) (unusable bool, err error) {
+	if last {
+		return false, fs.activate(ctx, v)
+	}
+	bounded, cancel := fs.cfg.RT.WithTimeout(ctx, activateTimeout)
+	defer cancel()
+	err = fs.activate(bounded, v)
+	tooSlow := (bounded.Err() != nil || errs.KindOf(err) == errs.Deadline) && ctx.Err() == nil
+	return err != nil && (tooSlow || files.Damaged(err)), err
 }
 
 func (fs *FS) activate(ctx context.Context, v *volume) (err error) {

@@ -21,6 +21,8 @@ const (
 	cleanInterval = 2 * time.Second
 	// cleanTimeout bounds the work on one volume, so that the others get their turn.
 	cleanTimeout = time.Minute
+	// damagedDelay is how long it leaves a volume alone that it has found damaged.
+	damagedDelay = 5 * time.Minute
 )
 
 // sorter decides which garbage may be discarded.
@@ -92,21 +94,40 @@ func (s *sorter) clockOf(f *filespb.IndexSnapshot) (uint64, error) {
 	return journal.Clock(s.ctx, v)
 }
 
-func (s *Server) cleanVolumes() {
-	for _, number := range s.durable.Load().Unowned() {
-		var empty, ok bool
-		flushed := s.update(func(state *names.State) { empty, ok = state.BeginCleaning(number) })
-		if !ok {
-			continue
-		}
-		ctx, cancel := s.cfg.RT.WithTimeout(s.ctx, cleanTimeout)
-		err := s.clean(ctx, number, empty, flushed)
-		cancel()
-		s.update(func(state *names.State) { delete(state.Cleaning, number) })
-		if kind := errs.KindOf(err); err != nil && kind != errs.LeaseHeld && s.ctx.Err() == nil { // its last owner has yet to let go
+// cleanVolumes returns the task that cleans the volumes without an owner.
+func (s *Server) cleanVolumes() func() {
+	failedAt := map[uint64]time.Time{}
+	return func() {
+		maps.DeleteFunc(failedAt, func(_ uint64, at time.Time) bool { return s.cfg.RT.Now().Sub(at) > damagedDelay })
+		for _, number := range s.durable.Load().Unowned() {
+			_, failed := failedAt[number]
+			err := s.cleanVolume(number, failed || slices.Contains(s.lastReply().BlockedVolumes, number))
+			kind := errs.KindOf(err)
+			if err == nil || kind == errs.LeaseHeld || s.ctx.Err() != nil { // its last owner has yet to let go
+				continue
+			}
 			s.cfg.Log.Warn("freeing the space of removed files failed", "volume", files.DataVolume(s.cfg.ID, number), "err", err)
+			if files.Damaged(err) {
+				failedAt[number] = s.cfg.RT.Now()
+			}
 		}
 	}
+}
+
+// cleanVolume cleans one volume, unless it has an owner again. One that is damaged can only be removed, once it is empty.
+func (s *Server) cleanVolume(number uint64, damaged bool) error {
+	var empty, ok bool
+	flushed := s.update(func(state *names.State) { empty, ok = state.BeginCleaning(number) })
+	if !ok {
+		return nil
+	}
+	defer s.update(func(state *names.State) { delete(state.Cleaning, number) })
+	if damaged && !empty {
+		return nil
+	}
+	ctx, cancel := s.cfg.RT.WithTimeout(s.ctx, cleanTimeout)
+	defer cancel()
+	return s.clean(ctx, number, empty, flushed)
 }
 
 // clean removes a volume that is empty, or discards its garbage.
@@ -124,6 +145,10 @@ func (s *Server) clean(ctx context.Context, number uint64, empty bool, flushed <
 		return err
 	}
 	v, err := s.cfg.Cell.Open(ctx, s.cfg.Tenant+"/"+files.DataVolume(s.cfg.ID, number), files.OpenOptions{Write: true, Data: true})
+	if errs.KindOf(err) == errs.NotFound && number <= s.rewind { // a metadata restore has forgotten the volume
+		s.update(func(state *names.State) { state.Discarded(state.Discards(number)) })
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -79,11 +79,31 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 	s.extendLease(began)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.settings = (names.Settings{Bytes: reply.SizeBytes, Cache: reply.Cache}); s.state != nil && s.state.Settings != s.settings {
-		s.state.Settings = s.settings
-		task.Notify(s.wakeLog) // which publishes them
+	s.fromCell, s.settings = reply, names.Settings{Bytes: reply.SizeBytes, Cache: reply.Cache}
+	if s.state != nil {
+		s.applyReport()
 	}
 	return reply, nil
+}
+
+// applyReport gives the state what the leader last said. The caller holds mu.
+func (s *Server) applyReport() {
+	if s.state.Settings != s.settings || s.fromCell.RewriteIndex {
+		s.state.Settings = s.settings
+		task.Notify(s.wakeLog) // which publishes the settings, and writes checkpoints
+	}
+	s.state.CacheLimit = s.fromCell.CacheLimitBytes
+	s.state.Unfit = make(map[uint64]bool, len(s.fromCell.UnfitVolumes))
+	for _, number := range s.fromCell.UnfitVolumes {
+		s.state.Unfit[number] = true
+	}
+}
+
+// lastReply returns what the leader last said.
+func (s *Server) lastReply() *filespb.ReportFileSystemReply {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fromCell
 }
 
 func (s *Server) status() *filespb.NameServer {

@@ -12,14 +12,22 @@ import (
 // spaceDelay is the time between attempts to write to an index volume that has no space.
 const spaceDelay = time.Second
 
+// rewriteDelay is the time between checkpoints that replace a damaged index. The cell needs some of it to drop the old one.
+const rewriteDelay = time.Minute
+
 const defaultCheckpointBytes = 32 << 20
 
 // writeLog writes the changes in batches: each has those that arrived while the last was written.
 func (s *Server) writeLog() {
 	var checkpointing atomic.Bool
+	var rewrittenAt time.Time
 	checkpoint := func(leastLog uint64) {
-		view, at := s.durable.Load(), s.journal.End()
-		if s.journal.Due(view.Tree(), leastLog) && checkpointing.CompareAndSwap(false, true) {
+		view, at, now := s.durable.Load(), s.journal.End(), s.cfg.RT.Now()
+		rewrite := s.lastReply().RewriteIndex && now.Sub(rewrittenAt) >= rewriteDelay
+		if (rewrite || s.journal.Due(view.Tree(), leastLog)) && checkpointing.CompareAndSwap(false, true) {
+			if rewrite {
+				rewrittenAt = now
+			}
 			s.tasks.Go(func() {
 				defer checkpointing.Store(false)
 				s.mayRetry(s.journal.Checkpoint(s.ctx, view.Tree(), at))

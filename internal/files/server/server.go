@@ -49,6 +49,7 @@ type Server struct {
 	ready   chan struct{} // closed when it serves, or loadErr is set
 	loadErr error
 	epoch   uint64
+	rewind  uint64 // see filespb.ReportFileSystemReply; it is set before ready is closed
 	journal *journal.Journal
 	tasks   task.Scope
 
@@ -65,6 +66,7 @@ type Server struct {
 	validUntil  time.Time // no other name server serves before
 	problem     string
 	directories directoryLeases
+	fromCell    *filespb.ReportFileSystemReply // the last one
 }
 
 // New returns a Server that ends with ctx. The caller must call Run.
@@ -117,8 +119,15 @@ func (s *Server) start(index files.Volume) error {
 	}
 	s.mu.Lock()
 	view := names.NewView(tree, s.settings)
-	s.journal, s.state, s.directories.changed = j, names.NewState(view), view.Clock()
-	for id := range view.Sessions() {
+	s.journal, s.state = j, names.NewState(view)
+	s.applyReport()
+	s.rewind = s.fromCell.Rewind
+	if s.state.Rewound(s.rewind, s.cfg.RT.Now().UnixNano()) {
+		s.cfg.Log.Warn("the index was set back by a metadata restore or an accepted loss, and all sessions have ended")
+		task.Notify(s.wakeLog)
+	}
+	s.directories.changed = s.state.Clock()
+	for id := range s.state.Sessions() {
 		s.sessions[id] = &session{}
 	}
 	s.cfg.Log.Info("name server started", "clock", view.Clock(), "sessions", len(s.sessions))
@@ -127,7 +136,7 @@ func (s *Server) start(index files.Volume) error {
 	s.tasks.Go(s.writeLog)
 	s.every(tick, s.expireSessions)
 	s.every(tick, (&sorter{Server: s}).run)
-	s.every(cleanInterval, s.cleanVolumes)
+	s.every(cleanInterval, s.cleanVolumes())
 	s.every(cleanInterval, s.evictDirectories())
 	close(s.ready)
 	return nil
@@ -135,8 +144,11 @@ func (s *Server) start(index files.Volume) error {
 
 // failToLoad ends the server. If another would fail too, it first tells the nodes for a while.
 func (s *Server) failToLoad(err error) {
-	if kind := errs.KindOf(err); kind == errs.Corrupt || kind == errs.Version {
+	if damaged := errs.KindOf(err) == errs.Corrupt; damaged || errs.KindOf(err) == errs.Version {
 		s.loadErr = errs.Wrap(err, "load file system %s", s.volumeName())
+		if damaged {
+			s.loadErr = files.IndexDamaged(s.volumeName(), err)
+		}
 		s.setProblem(err)
 		close(s.ready)
 		_ = s.cfg.RT.Sleep(s.ctx, reloadDelay)
@@ -202,6 +214,9 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	if err := s.ended(ctx); err != nil {
 		return nil, err
 	}
+	if r.GetListNodes() != nil {
+		return s.listNodes(ctx)
+	}
 	if identity.FromContext(ctx).ReadOnly && !s.admitReadOnly(r) {
 		return &filespb.Reply{Errno: uint32(syscall.EROFS)}, nil
 	}
@@ -212,8 +227,26 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	reply, err := s.answer(ctx, r)
 	if err == nil {
 		reply.DirectoryLease = lease
+		s.raiseVersions(reply)
 	}
 	return reply, err
+}
+
+// raiseVersions hides the versions from before the index was set back. A node may have a file open at a version that the
+// index has forgotten, and would ignore a lower one.
+func (s *Server) raiseVersions(reply *filespb.Reply) {
+	if s.rewind == 0 {
+		return
+	}
+	raise := func(a *filespb.Attr) {
+		if a != nil {
+			a.Version = max(a.Version, s.rewind)
+		}
+	}
+	raise(reply.Attr)
+	for _, e := range reply.Entries {
+		raise(e.Attr)
+	}
 }
 
 func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -67,6 +68,23 @@ func (s *Server) holders(clock uint64) *names.Holders {
 		}
 	}
 	return h
+}
+
+// maxPathsListed bounds the files that a list of nodes names for each.
+const maxPathsListed = 100
+
+func (s *Server) listNodes(ctx context.Context) (*filespb.Reply, error) {
+	if err := s.confirm(ctx); err != nil {
+		return nil, err
+	}
+	reply := &filespb.Reply{Nodes: s.durable.Load().Nodes(maxPathsListed)}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, node := range reply.Nodes {
+		known := s.sessions[node.Session]
+		node.Silent = known != nil && known.silent()
+	}
+	return reply, nil
 }
 
 // inUse returns an error that names the nodes, if there are any.

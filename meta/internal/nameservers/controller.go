@@ -11,6 +11,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/fleet"
 	"strake/meta/internal/leader"
 	"strake/meta/internal/status"
 	"strake/meta/state"
@@ -34,6 +35,8 @@ type Controller struct {
 	store  *consensus.Store
 	status *status.Reporter
 	rt     task.Runtime
+	lost   fleet.Summary[state.LostSegments]
+	fill   [len(layout.Tiers)]fleet.Summary[tierFill]
 
 	mu    sync.Mutex
 	known map[layout.VolumeID]*fileSystem // guarded by mu
@@ -49,6 +52,9 @@ type fileSystem struct {
 	startedAt time.Time
 	removals  int       // in progress
 	servedAt  time.Time // or when this term first saw it
+
+	squeeze  squeeze          // of a cache
+	sealUpTo layout.SegmentID // the last segment that a backup wants sealed
 }
 
 // New returns a Controller. It starts no name server until Run.

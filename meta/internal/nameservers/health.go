@@ -36,10 +36,17 @@ func (c *Controller) Health(view *state.View) (list []status.FileSystemHealth) {
 		if v.Removed {
 			continue
 		}
-		report, h := c.Server(v), status.FileSystemHealth{Tenant: v.Tenant}
+		report, h := c.Server(v), status.FileSystemHealth{Tenant: v.Tenant, Name: v.FullName()}
 		var down bool
 		c.with(v.ID, func(fs *fileSystem) { down = !fs.servedAt.IsZero() && c.rt.Now().Sub(fs.servedAt) > downAfter })
+		damage := ""
+		if !report.GetReady() {
+			damage = c.status.IndexDamage(view, v)
+		}
 		switch used := report.GetUsedBytes(); {
+		case damage != "":
+			h.Problem = fmt.Sprintf("file system %s is not served, because its index is damaged\n"+
+				"read the files that are left: strake mount %[1]s DIR --salvage", v.FullName())
 		case down || report.GetProblem() != "":
 			h.Problem = fmt.Sprintf("file system %s is not served: %s", v.FullName(),
 				cmp.Or(report.GetProblem(), "no chunk server has started its name server\nsee the chunk servers' logs, and check that all run this release"))

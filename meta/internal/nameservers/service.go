@@ -49,6 +49,10 @@ func (c *Controller) describe(view *state.View, v *state.Volume) *filespb.FileSy
 		fs.Server = proto.CloneOf(report)
 		fs.Server.Address = server.ControlAddress
 	}
+	if !fs.Server.GetReady() {
+		fs.IndexDamage = c.status.IndexDamage(view, v)
+	}
+	fs.BackedUpSeq = backedUpSeq(view, v)
 	return fs
 }
 
@@ -145,6 +149,10 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 		}
 	})
 	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache}
+	c.addDamage(view, v, reply)
+	if v.FileSystem.Cache && r.GetServer().GetReady() {
+		reply.CacheLimitBytes = c.cacheLimit(view, v, r.GetServer().GetUsedBytes())
+	}
 	if r.GetFloor() == 0 {
 		return reply, nil
 	}

@@ -64,6 +64,16 @@ func (b *Barriers) CreateSnapshots(ctx context.Context, cmd state.CreateSnapshot
 	}
 }
 
+// Flushed has a volume's writer flush, and returns a seq up to which the log is durable.
+func (b *Barriers) Flushed(ctx context.Context, v state.Volume) (layout.Seq, error) {
+	one := b.begin(v, false)
+	defer b.end(one)
+	if err := b.wait(ctx, b.store.View(), one); err != nil {
+		return 0, err
+	}
+	return one.seq, nil
+}
+
 // flush sends a barrier to each writer of the items' volumes, and fills in the answers.
 func (b *Barriers) flush(ctx context.Context, items []state.SnapshotItem, root bool) error {
 	view := b.store.View()

@@ -23,6 +23,10 @@ const (
 
 // Governor divides space among the volumes, for one metadata server. It is safe for concurrent use.
 type Governor struct {
+	// CachesCanGiveWay is told of a writer that a tier, or else a tenant's quota, has refused. It reports whether caches
+	// are freeing space for it. It may be nil, and is set before the first call.
+	CachesCanGiveWay func(view *state.View, tier layout.Tier, tenant string) bool
+
 	store    *consensus.Store
 	alive    *fleet.Liveness
 	sessions *session.Table

@@ -55,6 +55,9 @@ func (g *Governor) shortageOf(v *state.Volume) (id uint64) {
 
 // reclaiming reports whether a writer that a limit has refused may still get a segment.
 func (g *Governor) reclaiming(view *state.View, waiter *state.Volume, l *limit, tier *pool) bool {
+	if g.CachesCanGiveWay != nil && g.CachesCanGiveWay(view, l.scope.tier, l.scope.tenant) {
+		return true
+	}
 	ahead := l.pool.coming + l.pool.reclaimable
 	if l.pool.down > 0 { // garbage may be of no use until the servers return
 		ahead = max(ahead, l.pool.garbage-l.pool.total/headroomShare)

@@ -47,5 +47,5 @@ func (g *Governor) Slowdown(view *state.View, v *state.Volume) (text, hint strin
 	if r.reclaimable > 0 {
 		why = ", and " + layout.SizeText(uint64(r.reclaimable)) + " of the volume's garbage is being collected"
 	}
-	return fmt.Sprintf("writes to volume %s %s: %s is nearly full%s", wire.UserName(view, v), how, where, why), hint
+	return fmt.Sprintf("writes to %s %s: %s is nearly full%s", wire.Subject(view, v), how, where, why), hint
 }

@@ -77,7 +77,7 @@ func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 		}
 		c.about(v.Tenant, func() {
 			if w, ok := rp.Blocked.Of(v.ID, now); ok && w.Wait >= longBlocked {
-				c.problem(kindWritesBlocked, "writes to volume %s have been blocked %s", wire.UserName(view, v), w.Text(view))
+				c.problem(kindWritesBlocked, "writes to %s have been blocked %s", wire.Subject(view, v), w.Text(view))
 			}
 			rp.checkSlowed(view, v, c)
 		})
@@ -87,11 +87,11 @@ func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 // checkSlowed reports a volume whose writes are refused, or slowed to the pace of garbage collection.
 // A tenant at its quota is no problem of the cell.
 func (rp *Reporter) checkSlowed(view *state.View, v *state.Volume, c *conditions) {
-	const refused = "writes to volume %s get no space: %v\n%s"
+	const refused = "writes to %s get no space: %v\n%s"
 	if byQuota, err := rp.Space.Refusal(view, v); byQuota {
-		c.warning(kindWritesSlowed, refused, wire.UserName(view, v), err, errs.HintOf(err))
+		c.warning(kindWritesSlowed, refused, wire.Subject(view, v), err, errs.HintOf(err))
 	} else if err != nil {
-		c.problem(kindNoSpace, refused, wire.UserName(view, v), err, errs.HintOf(err))
+		c.problem(kindNoSpace, refused, wire.Subject(view, v), err, errs.HintOf(err))
 	} else if text, hint := rp.Space.Slowdown(view, v); text != "" {
 		c.warning(kindWritesSlowed, "%s\n%s", text, hint)
 	}

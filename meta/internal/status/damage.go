@@ -28,11 +28,33 @@ func (rp *Reporter) addHealth(view *state.View, d damage, v *state.Volume, out *
 	default:
 		out.Health = "healthy"
 	}
+	if !v.IsIndex() {
+		return
+	}
+	lost, damaged := d.lost.InHead(v), []state.Volume(nil)
+	if len(lost) > 0 {
+		damaged = append(damaged, *v)
+	}
+	worsen := func(health string) {
+		if slices.Index(healthOrder, health) > slices.Index(healthOrder, out.Health) {
+			out.Health = health
+		}
+	}
+	for _, data := range append(view.DataVolumes(v.ID), v) {
+		if data.Undecided != "" { // its last writes are unreadable, or cannot be rebuilt
+			worsen("at-risk")
+		}
+	}
 	for _, data := range view.DataVolumes(v.ID) {
 		var part pb.Volume
-		if rp.addHealth(view, d, data, &part); slices.Index(healthOrder, part.Health) > slices.Index(healthOrder, out.Health) {
-			out.Health = part.Health
+		rp.addHealth(view, d, data, &part)
+		worsen(part.Health)
+		if part.Lost != "" {
+			lost, damaged = append(lost, d.lost.InHead(data)...), append(damaged, *data)
 		}
+	}
+	if len(damaged) > 0 {
+		out.Lost, out.LostHint = lossText(len(lost)), rp.lossHint(view, lost, fileSystemSteps(view, damaged))
 	}
 }
 
@@ -47,9 +69,9 @@ func degradedText(segments int) string {
 }
 
 // inVolumes continues a sentence about segments with the volumes and snapshots that need them.
-func inVolumes(segments state.LostSegments) string {
-	if _, list := affected(segments); len(list) > 0 {
-		return ", in " + names(list)
+func inVolumes(view *state.View, segments state.LostSegments) string {
+	if _, list := affected(view, segments); len(list) > 0 {
+		return ", in " + names(view, list)
 	}
 	return ""
 }

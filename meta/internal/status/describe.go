@@ -135,9 +135,9 @@ func drainOut(view *state.View, id layout.DeviceID, out *pb.Device) {
 		out.State = "drained"
 	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !former(&s) }):
 		out.Note = fmt.Sprintf("the drain of device %d waits until %s has its new geometry; snapshots that are open and writers of older releases delay that",
-			id, names(volumesOn(view, []layout.DeviceID{id}, former)))
+			id, names(view, volumesOn(view, []layout.DeviceID{id}, former)))
 	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !s.Unsealed() }):
 		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once their writers or a recovery have sealed them",
-			id, names(volumesOn(view, []layout.DeviceID{id}, (*state.Segment).Unsealed)))
+			id, names(view, volumesOn(view, []layout.DeviceID{id}, (*state.Segment).Unsealed)))
 	}
 }

@@ -72,13 +72,13 @@ func (rp *Reporter) MayMaintain(view *state.View, server *state.Server, atRisk b
 	}
 	hint := others + "bring back what is down, or wait for the rebuild (strake rebuild status)"
 	if list := beyond(0); len(list) > 0 {
-		return errs.New(errs.Conflict, "", "%s would be unreadable while the server is down", names(list)).WithHint("%s", hint)
+		return errs.New(errs.Conflict, "", "%s would be unreadable while the server is down", names(view, list)).WithHint("%s", hint)
 	}
 	if list := beyond(1); len(list) > 0 && !atRisk {
 		if hint += "; or "; others == "" && len(volumesOn(view, server.Devices, func(seg *state.Segment) bool { return seg.Geometry.M == 1 })) > 0 {
 			hint = "give volumes with one parity shard another with `strake volume set --k K --m 2`, "
 		}
-		return errs.New(errs.Conflict, "", "%s would have no redundancy while the server is down", names(list)).
+		return errs.New(errs.Conflict, "", "%s would have no redundancy while the server is down", names(view, list)).
 			WithHint("%sdrain the server, or accept the risk with --at-risk", hint)
 	}
 	return nil

@@ -19,6 +19,8 @@ import (
 // maxExplained limits the segments that one explanation reads.
 const maxExplained = 1 << 17
 
+const noRecoveryNeeded, allShardsPresent = "it needs no recovery", "all its segments have all their shards"
+
 // Explain lists what is wrong with a volume, and what is not.
 func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeReply {
 	return rp.explain(view, v, rp.damage(view))
@@ -83,6 +85,9 @@ func (e *explanation) blocked(w session.Blocked) *pb.Blocked {
 // recovery says whether the volume needs a recovery, and what blocks it.
 func (e *explanation) recovery() {
 	switch {
+	case e.v.Undecided != "" && (e.v.IsIndex() || e.v.IsData()):
+		text, hint := blockedRecovery(e.view, e.v)
+		e.wrong(hint, "%s", text)
 	case e.v.Undecided != "":
 		e.wrong("bring back the servers named, with their devices; to see what recovering without them would lose: strake volume recover "+e.name+" --accept-loss-after 0",
 			"it can't be recovered: %s", e.v.Undecided)
@@ -90,7 +95,7 @@ func (e *explanation) recovery() {
 		e.wrong("the next writer or reader recovers it immediately; otherwise the cell does within a minute",
 			"its last writer left %s unsealed", layout.CountText(e.v.Unsealed, "segment", "segments"))
 	default:
-		e.well("it needs no recovery")
+		e.well(noRecoveryNeeded)
 	}
 }
 
@@ -117,7 +122,7 @@ func (e *explanation) segments(described *pb.Volume, d damage) {
 		}
 	}
 	risk, degraded = max(risk, len(d.atRisk.Of(e.v))), max(degraded, len(d.degraded.Of(e.v)))
-	if described.Lost != "" {
+	if described.Lost != "" && len(d.lost.InHead(e.v)) > 0 { // else explainData names the loss
 		e.wrong(described.LostHint, "%s", described.Lost)
 	}
 	if risk > 0 {
@@ -127,7 +132,7 @@ func (e *explanation) segments(described *pb.Volume, d damage) {
 		e.wrong("strake rebuild status", "%s", degradedText(degraded))
 	}
 	if lost+risk+degraded == 0 && described.Lost == "" {
-		e.well("all its segments have all their shards")
+		e.well(allShardsPresent)
 	}
 	for _, srv := range e.view.Servers() {
 		if n := missing[srv.ID]; n > 0 {
@@ -195,6 +200,10 @@ func (e *explanation) conditions(own, cell *conditions) {
 
 // writer names the volume's writer.
 func (e *explanation) writer() {
+	if e.v.IsIndex() {
+		e.well("it is a file system; `strake fs show %s` lists the nodes that write it", e.name)
+		return
+	}
 	if holder, ok := e.view.Session(e.v.Holder); ok {
 		e.well("it is open for writing by %s, in epoch %d", holder.Owner, e.v.Epoch)
 		return

@@ -95,7 +95,7 @@ func (rp *Reporter) checkHosts(view *state.View, o *overview, c *conditions) {
 		misplaced = append(misplaced, checkHostsIn(view, tier, o.tiers[tier].hosts, found, c)...)
 	}
 	if len(misplaced) > 0 {
-		c.problem(kindHostLoss, "%s", misplacedText(names(misplaced), found))
+		c.problem(kindHostLoss, "%s", misplacedText(names(view, misplaced), found))
 	}
 }
 
@@ -118,7 +118,7 @@ func checkHostsIn(view *state.View, tier layout.Tier, hosts placement.Hosts, fou
 		}
 	})
 	for _, g := range geometries {
-		c.problem(kindHostLoss, "%s", tooWideText(names(tooWide[g]), g, hosts))
+		c.problem(kindHostLoss, "%s", tooWideText(names(view, tooWide[g]), g, hosts))
 	}
 	return misplaced
 }
@@ -130,10 +130,10 @@ func (rp *Reporter) checkHostsOf(view *state.View, o *overview, v *state.Volume,
 	case len(hosts.Names) < 2:
 		warnOfOneHost(hosts, c)
 	case !ok:
-		c.problem(kindHostLoss, "%s", tooWideText("volume "+v.FullName(), v.Geometry, own))
+		c.problem(kindHostLoss, "%s", tooWideText(wire.Subject(view, v), v.Geometry, own))
 	case v.Segments > 0 || v.Origin != 0:
 		if found := rp.surveyor.exposure(view, hosts); found.volumes[v.ID] > 0 {
-			c.problem(kindHostLoss, "%s", misplacedText("volume "+v.FullName(), found))
+			c.problem(kindHostLoss, "%s", misplacedText(wire.Subject(view, v), found))
 		}
 	}
 }

@@ -19,7 +19,7 @@ func (rp *Reporter) addLoss(view *state.View, lost state.LostSegments, v *state.
 	if len(own) == 0 {
 		return
 	}
-	out.Lost, out.LostHint = lossText(len(own)), rp.lossHint(view, own, abandonSteps(v.FullName(), *v))
+	out.Lost, out.LostHint = lossText(len(own)), rp.lossHint(view, own, stepsFor(view, v.FullName(), *v))
 	if holder, _ := view.Session(v.Holder); out.State == "idle" || out.State == "open" && holder.Janitor {
 		out.State = "lost"
 	}
@@ -39,27 +39,34 @@ func (rp *Reporter) MarkLost(view *state.View, volume layout.VolumeID, list ...*
 // cellLoss says what the cell has lost, whose it is, and what to do.
 func (rp *Reporter) cellLoss(view *state.View) string {
 	lost := view.Lost(rp.Alive.Present)
-	volumes, list := affected(lost)
+	volumes, list := affected(view, lost)
 	all := lost.All()
-	text, out := lossText(len(all)), abandonSteps("NAME", volumes...)
+	text, out := lossText(len(all)), stepsFor(view, "NAME", volumes...)
 	if len(list) > 0 { // else only the reader of a removed snapshot needs them
-		text += ", in " + names(list)
+		text += ", in " + names(view, list)
 	}
 	if len(volumes) == 0 && len(list) > 0 {
 		out = snapshotSteps
+		if !slices.ContainsFunc(lost.Volumes(), func(v state.Volume) bool { return !v.IsIndex() }) {
+			out = fileSnapshotSteps
+		}
 	}
 	return text + "\n" + rp.lossHint(view, all, out)
 }
 
 // affected returns the volumes whose current content needs some segments. The list has their names,
-// and those of other volumes' snapshots that need the segments.
-func affected(segments state.LostSegments) (volumes []state.Volume, list []string) {
+// and those of other volumes' snapshots that need the segments. A data volume has its file system's name.
+func affected(view *state.View, segments state.LostSegments) (volumes []state.Volume, list []string) {
 	for _, v := range segments.Volumes() {
-		name, suffix := layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}, ""
-		if v.Removed {
-			suffix = fmt.Sprintf(" (removed, --id %d)", v.ID)
+		known := v
+		if index, ok := view.Volume(v.FileSystem.Of); ok {
+			known = index
 		}
-		if len(segments.InHead(&v)) > 0 || v.Removed {
+		name, suffix := layout.VolumeName{Tenant: known.Tenant, Volume: known.Name}, ""
+		if known.Removed {
+			suffix = fmt.Sprintf(" (removed, --id %d)", known.ID)
+		}
+		if len(segments.InHead(&v)) > 0 || known.Removed {
 			volumes, list = append(volumes, v), append(list, name.String()+suffix)
 			continue
 		}
@@ -78,9 +85,36 @@ func lossText(segments int) string {
 	return layout.CountText(segments, "segment has", "segments have") + " lost more shards than parity covers"
 }
 
+// stepsFor returns what to do about lost segments of some volumes. name stands for the plain ones among them.
+func stepsFor(view *state.View, name string, volumes ...state.Volume) string {
+	var plain, files []state.Volume
+	for _, v := range volumes {
+		if v.IsIndex() || v.IsData() {
+			files = append(files, v)
+		} else {
+			plain = append(plain, v)
+		}
+	}
+	switch {
+	case len(files) == 0:
+		return abandonSteps(name, plain...)
+	case len(plain) == 0:
+		return fileSystemSteps(view, files)
+	}
+	return "\nfor a volume:" + abandonSteps(name, plain...) + "\nfor a file system:" + fileSystemSteps(view, files)
+}
+
+// numberedSteps puts each step on a line of its own.
+func numberedSteps(steps []string) (out string) {
+	for i, step := range steps {
+		out += fmt.Sprintf("\n  %d. %s", i+1, step)
+	}
+	return out
+}
+
 // abandonSteps returns the steps to abandon volumes, one on each line. A volume whose log has no end yet
 // is recovered first if possible, because a salvage leaves out what it cannot list.
-func abandonSteps(name string, volumes ...state.Volume) (out string) {
+func abandonSteps(name string, volumes ...state.Volume) string {
 	steps := []string{
 		"save what can be read: strake volume export " + name + " FILE --salvage",
 		"remove the volume: strake volume rm " + name + " --now",
@@ -88,10 +122,7 @@ func abandonSteps(name string, volumes ...state.Volume) (out string) {
 	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.Unsealed > 0 || v.Undecided != "" }) {
 		steps = slices.Insert(steps, 0, "once its writer is gone, see how to end its log: strake volume recover "+name+" --accept-loss-after 0")
 	}
-	for i, step := range steps {
-		out += fmt.Sprintf("\n  %d. %s", i+1, step)
-	}
-	return out
+	return numberedSteps(steps)
 }
 
 // lossHint says what could bring lost segments back, and then gives the steps to abandon them.
@@ -144,13 +175,35 @@ func numbered(noun string, ids map[uint64]bool) string {
 	return listed(noun, list)
 }
 
-// names formats a list of volumes.
-func names(list []string) string {
+// names formats a list of volumes and file systems, or of their snapshots.
+func names(view *state.View, list []string) string {
+	isFileSystem := map[string]bool{}
+	for _, v := range view.FileSystems() {
+		if v.Removed {
+			isFileSystem[fmt.Sprintf("%s (removed, --id %d)", v.FullName(), v.ID)] = true
+		} else {
+			isFileSystem[v.FullName()] = true
+		}
+	}
+	var volumes, fileSystems []string
 	seen := map[string]bool{} // a file system has several volumes
-	return listed("volume", slices.DeleteFunc(slices.Clone(list), func(name string) (repeated bool) {
-		repeated, seen[name] = seen[name], true
-		return repeated
-	}))
+	for _, name := range list {
+		switch volume, _, _ := strings.Cut(name, "@"); {
+		case seen[name]:
+		case isFileSystem[volume]:
+			fileSystems = append(fileSystems, name)
+		default:
+			volumes = append(volumes, name)
+		}
+		seen[name] = true
+	}
+	switch {
+	case len(fileSystems) == 0:
+		return listed("volume", volumes)
+	case len(volumes) == 0:
+		return listed("file system", fileSystems)
+	}
+	return listed("volume", volumes) + ", and " + listed("file system", fileSystems)
 }
 
 // listed formats a list of things of one kind, and shortens a long one.

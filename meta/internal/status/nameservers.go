@@ -1,6 +1,12 @@
 package status
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -11,7 +17,7 @@ type NameServers interface {
 }
 
 // FileSystemHealth says what is wrong with a file system. Either text may be empty.
-type FileSystemHealth struct{ Tenant, Problem, Warning string }
+type FileSystemHealth struct{ Tenant, Name, Problem, Warning string }
 
 func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 	if rp.NameServers == nil {
@@ -29,24 +35,93 @@ func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 	}
 }
 
+// fileSnapshotSteps is what to do when only snapshots of file systems have lost part of their index.
+const fileSnapshotSteps = "\n  1. copy what can be read: strake mount NAME@SNAPSHOT DIR --salvage" +
+	"\n  2. remove the snapshot (the file system itself is intact): strake snapshot rm NAME@SNAPSHOT"
+
+// fileSystemSteps returns what to do about some volumes of file systems that are damaged for good.
+func fileSystemSteps(view *state.View, volumes []state.Volume) string {
+	name := wire.UserName(view, &volumes[0])
+	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return wire.UserName(view, &v) != name }) {
+		name = "NAME"
+	}
+	steps := []string{"list the files that are lost: strake fs check " + name}
+	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.IsData() }) {
+		steps = append(steps, "remove or replace those files, and remove the snapshots that have them",
+			"move the other files out of the damaged storage: strake fs repair "+name)
+	}
+	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.IsIndex() }) {
+		steps = append(steps, "if its index is damaged, copy the files that are left into a new file system: strake mount "+name+" DIR --salvage",
+			"then remove the damaged one: strake fs rm "+name+" --now --force")
+	}
+	return numberedSteps(steps)
+}
+
+// blockedRecovery describes a volume of a file system whose recovery is blocked, and says what to do.
+func blockedRecovery(view *state.View, v *state.Volume) (text, hint string) {
+	part := "part of the data"
+	if v.IsIndex() {
+		part = "the index"
+	}
+	return fmt.Sprintf("%s of %s can't be recovered: %s", part, wire.Subject(view, v), v.Undecided),
+		"bring back the servers named, with their devices; failing that:" + fileSystemSteps(view, []state.Volume{*v})
+}
+
+// IndexDamage says why no name server can load an index, or returns "" if that may end when a server returns.
+func (rp *Reporter) IndexDamage(view *state.View, index *state.Volume) string {
+	segments := view.Lost(rp.Alive.Present).InHead(index)
+	damage := lossText(len(segments))
+	if index.Undecided != "" {
+		damage = "its log can't be recovered: " + index.Undecided
+		for s := range view.AllOfVolume(index.ID) {
+			if s.Unsealed() {
+				segments = append(segments, s)
+			}
+		}
+	}
+	if len(segments) == 0 || rp.awayWith(view, segments) != "" {
+		return ""
+	}
+	return damage
+}
+
 // maxDataExplained bounds the data volumes whose findings an explanation lists.
 const maxDataExplained = 3
 
-// explainData adds what is wrong with the data volumes of a file system.
+// explainData adds what is wrong with the name server and the data volumes of a file system.
 func (rp *Reporter) explainData(e *explanation, d damage) {
-	explained := 0
+	if !e.v.IsIndex() {
+		return
+	}
+	if rp.NameServers != nil {
+		for _, h := range rp.NameServers.Health(e.view) {
+			if text, hint, _ := strings.Cut(h.Problem, "\n"); h.Name == e.v.FullName() && text != "" {
+				e.wrong(hint, "%s", text)
+			}
+		}
+	}
+	explained, indexBad := 0, len(e.bad)
 	for _, data := range e.view.DataVolumes(e.v.ID) {
 		var out pb.Volume
-		if rp.addHealth(e.view, d, data, &out); out.Health == "healthy" && data.Undecided == "" {
+		rp.addHealth(e.view, d, data, &out)
+		_, blocked := rp.Blocked.Of(data.ID, time.Now())
+		_, refused := rp.Space.Refusal(e.view, data)
+		if out.Health == "healthy" && data.Undecided == "" && !blocked && refused == nil {
 			continue
 		}
 		for _, f := range rp.explain(e.view, *data, d).Findings {
-			if f.Bad {
-				e.wrong(f.Hint, "its data volume %s: %s", data.FullName(), f.Text)
+			text := "in the data of its files: " + f.Text
+			repeated := slices.ContainsFunc(e.bad, func(old *pb.Finding) bool { return old.Text == text })
+			if f.Bad && !repeated {
+				e.wrong(f.Hint, "%s", text)
 			}
 		}
-		if explained++; explained == maxDataExplained {
-			return
+		explained++
+		if explained == maxDataExplained {
+			break
 		}
+	}
+	if len(e.bad) > indexBad { // what is well with the index may not hold for the data
+		e.good = slices.DeleteFunc(e.good, func(f *pb.Finding) bool { return f.Text == noRecoveryNeeded || f.Text == allShardsPresent })
 	}
 }

@@ -88,7 +88,7 @@ func heldUpBy(view *state.View) string {
 		}
 	}
 	if open := volumesOn(view, leaving, (*state.Segment).Unsealed); len(open) > 0 {
-		return "open segments of " + names(open) + ", which move once they are sealed"
+		return "open segments of " + names(view, open) + ", which move once they are sealed"
 	}
 	return ""
 }

@@ -21,13 +21,13 @@ func (rp *Reporter) MayDrain(view *state.View, ids []layout.DeviceID) error {
 	if _, err := rp.Narrowing(view, ids); err == nil {
 		hint += ", or drain with --narrow, which lowers k of those volumes"
 	}
-	return errs.New(errs.Frozen, "drain", "%s would be left to take shards, too few for %s", left.what(), names(short)).WithHint("%s", hint)
+	return errs.New(errs.Frozen, "drain", "%s would be left to take shards, too few for %s", left.what(), names(view, short)).WithHint("%s", hint)
 }
 
 func (rp *Reporter) checkDrainRoom(view *state.View, ids []layout.DeviceID, left *remainder) error {
 	if left.used > left.free {
 		all := volumesOn(view, ids, func(*state.Segment) bool { return true })
-		return errs.New(errs.NoSpace, "drain", "%s must move, of %s among others, and the other devices have room for %s", layout.SizeText(left.used), names(all), layout.SizeText(left.free)).
+		return errs.New(errs.NoSpace, "drain", "%s must move, of %s among others, and the other devices have room for %s", layout.SizeText(left.used), names(view, all), layout.SizeText(left.free)).
 			WithHint("add devices first, or delete data")
 	}
 	return nil
@@ -44,7 +44,7 @@ func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bo
 	})
 	if len(lost) > 0 {
 		hint := cmp.Or(rp.lossOn(view, ids), "bring back the servers and devices that are down, or wait for the rebuild (strake rebuild status)")
-		return errs.New(errs.Conflict, op, "data of %s would be lost", names(lost)).WithHint("%s", hint)
+		return errs.New(errs.Conflict, op, "data of %s would be lost", names(view, lost)).WithHint("%s", hint)
 	}
 	if atRisk {
 		return nil
@@ -55,7 +55,7 @@ func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bo
 		return after > before && after == int(seg.Geometry.M)
 	})
 	if len(bare) > 0 {
-		return errs.New(errs.Conflict, op, "%s would have no redundancy until the device is rebuilt", names(bare)).WithHint("%s", hint)
+		return errs.New(errs.Conflict, op, "%s would have no redundancy until the device is rebuilt", names(view, bare)).WithHint("%s", hint)
 	}
 	left := rp.without(view, ids)
 	unplaceable := volumesOn(view, ids, func(seg *state.Segment) bool {
@@ -63,7 +63,7 @@ func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bo
 		return after > before && seg.Geometry.Shards() > left.places
 	})
 	if len(unplaceable) > 0 {
-		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to rebuild %s", left.what(), names(unplaceable)).WithHint("%s", hint)
+		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to rebuild %s", left.what(), names(view, unplaceable)).WithHint("%s", hint)
 	}
 	return nil
 }

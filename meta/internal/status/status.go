@@ -72,7 +72,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		c.problem(kindLost, "%s", rp.cellLoss(view))
 	}
 	if r.SegmentsAtRisk > 0 {
-		c.problem(kindAtRisk, "%s%s", atRiskText(int(r.SegmentsAtRisk)), inVolumes(rp.damage(view).atRisk))
+		c.problem(kindAtRisk, "%s%s", atRiskText(int(r.SegmentsAtRisk)), inVolumes(view, rp.damage(view).atRisk))
 	}
 	if n := rp.unplaceable(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is from its last round
 		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; add servers or devices", layout.CountText(n, "segment", "segments"))
@@ -212,6 +212,11 @@ func checkRecoveries(view *state.View, c *conditions) {
 	for _, v := range page {
 		if v.Undecided != "" {
 			c.about(v.Tenant, func() {
+				if v.IsIndex() || v.IsData() {
+					text, hint := blockedRecovery(view, &v)
+					c.problem(kindRecoveryBlocked, "%s\n%s", text, hint)
+					return
+				}
 				c.problem(kindRecoveryBlocked, "volume %s/%s can't be recovered: %s", v.Tenant, v.Name, v.Undecided)
 			})
 		}

@@ -57,7 +57,7 @@ func (c *conditions) segmentsOf(view *state.View, volumes []*state.Volume, set s
 		}
 	}
 	if len(list) > 0 {
-		c.problem(kind, "%s, in %s\nsee what to do: strake explain volume %s", text(len(needed)), names(list), list[0])
+		c.problem(kind, "%s, in %s\nsee what to do: strake explain volume %s", text(len(needed)), names(view, list), list[0])
 	}
 	return uint64(len(needed))
 }

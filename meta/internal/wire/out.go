@@ -163,3 +163,11 @@ func UserName(view *state.View, v *state.Volume) string {
 	}
 	return v.FullName()
 }
+
+// Subject returns UserName with what it names: "volume NAME" or "file system NAME".
+func Subject(view *state.View, v *state.Volume) string {
+	if v.IsIndex() || v.IsData() {
+		return "file system " + UserName(view, v)
+	}
+	return "volume " + v.FullName()
+}

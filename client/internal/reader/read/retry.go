@@ -81,3 +81,9 @@ func (r *Retry) Next(seen Symptoms) Step {
 func MapMayBeStale(seen Symptoms, failure errs.Kind, follower bool) bool {
 	return failure == errs.Unavailable && seen.Has(NotHere) || failure == errs.Corrupt && follower
 }
+
+// Gone reports whether a read failed although every server that it could have asked has answered. If the extent map
+// still names the segment after it was looked up again, waiting does not help. A metadata restore leaves such maps.
+func Gone(seen Symptoms, failure errs.Kind) bool {
+	return failure == errs.Unavailable && seen.Has(NotHere) && !seen.Has(Avoided|Disconnected|Unreachable|Unavailable|Moved)
+}

@@ -93,7 +93,7 @@ func (v *View) degraded(up func(layout.ServerID) bool, least uint8) iter.Seq2[*S
 			if n < least {
 				continue
 			}
-			if s := v.t.Segment(id); v.Needed(s) && !yield(s, n) {
+			if s := v.t.Segment(id); v.inUse(s) && !yield(s, n) {
 				return
 			}
 		}

@@ -74,7 +74,19 @@ func (v *View) Unfinalized(after layout.SegmentID, most int) (page []Segment, mo
 // Deletable lists segments that are dropped or no longer needed. Segments of
 // purged volumes are listed by volume.
 func (v *View) Deletable(after layout.SegmentID, most int) (page []Segment, more bool) {
-	return v.page(v.t.deletable, all, after, most)
+	most = clampPage(most)
+	v.t.deletable.Ascend(all, uint64(after), func(id uint64) bool {
+		s := v.t.Segment(layout.SegmentID(id))
+		if of, ok := v.t.Volumes.Get(s.Volume); ok && v.keptForBackup(s, of) {
+			return true
+		}
+		more = len(page) == most
+		if !more {
+			page = append(page, *s)
+		}
+		return !more
+	})
+	return page, more
 }
 
 // Damaged lists finalized segments that are needed and have shards marked lost.

@@ -172,10 +172,10 @@ func values[K key, V any](m *btree.Map[K, *V]) []V {
 // LastSegment is the highest id of a segment handed out so far.
 func (v *View) LastSegment() layout.SegmentID { return v.t.Last.Segment }
 
-// Needed reports whether the head, a snapshot or a branch refers to the segment.
+// Needed reports whether the head, a snapshot, a branch or a recent metadata backup refers to the segment.
 func (v *View) Needed(s *Segment) bool {
 	vol, ok := v.t.Volumes.Get(s.Volume)
-	return ok && v.t.Needed(s, vol)
+	return ok && (v.t.Needed(s, vol) || v.keptForBackup(s, vol))
 }
 
 // Freeing lists the volumes that need a FreeSegments command.

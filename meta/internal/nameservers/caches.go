@@ -1,0 +1,100 @@
+package nameservers
+
+import (
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/placement"
+	"strake/meta/state"
+)
+
+// A cache gives way in steps, because the space of what it has evicted takes some seconds to come back.
+const (
+	// While a writer is refused space, a cache gives up 1/refusedSteps of its data every refusedStep.
+	refusedSteps = 16
+	refusedStep  = 2 * time.Second
+	// While its tier is so full that status warns, it gives up the excess every crowdedStep. It then keeps
+	// 1/leastShare of the tier, which is also the smallest step.
+	crowdedStep = 10 * time.Second
+	leastShare  = 100
+	// freedWithin is how long writers wait after a cache's last step.
+	freedWithin = 20 * time.Second
+	// calmAfter is how long a limit outlasts the need for it.
+	calmAfter = 10 * time.Second
+)
+
+// squeeze limits a cache below its size. The zero value is no limit.
+type squeeze struct {
+	active    bool
+	first     uint64 // the bytes that the cache had when it began
+	limit     uint64
+	neededAt  time.Time
+	steppedAt time.Time
+}
+
+// step lowers the limit by so many bytes, but not below least, unless the last step was less than an interval ago.
+func (s *squeeze) step(now time.Time, interval time.Duration, used, by, least uint64) {
+	if !s.active {
+		*s = squeeze{active: true, first: used, limit: max(used, least)}
+	}
+	s.neededAt = now
+	from := min(s.limit, used)
+	if from > least && now.Sub(s.steppedAt) >= interval {
+		s.limit, s.steppedAt = from-min(by, from-least), now
+	}
+}
+
+// GiveWay makes caches shrink for a writer that was refused space in a tier or, if tenant is not empty, in that tenant's
+// quota. It reports whether the writer should wait for them. That ends even if they free nothing.
+func (c *Controller) GiveWay(view *state.View, tier layout.Tier, tenant string) (wait bool) {
+	now := c.rt.Now()
+	for _, v := range view.FileSystems() {
+		inScope := tenant == v.Tenant || tenant == "" && tier == v.Tier
+		if !v.FileSystem.Cache || !inScope {
+			continue
+		}
+		used := c.Server(v).GetUsedBytes()
+		c.with(v.ID, func(fs *fileSystem) {
+			s := &fs.squeeze
+			s.step(now, refusedStep, used, max(s.first, used)/refusedSteps+layout.BlockSize, 0)
+			wait = wait || now.Sub(s.steppedAt) < freedWithin
+		})
+	}
+	return wait
+}
+
+// cacheLimit returns the size to which a cache that holds so many bytes must shrink, or 0 if it need not.
+func (c *Controller) cacheLimit(view *state.View, v *state.Volume, used uint64) (limit uint64) {
+	now, fill := c.rt.Now(), c.fillOf(view, v.Tier)
+	withoutParity := func(bytes uint64) uint64 { return bytes / uint64(v.Geometry.Shards()) * uint64(v.Geometry.K) }
+	c.with(v.ID, func(fs *fileSystem) {
+		s := &fs.squeeze
+		if layout.Warn(fill.room, fill.taken) {
+			least := withoutParity(fill.room / leastShare)
+			excess := withoutParity(fill.taken - fill.room/20*17)
+			s.step(now, crowdedStep, used, excess+least, least)
+		}
+		if now.Sub(s.neededAt) > calmAfter {
+			*s = squeeze{}
+		}
+		if s.active {
+			limit = max(s.limit, 1)
+		}
+	})
+	return limit
+}
+
+// tierFill is how full the devices of a tier are, in bytes.
+type tierFill struct{ room, taken uint64 }
+
+func (c *Controller) fillOf(view *state.View, tier layout.Tier) tierFill {
+	return c.fill[tier].Get(view, c.rt.Now(), func() (fill tierFill) {
+		for _, d := range placement.Of(view, c.leader.Alive.Present, c.leader.Alive.Usage).In(tier).Devices {
+			if d.State == state.DeviceUp || d.State == state.DeviceLimping {
+				fill.room += d.Total - min(d.Total, d.Other)
+				fill.taken += d.Used + d.Reserved
+			}
+		}
+		return fill
+	})
+}

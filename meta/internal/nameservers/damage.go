@@ -1,0 +1,41 @@
+package nameservers
+
+import (
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/meta/state"
+)
+
+// A restore moves the cell's counters to rewindBase plus rewindPerSecond for each second since 1970. An accepted loss uses
+// the same scale, so that the later of the two has the higher number.
+const rewindBase, rewindPerSecond = 1 << 40, 1000 << 10
+
+// rewind returns a number above every counter that an index may have forgotten, or 0 if it was never set back.
+func rewind(view *state.View, index *state.Volume) (n uint64) {
+	if index.Epoch >= files.RestoreEpochs {
+		n = view.Restoration()
+	}
+	for _, loss := range index.Losses {
+		n = max(n, rewindBase+(loss.AtUnix+1)*rewindPerSecond)
+	}
+	return n
+}
+
+// addDamage tells a name server what has happened to its volumes.
+func (c *Controller) addDamage(view *state.View, index *state.Volume, reply *filespb.ReportFileSystemReply) {
+	lost := c.lost.Get(view, c.rt.Now(), func() state.LostSegments { return view.Lost(c.leader.Alive.Present) })
+	reply.Rewind = rewind(view, index)
+	reply.RewriteIndex = len(lost.InHead(index)) > 0
+	for _, v := range view.DataVolumes(index.ID) {
+		number, _ := files.DataVolumeNumber(v.Name)
+		if v.Undecided != "" {
+			reply.BlockedVolumes = append(reply.BlockedVolumes, number)
+		}
+		// A volume that was set back would use its seqs again, and readers that have seen them could not follow it.
+		setBack := v.Epoch >= files.RestoreEpochs || len(v.Losses) > 0
+		unrecovered := !v.Closed || v.Holder == 0 && v.Unsealed > 0
+		if setBack || unrecovered || len(lost.InHead(v)) > 0 {
+			reply.UnfitVolumes = append(reply.UnfitVolumes, number)
+		}
+	}
+}

@@ -1,0 +1,35 @@
+package catalog
+
+import (
+	"slices"
+	"strconv"
+)
+
+// backedUpRows begins the keys of the table in which the leader lists the segments of index volumes that metadata
+// backups name. Package nameservers writes it.
+const backedUpRows = "backed-up-segments/"
+
+// keptForBackup reports whether the leader must keep a segment that nothing else needs. No command looks at this, so
+// a leader of an earlier release just deletes the segment.
+//
+// A segment is not kept if it is of no use, or if a drain or a change of geometry would wait for it for ever.
+func (v *View) keptForBackup(s *Segment, of *Volume) bool {
+	if !of.IsIndex() || of.Purged || s.State == Dropped || of.HasFormerGeometry(s) || s.Lost.Count() > int(s.Geometry.M) {
+		return false
+	}
+	leaving := func(p Placement) bool {
+		d, ok := v.t.Devices.Get(p.Device)
+		return ok && d.Wish != WishNone
+	}
+	if s.State != Finalized && slices.ContainsFunc(s.Placements, leaving) { // only finalized segments can move
+		return false
+	}
+	_, named := v.Row(backedUpRows + strconv.FormatUint(uint64(s.ID), 10))
+	return named
+}
+
+// inUse is Needed without the segments that are kept only for a backup.
+func (v *View) inUse(s *Segment) bool {
+	of, ok := v.t.Volumes.Get(s.Volume)
+	return ok && v.t.Needed(s, of)
+}
