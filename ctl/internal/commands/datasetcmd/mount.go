@@ -38,7 +38,7 @@ type mountOptions struct {
 	timeout                        time.Duration
 	readAhead                      cli.Size
 	foreground, direct, allowOther bool
-	readOnly                       bool
+	readOnly, salvage              bool
 
 	user mountUser
 }
@@ -95,6 +95,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users use the files as their modes permit (default: only if root mounts without --user)")
 	f.BoolVar(&o.readOnly, "read-only", false, "refuse changes to a file system")
+	f.BoolVar(&o.salvage, "salvage", false, "mount what is left of a file system or snapshot whose index is damaged, read-only")
 	f.StringVar(&o.class, "class", "", "class of its I/O (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
 	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault, in steps of 4KiB: 1MiB for models, 16KiB for random access to mapped files (default 256KiB)")
@@ -128,9 +129,13 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		return a.serve(ctx, d, from, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, Direct: direct, PID: os.Getpid()})
 	}
 	var err error
-	if strings.Contains(o.name, "@") {
+	switch {
+	case o.salvage:
+		err = errs.New(errs.InvalidArgument, "mount "+o.name, "--salvage is for a file system, and there is none of this name").
+			WithHint("`strake fs ls` lists them; `strake volume export --salvage` saves what is left of a volume or a dataset")
+	case strings.Contains(o.name, "@"):
 		err = a.openForMount(opening, session, o, serveDataset)
-	} else {
+	default:
 		_, _, err = splitName(o.name)
 	}
 	if !serving && errs.KindOf(err) == errs.InvalidArgument { // it is no dataset

@@ -32,7 +32,7 @@ func mountName(arg string) (name, path string, err error) {
 // bounds the opening, until opened reports whether that was in time.
 func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notDataset error, opened func() bool) error {
 	volume, snapshot, _ := strings.Cut(o.name, "@")
-	a.WaitForServers = true
+	a.WaitForServers = !o.salvage // which has given them up
 	reached := false
 	err := a.WithVolume(session, "mount", volume, func(session context.Context, cell *client.Cell) error {
 		reached = true
@@ -47,7 +47,7 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		case o.root != "":
 			return cli.Usagef("a file system is mounted whole: leave out /%s", o.root)
 		}
-		fs, err := filesys.Open(session, cell, o.name, filesys.Options{Class: o.class, Logger: a.Logger().With("file_system", o.name)})
+		fs, err := filesys.Open(session, cell, o.name, filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)})
 		if err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func isVolume(ctx context.Context, cell *client.Cell, name string) bool {
 func (a *app) serveFileSystem(ctx context.Context, fs *filesys.FS, o mountOptions, result mounted) error {
 	a.SetStopTimeout(closeTimeout + time.Second)
 	var m *filesys.Mount
-	options := filesys.MountOptions{ReadOnly: o.readOnly, Timeout: o.timeout, ReadAhead: int64(o.readAhead), AllowOther: o.allowOther}
+	options := filesys.MountOptions{ReadOnly: o.readOnly || o.salvage, Timeout: o.timeout, ReadAhead: int64(o.readAhead), AllowOther: o.allowOther}
 	if o.user.ids != nil && !o.allowOther {
 		options.AllowOther, options.OnlyUser = true, new(uint32(o.user.ids[0]))
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -21,8 +23,10 @@ func (a *app) checkCommand() *cobra.Command {
 	var data bool
 	c := &cobra.Command{
 		Use: "check NAME[@SNAPSHOT]", Short: "check a file system's index, and that its files are stored", Args: cli.ExactArgs(1),
-		Long: `Check that the index is consistent, and that the blocks of every file are stored. It works while
-the file system is in use, and changes nothing. The exit code is 1 if it finds a problem.`,
+		Long: `Check that the index is consistent, and that the blocks of every file are stored. It reads the
+blocks that lie in damaged segments, and names each file that is lost. If the index is damaged, it
+checks what "strake mount --salvage" would show. It works while the file system is in use, and
+changes nothing. The exit code is 1 if it finds a problem.`,
 		Example: "  strake fs check runs\n  strake fs check runs@monday --data",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithVolume(cmd.Context(), "check file system", args[0], func(ctx context.Context, cell *client.Cell) error {
@@ -34,24 +38,54 @@ the file system is in use, and changes nothing. The exit code is 1 if it finds a
 	return c
 }
 
-func (a *app) check(ctx context.Context, cell *client.Cell, name string, data bool) (err error) {
-	n, err := layout.ParseVolumeNameIn(cell.Tenant(), name)
-	if err != nil {
-		return errs.As(err, errs.InvalidArgument, "check file system")
+// openNode opens a file system or its snapshot as a node of its own.
+func (a *app) openNode(ctx context.Context, cell *client.Cell, name string, cfg node.Config) (_ *node.FS, err error) {
+	cfg.RT, cfg.Log, cfg.Cell = task.Real, a.Logger(), files.CellOf(cell)
+	if cfg.Name, err = layout.ParseVolumeNameIn(cell.Tenant(), name); err != nil {
+		return nil, errs.As(err, errs.InvalidArgument, "open file system")
 	}
-	fs, err := node.Open(ctx, node.Config{RT: task.Real, Log: a.Logger(), Cell: files.CellOf(cell), Name: n, Owner: "strake fs check", Frozen: true})
+	return node.Open(ctx, cfg)
+}
+
+// report checks a file system. If its index is damaged, it checks what is left.
+func (a *app) report(ctx context.Context, cell *client.Cell, name string, data bool) (report node.Report, err error) {
+	cfg := node.Config{Owner: "strake fs check", Frozen: true, NoWait: true}
+	fs, err := a.openNode(ctx, cell, name, cfg)
+	cfg.Salvage = errs.KindOf(err) == errs.Corrupt
+	if cfg.Salvage {
+		fs, err = a.openNode(ctx, cell, name, cfg)
+	}
 	if err != nil {
-		return err
+		return report, err
 	}
 	defer func() { err = errors.Join(err, fs.Close(ctx)) }()
 	usage, err := fs.Usage(ctx)
 	if err != nil {
-		return err
+		return report, err
 	}
 	bar := a.NewProgress("checking", int64(usage.Used*layout.BlockSize))
-	report, err := fs.Check(ctx, data, bar.Add)
-	if bar.Finish(); err != nil {
+	defer bar.Finish()
+	report, err = fs.Check(ctx, data, bar.Add)
+	if cfg.Salvage {
+		damaged := fmt.Sprintf("its index is damaged; read the files that are left: strake mount %s DIR --salvage", name)
+		report.Problems = slices.Insert(report.Problems, 0, damaged)
+	}
+	return report, err
+}
+
+func (a *app) check(ctx context.Context, cell *client.Cell, name string, data bool) error {
+	report, err := a.report(ctx, cell, name, data)
+	if err != nil {
 		return err
+	}
+	if n := len(report.Stranded); n > 0 {
+		fileSystem, _, _ := strings.Cut(name, "@")
+		remedy := "move them: strake fs repair " + name
+		if fileSystem != name {
+			remedy = "copy what you need, and remove the snapshot"
+		}
+		report.Problems = append(report.Problems, fmt.Sprintf("%s readable, but in damaged storage that the cell cannot maintain; %s",
+			layout.CountText(n, "file is", "files are"), remedy))
 	}
 	if len(report.Problems) > 0 {
 		a.Exit = cli.ExitFailed
@@ -62,5 +96,8 @@ func (a *app) check(ctx context.Context, cell *client.Cell, name string, data bo
 		}
 		fmt.Fprintf(w, "%s: %s, %s in %s: %s\n", name, layout.CountText(report.Names, "name", "names"), sizeText(report.Bytes),
 			layout.CountText(report.Files, "file", "files"), layout.CountText(len(report.Problems), "problem", "problems"))
+		if n := len(report.Lost); n > 0 {
+			fmt.Fprintf(w, "%s lost; -o json lists every path under lost_files\n", layout.CountText(n, "file is", "files are"))
+		}
 	})
 }

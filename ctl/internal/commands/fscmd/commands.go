@@ -23,7 +23,7 @@ type app struct{ *cli.App }
 func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{cli.Group("fs", "manage file systems that many nodes read and write",
-		a.createCommand(), a.listCommand(), a.showCommand(), a.setCommand(), a.removeCommand(), a.checkCommand())}
+		a.createCommand(), a.listCommand(), a.showCommand(), a.setCommand(), a.removeCommand(), a.checkCommand(), a.repairCommand())}
 }
 
 func sizeText[T int64 | uint64](n T) string { return layout.SizeText(uint64(n)) }
@@ -81,7 +81,7 @@ func kind(fs client.FileSystemInfo) string {
 
 // reported returns a figure of the name server, or a dash if there is none.
 func reported(fs client.FileSystemInfo, figure any) string {
-	if fs.State == "starting" {
+	if fs.State == "starting" || fs.State == "failing" && fs.Names == 0 {
 		return "-"
 	}
 	return fmt.Sprint(figure)
@@ -116,7 +116,7 @@ func printList(w io.Writer, list []client.FileSystemInfo) {
 
 func (a *app) showCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "show a file system", Args: cli.ExactArgs(1), Example: "  strake fs show runs",
+		Use: "show NAME", Short: "show a file system, its nodes, and the files that they have open for writing", Args: cli.ExactArgs(1), Example: "  strake fs show runs",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithVolume(cmd.Context(), "show file system", args[0], func(ctx context.Context, cell *client.Cell) error {
 				return a.show(ctx, cell, args[0])
@@ -130,7 +130,8 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 	if err != nil {
 		return err
 	}
-	return a.Print(fs, func(w io.Writer) {
+	out := shown{FileSystemInfo: fs, NodeList: listNodes(ctx, cell, fs)}
+	return a.Print(out, func(w io.Writer) {
 		lines := [][2]string{
 			{"name", fs.Name}, {"kind", kind(fs)}, {"size", sizeText(fs.Size)}, {"used", reported(fs, sizeText(fs.UsedBytes))},
 			{"stored", sizeText(fs.StoredBytes) + " in sealed segments, with parity"}, {"names", reported(fs, fs.Names)}, {"nodes", reported(fs, fs.Nodes)},
@@ -140,6 +141,10 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 		if fs.Problem != "" {
 			lines = append(lines, [2]string{"problem", fs.Problem})
 		}
+		if fs.Health == "lost" || fs.State == "failing" {
+			lines = append(lines, [2]string{"next", "strake fs check " + fs.Name})
+		}
 		cli.Pairs(w, lines)
+		printNodes(w, out.NodeList)
 	})
 }
