@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/task"
+	"strake/internal/tokenbucket"
 )
 
 // burst is how far work may run ahead of its rate.
@@ -13,9 +14,13 @@ const burst = 200 * time.Millisecond
 
 // Limiter limits work to a rate in bytes a second. The zero value has no limit.
 type Limiter struct {
-	mu   sync.Mutex
-	rate int64     // guarded by mu; 0: unlimited
-	next time.Time // guarded by mu: when the bytes taken so far are due
+	// mu guards the fields below.
+	mu sync.Mutex
+	// rate is in bytes a second. 0 means no limit.
+	rate   int64
+	bucket tokenbucket.Bucket
+	// origin is the time from which the bucket counts. It is zero until the first limited call.
+	origin time.Time
 }
 
 // SetRate changes the rate.
@@ -40,9 +45,11 @@ func (p *Limiter) due(n int64, now time.Time) time.Duration {
 	if p.rate <= 0 {
 		return 0
 	}
-	if earliest := now.Add(-burst); p.next.Before(earliest) {
-		p.next = earliest
+	if p.origin.IsZero() {
+		p.origin = now.Add(-burst) // The bucket then starts full.
 	}
-	p.next = p.next.Add(time.Duration(float64(n) / float64(p.rate) * float64(time.Second)))
-	return p.next.Sub(now)
+	rate := float64(p.rate)
+	p.bucket.Refill(now.Sub(p.origin), rate, rate*burst.Seconds())
+	p.bucket.Tokens -= float64(n)
+	return p.bucket.Delay(0, rate)
 }

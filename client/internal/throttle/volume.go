@@ -110,7 +110,9 @@ func (v *Volume) demand() (wanted qos.Rate, report bool) {
 		return limit
 	}
 	wanted = qos.Rate{Bytes: unit(&v.bytes, &v.before.Bytes, v.limit.Bytes), Ops: unit(&v.ops, &v.before.Ops, v.limit.Ops)}
-	v.active, v.reported = !wanted.IsZero() || v.bytes.credit < 0 || v.ops.credit < 0, now
+	waiting := v.bytes.credit.Tokens < 0 || v.ops.credit.Tokens < 0
+	v.active = !wanted.IsZero() || waiting
+	v.reported = now
 	return wanted, true
 }
 

@@ -16,6 +16,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/logfilter"
 	"strake/internal/task"
+	"strake/internal/tokenbucket"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
@@ -29,8 +30,8 @@ const (
 	maxBatch   = 256    // entries in one Raft entry
 
 	// Failed calls are recorded at this rate for each tenant or role, after a burst.
-	failureInterval = time.Second
-	failureBurst    = 100
+	failuresPerSecond = 1
+	failureBurst      = 100
 
 	// writeTimeout is below the time that a client allows for one attempt.
 	writeTimeout = time.Second
@@ -83,8 +84,11 @@ type batch struct {
 
 // throttle limits the entries of one ring.
 type throttle struct {
-	paidUntil time.Time
-	skipped   uint64
+	bucket tokenbucket.Bucket
+	// began is the time from which the bucket counts.
+	began time.Time
+	// skipped counts the entries that were dropped since the last one that was recorded.
+	skipped uint64
 }
 
 // New returns a Log.
@@ -202,14 +206,20 @@ func (l *Log) announce(e *entry) bool {
 func (l *Log) allowFailure(e *entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, t := l.store.Runtime.Now(), cmp.Or(l.failures[e.ring], &throttle{})
-	l.failures[e.ring] = t
-	debt := max(0, t.paidUntil.Sub(now))
-	if debt > (failureBurst-1)*failureInterval {
+	now := l.store.Runtime.Now()
+	t := l.failures[e.ring]
+	if t == nil {
+		t = &throttle{bucket: tokenbucket.Bucket{Tokens: failureBurst}, began: now}
+		l.failures[e.ring] = t
+	}
+	t.bucket.Refill(now.Sub(t.began), failuresPerSecond, failureBurst)
+	if t.bucket.Tokens < 1 {
 		t.skipped++
 		return false
 	}
-	e.Skipped, *t = t.skipped, throttle{paidUntil: now.Add(debt + failureInterval)}
+	t.bucket.Tokens--
+	e.Skipped = t.skipped
+	t.skipped = 0
 	return true
 }
 

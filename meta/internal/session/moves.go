@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/tokenbucket"
 	"strake/meta/state"
 )
 
@@ -26,16 +27,10 @@ const (
 // twentieth of the open segments a minute for the cell, but at least ten. It reads no
 // clock; the caller's must not go back. The zero value is a full budget.
 type MoveBudget struct {
-	cell    *bucket // nil: full
-	open    int     // segments that took appends when counted
+	cell    *tokenbucket.Bucket // nil: full
+	open    int                 // segments that took appends when counted
 	counted time.Duration
-	volumes map[layout.VolumeID]*bucket // a missing bucket is full
-}
-
-// bucket is a token bucket.
-type bucket struct {
-	tokens float64
-	at     time.Duration
+	volumes map[layout.VolumeID]*tokenbucket.Bucket // a missing bucket is full
 }
 
 // Take takes one move of a volume from the budget, or returns how long to wait for it.
@@ -43,23 +38,25 @@ func (m *MoveBudget) Take(now time.Duration, volume layout.VolumeID, view *state
 	m.count(now, view)
 	perMinute := max(minCellMoves, cellMovesShare*float64(m.open))
 	if m.cell == nil {
-		m.cell, m.volumes = &bucket{perMinute, now}, map[layout.VolumeID]*bucket{}
+		m.cell = &tokenbucket.Bucket{Tokens: perMinute, Updated: now}
+		m.volumes = map[layout.VolumeID]*tokenbucket.Bucket{}
 	}
-	m.cell.fill(now, perMinute/60, perMinute)
+	m.cell.Refill(now, perMinute/60, perMinute)
 	v, ok := m.volumes[volume]
 	if !ok {
 		if len(m.volumes) >= maxMoveVolumes {
 			m.forget(now)
 		}
-		v = &bucket{1, now}
+		v = &tokenbucket.Bucket{Tokens: 1, Updated: now}
 		m.volumes[volume] = v
 	}
-	v.fill(now, volumeMovesPerSecond, 1)
-	if wait := max(v.wait(volumeMovesPerSecond), m.cell.wait(perMinute/60)); wait > 0 {
-		return wait
+	v.Refill(now, volumeMovesPerSecond, 1)
+	if v.Tokens < 1 || m.cell.Tokens < 1 {
+		// A delay that was rounded to 0 would grant the move.
+		return max(time.Nanosecond, v.Delay(1, volumeMovesPerSecond), m.cell.Delay(1, perMinute/60))
 	}
-	v.tokens--
-	m.cell.tokens--
+	v.Tokens--
+	m.cell.Tokens--
 	return 0
 }
 
@@ -82,24 +79,10 @@ func (m *MoveBudget) count(now time.Duration, view *state.View) {
 // forget drops budgets that are full again.
 func (m *MoveBudget) forget(now time.Duration) {
 	for id, b := range m.volumes {
-		if (now - b.at).Seconds() >= 1/volumeMovesPerSecond {
+		if (now - b.Updated).Seconds() >= 1/volumeMovesPerSecond {
 			delete(m.volumes, id)
 		}
 	}
-}
-
-// fill adds what was gained since the last call.
-func (b *bucket) fill(now time.Duration, rate, most float64) {
-	b.tokens = min(most, b.tokens+(now-b.at).Seconds()*rate)
-	b.at = now
-}
-
-// wait is how long it takes until a token is there, at least a nanosecond.
-func (b *bucket) wait(rate float64) time.Duration {
-	if b.tokens >= 1 {
-		return 0
-	}
-	return max(1, time.Duration((1-b.tokens)/rate*float64(time.Second)))
 }
 
 // MoveLimiter is the MoveBudget of a term. It is safe for concurrent use.
