@@ -27,3 +27,16 @@ func TestAnImportWithoutSpaceGivesNoAdviceForFileSystems(t *testing.T) {
 		c.says("volume import lab/v "+file+" --create", 1, "--quota-stored", "!--emergency-reserve")
 	})
 }
+
+func TestOvercommitIsNotAdvisedWhereItCannotHelp(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newUpkeepCell(t, 3)
+		c.says("tenant create small --quota-bytes 1GiB", 0)
+		c.says("volume create small/v --size 2GiB", 1, "--quota-bytes", "!--overcommit")
+		c.says("fs create small/fs --size 2GiB", 1, "--quota-bytes", "!--overcommit")
+		c.says("tenant create stored --quota-stored 8MiB", 0)
+		c.says("volume create stored/v --size 64MiB --reserve-space", 1, "--quota-stored", "!--overcommit")
+		c.says("volume create reserved --size 1MiB --reserve-space", 0)
+		c.says("volume resize reserved --size 100PiB --overcommit", 1, "--reserve-space=false", "!--overcommit")
+	})
+}

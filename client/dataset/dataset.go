@@ -188,7 +188,8 @@ func (d *Dataset) ReadAt(ctx context.Context, file Entry, p []byte, offset int64
 }
 
 func (d *Dataset) notRegular(e Entry) error {
-	return d.errorf(errs.InvalidArgument, "%q is not a regular file", "/"+e.Name).WithHint("`strake dataset ls` lists the files")
+	err := d.errorf(errs.InvalidArgument, "%q is not a regular file", "/"+e.Name).WithHint("`strake dataset ls` lists the files")
+	return errs.NotAFile.Mark(err)
 }
 
 func (d *Dataset) op() string {

@@ -15,6 +15,8 @@ type Error struct {
 	Hint    string // what to do; may be empty
 	Leader  string // with NotLeader: the leader's address, empty when unknown
 	Cause   error
+
+	reason Reason // set by Reason.Mark; usually empty
 }
 
 // New makes a typed error. The message says what was refused and why.
@@ -90,10 +92,15 @@ func once(op, cause string) (string, string) {
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// Is matches the error's own kind.
+// Is matches the error's own kind and reason.
 func (e *Error) Is(target error) bool {
-	k, ok := target.(Kind)
-	return ok && k == e.Kind
+	switch target := target.(type) {
+	case Kind:
+		return target == e.Kind
+	case Reason:
+		return target == e.reason
+	}
+	return false
 }
 
 // KindOf gives the kind of the outermost typed error in err's chain; Internal

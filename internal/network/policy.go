@@ -64,8 +64,8 @@ func (p Policy) allow(ctx context.Context, addr string) error {
 	if p.Insecure {
 		return nil
 	}
-	refused := errs.New(errs.PermissionDenied, "listen on "+addr, "the address is not on loopback and connections are not authenticated or encrypted").
-		WithHint("get credentials with `strake ca init` or `strake server join`, listen on 127.0.0.1, or pass --%s", InsecureFlag)
+	refused := errs.Unsecured.Mark(errs.New(errs.PermissionDenied, "listen on "+addr, "the address is not on loopback and connections are not authenticated or encrypted").
+		WithHint("get credentials with `strake ca init` or `strake server join`, listen on 127.0.0.1, or pass --%s", InsecureFlag))
 	if host == "" {
 		return refused
 	}

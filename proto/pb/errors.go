@@ -22,6 +22,7 @@ func ToStatus(err error) error {
 		kind = errs.Version
 	}
 	detail := &ErrorDetail{Kind: uint32(kind), Message: err.Error(), Hint: errs.HintOf(err)}
+	detail.Reason = new(string(errs.ReasonOf(err)))
 	var typed *errs.Error
 	if errors.As(err, &typed) {
 		detail.Leader = typed.Leader
@@ -46,7 +47,8 @@ func FromStatus(err error) error {
 	}
 	for _, d := range st.Details() {
 		if detail, ok := d.(*ErrorDetail); ok {
-			return &errs.Error{Kind: errs.Kind(detail.Kind), Message: detail.Message, Hint: detail.Hint, Leader: detail.Leader}
+			e := &errs.Error{Kind: errs.Kind(detail.Kind), Message: detail.Message, Hint: detail.Hint, Leader: detail.Leader}
+			return reasonOf(detail).Mark(e)
 		}
 	}
 	switch st.Code() {
@@ -63,6 +65,21 @@ func FromStatus(err error) error {
 		return errs.New(errs.Unavailable, "", "something else answers there: %s", st.Message())
 	}
 	return errs.New(errs.Unavailable, "", "%s", plain(st.Message()))
+}
+
+// reasonOf returns the reason of a server's error. Servers before 0.4.0 send none, so theirs is
+// recognized by the hint, whose text can no longer change.
+func reasonOf(detail *ErrorDetail) errs.Reason {
+	if detail.Reason != nil || errs.Kind(detail.Kind) != errs.NoSpace {
+		return errs.Reason(detail.GetReason())
+	}
+	switch {
+	case strings.Contains(detail.Hint, "--quota-"):
+		return errs.OverQuota
+	case strings.Contains(detail.Hint, "--reserve-space"):
+		return errs.CannotReserve
+	}
+	return ""
 }
 
 // lacksNewService reports whether gRPC has refused a service that was added after the two

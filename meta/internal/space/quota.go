@@ -81,8 +81,8 @@ func errStored(op, name string, record tenant.Record, a Account) *errs.Error {
 			ways = append(ways, way.text+", ")
 		}
 	}
-	return errs.New(errs.NoSpace, op, "tenant %s stores %s with parity (%v), and %s", name, layout.SizeText(a.Total()), a, limitText(record)).
-		WithHint("%sor have the quota raised: strake tenant set %s --quota-stored SIZE", strings.Join(ways, ""), name)
+	return errs.OverQuota.Mark(errs.New(errs.NoSpace, op, "tenant %s stores %s with parity (%v), and %s", name, layout.SizeText(a.Total()), a, limitText(record)).
+		WithHint("%sor have the quota raised: strake tenant set %s --quota-stored SIZE", strings.Join(ways, ""), name))
 }
 
 func limitText(r tenant.Record) string {

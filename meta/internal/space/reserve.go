@@ -107,9 +107,9 @@ func (g *Governor) checkReservation(view *state.View, want *state.Volume, used, 
 	}
 	need, free := less(Reservation(want.SizeBytes, want.Geometry), usedInTier), g.guaranteed(view, want)
 	if need > less(free, inTier) {
-		return errs.New(errs.NoSpace, "reserve space", "it needs %s more with parity and room for garbage collection; the %v tier has %s free for %v segments, and %s reserved for other volumes",
+		return errs.CannotReserve.Mark(errs.New(errs.NoSpace, "reserve space", "it needs %s more with parity and room for garbage collection; the %v tier has %s free for %v segments, and %s reserved for other volumes",
 			layout.SizeText(need), want.Tier, layout.SizeText(free), want.Geometry, layout.SizeText(inTier)).
-			WithHint("choose a smaller size, delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false")
+			WithHint("choose a smaller size, delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false"))
 	}
 	return nil
 }

@@ -60,12 +60,12 @@ func admit(view volumeReader, op, name string, volumes, bytes uint64) error {
 		return ErrRemoved(op, name)
 	case exempt && volumes == 1:
 	case exceeds(r.QuotaVolumes, u.Volumes, volumes):
-		return errs.New(errs.NoSpace, op, "tenant %s has %s, and its quota is %d", name, layout.CountText(u.Volumes, "volume", "volumes"), r.QuotaVolumes).
-			WithHint("remove a volume, or have the quota raised: strake tenant set %s --quota-volumes N", name)
+		return errs.OverQuota.Mark(errs.New(errs.NoSpace, op, "tenant %s has %s, and its quota is %d", name, layout.CountText(u.Volumes, "volume", "volumes"), r.QuotaVolumes).
+			WithHint("remove a volume, or have the quota raised: strake tenant set %s --quota-volumes N", name))
 	case exceeds(r.QuotaBytes, u.Bytes, bytes):
-		return errs.New(errs.NoSpace, op, "it needs %s more, and tenant %s has used %s of its quota of %s",
+		return errs.OverQuota.Mark(errs.New(errs.NoSpace, op, "it needs %s more, and tenant %s has used %s of its quota of %s",
 			layout.SizeText(bytes), name, layout.SizeText(u.Bytes), layout.SizeText(r.QuotaBytes)).
-			WithHint("remove or shrink volumes, or have the quota raised: strake tenant set %s --quota-bytes SIZE", name)
+			WithHint("remove or shrink volumes, or have the quota raised: strake tenant set %s --quota-bytes SIZE", name))
 	}
 	return nil
 }

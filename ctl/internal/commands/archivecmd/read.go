@@ -2,10 +2,10 @@ package archivecmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,7 +90,7 @@ func (a *app) cat() *cobra.Command {
 			return err
 		}
 		err = datasetcmd.Cat(c.Context(), a.App, d, args[1])
-		if strings.Contains(errs.HintOf(err), "dataset ls") { // that needs the tag on flash
+		if errors.Is(err, dataset.ErrNoEntry) || errors.Is(err, errs.NotAFile) { // Their advice needs the tag in the cell.
 			return &errs.Error{Kind: errs.KindOf(err), Cause: err, Hint: "check the path; to list the files, stage or restore the tag, then run `strake dataset ls`"}
 		}
 		return err

@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -51,7 +52,7 @@ func errHidden(dir string) *errs.Error {
 func (a *App) explainCredentials(err error) error {
 	var cause error
 	switch none := identity.PresentedNone(err); {
-	case a.hidden != nil && (none || strings.Contains(errs.HintOf(err), network.InsecureFlag)):
+	case a.hidden != nil && (none || errors.Is(err, errs.Unsecured)):
 		cause = a.hidden
 	case !none || a.own != nil:
 	case a.login.err != nil:

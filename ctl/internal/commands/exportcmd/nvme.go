@@ -106,8 +106,8 @@ func (o *nvmeOptions) complete(ctx context.Context) (err error) {
 		return cli.Usage(err)
 	}
 	if !o.Listen.Addr().IsLoopback() && !o.insecure && !nvmet.Authenticated(o.Hosts) {
-		return errs.New(errs.PermissionDenied, "listen on "+o.Listen.String(), "the address is not on loopback and hosts could connect without authentication").
-			WithHint("give every host a secret in --hosts-file, listen on 127.0.0.1, or pass --%s", network.InsecureFlag)
+		return errs.Unsecured.Mark(errs.New(errs.PermissionDenied, "listen on "+o.Listen.String(), "the address is not on loopback and hosts could connect without authentication").
+			WithHint("give every host a secret in --hosts-file, listen on 127.0.0.1, or pass --%s", network.InsecureFlag))
 	}
 	return nvmet.Available(o.Transport)
 }

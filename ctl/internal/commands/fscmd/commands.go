@@ -3,9 +3,9 @@ package fscmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -66,7 +66,7 @@ func (a *app) createCommand() *cobra.Command {
 }
 
 func overcommitHint(err error) error {
-	if errs.KindOf(err) != errs.NoSpace || strings.Contains(errs.HintOf(err), "--quota-") {
+	if errs.KindOf(err) != errs.NoSpace || errors.Is(err, errs.OverQuota) {
 		return err
 	}
 	return errs.As(err, errs.NoSpace, "").(*errs.Error).WithHint("choose a smaller size, add devices, or add --overcommit (only written data takes space)")

@@ -3,6 +3,7 @@ package volumecmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -72,7 +73,8 @@ const overcommitHelp = "allow a size beyond the cell's capacity; writes fail onc
 
 // overcommitHint adds advice to the refusal of a size beyond the cell's capacity.
 func overcommitHint(err error, overcommit bool) error {
-	if errs.KindOf(err) != errs.NoSpace || strings.Contains(errs.HintOf(err), "--quota-") || strings.Contains(errs.HintOf(err), "--reserve-space") { // nothing overcommits those
+	cannotOvercommit := errors.Is(err, errs.OverQuota) || errors.Is(err, errs.CannotReserve)
+	if errs.KindOf(err) != errs.NoSpace || cannotOvercommit {
 		return err
 	}
 	hint := "choose a smaller size, add devices, or add --overcommit (only written data takes space)"

@@ -1,0 +1,39 @@
+package errs
+
+import "errors"
+
+// Reason tells apart errors of one kind, for the callers that treat them differently. Test it with
+// errors.Is, never by the text of a message or a hint. Reasons cross the wire, so their values are frozen.
+type Reason string
+
+const (
+	// OverQuota is a NoSpace error that a tenant's quota has caused, however much room the cell has.
+	OverQuota Reason = "over-quota"
+	// CannotReserve is a NoSpace error that says that a volume's reserved space could not be guaranteed.
+	CannotReserve Reason = "cannot-reserve"
+	// Unsecured is the PermissionDenied error of a server that would listen beyond loopback without authentication.
+	Unsecured Reason = "unsecured"
+	// NotAFile is the InvalidArgument error for a name in a dataset that is not a regular file.
+	NotAFile Reason = "not-a-file"
+)
+
+// Error makes a reason usable as a sentinel.
+func (r Reason) Error() string { return string(r) }
+
+// Mark gives e this reason, and returns it. It is not a method of Error, whose methods are public API.
+func (r Reason) Mark(e *Error) *Error {
+	e.reason = r
+	return e
+}
+
+// ReasonOf returns the outermost reason in err's chain, or "" if there is none.
+func ReasonOf(err error) Reason {
+	var e *Error
+	for errors.As(err, &e) {
+		if e.reason != "" {
+			return e.reason
+		}
+		err = e.Cause
+	}
+	return ""
+}
