@@ -37,7 +37,8 @@ func (c *Cell) ReportStall(d time.Duration) { c.session.ReportStall(c.cfg.Job, d
 // flow returns the job and class of a new handle.
 func (c *Cell) flow(ctx context.Context, op, class string) (f volume.Flow, err error) {
 	f.Job = c.cfg.Job
-	if class = cmp.Or(class, c.cfg.Class); class != "" {
+	class = cmp.Or(class, c.cfg.Class)
+	if class != "" {
 		f.Class, err = c.session.ClassNumber(ctx, op, class)
 	}
 	return f, err

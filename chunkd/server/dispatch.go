@@ -63,7 +63,8 @@ func (c *conn) hello(r *request) error {
 	if err != nil {
 		return c.refuse(r, err)
 	}
-	if network.Admit(c.nc); first {
+	network.Admit(c.nc)
+	if first {
 		return c.welcome(r, body.AppendTo(nil))
 	}
 	return c.answer(r, body.AppendTo(nil))

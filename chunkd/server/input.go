@@ -58,7 +58,8 @@ func (in *input) buffered() []byte { return in.buf()[in.r:in.w] }
 
 // consume drops the first n buffered bytes.
 func (in *input) consume(n int) {
-	if in.r += n; in.r == in.w {
+	in.r += n
+	if in.r == in.w {
 		in.r, in.w = 0, 0
 	}
 }
@@ -100,7 +101,8 @@ func (in *input) fill(end int) error {
 		limit = min(linger, limit)
 	}
 	n, err := in.read(in.buf()[in.w:end], limit)
-	if in.w += n; n > 0 {
+	in.w += n
+	if n > 0 {
 		return nil
 	}
 	return in.handleReadError(err)

@@ -117,7 +117,8 @@ func (r *request) claim(p *part, quantum int) bool {
 	p.io.Buf, p.io.Off, p.cached = from.bytes[r.at:][:n], int64(from.offset)+int64(r.at), from.cached
 	p.ticket.Tag = r.tag(false, n)
 	p.ticket.Tag.Part, r.claimed = r.claimed, true
-	if r.at += n; r.at == len(from.bytes) {
+	r.at += n
+	if r.at == len(from.bytes) {
 		r.piece, r.at = r.piece+1, 0
 	}
 	return true
@@ -132,7 +133,8 @@ func (p *part) ready(err error) {
 		return
 	}
 	r.mu.Lock()
-	if r.running++; r.running == 1 {
+	r.running++
+	if r.running == 1 {
 		r.since = r.started()
 	}
 	r.mu.Unlock()
@@ -174,7 +176,8 @@ func (p *part) finish(err error) (reply func()) {
 	p.io.Buf, p.io.File = nil, nil
 	r.dev.Sched.Finish(p.tickets[:]...)
 	r.mu.Lock()
-	if r.running--; r.running == 0 {
+	r.running--
+	if r.running == 0 {
 		r.ended(r.since)
 	}
 	r.state, r.failure = p.ticket.State, cmp.Or(r.failure, err)

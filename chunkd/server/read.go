@@ -136,7 +136,8 @@ func (r *request) fromCache() bool {
 	hit := r.tag(false, 0)
 	for i := range r.pieces {
 		p := &r.pieces[i]
-		if p.cached = r.source.Cached(p.offset, p.bytes); p.cached {
+		p.cached = r.source.Cached(p.offset, p.bytes)
+		if p.cached {
 			hit.Bytes += len(p.bytes)
 		} else {
 			hit.Part = true

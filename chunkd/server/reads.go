@@ -45,7 +45,8 @@ func (s *reads) watch(deadline time.Time) {
 	if deadline.IsZero() || !s.due.IsZero() && !deadline.Before(s.due) {
 		return
 	}
-	if s.due = deadline; s.timer == nil {
+	s.due = deadline
+	if s.timer == nil {
 		s.timer = time.AfterFunc(time.Until(deadline), s.expire)
 	} else {
 		s.timer.Reset(time.Until(deadline))
@@ -139,7 +140,8 @@ func (c *conn) dispatchReads() (dev *device) {
 		}
 		c.ios = dev.dispatchTogether(c.tickets, c.ios)
 		clear(c.tickets)
-		if c.tickets, rest = c.tickets[:0], others; len(rest) > 0 {
+		c.tickets, rest = c.tickets[:0], others
+		if len(rest) > 0 {
 			c.submitReads(dev)
 		}
 	}

@@ -25,7 +25,8 @@ func (s *reads) finished(r *request) (write func()) {
 func (s *reads) take() []*request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.writing = len(s.done) > 0; !s.writing {
+	s.writing = len(s.done) > 0
+	if !s.writing {
 		return nil
 	}
 	return s.swap()
@@ -85,7 +86,8 @@ func (s *reads) startReplies() {
 		}(len(list))
 		return
 	}
-	if s.send(out, len(list)); s.exitIfIdle() {
+	s.send(out, len(list))
+	if s.exitIfIdle() {
 		c.jobs.Done()
 	} else {
 		go s.write()

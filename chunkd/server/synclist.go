@@ -11,7 +11,8 @@ func (c *conn) sync(r *request) error {
 	if err != nil {
 		return c.refuse(r, err)
 	}
-	if r.dev = c.srv.devices.byID(body.Device); r.dev == nil {
+	r.dev = c.srv.devices.byID(body.Device)
+	if r.dev == nil {
 		return c.refuse(r, errs.New(errs.NotHere, "sync", "device %d is not on this server", body.Device).
 			WithHint("ask for the placement"))
 	}
@@ -58,7 +59,8 @@ func (c *conn) serveList(r *request, out *batch) {
 	var answer frame.ListReply
 	err := r.schedule(c.srv.ctx, r.tag(false, most), func() {
 		from := r.started()
-		if r.err = r.permitted(); r.err == nil {
+		r.err = r.permitted()
+		if r.err == nil {
 			var n int
 			headers, n, answer.Next, r.err = r.dev.Store.List(l.Shard, l.From, most)
 			answer.Count = uint32(n)

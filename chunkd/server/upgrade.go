@@ -22,7 +22,8 @@ func (c *conn) welcome(r *request, reply []byte) error {
 		return c.upgrade(host, uint8(c.srv.dscp[r.Class].Load()))
 	}
 	why := rdma.ClientSilent()
-	if c.count(why); !host.Requires() {
+	c.count(why)
+	if !host.Requires() {
 		return c.answer(r, reply)
 	}
 	refusal := why.Refusal("the server")

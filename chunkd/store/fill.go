@@ -173,7 +173,8 @@ func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.Vi
 		if had && bytes.Equal(old, units[i].Header) && !s.table.Row(sh.Slot).Doubts {
 			continue
 		}
-		if changed = true; !had {
+		changed = true
+		if !had {
 			blocks, stripes = blocks+v.Unit/layout.BlockSize, stripes+1
 		}
 		err = errors.Join(b.Set(key, units[i].Header, nil), b.Delete(format.AppendStripeKey(nil, format.KindDoubt, k, v.Offset, v.Seq), nil))

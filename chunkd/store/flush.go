@@ -45,7 +45,8 @@ func (s *Store) flushEntries(sh *shardtable.Shard, file *datafile.File, b *pebbl
 		header, payload := e.Large, []byte(nil)
 		if header == nil {
 			var damage error
-			if header, payload, damage = s.smallUnit(e); damage != nil {
+			header, payload, damage = s.smallUnit(e)
+			if damage != nil {
 				lost = append(lost, *e)
 				if err := s.putDoubt(sh, b, e, damage); err != nil {
 					return nil, err

@@ -49,7 +49,8 @@ func (l *lister) run() error {
 	if r.Flags&format.FlagDoubtful != 0 || r.Doubts {
 		return incomplete("stripes that were durable may be missing from its list")
 	}
-	if l.sh = sh; sh != nil {
+	l.sh = sh
+	if sh != nil {
 		l.logged = sh.LoggedFrom(l.from)
 	}
 	it, err := l.store.index.KeysOf(format.KindStripe, l.ref.ShardKey)

@@ -172,7 +172,8 @@ func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore
 		found.Err = &errs.Error{Kind: errs.Kind(f.Kind), Message: f.Message, Hint: f.Hint}
 	}
 	found.Expired = int(r.GetExpired())
-	if found.Archives = int(r.GetArchives()); found.Archives > 0 {
+	found.Archives = int(r.GetArchives())
+	if found.Archives > 0 {
 		found.ArchivedAt = time.Unix(int64(r.ArchivedUnix), 0).UTC()
 	}
 	return found, err

@@ -64,7 +64,8 @@ func (c *Client) snapshotInfo(s *pb.Snapshot) SnapshotInfo {
 	if len(s.DigestV2) > 0 {
 		info.Digest, info.DigestVersion, info.Content = hex.EncodeToString(s.DigestV2), 2, layout.BlockCount(s.BlocksV2).Bytes()
 	}
-	if info.EvictionEpoch = s.EvictionEpoch; s.EvictedUrl != "" {
+	info.EvictionEpoch = s.EvictionEpoch
+	if s.EvictedUrl != "" {
 		info.Evicted = &Eviction{URL: s.EvictedUrl, Digest: hex.EncodeToString(s.EvictedDigest)}
 	}
 	if s.AtUnix != 0 {

@@ -93,7 +93,8 @@ func listSnapshots(ctx context.Context, c *session, p struct {
 	all := []client.SnapshotInfo{}
 	for after := uint64(0); ; {
 		page, next, err := c.cell.Snapshots(ctx, p.Volume, after, 0, p.Tags)
-		if all, after = append(all, page...), next; err != nil || next == 0 {
+		all, after = append(all, page...), next
+		if err != nil || next == 0 {
 			return snapshotList{all}, err
 		}
 	}

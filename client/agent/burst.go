@@ -51,7 +51,8 @@ func bufferCheckpointRank(ctx context.Context, c *session, p struct {
 	result.Handle = wire.Handle{Name: p.Name, ID: p.Name, Size: p.Size, Writable: true}
 	if c.server.burst != nil {
 		part, err := c.server.burst.Create(ctx, burst.ID{Tenant: c.tenant, Save: p.Name, Rank: p.Rank}, p.Size)
-		if result.Buffered = err == nil; result.Buffered {
+		result.Buffered = err == nil
+		if result.Buffered {
 			part.Job = c.cell.Job()
 			result.Handle.Handle, err = c.hold(part)
 		}

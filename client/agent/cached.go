@@ -85,7 +85,8 @@ func (s *cachedSnapshot) ReadBatchIn(ctx context.Context, class string, ranges [
 	var hits, misses []piece
 	for _, p := range pieces {
 		var cached bool
-		if cached, p.fill = s.store.Lookup(s.reader, p.span); cached {
+		cached, p.fill = s.store.Lookup(s.reader, p.span)
+		if cached {
 			hits = append(hits, p)
 		} else {
 			misses = append(misses, p)
@@ -136,7 +137,8 @@ func (s *cachedSnapshot) fetch(ctx context.Context, class string, pieces []piece
 	}
 	batch := make([]client.Range, len(pieces))
 	for i, p := range pieces {
-		if batch[i] = p.Range; p.fill != nil {
+		batch[i] = p.Range
+		if p.fill != nil {
 			batch[i] = p.fillRange()
 		}
 	}

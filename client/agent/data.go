@@ -126,7 +126,8 @@ func decodeBatch(r *request, buffer *mapping, name string, volumeSize int64) (to
 		if x.Offset > size || x.Length > size-x.Offset {
 			return 0, errs.New(errs.OutOfRange, "", "%d bytes at %d are outside the %d bytes of %s", x.Length, x.Offset, size, name)
 		}
-		if total += x.Length; x.Length > 0 {
+		total += x.Length
+		if x.Length > 0 {
 			r.batch = append(r.batch, client.Range{Offset: int64(x.Offset), Buf: buf})
 		}
 	}

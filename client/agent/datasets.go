@@ -164,7 +164,8 @@ func (r *request) pack(files []dataset.Entry, buf []byte) error {
 	}
 	r.batch, r.result = r.batch[:0], make([]byte, 0, 8*len(files))
 	for _, f := range files {
-		if r.result = wire.AppendNumbers(r.result, uint64(f.Size)); f.Size > 0 {
+		r.result = wire.AppendNumbers(r.result, uint64(f.Size))
+		if f.Size > 0 {
 			r.batch, buf = append(r.batch, client.Range{Offset: f.Offset, Buf: buf[:f.Size:f.Size]}), buf[f.Size:]
 		}
 	}

@@ -35,7 +35,8 @@ func (c *session) hold(x io.Closer) (uint32, error) {
 // nextNumber returns a number that no handle or buffer has. The caller holds c.mu.
 func (c *session) nextNumber() uint32 {
 	for {
-		if c.last++; c.last != 0 && c.handles[c.last] == nil && c.buffers[c.last] == nil {
+		c.last++
+		if c.last != 0 && c.handles[c.last] == nil && c.buffers[c.last] == nil {
 			return c.last
 		}
 	}

@@ -108,7 +108,8 @@ func (s *cachedSnapshot) beginFills(ctx context.Context, off, end int64) (missin
 			return
 		}
 		p := piece{Range: client.Range{Offset: off}, span: span}
-		if p.fill, refused = s.store.Prefetch(s.reader, span); p.fill != nil {
+		p.fill, refused = s.store.Prefetch(s.reader, span)
+		if p.fill != nil {
 			missing = append(missing, p)
 		} else {
 			cached += int64(span.Len())

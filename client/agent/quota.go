@@ -102,7 +102,8 @@ func (q *quota) add(r resource, n int64) {
 	user[r] += n
 	q.held[r] += n
 	q.all.total[r] += n
-	if q.all.byUser[q.account()] = user; user == (usage{}) {
+	q.all.byUser[q.account()] = user
+	if user == (usage{}) {
 		delete(q.all.byUser, q.account())
 	}
 }

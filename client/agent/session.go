@@ -85,7 +85,8 @@ func (c *session) admit(socketTenant string) (err error) {
 	if c.peer, err = peerOf(c.socket.UnixConn); err != nil {
 		return errs.As(err, errs.Unauthenticated, "read the peer's credentials")
 	}
-	if c.tenant = socketTenant; c.tenant == "" {
+	c.tenant = socketTenant
+	if c.tenant == "" {
 		if c.tenant, err = c.server.cfg.tenantOf(c.peer); err != nil {
 			return err
 		}
@@ -115,7 +116,8 @@ func (c *session) run(ctx context.Context) {
 		return
 	}
 	err := c.hello(ctx, r)
-	if c.reply(r, err); err != nil {
+	c.reply(r, err)
+	if err != nil {
 		return
 	}
 	_ = c.socket.SetReadDeadline(time.Time{})

@@ -127,7 +127,8 @@ func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) (err erro
 func (s *Shared) ReportStall(d time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	if d = min(d+time.Duration(s.stalled.Swap(0)), maxStallReport); s.sendStall(ctx, d) != nil {
+	d = min(d+time.Duration(s.stalled.Swap(0)), maxStallReport)
+	if s.sendStall(ctx, d) != nil {
 		s.stalled.Add(int64(d))
 	}
 }

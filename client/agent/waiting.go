@@ -106,7 +106,8 @@ func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Reques
 	defer stopGreeting()
 	defer time.AfterFunc(interval, func() { stop(s.awaitSilence(greeting, interval)) }).Stop()
 	r.Flags |= wire.ExcludeLimit
-	if _, _, err = conn.Do(watching, r, body); ctx.Err() == nil && watching.Err() != nil {
+	_, _, err = conn.Do(watching, r, body)
+	if ctx.Err() == nil && watching.Err() != nil {
 		return context.Cause(watching) // even after a reply, because the connection may be closed
 	}
 	return err

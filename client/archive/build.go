@@ -199,7 +199,8 @@ func (b *builder) addLeaf(ctx context.Context, leaf format.Leaf) error {
 
 func (b *builder) storePage(ctx context.Context) error {
 	page := b.page
-	if b.page = (format.Page{}); len(page.Leaves) == 0 || b.draft == nil {
+	b.page = (format.Page{})
+	if len(page.Leaves) == 0 || b.draft == nil {
 		return nil
 	}
 	ref, err := b.draft.PutPage(ctx, &page, b.base.Pages)

@@ -68,7 +68,8 @@ func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cel
 		return err
 	}
 	if latest, err := checkpoint.Open(ctx, cell, run, checkpoint.Latest); err == nil {
-		if _ = latest.Close(); latest.Step > about.Step { // it was only read
+		_ = latest.Close()
+		if latest.Step > about.Step { // it was only read
 			result.Warning = fmt.Sprintf("step %d is now the most recent checkpoint of %s, in place of step %d, and a job resumes from it; "+
 				"to undo that, remove it and restore it into another run with --as", about.Step, run, latest.Step)
 		}

@@ -71,7 +71,8 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	src := &source{cell: cell, snapshots: []string{info.Name}, bytes: info.Content,
 		manifest: format.Manifest{Kind: format.KindSnapshot, TakenAt: info.CreatedAt, Origin: originOf(cell, info)}}
 	if v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0]); err == nil { // without it, retention only keeps more, and a file system does not open
-		if src.manifest.Origin.Oldest = slices.Min(append(v.FormerIDs, v.ID)); v.FileSystem {
+		src.manifest.Origin.Oldest = slices.Min(append(v.FormerIDs, v.ID))
+		if v.FileSystem {
 			src.manifest.FileSystem = &format.FileSystem{Size: v.Size}
 		}
 	}

@@ -98,7 +98,8 @@ func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client
 		case tag.Ready && !tag.Open:
 			return tag, nil
 		case tag.Ready:
-			if open++; open > digestCloses {
+			open++
+			if open > digestCloses {
 				return tag, errs.New(errs.Busy, "", "it is open").WithHint("stop its readers and unmount it")
 			}
 		}
@@ -175,7 +176,8 @@ func (e *Eviction) measureHead(ctx context.Context, cell *client.Cell, tag layou
 		return errs.Wrap(err, "it is evicted, but the volume cannot be measured")
 	}
 	for extent, err := range head.Extents(ctx, 0, head.Size()) {
-		if e.HeadBytes += extent.Length; err != nil {
+		e.HeadBytes += extent.Length
+		if err != nil {
 			return closeVolume(ctx, head, err)
 		}
 	}

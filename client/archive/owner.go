@@ -27,7 +27,8 @@ func (s *Store) checkOwner(ctx context.Context, cell string, n layout.VolumeName
 				continue
 			}
 			var writer string
-			if writer, err = s.writerOf(ctx, volumes[i], cell); writer == cell {
+			writer, err = s.writerOf(ctx, volumes[i], cell)
+			if writer == cell {
 				return nil
 			}
 			seen[volumes[i]], other = true, cmp.Or(other, writer)
@@ -57,7 +58,8 @@ func (s *Store) writerOf(ctx context.Context, n layout.VolumeName, cell string) 
 			return "", err
 		}
 		for _, r := range records {
-			if writer = cmp.Or(infoOf(n, r).Cell, writer); writer == cell {
+			writer = cmp.Or(infoOf(n, r).Cell, writer)
+			if writer == cell {
 				return cell, nil
 			}
 		}

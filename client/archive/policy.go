@@ -69,7 +69,8 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 	}
 	if p.Tags {
 		taken, err := store.archiveTags(ctx, cell, p, stored)
-		if failures = append(failures, err); p.Every == 0 {
+		failures = append(failures, err)
+		if p.Every == 0 {
 			archived = taken
 		}
 	}
@@ -122,7 +123,8 @@ func (s *Store) archiveTags(ctx context.Context, cell *client.Cell, p client.Pol
 				failures = append(failures, err)
 			}
 		}
-		if after = next; err != nil || next == 0 {
+		after = next
+		if err != nil || next == 0 {
 			return archived, errors.Join(append(failures, err)...)
 		}
 	}
@@ -149,7 +151,8 @@ func scheduledSnapshots(ctx context.Context, cell *client.Cell, volume string) (
 	for after := uint64(0); ; {
 		page, next, err := cell.Snapshots(ctx, volume, after, 0, false)
 		list = append(list, slices.DeleteFunc(page, func(s client.SnapshotInfo) bool { return !isScheduled(s.Name, s.Kind) })...)
-		if after = next; err != nil || next == 0 {
+		after = next
+		if err != nil || next == 0 {
 			return list, err
 		}
 	}

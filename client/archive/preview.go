@@ -95,7 +95,8 @@ func previewPattern(ctx context.Context, cell *client.Cell, p client.Policy, sto
 		current[old.Volume] = old
 	}
 	if old := current[pattern.String()]; p.Checkpoints && (!old.Checkpoints || old.URL != p.URL || !keepsAsMuch(p, old)) {
-		if total.Archives = store.Expired; store.Err != nil && !old.ArchivedAt.IsZero() {
+		total.Archives = store.Expired
+		if store.Err != nil && !old.ArchivedAt.IsZero() {
 			total.Archives = -1
 		}
 	}
@@ -113,7 +114,8 @@ func previewPattern(ctx context.Context, cell *client.Cell, p client.Policy, sto
 		if err != nil {
 			return total, err
 		}
-		if total.Snapshots += e.Snapshots; min(total.Archives, e.Archives) < 0 {
+		total.Snapshots += e.Snapshots
+		if min(total.Archives, e.Archives) < 0 {
 			total.Archives, total.StoreError = -1, cmp.Or(total.StoreError, e.StoreError)
 		} else {
 			total.Archives += e.Archives
@@ -144,7 +146,8 @@ func (s *Store) InspectPolicy(ctx context.Context, cell *client.Cell, p client.P
 		return client.PolicyStore{Err: err}
 	}
 	list, err := s.scheduledArchives(ctx, cell, volume)
-	if found.Archives, found.Err = len(list), err; len(list) > 0 {
+	found.Archives, found.Err = len(list), err
+	if len(list) > 0 {
 		found.ArchivedAt = list[len(list)-1].TakenAt
 	}
 	found.Expired = len(expiredOf(list, p))
@@ -152,7 +155,8 @@ func (s *Store) InspectPolicy(ctx context.Context, cell *client.Cell, p client.P
 }
 
 func (s *Store) inspectPattern(ctx context.Context, cell *client.Cell, p client.Policy) (found client.PolicyStore) {
-	if found.Err = s.checkOwner(ctx, cell.ID(), layout.VolumeName{}); found.Err != nil || !p.Checkpoints {
+	found.Err = s.checkOwner(ctx, cell.ID(), layout.VolumeName{})
+	if found.Err != nil || !p.Checkpoints {
 		return found
 	}
 	runs, err := s.matching(ctx, p.Volume)

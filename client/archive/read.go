@@ -47,7 +47,8 @@ func digestOf(ctx context.Context, r repo.Repo, image format.Image, meter *meter
 			for chunk := range page.Chunks() {
 				err := p.Go(func(ctx context.Context, buf []byte) error { return fetch(ctx, chunk, buf) }, func(buf []byte) error {
 					data := buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]
-					if meter.add(addBlocks(&digest, chunk.Offset, data)); deliver == nil {
+					meter.add(addBlocks(&digest, chunk.Offset, data))
+					if deliver == nil {
 						return nil
 					}
 					return deliver(chunk.Offset, data)
@@ -95,7 +96,8 @@ func verify(ctx context.Context, r repo.Repo, m *format.Manifest, progress Progr
 	meter := &meter{report: progress, phase: "verifying", total: contentOf(m.Images)}
 	for _, image := range m.Images {
 		s, err := surveyImage(ctx, r, image, meter)
-		if damage = cmp.Or(damage, s.damage); err != nil {
+		damage = cmp.Or(damage, s.damage)
+		if err != nil {
 			return cmp.Or(damage, err)
 		}
 	}

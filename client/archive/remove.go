@@ -44,7 +44,8 @@ func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Remov
 	removal := Removal{Name: n.String()}
 	if err == nil || errors.Is(err, errNoArchive) {
 		var sweepErr error
-		if removal.Freed, sweepErr = s.repo(n).Sweep(ctx); err == nil && sweepErr != nil {
+		removal.Freed, sweepErr = s.repo(n).Sweep(ctx)
+		if err == nil && sweepErr != nil {
 			hint := "fix the cause or remove the damaged archive; the next removal of an archive of this volume frees the rest"
 			if errors.Is(sweepErr, crypt.ErrNoKey) {
 				hint = "run it again with --encryption-key; if that key is lost, the space is freed when the last archive with that key is removed"
@@ -98,7 +99,8 @@ func release(ctx context.Context, n layout.VolumeName, record repo.Record, o Rem
 	hold := record.Manifest.Hold
 	asked := false
 	err := o.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
-		if asked = cell.ID() == hold.Cell; !asked {
+		asked = cell.ID() == hold.Cell
+		if !asked {
 			return nil
 		}
 		return cell.CancelEviction(ctx, n.Tenant, hold.Tag, hold.Epoch)

@@ -140,7 +140,8 @@ func (j *restorer) check(ctx context.Context) (done bool, _ error) {
 	}
 	digest := j.manifest.Images[0].Digest.String()
 	justStaged := j.staging // by another process, and the cell has then read the data
-	if j.staging = target.Evicted != nil && target.Evicted.Digest == digest; j.staging {
+	j.staging = target.Evicted != nil && target.Evicted.Digest == digest
+	if j.staging {
 		return false, nil
 	}
 	// A recorded digest can prove that the data differs, but not that it is still readable.

@@ -73,8 +73,10 @@ type recovery struct {
 }
 
 func (r *recovery) finish(result Result, err error) {
-	if r.total++; err != nil {
-		if r.failed++; r.failed == 1 {
+	r.total++
+	if err != nil {
+		r.failed++
+		if r.failed == 1 {
 			r.kind = errs.KindOf(err)
 		}
 	}

@@ -29,7 +29,8 @@ func (s *Store) archiveCheckpoints(ctx context.Context, cell *client.Cell, p cli
 	failures := []error{err}
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
 		saved, err := s.archiveRun(ctx, cell, p, run, runs[run])
-		if failures = append(failures, err); saved.After(archived) {
+		failures = append(failures, err)
+		if saved.After(archived) {
 			archived = saved
 		}
 		if errs.KindOf(err).Retryable() {

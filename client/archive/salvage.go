@@ -105,7 +105,8 @@ func surveyImage(ctx context.Context, r repo.Repo, image format.Image, meter *me
 	if s.intact.Digest, err = digestOf(ctx, r, s.intact, meter, s.read, nil); err != nil {
 		return s, err
 	}
-	if s.intact.Content = meter.done - before; len(s.lost) == 0 {
+	s.intact.Content = meter.done - before
+	if len(s.lost) == 0 {
 		return s, checkDigest(image, s.intact.Digest)
 	}
 	spans := slices.SortedFunc(slices.Values(s.lost), func(a, b client.Span) int { return cmp.Compare(a.Offset, b.Offset) })

@@ -72,7 +72,8 @@ func recordSettings(ctx context.Context, src *source) json.RawMessage {
 		if err == nil && p.From != "" {
 			p, err = cell.Policy(ctx, p.From)
 		}
-		if p.ArchivedAt, p.VerifiedAt, p.Problem, p.IdleTags = (time.Time{}), (time.Time{}), "", nil; err == nil {
+		p.ArchivedAt, p.VerifiedAt, p.Problem, p.IdleTags = (time.Time{}), (time.Time{}), "", nil
+		if err == nil {
 			s.Policies = []client.Policy{p}
 		}
 	}
@@ -112,7 +113,8 @@ func (j *restorer) createAsArchived(create func(client.VolumeOptions) error) (er
 		if slices.Contains(tried, o) {
 			continue
 		}
-		switch tried, err = append(tried, o), create(o); errs.KindOf(err) {
+		tried, err = append(tried, o), create(o)
+		switch errs.KindOf(err) {
 		case errs.OK:
 			j.dropped = dropped
 			return nil

@@ -111,7 +111,8 @@ func infoOf(volume layout.VolumeName, r repo.Record) Info {
 		}
 	default:
 		info.Kind, info.TakenAt, info.CreatedAt = m.Kind, m.TakenAt, m.CreatedAt
-		if info.Size, info.Content = m.Images[0].Size, m.Images[0].Content; m.Encrypted == nil {
+		info.Size, info.Content = m.Images[0].Size, m.Images[0].Content
+		if m.Encrypted == nil {
 			info.Digest = m.Images[0].Digest.String()
 		}
 	}
@@ -141,7 +142,8 @@ type meter struct {
 }
 
 func (m *meter) add(n int64) {
-	if m.done += n; m.report != nil {
+	m.done += n
+	if m.report != nil {
 		m.report(m.phase, m.done, m.total)
 	}
 }
@@ -203,7 +205,8 @@ func (s *Store) describe(ctx context.Context, n layout.VolumeName, r repo.Record
 		return info, nil
 	}
 	found, err := s.repo(n).DamageOf(ctx, r.Manifest, damaged)
-	if info.Damaged = len(found) > 0; info.Damaged {
+	info.Damaged = len(found) > 0
+	if info.Damaged {
 		info.Problem = info.Name + " has " + layout.CountText(len(found), "damaged object", "damaged objects")
 	}
 	return info, err

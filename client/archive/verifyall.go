@@ -141,7 +141,8 @@ func (v *verification) checkArchive(ctx context.Context, m *format.Manifest) (da
 				err = v.checkPage(ctx, image, ref)
 				v.checked[ref.Ref] = err
 			}
-			if damage = cmp.Or(damage, err); err != nil && !concernsOne(err) {
+			damage = cmp.Or(damage, err)
+			if err != nil && !concernsOne(err) {
 				return err
 			}
 		}
@@ -158,7 +159,8 @@ func (v *verification) checkPage(ctx context.Context, image format.Image, ref fo
 	for chunk := range page.Chunks() {
 		for _, l := range chunk.Layers {
 			known, seen := v.checked[l.Ref]
-			if damage = cmp.Or(damage, known); !seen {
+			damage = cmp.Or(damage, known)
+			if !seen {
 				v.checked[l.Ref], unread = nil, append(unread, l)
 			}
 		}
@@ -173,7 +175,8 @@ func (v *verification) checkPage(ctx context.Context, image format.Image, ref fo
 			}
 			var found error
 			err = p.Go(func(ctx context.Context, buf []byte) error {
-				if found = v.repo.ReadChunk(ctx, one.Layers, buf); concernsOne(found) {
+				found = v.repo.ReadChunk(ctx, one.Layers, buf)
+				if concernsOne(found) {
 					return nil
 				}
 				return found

@@ -30,7 +30,8 @@ func (s *Save) CommitBuffered(ctx context.Context, rankBytes []int64, metadata [
 	if err != nil {
 		return "", err
 	}
-	if m.Keep = keep; keep < 0 {
+	m.Keep = keep
+	if keep < 0 {
 		return "", client.NewError(client.ErrInvalidArgument, op, "keep is %d", keep)
 	}
 	if err := s.store(ctx, &m, metadata, true); err != nil {

@@ -49,7 +49,8 @@ func PruneWith(ctx context.Context, cell *client.Cell, name string, o PruneOptio
 	if saved != nil {
 		r.by = saved.origin
 	} else if o.After == "" {
-		if saved = find(saves, func(s *storedSave) bool { return s.listed && s.sameJob(r.by) }); saved == nil {
+		saved = find(saves, func(s *storedSave) bool { return s.listed && s.sameJob(r.by) })
+		if saved == nil {
 			saved = findListed(saves, Latest)
 		}
 	}
@@ -93,7 +94,8 @@ func surplus(saves []*storedSave, saved *storedSave, keep int) (list []*storedSa
 		case !s.published || s.replacedBy != nil:
 			list = append(list, s)
 		case counting && s.listed && s.step <= saved.step:
-			if counted++; counted > keep {
+			counted++
+			if counted > keep {
 				list = append(list, s)
 			}
 		}

@@ -50,7 +50,8 @@ func (b *base) close(ctx context.Context) {
 // little data.
 func (b *base) compare(ctx context.Context, t *target) error {
 	volume, _, _ := strings.Cut(b.tag.Name(), "@")
-	if b.inVolume = volume == t.vol.Name(); !b.inVolume {
+	b.inVolume = volume == t.vol.Name()
+	if !b.inVolume {
 		return nil
 	}
 	return t.cell.Diff(ctx, b.tag.Name(), volume, func(offset, n int64) error {

@@ -182,7 +182,8 @@ func (c *catalog) push(prefix string) {
 
 func (c *catalog) pop() error {
 	dir := c.dirs[len(c.dirs)-1]
-	if c.dirs = c.dirs[:len(c.dirs)-1]; len(c.dirs) > 0 {
+	c.dirs = c.dirs[:len(c.dirs)-1]
+	if len(c.dirs) > 0 {
 		c.dirs[len(c.dirs)-1].touch(dir.Time)
 	}
 	dir.Files = c.files - dir.First

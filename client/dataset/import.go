@@ -184,7 +184,8 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 	if n, err = layout.ParseVolumeNameIn(cell.Tenant(), name); err != nil {
 		return n, errs.As(err, errs.InvalidArgument, "")
 	}
-	switch o.Workers = cmp.Or(o.Workers, defaultWorkers); {
+	o.Workers = cmp.Or(o.Workers, defaultWorkers)
+	switch {
 	case n.Snapshot == "" || len(n.Snapshot) > layout.MaxName: // longer: a digest
 		return n, errs.New(errs.InvalidArgument, "", "the name has no tag").WithHint("name the version, as in %s@v1", n.Volume)
 	case len(inputs) == 0 && o.Base == "":
@@ -302,7 +303,8 @@ func (im *importer) retired(ctx context.Context, b *batch) error {
 	if b.filesEnd == 0 {
 		return nil
 	}
-	if im.target.trailer.FilesEnd = b.filesEnd; b.filesEnd-im.checkpointed < checkpointBytes { // a large file counts from its start
+	im.target.trailer.FilesEnd = b.filesEnd
+	if b.filesEnd-im.checkpointed < checkpointBytes { // a large file counts from its start
 		return nil
 	}
 	im.checkpointed = b.filesEnd

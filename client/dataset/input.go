@@ -98,7 +98,8 @@ func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name strin
 	if !before.Mode().IsRegular() {
 		return readArchive(f, o.TempDir, add)
 	}
-	if err = readRegular(f, before, o.TempDir, add); ctx.Err() == nil {
+	err = readRegular(f, before, o.TempDir, add)
+	if ctx.Err() == nil {
 		if changed := checkUnchanged(f, before); changed != nil {
 			return changed // it explains a format error, if there is one
 		}

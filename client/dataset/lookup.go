@@ -85,7 +85,8 @@ func (d *Dataset) Resolve(ctx context.Context, name string) (Entry, error) {
 	at, rest := "", strings.Split(name, "/")
 	for links := 0; len(rest) > 0; {
 		next := path.Join(at, rest[0])
-		if rest = rest[1:]; next == ".." {
+		rest = rest[1:]
+		if next == ".." {
 			return Entry{}, d.errorf(errs.NotFound, "%q leads out of the dataset", name)
 		}
 		if e, err = d.Lookup(ctx, next); err != nil {

@@ -57,7 +57,8 @@ func (w *window) ReadAt(p []byte, offset int64) (int, error) {
 			w.buf = make([]byte, n)
 		}
 		w.offset, w.buf = offset, w.buf[:n]
-		if w.err = w.read(w.buf, offset); w.err != nil {
+		w.err = w.read(w.buf, offset)
+		if w.err != nil {
 			return 0, w.err
 		}
 	}

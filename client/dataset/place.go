@@ -26,7 +26,8 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 	if it.single && under == it.name {
 		under = ""
 	}
-	if it.name = joinName(under, it.name); im.excludes(it.name, it.Type() == index.TypeDir) {
+	it.name = joinName(under, it.name)
+	if im.excludes(it.name, it.Type() == index.TypeDir) {
 		return nil
 	}
 	if it.special {
@@ -39,7 +40,8 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 	if err := checkName(it.name); err != nil {
 		return err
 	}
-	if im.count++; im.count > MaxEntries {
+	im.count++
+	if im.count > MaxEntries {
 		return errs.New(errs.TooLarge, "", "a dataset holds at most %d entries", MaxEntries).WithHint("split it into several datasets")
 	}
 	if it.hardLink != "" {

@@ -40,7 +40,8 @@ func openTarget(ctx context.Context, cell *client.Cell, volume string, o *Import
 	created := false
 	if errors.Is(err, errs.NotFound) {
 		_, err = cell.CreateVolume(ctx, volume, client.VolumeOptions{Size: minGrowth, K: o.K, M: o.M, Tier: o.Tier, Overcommit: o.Overcommit})
-		if created = err == nil; created || errors.Is(err, errs.AlreadyExists) {
+		created = err == nil
+		if created || errors.Is(err, errs.AlreadyExists) {
 			vol, err = cell.Open(ctx, volume, open)
 		}
 	}
@@ -58,7 +59,8 @@ func (t *target) inspect(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if previousEnd, end = end, e.Offset+e.Length; e.Length > index.TrailerSize {
+		previousEnd, end = end, e.Offset+e.Length
+		if e.Length > index.TrailerSize {
 			previousEnd = end - index.TrailerSize
 		}
 	}
@@ -75,7 +77,8 @@ func (t *target) inspect(ctx context.Context) error {
 	if !found {
 		return t.errForeign("holds data that is not a dataset")
 	}
-	if t.trailer = trailer; trailer.State == index.Complete {
+	t.trailer = trailer
+	if trailer.State == index.Complete {
 		return t.checkUnmodified(ctx)
 	}
 	return nil

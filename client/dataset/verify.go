@@ -74,7 +74,8 @@ func (d *Dataset) verifyMembers(ctx context.Context, progress func(n int64)) err
 			return err
 		}
 		progress(m.offset - covered)
-		if covered = m.offset; m.Name == "./" { // part of the padding
+		covered = m.offset
+		if m.Name == "./" { // part of the padding
 			continue
 		}
 		e, err := d.Lookup(ctx, m.Name)

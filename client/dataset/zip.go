@@ -107,7 +107,8 @@ func (m *zipMember) item() (item, error) {
 	it := item{name: m.name, Value: index.Value{Mode: int64(mode.Perm()), Time: m.file.Modified.Unix()}}
 	isDir := mode.IsDir() || strings.HasSuffix(m.name, "/")
 	if !madeOnUnix(m.file) || it.Mode == 0 {
-		if it.Mode = 0o644; isDir {
+		it.Mode = 0o644
+		if isDir {
 			it.Mode = 0o755
 		}
 	}

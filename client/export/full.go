@@ -41,7 +41,8 @@ func (v *Volume) change(ctx context.Context, takesTurns bool, request func(conte
 				return err
 			}
 			freed := v.refused(err, refusal == nil)
-			if refusal = err; !v.full.await(ctx, takesTurns, freed) {
+			refusal = err
+			if !v.full.await(ctx, takesTurns, freed) {
 				return refusal
 			}
 		}
@@ -61,7 +62,8 @@ func (v *Volume) refused(err error, first bool) <-chan struct{} {
 		w.freed = make(chan struct{})
 		v.opts.Logger.Warn("writes wait for space", "volume", v.name, "err", err, "hint", client.HintOf(err))
 	}
-	if w.cause = err; first {
+	w.cause = err
+	if first {
 		w.waiters++
 	}
 	return w.freed
@@ -89,10 +91,12 @@ func (v *Volume) leave(err error) {
 	defer w.mu.Unlock()
 	close(w.freed)
 	w.freed = make(chan struct{})
-	if w.waiters--; w.waiters > 0 {
+	w.waiters--
+	if w.waiters > 0 {
 		return
 	}
-	if w.cause = nil; err == nil {
+	w.cause = nil
+	if err == nil {
 		v.opts.Logger.Info("writes no longer wait for space", "volume", v.name)
 	}
 }

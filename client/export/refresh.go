@@ -24,7 +24,8 @@ func (v *Volume) Refresh(ctx context.Context) error {
 		if err := h.Err(); err != nil {
 			return err
 		}
-		if info, lookup = v.confirm(ctx, h); lostLease(lookup) {
+		info, lookup = v.confirm(ctx, h)
+		if lostLease(lookup) {
 			return lookup
 		}
 		return nil

@@ -32,7 +32,8 @@ func (v *Volume) Warning() string {
 func (t *troubles) wait(err error, first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waitsFor = err; first {
+	t.waitsFor = err
+	if first {
 		t.waiting++
 	}
 }

@@ -80,7 +80,8 @@ func (b *Bucket) URL(key string) string { return URL{b.name, key}.String() }
 func (b *Bucket) Stat(ctx context.Context, key string) (o Object, err error) {
 	err = b.retry(ctx, "look up", key, func(ctx context.Context) error {
 		info, err := b.core.StatObject(ctx, b.name, key, minio.StatObjectOptions{})
-		if o = objectOf(info); err == nil && o.Size < 0 {
+		o = objectOf(info)
+		if err == nil && o.Size < 0 {
 			return errTranscoded()
 		}
 		o.Key = key
@@ -116,7 +117,8 @@ func (b *Bucket) get(ctx context.Context, o Object, off, n int64, read func(io.R
 			return err
 		}
 		body := &watchedReader{r: stream}
-		if result = read(body); result == nil {
+		result = read(body)
+		if result == nil {
 			// A connection is reused only after the end was seen.
 			if extra, _ := io.ReadFull(body, make([]byte, 1)); o.Size == 0 || off+n < o.Size {
 				return nil
@@ -200,7 +202,8 @@ func (b *Bucket) List(ctx context.Context, prefix string, recursive bool) iter.S
 				return
 			}
 			for _, o := range page {
-				if after = o.Key; !yield(o, nil) {
+				after = o.Key
+				if !yield(o, nil) {
 					return
 				}
 			}
@@ -219,7 +222,8 @@ func (b *Bucket) listPage(ctx context.Context, prefix, after string, recursive b
 		if o.Err != nil {
 			return nil, false, o.Err
 		}
-		if page = append(page, objectOf(o)); recursive && len(page) == pageObjects {
+		page = append(page, objectOf(o))
+		if recursive && len(page) == pageObjects {
 			return page, true, nil
 		}
 	}

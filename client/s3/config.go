@@ -187,7 +187,8 @@ func profileNames(text []byte) (names []string) {
 
 // ParseEndpoint parses http[s]://HOST[:PORT]. The scheme defaults to https.
 func ParseEndpoint(text string) (*url.URL, error) {
-	if text = strings.TrimSpace(text); !strings.Contains(text, "://") {
+	text = strings.TrimSpace(text)
+	if !strings.Contains(text, "://") {
 		text = "https://" + text
 	}
 	u, err := url.Parse(strings.TrimRight(text, "/"))

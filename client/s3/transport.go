@@ -27,7 +27,8 @@ func newTransport(secure bool, caBundle string) (*http.Transport, error) {
 		if err != nil {
 			return nil, errs.As(err, errs.InvalidArgument, "read the CA bundle")
 		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, errs.New(errs.InvalidArgument, "read the CA bundle "+caBundle, "no PEM certificate found")
 		}
 	case config.RootCAs == nil:

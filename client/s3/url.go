@@ -38,7 +38,8 @@ func (u URL) String() string { return scheme + u.Bucket + "/" + u.Key }
 
 // Dir returns the URL as a directory: its key is empty, or ends in one slash.
 func (u URL) Dir() URL {
-	if u.Key = strings.TrimRight(u.Key, "/"); u.Key != "" {
+	u.Key = strings.TrimRight(u.Key, "/")
+	if u.Key != "" {
 		u.Key += "/"
 	}
 	return u

@@ -25,7 +25,8 @@ type webIdentity struct {
 func newWebIdentity(s settings, store string) (*webIdentity, error) {
 	service := s[stsEndpoint]
 	if service == "" {
-		if service = store; strings.HasSuffix(store, ".amazonaws.com") {
+		service = store
+		if strings.HasSuffix(store, ".amazonaws.com") {
 			service = "https://sts." + s["region"] + ".amazonaws.com"
 		}
 	}

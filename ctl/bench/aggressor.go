@@ -242,7 +242,8 @@ func (a *maintenance) settled(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if calm++; s.MovingShards+s.LostShards+s.Running > 0 {
+		calm++
+		if s.MovingShards+s.LostShards+s.Running > 0 {
 			calm = 0
 		}
 		if err := task.Real.Sleep(ctx, maintenancePoll); err != nil {

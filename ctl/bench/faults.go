@@ -90,14 +90,17 @@ func (b *bench) outage(ctx context.Context, p *cluster.Process) <-chan outage {
 	go func() {
 		var o outage
 		defer func() { told <- o }()
-		if o.err = wait(ctx, part); o.err != nil {
+		o.err = wait(ctx, part)
+		if o.err != nil {
 			return
 		}
 		o.killed = time.Since(begun)
-		if o.err = b.target.kill(p); o.err != nil {
+		o.err = b.target.kill(p)
+		if o.err != nil {
 			return
 		}
-		if o.err = wait(ctx, part); o.err != nil {
+		o.err = wait(ctx, part)
+		if o.err != nil {
 			return
 		}
 		o.restarted = time.Since(begun)

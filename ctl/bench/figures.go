@@ -86,7 +86,8 @@ func (s *sample) processors(seconds map[string]float64) {
 
 // servers sets the figures that chunk servers count.
 func (s *sample) servers(c cases.Case, begun, ended served) {
-	if s.Device = report.Ratio(float64(ended.read-begun.read), s.Bytes); c.Write {
+	s.Device = report.Ratio(float64(ended.read-begun.read), s.Bytes)
+	if c.Write {
 		s.Device = report.Ratio(float64(ended.written-begun.written), s.Bytes)
 	}
 	s.ChunkdAllocs, s.ChunkdCalls = report.Ratio(float64(ended.allocations-begun.allocations), s.Ops), report.Ratio(float64(ended.calls-begun.calls), s.Ops)

@@ -85,7 +85,8 @@ func (b *bench) holding(ctx context.Context, volume string) (holding, error) {
 				return err
 			}
 			held.add(r.Segments, r.Servers)
-			if more = r.More && len(r.Segments) > 0; more {
+			more = r.More && len(r.Segments) > 0
+			if more {
 				after = r.Segments[len(r.Segments)-1].Id
 			}
 			return nil

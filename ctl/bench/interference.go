@@ -183,7 +183,8 @@ func (i *interference) beside(ctx context.Context, name, volume string, run int)
 // otherwise begin under the ceilings of the previous window.
 func (i *interference) enforce(ctx context.Context, on bool) error {
 	class, err := i.target.cell.Class(ctx, protectedClass)
-	if on = on && !i.off && class.SLO > 0; err == nil && class.Enforce != on {
+	on = on && !i.off && class.SLO > 0
+	if err == nil && class.Enforce != on {
 		class.Enforce = on
 		_, err = i.target.cell.SetClass(ctx, class)
 	}

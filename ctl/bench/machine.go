@@ -36,7 +36,8 @@ func thisMachine() report.Machine {
 func (b *bench) runInfo() report.RunInfo {
 	r := report.RunInfo{Command: b.Command, Version: b.Version, At: time.Now().UTC().Truncate(time.Second), Seconds: b.Seconds, Repeat: b.Repeat,
 		Seed: b.Seed, WorkingSet: b.Size, WriteSet: b.writeSet(b.Clients), Notes: b.notes}
-	if r.Commit = b.Commit; r.Commit == "" {
+	r.Commit = b.Commit
+	if r.Commit == "" {
 		r.Commit = recordedCommit()
 	}
 	if b.target != nil && b.target.own == nil && b.target.counted < len(b.target.servers)+1 {

@@ -32,7 +32,8 @@ type disk struct {
 func (d *disk) Write(p []byte) (int, error) {
 	n, err := d.f.Write(p)
 	d.at += int64(n)
-	if d.dirty += n; err != nil || d.dirty < writeBehind {
+	d.dirty += n
+	if err != nil || d.dirty < writeBehind {
 		return n, err
 	}
 	d.dirty = 0

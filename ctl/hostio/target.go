@@ -59,7 +59,8 @@ func (t *Target) open(path string, o TargetOptions) (err error) {
 	switch {
 	case path == "-", isDescriptor && fd == syscall.Stdout:
 		t.name, t.borrowed = "standard output", true
-		if t.file, _ = o.Stdout.(*os.File); t.file == nil {
+		t.file, _ = o.Stdout.(*os.File)
+		if t.file == nil {
 			return nil
 		}
 		return t.checkDescriptor(false, false)
@@ -112,7 +113,8 @@ func (t *Target) checkDescriptor(named, overwrite bool) (err error) {
 		return nil
 	}
 	_, old, err := remaining(t.file)
-	if t.truncate = old > 0; t.truncate && !overwrite {
+	t.truncate = old > 0
+	if t.truncate && !overwrite {
 		return exists(t.name)
 	}
 	return err

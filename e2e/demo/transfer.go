@@ -158,7 +158,8 @@ func (s *show) importAndKill(ctx context.Context, volume string) (flushed int64,
 		}
 		flushed = line.Flushed
 		if flushed >= killAfter && !killed {
-			if killed = true; p.Kill() != nil {
+			killed = true
+			if p.Kill() != nil {
 				return 0, fmt.Errorf("the importer ended by itself:\n%s", p.Tail(20))
 			}
 		}

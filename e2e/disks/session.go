@@ -46,7 +46,8 @@ func (s *session) do(q *request) (*reply, bool) {
 		s.mu.Lock()
 		f, ok := s.open[q.Handle].(vfs.File)
 		s.mu.Unlock()
-		if err = fs.ErrClosed; ok {
+		err = fs.ErrClosed
+		if ok {
 			err = onFile(f, q, a)
 		}
 	}

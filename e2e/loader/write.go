@@ -57,7 +57,8 @@ func (l *load) run(ctx context.Context) error {
 	var wait sync.WaitGroup
 	var readErr error
 	wait.Go(func() {
-		if readErr = l.read(ctx); readErr != nil {
+		readErr = l.read(ctx)
+		if readErr != nil {
 			cancel()
 		}
 	})

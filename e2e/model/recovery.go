@@ -185,7 +185,8 @@ func (m *model) seal(s state, which set) state {
 			s.seals[g] = s.recovery.seals[g]
 		}
 	}
-	if s.sealed |= which; s.sealed != first(segments) {
+	s.sealed |= which
+	if s.sealed != first(segments) {
 		return s
 	}
 	s.recovery.phase = recovered

@@ -99,7 +99,8 @@ func (m *model) run(actions []string) (v *violation, performed []string) {
 			continue
 		}
 		s, performed = options[i].to, append(performed, action)
-		if v = m.check(&s); v != nil {
+		v = m.check(&s)
+		if v != nil {
 			break
 		}
 	}

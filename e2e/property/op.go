@@ -65,7 +65,8 @@ func Draw(seed uint64, n int) []Op {
 func drawKind(r *rand.Rand) Kind {
 	n := r.IntN(100)
 	for k, share := range often {
-		if n -= share; n < 0 {
+		n -= share
+		if n < 0 {
 			return Kind(k)
 		}
 	}

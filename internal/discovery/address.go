@@ -46,13 +46,15 @@ func Parse(s string) (Address, error) {
 	}
 	rest, query, _ := strings.Cut(rest, "?")
 	hosts, cell, _ := strings.Cut(rest, "/")
-	if a.Cell = strings.TrimSuffix(cell, "/"); a.Cell != "" {
+	a.Cell = strings.TrimSuffix(cell, "/")
+	if a.Cell != "" {
 		if err := layout.CheckName("cell", a.Cell); err != nil {
 			return a, refuse(s, "%v", err)
 		}
 	}
 	for h := range strings.SplitSeq(hosts, ",") {
-		if h = strings.TrimSpace(h); h == "" {
+		h = strings.TrimSpace(h)
+		if h == "" {
 			continue
 		}
 		at, ok := hostPort(h)

@@ -82,7 +82,8 @@ func (c *Coder) Reconstruct(units [][]byte, have, zero, want layout.Mask) error 
 		s, _ := z.Nth(0)
 		clear(units[s])
 	}
-	if want &^= zero; want == 0 {
+	want &^= zero
+	if want == 0 {
 		return nil
 	}
 	p, err := c.program(pattern{data: data, inputs: inputs, outputs: want})

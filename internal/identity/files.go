@@ -70,7 +70,8 @@ func readCRLs(dir string) (all []byte) {
 			continue
 		}
 		text, _ := readFile(filepath.Join(dir, name), false)
-		if text = revocationText(text); !crlText.Match(text) {
+		text = revocationText(text)
+		if !crlText.Match(text) {
 			text = pem.EncodeToMemory(&pem.Block{Type: crlBlock})
 		}
 		all = append(all, text...)

@@ -24,7 +24,8 @@ type Limits struct {
 
 // Within returns the limits that neither l nor other exceeds.
 func (l Limits) Within(other Limits) Limits {
-	if l.ReadOnly = l.ReadOnly || other.ReadOnly; l.Until.IsZero() || !other.Until.IsZero() && other.Until.Before(l.Until) {
+	l.ReadOnly = l.ReadOnly || other.ReadOnly
+	if l.Until.IsZero() || !other.Until.IsZero() && other.Until.Before(l.Until) {
 		l.Until = other.Until
 	}
 	return l

@@ -52,7 +52,8 @@ func Pause(ctx context.Context) (resume func(counts bool)) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.pauses++; t.pauses == 1 {
+	t.pauses++
+	if t.pauses == 1 {
 		t.since = time.Now()
 		t.timer.Stop()
 	}
@@ -62,7 +63,8 @@ func Pause(ctx context.Context) (resume func(counts bool)) {
 func (t *timeout) resume(counts bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.pauses--; t.pauses > 0 || t.ended.Err() != nil {
+	t.pauses--
+	if t.pauses > 0 || t.ended.Err() != nil {
 		return
 	}
 	if !counts {

@@ -96,10 +96,12 @@ func ParseDuration(text string) (time.Duration, error) {
 			return 0, err
 		}
 		n, err := scale(number, int64(factor))
-		if total += time.Duration(n); err != nil || total < 0 {
+		total += time.Duration(n)
+		if err != nil || total < 0 {
 			return 0, errTooLarge
 		}
-		if text = rest; text == "" {
+		text = rest
+		if text == "" {
 			return total, nil
 		}
 	}
@@ -164,7 +166,8 @@ func scale(number string, factor int64) (int64, error) {
 		return 0, fmt.Errorf("%q is not a number", number)
 	}
 	n := new(big.Int).Mul(r.Num(), big.NewInt(factor))
-	if n.Quo(n, r.Denom()); !n.IsInt64() {
+	n.Quo(n, r.Denom())
+	if !n.IsInt64() {
 		return 0, errTooLarge
 	}
 	return n.Int64(), nil

@@ -258,7 +258,8 @@ func (l *listener) release(c *Conn) bool {
 	p := l.pending[i]
 	p.timeout.Stop()
 	l.pending = slices.Delete(l.pending, i, i+1)
-	if l.sources[p.source]--; l.sources[p.source] == 0 {
+	l.sources[p.source]--
+	if l.sources[p.source] == 0 {
 		delete(l.sources, p.source)
 	}
 	return true

@@ -72,7 +72,8 @@ func (p Policy) dialServer(ctx context.Context, addr string, roles identity.Role
 		},
 	})
 	if err = secured.HandshakeContext(ctx); err == nil {
-		if c.Conn = secured; p.Credentials != nil {
+		c.Conn = secured
+		if p.Credentials != nil {
 			c.watch(p.Credentials)
 		}
 		return c, nil
@@ -159,7 +160,8 @@ func (p Policy) serveTLS(ctx context.Context, c *Conn, protocol Protocol) error 
 		GetCertificate:         p.serverCertificate,
 		ClientAuth:             tls.RequireAnyClientCert, // VerifyConnection checks it
 		VerifyConnection: func(s tls.ConnectionState) error {
-			if c.peer, c.refusal = p.Credentials.Verify(s.PeerCertificates, x509.ExtKeyUsageClientAuth); guests {
+			c.peer, c.refusal = p.Credentials.Verify(s.PeerCertificates, x509.ExtKeyUsageClientAuth)
+			if guests {
 				return nil
 			}
 			return c.refusal

@@ -27,7 +27,8 @@ func Divide(total int64, demand []int64) []int64 {
 			share = int64(float64(rest) * (float64(max(0, d)) / sum))
 		}
 		share = min(share, left)
-		if parts[i] = least + share; d > demand[last] {
+		parts[i] = least + share
+		if d > demand[last] {
 			last = i
 		}
 		left -= share

@@ -35,7 +35,8 @@ func Unsupported(t testing.TB, f Feature, format string, args ...any) {
 
 // Long skips a test under -short.
 func Long(t testing.TB, why string) {
-	if t.Helper(); testing.Short() {
+	t.Helper()
+	if testing.Short() {
 		t.Skip("-short: " + why)
 	}
 }

@@ -64,7 +64,8 @@ func (l *List[T]) look() {
 	n := copy(l.free, l.free[l.idle:])
 	clear(l.free[n:])
 	l.free, l.idle = l.free[:n], n
-	if l.timed = n > 0; l.timed {
+	l.timed = n > 0
+	if l.timed {
 		l.timer.Reset(linger)
 	} else {
 		l.free = nil

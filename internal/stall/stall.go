@@ -30,7 +30,8 @@ func (m *Meter) Begin() *Meter {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting++; m.waiting == 1 {
+	m.waiting++
+	if m.waiting == 1 {
 		m.since = time.Now()
 	}
 	if m.timer == nil {
@@ -46,7 +47,8 @@ func (m *Meter) End() {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting--; m.waiting == 0 {
+	m.waiting--
+	if m.waiting == 0 {
 		m.unreported += time.Since(m.since)
 	}
 }

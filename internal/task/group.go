@@ -28,7 +28,8 @@ func WithGroup(ctx context.Context, rt Runtime) (*Group, context.Context) {
 // Go starts f as a task of the group.
 func (g *Group) Go(f func() error) {
 	g.mu.Lock()
-	if g.running++; g.running == 1 {
+	g.running++
+	if g.running == 1 {
 		g.idle = make(chan struct{})
 	}
 	g.mu.Unlock()
@@ -39,11 +40,13 @@ func (g *Group) finish(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err != nil && g.err == nil {
-		if g.err = err; g.cancel != nil {
+		g.err = err
+		if g.cancel != nil {
 			g.cancel()
 		}
 	}
-	if g.running--; g.running == 0 {
+	g.running--
+	if g.running == 0 {
 		close(g.idle)
 	}
 }

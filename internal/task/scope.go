@@ -34,7 +34,8 @@ func (s *Scope) Go(f func()) bool {
 func (s *Scope) done() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running--; s.running == 0 && s.idle != nil {
+	s.running--
+	if s.running == 0 && s.idle != nil {
 		close(s.idle)
 	}
 }

@@ -181,7 +181,8 @@ func (o *osFile) readDirect(s *directState, p []byte, off int64) (n int, err err
 		var more int
 		err = s.file.call("pread", func(fd int) (err error) {
 			var ok bool
-			if more, ok, err = o.direct.io.waiter.Do(kio.Op{Fd: fd, Buf: p[n:], Off: off + int64(n)}, 0); !ok {
+			more, ok, err = o.direct.io.waiter.Do(kio.Op{Fd: fd, Buf: p[n:], Off: off + int64(n)}, 0)
+			if !ok {
 				more, err = unix.Pread(fd, p[n:], off+int64(n))
 			}
 			return err
@@ -189,7 +190,8 @@ func (o *osFile) readDirect(s *directState, p []byte, off int64) (n int, err err
 		if err != nil {
 			return n, err
 		}
-		if n += more; more == 0 || int64(more)%s.sector != 0 {
+		n += more
+		if more == 0 || int64(more)%s.sector != 0 {
 			return n, io.EOF
 		}
 	}
@@ -227,7 +229,8 @@ func (o *osFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 // or finds the kernel's queue full, holds a thread.
 func (o *osFile) writeDirect(d *osFile, p []byte, off int64, durable bool) (n int, err error) {
 	if o.memory {
-		if n = promptly(d.conn, unix.SYS_PWRITEV2, p, off); n == len(p) {
+		n = promptly(d.conn, unix.SYS_PWRITEV2, p, off)
+		if n == len(p) {
 			return n, nil
 		}
 	}

@@ -31,7 +31,8 @@ var prompts = sync.Pool{New: func() any {
 
 func (t *prompt) try(fd uintptr) {
 	n, _, errno := unix.RawSyscall6(t.number, fd, uintptr(unsafe.Pointer(&t.iov)), 1, uintptr(t.off), 0, 0)
-	if t.n = int(n); errno != 0 {
+	t.n = int(n)
+	if errno != 0 {
 		t.n = 0
 	}
 }

@@ -88,7 +88,8 @@ func BalanceOf(fills []Fill) (b Balance) {
 	var bytes uint64
 	for _, tier := range layout.Tiers {
 		of := balanceOfTier(fillsIn(fills, tier))
-		if bytes += of.Bytes; tier == layout.Hot || of.Spread > b.Spread {
+		bytes += of.Bytes
+		if tier == layout.Hot || of.Spread > b.Spread {
 			b = of
 		}
 	}
@@ -185,12 +186,14 @@ func (b *balancing) done(t *Rebuild, ok bool) {
 		if ok {
 			b.holds[device] = uint64(max(0, int64(b.holds[device])+bytes))
 		}
-		if b.moving[device] -= bytes; b.moving[device] == 0 {
+		b.moving[device] -= bytes
+		if b.moving[device] == 0 {
 			delete(b.moving, device)
 		}
 	}
 	clear(b.vain) // a target may have a hand free now
-	if b.leaves[t.Old.Device]--; b.leaves[t.Old.Device] == 0 {
+	b.leaves[t.Old.Device]--
+	if b.leaves[t.Old.Device] == 0 {
 		delete(b.leaves, t.Old.Device)
 	}
 }

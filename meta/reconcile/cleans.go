@@ -78,7 +78,8 @@ func (p *Planner) SnapshotRemoved(view *state.View, f *state.Frozen) {
 		return
 	}
 	o := p.cleaning.outlived[f.Volume]
-	if o.Any = max(o.Any, f.Seq); f.Kind == state.TagSnapshot {
+	o.Any = max(o.Any, f.Seq)
+	if f.Kind == state.TagSnapshot {
 		o.Tag = max(o.Tag, f.Seq)
 	}
 	p.cleaning.outlived[f.Volume] = o
@@ -181,7 +182,8 @@ func (pl *plan) nextToClean() (all []state.Volume) {
 			continue
 		}
 		page, more := next(&c.after[i])
-		if c.after[i], c.passed[i] = (state.Volume{}), !more; more {
+		c.after[i], c.passed[i] = (state.Volume{}), !more
+		if more {
 			c.after[i] = page[len(page)-1]
 		}
 		all = append(all, page...)

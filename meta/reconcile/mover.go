@@ -49,7 +49,8 @@ func (m *mover) empty(from Fill) {
 		for i := range page {
 			b.after[from.Device] = page[i].ID
 			if m.move(&page[i], &from) {
-				if clear(b.vain); !m.canStart(from.Device) {
+				clear(b.vain)
+				if !m.canStart(from.Device) {
 					return
 				}
 			}
@@ -83,7 +84,8 @@ func (m *mover) move(s *state.Segment, from *Fill) bool {
 	t.Device, t.Server = to.Device, to.Server
 	t.Sources = pl.sources(s, &j, &t)
 	from.Holds, to.Holds = from.Holds-length, to.Holds+length
-	if pl.p.targets[t.Server]++; m.busy(t.Server) {
+	pl.p.targets[t.Server]++
+	if m.busy(t.Server) {
 		m.takers = slices.DeleteFunc(m.takers, func(f Fill) bool { return f.Server == t.Server })
 	}
 	pl.p.balance.begin(&t)
@@ -102,7 +104,8 @@ func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
 	m.suitable = m.suitable[:0]
 	for _, f := range m.takers {
 		before := f.share()
-		if f.Holds += t.Bytes; before < below && f.share() <= from.share() {
+		f.Holds += t.Bytes
+		if before < below && f.share() <= from.share() {
 			m.suitable = append(m.suitable, f.Device)
 		}
 	}

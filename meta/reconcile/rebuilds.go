@@ -180,7 +180,8 @@ func (b *builder) choose(t *Rebuild, s *state.Segment, j *judgement) bool {
 	for _, shards := range []layout.Mask{preferred, all &^ preferred} {
 		for i := range shards.Count() {
 			t.Shard, _ = shards.Nth((was.failures/2 + i) % shards.Count())
-			if t.Old = s.Placements[t.Shard]; b.place(t, s, j) {
+			t.Old = s.Placements[t.Shard]
+			if b.place(t, s, j) {
 				return true
 			}
 		}

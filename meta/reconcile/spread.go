@@ -170,7 +170,8 @@ func (sp *spreader) move(s *state.Segment, from layout.DeviceID) {
 		return
 	}
 	target, _ := sp.seatOf(device)
-	if t.Device, t.Server = device, target.server; pl.p.occupy(&t) {
+	t.Device, t.Server = device, target.server
+	if pl.p.occupy(&t) {
 		t.Sources = pl.sources(s, &j, &t)
 		pl.add(t)
 	}

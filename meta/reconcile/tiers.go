@@ -68,7 +68,8 @@ func (pl *plan) moveToTiers() {
 			t.queue, t.after = t.queue[1:], 0
 		}
 	}
-	if t.retryAt = pl.now + tierIdleRetry; t.busy {
+	t.retryAt = pl.now + tierIdleRetry
+	if t.busy {
 		t.retryAt = pl.now + tierRetry
 	}
 }
@@ -123,7 +124,8 @@ func (b *builder) moveToTier(s *state.Segment, shards layout.Mask) bool {
 			continue // its place may become free when another shard has moved
 		}
 		d, _ := pl.view.Device(device)
-		if t.Device, t.Server = device, d.Server; !pl.p.occupy(&t) {
+		t.Device, t.Server = device, d.Server
+		if !pl.p.occupy(&t) {
 			return false
 		}
 		t.Sources = pl.sources(s, &j, &t)

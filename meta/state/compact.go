@@ -194,7 +194,8 @@ func (c CompactSnapshots) adopt(t *machine, v *Volume, changed map[layout.Snapsh
 	oldest, newest := v.Root.Number, Root{}
 	for _, s := range c.Snapshots {
 		if f := changed[s.Snapshot]; f != nil {
-			if t.PutSnapshot(f); len(s.Page) > 0 {
+			t.PutSnapshot(f)
+			if len(s.Page) > 0 {
 				t.markClonesBehind(f.ID)
 			}
 			oldest = min(oldest, f.Root.Number)
@@ -207,7 +208,8 @@ func (c CompactSnapshots) adopt(t *machine, v *Volume, changed map[layout.Snapsh
 	}
 	for i, seal := range slices.Concat(c.Shared, c.Unshared) {
 		s := t.Segment(seal.Segment)
-		if s.Map, s.Born = false, 0; i >= len(c.Shared) {
+		s.Map, s.Born = false, 0
+		if i >= len(c.Shared) {
 			s.Retired = uint64(max(until, seal.Last))
 		}
 		t.sealSegment(s, seal, v, r)

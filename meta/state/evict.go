@@ -42,7 +42,8 @@ func (c AdoptSnapshot) check() error {
 
 func (c EvictTag) apply(t *machine, r *Result) error {
 	f, head, err := t.Evictable(c.Tag, c.Epoch, c.Archive)
-	if r.Repeat = err == nil && f.Evicted.URL != ""; r.Repeat || err != nil {
+	r.Repeat = err == nil && f.Evicted.URL != ""
+	if r.Repeat || err != nil {
 		return err
 	}
 	t.MoveToEmptyBranch(*f, head, c.Archive)
@@ -57,7 +58,8 @@ func (c EvictTag) apply(t *machine, r *Result) error {
 
 func (c CancelEviction) apply(t *machine, r *Result) error {
 	f := t.SnapshotOf(c.Tag)
-	if r.Repeat = f == nil || f.Removed || f.EvictionEpoch != c.Epoch; r.Repeat {
+	r.Repeat = f == nil || f.Removed || f.EvictionEpoch != c.Epoch
+	if r.Repeat {
 		return nil
 	}
 	if f.Evicted.URL != "" {

@@ -31,7 +31,8 @@ func (c RaiseFloor) apply(t *machine, r *Result) error {
 	if !v.IsIndex() || v.Holder == 0 || v.Epoch != c.Epoch {
 		return errs.New(errs.LeaseLost, "", "epoch %d does not hold the lease of file system %s", c.Epoch, v.FullName())
 	}
-	if r.Volume, r.Repeat = v.ID, c.Seq <= v.FileSystem.Floor; !r.Repeat {
+	r.Volume, r.Repeat = v.ID, c.Seq <= v.FileSystem.Floor
+	if !r.Repeat {
 		v.FileSystem.Floor = c.Seq
 		t.PutVolume(v)
 	}

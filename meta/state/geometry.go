@@ -48,7 +48,8 @@ func (c SetGeometry) apply(t *machine, r *Result) (err error) {
 		return v.NotInFileSystem("")
 	}
 	if v.Geometry != g {
-		if _, err = t.GeometryFor("", g, v.Tier); !c.Overcommit && g.Shards()*int(v.Geometry.K) > v.Geometry.Shards()*int(g.K) {
+		_, err = t.GeometryFor("", g, v.Tier)
+		if !c.Overcommit && g.Shards()*int(v.Geometry.K) > v.Geometry.Shards()*int(g.K) {
 			err = cmp.Or(err, t.CheckCapacity("", v.QuotaBytes(), g, v.Tier))
 		}
 		if err != nil {

@@ -41,7 +41,8 @@ func (c AcquireLease) apply(t *machine, r *Result) error {
 		old = 0
 	}
 	v.Epoch++
-	if v.Holder = c.Session; v.LeasedK != 0 {
+	v.Holder = c.Session
+	if v.LeasedK != 0 {
 		v.LeasedK, v.LeasedM = v.Geometry.K, v.Geometry.M
 	}
 	grantResumable(&v.Writer, c, v.Epoch, session.Janitor || layout.IsRecovery(session.Owner))

@@ -126,7 +126,8 @@ func (c RecordRoot) toRetire(t *machine, v *Volume) ([]*Segment, error) {
 		if s.Unsealed() || !s.Map && s.Seal.Last > c.Root.Covers {
 			continue
 		}
-		if s.Retired = uint64(c.Root.Covers); s.Map {
+		s.Retired = uint64(c.Root.Covers)
+		if s.Map {
 			s.Retired = uint64(c.Root.Number)
 		}
 		out = append(out, s)

@@ -257,7 +257,8 @@ func (c ChangeDevices) change(d *Device, r *Result) {
 		}
 		d.Wish, d.State = WishDrained, drained(d)
 	case UndrainDevice:
-		if d.Wish = WishNone; d.State == DeviceDraining {
+		d.Wish = WishNone
+		if d.State == DeviceDraining {
 			d.State = DeviceUp
 		}
 	case RemoveDevice:

@@ -69,7 +69,8 @@ func (c ReplaceShard) apply(t *machine, r *Result) error {
 	}
 	v := t.Volume(s.Volume)
 	s.Placements[c.Shard] = now
-	if s.Lost = s.Lost.Without(c.Shard); c.Incomplete {
+	s.Lost = s.Lost.Without(c.Shard)
+	if c.Incomplete {
 		s.Lost = s.Lost.With(c.Shard)
 	}
 	t.PutSegment(s, v)

@@ -59,7 +59,8 @@ func NewMeta(addresses string, policy network.Policy) (*Meta, error) {
 	}
 	var list []string
 	for _, a := range strings.Split(addresses, ",") {
-		if a = strings.TrimSpace(a); a == "" {
+		a = strings.TrimSpace(a)
+		if a == "" {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(a); err != nil {
@@ -146,7 +147,8 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 		case m.pool.policy.Credentials.RevokedBy(err):
 			return err
 		case kind == errs.WrongCell || kind == errs.Unauthenticated: // final if every server says so
-			if foreign = union(foreign, []string{addr}); len(union(foreign, addresses)) == len(foreign) {
+			foreign = union(foreign, []string{addr})
+			if len(union(foreign, addresses)) == len(foreign) {
 				return err
 			}
 		case kind == errs.NotLeader:

@@ -85,7 +85,8 @@ func (p *Pool) dialer(to target) func(context.Context, string) (net.Conn, error)
 		c, err := dial(ctx, addr)
 		p.refusals.Lock()
 		defer p.refusals.Unlock()
-		if delete(p.refused, to); errs.KindOf(err) == errs.Unauthenticated {
+		delete(p.refused, to)
+		if errs.KindOf(err) == errs.Unauthenticated {
 			p.refused[to] = err
 		}
 		return c, err

@@ -80,7 +80,8 @@ func (c *Conn) Seal(pieces [][]byte) (n int, err error) {
 				continue
 			}
 			m := min(len(p), recordLen-len(record))
-			if record, p = append(record, p[:m]...), p[m:]; len(record) == recordLen {
+			record, p = append(record, p[:m]...), p[m:]
+			if len(record) == recordLen {
 				_, err = c.Conn.Write(record)
 				record = record[:0]
 			}
@@ -106,7 +107,8 @@ func (c *Conn) Flush() error {
 	defer w.mu.Unlock()
 	for w.sent < w.used {
 		n, err := w.write(w.batch.sealed[w.sent:w.used])
-		if w.sent += n; err != nil {
+		w.sent += n
+		if err != nil {
 			return err
 		}
 	}

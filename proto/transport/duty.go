@@ -106,7 +106,8 @@ func (c *conn) quiet() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	quiet := c.duty == byNobody && c.streak == 0
-	if c.streak = 0; quiet {
+	c.streak = 0
+	if quiet {
 		c.duty = byReader
 	}
 	return quiet

@@ -241,7 +241,8 @@ func (p *Pool) Close() {
 	lanes := p.lanes
 	p.lanes = nil
 	for _, l := range lanes {
-		if p.dropReplacement(l); l.dialing != nil {
+		p.dropReplacement(l)
+		if l.dialing != nil {
 			l.cancel()
 		}
 	}

@@ -31,7 +31,8 @@ func (p *Pool) refresh(l *lane, key laneKey) {
 		p.closeLater(r.retired)
 		l.conn, r.next, r.retired = r.next, nil, old
 	case r.next == nil && r.cancel == nil && !time.Now().Before(r.due):
-		if r.due = time.Now().Add(replaceCheck); old.route.host.Due(key.addr) {
+		r.due = time.Now().Add(replaceCheck)
+		if old.route.host.Due(key.addr) {
 			p.dialReplacement(r, key)
 		}
 	}
@@ -46,7 +47,8 @@ func (p *Pool) dialReplacement(r *replacement, key laneKey) {
 		c, err := p.transport.Dial(ctx, key.addr, p.options.LaneHello(key.addr, key.lane))
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if r.cancel = nil; err != nil {
+		r.cancel = nil
+		if err != nil {
 			return
 		}
 		if c.(*conn).route.why == nil && ctx.Err() == nil {

@@ -88,7 +88,8 @@ func (l *socket) Close() error { return l.conn.Close() }
 func (h *half) transfer(trap uintptr, pieces [][]byte) (int, error) {
 	n, left := 0, h.yield.Limit(math.MaxInt)
 	for _, p := range pieces[:min(len(pieces), maxPieces)] {
-		if p = p[:min(len(p), left)]; len(p) > 0 {
+		p = p[:min(len(p), left)]
+		if len(p) > 0 {
 			h.iov[n].Base = unsafe.SliceData(p)
 			h.iov[n].SetLen(len(p))
 			n, left = n+1, left-len(p)

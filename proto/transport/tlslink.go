@@ -55,7 +55,8 @@ func (l *tlsLink) readv(pieces [][]byte) (n int, err error) {
 		for len(p) > 0 {
 			l.drained = n > 0
 			m, err := l.tls.Read(p)
-			if n, p = n+m, p[m:]; err != nil && n > 0 {
+			n, p = n+m, p[m:]
+			if err != nil && n > 0 {
 				return n, nil // a lasting error comes back with the next call
 			} else if err != nil {
 				return 0, err

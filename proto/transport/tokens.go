@@ -87,7 +87,8 @@ func (s *presented) end(hello *frame.HelloBody, p *presentation, meta []byte, er
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer close(p.done)
-	if p.handle, p.err = reply.Handle, err; err != nil {
+	p.handle, p.err = reply.Handle, err
+	if err != nil {
 		delete(s.tokens, hello)
 		return
 	}

@@ -24,7 +24,8 @@ func PeerOf(policy network.Policy, id identity.Identity) (p Peer) {
 	if !policy.RequiresTLS() || id.Role&identity.Servers != 0 {
 		return p
 	}
-	if p.Holder = token.Holder(id); id.Role == identity.Client {
+	p.Holder = token.Holder(id)
+	if id.Role == identity.Client {
 		p.Tenant = layout.TenantOf(id.Tenants[0])
 	}
 	return p

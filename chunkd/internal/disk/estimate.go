@@ -45,7 +45,8 @@ func (w Work) slower() qos.Rate {
 
 // Observe takes a sample: the disk's totals, and whether requests wait for it.
 func (e *Estimate) Observe(now time.Time, totals Work, saturated bool) {
-	if e.samples++; saturated {
+	e.samples++
+	if saturated {
 		e.saturated++
 	}
 	elapsed := now.Sub(e.began)

@@ -104,7 +104,8 @@ func (t *operation) compare(w *stripeFetch, mismatches []Mismatch) error {
 			continue
 		}
 		o := &mismatches[s]
-		if o.Stripes++; o.Stripes == 1 {
+		o.Stripes++
+		if o.Stripes == 1 {
 			o.First, o.At = w.header.Seq, w.header.Offset
 		}
 	}

@@ -40,7 +40,8 @@ func (s *Sweep) Run(ctx context.Context) error {
 	})
 	for after, more := layout.SegmentID(0), true; more; {
 		n, through := min(sweepPage, len(all)), layout.SegmentID(math.MaxUint64)
-		if more = n < len(all); more {
+		more = n < len(all)
+		if more {
 			through = all[n-1].Segment
 		}
 		reply, err := s.page(ctx, all[:n], after, through)

@@ -31,7 +31,8 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 		c.left(now, from)
 	} else {
 		c.dispatch(now, f, r, reserved)
-		if r.extra = extra; extra {
+		r.extra = extra
+		if extra {
 			c.extra++
 		} else {
 			c.turned = c.stuckFrom(now)

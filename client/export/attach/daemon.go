@@ -110,7 +110,8 @@ func (d *Daemon) update(change func(*Attachment)) {
 		return
 	}
 	old := d.info
-	if change(&d.info); old.State == Failed {
+	change(&d.info)
+	if old.State == Failed {
 		d.info.Problem = old.Problem // a resize may end after the failure
 	}
 	if err := d.dir.save(d.info); err != nil {

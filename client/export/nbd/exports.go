@@ -62,7 +62,8 @@ func (s *Server) count(change int, disks ...export.Disk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range disks {
-		if s.users[d.Name()] += change; s.users[d.Name()] == 0 {
+		s.users[d.Name()] += change
+		if s.users[d.Name()] == 0 {
 			delete(s.users, d.Name())
 		}
 	}

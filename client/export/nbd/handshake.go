@@ -45,7 +45,8 @@ func (h *handshake) run(ctx context.Context) error {
 	if _, err := io.ReadFull(h.conn, flags[:]); err != nil {
 		return err
 	}
-	if h.flags = wire.Uint32(flags[:]); h.flags&^(fixedNewstyle|noZeroes) != 0 {
+	h.flags = wire.Uint32(flags[:])
+	if h.flags&^(fixedNewstyle|noZeroes) != 0 {
 		return fmt.Errorf("unknown client flags %#x", h.flags)
 	}
 	for !h.done {
@@ -162,7 +163,8 @@ func fenced(d export.Disk) error {
 
 // exportName answers the oldest way to choose an export.
 func (h *handshake) exportName(ctx context.Context, name string) error {
-	if h.disk = h.lookUp(name); h.disk == nil {
+	h.disk = h.lookUp(name)
+	if h.disk == nil {
 		return fmt.Errorf("no export is named %.64q", name)
 	}
 	if err := refresh(ctx, h.disk); err != nil {

@@ -126,7 +126,8 @@ func (a *agreement) blockStatus(ctx context.Context, r *request) error {
 			return err
 		}
 		add(e.Offset, stateHoleZero)
-		if add(e.End(), 0); room == 0 {
+		add(e.End(), 0)
+		if room == 0 {
 			break
 		}
 	}

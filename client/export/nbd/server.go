@@ -81,7 +81,8 @@ func (s *Server) ServeConn(ctx context.Context, c net.Conn) error {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	h := handshake{server: s, conn: c, exports: s.offer()}
 	err := h.run(ctx)
-	if stop(); h.disk != nil {
+	stop()
+	if h.disk != nil {
 		s.count(1, h.disk)
 		defer s.count(-1, h.disk)
 	}

@@ -78,7 +78,8 @@ func (t *transmission) receive(ctx context.Context) error {
 // accept reads a request's payload and starts the request, or refuses it.
 func (t *transmission) accept(ctx context.Context, r *request) error {
 	refused := t.check(r)
-	if r.held = leastHeld; refused == nil && r.carriesData() {
+	r.held = leastHeld
+	if refused == nil && r.carriesData() {
 		r.held = max(r.held, int64(r.length))
 	}
 	if err := t.budget.Acquire(ctx, r.held); err != nil {
@@ -153,7 +154,8 @@ func (t *transmission) reply(r *request, err error) {
 func (t *transmission) sendBatch() {
 	t.vector = t.vector[:0]
 	for _, r := range t.batch {
-		if t.vector = append(t.vector, r.head); len(r.payload) > 0 {
+		t.vector = append(t.vector, r.head)
+		if len(r.payload) > 0 {
 			t.vector = append(t.vector, r.payload)
 		}
 	}

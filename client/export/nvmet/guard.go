@@ -38,7 +38,8 @@ func Guard(record string, heartbeats io.Reader, log *slog.Logger) error {
 			}
 			missed = 0
 		case <-time.After(heartbeatEvery):
-			if missed++; missed == stalledAfter {
+			missed++
+			if missed == stalledAfter {
 				inv, err := readRecord(record)
 				if err == nil {
 					err = inv.withdraw()

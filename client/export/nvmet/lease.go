@@ -150,7 +150,8 @@ func (p *path) refresh(ctx context.Context) error {
 // release closes the volume, if it is open.
 func (p *path) release() error {
 	v := p.volume
-	if p.volume = nil; v == nil {
+	p.volume = nil
+	if v == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)

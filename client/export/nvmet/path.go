@@ -108,7 +108,8 @@ func (p *path) syncLocked() (err error) {
 		if err := p.port.setAccessible(p.group, accessible); err != nil {
 			return err
 		}
-		if p.accessible = accessible; p.state == Active && !accessible {
+		p.accessible = accessible
+		if p.state == Active && !accessible {
 			p.log.Warn("cannot confirm the lease; I/O waits for the metadata service")
 		}
 	}

@@ -64,7 +64,8 @@ func (d *DigestV2) EndLeaf() (leaf [sha256.Size]byte, blocks uint64) {
 
 // AddLeaf takes a result of EndLeaf in place of the leaf's blocks.
 func (d *DigestV2) AddLeaf(leaf [sha256.Size]byte, blocks uint64) {
-	if d.tree.closeLeaf(); blocks > 0 {
+	d.tree.closeLeaf()
+	if blocks > 0 {
 		d.tree.leaves, d.tree.blocks = append(d.tree.leaves, leaf[:]...), d.tree.blocks+blocks
 	}
 }

@@ -84,7 +84,8 @@ func (d *differ) locate(ctx context.Context, first layout.BlockNumber) (moved []
 	a, b := &d.sides[0], &d.sides[1]
 	for next = first; ctx.Err() == nil; {
 		r := a.s.step(first, next, d.end)
-		if r.Count = min(r.Count, b.s.step(first, next, d.end).Count); r.Count == 0 {
+		r.Count = min(r.Count, b.s.step(first, next, d.end).Count)
+		if r.Count == 0 {
 			break
 		}
 		x, err := a.v.Lookup(ctx, r)
@@ -121,7 +122,8 @@ func (d *differ) compareData(ctx context.Context, first layout.BlockNumber, move
 			for run.Count < compareBlocks && run.End() < r.End() && d.sameSum(run.End()-first) {
 				run.Count++
 			}
-			if at = max(run.End(), at+1); run.Count == 0 {
+			at = max(run.End(), at+1)
+			if run.Count == 0 {
 				continue
 			}
 			group.Go(func() error { return d.compareRun(groupCtx, first, run) })

@@ -21,7 +21,8 @@ func (k *packer) fits(s *span) bool { return k.size(s) <= k.limit && s.n <= maxR
 func (k *packer) add(r row) {
 	if k.tail.n == 0 {
 		grown := k.head
-		if grown.add(&r); k.fits(&grown) {
+		grown.add(&r)
+		if k.fits(&grown) {
 			k.head = grown
 			k.rows = append(k.rows, r)
 			return

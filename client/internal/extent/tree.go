@@ -44,7 +44,8 @@ func (m *Map) find(t *tree, key uint64, level uint8) part {
 		}
 		p.ref = n.child(i)
 		p.lo = max(p.lo, p.ref.First)
-		if p.node = m.cache.get(p.ref); p.node == nil {
+		p.node = m.cache.get(p.ref)
+		if p.node == nil {
 			return p
 		}
 	}

@@ -137,7 +137,8 @@ func sizeClass(bytes int) int {
 // baseline returns the medians over the healthy servers for a size class. mu is held.
 func (p *Health) baseline(size int) *baseline {
 	s := &p.slow[size]
-	if s.age--; s.age > 0 {
+	s.age--
+	if s.age > 0 {
 		return s
 	}
 	var p99, median, fast [16]time.Duration
@@ -239,7 +240,8 @@ func (p *Health) judge(s *serverHealth, size int, took time.Duration, now time.T
 		s.since = now
 	}
 	s.slowest, s.slowSize = took, size
-	if s.streak++; s.streak < slowStreak || now.Sub(s.since) < max(slowFor, took) || !p.alone(s) {
+	s.streak++
+	if s.streak < slowStreak || now.Sub(s.since) < max(slowFor, took) || !p.alone(s) {
 		return false // a single stall delays all requests in flight
 	}
 	s.suspect, s.slow, s.streak = true, true, 0
@@ -310,7 +312,8 @@ func (p *Health) probed(id layout.ServerID, bytes int, took time.Duration, now t
 		return false
 	}
 	if s.slow {
-		if s.streak++; slow {
+		s.streak++
+		if slow {
 			s.streak, s.slowest, s.slowSize = 0, took, size
 		}
 		if s.streak < healthyStreak {

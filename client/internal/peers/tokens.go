@@ -26,7 +26,8 @@ func (errNotPresented) Error() string { return "the block token has not been pre
 // remove the cause.
 func (s *Peers) Send(conn transport.Conn, segment layout.SegmentID, call *transport.Call) error {
 	r := &call.Request
-	if r.Token = conn.Peer().Handle; r.Token != 0 || s.Session.Tokens == nil || r.Kind == frame.Ping {
+	r.Token = conn.Peer().Handle
+	if r.Token != 0 || s.Session.Tokens == nil || r.Kind == frame.Ping {
 		return conn.Submit(call)
 	}
 	var write layout.Epoch
@@ -37,7 +38,8 @@ func (s *Peers) Send(conn transport.Conn, segment layout.SegmentID, call *transp
 	if tok == nil {
 		return errNotPresented{write}
 	}
-	if r.Token = conn.(transport.Presenter).Handle(&tok.Hello); r.Token == 0 {
+	r.Token = conn.(transport.Presenter).Handle(&tok.Hello)
+	if r.Token == 0 {
 		return errNotPresented{write}
 	}
 	r.Class = allowedClass(tok, r)

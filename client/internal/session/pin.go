@@ -102,7 +102,8 @@ func (s *Session) openSnapshot(ctx context.Context, request *pb.OpenSnapshotRequ
 func (s *Session) Unpin(ctx context.Context, id uint64) {
 	p := &s.pins
 	p.mu.Lock()
-	if p.handles[id]--; p.handles[id] > 0 {
+	p.handles[id]--
+	if p.handles[id] > 0 {
 		p.mu.Unlock()
 		return
 	}

@@ -229,7 +229,8 @@ func (p *Placements) Preload(ctx context.Context, list []layout.SegmentID) {
 	list = slices.DeleteFunc(list, func(id layout.SegmentID) bool { return p.segments[id] != nil })
 	p.mu.Unlock()
 	slices.Sort(list)
-	if list = slices.Compact(list); len(list) > 1 {
+	list = slices.Compact(list)
+	if len(list) > 1 {
 		_ = p.RefreshAll(ctx, list)
 	}
 }

@@ -51,7 +51,8 @@ func (r *rechecker) run(ctx context.Context) {
 		if done {
 			return
 		}
-		if n++; len(list) > 0 && r.ask(list) {
+		n++
+		if len(list) > 0 && r.ask(list) {
 			n = 1
 		}
 	}

@@ -72,7 +72,8 @@ func (t *Tokens) Release(volume layout.VolumeID) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.held[volume]--; t.held[volume] <= 0 {
+	t.held[volume]--
+	if t.held[volume] <= 0 {
 		delete(t.held, volume)
 	}
 }
@@ -176,7 +177,8 @@ func (t *Tokens) fetch(ctx context.Context, volumes []layout.VolumeID, done func
 func (t *Tokens) run() {
 	s := t.session
 	for delay := token.RenewEvery; s.RT.Sleep(s.ctx, delay) == nil; {
-		if delay = token.RenewEvery; t.renew(s.ctx) != nil {
+		delay = token.RenewEvery
+		if t.renew(s.ctx) != nil {
 			delay = tokenRetry
 		}
 	}

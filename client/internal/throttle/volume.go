@@ -69,7 +69,8 @@ func (v *Volume) take(work qos.Rate) (position qos.Rate, first bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := v.all.now()
-	if first = !v.active; first {
+	first = !v.active
+	if first {
 		v.active, v.reported = true, now
 	}
 	return qos.Rate{Bytes: v.bytes.Take(now, work.Bytes), Ops: v.ops.Take(now, work.Ops)}, first

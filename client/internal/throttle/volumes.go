@@ -42,7 +42,8 @@ func (t *Volumes) Hold(info *pb.Volume) *Volume {
 		v = &Volume{all: t, id: id}
 		t.open[id] = v
 	}
-	if v.handles++; !known || info.QosChanges > v.changes {
+	v.handles++
+	if !known || info.QosChanges > v.changes {
 		t.apply(v, info, info.Limit)
 	} else if info.QosChanges == v.changes { // the tenant's classes may have changed
 		v.class.Store(info.Class)
@@ -57,7 +58,8 @@ func (t *Volumes) Hold(info *pb.Volume) *Volume {
 func (t *Volumes) Release(v *Volume) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if v.handles--; v.handles == 0 {
+	v.handles--
+	if v.handles == 0 {
 		delete(t.open, v.id)
 		v.setLimit(nil, nil) // no request stays blocked
 	}
@@ -135,7 +137,8 @@ func (t *Volumes) ask(ctx context.Context, demands []*pb.VolumeDemand) {
 func (t *Volumes) apply(v *Volume, info *pb.Volume, share *pb.Rate) {
 	t.session.NoteClass(layout.Class(info.Class), session.VolumeClass(info))
 	v.class.Store(info.Class)
-	if v.changes = info.QosChanges; !t.session.Janitor {
+	v.changes = info.QosChanges
+	if !t.session.Janitor {
 		v.setLimit(info.Limit, share)
 	}
 }

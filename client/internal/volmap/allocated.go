@@ -45,7 +45,8 @@ func (m *Map) Allocated(ctx context.Context, whole layout.Range) iter.Seq2[layou
 					run = f
 				}
 			}
-			if at, window = r.End(), min(2*window, largestWindow); len(found) > fewExtents {
+			at, window = r.End(), min(2*window, largestWindow)
+			if len(found) > fewExtents {
 				window = firstWindow
 			}
 		}

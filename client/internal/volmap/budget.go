@@ -47,13 +47,15 @@ func (b *Budget) remove(m *Map) {
 // evict brings the maps under the limit, starting with m. The caller holds m.mu.
 func (m *Map) evict() {
 	b := m.cfg.Budget
-	if b.charge(m); b.total.Load() <= b.Limit {
+	b.charge(m)
+	if b.total.Load() <= b.Limit {
 		return
 	}
 	b.mu.Lock()
 	share := b.Limit / int64(max(1, len(b.maps)))
 	b.mu.Unlock()
-	if b.shrink(m, share); b.total.Load() > b.Limit {
+	b.shrink(m, share)
+	if b.total.Load() > b.Limit {
 		b.shrinkOthers(m, share)
 	}
 }

@@ -45,7 +45,8 @@ func (g Guarded) Add(w Payload) {
 		p = new(Payload)
 	}
 	*p = w
-	if p.uncut = p.Range.Count; p.Buf != nil {
+	p.uncut = p.Range.Count
+	if p.Buf != nil {
 		p.unflushed = layout.BlockCount(p.Range.Count)
 	}
 	m.payloads[p.ID] = p

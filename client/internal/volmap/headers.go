@@ -180,7 +180,8 @@ func (l *Log) list(ctx context.Context, s *session.Segment, shard layout.ShardIn
 		call := &transport.Call{Request: frame.Request{Kind: frame.List, Class: layout.ClassInference}, Meta: body.AppendTo(nil), Into: [][]byte{buf[:]}}
 		callCtx, cancel := l.Session.RT.WithTimeout(ctx, listTimeout)
 		err := l.Shards.Do(callCtx, peers.Target{Server: s.Shards[shard].Server, Segment: s.ID}, call)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return nil, err
 		}
 		reply, err := frame.DecodeListReply(call.ReplyMeta)
@@ -193,7 +194,8 @@ func (l *Log) list(ctx context.Context, s *session.Segment, shard layout.ShardIn
 		if out, err = appendHeaders(out, buf[:call.Reply.Payload], s, shard, last); err != nil {
 			return nil, err
 		}
-		if from = reply.Next; from == 0 || last != 0 && from > last {
+		from = reply.Next
+		if from == 0 || last != 0 && from > last {
 			return out, nil
 		}
 	}

@@ -127,7 +127,8 @@ func (l *Log) headersAfter(ctx context.Context, covers, known layout.Seq, view *
 	for _, list := range lists {
 		flushed = max(flushed, list.flushed)
 	}
-	if all = durableHeaders(lists, flushed); len(view.Ancestors) == 0 {
+	all = durableHeaders(lists, flushed)
+	if len(view.Ancestors) == 0 {
 		return all, flushed, nil
 	}
 	var segments []*pb.Segment // of all ancestors at once: in a long chain, each may have few

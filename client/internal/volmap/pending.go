@@ -45,7 +45,8 @@ func (o *overlay) applied(s *write.Stripe) {
 			if r.Kind != stripe.Write {
 				continue
 			}
-			if used += layout.BlockCount(took); used == pieces[0].Blocks {
+			used += layout.BlockCount(took)
+			if used == pieces[0].Blocks {
 				pieces, used = pieces[1:], 0
 			}
 		}
@@ -61,7 +62,8 @@ func (o *overlay) take(kind stripe.RangeKind, pieces []write.Piece, n uint32) ui
 		p = *o.writes.At(0)
 	}
 	n = min(n, p.uncut)
-	if p.uncut -= n; p.uncut == 0 {
+	p.uncut -= n
+	if p.uncut == 0 {
 		o.writes.Pop()
 	}
 	return n

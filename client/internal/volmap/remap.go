@@ -32,7 +32,8 @@ func (m *Map) Current(ctx context.Context, n int, at func(i int) extent.Extent, 
 		var need []extent.PageRef
 		m.mu.Lock()
 		for end := min(i+extentStep, n); i < end && len(need) == 0; {
-			if parts, need = m.tree.Current(at(i), parts[:0]); len(need) == 0 {
+			parts, need = m.tree.Current(at(i), parts[:0])
+			if len(need) == 0 {
 				for _, part := range parts {
 					visit(i, part)
 				}
@@ -43,7 +44,8 @@ func (m *Map) Current(ctx context.Context, n int, at func(i int) extent.Extent, 
 			m.evict()
 		}
 		m.mu.Unlock()
-		if loads++; loads > PageTries {
+		loads++
+		if loads > PageTries {
 			return errMapMemory()
 		}
 		if err := m.LoadPages(ctx, need); err != nil {

@@ -21,7 +21,8 @@ func (m *Map) Resolve(ctx context.Context, p *reader.Plan, whole layout.Range) e
 			return err
 		}
 		var need []extent.PageRef
-		if p.Extents, need = m.tree.Lookup(whole, p.Extents); need == nil {
+		p.Extents, need = m.tree.Lookup(whole, p.Extents)
+		if need == nil {
 			m.plan(p, whole)
 			m.evict()
 			m.mu.Unlock()
@@ -104,7 +105,8 @@ func offsetIn(r layout.Range, b layout.BlockNumber) int {
 // Lookup returns the extents that the tree has for a range. It ignores the overlay.
 func (m *Map) Lookup(ctx context.Context, r layout.Range) (list []extent.Extent, err error) {
 	err = m.withPages(ctx, func() (need []extent.PageRef) {
-		if list, need = m.tree.Lookup(r, nil); need == nil {
+		list, need = m.tree.Lookup(r, nil)
+		if need == nil {
 			m.evict()
 		}
 		return need

@@ -112,7 +112,8 @@ func (r *Roots) Request(ctx context.Context, c *extent.Checkpoint) (*pb.RecordRo
 	defer r.m.mu.Unlock()
 	root := &pb.Root{Number: r.number + 1, Covers: uint64(c.Covers()), Page: c.Root(), MapBlocks: 1} // the root's own page
 	for _, s := range data {
-		if root.LiveBlocks += s.Blocks; !r.foreign[s.Segment] {
+		root.LiveBlocks += s.Blocks
+		if !r.foreign[s.Segment] {
 			root.OwnBlocks += s.Blocks
 		}
 	}

@@ -35,7 +35,8 @@ func (m *Map) SettleAll(ctx context.Context) error { return m.settle(ctx, math.M
 func (m *Map) settle(ctx context.Context, most int) error {
 	rounds := 0
 	return m.withPages(ctx, func() []extent.PageRef {
-		if rounds++; rounds > most {
+		rounds++
+		if rounds > most {
 			return nil
 		}
 		defer m.evict()

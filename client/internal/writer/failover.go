@@ -29,7 +29,8 @@ func (w *Writer) requestMove(c core, server layout.ServerID) {
 func (w *Writer) mayMove(server layout.ServerID) (granted bool, retry time.Duration) {
 	unlimited := w.cfg.Peers.Unlimited(w.cfg.Class(), w.rt.Now())
 	if unlimited {
-		if granted, retry = w.budgetedMove(server); granted {
+		granted, retry = w.budgetedMove(server)
+		if granted {
 			return true, 0
 		}
 	}
@@ -47,7 +48,8 @@ func (w *Writer) budgetedMove(server layout.ServerID) (granted bool, retry time.
 	if wait := time.Duration(w.noMovesUntil.Load()) - w.now(); wait > 0 {
 		return false, wait
 	}
-	if granted, retry = w.cfg.Lease.RequestMove(w.ctx, server); !granted {
+	granted, retry = w.cfg.Lease.RequestMove(w.ctx, server)
+	if !granted {
 		w.noMovesUntil.Store(int64(w.now() + retry))
 	}
 	return granted, retry
@@ -77,7 +79,8 @@ func (w *Writer) avoid(server layout.ServerID) {
 	for w.outstanding.overdue(timeout) && w.rt.Sleep(w.ctx, avoidEvery) == nil && w.outstanding.overdue(timeout) {
 		w.m.Lock()
 		draining := w.core.Draining(w.now(), server)
-		if w.m.Unlock(); !draining {
+		w.m.Unlock()
+		if !draining {
 			w.ServerDown(server)
 		}
 	}

@@ -129,7 +129,8 @@ func (w *Writer) Clear(ctx context.Context, off, n int64, kind stripe.RangeKind)
 			return err
 		}
 		done, err := w.Submit(ctx, stripe.Range{Start: r.Start, Count: uint32(r.Count), Kind: kind}, nil, false)
-		if w.locks.unlock(lock); err == nil {
+		w.locks.unlock(lock)
+		if err == nil {
 			err = w.Await(ctx, done)
 		}
 		if err != nil {

@@ -247,7 +247,8 @@ func (w *Writer) end(err error) {
 	if w.err != nil {
 		return
 	}
-	if w.err = err; errs.KindOf(err) != errs.Closed {
+	w.err = err
+	if errs.KindOf(err) != errs.Closed {
 		w.m.Fail(err)
 	}
 	close(w.ended)

@@ -244,7 +244,8 @@ func (c *Cluster) WaitStatus(ctx context.Context, what string, ok func(client.Ce
 	for {
 		s, err := c.status(ctx)
 		if err == nil {
-			if last = s; ok(s) {
+			last = s
+			if ok(s) {
 				return nil
 			}
 		}

@@ -25,7 +25,8 @@ type model struct {
 
 // findModel returns a model with the parameters of MLPerf Storage v3.0.
 func findModel(name string) (model, error) {
-	switch name = strings.ToLower(strings.TrimSpace(name)); name {
+	name = strings.ToLower(strings.TrimSpace(name))
+	switch name {
 	case "unet3d":
 		return model{name: name, fileBytes: 146_600_628, spread: 0.233, batch: 7, workers: 4}, nil
 	case "retinanet":

@@ -38,7 +38,8 @@ func (s *slotLoad) overwrite(ctx context.Context, n int64) error {
 	for range n {
 		off, p := s.place()
 		s.content.fill(p, off, s.job.Gen)
-		if under = append(under, s.volume.WriteAsync(p, off)); len(under) <= s.job.Case.Depth {
+		under = append(under, s.volume.WriteAsync(p, off))
+		if len(under) <= s.job.Case.Depth {
 			continue
 		}
 		if err := under[0].Wait(ctx); err != nil {

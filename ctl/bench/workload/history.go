@@ -123,7 +123,8 @@ func (h *History) compare(found []Stamp) error {
 	var bad []error
 	for b, want := range h.blocks {
 		if got := found[b]; got != want {
-			if bad = append(bad, fmt.Errorf("block %d: got operation %d (block %d of it), want operation %d (block %d of it)", b, got.Op, got.Index, want.Op, want.Index)); len(bad) == 8 {
+			bad = append(bad, fmt.Errorf("block %d: got operation %d (block %d of it), want operation %d (block %d of it)", b, got.Op, got.Index, want.Op, want.Index))
+			if len(bad) == 8 {
 				break
 			}
 		}

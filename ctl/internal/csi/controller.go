@@ -187,7 +187,8 @@ func page[T any](list []T, r pageRequest, key func(T) string) (_ []T, next strin
 		return nil, "", errs.New(errs.InvalidArgument, "", "max_entries is negative")
 	}
 	start, _ := slices.BinarySearchFunc(list, from, func(item T, from string) int { return strings.Compare(key(item), from) })
-	if list = list[start:]; most > 0 && len(list) > most {
+	list = list[start:]
+	if most > 0 && len(list) > most {
 		return list[:most], prefix + key(list[most]), nil
 	}
 	return list, "", nil

@@ -80,7 +80,8 @@ func (n *node) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolumeR
 	if inline {
 		return &spec.NodePublishVolumeResponse{}, n.publishInline(ctx, r.TargetPath, r.VolumeContext)
 	}
-	if a = n.asStaged(a, r.StagingTargetPath); !n.isLive(r.TargetPath) {
+	a = n.asStaged(a, r.StagingTargetPath)
+	if !n.isLive(r.TargetPath) {
 		if err := cmp.Or(unmount(r.TargetPath), n.restage(ctx, r, a)); err != nil {
 			return nil, err
 		}

@@ -79,7 +79,8 @@ func (p *parameters) set(key, value string) (err error) {
 	case "tenant":
 		p.tenant, err = lower, layout.CheckName(key, lower)
 	case "name-prefix":
-		if p.namePrefix, err = lower, layout.CheckName(key, lower); err == nil && (len(lower) > maxNamePrefix || layout.ReservedFor(lower) != "") {
+		p.namePrefix, err = lower, layout.CheckName(key, lower)
+		if err == nil && (len(lower) > maxNamePrefix || layout.ReservedFor(lower) != "") {
 			err = fmt.Errorf("it has more than %d characters, or is reserved", maxNamePrefix)
 		}
 	case "tier":
@@ -102,7 +103,8 @@ func (p *parameters) set(key, value string) (err error) {
 	case "reserve-space":
 		p.volume.ReserveSpace, err = strconv.ParseBool(lower)
 	case onFullKey:
-		if p.onFull = lower; lower != "wait" && lower != "fail" {
+		p.onFull = lower
+		if lower != "wait" && lower != "fail" {
 			err = errors.New("expected wait or fail")
 		}
 	case "agent":
@@ -181,7 +183,8 @@ func combinedAccess(capabilities []*spec.VolumeCapability) (all access, err erro
 		if err != nil {
 			return all, err
 		}
-		if all.readOnly = all.readOnly && a.readOnly; all.form != formShared {
+		all.readOnly = all.readOnly && a.readOnly
+		if all.form != formShared {
 			all.form = a.form
 		}
 	}

@@ -101,7 +101,8 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, r *spec.Cont
 			rec.adopt(v) // an older release may have published it
 		}
 		hadReaders := rec.ReadOnly
-		if rec.removeNode(r.NodeId); hadReaders && len(rec.Nodes) == 0 {
+		rec.removeNode(r.NodeId)
+		if hadReaders && len(rec.Nodes) == 0 {
 			_ = c.thaw(ctx, v) // or else the next publication does
 		}
 		return nil

@@ -38,7 +38,8 @@ func openDirectory(path string) (d directory, err error) {
 	}
 	names, err := d.Readdirnames(0)
 	foreign := slices.IndexFunc(names, func(name string) bool { return !strings.HasSuffix(name, partial) && name != "lost+found" })
-	if err = fileError(err); foreign >= 0 {
+	err = fileError(err)
+	if foreign >= 0 {
 		err = errs.New(errs.AlreadyExists, "", "%s is not empty: it has %s", path, names[foreign]).WithHint("name a new or empty directory")
 	}
 	if err != nil {

@@ -108,7 +108,8 @@ func copyRank(ctx context.Context, from Source, rank int64, items []*item, w io.
 	for _, it := range items {
 		var err error
 		data := io.NewSectionReader(source, it.offset, it.bytes)
-		if it.at = out.n; it.isTensor {
+		it.at = out.n
+		if it.isTensor {
 			err = writeTensor(out, it, data)
 		} else {
 			_, err = io.Copy(out, data)

@@ -201,7 +201,8 @@ func (u *unpickler) skip(n uint64) {
 }
 
 func (u *unpickler) recall(n uint64) {
-	if u.bad = u.bad || n >= uint64(len(u.memo)); !u.bad {
+	u.bad = u.bad || n >= uint64(len(u.memo))
+	if !u.bad {
 		u.push(u.memo[n])
 	}
 }
@@ -209,7 +210,8 @@ func (u *unpickler) recall(n uint64) {
 // pop returns n values in any case.
 func (u *unpickler) pop(n int) []any {
 	values := make([]any, n)
-	if u.bad = u.bad || n > len(u.stack); !u.bad {
+	u.bad = u.bad || n > len(u.stack)
+	if !u.bad {
 		copy(values, u.stack[len(u.stack)-n:])
 		u.stack = u.stack[:len(u.stack)-n]
 	}
@@ -217,7 +219,8 @@ func (u *unpickler) pop(n int) []any {
 }
 
 func (u *unpickler) top() any {
-	if u.bad = u.bad || len(u.stack) == 0; u.bad {
+	u.bad = u.bad || len(u.stack) == 0
+	if u.bad {
 		return nil
 	}
 	return u.stack[len(u.stack)-1]
@@ -225,7 +228,8 @@ func (u *unpickler) top() any {
 
 func (u *unpickler) popMarked() []any {
 	last := len(u.marks) - 1
-	if u.bad = u.bad || last < 0 || u.marks[last] > len(u.stack); u.bad {
+	u.bad = u.bad || last < 0 || u.marks[last] > len(u.stack)
+	if u.bad {
 		return nil
 	}
 	n := len(u.stack) - u.marks[last]

@@ -82,7 +82,8 @@ func AskCell(ctx context.Context, address string, policy network.Policy) Cell {
 		c.Members = []Member{{Address: address, Err: err}}
 		return c
 	}
-	if c.askMembers(ctx, meta, addresses); c.Answers() {
+	c.askMembers(ctx, meta, addresses)
+	if c.Answers() {
 		c.askLeader(ctx, meta)
 		c.dialServers(ctx, meta, policy)
 		c.probeRDMA(ctx, policy)
@@ -123,7 +124,8 @@ func (m *Member) ask(ctx context.Context, meta *rpc.Meta) error {
 			return pb.FromStatus(err)
 		}
 		half := time.Since(sent) / 2
-		if m.Version = reply.Version; reply.NowUnixMs != 0 {
+		m.Version = reply.Version
+		if reply.NowUnixMs != 0 {
 			m.Offset, m.Margin = time.UnixMilli(reply.NowUnixMs).Sub(sent.Add(half)), half+time.Millisecond
 		}
 	}
@@ -143,7 +145,8 @@ func (c *Cell) askLeader(ctx context.Context, meta *rpc.Meta) {
 }
 
 func (c *Cell) dialServers(ctx context.Context, meta *rpc.Meta, policy network.Policy) {
-	if c.ServersErr = c.Leader; c.Leader != nil {
+	c.ServersErr = c.Leader
+	if c.Leader != nil {
 		return
 	}
 	if own := policy.Credentials; own != nil && (own.Identity().Is(identity.Meta|identity.Monitor) || !own.Identity().ActsForAll()) {

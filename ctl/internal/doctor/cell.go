@@ -75,7 +75,8 @@ func checkServers(f *findings, c Cell) {
 		case s.Err == nil:
 			reached++
 		case s.Dialed:
-			if failed++; failed <= maxListed {
+			failed++
+			if failed <= maxListed {
 				f.add(Problem, "a chunk server is up, but out of this machine's reach: %v", s.Err).fix("open its data and control ports in the firewall, and check the address that it advertises")
 			}
 		}

@@ -36,10 +36,12 @@ func (c *Cell) probeRDMA(ctx context.Context, policy network.Policy) {
 				ctx, cancel := context.WithTimeout(ctx, askTimeout)
 				defer cancel()
 				conn, err := clients.Dial(ctx, s.Address, frame.HelloBody{Cell: c.id})
-				if s.RDMA = err == nil; s.RDMA {
+				s.RDMA = err == nil
+				if s.RDMA {
 					conn.Close()
 				}
-				if s.NoRDMA = policy.RDMA.Failure(s.Address); s.NoRDMA != nil {
+				s.NoRDMA = policy.RDMA.Failure(s.Address)
+				if s.NoRDMA != nil {
 					s.RDMA = false
 				}
 				return nil

@@ -56,7 +56,8 @@ func (p *pairing) start(e event, wait bool) {
 		p.held = append(p.held, &request{Record: Record{Start: e.at, Latency: NoLatency, File: e.device, Op: OpFlush}})
 	}
 	r := &request{Record: Record{Start: e.at, Latency: NoLatency, Offset: e.offset, Length: e.length, File: e.device, Op: e.op}, failed: e.failed}
-	if p.held = append(p.held, r); wait {
+	p.held = append(p.held, r)
+	if wait {
 		p.put(r, e.offset, e.length)
 	}
 }
@@ -64,7 +65,8 @@ func (p *pairing) start(e event, wait bool) {
 func (p *pairing) put(r *request, offset, length int64) {
 	at := place{offset, r.File, r.Op}
 	p.waiting[at] = append(p.waiting[at], part{r, length})
-	if r.parts++; offset != r.Offset {
+	r.parts++
+	if offset != r.Offset {
 		r.offsets = append(r.offsets, offset)
 	}
 }
@@ -81,7 +83,8 @@ func (p *pairing) take(at place, length int64) (taken part, ok bool) {
 	if !ok {
 		return part{}, false
 	}
-	if taken.request.parts--; taken.length > length {
+	taken.request.parts--
+	if taken.length > length {
 		p.put(taken.request, at.offset+length, taken.length-length)
 		taken.length = length
 	}
@@ -109,10 +112,12 @@ func (p *pairing) complete(e event) {
 			return
 		}
 		r := done.request
-		if r.failed = r.failed || e.failed; r.parts == 0 {
+		r.failed = r.failed || e.failed
+		if r.parts == 0 {
 			r.Latency = max(0, e.at-r.Start)
 		}
-		if e.offset, e.length = e.offset+done.length, e.length-done.length; e.length == 0 {
+		e.offset, e.length = e.offset+done.length, e.length-done.length
+		if e.length == 0 {
 			return
 		}
 	}

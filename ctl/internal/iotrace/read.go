@@ -113,7 +113,8 @@ func (t *reading) readStrake(r io.Reader) error {
 		done++
 		name = strconv.AppendUint(append(name[:0], "volume-"...), s.Volume, 10)
 		rec := Record{Start: min(s.Began, maxTime), Latency: s.Took, Offset: s.Offset, Length: s.Length, Op: ops[s.Op]}
-		if rec.File, refused = t.files.number(name); refused == nil {
+		rec.File, refused = t.files.number(name)
+		if refused == nil {
 			refused = t.emit(rec, s.Error != errs.OK || checkRange(rec.Op, rec.Offset, rec.Length) != nil)
 		}
 		return refused

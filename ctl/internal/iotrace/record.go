@@ -79,7 +79,8 @@ func (t *fileTable) number(name []byte) (int32, error) {
 	if n, ok := t.numbers[string(name)]; ok {
 		return n, nil
 	}
-	if t.bytes += len(name); len(t.names) == MaxFiles || t.bytes > maxNameBytes {
+	t.bytes += len(name)
+	if len(t.names) == MaxFiles || t.bytes > maxNameBytes {
 		return 0, errs.New(errs.TooLarge, "", "the trace has more than %d files, or more than %d MiB of file names", MaxFiles, maxNameBytes>>20).
 			WithHint("use a part of the trace")
 	}

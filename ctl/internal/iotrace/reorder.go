@@ -20,7 +20,8 @@ type reorder struct {
 }
 
 func (o *reorder) add(r Record) error {
-	if o.held = append(o.held, r); len(o.held) < 2*reorderWindow {
+	o.held = append(o.held, r)
+	if len(o.held) < 2*reorderWindow {
 		return nil
 	}
 	return o.pass(reorderWindow)
@@ -35,7 +36,8 @@ func (o *reorder) pass(n int) error {
 		if o.count == 0 {
 			o.first, o.last = r.Start, r.Start
 		}
-		if o.count++; r.Start < o.last {
+		o.count++
+		if r.Start < o.last {
 			o.late++
 		}
 		o.last = max(o.last, r.Start)

@@ -44,7 +44,8 @@ func (t *reading) readText(r io.Reader, in *input) error {
 			break
 		}
 		if format == nil {
-			if format = t.detect(line); format == nil {
+			format = t.detect(line)
+			if format == nil {
 				return errs.New(errs.InvalidArgument, "", "line %d: not a known trace format: %s", number, excerpt(line)).WithHint(formatsHint)
 			}
 		}
@@ -102,7 +103,8 @@ type lineSplitter struct {
 
 func (s *lineSplitter) next(data []byte, atEOF bool) (advance int, line []byte, err error) {
 	end := bytes.IndexByte(data, '\n')
-	if s.terminated = true; end >= 0 {
+	s.terminated = true
+	if end >= 0 {
 		if cr := bytes.IndexByte(data[:end], '\r'); cr < 0 || len(bytes.TrimLeft(data[cr:end], "\r")) == 0 {
 			return end + 1, data[:end], nil
 		}

@@ -213,7 +213,8 @@ func (r *run) loadAll(ctx context.Context, c *Case) error {
 		}
 		loads, baseline = append(loads, float64(took.Microseconds())), append(baseline, float64(time.Since(began).Microseconds()))
 	}
-	if c.Hits = len(loads); c.Hits == 0 {
+	c.Hits = len(loads)
+	if c.Hits == 0 {
 		return errs.New(errs.Internal, "", "the cache has kept no object")
 	}
 	slices.Sort(loads)

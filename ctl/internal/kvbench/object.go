@@ -94,7 +94,8 @@ func (o object) load(p []byte) error {
 
 // verify compares what was loaded with a buffer from content.
 func (o object) verify(got, want []byte) error {
-	if o.stamp(want); !bytes.Equal(got, want) {
+	o.stamp(want)
+	if !bytes.Equal(got, want) {
 		return errs.New(errs.Corrupt, "", "%s has other data than was stored", o.path())
 	}
 	return nil

@@ -54,7 +54,8 @@ func (c Chart) SVG() string {
 		for _, p := range l.Points {
 			points = append(points, [2]float64{x.at(p[0]), y.at(p[1])})
 		}
-		if d.path(points, palette(i), false); l.Name != "" {
+		d.path(points, palette(i), false)
+		if l.Name != "" {
 			d.legend(i, l.Name, false)
 		}
 	}

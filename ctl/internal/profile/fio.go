@@ -81,7 +81,8 @@ func (j *fioJob) sizes() (largest int64) {
 		}
 		splits = append(splits, strings.Join(parts, ":"))
 	}
-	if j.printf("bssplit=%s", strings.Join(splits, ",")); !multiples {
+	j.printf("bssplit=%s", strings.Join(splits, ","))
+	if !multiples {
 		j.printf("bs_unaligned=1")
 	}
 	if direct {

@@ -35,7 +35,8 @@ type sizeTally struct {
 }
 
 func (t *sizeTally) add(n int64) {
-	if t.total++; t.counts == nil {
+	t.total++
+	if t.counts == nil {
 		t.counts, t.least = map[int64]int64{}, n
 	}
 	t.least, t.most = min(t.least, n), max(t.most, n)

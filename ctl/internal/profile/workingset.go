@@ -66,7 +66,8 @@ func (s *blockSample) add(r iotrace.Record) {
 		} else {
 			state.written |= mask
 		}
-		if s.slots[hash] = state; len(s.slots) > maxSlots {
+		s.slots[hash] = state
+		if len(s.slots) > maxSlots {
 			s.shift++
 			maps.DeleteFunc(s.slots, func(hash uint64, _ slot) bool { return bits.TrailingZeros64(hash) < s.shift })
 		}

@@ -100,7 +100,8 @@ func (p *Plan) touch(r iotrace.Record) {
 		key := group{number, r.File}
 		b := p.groups[key]
 		p.touched += int64(bits.OnesCount64(mask&^b.touched)) * layout.BlockSize
-		if b.touched |= mask; r.Op == iotrace.OpRead {
+		b.touched |= mask
+		if r.Op == iotrace.OpRead {
 			b.read |= mask
 		}
 		p.groups[key] = b
@@ -111,7 +112,8 @@ func (p *Plan) touch(r iotrace.Record) {
 func (p *Plan) placement() (bases []int64, size int64, err error) {
 	for _, end := range p.ends {
 		bases = append(bases, size)
-		if size += (end + fileAlignment - 1) / fileAlignment * fileAlignment; size > layout.MaxVolumeBytes {
+		size += (end + fileAlignment - 1) / fileAlignment * fileAlignment
+		if size > layout.MaxVolumeBytes {
 			return nil, 0, errs.New(errs.OutOfRange, "replay", "the trace's files are together larger than a volume can be").WithHint(shorterHint)
 		}
 	}

@@ -123,7 +123,8 @@ func (p *player) count(r due, began time.Time, took time.Duration) {
 	defer p.mu.Unlock()
 	t := &p.ops[r.Op]
 	t.requests, t.bytes = t.requests+1, t.bytes+r.Length
-	if t.latency.Add(took); p.speed > 0 {
+	t.latency.Add(took)
+	if p.speed > 0 {
 		p.late.Add(began.Sub(r.at))
 	}
 }

@@ -53,7 +53,8 @@ func ParseRequest(script io.Reader) (Request, error) {
 	lines := bufio.NewReader(limited)
 	for number, end := 1, false; !end; number++ {
 		line, err := lines.ReadString('\n')
-		if end = err != nil; end && err != io.EOF {
+		end = err != nil
+		if end && err != io.EOF {
 			return Request{}, errs.As(err, errs.InvalidArgument, "read the script")
 		}
 		if number == 1 {

@@ -66,7 +66,8 @@ func NewRedactor(environ []string) *Redactor {
 	r := &Redactor{}
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")
-		if value = strings.Trim(value, " \t\r\n\"'"); len(value) >= minLiteral && secretKey.MatchString(name) {
+		value = strings.Trim(value, " \t\r\n\"'")
+		if len(value) >= minLiteral && secretKey.MatchString(name) {
 			r.literals = append(r.literals, value)
 		}
 	}
@@ -119,7 +120,8 @@ func (r *Redactor) value(value any) any {
 	case []any:
 		afterFlag := false
 		for i, element := range v {
-			if v[i] = r.value(element); afterFlag {
+			v[i] = r.value(element)
+			if afterFlag {
 				v[i] = mask
 			}
 			word, _ := element.(string)

@@ -55,7 +55,8 @@ func compare(root string) (difference, error) {
 	}
 	var promised []string
 	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+		line = strings.TrimSpace(line)
+		if line != "" && line[0] != '#' {
 			promised = append(promised, line)
 		}
 	}

@@ -39,7 +39,8 @@ func Requests(roles identity.Role, r Request) (list []Request) {
 	const tenanted = identity.Client | identity.Node
 	for _, role := range roles.Each() {
 		one := r
-		if one.Role = role; roles&tenanted != 0 && role&tenanted == 0 {
+		one.Role = role
+		if roles&tenanted != 0 && role&tenanted == 0 {
 			one.Tenants = nil
 		}
 		list = append(list, one)

@@ -145,7 +145,8 @@ func (c *Conn) release() {
 	defer c.in.copying.Unlock()
 	c.out.copying.Lock()
 	defer c.out.copying.Unlock()
-	if c.queue.Close(); tcp != nil {
+	c.queue.Close()
+	if tcp != nil {
 		tcp.Close()
 	}
 }

@@ -75,7 +75,8 @@ type Warn func(server string, why *Fallback)
 // New returns a host for some adapters, or with nil for the machine's.
 // Error: InvalidArgument if RDMA is required of a program without it.
 func New(s Settings, a *Adapters, warn Warn) (*Host, error) {
-	switch a = cmp.Or(a, machine); {
+	a = cmp.Or(a, machine)
+	switch {
 	case a == nil && s.Mode == Require:
 		return nil, errs.New(errs.InvalidArgument, "", "RDMA is required, and this program was built without it").WithHint(Install)
 	case a == nil:
@@ -122,7 +123,8 @@ func (h *Host) Check(local netip.Addr) (verbs.Port, *Fallback) {
 	port, why := h.Port(local)
 	if why == nil {
 		var c *Conn
-		if c, why = h.open(local); why == nil {
+		c, why = h.open(local)
+		if why == nil {
 			c.Close()
 			<-c.released
 		}
@@ -190,7 +192,8 @@ func (h *Host) record(server string, why *Fallback) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if why == nil {
-		if delete(h.failures, server); len(h.failures) == 0 {
+		delete(h.failures, server)
+		if len(h.failures) == 0 {
 			clear(h.warned)
 		}
 		return

@@ -64,7 +64,8 @@ func receive(r io.Reader, verdict bool) (m message, err error) {
 		return m, malformed
 	}
 	if f := m.Fallback; f != nil { // it ends up in metric labels and on terminals
-		if f.Detail = strings.Map(printable, f.Detail); f.Reason.Hint() == "" {
+		f.Detail = strings.Map(printable, f.Detail)
+		if f.Reason.Hint() == "" {
 			f.Reason = Failed
 		}
 	}
@@ -122,8 +123,10 @@ func (h *Host) offer(l Link, server string, retry bool) (c *Conn, answer message
 	if err = send(l.Messages, offer); err == nil {
 		answer, err = receive(l.Messages, false)
 	}
-	if answer.Fallback = cmp.Or(offer.Fallback, answer.Fallback); err == nil && answer.Fallback == nil {
-		if answer.Fallback = c.connect(*answer.Endpoint, answer.DSCP); answer.Fallback == nil {
+	answer.Fallback = cmp.Or(offer.Fallback, answer.Fallback)
+	if err == nil && answer.Fallback == nil {
+		answer.Fallback = c.connect(*answer.Endpoint, answer.DSCP)
+		if answer.Fallback == nil {
 			answer.Fallback = c.probe(*answer.Endpoint)
 		}
 		err = send(l.Messages, message{Fallback: answer.Fallback})
@@ -156,19 +159,22 @@ func (h *Host) Answer(l Link, dscp uint8) (c *Conn, why *Fallback, err error) {
 	}
 	answer := message{Fallback: offer.Fallback}
 	if answer.Fallback == nil {
-		if c, answer = h.prepare(l, "server"); c != nil {
+		c, answer = h.prepare(l, "server")
+		if c != nil {
 			answer.Fallback = c.connect(*offer.Endpoint, dscp)
 		}
 	}
 	answer.DSCP, answer.Required = dscp, h.Requires()
-	if why, err = answer.Fallback, send(l.Messages, answer); why == nil && err == nil {
+	why, err = answer.Fallback, send(l.Messages, answer)
+	if why == nil && err == nil {
 		why, err = c.echo(l)
 	}
 	if why == nil && err == nil {
 		c.follow(l.TCP)
 		return c, nil, nil
 	}
-	if c.discard(); err == nil && h.Requires() {
+	c.discard()
+	if err == nil && h.Requires() {
 		err = why.Refusal("the server")
 	}
 	return nil, why, err

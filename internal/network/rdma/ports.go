@@ -64,7 +64,8 @@ func (s sysfs) addresses(d Device) (list []verbs.Port) {
 			p := verbs.Port{Device: name, Number: number}
 			ethernet := s.read(p, "link_layer") == "Ethernet"
 			for _, p.GIDIndex = range s.numbers(path.Join(name, "ports", strconv.Itoa(number), "gids")) {
-				if p.GID = s.gid(p); !p.GID.IsValid() || d.HasGID && d.GID != p.GIDIndex {
+				p.GID = s.gid(p)
+				if !p.GID.IsValid() || d.HasGID && d.GID != p.GIDIndex {
 					continue
 				}
 				if d.HasGID || !ethernet || s.read(p, "gid_attrs/types/"+strconv.Itoa(p.GIDIndex)) == "RoCE v2" {

@@ -43,7 +43,8 @@ type Device struct {
 // Parse reads the values of --rdma, --rdma-device and --rdma-memory. Empty ones mean the default.
 // Error: InvalidArgument.
 func Parse(mode, device, memory string) (s Settings, err error) {
-	switch s.Mode = Mode(strings.ToLower(strings.TrimSpace(mode))); s.Mode {
+	s.Mode = Mode(strings.ToLower(strings.TrimSpace(mode)))
+	switch s.Mode {
 	case Auto, Require, Off:
 	case "":
 		s.Mode = Auto
@@ -57,7 +58,8 @@ func Parse(mode, device, memory string) (s Settings, err error) {
 	if s.Device, err = parseDevice(strings.TrimSpace(device)); err != nil {
 		return s, err
 	}
-	if s.Memory = DefaultMemory; strings.TrimSpace(memory) != "" {
+	s.Memory = DefaultMemory
+	if strings.TrimSpace(memory) != "" {
 		if s.Memory, err = layout.ParseSize(memory); err != nil {
 			return s, errs.As(err, errs.InvalidArgument, "rdma-memory is %q", memory)
 		}
@@ -75,7 +77,8 @@ func parseDevice(text string) (d Device, err error) {
 	}
 	bad := errs.New(errs.InvalidArgument, "", "rdma-device is %q", text).WithHint("name one device, as NAME[:PORT[:GID]]: mlx5_0, mlx5_0:1 or mlx5_0:1:3; see `rdma link`")
 	parts := strings.Split(strings.ReplaceAll(text, "/", ":"), ":")
-	if d.Name = parts[0]; d.Name == "" || len(parts) > 3 || strings.ContainsAny(d.Name, ", ") {
+	d.Name = parts[0]
+	if d.Name == "" || len(parts) > 3 || strings.ContainsAny(d.Name, ", ") {
 		return d, bad
 	}
 	for i, part := range parts[1:] {

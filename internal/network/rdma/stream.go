@@ -80,7 +80,8 @@ func (c *Conn) setDeadline(d *direction, t time.Time) error {
 
 // setDeadline also wakes the goroutines that wait. Conn.mu is held.
 func (d *direction) setDeadline(t time.Time) {
-	if d.deadline = t; d.timer != nil {
+	d.deadline = t
+	if d.timer != nil {
 		d.timer.Stop()
 	}
 	if wait := time.Until(t); wait > 0 {

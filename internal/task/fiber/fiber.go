@@ -124,7 +124,8 @@ func (r *Runtime) Await(ctx context.Context, start func(done func())) error {
 	if !r.killed && ctx.Err() == nil {
 		start(func() { r.Do(func() { finished = true }) })
 	}
-	if r.block(func() bool { return finished || ctx.Err() != nil }); finished {
+	r.block(func() bool { return finished || ctx.Err() != nil })
+	if finished {
 		return nil
 	}
 	return ctx.Err()

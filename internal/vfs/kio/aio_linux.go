@@ -153,7 +153,8 @@ func NewAIO() (*Queue, error) {
 // the lock of a file that is being written, because the reads of other files would wait with it.
 func (a *aio) describe(pointers []*iocb, ops *[Depth]*Op, slots []slot) []*iocb {
 	for i, s := range slots {
-		if a.blocks[s] = a.context.describe(ops[s], uint64(s)); !ops[s].Write {
+		a.blocks[s] = a.context.describe(ops[s], uint64(s))
+		if !ops[s].Write {
 			a.blocks[s].flags = unix.RWF_NOWAIT
 		}
 		pointers[i] = &a.blocks[s]

@@ -91,7 +91,8 @@ func (q *Queue) endInline(taken int) (refused int, kept bool) {
 // countCall starts the watchdog once calls are frequent. mu is held.
 func (q *Queue) countCall() {
 	in := &q.inline
-	if in.calls++; in.watched {
+	in.calls++
+	if in.watched {
 		return
 	}
 	switch now := time.Now(); {
@@ -123,7 +124,8 @@ func (q *Queue) watch() {
 		in.watchdog.Reset(tick)
 		return
 	}
-	if in.watched = false; q.sleeping { // let an idle goroutine end
+	in.watched = false
+	if q.sleeping { // let an idle goroutine end
 		q.sleeping = false
 		q.backend.interrupt()
 	}

@@ -107,7 +107,8 @@ func (q *Queue) run() {
 	}
 	var last func()
 	for more := true; more; {
-		if more = q.takeBatch(); more {
+		more = q.takeBatch()
+		if more {
 			q.submitBatch()
 		}
 		if last != nil {
@@ -123,7 +124,8 @@ func (q *Queue) run() {
 // ready, it waits.
 func (q *Queue) completeOrWait() (last func()) {
 	reaped := q.reap()
-	if last = q.startAllButLast(); last == nil && !reaped && q.maySleep() {
+	last = q.startAllButLast()
+	if last == nil && !reaped && q.maySleep() {
 		q.backend.wait()
 	}
 	return last

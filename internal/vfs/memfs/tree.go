@@ -31,7 +31,8 @@ func (m *FS) find(name string) (*node, error) {
 		if !n.isDir {
 			return nil, syscall.ENOTDIR
 		}
-		if n = n.entries[elem]; n == nil {
+		n = n.entries[elem]
+		if n == nil {
 			return nil, syscall.ENOENT
 		}
 	}

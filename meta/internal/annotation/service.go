@@ -125,7 +125,8 @@ func (s *Service) prune(tx *consensus.Tx, written string) {
 	from, examined := s.pruned, 0
 	s.pruned = ""
 	for key, r := range rows.From(tx, "", from) {
-		if examined++; examined > pruneRows {
+		examined++
+		if examined > pruneRows {
 			s.pruned = key
 			return
 		}

@@ -248,7 +248,8 @@ func (l *Log) write(ctx context.Context, b *batch) error {
 	}
 	l.mu.Unlock()
 	if !b.written {
-		if b.written, b.err = true, l.store.Update(ctx, 0, b.put); b.err != nil {
+		b.written, b.err = true, l.store.Update(ctx, 0, b.put)
+		if b.err != nil {
 			l.store.Log.Warn("audit entries are only in this log", "entries", len(b.entries), "err", b.err)
 		}
 	}

@@ -56,7 +56,8 @@ func (s *Service) ListAccess(ctx context.Context, r *opspb.ListAccessRequest) (*
 func (s *Service) holdersAfter(view *state.View, after string) (page []holder) {
 	found := map[string]holder{}
 	for key, h := range holders.From(view, "", after+"\x00") {
-		if found[key] = h; len(found) == state.MaxPage {
+		found[key] = h
+		if len(found) == state.MaxPage {
 			break
 		}
 	}

@@ -87,7 +87,8 @@ func (c *clients) checkRenewed(view *state.View, ca *x509.Certificate) error {
 		}
 	}
 	slices.Sort(behind)
-	if behind = slices.Compact(behind); len(behind) == 0 {
+	behind = slices.Compact(behind)
+	if len(behind) == 0 {
 		return nil
 	}
 	return errs.New(errs.Busy, "", "%s no certificate from the new CA yet: %s",

@@ -106,7 +106,8 @@ func (s *Service) revokedFor(caller identity.Identity) (list []string) {
 func (s *Service) maySee(caller identity.Identity, name string) bool {
 	known := false
 	for _, h := range holders.All(s.Store.View(), name+"/") {
-		if known = true; slices.ContainsFunc(h.Tenants, caller.ActsFor) || slices.Contains(h.Tenants, identity.AllTenants) {
+		known = true
+		if slices.ContainsFunc(h.Tenants, caller.ActsFor) || slices.Contains(h.Tenants, identity.AllTenants) {
 			return true
 		}
 	}

@@ -61,7 +61,8 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 			return nil, errs.New(errs.NotFound, "heartbeat", "device %d was marked dead while it was unreachable", d.ID).WithHint("register again")
 		}
 	}
-	if reply.Refused = append(reply.Refused, moved...); len(reply.Refused) > len(moved) {
+	reply.Refused = append(reply.Refused, moved...)
+	if len(reply.Refused) > len(moved) {
 		return reply, nil
 	}
 	l.Alive.SetTransport(srv.ID, r.GetTransport())

@@ -53,7 +53,8 @@ func (c *Planner) With(f func(p *reconcile.Planner, now time.Duration)) {
 		return
 	}
 	last := c.read
-	if c.read = c.rt.Now(); c.read.Sub(last) <= c.maxGap {
+	c.read = c.rt.Now()
+	if c.read.Sub(last) <= c.maxGap {
 		c.now += c.read.Sub(last)
 	}
 	f(c.planner, c.now)

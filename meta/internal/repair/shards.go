@@ -65,7 +65,8 @@ func shardsOf(seg *state.Segment, shards []reconcile.Shard) (list []fleet.Shard)
 func byShard(failed []fleet.Failure) map[layout.ShardIndex]error {
 	sorted := map[layout.ShardIndex]error{}
 	for _, f := range failed {
-		if sorted[f.Index] = f.Err; !f.Answered {
+		sorted[f.Index] = f.Err
+		if !f.Answered {
 			sorted[f.Index] = errs.As(f.Err, errs.Unavailable, "ask for shard %d/%d", f.Segment.ID, f.Index)
 		}
 	}
@@ -81,7 +82,8 @@ func RecordFinalized(seg *state.Segment, asked []reconcile.Shard, failed map[lay
 	if err != nil {
 		return err
 	}
-	if lost = append(lost, reports.Corrupt(seg)...); len(lost) > 0 {
+	lost = append(lost, reports.Corrupt(seg)...)
+	if len(lost) > 0 {
 		if err := propose(state.MarkLost{Shards: lost}); err != nil {
 			return err
 		}

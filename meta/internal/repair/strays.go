@@ -82,7 +82,8 @@ func (o *offers) add(view *state.View, seg *state.Segment, stray state.Stray) (r
 	outdated := func(s state.Stray) bool { return s.Shard == stray.Shard || !wanted(view, seg, s) }
 	all := append(slices.DeleteFunc(o.waiting[seg.ID], outdated), stray)
 	delete(o.waiting, seg.ID)
-	if ready = view.Apart(*seg, all); len(ready) < len(all) {
+	ready = view.Apart(*seg, all)
+	if len(ready) < len(all) {
 		if o.waiting == nil || len(o.waiting) == maxOffered {
 			o.waiting = map[layout.SegmentID][]state.Stray{}
 		}

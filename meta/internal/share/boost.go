@@ -67,7 +67,8 @@ func (t *jobs) boost() {
 	defer t.mu.Unlock()
 	t.boosted = nil
 	for _, j := range t.byKey {
-		if j.boost = j.boost.Next(j.load.of(j.rate)); j.boost > 0 && len(t.boosted) < maxBoosted {
+		j.boost = j.boost.Next(j.load.of(j.rate))
+		if j.boost > 0 && len(t.boosted) < maxBoosted {
 			t.boosted = append(t.boosted, j)
 		}
 	}

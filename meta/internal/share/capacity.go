@@ -40,7 +40,8 @@ func (s *Table) Capacity(view *state.View, tier layout.Tier, up func(layout.Serv
 	var largest qos.Rate
 	byServer := map[layout.ServerID]qos.Rate{}
 	for _, d := range disks {
-		if total = total.Plus(d.rate); d.server != 0 {
+		total = total.Plus(d.rate)
+		if d.server != 0 {
 			byServer[d.server] = byServer[d.server].Plus(d.rate)
 			largest = higher(largest, byServer[d.server])
 		}

@@ -47,7 +47,8 @@ func (ctl *Controller) Begin() {
 // classes if they have changed.
 func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.HeartbeatRequest, reply *pb.HeartbeatReply) {
 	ctl.heard(srv.Devices, r)
-	if reply.QosVersion = classVersion(view.QoSChanged()); reply.QosVersion != r.GetQosVersion() {
+	reply.QosVersion = classVersion(view.QoSChanged())
+	if reply.QosVersion != r.GetQosVersion() {
 		reply.Classes = wire.ClassesOut(view)
 	}
 	if !ctl.knows(srv.Devices) && !ctl.knows(ctl.dividable(nil, view, srv)) {

@@ -113,7 +113,8 @@ func (f *flow) takeUsage(limit qos.Rate, beats map[layout.DeviceID]int64) regula
 	for _, was := range f.limits {
 		highest, changed = higher(highest, was), changed || !limit.Near(was)
 	}
-	if f.limits = [2]qos.Rate{limit, cmp.Or(f.limits[0], limit)}; changed {
+	f.limits = [2]qos.Rate{limit, cmp.Or(f.limits[0], limit)}
+	if changed {
 		limit = highest
 	}
 	var bytes, ops regulate.Usage
@@ -128,7 +129,8 @@ func (f *flow) takeUsage(limit qos.Rate, beats map[layout.DeviceID]int64) regula
 		add(&ops, served.Ops, limit.Ops, beats[device])
 	}
 	clear(f.served)
-	if f.throttled = false; ops.Total > bytes.Total {
+	f.throttled = false
+	if ops.Total > bytes.Total {
 		return ops
 	}
 	return bytes

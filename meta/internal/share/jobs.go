@@ -95,13 +95,15 @@ func (t *jobTables) follow(view *state.View) {
 		k := jobKey{claimant{r.Class, layout.TenantOf(r.Tenant)}, qos.JobOf(r.Tenant, r.Job)}
 		j := t.byKey[k] // "name" and "tenant/name" are one job
 		if j == nil {
-			if j = was[k]; j == nil || j.first != r.ID {
+			j = was[k]
+			if j == nil || j.first != r.ID {
 				j = &job{key: &pb.JobKey{Class: uint32(k.class), Tenant: uint32(k.tenant), Id: uint64(k.id)}, first: r.ID}
 			}
 			t.byKey[k], t.keys = j, append(t.keys, j.key)
 		}
 		j.rate = j.rate.Plus(r.Rate())
-		if t.byID[partID{r.ID, r.Class}] = j; r.ID == last {
+		t.byID[partID{r.ID, r.Class}] = j
+		if r.ID == last {
 			continue // stall time belongs to the first part
 		}
 		t.byName[qos.JobName(r.Tenant, r.Job)], last = j, r.ID
@@ -116,7 +118,8 @@ func (t *jobTables) follow(view *state.View) {
 func (t *jobs) heartbeat(view *state.View, own []layout.DeviceID, r *pb.HeartbeatRequest, reply *pb.HeartbeatReply) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.follow(view); reply.QosVersion != r.GetQosVersion() {
+	t.follow(view)
+	if reply.QosVersion != r.GetQosVersion() {
 		reply.Jobs = t.keys
 	}
 	demands := map[layout.DeviceID][]*pb.JobDemand{}
@@ -124,7 +127,8 @@ func (t *jobs) heartbeat(view *state.View, own []layout.DeviceID, r *pb.Heartbea
 		demands[layout.DeviceID(d.GetDevice())] = append(demands[layout.DeviceID(d.GetDevice())], d)
 	}
 	add := func(device layout.DeviceID, j *job, share qos.Rate) {
-		if share = boosted(share, j.rate, j.boost); !share.IsZero() {
+		share = boosted(share, j.rate, j.boost)
+		if !share.IsZero() {
 			reply.JobShares = append(reply.JobShares, &pb.JobShare{Device: uint64(device), Key: j.key, Reservation: wire.RateOut(share)})
 		}
 	}

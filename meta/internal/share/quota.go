@@ -43,7 +43,8 @@ func (ctl *Controller) withinQuota(view *state.View, want state.Reservation, con
 	if short.IsZero() {
 		return nil
 	}
-	if reply.Fits, reply.Short = false, wire.RateOut(short); qos.Short(want.Rate(), quota, qos.Rate{}).IsZero() {
+	reply.Fits, reply.Short = false, wire.RateOut(short)
+	if qos.Short(want.Rate(), quota, qos.Rate{}).IsZero() {
 		reply.ExpectedMs = uint64(max(1, last.Milliseconds()))
 	}
 	return errs.New(errs.NoSpace, op, "%v are requested, and tenant %s has %s left: it may reserve %s", want.Rate(), name, qos.Free(quota, has).Either(), rule).

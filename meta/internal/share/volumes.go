@@ -51,7 +51,8 @@ func (ctl *Controller) VolumeShares(view *state.View, session layout.SessionID, 
 			continue
 		}
 		out := &pb.VolumeShare{Volume: &pb.Volume{Id: uint64(v.ID), Tenant: v.Tenant}}
-		if wire.AddQoS(out.Volume, view, &v); out.Volume.Limit != nil {
+		wire.AddQoS(out.Volume, view, &v)
+		if out.Volume.Limit != nil {
 			out.Share = wire.RateOut(ctl.volumes.share(view, &v, session, volumeDemand{wire.RateIn(d.GetWanted()), ctl.rt.Now()}))
 		}
 		shares = append(shares, out)

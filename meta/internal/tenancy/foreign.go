@@ -47,7 +47,8 @@ func (c *call) listSnapshots(r *pb.ListSnapshotsRequest) error {
 		if uint64(f.ID) <= r.After {
 			continue
 		}
-		if reply.More = len(reply.Snapshots) == int(cmp.Or(r.Most, state.MaxPage)); reply.More {
+		reply.More = len(reply.Snapshots) == int(cmp.Or(r.Most, state.MaxPage))
+		if reply.More {
 			break
 		}
 		reply.Snapshots, reply.Last = append(reply.Snapshots, wire.SnapshotOut(c.view, &f)), uint64(f.ID)

@@ -139,7 +139,8 @@ func leaveShares(tx *consensus.Tx, name string, most int) (n int) {
 		if i < 0 || n == most {
 			continue
 		}
-		if n++; len(s.With) == 1 {
+		n++
+		if len(s.With) == 1 {
 			shares.Delete(tx, key)
 		} else {
 			shares.Put(tx, key, share{s.Tag, slices.Delete(s.With, i, i+1)})

@@ -174,7 +174,8 @@ func (c *call) sealSegments(r *pb.SealSegmentsRequest) error {
 	if v, _ := c.view.Volume(layout.VolumeID(r.Volume)); uint64(v.Epoch) != r.Epoch || len(r.Seals) == 0 {
 		return nil // the state machine refuses it before it looks at a segment
 	}
-	if r.Seals = c.ownSeals(r.Seals); len(r.Seals) == 0 {
+	r.Seals = c.ownSeals(r.Seals)
+	if len(r.Seals) == 0 {
 		c.answer = &pb.SealSegmentsReply{}
 	}
 	return nil

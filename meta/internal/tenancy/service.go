@@ -167,7 +167,8 @@ func change(view *state.View, record *tenant.Record, r *pb.SetTenantRequest) err
 				WithHint("end reservations first: strake volume set NAME --reserve-space=false")
 		}
 	}
-	if assign(&record.QuotaBandwidth, r.QuotaBandwidth); record.QuotaBandwidth > 100 {
+	assign(&record.QuotaBandwidth, r.QuotaBandwidth)
+	if record.QuotaBandwidth > 100 {
 		return errs.New(errs.InvalidArgument, "", "a bandwidth quota is at most 100 %%, not %d %%", record.QuotaBandwidth)
 	}
 	assign(&record.QuotaVolumes, r.QuotaVolumes)
@@ -216,7 +217,8 @@ func checkRoom(view *state.View, name string, record tenant.Record) error {
 		if other == name {
 			continue
 		}
-		if others++; !r.Limit().IsZero() {
+		others++
+		if !r.Limit().IsZero() {
 			limited++
 		}
 		if !r.Removed && layout.TenantOf(other) == layout.TenantOf(name) {

@@ -155,7 +155,8 @@ func (c *Controller) recordOutcome(ctx context.Context, ran policy, archived uin
 	return c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		old, _ := policies.Get(tx, ran.key())
 		p := old
-		if p.ArchivedUnix, p.Problem = max(p.ArchivedUnix, archived), problemText(failure); p != old && old.settings() == ran.settings() {
+		p.ArchivedUnix, p.Problem = max(p.ArchivedUnix, archived), problemText(failure)
+		if p != old && old.settings() == ran.settings() {
 			policies.Put(tx, p.key(), p)
 		}
 		return nil
@@ -221,7 +222,8 @@ func (c *Controller) finish(key jobKey, j *job, err error) {
 	defer c.mu.Unlock()
 	j.cancel()
 	c.announce(key, j, err)
-	if j.running, j.err, j.failures = false, err, j.failures+1; err == nil {
+	j.running, j.err, j.failures = false, err, j.failures+1
+	if err == nil {
 		j.failures = 0
 	}
 	j.retryAt = c.rt.Now().Add(retryDelay.Delay(j.failures))

@@ -44,7 +44,8 @@ func (c *Controller) dropOrphan(ctx context.Context, p policy) {
 	var dropped bool
 	err := c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		now, _ := policies.Get(tx, p.key())
-		if dropped = now == p; dropped {
+		dropped = now == p
+		if dropped {
 			policies.Delete(tx, p.key())
 		}
 		return nil

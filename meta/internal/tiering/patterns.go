@@ -84,7 +84,8 @@ func allVolumes(view *state.View) iter.Seq[state.Volume] {
 			var page []state.Volume
 			page, more = view.Volumes("", after, 0)
 			for _, v := range page {
-				if after = v.Tenant + "/" + v.Name; !yield(v) {
+				after = v.Tenant + "/" + v.Name
+				if !yield(v) {
 					return
 				}
 			}
@@ -122,7 +123,8 @@ func (c *Controller) applyPatterns(ctx context.Context, view *state.View) error 
 			continue
 		}
 		if _, exists := policies.Get(view, policyKey(v.Tenant, v.Name)); !exists {
-			if room--; room < 0 {
+			room--
+			if room < 0 {
 				found.uncovered++
 				continue
 			}

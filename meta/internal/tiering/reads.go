@@ -29,7 +29,8 @@ func snapshotsOf(view *state.View, p policy) iter.Seq[state.Frozen] {
 			var page []state.Frozen
 			page, more = view.Snapshots(v.FamilyID(), after, 0)
 			for _, f := range page {
-				if after = f.ID; !yield(f) {
+				after = f.ID
+				if !yield(f) {
 					return
 				}
 			}

@@ -21,7 +21,8 @@ func (c *sortedConn) Read(p []byte) (int, error) {
 	if !c.unread || len(p) == 0 {
 		n, err := c.Conn.Read(p)
 		if c.toAdmit > 0 {
-			if c.toAdmit -= n; c.toAdmit <= 0 {
+			c.toAdmit -= n
+			if c.toAdmit <= 0 {
 				network.Admit(c)
 			}
 		}

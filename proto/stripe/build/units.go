@@ -45,11 +45,13 @@ func (u *Units) cut(h *stripe.Header, payload [][]byte) {
 		left := int(h.Shape.Unit)
 		for left > 0 && piece < len(payload) {
 			p := payload[piece][at:]
-			if p = p[:min(len(p), left)]; len(p) > 0 {
+			p = p[:min(len(p), left)]
+			if len(p) > 0 {
 				list = append(list, p)
 			}
 			left -= len(p)
-			if at += len(p); at == len(payload[piece]) {
+			at += len(p)
+			if at == len(payload[piece]) {
 				at, piece = 0, piece+1
 			}
 		}
@@ -115,7 +117,8 @@ func (u *Units) sum(h *stripe.Header, units *[layout.MaxShards][]byte, from int)
 		at := rank*n + from/layout.BlockSize
 		crcs := h.CRCs[at : at+column]
 		for i := range crcs {
-			if crcs[i] = u.builder.zeroCRC; units[s] != nil {
+			crcs[i] = u.builder.zeroCRC
+			if units[s] != nil {
 				crcs[i] = stripe.BlockCRC(units[s][i*layout.BlockSize : (i+1)*layout.BlockSize])
 			}
 		}
@@ -132,7 +135,8 @@ func (c *cursor) run(pieces [][]byte) int { return len(pieces[c.piece]) - c.at }
 // take returns the next n bytes, at most run.
 func (c *cursor) take(pieces [][]byte, n int) []byte {
 	b := pieces[c.piece][c.at : c.at+n]
-	if c.at += n; c.at == len(pieces[c.piece]) {
+	c.at += n
+	if c.at == len(pieces[c.piece]) {
 		c.piece, c.at = c.piece+1, 0
 	}
 	return b

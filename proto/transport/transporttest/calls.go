@@ -50,7 +50,8 @@ func requestArrivesWhole(t *testing.T, start Start) {
 		submit(t, c, call)
 		a := <-got
 		<-done
-		if a.req.ID = call.Request.ID; a.req != call.Request || !bytes.Equal(a.meta, call.Meta) || !bytes.Equal(a.payload, want) {
+		a.req.ID = call.Request.ID
+		if a.req != call.Request || !bytes.Equal(a.meta, call.Meta) || !bytes.Equal(a.payload, want) {
 			t.Fatalf("%d bytes: arrived %+v with %d and %d bytes", n, a.req, len(a.meta), len(a.payload))
 		}
 	}

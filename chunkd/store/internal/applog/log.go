@@ -112,7 +112,8 @@ func (l *Log) Commit(records []*Record) error {
 func (l *Log) join(records []*Record) (g *group, leads bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if leads = l.waiting == nil; leads {
+	leads = l.waiting == nil
+	if leads {
 		l.waiting = &group{done: make(chan struct{})}
 	}
 	l.waiting.records = append(l.waiting.records, records...)
@@ -248,7 +249,8 @@ func (l *Log) markDurable(f *File, end int64, records []*Record) {
 func (l *Log) Publish(f *File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if f.unpublished--; f.unpublished == 0 && f.state == logFull {
+	f.unpublished--
+	if f.unpublished == 0 && f.state == logFull {
 		l.wakeMover()
 	}
 }

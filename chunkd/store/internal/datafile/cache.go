@@ -155,7 +155,8 @@ func (c *Cache) release(f *File) []*File {
 	h := c.partitionOf(f.name)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if f.refs--; f.refs > 0 {
+	f.refs--
+	if f.refs > 0 {
 		return nil
 	}
 	if f.dead {

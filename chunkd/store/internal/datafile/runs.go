@@ -51,7 +51,8 @@ func (w *RunWriter) Add(off int64, unit []byte) error {
 // begin prepares the buffer for the next dispatch slot.
 func (w *RunWriter) begin() {
 	w.room = min(max(w.queue.Piece()&^(layout.BlockSize-1), layout.BlockSize), device.MaxRun)
-	if w.buf, _ = w.bufs.Get(); cap(w.buf) < w.room {
+	w.buf, _ = w.bufs.Get()
+	if cap(w.buf) < w.room {
 		w.buf = vfs.AlignedBytes(w.room)[:0]
 	}
 }

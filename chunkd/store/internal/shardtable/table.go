@@ -176,7 +176,8 @@ func (t *Table) shrink() {
 	}
 	looked := 0
 	for i, sh := range t.active {
-		if looked++; looked > 64 {
+		looked++
+		if looked > 64 {
 			return // a few at a time: each pin drops more than it adds
 		}
 		if sh.refs == 0 && !sh.held() {

@@ -82,7 +82,8 @@ func (p *Part) Close() error {
 		return nil
 	}
 	err := errors.Join(p.file.Sync(), p.file.Close())
-	if p.file = nil; err == nil && p.failed == nil {
+	p.file = nil
+	if err == nil && p.failed == nil {
 		err = p.writeRecord()
 	}
 	if err := cmp.Or(p.failed, driveError(err, p.op())); err != nil {

@@ -113,7 +113,8 @@ func (c *Cache) loadIndex() error {
 	buf := make([]byte, 2048*recordSize)
 	for slot, end := int32(0), false; !end; {
 		n, err := c.index.ReadAt(buf, recordOffset(slot))
-		if end = errors.Is(err, io.EOF); err != nil && !end {
+		end = errors.Is(err, io.EOF)
+		if err != nil && !end {
 			return err
 		}
 		for at := 0; at < n; at, slot = at+recordSize, slot+1 {

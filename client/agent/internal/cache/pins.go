@@ -79,7 +79,8 @@ func (c *Cache) fits(p Pin) error {
 		if c.pinned[k] > 0 {
 			continue
 		}
-		if room--; room < 0 {
+		room--
+		if room < 0 {
 			return errs.New(errs.NoSpace, "", "it needs %d MiB, and the cache has %d MiB that are not pinned", (p.Bytes()+1<<20-1)>>20, int64(len(c.slots)-len(c.pinned))*SlotSize>>20).
 				WithHint("remove a pin with `strake cache unpin`; if `strake cache show` lists none of yours, ask the operator to do that or to raise --cache-size")
 		}

@@ -60,7 +60,8 @@ func (p *policy) tick(snapshot uint64, now time.Time) uint16 {
 func (p *policy) admits(s Span, victim *slot, now time.Time) bool {
 	g, known := p.ghosts[s.Key]
 	if !known {
-		if g, known = p.oldGhosts[s.Key]; !known {
+		g, known = p.oldGhosts[s.Key]
+		if !known {
 			g.round = p.clock
 		}
 	}

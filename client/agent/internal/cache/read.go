@@ -41,7 +41,8 @@ func (c *Cache) locate(snapshot uint64, s Span, now time.Time, force bool) (i in
 	reader := c.tick(snapshot, now)
 	i, found := c.byKey[s.Key]
 	if !found {
-		if i = c.candidate(); i == noSlot || !c.mayFill(now) {
+		i = c.candidate()
+		if i == noSlot || !c.mayFill(now) {
 			return noSlot, false
 		}
 		if victim := &c.slots[i]; victim.assigned && !force && c.pinned[s.Key] == 0 && !c.crowdsOut(victim.key, s.Key) && !c.admits(s, victim, now) {
@@ -125,7 +126,8 @@ func (c *Cache) finishRead(i int32, s Span, err error) {
 		return
 	}
 	c.stats.DiskErrors++
-	if c.readErrors++; err == errTimeout || c.readErrors >= maxReadErrors {
+	c.readErrors++
+	if err == errTimeout || c.readErrors >= maxReadErrors {
 		c.suspend(err, true)
 	}
 }

@@ -26,7 +26,8 @@ func (c *Cache) checkShare(p Pin, share Share) error {
 			otherPins++
 			continue
 		}
-		if one.addKeys(before); one.Name != p.Name {
+		one.addKeys(before)
+		if one.Name != p.Name {
 			one.addKeys(after)
 			ownPins++
 		}

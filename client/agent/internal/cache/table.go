@@ -109,7 +109,8 @@ func (t *table) list(i int32) {
 
 func (t *table) unlist(i int32) {
 	s := &t.slots[i]
-	if s.listed = false; s.newer == noSlot {
+	s.listed = false
+	if s.newer == noSlot {
 		t.newest = s.older
 	} else {
 		t.slots[s.newer].older = s.older
@@ -129,7 +130,8 @@ func (t *table) pin(key Key) {
 }
 
 func (t *table) unpin(key Key) {
-	if t.pinned[key]--; t.pinned[key] > 0 {
+	t.pinned[key]--
+	if t.pinned[key] > 0 {
 		return
 	}
 	delete(t.pinned, key)

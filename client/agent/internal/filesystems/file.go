@@ -134,7 +134,8 @@ func (f *File) CloseContext(ctx context.Context) error {
 	defer f.mu.Unlock()
 	defer f.release()
 	h := f.h
-	if f.h = nil; isClosed(f.gone) {
+	f.h = nil
+	if isClosed(f.gone) {
 		return typed(h.Abandon(ctx), "close "+f.name)
 	}
 	return typed(h.Close(ctx), "close "+f.name)

@@ -45,7 +45,8 @@ func (p *Pool) walk(ctx context.Context, c Caller, verb string, r Path, do func(
 			return err
 		}
 		err = do(s, paths.Walker{FS: s.fs, User: c.User})
-		if p.release(s); err == nil || try > 0 || !s.fs.Removed() {
+		p.release(s)
+		if err == nil || try > 0 || !s.fs.Removed() {
 			return typed(err, verb+" "+r.String())
 		}
 	}

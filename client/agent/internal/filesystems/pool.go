@@ -135,7 +135,8 @@ func (p *Pool) use(ctx context.Context, c Caller, name, class string) (*shared, 
 			return s, nil
 		}
 		p.mu.Lock()
-		if s.users--; p.current[k] == s {
+		s.users--
+		if p.current[k] == s {
 			delete(p.current, k)
 		}
 		p.mu.Unlock()
@@ -180,7 +181,8 @@ func (p *Pool) hold(k key, c Caller) (*shared, error) {
 func (p *Pool) release(s *shared) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s.users, s.lastUse = s.users-1, time.Now(); s.users == 0 && s.fs == nil { // it failed to open
+	s.users, s.lastUse = s.users-1, time.Now()
+	if s.users == 0 && s.fs == nil { // it failed to open
 		s.lastUse = time.Time{}
 	}
 }

@@ -99,7 +99,8 @@ func (it item) wrap(err error) error {
 func (r *Restorer) entries(dir uint64) (list []*filespb.Entry) {
 	for request := (&filespb.List{Dir: dir, Attributes: true}); ; request.After = list[len(list)-1].Name {
 		reply := r.From.Read(&filespb.Request{Op: &filespb.Request_List{List: request}})
-		if list = append(list, reply.Entries...); !reply.More {
+		list = append(list, reply.Entries...)
+		if !reply.More {
 			break
 		}
 	}
@@ -211,7 +212,8 @@ func (w *writer) open(ctx context.Context) error {
 
 // write writes a piece, unless reading it has failed.
 func (w *writer) write(ctx context.Context, part piece, buf []byte, err error) error {
-	if w.corrupt = w.corrupt || w.Salvage && errors.Is(err, errs.Corrupt); w.corrupt {
+	w.corrupt = w.corrupt || w.Salvage && errors.Is(err, errs.Corrupt)
+	if w.corrupt {
 		return nil
 	}
 	if err == nil {

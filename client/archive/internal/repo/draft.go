@@ -134,7 +134,8 @@ func (d *Draft) PutLayer(ctx context.Context, entries []format.Entry, chunk []by
 	parts := [][]byte{format.EncodeHeader(entries)}
 	for rest := entries; len(rest) > 0; {
 		run := adjacent(rest)
-		if rest = rest[len(run):]; !run[0].IsHole() {
+		rest = rest[len(run):]
+		if !run[0].IsHole() {
 			parts = append(parts, blocksOf(chunk, run))
 		}
 	}

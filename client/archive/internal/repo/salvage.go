@@ -20,7 +20,8 @@ func (r Repo) SalvageChunk(ctx context.Context, layers []format.Layer, buf []byt
 			n, _ := io.ReadFull(body, object) // holes make it shorter, and Get notices a broken connection
 			// A repeated call must start from the same state, so a layer is applied only with its header.
 			entries, damage := format.SalvageHeader(object[:n], l, r.hasher(l))
-			if applied = entries != nil; applied && !applyLayer(entries, object[l.HeaderBytes():n], buf, &lost) {
+			applied = entries != nil
+			if applied && !applyLayer(entries, object[l.HeaderBytes():n], buf, &lost) {
 				return format.Corrupt("a block is missing, or does not match its SHA-256")
 			}
 			return damage
@@ -45,7 +46,8 @@ func applyLayer(entries []format.Entry, data, chunk []byte, lost *[format.ChunkB
 	intact = true
 	for _, e := range entries {
 		block := chunk[e.Block*format.BlockBytes:][:format.BlockBytes]
-		if clear(block); !e.IsHole() {
+		clear(block)
+		if !e.IsHole() {
 			data = data[copy(block, data):]
 		}
 		lost[e.Block] = format.HashBlock(block) != e.Hash

@@ -76,7 +76,8 @@ func (r Repo) mark(ctx context.Context) (*marks, error) {
 	seen := map[Root]bool{}
 	for {
 		roots, err := r.Roots(ctx)
-		if roots = slices.DeleteFunc(roots, func(root Root) bool { return seen[root] }); err != nil || len(roots) == 0 {
+		roots = slices.DeleteFunc(roots, func(root Root) bool { return seen[root] })
+		if err != nil || len(roots) == 0 {
 			return m, err
 		}
 		for batch := range slices.Chunk(roots, smallRequests) {

@@ -60,7 +60,8 @@ func (p pattern) match(name []string, isDir bool) bool {
 			continue
 		}
 		for i := len(name); i > 0; i-- {
-			if reached[i] = reached[i-1]; reached[i] {
+			reached[i] = reached[i-1]
+			if reached[i] {
 				reached[i], _ = path.Match(part, name[i-1]) // Parse has checked it
 			}
 		}

@@ -63,12 +63,14 @@ func (pg *page) scan() bool {
 		if f.bad || shared > keyLen {
 			return false
 		}
-		if keyLen = shared + int64(len(suffix)); keyLen > maxKey {
+		keyLen = shared + int64(len(suffix))
+		if keyLen > maxKey {
 			return false
 		}
 		if pg.level > 0 {
 			v := fields{rest: value}
-			if pg.children = append(pg.children, child{v.number(), v.number()}); v.bad {
+			pg.children = append(pg.children, child{v.number(), v.number()})
+			if v.bad {
 				return false
 			}
 		}
@@ -108,7 +110,8 @@ func (pg *page) search(key []byte) int {
 	}
 	i := group * restartInterval
 	for c := pg.cursorAt(i); i < pg.count; i++ {
-		if c.next(); bytes.Compare(c.key, key) > 0 {
+		c.next()
+		if bytes.Compare(c.key, key) > 0 {
 			break
 		}
 	}

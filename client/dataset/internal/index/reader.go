@@ -46,7 +46,8 @@ func (r *Reader) load(ctx context.Context, numbers ...int64) ([]*page, error) {
 	var missing []int64
 	r.mu.RLock()
 	for i, n := range numbers {
-		if pages[i] = r.cache[n]; pages[i] == nil {
+		pages[i] = r.cache[n]
+		if pages[i] == nil {
 			missing = append(missing, n)
 		}
 	}

@@ -28,8 +28,10 @@ func (g *congestion) overdue(now time.Duration, d outstanding) (congested, late 
 
 // answered records a reply to an append, which took some time.
 func (g *congestion) answered(now time.Duration, s *server, took time.Duration) {
-	if s.repliedAt = now; took > RaisedMinLate {
-		if s.slowUntil = now + CongestedLate; now < g.until {
+	s.repliedAt = now
+	if took > RaisedMinLate {
+		s.slowUntil = now + CongestedLate
+		if now < g.until {
 			g.until = now + CongestedLate
 		}
 	}

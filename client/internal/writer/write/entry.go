@@ -39,7 +39,8 @@ func (e *entry) blockedOn() (server layout.ServerID, since time.Duration, ok boo
 	if !ok {
 		return 0, 0, false
 	}
-	if server = e.seg.shards[i].Server; server == e.blocker {
+	server = e.seg.shards[i].Server
+	if server == e.blocker {
 		return server, e.blockedAt, true
 	}
 	return server, e.sentAt, true

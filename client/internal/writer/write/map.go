@@ -65,7 +65,8 @@ func (w *MapWriter) Place(now time.Duration, pages []layout.BlockCount) error {
 	c := w.c
 	var total layout.BlockCount
 	for i, n := range pages {
-		if total += n; n == 0 || n > blocksPerUnit || total > w.MaxPlace() {
+		total += n
+		if n == 0 || n > blocksPerUnit || total > w.MaxPlace() {
 			return errs.New(errs.InvalidArgument, "place map pages", "page %d of %d blocks, %d so far", i, n, total)
 		}
 	}

@@ -103,7 +103,8 @@ func (c *Core) abandonSegments(now time.Duration, match func(*segment) bool) {
 	if !hit {
 		return
 	}
-	if c.moves++; c.moves > freeMoves {
+	c.moves++
+	if c.moves > freeMoves {
 		c.pauseUntil = now + min(retryFirst<<min(c.moves-freeMoves-1, 10), retryMax)
 	}
 	c.displace()

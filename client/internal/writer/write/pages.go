@@ -70,7 +70,8 @@ func (c *Core) packs(k, unit layout.BlockCount) bool {
 	end := layout.BlockCount(0)
 	for i := 0; i < c.pending.Len(); i++ {
 		n := layout.BlockCount(c.pending.At(i).r.Count)
-		if end = pageAt(end, n, unit) + n; n > unit || end > k*unit {
+		end = pageAt(end, n, unit) + n
+		if n > unit || end > k*unit {
 			return false
 		}
 	}

@@ -168,7 +168,8 @@ func (c *Core) refuse(err error, all bool) {
 			break
 		}
 		p := c.pending.Pop()
-		if whole = p.last; p.r.Kind == stripe.Write {
+		whole = p.last
+		if p.r.Kind == stripe.Write {
 			c.held -= layout.BlockCount(p.r.Count).Bytes()
 			c.pendBlocks -= layout.BlockCount(p.r.Count)
 		}

@@ -117,7 +117,8 @@ func (a *app) serve(ctx context.Context, o serveOptions, trace *client.Trace) (e
 	if err := o.apply(&cfg); err != nil {
 		return err
 	}
-	if cfg.Client.Trace = trace; trace != nil && cfg.CacheDir != "" {
+	cfg.Client.Trace = trace
+	if trace != nil && cfg.CacheDir != "" {
 		log.Warn("the trace omits the reads that hit the node cache")
 	}
 	server, err := agent.Start(ctx, cfg)

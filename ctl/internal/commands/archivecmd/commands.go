@@ -103,7 +103,8 @@ func (list *failures) add(name string, err error) {
 
 func (list failures) print(w io.Writer) {
 	for _, f := range list {
-		if cli.Hanging(w, "failed: ", f.Message); f.Hint != "" {
+		cli.Hanging(w, "failed: ", f.Message)
+		if f.Hint != "" {
 			cli.Hanging(w, "  try: ", f.Hint)
 		}
 	}

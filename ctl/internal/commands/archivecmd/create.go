@@ -43,7 +43,8 @@ func (a *app) create() *cobra.Command {
 				return a.evict(ctx, cell, store, args[0], o)
 			}
 			r, err := withProgress(a, func(p archive.Progress) (archive.Result, error) {
-				if o.Progress = p; isRun {
+				o.Progress = p
+				if isRun {
 					return store.CreateCheckpoint(ctx, cell, args[0], step, o)
 				}
 				return store.Create(ctx, cell, args[0], o)

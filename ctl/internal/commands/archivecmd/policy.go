@@ -47,7 +47,8 @@ func (a *app) policySet() *cobra.Command {
 			if err := checkKeyFlag(c, p.KeyFile); err != nil {
 				return err
 			}
-			if p.Volume = a.policyName(args[0]); p.URL != "" {
+			p.Volume = a.policyName(args[0])
+			if p.URL != "" {
 				u, err := s3.ParseURL(p.URL)
 				if err != nil {
 					return cli.Usage(err)
@@ -249,7 +250,8 @@ func printPolicies(w io.Writer, list []client.Policy) {
 		if !p.ArchivedAt.IsZero() {
 			row[6] = p.ArchivedAt.Format(time.DateTime)
 		}
-		if rows = append(rows, append(row, notesOn(p))); p.Problem != "" {
+		rows = append(rows, append(row, notesOn(p)))
+		if p.Problem != "" {
 			problems = append(problems, p.Volume+": "+p.Problem)
 		}
 	}

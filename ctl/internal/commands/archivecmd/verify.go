@@ -33,7 +33,8 @@ func (*percent) Type() string { return "percent" }
 // Set implements pflag.Value.
 func (p *percent) Set(text string) error {
 	n, err := strconv.ParseFloat(strings.Trim(text, " %"), 64)
-	if *p = percent(n); err != nil || !(n > 0 && n <= 100) {
+	*p = percent(n)
+	if err != nil || !(n > 0 && n <= 100) {
 		return errors.New("expected a percentage above 0 and up to 100, such as 5%")
 	}
 	return nil
@@ -71,13 +72,15 @@ func (a *app) verifyAll(ctx context.Context, store *archive.Store, pattern strin
 	}
 	verified, failed := []archive.Result{}, failures{}
 	err := store.VerifyAll(ctx, pattern, archive.VerifyOptions{Percent: sample, Progress: bars.update}, func(r archive.Result, err error) {
-		if r.Name = nameFor(a.ConfinedTo(), r.Name); err != nil {
+		r.Name = nameFor(a.ConfinedTo(), r.Name)
+		if err != nil {
 			failed.add(r.Name, err)
 		} else {
 			verified = append(verified, r)
 		}
 	})
-	if bars.finish(); len(verified)+len(failed) == 0 {
+	bars.finish()
+	if len(verified)+len(failed) == 0 {
 		return err
 	}
 	return cmp.Or(a.Print(map[string]any{"verified": verified, "failed": failed}, func(w io.Writer) {

@@ -69,7 +69,8 @@ func (a *app) checkNames(ctx context.Context, meta *rpc.Meta, roles identity.Rol
 	if err != nil {
 		return nil // the cell may not have formed
 	}
-	if id.Role = identity.Client; roles&id.Role != 0 && id.Name != "" {
+	id.Role = identity.Client
+	if roles&id.Role != 0 && id.Name != "" {
 		tenants, _, _ := tenantsOf(ctx, meta, id.String()) // it only serves a warning
 		if others := slices.DeleteFunc(tenants, id.ActsFor); len(others) > 0 {
 			a.Warnf("%s is also a user of %s; to revoke only this one, add --tenant %s", id, strings.Join(others, ", "), id.Tenants[0])

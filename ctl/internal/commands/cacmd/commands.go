@@ -59,7 +59,8 @@ func (a *app) withCell(ctx context.Context, f func(context.Context, *rpc.Meta) e
 // hostName returns this machine's name as a certificate can hold it.
 func hostName() string {
 	name, _ := os.Hostname() // an empty name is refused later
-	if name = strings.ToLower(name); len(name) > layout.MaxName {
+	name = strings.ToLower(name)
+	if len(name) > layout.MaxName {
 		name, _, _ = strings.Cut(name, ".")
 	}
 	return name

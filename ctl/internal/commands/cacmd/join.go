@@ -122,7 +122,8 @@ func (a *app) join(ctx context.Context, token ca.Token, name string, replace boo
 		if err != nil && !replace {
 			return err
 		}
-		if sameCA[dir] = old != nil; old != nil && !replace {
+		sameCA[dir] = old != nil
+		if old != nil && !replace {
 			replaced = append(replaced, old.Identity().URI().String())
 		}
 		dirs = append(dirs, dir)

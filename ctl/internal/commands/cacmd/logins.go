@@ -104,7 +104,8 @@ func (a *app) loginUse() *cobra.Command {
 			if err == nil {
 				err = a.useLogin(l.Name)
 			}
-			if l.Current = true; err != nil {
+			l.Current = true
+			if err != nil {
 				return err
 			}
 			return a.Print(l, func(w io.Writer) { loginTable(w, []login{l}) })
@@ -164,7 +165,8 @@ func (a *app) joinAs(name string, join func() error) error {
 	}
 	a.Config.Credentials = identity.LoginDir(name)
 	err := join()
-	if a.Config.Credentials = ""; err != nil {
+	a.Config.Credentials = ""
+	if err != nil {
 		return err
 	}
 	return a.useLogin(name)

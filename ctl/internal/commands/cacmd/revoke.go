@@ -47,7 +47,8 @@ shards unavailable.`,
 			}
 			if id := strings.ToLower(strings.TrimSpace(args[0])); shortID.MatchString(id) {
 				var err error
-				if args[0], err = a.revokeByID(cmd.Context(), id); args[0] == "" {
+				args[0], err = a.revokeByID(cmd.Context(), id)
+				if args[0] == "" {
 					return err
 				}
 			}

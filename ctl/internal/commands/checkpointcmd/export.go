@@ -35,7 +35,8 @@ strake. The command needs no Python. An interrupted export cannot be loaded; run
 		info := opened.Info()
 		progress := a.NewProgress("exporting", info.Bytes)
 		err = dcp.Export(ctx, cell, opened, args[1], progress.Add)
-		if progress.Finish(); err != nil {
+		progress.Finish()
+		if err != nil {
 			return err
 		}
 		return a.Print(map[string]any{"run": info.Run, "step": info.Step, "bytes": info.Bytes, "directory": args[1]}, func(w io.Writer) {

@@ -36,7 +36,8 @@ func (a *App) FromAgent() *identity.Credentials {
 			return
 		}
 		own, cell, err := logInAtAgent(o)
-		if a.login.own, a.login.err = own, errs.Wrap(err, "get one from the agent"); err == nil && o.AnyCell {
+		a.login.own, a.login.err = own, errs.Wrap(err, "get one from the agent")
+		if err == nil && o.AnyCell {
 			a.Config.Cell = cell
 		}
 	})

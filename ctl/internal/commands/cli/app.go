@@ -148,7 +148,8 @@ Import a directory:                   tar c DIR | strake volume import demo -`,
 
 // prepare checks the global flags and reads the configuration.
 func (a *App) prepare(cmd *cobra.Command) (err error) {
-	if a.Format = strings.ToLower(a.Format); a.Format != "text" && a.Format != "json" {
+	a.Format = strings.ToLower(a.Format)
+	if a.Format != "text" && a.Format != "json" {
 		return usageError{errs.New(errs.InvalidArgument, "", "unknown output format %q", a.Format).WithHint("use -o text or -o json")}
 	}
 	if a.Config, err = loadConfig(cmd, os.Getenv); err != nil {

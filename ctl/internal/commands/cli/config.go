@@ -180,7 +180,8 @@ func (c *config) chooseRDMA(flags *pflag.FlagSet, getenv func(string) string, fi
 		if c.from[key] == "default" {
 			continue
 		}
-		if sources = append(sources, c.from[key]); err == nil {
+		sources = append(sources, c.from[key])
+		if err == nil {
 			err = os.Setenv(VariableOf(key), c.all[key])
 		}
 	}

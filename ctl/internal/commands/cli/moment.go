@@ -44,7 +44,8 @@ func (m *Moment) Set(text string) error {
 	text = strings.Replace(strings.TrimSpace(strings.Replace(strings.ToUpper(text), " UTC", "Z", 1)), " ", "T", 1)
 	for _, form := range []string{time.DateOnly, "2006-01-02T15:04", "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", time.RFC3339} {
 		if at, err := time.ParseInLocation(form, text, time.Local); err == nil {
-			if m.Time = at; m.End && form == time.DateOnly {
+			m.Time = at
+			if m.End && form == time.DateOnly {
 				m.Time = at.AddDate(0, 0, 1)
 			}
 			return nil

@@ -49,7 +49,8 @@ func (a *App) WithTarget(ctx context.Context, path string, overwrite bool, n *No
 	defer context.AfterFunc(ctx, to.RemoveTemporary)() // f may be blocked when the process exits
 	if stderr := a.Err; to.Shares(stderr) {
 		defer func() { a.Err = stderr }()
-		if a.Err = a.Out; to.IsStdout() {
+		a.Err = a.Out
+		if to.IsStdout() {
 			a.Err = io.Discard
 		}
 	}

@@ -20,7 +20,8 @@ func (a *App) ConfinedTo() string {
 		return a.Config.Tenant
 	}
 	own, _ := identity.Find(a.Config.Credentials, identity.ClientRoles()...) // dialling reports the error
-	if own = cmp.Or(own, a.FromAgent()); own == nil || own.Identity().ActsForAll() || len(own.Identity().Tenants) == 0 {
+	own = cmp.Or(own, a.FromAgent())
+	if own == nil || own.Identity().ActsForAll() || len(own.Identity().Tenants) == 0 {
 		return ""
 	}
 	return own.Identity().Tenants[0]

@@ -40,7 +40,8 @@ func groupCommands(root *cobra.Command) {
 			if !slices.Contains(g.commands, c.Name()) {
 				continue
 			}
-			if c.GroupID = g.title; !root.ContainsGroup(g.title) {
+			c.GroupID = g.title
+			if !root.ContainsGroup(g.title) {
 				root.AddGroup(&cobra.Group{ID: g.title, Title: g.title + ":"})
 			}
 		}

@@ -50,7 +50,8 @@ programs of util-linux, e2fsprogs and xfsprogs. deploy/kubernetes has the manife
 				return err
 			}
 			cfg.Version, cfg.Logger, cfg.Host = a.Program.Version, a.Logger(), attach.Local(a.Logger())
-			if cfg.Launcher = launcher.Remote(socketPath(socket)); socket == "" {
+			cfg.Launcher = launcher.Remote(socketPath(socket))
+			if socket == "" {
 				if cfg.Launcher, err = launcher.Self(cmd, a.Logger()); err != nil {
 					return err
 				}

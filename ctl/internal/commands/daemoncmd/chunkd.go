@@ -82,7 +82,8 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.BoolVar(&insecure, network.InsecureFlag, false, "serve peers without TLS, also beyond loopback; they have every right")
 	_ = c.MarkFlagRequired("device")
 	a.OnConfigCheck(c, func(log *slog.Logger) error {
-		if cfg.Logger = log; len(cfg.Devices) == 0 {
+		cfg.Logger = log
+		if len(cfg.Devices) == 0 {
 			cfg.Devices = []string{"one that the command line gives"}
 		}
 		return cmp.Or(upkeep.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)), a.checkRequiredRDMA())

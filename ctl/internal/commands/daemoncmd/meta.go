@@ -156,7 +156,8 @@ func (a *app) memberVerb(use, short, example string, do func(context.Context, *c
 func splitList(s string) []string {
 	var list []string
 	for p := range strings.SplitSeq(s, ",") {
-		if p = strings.TrimSpace(p); p != "" {
+		p = strings.TrimSpace(p)
+		if p != "" {
 			list = append(list, p)
 		}
 	}

@@ -61,7 +61,8 @@ func nameAndPath(args []string) (name, path string, err error) {
 	if len(args) < 1 || len(args) > 2 {
 		return "", "", cli.Usagef("expected NAME@TAG and at most one PATH, got %d arguments", len(args))
 	}
-	if name, path, err = splitName(args[0]); len(args) == 2 {
+	name, path, err = splitName(args[0])
+	if len(args) == 2 {
 		path = strings.TrimPrefix(path+"/"+args[1], "/")
 	}
 	return name, path, err

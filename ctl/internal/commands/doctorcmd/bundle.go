@@ -159,7 +159,8 @@ func (a *app) reportItems(cmd *cobra.Command, e *doctor.Exam, r report) []suppor
 	if !e.Cell.Answers() { // each command would wait for it
 		return skip("the cell was not asked or does not answer; see doctor.txt")
 	}
-	if items = append(items, a.commandItem(cmd, "cell/", "status")); e.Cell.Leader != nil {
+	items = append(items, a.commandItem(cmd, "cell/", "status"))
+	if e.Cell.Leader != nil {
 		return skip("the cell has no leader")
 	}
 	for _, line := range cellCommands {

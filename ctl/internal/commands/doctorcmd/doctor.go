@@ -54,7 +54,8 @@ It exits with 1 if it finds a problem. Warnings count only with --strict.`,
 		Example: "  strake doctor\n  strake doctor --role node\n  strake doctor --device /mnt/nvme0 --device /mnt/nvme1 --offline -o json",
 		// A configuration that does not load is a finding, and no reason to check nothing.
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
-			if o.badConfig = cmd.Root().PersistentPreRunE(cmd, args); a.Format != "text" && !a.JSON() {
+			o.badConfig = cmd.Root().PersistentPreRunE(cmd, args)
+			if a.Format != "text" && !a.JSON() {
 				return o.badConfig
 			}
 			return nil
@@ -126,7 +127,8 @@ func (a *app) askCell(ctx context.Context, o options, host *rdma.Host) doctor.Ce
 	case err != nil:
 		cell.Skipped = err
 	default:
-		if policy.RDMA = host; policy.Credentials == nil {
+		policy.RDMA = host
+		if policy.Credentials == nil {
 			policy.Credentials = a.FromAgent()
 		}
 		cell = doctor.AskCell(ctx, a.Config.Cell, policy)

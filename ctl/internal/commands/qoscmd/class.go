@@ -163,7 +163,8 @@ func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) (given bool) {
 	set("limit-iops", func() { c.Limit.Ops = o.limitOps })
 	set("target", func() { c.Target = o.target })
 	set("slo", func() {
-		if c.SLO = o.slo; c.SLO == 0 {
+		c.SLO = o.slo
+		if c.SLO == 0 {
 			c.SLOBytes, c.Enforce = 0, false
 		}
 	})

@@ -150,7 +150,8 @@ func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int)
 	first := map[string]uint64{} // by disk
 	for _, d := range devices {
 		text := CapacityText(&d)
-		if first[d.Disk] = cmp.Or(first[d.Disk], d.Device); d.Disk != "" && first[d.Disk] != d.Device {
+		first[d.Disk] = cmp.Or(first[d.Disk], d.Device)
+		if d.Disk != "" && first[d.Disk] != d.Device {
 			text += fmt.Sprintf("; on the disk of device %d, which counts once", first[d.Disk])
 		}
 		fmt.Fprintf(w, "  device %d: %s\n", d.Device, text)

@@ -72,7 +72,8 @@ func (f *Fabric) open(port verbs.Port) (verbs.Queue, error) {
 	defer f.mu.Unlock()
 	q := &queue{fabric: f, memory: make([]byte, flow.Bytes), event: make(chan struct{}, 1), interrupted: make(chan struct{}),
 		own: verbs.Endpoint{GID: port.GID, Pair: uint32(len(f.queues)), MTU: 4096}}
-	if f.queues = append(f.queues, q); f.bytes == nil {
+	f.queues = append(f.queues, q)
+	if f.bytes == nil {
 		f.bytes = map[uint8]int{}
 	}
 	return q, nil
@@ -158,7 +159,8 @@ func (q *queue) Wait() error {
 func (q *queue) Close() {
 	q.fabric.mu.Lock()
 	defer q.fabric.mu.Unlock()
-	if q.memory = nil; q.lost != nil {
+	q.memory = nil
+	if q.lost != nil {
 		q.lost.Stop()
 	}
 }

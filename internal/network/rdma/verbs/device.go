@@ -95,7 +95,8 @@ func (d *device) unlist() {
 func (d *device) release() {
 	devices.Lock()
 	defer devices.Unlock()
-	if d.users--; d.users == 0 {
+	d.users--
+	if d.users == 0 {
 		d.unlist()
 		d.stop()
 		C.pair_close_device(d.pd)

@@ -48,7 +48,8 @@ func (r *Regulator) Idle() bool { return r.idle >= idleSteps && r.debt <= 0 }
 
 // Step takes the usage of the last seconds, in a cell of so many devices.
 func (r *Regulator) Step(u Usage, seconds float64, devices int) {
-	if r.idle++; u.Total > 0 {
+	r.idle++
+	if u.Total > 0 {
 		r.idle = 0
 	}
 	if u.Changed && (r.Fraction == 0 || u.Total <= 1) {

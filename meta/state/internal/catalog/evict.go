@@ -53,7 +53,8 @@ func (t *Tables) ResolveOnFlash(op string, ref VolumeRef, name string) (*Frozen,
 // Evictable returns copies of a tag and of its volume, if the tag may be evicted or already is.
 func (t *Tables) Evictable(id layout.SnapshotID, epoch uint64, to Eviction) (f *Frozen, head *Volume, err error) {
 	const op = "evict tag"
-	if f = t.SnapshotOf(id); f == nil || f.Removed {
+	f = t.SnapshotOf(id)
+	if f == nil || f.Removed {
 		return nil, nil, errs.New(errs.NotFound, op, "there is no snapshot %d", id)
 	}
 	branch := t.Volume(f.Volume)

@@ -47,7 +47,8 @@ func (v *Volume) countFormer(s *Segment, one uint64) {
 	if s.State == Dropped || !v.HasFormerGeometry(s) {
 		return
 	}
-	if v.FormerSegments += one; !s.Unsealed() {
+	v.FormerSegments += one
+	if !s.Unsealed() {
 		v.FormerBytes += one * s.Seal.StoredBytes()
 	}
 }

@@ -238,10 +238,12 @@ func (u *unpacker) seal(id layout.SegmentID, g layout.Geometry) Seal {
 			*sh = whole
 			continue
 		}
-		if sh.Count = uint32(u.uvarint(1<<32 - 1)); sh.Count == 0 {
+		sh.Count = uint32(u.uvarint(1<<32 - 1))
+		if sh.Count == 0 {
 			continue
 		}
-		if sh.Length = u.length(); sh.Count == s.Count {
+		sh.Length = u.length()
+		if sh.Count == s.Count {
 			sh.Digest = whole.Digest
 		} else {
 			sh.Digest = u.digest()

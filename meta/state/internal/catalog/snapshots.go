@@ -93,11 +93,13 @@ func (v *View) Dependents(f *Frozen) (n int, movable bool) {
 	visit = func(f *Frozen) bool {
 		for branch := range v.Clones(f.ID) {
 			parent, _ := v.t.Volumes.Get(f.Volume)
-			if n++; n > maxDependents || branch.Behind || branch.Tenant != parent.Tenant {
+			n++
+			if n > maxDependents || branch.Behind || branch.Tenant != parent.Tenant {
 				return false
 			}
 			for own := range v.NewestFirst(branch.ID) {
-				if n++; n > maxDependents || !visit(own) {
+				n++
+				if n > maxDependents || !visit(own) {
 					return false
 				}
 			}

@@ -73,7 +73,8 @@ func (s *restorer) start() error {
 	if string(b[:8]) != snapshotMagic || crc32.Checksum(b[:12], stripe.Castagnoli) != le.Uint32(b[12:]) {
 		return corrupt("not a snapshot, or its header is corrupt")
 	}
-	if s.version = le.Uint32(b[8:]); s.version < FirstVersion || s.version > s.newest {
+	s.version = le.Uint32(b[8:])
+	if s.version < FirstVersion || s.version > s.newest {
 		return errs.New(errs.Version, "restore snapshot", "version %d, this program reads %d to %d", s.version, FirstVersion, s.newest).WithHint(NewerProgram)
 	}
 	s.t.Version = max(s.version, catalog.FirstCounted)

@@ -106,7 +106,8 @@ func (x Set) Remove(owner, member uint64) {
 	case after != member:
 		return
 	case member == r.first:
-		if x.runs.Delete(r); r.gaps == "" {
+		x.runs.Delete(r)
+		if r.gaps == "" {
 			return
 		}
 		gap, end := gapAt(r.gaps, 0)
