@@ -1,0 +1,221 @@
+package filestress
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+)
+
+// never is a time after all others.
+const never = math.MaxInt64
+
+// change is a write, an append, a store or a truncation.
+type change struct {
+	access
+	by *session
+	// published is when the call returned that made the change visible to other nodes.
+	published int64
+	// optional marks a store that a truncation may have put past the end of the file, where it has no effect.
+	optional bool
+}
+
+// stampOf returns what a change puts into a cell, and whether it touches the cell.
+func (c *change) stampOf(cell int) (stamp uint64, touches bool) {
+	if c.Kind == truncate {
+		return 0, cell >= c.Cell
+	}
+	return c.Stamp, c.Cell <= cell && cell < c.Cell+c.Count
+}
+
+// The values of the question whether a file is long enough to have a cell.
+const (
+	absent  = 0
+	present = 1
+)
+
+// presenceOf returns whether a cell exists after a change, and whether the change decides that.
+func (c *change) presenceOf(cell int) (presence uint64, decides bool) {
+	switch {
+	case c.Kind == truncate && cell >= c.Cell:
+		return absent, true
+	case c.Kind == truncate:
+		return present, true
+	}
+	return present, c.Kind != storeMapped && cell < c.Cell+c.Count
+}
+
+// file is the history of one inode.
+type file struct {
+	sessions []*session
+	changes  []change
+}
+
+// checkContent returns the first access of each file that breaks a guarantee.
+func checkContent(sessions []session) (faults []string) {
+	files := map[uint64]*file{}
+	for i := range sessions {
+		s := &sessions[i]
+		if files[s.Inode] == nil {
+			files[s.Inode] = &file{}
+		}
+		files[s.Inode].add(s)
+	}
+	for _, inode := range slices.Sorted(maps.Keys(files)) {
+		if fault := files[inode].check(); fault != "" {
+			faults = append(faults, fmt.Sprintf("inode %d: %s", inode, fault))
+		}
+	}
+	return faults
+}
+
+func (f *file) add(s *session) {
+	f.sessions = append(f.sessions, s)
+	for i, a := range s.Accesses {
+		if a.Kind == writeCells || a.Kind == appendCells || a.Kind == storeMapped || a.Kind == truncate {
+			f.changes = append(f.changes, change{access: a, by: s, published: publication(a, s.Accesses[i+1:])})
+		}
+	}
+}
+
+// publication returns when one of the later accesses of its session made a change visible to other nodes.
+func publication(changed access, later []access) int64 {
+	for _, a := range later {
+		if a.Kind == syncFile || a.Kind == closeFile || a.Kind == syncWrites && changed.Kind != storeMapped {
+			return a.Time.End
+		}
+	}
+	return never
+}
+
+func (f *file) check() string {
+	slices.SortFunc(f.sessions, func(a, b *session) int { return int(a.Open.Start - b.Open.Start) })
+	for i := range f.changes {
+		c := &f.changes[i]
+		c.optional = c.Kind == storeMapped && f.truncatedDuring(c.Time, c.Cell)
+	}
+	for _, s := range f.sessions {
+		for _, a := range s.Accesses {
+			if fault := f.checkAccess(s, a); fault != "" {
+				return fmt.Sprintf("the %s of process %d at 0 ms: %s\n%s", a.Kind, s.Worker, fault, describe(f.sessions, a.Time.Start))
+			}
+		}
+	}
+	return ""
+}
+
+// truncatedDuring reports whether a truncation can have removed a cell within a time.
+func (f *file) truncatedDuring(during span, cell int) bool {
+	return slices.ContainsFunc(f.changes, func(c change) bool { return c.Kind == truncate && c.Cell <= cell && c.Time.overlaps(during) })
+}
+
+func (f *file) checkAccess(s *session, a access) string {
+	view := view{f, s, a}
+	switch a.Kind {
+	case fstatSize, seekEnd:
+		return view.checkSize(a.Cell)
+	case appendCells:
+		return view.checkAppend()
+	case faultMapped:
+		return view.checkPresence(a.Cell, absent)
+	case loadMapped:
+		return view.checkCells()
+	case readCells:
+		if fault := view.checkCells(); fault != "" || len(a.Seen) == a.Count {
+			return fault
+		}
+		return view.checkPresence(a.Cell+len(a.Seen), absent)
+	}
+	return ""
+}
+
+// view is a file as one access may see it.
+type view struct {
+	*file
+	session *session
+	access  access
+}
+
+// mustSee reports whether the guarantees make a change visible to the access.
+func (v view) mustSee(c *change) bool {
+	s := v.session
+	switch {
+	case c.optional:
+		return false
+	case c.by.Node == s.Node:
+		return c.Time.End < v.access.Time.Start
+	case s.writable() && s.Linked:
+		// The other node had closed the file when this open returned. That does not hold for a file without a
+		// name, of which each node has its own copy.
+		return c.Time.End < s.Open.End
+	}
+	return c.published < s.Open.Start
+}
+
+// allows reports whether the access may find a value in a part of the file that begins as 0. The function effect
+// says what a change does to that part. The value must come from a change that was not over before a visible one began.
+func (v view) allows(value uint64, effect func(*change) (value uint64, touches bool)) bool {
+	newestStart, lastEnd := int64(math.MinInt64), int64(math.MinInt64)
+	found := value == 0
+	for i := range v.changes {
+		c := &v.changes[i]
+		result, touches := effect(c)
+		isTheAccess := c.by == v.session && c.Time == v.access.Time
+		if !touches || isTheAccess || c.Time.Start > v.access.Time.End {
+			continue
+		}
+		if v.mustSee(c) {
+			newestStart = max(newestStart, c.Time.Start)
+		}
+		if result == value {
+			found, lastEnd = true, max(lastEnd, c.Time.End)
+		}
+	}
+	return found && lastEnd >= newestStart
+}
+
+func (v view) checkCells() string {
+	for i, stamps := range v.access.Seen {
+		cell := v.access.Cell + i
+		for _, stamp := range stamps {
+			if !v.allows(stamp, func(c *change) (uint64, bool) { return c.stampOf(cell) }) {
+				return fmt.Sprintf("cell %d cannot hold the stamp %x", cell, stamp)
+			}
+		}
+	}
+	if last := v.access.Cell + len(v.access.Seen) - 1; len(v.access.Seen) > 0 {
+		return v.checkPresence(last, present)
+	}
+	return ""
+}
+
+func (v view) checkPresence(cell int, presence uint64) string {
+	switch {
+	case v.allows(presence, func(c *change) (uint64, bool) { return c.presenceOf(cell) }):
+		return ""
+	case presence == absent:
+		return fmt.Sprintf("the file is too short: it must have cell %d", cell)
+	}
+	return fmt.Sprintf("the file is too long: it cannot have cell %d", cell)
+}
+
+func (v view) checkSize(cells int) string {
+	if fault := v.checkPresence(cells, absent); fault != "" || cells == 0 {
+		return fault
+	}
+	return v.checkPresence(cells-1, present)
+}
+
+func (v view) checkAppend() string {
+	s, a := v.session, v.access
+	for i := range v.changes {
+		c := &v.changes[i]
+		_, samePlace := c.stampOf(a.Cell)
+		sameCopy := c.by.Node == s.Node || c.by.Linked && s.Linked
+		both := span{min(c.Time.Start, a.Time.Start), max(c.Time.End, a.Time.End)}
+		if c.Kind == appendCells && c.Stamp != a.Stamp && samePlace && sameCopy && !v.truncatedDuring(both, a.Cell) {
+			return fmt.Sprintf("it shares cell %d with the append of the stamp %x", a.Cell, c.Stamp)
+		}
+	}
+	return v.checkSize(a.Cell)
+}

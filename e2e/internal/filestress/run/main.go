@@ -1,0 +1,42 @@
+// Command run runs the stress test of package filestress on mounts that exist already.
+//
+//	go run ./e2e/internal/filestress/run -duration 1h /mnt/a /mnt/b
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"time"
+
+	"strake/e2e/internal/filestress"
+)
+
+func main() {
+	filestress.WorkIfAsked()
+	var o filestress.Options
+	flag.IntVar(&o.Processes, "processes", 3, "the number of processes for each directory")
+	flag.Uint64Var(&o.Seed, "seed", 1, "the seed of the processes' choices")
+	flag.IntVar(&o.Rounds, "rounds", 3, "the least number of rounds")
+	flag.DurationVar(&o.Duration, "duration", 0, "the least time to run for")
+	flag.Parse()
+	o.Dirs = flag.Args()
+	if len(o.Dirs) == 0 {
+		fmt.Fprintln(os.Stderr, "usage: run [flags] DIRECTORY...\nThe directories are mounts of one file system.")
+		os.Exit(2)
+	}
+	var totals string
+	reported := time.Now()
+	o.Progress = func(rounds, calls int) {
+		totals = fmt.Sprintf("%d rounds and %d calls without a fault", rounds, calls)
+		if time.Since(reported) > time.Minute {
+			fmt.Println(totals)
+			reported = time.Now()
+		}
+	}
+	if err := filestress.Run(o); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	fmt.Println(totals)
+}
