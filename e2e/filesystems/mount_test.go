@@ -26,10 +26,14 @@ import (
 // mounts returns a directory with two mounts of one file system, a and b.
 func mounts(t *testing.T) string { return mountsOf(t, client.FileSystemOptions{Size: 1 << 30}) }
 
-func mountsOf(t *testing.T, o client.FileSystemOptions) string {
-	if _, err := exec.LookPath("fusermount3"); err != nil || unix.Access("/dev/fuse", unix.W_OK) != nil {
-		skiptest.Missing(t, "it needs /dev/fuse and fusermount3")
+func needFUSE(t *testing.T) {
+	if _, err := exec.LookPath("fusermount3"); err != nil && os.Getuid() != 0 || unix.Access("/dev/fuse", unix.W_OK) != nil {
+		skiptest.Missing(t, "it needs /dev/fuse, and root or fusermount3")
 	}
+}
+
+func mountsOf(t *testing.T, o client.FileSystemOptions) string {
+	needFUSE(t)
 	c, dir := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true}), t.TempDir()
 	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", o)
 	must(t, err)
@@ -50,7 +54,7 @@ func mountsOf(t *testing.T, o client.FileSystemOptions) string {
 // notOffered lists the tests of go-fuse that need what a file system does not have.
 var notOffered = map[string]string{
 	"Link": "hard links", "LinkUnlinkRename": "hard links", "XAttr": "extended attributes", "XAttrLarge": "extended attributes",
-	"Tmpfile": "O_TMPFILE", "RenameOpenDir": "fstat of a directory that was removed",
+	"Tmpfile":             "O_TMPFILE",
 	"FcntlFlockLocksFile": "a process that conflicts with its own POSIX lock, which it does not on ext4 either",
 }
 
@@ -84,7 +88,9 @@ func TestRealProgramsWriteOnOneNodeAndReadOnAnother(t *testing.T) {
 		"maps": `python3 -c 'import mmap, os
 f = os.open("a/map", os.O_RDWR | os.O_CREAT); os.ftruncate(f, 1 << 20); m = mmap.mmap(f, 0); m[5000:5002] = b"ok"; m.flush()
 m = mmap.mmap(os.open("b/map", os.O_RDONLY), 0, access=mmap.ACCESS_COPY); assert m[4999:5003] == b"\0ok\0"'`,
-		"not offered": `touch a/x; if ln a/x a/y || mkfifo a/p; then exit 1; fi`,
+		"two removals of one tree":    `mkdir -p a/tree/{1..20}/d; rm -rf a/tree & rm -rf b/tree; wait $!; test ! -e a/tree`,
+		"a removed working directory": `mkdir a/cwd; cd b/cwd; rmdir "$0/a/cwd"; test $(stat --cached=never -c %h .) = 0; test -z "$(ls)"`,
+		"not offered":                 `touch a/x; if ln a/x a/y || mkfifo a/p; then exit 1; fi`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := exec.LookPath("rsync"); err != nil && name == "rsync" {

@@ -94,7 +94,7 @@ func mountOptions(o Options) *fuse.MountOptions {
 		Name: "strake", FsName: o.Name, AllowOther: o.AllowOther, DirectMount: true, DirectMountFlags: unix.MS_NOSUID | unix.MS_NODEV,
 		MaxWrite: maxRead, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
 		DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: !o.Mutable, DisableReadDirPlus: o.Mutable,
-		ExtraCapabilities: fuse.CAP_ASYNC_DIO | fuse.CAP_ATOMIC_O_TRUNC, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
+		ExtraCapabilities: fuse.CAP_ASYNC_DIO, DisabledCapabilities: fuse.CAP_PASSTHROUGH | fuse.CAP_ATOMIC_O_TRUNC,
 		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn),
 	}
 	if !o.Writable {

@@ -1,15 +1,10 @@
 package fusemount
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
-	"os"
-	"regexp"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -24,16 +19,24 @@ import (
 const (
 	// killInterval is how often a blocked request checks whether its process has been killed.
 	killInterval = 250 * time.Millisecond
-	// repeatWindow is how soon after a failed read the kernel asks for the same data again.
+	// exitPatience is how long a process that exits normally waits for the commit of the files that it left open.
+	// It cannot wait for good, because the kernel ignores even SIGKILL for it. This is longer than a failover and
+	// than a node's session, and shorter than the minute after which Slurm drains a node.
+	exitPatience = 30 * time.Second
+	// repeatWindow is how soon after a failed request the kernel sends the one that follows from it.
 	repeatWindow = 200 * time.Millisecond
 )
 
 // Requests serves the requests of one mount. It is safe for concurrent use.
 type Requests struct {
-	ctx      context.Context // ends with the mount
-	cancel   context.CancelFunc
-	timeout  time.Duration
-	timedOut timeouts
+	ctx     context.Context // ends with the mount
+	cancel  context.CancelFunc
+	timeout time.Duration
+	// timedOut holds the files whose requests have just timed out. The kernel repeats a failed read-ahead page by
+	// page, which would multiply the timeout of the caller's one read.
+	timedOut recentSet
+	// released holds the exiting threads that have just run out of patience.
+	released recentSet
 	stalls   *stall.Meter
 	log      *slog.Logger
 	*readAhead
@@ -70,8 +73,15 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 	ctx, cancel := WithTimeout(r.ctx, r.timeout)
 	defer cancel()
 	defer r.stalls.Begin().End()
-	pid := in.Pid
-	defer time.AfterFunc(killInterval, func() { cancelIfKilled(ctx, cancel, pid) }).Stop()
+	thread, patience := in.Pid, exitPatience
+	if r.released.recently(uint64(thread)) { // it does not wait again for each of its files
+		patience = 0
+	}
+	watcher := time.AfterFunc(killInterval, func() {
+		r.watch(ctx, thread, patience)
+		cancel()
+	})
+	defer watcher.Stop()
 	err := serve(ctx)
 	switch errno, bare := err.(syscall.Errno); {
 	case err == nil || bare:
@@ -96,64 +106,46 @@ func WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, c
 	return context.WithCancel(ctx)
 }
 
-// cancelIfKilled watches a blocked request, because the kernel keeps even a killed process until
-// it is answered. Interrupts do not help: any signal sends one, and direct reads get none.
-func cancelIfKilled(ctx context.Context, cancel func(), pid uint32) {
-	for !killed(pid) {
+// watch returns when a request has ended, or when its thread should no longer wait for it. The kernel keeps even a
+// killed thread until its request is answered. Interrupts do not help: any signal sends one, and direct reads get none.
+func (r *Requests) watch(ctx context.Context, thread uint32, patience time.Duration) {
+	for waited := killInterval; ; waited += killInterval {
+		switch fateOf(thread) {
+		case killed:
+			return
+		case exiting:
+			if waited >= patience {
+				r.log.Warn("a process has exited before its files were committed; that continues without it", "pid", thread)
+				r.released.add(uint64(thread))
+				return
+			}
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(killInterval):
 		}
 	}
-	cancel()
 }
 
-var pendingSignals = regexp.MustCompile(`(?m)^(?:Sig|Shd)Pnd:\s*([0-9a-f]+)$`)
-
-// killed reports whether SIGKILL is pending for a thread, which is how the kernel delivers any
-// fatal signal. A thread in a PID namespace that the mount cannot see has the ID 0.
-func killed(pid uint32) bool {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	for _, match := range pendingSignals.FindAllSubmatch(status, -1) {
-		if mask, _ := strconv.ParseUint(string(match[1]), 16, 64); mask&(1<<(syscall.SIGKILL-1)) != 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// Dying reports whether a thread is exiting because of a signal. The kernel then closes its files.
-func Dying(pid uint32) bool {
-	const flagsField, signaled = 6, 0x400 // counted from the field after the name; PF_SIGNALED
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	if len(fields) <= flagsField {
-		return false
-	}
-	flags, _ := strconv.ParseUint(string(fields[flagsField]), 10, 64)
-	return flags&signaled != 0
-}
-
-// timeouts remembers the files whose requests have just timed out. The kernel repeats a failed
-// read-ahead page by page, which would multiply the timeout of the caller's one read.
-type timeouts struct {
+// recentSet remembers numbers for repeatWindow.
+type recentSet struct {
 	mu sync.Mutex
 	at map[uint64]time.Time // guarded by mu
 }
 
-func (t *timeouts) add(node uint64) {
+func (t *recentSet) add(number uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.at == nil {
 		t.at = map[uint64]time.Time{}
 	}
 	maps.DeleteFunc(t.at, func(_ uint64, at time.Time) bool { return time.Since(at) > repeatWindow })
-	t.at[node] = time.Now()
+	t.at[number] = time.Now()
 }
 
-func (t *timeouts) recently(node uint64) bool {
+func (t *recentSet) recently(number uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return time.Since(t.at[node]) <= repeatWindow
+	return time.Since(t.at[number]) <= repeatWindow
 }

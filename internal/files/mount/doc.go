@@ -1,7 +1,42 @@
 // Package mount shows a node.FS through FUSE. A FUSE node ID is an inode number.
 //
-// The kernel caches no name, so each step of a path is a lookup, which also brings fresh attributes. The node answers
-// most of those for directories by itself. It keeps
-// a file's pages from one open to the next only if the file's version is the same. It checks the permissions,
-// and keeps locks by itself, so they hold on one node only.
+// The kernel is a cache between the programs and the node, and not a passive one: it seeks, appends and ends
+// reads by the size that it holds, and it does not apply every reply. So its behavior is part of the protocol.
+// The rules below rely on nothing newer than Linux 5.8.
+//
+// # What the kernel does
+//
+//	K1  It holds an inode's attributes, for the time that the reply gave, and its pages. When that time is over, it
+//	    asks again before an open, a stat, a read or a seek to the end. It never asks before a write or a page fault.
+//	K2  The thread that sent a request applies the reply, after any delay. The kernel discards the attributes
+//	    in a reply if it has touched the inode since it sent the request: by another reply, by a write, or on an
+//	    invalidation from the mount. So an old reply that is applied late makes it discard a newer one. It always
+//	    applies the replies to CREATE and SETATTR.
+//	K3  It drops a file's pages when it sees another size or time, and after an open that does not keep them. It
+//	    does so after the reply, while other threads go on.
+//	K4  It sends the pieces of a write in order, except for an asynchronous direct write. It writes mapped pages
+//	    back on behalf of no process, and waits for that where no signal can end the wait.
+//	K5  After ESTALE it restarts a system call from the path, but only once.
+//	K6  It takes a failed lookup to mean that the name is gone, and detaches the mounts below it.
+//
+// # What the mount guarantees
+//
+//	M1  No name is cached, so each step of a path is a lookup. The node answers most of those for directories itself.
+//	M2  Every write goes through the kernel's pages, or with O_DIRECT under its own rules for that, and it makes every
+//	    truncation under the inode's lock. So the kernel keeps a node's descriptors and maps coherent by itself.
+//	M3  An open finds attributes that are no older than its own start. When the mount sees that a file has changed behind
+//	    the kernel, it invalidates the attributes once, and gives them no lifetime until the file has settled. The open then
+//	    asks twice in a row, and by K2 the second reply can only yield to one that is as new. Invalidating more often
+//	    would not be safer, because each invalidation discards the replies in flight.
+//	M4  While a descriptor can write, the kernel has the exact size. If the file has changed, an open for writing takes
+//	    the lock, invalidates the attributes and restarts. The size cannot change during the second attempt.
+//	M5  An open keeps the pages only if an earlier open has finished dropping those of older versions.
+//	M6  A restarted open succeeds, or fails as on a local disk. Its lookup opens the file in advance, and its CREATE
+//	    opens a file that exists. No other request fails with ESTALE, except a read after a lost session. One that names
+//	    a removed inode is answered as if it had come just before the removal.
+//	M7  The write-back of mapped pages is answered at once. It stays ahead of all later requests for the file's content.
+//	M8  A lookup that cannot reach the cell repeats its last answer, and the request for attributes that follows fails.
+//
+// inodes.go has M3 and M5, open.go M4 and M6, and writeback.go M7. The kernel checks permissions, and keeps locks
+// by itself, so they hold on one node only.
 package mount

@@ -1,7 +1,6 @@
 package mount
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"syscall"
@@ -13,75 +12,21 @@ import (
 	"strake/internal/fusemount"
 )
 
-func (f *fileSystem) handle(number uint64) *node.Handle {
+func (f *fileSystem) handle(number uint64) *handle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.handles[number]
 }
 
-func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		h, err := f.fs.CreateFile(ctx, in.NodeId, name, in.Mode, in.Uid, in.Gid)
-		switch exclusive := in.Flags&syscall.O_EXCL != 0; {
-		case err == syscall.EEXIST && !exclusive: // another node was faster: the kernel looks the name up again, and checks its permissions
-			return syscall.ESTALE
-		case err == syscall.EBUSY && exclusive:
-			return syscall.EEXIST
-		case err != nil:
+// withContent serves a request that reads or changes the content of an open file.
+func (f *fileSystem) withContent(in *fuse.InHeader, number uint64, serve func(context.Context, *handle) error) fuse.Status {
+	h := f.handle(number)
+	return f.requests.Run(in, func(ctx context.Context) error {
+		if err := f.ready(ctx, h); err != nil {
 			return err
 		}
-		a, _ := h.Attr()
-		f.describe(a, &out.EntryOut)
-		f.opened(h, in.Flags, &out.OpenOut)
-		return nil
+		return serve(ctx, h)
 	})
-}
-
-func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		h, err := f.open(ctx, in)
-		if err != nil {
-			return err
-		}
-		if !f.opened(h, in.Flags, out) {
-			f.server.InodeNotify(in.NodeId, -1, 0) // only the attributes, which takes no lock that a request could hold
-		}
-		return nil
-	})
-}
-
-func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn) (*node.Handle, error) {
-	if in.Flags&syscall.O_TRUNC == 0 {
-		return f.fs.Open(ctx, in.NodeId, in.Flags&syscall.O_ACCMODE != syscall.O_RDONLY)
-	}
-	h, err := f.fs.OpenTruncated(ctx, in.NodeId)
-	if err == nil && in.Uid != 0 {
-		if err = h.DropPrivileges(ctx); err != nil {
-			return nil, cmp.Or(err, h.Close(ctx))
-		}
-	}
-	return h, err
-}
-
-// opened registers a handle, and reports whether the kernel's attributes are those of its version.
-func (f *fileSystem) opened(h *node.Handle, flags uint32, out *fuse.OpenOut) (current bool) {
-	a, _ := h.Attr()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.last++
-	out.Fh, f.handles[f.last] = f.last, h
-	known := f.kernel[a.Inode]
-	f.kernel[a.Inode] = versions{known.attributes, a.Version}
-	if known.pages == a.Version {
-		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
-	}
-	switch {
-	case flags&(syscall.O_ACCMODE|syscall.O_TRUNC) == syscall.O_RDONLY:
-		out.OpenFlags |= fuse.FOPEN_NOFLUSH
-	case flags&syscall.O_ACCMODE == syscall.O_WRONLY || flags&syscall.O_APPEND != 0: // it saves a copy, and the kernel may not know the end
-		out.OpenFlags |= fuse.FOPEN_DIRECT_IO
-	}
-	return known.attributes == a.Version
 }
 
 // content is the fusemount.Source of a handle.
@@ -100,14 +45,13 @@ func (c content) Prefetch(ctx context.Context, p []byte, offset int64) error {
 }
 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result fuse.ReadResult, _ fuse.Status) {
-	h := f.handle(in.Fh)
-	status := f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
+	status := f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) (err error) {
 		a, generation := h.Attr()
 		read := f.requests.Read
 		if generation == 0 || in.Flags&(syscall.O_DIRECT|syscall.O_ACCMODE) != 0 {
 			read = f.requests.ReadThrough
 		}
-		result, err = read(ctx, fusemount.File{ID: generation, Size: int64(a.Size), Source: content{h}}, buf[:in.Size], int64(in.Offset))
+		result, err = read(ctx, fusemount.File{ID: generation, Size: int64(a.Size), Source: content{h.Handle}}, buf[:in.Size], int64(in.Offset))
 		return err
 	})
 	if status != fuse.OK {
@@ -117,40 +61,42 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (resul
 }
 
 func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
-	h, n := f.handle(in.Fh), 0
-	status := f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
-		if in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0 { // the kernel does that itself only for writes through its cache
-			if err := h.DropPrivileges(ctx); err != nil {
-				return err
-			}
-		}
-		if in.Flags&syscall.O_APPEND != 0 && in.WriteFlags&fuse.WRITE_CACHE == 0 {
-			n, err = h.Append(ctx, data)
-		} else {
-			n, err = h.WriteAt(ctx, data, in.Offset)
-		}
-		if err == nil && in.Flags&syscall.O_DSYNC != 0 {
-			err = h.Sync(ctx)
-		}
+	if in.WriteFlags&fuse.WRITE_CACHE != 0 {
+		f.writeBack(f.handle(in.Fh), data, in.Offset)
+		return uint32(len(data)), fuse.OK
+	}
+	var n int
+	status := f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) (err error) {
+		n, err = f.write(ctx, h, in, data)
 		return err
 	})
+	if status != fuse.OK && n > 0 && n < len(data) { // the kernel must learn how far the file has grown
+		status = fuse.OK
+	}
 	return uint32(n), status
 }
 
-// truncate sets the size through the request's handle, or through one of its own.
-func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, size uint64) (a node.Attr, err error) {
-	number, open := in.GetFh()
-	h := f.handle(number)
-	if !open {
-		if h, err = f.fs.Open(ctx, in.NodeId, true); err != nil {
-			return a, err
-		}
+func (f *fileSystem) write(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
+	direct := in.Flags&syscall.O_DIRECT != 0
+	// The pieces of a direct write may come in any order, so their offsets count even when they append.
+	if in.Flags&syscall.O_APPEND != 0 && !direct {
+		return f.appendTo(ctx, h, in, data)
 	}
-	if err = h.Truncate(ctx, size); !open {
-		err = cmp.Or(err, h.Close(ctx))
+	n, err := h.WriteAt(ctx, data, in.Offset)
+	if err == nil && direct && in.Flags&syscall.O_DSYNC != 0 { // no fsync follows an asynchronous write
+		err = h.Sync(ctx)
 	}
-	a, _ = h.Attr()
-	return a, err
+	return n, err
+}
+
+// appendTo writes at the end that the node knows, so that an append overwrites nothing even if the kernel's size is
+// wrong. That happens when the program that holds the mount also writes the file through the Go API.
+func (f *fileSystem) appendTo(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
+	n, err := h.Append(ctx, data)
+	if a, _ := h.Attr(); err == nil && a.Size != in.Offset+uint64(n) {
+		go f.server.InodeNotify(in.NodeId, 0, 0) // it has the data in the wrong pages, one of which it locks until the reply
+	}
+	return n, err
 }
 
 // Fallocate only extends a file. No space can be reserved, because every write takes new blocks.
@@ -158,8 +104,7 @@ func (f *fileSystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 	if in.Mode&^unix.FALLOC_FL_KEEP_SIZE != 0 {
 		return fuse.ENOTSUP
 	}
-	h := f.handle(in.Fh)
-	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error {
 		if a, _ := h.Attr(); in.Mode == 0 && a.Size < in.Offset+in.Length {
 			return h.Truncate(ctx, in.Offset+in.Length)
 		}
@@ -168,8 +113,11 @@ func (f *fileSystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 }
 
 func (f *fileSystem) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
+	if !f.handle(in.Fh).Writable() { // kernels before 5.16 ignore FOPEN_NOFLUSH
+		return fuse.OK
+	}
 	if f.fs.Cache() {
-		killed := fusemount.Dying(in.Pid)
+		killed := fusemount.Killed(in.Pid)
 		f.mu.Lock()
 		f.killed[in.Fh] = killed
 		f.mu.Unlock()
@@ -177,22 +125,31 @@ func (f *fileSystem) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 			return fuse.OK
 		}
 	}
-	return f.requests.Run(&in.InHeader, f.handle(in.Fh).Flush)
+	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error { return h.Flush(ctx) })
 }
 
 func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	return f.requests.Run(&in.InHeader, f.handle(in.Fh).Sync)
+	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error { return h.Sync(ctx) })
 }
 
-// Release commits what a shared map wrote after the last close. No program waits for it.
+// Release commits what a shared map wrote after the last close. No program waits for it, so only the node's log
+// reports a loss.
 func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
-	end := f.handle(in.Fh).Close
 	f.mu.Lock()
-	if f.killed[in.Fh] {
-		end = f.handles[in.Fh].Abandon
-	}
+	h, killed := f.handles[in.Fh], f.killed[in.Fh]
 	delete(f.handles, in.Fh)
 	delete(f.killed, in.Fh)
 	f.mu.Unlock()
-	_ = end(context.Background()) // the node logs what is lost
+
+	ctx := context.Background()
+	_ = f.ready(ctx, h) // it fails only with its context
+	exclusive := h.Exclusive()
+	if killed {
+		_ = h.Abandon(ctx)
+	} else {
+		_ = h.Close(ctx)
+	}
+	if h.Writable() {
+		f.inodes.closed(h, exclusive)
+	}
 }

@@ -28,16 +28,22 @@ func (s *State) unlock(session, number uint64) {
 	}
 }
 
+// holderOf describes the session that has a file's lock.
+func (v *View) holderOf(in *inode) *filespb.LockHolder {
+	holder := &filespb.LockHolder{Session: in.writer}
+	holder.Owner, _ = v.tree.Get(pack(sessions, in.writer))
+	since, _ := v.tree.Get(pack(locks, in.writer, in.number))
+	unpack(since, &holder.Since)
+	return holder
+}
+
 func (s *State) openForWriting(session uint64, r *filespb.Open, reply *filespb.Reply) syscall.Errno {
 	in, errno := s.regular(r.GetInode())
 	if errno != 0 {
 		return errno
 	}
 	if in.writer != 0 && in.writer != session {
-		reply.Holder = &filespb.LockHolder{Session: in.writer}
-		reply.Holder.Owner, _ = s.tree.Get(pack(sessions, in.writer))
-		since, _ := s.tree.Get(pack(locks, in.writer, in.number))
-		unpack(since, &reply.Holder.Since)
+		reply.Holder = s.holderOf(&in)
 		return syscall.EBUSY
 	}
 	if s.Cache && in.stage == visible {

@@ -58,6 +58,7 @@ func (s *State) create(session uint64, r *filespb.Create, reply *filespb.Reply) 
 	case errno != 0:
 		return errno
 	case old.stage != visible && old.writer != session:
+		reply.Holder = s.holderOf(&old)
 		return syscall.EBUSY
 	case old.number != 0:
 		return syscall.EEXIST

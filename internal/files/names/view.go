@@ -152,8 +152,17 @@ func (v *View) lookup(session uint64, r *filespb.Lookup, reply *filespb.Reply) s
 	case in.is(syscall.S_IFREG) && in.stage == visible && in.extents <= fewExtents:
 		v.addExtents(in.number, reply)
 	}
-	reply.Attr = in.attr()
+	v.addAttributes(&in, reply)
 	return 0
+}
+
+// addAttributes also adds the target of a symbolic link, so that the node can follow one that is removed a moment later.
+func (v *View) addAttributes(in *inode, reply *filespb.Reply) {
+	reply.Attr = in.attr()
+	if in.is(syscall.S_IFLNK) {
+		target, _ := v.tree.Get(pack(targets, in.number))
+		reply.Target = []byte(target)
+	}
 }
 
 func (v *View) getAttr(number uint64, reply *filespb.Reply) syscall.Errno {
@@ -161,10 +170,7 @@ func (v *View) getAttr(number uint64, reply *filespb.Reply) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
-	if reply.Attr = in.attr(); in.is(syscall.S_IFLNK) {
-		target, _ := v.tree.Get(pack(targets, number))
-		reply.Target = []byte(target)
-	}
+	v.addAttributes(&in, reply)
 	return 0
 }
 

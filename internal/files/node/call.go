@@ -93,6 +93,8 @@ func (fs *FS) finish(r *filespb.Request, reply *filespb.Reply, install func(*fil
 		fs.clock, fs.usage = reply.Clock, usageOf(reply)
 	}
 	switch {
+	case syscall.Errno(reply.Errno) == syscall.ESTALE && inDirectory(r):
+		return reply, syscall.ENOENT
 	case reply.Errno != 0:
 		return reply, syscall.Errno(reply.Errno)
 	case install == nil:
@@ -102,6 +104,16 @@ func (fs *FS) finish(r *filespb.Request, reply *filespb.Reply, install func(*fil
 		install(reply)
 	}
 	return reply, nil
+}
+
+// inDirectory reports whether a request is about the names in a directory. If that directory no longer exists, the
+// name server answers ESTALE, which released mounts rely on. Inode numbers are never reused, so ENOENT is true too.
+func inDirectory(r *filespb.Request) bool {
+	switch r.Op.(type) {
+	case *filespb.Request_Lookup, *filespb.Request_List, *filespb.Request_Create, *filespb.Request_Remove, *filespb.Request_Rename:
+		return true
+	}
+	return false
 }
 
 // connect returns the session, and opens one if there is none.

@@ -16,6 +16,12 @@ func (f *file) fail(err error) {
 	}
 }
 
+// failWriters makes the handles that are open for writing fail from now on. The caller holds mu.
+func (f *file) failWriters(err error) {
+	f.failures++
+	f.lastErr, f.failedWriters = err, f.writers
+}
+
 // drain waits for the writes in flight, and returns the file's failure. The caller holds busy.
 func (f *file) drain(ctx context.Context) (failure error) {
 	for flying := 1; ; {
@@ -54,7 +60,8 @@ func (f *file) settle(ctx context.Context) error {
 	free()
 	f.fs.locked(func() {
 		f.fs.cfg.Log.Error("a file's uncommitted changes are lost", "inode", f.inode, "err", f.failure)
-		f.failures, f.lastErr, f.failure = f.failures+1, f.failure, nil
+		f.failWriters(f.failure)
+		f.failure = nil
 		f.forget()
 	})
 	return nil
@@ -66,6 +73,9 @@ func (f *file) forget() {
 		if e.dirty {
 			f.fs.abandon(e.volume, e.address, e.count)
 		}
+	}
+	if f.changed {
+		delete(f.fs.recent, f.inode) // an open must not return to the time before changes that others have seen
 	}
 	f.clean()
 	f.extents, f.attr.Size, f.attr.Blocks, f.committed.forked = f.committed.extents, f.committed.size, f.committed.blocks, false
@@ -153,7 +163,8 @@ func (f *file) send(stage filespb.Commit_Stage) error {
 		}
 		fs.learn(r.Positions)
 		f.clean()
-		f.attr, f.owned = attrOf(reply.Attr), reply.Attr.Version
+		f.attr, f.owned, f.stage = attrOf(reply.Attr), reply.Attr.Version, stage
+		delete(fs.recent, f.inode)
 		f.markCommitted()
 	})
 	if err == syscall.ENOLCK {
@@ -183,7 +194,7 @@ func (f *file) changes(stage filespb.Commit_Stage) (r *filespb.Commit, removed b
 
 // needsCommit reports whether the name server has to be told of a stage. The caller holds mu.
 func (f *file) needsCommit(stage filespb.Commit_Stage) bool {
-	return f.changed || f.locked && f.fs.cache && stage != filespb.Commit_WRITING
+	return f.changed || f.locked && f.fs.cache && stage > f.stage
 }
 
 // maintain commits a file that has been changed for a while. In a cache it only gives up overwritten blocks.

@@ -4,6 +4,9 @@
 // Files are named by inode. A refusal that POSIX has a number for is a bare syscall.Errno, and every
 // other error is typed. A call waits through outages until its context ends.
 //
+// ESTALE from a call that names an inode means that another node has removed it, and that the caller should look the
+// name up again. It must not reach a program, except from a read of data that was freed while the node had no session.
+//
 // All handles of an inode share one file, which has the extents as this node sees them. Writes
 // collect in its buffer, and go to fresh addresses in the background. If one fails, or a commit does,
 // the file returns to its last commit, and each handle that was open for writing fails from then on.

@@ -14,9 +14,6 @@ import (
 )
 
 const (
-	// lockWait is how long an open waits for a node that is alive and keeps a file's lock. That covers the time
-	// from its close to its next heartbeat.
-	lockWait = 2 * time.Second
 	// readTries bounds the attempts of a read whose file changes meanwhile.
 	readTries = 4
 	// piecesAtOnce bounds the extents that one read has in flight.
@@ -38,6 +35,7 @@ type file struct {
 	committed     commit // what a failure returns to
 	generation    uint64 // changes with the content, and is unique in the FS
 	stale         bool   // the extents are missing or old
+	newest        uint64 // the highest version that the node has heard of
 	locked        bool
 	owned         uint64 // the version that it had when the node last held the lock
 	removed       bool   // it has no name, so nothing can be committed
@@ -53,10 +51,13 @@ type file struct {
 	flying      int       // writes
 	landed      chan struct{}
 	maintaining bool
+	stage       filespb.Commit_Stage // that of the last commit since the node took the lock
 
 	failure  error // has not been handled yet
 	failures int   // that have been
 	lastErr  error
+	// failedWriters counts the writers that were open at the last failure, and are not closed yet.
+	failedWriters int
 }
 
 // commit is a file as of its last commit. The file shares its extents until it changes them.
@@ -109,75 +110,49 @@ func (f *file) load(reply *filespb.Reply) {
 		}
 		f.renew()
 	}
-	f.attr, f.stale = attrOf(reply.Attr), false
+	f.attr = attrOf(reply.Attr)
+	f.stale = f.attr.Version < f.newest
 	f.markCommitted()
 }
+
+// heardOf records that a version of the file exists. No later read returns an older one, unless the file is
+// removed before the node has fetched it. The caller holds mu.
+func (f *file) heardOf(version uint64) {
+	if version > f.attr.Version && !f.locked { // with the lock, it can only be the node's own commit
+		f.newest, f.stale = max(f.newest, version), true
+	}
+}
+
+// loaded reports whether the file has ever had its extents. The caller holds mu.
+func (f *file) loaded() bool { return f.generation != 0 }
 
 // fetch loads the committed extents. A file that has been removed keeps what it has.
 func (f *file) fetch(ctx context.Context) error {
 	_, err := f.fs.callUntilComplete(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: f.inode}}}, f.load)
 	f.fs.locked(func() {
-		if err == syscall.ESTALE && f.generation != 0 {
+		if err == syscall.ESTALE && f.loaded() {
 			f.stale, err = false, nil
 		}
 	})
 	return err
 }
 
-// lock takes the file's lock, unless the node has it. The caller holds busy.
-func (f *file) lock(ctx context.Context, truncate bool) error {
-	fs, held := f.fs, false
-	if fs.locked(func() { held = (f.locked || f.removed) && !f.stale }); held {
-		return nil
-	}
-	var since uint64
-	var until time.Time
-	for try := 1; ; try++ {
-		r := &filespb.Open{Inode: f.inode, Write: true, Truncate: truncate}
-		reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: r}}, func(reply *filespb.Reply) {
-			if reply.Attr.Inode != f.inode {
-				delete(fs.recent, f.inode)
-				return
-			}
-			if f.writers > 0 && f.owned != reply.Attr.Version {
-				f.failures++
-				f.lastErr = errs.New(errs.LeaseLost, "", "another node has written the file while this one had no session").WithHint("open the file again")
-			}
-			f.locked, f.owned = true, reply.Attr.Version
-			f.load(reply)
-		})
-		if err == nil && reply.Attr.Inode != f.inode {
-			return syscall.ESTALE
-		}
-		if err != syscall.EBUSY {
-			return err
-		}
-		if now := fs.cfg.RT.Now(); reply.Holder.GetSince() != since || reply.Holder.GetSilent() {
-			since, until = reply.Holder.GetSince(), now.Add(lockWait)
-		} else if now.After(until) {
-			fs.cfg.Log.Warn("a file is open for writing on another node", "inode", f.inode, "node", reply.Holder.GetOwner())
-			return err
-		}
-		if err := fs.cfg.RT.Sleep(ctx, min(retryDelay.Delay(try), heartbeatGap)); err != nil {
-			return err
-		}
-	}
-}
-
 // read returns len(p) bytes, or fewer at the end of the file.
 func (f *file) read(ctx context.Context, p []byte, off uint64) (n int, err error) {
 	for try := 1; ; try++ {
-		var stale, written bool
-		var generation uint64
-		f.fs.locked(func() { stale, written, generation = f.stale, f.writers > 0, f.generation })
-		switch {
-		case stale && try <= readTries:
-			if err = f.fetch(ctx); err == nil {
-				continue
+		f.fs.mu.Lock()
+		stale, written := f.stale, f.writers > 0
+		f.fs.mu.Unlock()
+		if stale { // one fetch is enough: a version that appears after it is newer than this read
+			if err := f.fetch(ctx); err != nil {
+				return 0, err
 			}
-		case written:
+		}
+		var generation uint64
+		f.fs.locked(func() { generation = f.generation })
+		if written {
 			n, err = f.readWritten(ctx, p, off)
-		default:
+		} else {
 			n, err = f.readMapped(ctx, p, off)
 		}
 		if !errors.Is(err, files.ErrHole) {
@@ -220,14 +195,10 @@ func (f *file) readWritten(ctx context.Context, p []byte, off uint64) (int, erro
 // readMapped reads the extents, and zeros between them. It knows nothing of the buffer, nor of writes in flight.
 func (f *file) readMapped(ctx context.Context, p []byte, off uint64) (int, error) {
 	var parts extents
-	var stale bool
 	f.fs.locked(func() {
 		p = p[:min(uint64(len(p)), f.attr.Size-min(f.attr.Size, off))]
-		parts, stale = f.extents.within(off/files.BlockSize, files.Blocks(off+uint64(len(p)))), f.stale
+		parts = f.extents.within(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
 	})
-	if stale {
-		return 0, files.ErrHole
-	}
 	if len(p) == 0 {
 		return 0, nil
 	}

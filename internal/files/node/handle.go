@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/task"
 )
@@ -17,98 +16,6 @@ type Handle struct {
 	f        *file
 	write    bool
 	failures int // the file's, when it was opened
-}
-
-// Open opens a regular file. For writing it takes the file's lock, or fails with EBUSY. In a cache, that gives a
-// complete file a new inode: Open then fails with ESTALE, and the caller looks the name up again.
-func (fs *FS) Open(ctx context.Context, inode uint64, write bool) (*Handle, error) {
-	return fs.open(ctx, inode, write, false)
-}
-
-// OpenTruncated opens a file for writing, and empties it.
-func (fs *FS) OpenTruncated(ctx context.Context, inode uint64) (*Handle, error) {
-	h, err := fs.open(ctx, inode, true, true)
-	if err != nil {
-		return nil, err
-	}
-	if err := h.Truncate(ctx, 0); err != nil {
-		return nil, cmp.Or(err, h.Close(ctx))
-	}
-	return h, nil
-}
-
-func (fs *FS) open(ctx context.Context, inode uint64, write, truncate bool) (*Handle, error) {
-	if err := fs.checkOpenFiles(); err != nil {
-		return nil, err
-	}
-	h := &Handle{write: write}
-	var known bool
-	fs.locked(func() {
-		h.f = fs.hold(inode)
-		l, recent := fs.recent[inode]
-		if recent = recent && !write && fs.cfg.RT.Now().Sub(l.at) <= recentAge; recent {
-			h.f.load(l.reply)
-		}
-		known = recent && !h.f.stale || h.f.locked && !fs.cache
-	})
-	var err error
-	if write {
-		err = h.beginWriting(ctx, truncate)
-	} else if !known {
-		err = h.f.fetch(ctx)
-	}
-	if err != nil {
-		fs.locked(h.f.drop)
-		return nil, err
-	}
-	return h, nil
-}
-
-func (fs *FS) checkOpenFiles() (err error) {
-	fs.locked(func() {
-		if len(fs.files) >= files.MaxOpen {
-			err = syscall.ENFILE
-		}
-	})
-	return err
-}
-
-func (h *Handle) beginWriting(ctx context.Context, truncate bool) error {
-	f := h.f
-	if err := f.busy.Acquire(ctx); err != nil {
-		return err
-	}
-	defer f.busy.Release()
-	err := f.settleIfFailed(ctx)
-	if err == nil {
-		err = f.lock(ctx, truncate)
-	}
-	if err == nil {
-		f.fs.locked(func() { h.failures, f.writers = f.failures, f.writers+1 })
-	}
-	return err
-}
-
-func (f *file) settleIfFailed(ctx context.Context) error {
-	var failed bool
-	if f.fs.locked(func() { failed = f.failure != nil }); failed {
-		return f.settle(ctx)
-	}
-	return nil
-}
-
-// CreateFile creates a regular file and opens it for writing.
-func (fs *FS) CreateFile(ctx context.Context, dir uint64, name string, mode, uid, gid uint32) (h *Handle, err error) {
-	if err := fs.checkOpenFiles(); err != nil {
-		return nil, err
-	}
-	r := &filespb.Create{Dir: dir, Name: []byte(name), Mode: syscall.S_IFREG | mode&0o7777, Uid: uid, Gid: gid}
-	_, err = fs.call(ctx, &filespb.Request{Op: &filespb.Request_Create{Create: r}}, func(reply *filespb.Reply) {
-		f := fs.hold(reply.Attr.Inode)
-		f.load(reply)
-		f.locked, f.owned, f.writers, h = true, reply.Attr.Version, f.writers+1, &Handle{f: f, write: true, failures: f.failures}
-	})
-	return h, err
 }
 
 // Attr returns the attributes as the node knows them, and a number that changes with the content.
@@ -159,6 +66,23 @@ func (h *Handle) lost() error {
 	return h.f.failure
 }
 
+// Writable reports whether the handle was opened for writing.
+func (h *Handle) Writable() bool { return h.write }
+
+// Err returns the error by which the handle's changes were lost, if they were.
+func (h *Handle) Err() error { return h.lost() }
+
+// Exclusive reports whether no other node can change the file now, because this handle writes it.
+func (h *Handle) Exclusive() bool {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	return h.write && h.failures == h.f.failures && (h.f.locked || h.f.removed)
+}
+
+// Fail records that a write has failed which no program waited for. The file returns to its last commit, and its
+// writers get the error.
+func (h *Handle) Fail(err error) { h.f.fs.locked(func() { h.f.fail(err) }) }
+
 // change runs a change of the content.
 func (h *Handle) change(ctx context.Context, change func() error) error {
 	f := h.f
@@ -172,7 +96,7 @@ func (h *Handle) change(ctx context.Context, change func() error) error {
 	if err := h.lost(); err != nil {
 		return err
 	}
-	if err := cmp.Or(f.lock(ctx, false), h.lost()); err != nil { // it is lost with a session
+	if err := cmp.Or(f.lock(ctx, false, nil), h.lost()); err != nil { // it is lost with a session
 		return err
 	}
 	err := change()
@@ -264,7 +188,11 @@ func (h *Handle) end(ctx context.Context, commit bool) error {
 			_ = f.settle(fs.ctx) // it fails only when the FS is closed
 		}
 		fs.locked(func() {
-			if f.writers--; f.writers == 0 {
+			if h.failures != f.failures {
+				f.failedWriters--
+			}
+			f.writers--
+			if f.writers == 0 {
 				f.locked = false
 				task.Notify(fs.wake)
 			}

@@ -24,10 +24,12 @@ type Attr struct {
 	Size, Blocks        uint64
 	Atime, Mtime, Ctime int64
 	Version             uint64 // changes with each commit
+	// Target is that of a symbolic link. Only Lookup sets it, and only if the name server is newer than release 0.3.0.
+	Target string
 }
 
 func attrOf(a *filespb.Attr) Attr {
-	return Attr{a.Inode, a.Mode, a.Uid, a.Gid, a.Size, a.Blocks, a.Atime, a.Mtime, a.Ctime, a.Version}
+	return Attr{a.Inode, a.Mode, a.Uid, a.Gid, a.Size, a.Blocks, a.Atime, a.Mtime, a.Ctime, a.Version, ""}
 }
 
 type lookedUp struct {
@@ -47,7 +49,7 @@ func (fs *FS) current(reported *filespb.Attr) Attr {
 			a.Mtime, a.Ctime = f.attr.Mtime, max(a.Ctime, f.attr.Ctime)
 		}
 	case a.Version > f.attr.Version:
-		f.stale = true
+		f.heardOf(a.Version)
 		return a
 	}
 	f.attr.Mode, f.attr.UID, f.attr.GID, f.attr.Atime, f.attr.Mtime, f.attr.Ctime = a.Mode, a.UID, a.GID, a.Atime, a.Mtime, a.Ctime
@@ -78,6 +80,7 @@ func (fs *FS) Lookup(ctx context.Context, dir uint64, name string) (attr Attr, e
 	r := &filespb.Request{Op: &filespb.Request_Lookup{Lookup: &filespb.Lookup{Dir: dir, Name: []byte(name)}}}
 	_, err = fs.callUntilComplete(ctx, r, func(reply *filespb.Reply) {
 		attr = fs.current(reply.Attr)
+		attr.Target = string(reply.Target)
 		if old, ok := fs.recent[attr.Inode]; ok && old.reply.Clock > reply.Clock {
 			return
 		}
@@ -95,7 +98,7 @@ func (fs *FS) GetAttr(ctx context.Context, inode uint64) (attr Attr, linked bool
 		return attr, true, err
 	}
 	fs.locked(func() {
-		if f, l := fs.files[inode], fs.recent[inode]; f != nil && f.generation != 0 {
+		if f, l := fs.files[inode], fs.recent[inode]; f != nil && f.loaded() {
 			attr, err = f.attr, nil
 		} else if l.reply != nil {
 			attr, err = attrOf(l.reply.Attr), nil
@@ -166,6 +169,9 @@ func (fs *FS) Symlink(ctx context.Context, dir uint64, name, target string, uid,
 
 func (fs *FS) create(ctx context.Context, r *filespb.Create) (Attr, error) {
 	reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Create{Create: r}}, nil)
+	if err == syscall.EBUSY { // a cache has a hidden file of that name
+		return Attr{}, syscall.EEXIST
+	}
 	if err != nil {
 		return Attr{}, err
 	}
@@ -179,7 +185,11 @@ func (fs *FS) Remove(ctx context.Context, dir uint64, name string, directory boo
 }
 
 // Rename moves a name, atomically. With noReplace it fails with EEXIST instead of replacing another.
+// It first commits what the node has written to the file, and fails if that is lost.
 func (fs *FS) Rename(ctx context.Context, dir uint64, name string, toDir uint64, toName string, noReplace bool) error {
+	if err := fs.publish(ctx, dir, name); err != nil {
+		return err
+	}
 	r := &filespb.Rename{Dir: dir, Name: []byte(name), ToDir: toDir, ToName: []byte(toName), NoReplace: noReplace}
 	_, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Rename{Rename: r}}, nil)
 	return err
@@ -202,21 +212,26 @@ func (fs *FS) SetAttr(ctx context.Context, r *filespb.SetAttr) (attr Attr, err e
 		attr = fs.current(reply.Attr)
 	})
 	if err == syscall.ESTALE && f != nil { // it has no name, so no other node can tell
-		fs.locked(func() { attr, err = f.setLocally(r), nil })
+		fs.locked(func() {
+			if f.loaded() {
+				f.attr = f.attr.With(r)
+				attr, err = f.attr, nil
+			}
+		})
 	}
 	return attr, err
 }
 
-// setLocally changes the attributes of a removed file. The caller holds mu.
-func (f *file) setLocally(r *filespb.SetAttr) Attr {
+// With returns the attributes after a request has set some of them.
+func (a Attr) With(r *filespb.SetAttr) Attr {
 	if r.Mode != nil {
-		f.attr.Mode = f.attr.Mode&syscall.S_IFMT | *r.Mode&0o7777
+		a.Mode = a.Mode&syscall.S_IFMT | *r.Mode&0o7777
 	}
-	set(&f.attr.UID, r.Uid)
-	set(&f.attr.GID, r.Gid)
-	set(&f.attr.Atime, r.Atime)
-	set(&f.attr.Mtime, r.Mtime)
-	return f.attr
+	set(&a.UID, r.Uid)
+	set(&a.GID, r.Gid)
+	set(&a.Atime, r.Atime)
+	set(&a.Mtime, r.Mtime)
+	return a
 }
 
 func set[T any](field, value *T) {

@@ -40,15 +40,15 @@ func (w Walker) Open(ctx context.Context, path string, flag int, mode uint32) (h
 		case p.attr.Inode != 0 && exclusive:
 			return syscall.EEXIST
 		case p.attr.Inode != 0:
-			h, err = w.openExisting(ctx, p.attr, flag)
+			h, err = w.OpenExisting(ctx, p.attr, flag)
 			return err
 		case !create:
 			return syscall.ENOENT
 		}
 		if err = w.mayChange(p); err == nil {
-			h, err = w.FS.CreateFile(ctx, p.dir.Inode, p.name, mode, w.User.UID, w.User.GID)
+			h, err = w.Create(ctx, p.dir.Inode, p.name, flag, mode)
 		}
-		if err == syscall.EEXIST {
+		if err == syscall.EEXIST && !exclusive {
 			return syscall.ESTALE
 		}
 		return err
@@ -56,20 +56,45 @@ func (w Walker) Open(ctx context.Context, path string, flag int, mode uint32) (h
 	return h, err
 }
 
-func (w Walker) openExisting(ctx context.Context, a node.Attr, flag int) (h *node.Handle, err error) {
-	want := map[int]uint32{os.O_RDONLY: read, os.O_WRONLY: write, os.O_RDWR: read | write}[flag&syscall.O_ACCMODE]
-	if flag&os.O_TRUNC != 0 {
+// Create creates a regular file and opens it for writing, or fails with EEXIST. It checks no permissions.
+// In a cache, a name may belong to a hidden file that another node is writing. Without O_EXCL, Create waits for that.
+func (w Walker) Create(ctx context.Context, dir uint64, name string, flag int, mode uint32) (*node.Handle, error) {
+	if flag&os.O_EXCL == 0 {
+		return w.FS.CreateFileWhenFree(ctx, dir, name, mode, w.User.UID, w.User.GID)
+	}
+	h, err := w.FS.CreateFile(ctx, dir, name, mode, w.User.UID, w.User.GID)
+	if err == syscall.EBUSY {
+		return nil, syscall.EEXIST
+	}
+	return h, err
+}
+
+// Writes reports whether an open with these flags may change the file.
+func Writes(flag int) bool { return flag&(syscall.O_ACCMODE|os.O_TRUNC) != os.O_RDONLY }
+
+// MayOpen checks that the user may open an inode with the given flags.
+func (u User) MayOpen(a node.Attr, flag int) error {
+	var want uint32
+	if flag&syscall.O_ACCMODE != os.O_WRONLY {
+		want |= read
+	}
+	if Writes(flag) {
 		want |= write
 	}
-	if err := w.User.may(a, want); err != nil {
+	return u.may(a, want)
+}
+
+// OpenExisting opens the file that a lookup has found.
+func (w Walker) OpenExisting(ctx context.Context, a node.Attr, flag int) (h *node.Handle, err error) {
+	if err := w.User.MayOpen(a, flag); err != nil {
 		return nil, err
 	}
 	if flag&os.O_TRUNC != 0 {
 		h, err = w.FS.OpenTruncated(ctx, a.Inode)
 	} else {
-		h, err = w.FS.Open(ctx, a.Inode, want&write != 0)
+		h, err = w.FS.OpenFound(ctx, a, Writes(flag))
 	}
-	if err == nil && want&write != 0 && w.User.UID != 0 {
+	if err == nil && Writes(flag) && w.User.UID != 0 {
 		if err = h.DropPrivileges(ctx); err != nil {
 			return nil, cmp.Or(err, h.Close(ctx))
 		}

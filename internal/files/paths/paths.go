@@ -16,8 +16,6 @@ import (
 
 const (
 	maxLinks = 40
-	// maxRaces bounds the attempts of an operation whose path other nodes change meanwhile.
-	maxRaces = 8
 
 	read, write, search = 4, 2, 1
 )
@@ -98,7 +96,11 @@ func split(path string) []string {
 
 // follow puts a link's target before the rest of a path.
 func (w Walker) follow(ctx context.Context, link node.Attr, rest []string, links int) ([]string, error) {
-	target, err := w.FS.Readlink(ctx, link.Inode)
+	var err error
+	target := link.Target
+	if target == "" {
+		target, err = w.FS.Readlink(ctx, link.Inode)
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -110,18 +112,20 @@ func (w Walker) follow(ctx context.Context, link node.Attr, rest []string, links
 	return append(split(target), rest...), nil
 }
 
-// at runs an operation on the place of a path, and again if that has changed meanwhile.
-func (w Walker) at(ctx context.Context, path string, follow bool, do func(place) error) (err error) {
-	for range maxRaces {
-		var p place
-		if p, err = w.find(ctx, path, follow); err == nil {
+// at runs an operation on the place of a path, and again for as long as other nodes change that meanwhile.
+func (w Walker) at(ctx context.Context, path string, follow bool, do func(place) error) error {
+	for {
+		p, err := w.find(ctx, path, follow)
+		if err == nil {
 			err = do(p)
 		}
 		if err != syscall.ESTALE {
-			break
+			return err
+		}
+		if err := ctx.Err(); err != nil {
+			return err
 		}
 	}
-	return err
 }
 
 func (p place) exists() error {

@@ -1,0 +1,87 @@
+package filesystems
+
+import (
+	"os"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/e2e/inprocess"
+	"strake/internal/files"
+)
+
+func TestCallsInADirectoryThatAnotherNodeHasRemovedFailWithENOENT(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a, b := w.node(), w.node()
+		a.save("f", nil)
+		dir, err := a.FS.Mkdir(w.ctx, files.RootInode, "d", 0o755, 0, 0)
+		must(w.t, err)
+		must(w.t, b.Remove(w.ctx, "d"))
+
+		_, err = a.FS.Lookup(w.ctx, dir.Inode, "f")
+		fails(w.t, err, syscall.ENOENT)
+		_, _, err = a.FS.List(w.ctx, dir.Inode, "")
+		fails(w.t, err, syscall.ENOENT)
+		_, err = a.FS.CreateFile(w.ctx, dir.Inode, "f", 0o644, 0, 0)
+		fails(w.t, err, syscall.ENOENT)
+		fails(w.t, a.FS.Remove(w.ctx, dir.Inode, "f", false), syscall.ENOENT)
+		fails(w.t, a.FS.Rename(w.ctx, files.RootInode, "f", dir.Inode, "f", false), syscall.ENOENT)
+	})
+}
+
+func TestARenamePublishesAFileThatIsStillOpen(t *testing.T) {
+	for name, cache := range map[string]bool{"file system": false, "cache": true} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Cache: cache}, func(w *world) {
+				a, b := w.node(), w.node()
+				a.save("state", []byte("old"))
+				h := a.open("state.tmp", create)
+				a.write(h, []byte("new"), 0)
+				must(w.t, a.Rename(w.ctx, "state.tmp", "state"))
+				b.sees("state", []byte("new"))
+				a.crash()
+				time.Sleep(time.Minute)
+				b.sees("state", []byte("new"))
+			})
+		})
+	}
+}
+
+func TestAFileWhoseWritesWereLostReplacesNoOther(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a := w.node()
+		a.save("state", []byte("old"))
+		h := a.open("state.tmp", create)
+		a.write(h, []byte("new"), 0)
+		a.cut.Store(true)
+		time.Sleep(time.Minute)
+		a.cut.Store(false)
+		time.Sleep(time.Minute)
+		fails(w.t, a.Rename(w.ctx, "state.tmp", "state"), client.ErrLeaseLost)
+		a.sees("state", []byte("old"))
+		fails(w.t, h.Close(w.ctx), client.ErrLeaseLost)
+		must(w.t, a.Rename(w.ctx, "state.tmp", "lost")) // the program has been told by now
+	})
+}
+
+func TestCreatingAFileInACacheWaitsForAnotherNodesWriter(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Cache: true}, func(w *world) {
+		a, b := w.node(), w.node()
+		h := a.open("config", create)
+		_, err := b.Walker.Open(w.ctx, "config", create|os.O_EXCL, 0o644)
+		fails(w.t, err, syscall.EEXIST)
+		fails(w.t, b.Mkdir(w.ctx, "config", 0o755), syscall.EEXIST)
+		fails(w.t, b.trySave("config", nil), syscall.EBUSY)
+
+		var closing sync.WaitGroup
+		defer closing.Wait()
+		closing.Go(func() {
+			time.Sleep(time.Second)
+			h.Close(w.ctx)
+		})
+		b.save("config", []byte("b"))
+		a.sees("config", []byte("b"))
+	})
+}

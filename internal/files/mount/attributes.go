@@ -1,0 +1,168 @@
+package mount
+
+import (
+	"cmp"
+	"context"
+	"syscall"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/node"
+)
+
+// ioSize is the size of reads and writes that stat recommends.
+const ioSize = 128 << 10
+
+func split(ns int64) (seconds uint64, nanoseconds uint32) {
+	t := time.Unix(0, ns)
+	return uint64(t.Unix()), uint32(t.Nanosecond())
+}
+
+// attributes converts attributes for a reply. A link count of 1 tells find(1) that a directory's number of subdirectories is unknown.
+func (f *fileSystem) attributes(a node.Attr) (out fuse.Attr) {
+	out = fuse.Attr{Ino: a.Inode, Mode: a.Mode, Nlink: 1, Owner: fuse.Owner{Uid: a.UID, Gid: a.GID}, Size: a.Size, Blocks: a.Blocks * (files.BlockSize / 512), Blksize: ioSize}
+	out.Atime, out.Atimensec = split(a.Atime)
+	out.Mtime, out.Mtimensec = split(a.Mtime)
+	out.Ctime, out.Ctimensec = split(a.Ctime)
+	if a.Inode == files.RootInode && f.onlyUser != nil {
+		out.Uid, out.Mode = *f.onlyUser, syscall.S_IFDIR|ownerBits(a, *f.onlyUser)
+	}
+	return out
+}
+
+// ownerBits returns a user's rights to an inode, leaving groups aside, as an owner's.
+func ownerBits(a node.Attr, uid uint32) uint32 {
+	if a.UID == uid {
+		return a.Mode & 0o700
+	}
+	return a.Mode & 0o007 << 6
+}
+
+func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
+	if f.inodes.unverified(in.NodeId) {
+		return fuse.EIO
+	}
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		a, linked, err := f.getAttr(ctx, in.NodeId)
+		if err != nil && err != syscall.ESTALE {
+			return err
+		}
+		// Of a removed file, the node may have nothing, or the older version that its open files read.
+		_, last := f.inodes.last(in.NodeId)
+		ofOpenFile := in.Flags()&fuse.FUSE_GETATTR_FH != 0
+		if err == syscall.ESTALE || !linked && a.Version < last.Version && !ofOpenFile {
+			a = last
+		}
+		out.Attr = f.attributes(a)
+		if !linked {
+			out.Nlink = 0
+		}
+		out.SetTimeout(f.inodes.described(a))
+		return nil
+	})
+}
+
+func (f *fileSystem) getAttr(ctx context.Context, inode uint64) (node.Attr, bool, error) {
+	last := f.root.Load()
+	if inode == files.RootInode && last != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, statTimeout)
+		defer cancel()
+	}
+	a, linked, err := f.fs.GetAttr(ctx, inode)
+	switch {
+	case inode != files.RootInode:
+	case err == nil:
+		f.root.Store(&a)
+	case last != nil:
+		return *last, true, nil
+	}
+	return a, linked, err
+}
+
+func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
+		var a node.Attr
+		r, some := changesOf(in)
+		size, resize := in.GetSize()
+		if resize {
+			a, err = f.truncate(ctx, &in.SetAttrInCommon, size)
+		}
+		if err == nil && (some || !resize) {
+			a, err = f.fs.SetAttr(ctx, r)
+		}
+		if err == syscall.ESTALE { // the change came just before the removal
+			_, last := f.inodes.last(in.NodeId)
+			a, err = last.With(r), nil
+		}
+		if err == nil {
+			f.inodes.described(a)
+			out.Attr = f.attributes(a) // without a lifetime, because it does not know whether the file has a name
+		}
+		return err
+	})
+}
+
+// truncate sets the size through the request's handle, or through one of its own.
+func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, size uint64) (node.Attr, error) {
+	number, hasHandle := in.GetFh()
+	h := f.handle(number)
+	if !hasHandle && size == 0 {
+		// For O_TRUNC, the kernel truncates by path right after the open. Through that handle, the truncation is
+		// committed together with the new content, so that other nodes never see the file empty.
+		h = f.inodes.opening(in.NodeId, in.Pid)
+	}
+	if h == nil {
+		return f.truncateByPath(ctx, in.NodeId, size)
+	}
+	err := f.ready(ctx, h)
+	if err == nil {
+		err = h.Truncate(ctx, size)
+	}
+	a, _ := h.Attr()
+	return a, err
+}
+
+func (f *fileSystem) truncateByPath(ctx context.Context, number, size uint64) (node.Attr, error) {
+	_, last := f.inodes.last(number)
+	h, err := f.fs.OpenFound(ctx, last, true)
+	if err != nil {
+		return last, err
+	}
+	err = await(ctx, f.inodes.writtenBack(number))
+	if err == nil {
+		err = h.Truncate(ctx, size)
+	}
+	err = cmp.Or(err, h.Close(ctx))
+	if a, _ := h.Attr(); a.Inode == number {
+		return a, err
+	}
+	return last, err // a cache has given the name a new inode, and this one stays as it is for its readers
+}
+
+// changesOf returns what a request sets besides the size.
+func changesOf(in *fuse.SetAttrIn) (r *filespb.SetAttr, some bool) {
+	r = &filespb.SetAttr{Inode: in.NodeId}
+	if mode, ok := in.GetMode(); ok {
+		r.Mode = &mode
+	}
+	if uid, ok := in.GetUID(); ok {
+		r.Uid = &uid
+	}
+	if gid, ok := in.GetGID(); ok {
+		r.Gid = &gid
+	}
+	if t, ok := in.GetATime(); ok {
+		r.Atime = new(nanoseconds(t))
+	}
+	if t, ok := in.GetMTime(); ok && in.Valid&fuse.FATTR_SIZE == 0 { // a truncation sets it anyway
+		r.Mtime = new(nanoseconds(t))
+	}
+	return r, r.Mode != nil || r.Uid != nil || r.Gid != nil || r.Atime != nil || r.Mtime != nil
+}
+
+// nanoseconds clamps a time to the years that 64 bits hold, 1678 to 2262.
+func nanoseconds(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }

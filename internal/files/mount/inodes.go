@@ -1,0 +1,332 @@
+package mount
+
+import (
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/node"
+)
+
+const (
+	// attrTimeout is how long the kernel may use attributes, and so how long fstat may lag behind other nodes' commits.
+	attrTimeout = time.Second
+	// settleTime is how long a file must stay unchanged before its attributes get a lifetime again. It spaces the
+	// invalidations of one inode far wider than the requests of one open.
+	settleTime = time.Second
+	// outageWindow is how soon after a lookup the kernel asks for the attributes, if it needs them.
+	outageWindow = 200 * time.Millisecond
+)
+
+// inodes tracks what the kernel may hold of each inode. It is safe for concurrent use.
+type inodes struct {
+	// invalidate makes the kernel drop an inode's attributes, and the replies that are in flight for it. It takes
+	// no lock that a request could hold, so it runs under mu, and no reply can overtake it.
+	invalidate func(number uint64)
+
+	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
+	byNumber map[uint64]*inode
+	byName   map[entryName]*inode
+}
+
+// entryName is a name in a directory.
+type entryName struct {
+	dir  uint64
+	name string
+}
+
+// inode is what the mount knows of an inode that the kernel holds.
+type inode struct {
+	// lookups counts the replies that gave the kernel the inode, less those that it has forgotten.
+	lookups uint64
+	name    entryName // as last seen
+	attr    node.Attr // the newest that the kernel was given
+	target  string    // of a symbolic link
+	// unverifiedAt is when a lookup was last answered from memory.
+	unverifiedAt time.Time
+
+	// changes counts the times that the inode was seen to change behind the kernel, last at changedAt.
+	changes   uint64
+	changedAt time.Time
+	// These are the values that changes had when the mount last invalidated the attributes, when the kernel last had the
+	// exact size, and when it last dropped the pages.
+	invalidatedAt, sizeAt, pagesAt uint64
+	// leased says that attributes got a lifetime since the last change, and staleLease that older ones may still have one.
+	leased, staleLease bool
+
+	writers []*handle
+	// writtenBack is closed when all mapped pages that were accepted so far are written. It may be nil.
+	writtenBack chan struct{}
+}
+
+func newInodes(invalidate func(number uint64)) *inodes {
+	root := &inode{lookups: 1, attr: node.Attr{Inode: files.RootInode}} // the kernel never looks it up
+	return &inodes{invalidate: invalidate, byNumber: map[uint64]*inode{files.RootInode: root}, byName: map[entryName]*inode{}}
+}
+
+// held returns an inode that a request names. The kernel names only those that it holds, but a mistake in that
+// count must not end the mount. The caller holds mu.
+func (c *inodes) held(number uint64) *inode {
+	if in := c.byNumber[number]; in != nil {
+		return in
+	}
+	return &inode{attr: node.Attr{Inode: number}}
+}
+
+// found records the reply to a request that finds or creates a name, and returns the lifetime of its attributes.
+func (c *inodes) found(name entryName, a node.Attr) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := c.byNumber[a.Inode]
+	if in == nil {
+		in = &inode{attr: a}
+		c.byNumber[a.Inode] = in
+	}
+	in.lookups++
+	if a.Target != "" {
+		in.target = a.Target
+	}
+	c.setName(in, name)
+	newest := in.observe(a)
+	if in.staleLease {
+		c.revoke(in)
+	}
+	return in.lifetime(newest)
+}
+
+// described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It leaves a stale
+// lease to the next lookup or open, because an invalidation now would discard this very reply.
+func (c *inodes) described(a node.Attr) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := c.held(a.Inode)
+	return in.lifetime(in.observe(a))
+}
+
+// observe takes attributes from the node, and reports whether they are the newest that the mount has seen.
+func (in *inode) observe(a node.Attr) (newest bool) {
+	in.noteLostWrites()
+	newest = a.Version >= in.attr.Version
+	switch {
+	case in.exclusiveWriter() != nil: // every change comes through the kernel
+	case newest && differ(in.attr, a):
+		in.noteChange()
+	case !newest && in.changes == 0: // this reply may create the kernel's inode before the newer one does
+		in.noteChange()
+	}
+	if newest {
+		in.attr = a
+	}
+	return newest
+}
+
+// differ reports whether the kernel must stop using the first attributes. A directory's times may lag.
+func differ(a, b node.Attr) bool {
+	content := a.Version != b.Version || a.Size != b.Size || a.Mtime != b.Mtime
+	return content && a.Mode&syscall.S_IFMT == syscall.S_IFREG || a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID
+}
+
+func (in *inode) noteChange() {
+	in.changes++
+	in.changedAt = time.Now()
+	in.staleLease = in.staleLease || in.leased
+	in.leased = false
+}
+
+// noteLostWrites counts a return to the last commit as a change, because the kernel still has what was lost.
+func (in *inode) noteLostWrites() {
+	for _, h := range in.writers {
+		if !h.lossNoted && h.Err() != nil {
+			h.lossNoted = true
+			in.noteChange()
+		}
+	}
+}
+
+// exclusiveWriter returns a handle that keeps other nodes from changing the file, or nil.
+func (in *inode) exclusiveWriter() *handle {
+	for _, h := range in.writers {
+		if h.Exclusive() {
+			return h
+		}
+	}
+	return nil
+}
+
+// lifetime returns for how long the kernel may use the attributes in a reply.
+func (in *inode) lifetime(newest bool) time.Duration {
+	if !newest || time.Since(in.changedAt) < settleTime {
+		return 0
+	}
+	in.leased = true
+	return attrTimeout
+}
+
+// revoke invalidates the attributes. The caller holds mu.
+func (c *inodes) revoke(in *inode) {
+	c.invalidate(in.attr.Inode)
+	in.staleLease, in.invalidatedAt = false, in.changes
+}
+
+// lockedForWriting takes the attributes of a handle that has just got the file's lock. It reports whether the kernel
+// has the exact size. If not, it has once it has asked again, and the caller may then pass changes to confirmSize.
+func (c *inodes) lockedForWriting(a node.Attr) (exact bool, changes uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := c.byNumber[a.Inode]
+	if in == nil { // the kernel will create its inode from a reply that follows
+		return false, 0
+	}
+	in.observe(a)
+	exact = in.sizeAt == in.changes
+	if !exact && in.invalidatedAt != in.changes {
+		c.revoke(in)
+	}
+	return exact, in.changes
+}
+
+// confirmSize records that the kernel has asked for the size since lockedForWriting.
+func (c *inodes) confirmSize(number, changes uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := c.held(number)
+	in.sizeAt = max(in.sizeAt, changes)
+}
+
+// opened registers a handle of an inode that the kernel holds, and reports whether the kernel may keep its pages.
+func (c *inodes) opened(h *handle) (keepPages bool) {
+	a, _ := h.Attr()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := c.held(a.Inode)
+	in.observe(a)
+	if in.staleLease {
+		c.revoke(in)
+	}
+	h.inode, h.pagesAt = in, in.changes
+	if h.Writable() {
+		in.writers = append(in.writers, h)
+	}
+	return in.pagesAt == in.changes
+}
+
+// used records a request that came with a handle. It shows that the open has returned, and so has dropped the pages.
+// It returns what the request must wait for before it uses the file's content, or nil.
+func (c *inodes) used(h *handle) (writtenBack <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h.opening = false
+	h.inode.pagesAt = max(h.inode.pagesAt, h.pagesAt)
+	return h.inode.writtenBack
+}
+
+// closed unregisters a handle for writing, whose last changes are committed or lost. The flag says whether it
+// was exclusive until then.
+func (c *inodes) closed(h *handle, exclusive bool) {
+	a, _ := h.Attr()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := h.inode
+	in.noteLostWrites()
+	in.writers = slices.DeleteFunc(in.writers, func(other *handle) bool { return other == h })
+	if !exclusive { // the node has lost its session, so the attributes may be another node's
+		in.observe(a)
+	} else if a.Version >= in.attr.Version {
+		in.attr = a
+	}
+}
+
+// opening returns the handle for writing that a thread has just opened and not used yet, or nil.
+func (c *inodes) opening(number uint64, thread uint32) *handle {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, h := range slices.Backward(c.held(number).writers) {
+		if h.opening && h.opener == thread {
+			return h
+		}
+	}
+	return nil
+}
+
+// last returns the name, the attributes and the link's target that the kernel was last given for an inode that it holds.
+func (c *inodes) last(number uint64) (entryName, node.Attr) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := c.held(number)
+	return in.name, in.current()
+}
+
+// current returns the last attributes, with the writes that have gone through the kernel since.
+func (in *inode) current() node.Attr {
+	a := in.attr
+	if h := in.exclusiveWriter(); h != nil {
+		a, _ = h.Attr()
+	}
+	a.Target = in.target
+	return a
+}
+
+// recall repeats the last answer to the lookup of a name, if the kernel still holds that.
+func (c *inodes) recall(name entryName) (a node.Attr, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := c.byName[name]
+	if in == nil {
+		return a, false
+	}
+	in.lookups++
+	in.unverifiedAt = time.Now()
+	return in.current(), true
+}
+
+// unverified reports whether an inode's lookup has just been answered by recall.
+func (c *inodes) unverified(number uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.held(number).unverifiedAt) < outageWindow
+}
+
+// removed records that a name does not exist.
+func (c *inodes) removed(name entryName) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byName, name)
+}
+
+// renamed records a rename by this mount.
+func (c *inodes) renamed(from, to entryName) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byName, to)
+	if in := c.byName[from]; in != nil {
+		c.setName(in, to)
+	}
+}
+
+// setName moves an inode to a name. The caller holds mu.
+func (c *inodes) setName(in *inode, name entryName) {
+	if c.byName[in.name] == in {
+		delete(c.byName, in.name)
+	}
+	in.name, c.byName[name] = name, in
+}
+
+// forget takes the kernel's word that it has dropped an inode, which so many replies gave it.
+func (c *inodes) forget(number, lookups uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := c.byNumber[number]
+	if in == nil || number == files.RootInode {
+		return
+	}
+	in.lookups -= min(in.lookups, lookups)
+	if in.lookups > 0 {
+		return
+	}
+	delete(c.byNumber, number)
+	if c.byName[in.name] == in {
+		delete(c.byName, in.name)
+	}
+}

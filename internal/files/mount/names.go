@@ -1,0 +1,127 @@
+package mount
+
+import (
+	"context"
+	"syscall"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"strake/internal/files/node"
+)
+
+// describe fills the reply to a request that finds or creates a name. The name itself gets no lifetime.
+func (f *fileSystem) describe(name entryName, a node.Attr, out *fuse.EntryOut) {
+	out.NodeId, out.Attr = a.Inode, f.attributes(a)
+	out.SetAttrTimeout(f.inodes.found(name, a))
+}
+
+// entry serves a request that finds or creates a name.
+func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, get func(context.Context) (node.Attr, error)) fuse.Status {
+	return f.requests.Run(in, func(ctx context.Context) error {
+		a, err := get(ctx)
+		if err == nil {
+			f.describe(entryName{in.NodeId, name}, a, out)
+		}
+		return err
+	})
+}
+
+func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
+		if r, ahead := f.restarts.find(in.Pid, name); r != nil {
+			return f.lookUpAgain(ctx, in, r, ahead)
+		}
+		return f.fs.Lookup(ctx, in.NodeId, name)
+	})
+	switch status {
+	case fuse.ENOENT:
+		f.inodes.removed(entryName{in.NodeId, name})
+	case fuse.EIO, fuse.EINTR: // the cell has not answered, which says nothing about the name
+		if a, ok := f.inodes.recall(entryName{in.NodeId, name}); ok {
+			out.NodeId, out.Attr = a.Inode, f.attributes(a)
+			return fuse.OK
+		}
+	}
+	return status
+}
+
+func (f *fileSystem) Forget(inode, lookups uint64) { f.inodes.forget(inode, lookups) }
+
+func (f *fileSystem) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
+	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
+		return f.fs.Mkdir(ctx, in.NodeId, name, in.Mode, in.Uid, in.Gid)
+	})
+}
+
+func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
+	return f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
+		a, err := f.fs.Symlink(ctx, in.NodeId, name, target, in.Uid, in.Gid)
+		a.Target = target
+		return a, err
+	})
+}
+
+func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
+	if in.Mode&syscall.S_IFMT != syscall.S_IFREG {
+		return fuse.EPERM
+	}
+	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
+		h, err := f.walker(&in.InHeader).Create(ctx, in.NodeId, name, syscall.O_EXCL, in.Mode)
+		if err != nil {
+			return node.Attr{}, err
+		}
+		err = h.Close(ctx)
+		a, _ := h.Attr()
+		return a, err
+	})
+}
+
+// Link fails as on other file systems without hard links.
+func (f *fileSystem) Link(<-chan struct{}, *fuse.LinkIn, string, *fuse.EntryOut) fuse.Status {
+	return fuse.EPERM
+}
+
+func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fuse.Status) {
+	_, a := f.inodes.last(in.NodeId)
+	if a.Target != "" {
+		return []byte(a.Target), fuse.OK
+	}
+	status := f.requests.Run(in, func(ctx context.Context) (err error) { // a name server of release 0.3.0 has to be asked
+		a.Target, err = f.fs.Readlink(ctx, in.NodeId)
+		if err == syscall.ESTALE {
+			return syscall.ENOENT
+		}
+		return err
+	})
+	return []byte(a.Target), status
+}
+
+func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+	return f.remove(in, name, false)
+}
+
+func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+	return f.remove(in, name, true)
+}
+
+func (f *fileSystem) remove(in *fuse.InHeader, name string, directory bool) fuse.Status {
+	status := f.requests.Run(in, func(ctx context.Context) error { return f.fs.Remove(ctx, in.NodeId, name, directory) })
+	if status == fuse.OK {
+		f.inodes.removed(entryName{in.NodeId, name})
+	}
+	return status
+}
+
+func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, toName string) fuse.Status {
+	const noReplace = 1
+	if in.Flags&^noReplace != 0 {
+		return fuse.EINVAL
+	}
+	status := f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		return f.fs.Rename(ctx, in.NodeId, name, in.Newdir, toName, in.Flags == noReplace)
+	})
+	if status == fuse.OK {
+		f.inodes.renamed(entryName{in.NodeId, name}, entryName{in.Newdir, toName})
+	}
+	return status
+}

@@ -1,0 +1,207 @@
+package mount
+
+import (
+	"cmp"
+	"context"
+	"syscall"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"strake/internal/files/node"
+	"strake/internal/files/paths"
+	"strake/internal/fusemount"
+)
+
+// handle is a file that the kernel has open.
+type handle struct {
+	*node.Handle
+	opener uint32 // the thread
+	inode  *inode
+	// pagesAt is what inode.pagesAt becomes once the open has returned.
+	pagesAt uint64
+
+	// The rest is guarded by inodes.mu.
+	opening   bool // no request has come with the handle yet
+	lossNoted bool // the inode has counted the loss of the handle's writes as a change
+}
+
+// accessOf returns the part of an open's flags that says what the descriptor can do.
+func accessOf(flags uint32) int { return int(flags & syscall.O_ACCMODE) }
+
+// walker returns the rights of a request's thread.
+func (f *fileSystem) walker(in *fuse.InHeader) paths.Walker {
+	return paths.Walker{FS: f.fs, User: paths.User{UID: in.Uid, GID: in.Gid}}
+}
+
+// walkerWithGroups is walker for the few cases in which the mount checks permissions instead of the kernel.
+func (f *fileSystem) walkerWithGroups(in *fuse.InHeader) paths.Walker {
+	w := f.walker(in)
+	w.User.Groups = fusemount.Groups(in.Pid)
+	return w
+}
+
+func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		h, err := f.open(ctx, in)
+		if err == nil {
+			f.register(h, &in.InHeader, in.Flags, out)
+		}
+		return err
+	})
+}
+
+// open returns the file, or fails with ESTALE to restart the open if this is its first attempt.
+func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn) (*node.Handle, error) {
+	name, seen := f.inodes.last(in.NodeId)
+	access := accessOf(in.Flags)
+	if r := f.restarts.take(in.Pid, in.NodeId, name.name, access); r != nil {
+		return f.finishRestart(ctx, r, seen)
+	}
+	ahead, exact := f.openAhead(ctx, seen, access)
+	ahead.dir = name.dir
+	switch {
+	case ahead.err == syscall.ESTALE:
+		ahead = openedAhead{}
+	case ahead.err != nil:
+		return nil, ahead.err
+	case exact && ahead.inode == in.NodeId:
+		return ahead.handle, nil
+	}
+	f.restarts.add(in.Pid, &restart{name: name.name, flags: access, ahead: ahead})
+	return nil, syscall.ESTALE
+}
+
+// openAhead opens a file, and reports whether the kernel can use the handle without asking for its size again.
+// A cache may give the file a new inode.
+func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int) (ahead openedAhead, exact bool) {
+	ahead = openedAhead{inode: found.Inode}
+	ahead.handle, ahead.err = f.fs.OpenFound(ctx, found, paths.Writes(access))
+	if ahead.err != nil || !paths.Writes(access) {
+		return ahead, true
+	}
+	a, _ := ahead.handle.Attr()
+	ahead.inode = a.Inode
+	exact, ahead.changes = f.inodes.lockedForWriting(a)
+	return ahead, exact
+}
+
+// lookUpAgain is the lookup of a restarted open. It opens the file that it finds, so that no other node can remove or
+// change that before the kernel asks for it.
+func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, r *restart, ahead openedAhead) (node.Attr, error) {
+	// What the same system call has found a moment ago is as valid as a new answer. But the mount cannot tell the
+	// calls of the threads that it cannot see apart.
+	if ahead.handle != nil && ahead.dir == in.NodeId && in.Pid != 0 {
+		a, _ := ahead.handle.Attr()
+		return a, nil
+	}
+	for {
+		a, err := f.fs.Lookup(ctx, in.NodeId, r.name)
+		if err != nil || !isRegular(a) || f.walkerWithGroups(in).User.MayOpen(a, r.flags) != nil {
+			return a, err
+		}
+		opened, _ := f.openAhead(ctx, a, r.flags)
+		if opened.err == syscall.ESTALE {
+			continue
+		}
+		if opened.handle != nil {
+			a, _ = opened.handle.Attr()
+		}
+		f.restarts.prepare(in.Pid, r, opened)
+		if ctx.Err() != nil {
+			return a, opened.err
+		}
+		return a, nil // the open gets the error
+	}
+}
+
+func isRegular(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFREG }
+
+// finishRestart is the second attempt of an open.
+func (f *fileSystem) finishRestart(ctx context.Context, r *restart, seen node.Attr) (*node.Handle, error) {
+	if r.ahead.inode == seen.Inode {
+		f.inodes.confirmSize(seen.Inode, r.ahead.changes)
+		return r.ahead.handle, r.ahead.err
+	}
+	// The path has led to the inode without a lookup of that name, as through /proc or a bind mount.
+	r.ahead.close()
+	h, err := f.fs.Reopen(ctx, seen.Inode, paths.Writes(r.flags))
+	if err == syscall.ESTALE {
+		return nil, syscall.ENOENT
+	}
+	if err != nil {
+		return nil, err
+	}
+	if a, _ := h.Attr(); a.Inode != seen.Inode { // a cache has given the name a new inode, which this path cannot reach
+		return nil, cmp.Or(h.Close(ctx), error(syscall.ENOENT))
+	}
+	return h, nil
+}
+
+func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		h, err := f.create(ctx, in, name)
+		if err != nil {
+			return err
+		}
+		a, _ := h.Attr()
+		f.describe(entryName{in.NodeId, name}, a, &out.EntryOut)
+		f.register(h, &in.InHeader, in.Flags, &out.OpenOut)
+		return nil
+	})
+}
+
+// create serves an open whose lookup has found no file. If another node has created one since, the open is
+// restarted, because the kernel is the better judge of permissions. If that happens twice, the mount opens the file.
+func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
+	r := f.restarts.take(in.Pid, 0, name, accessOf(in.Flags))
+	if r != nil {
+		r.ahead.close()
+	}
+	for {
+		h, err := f.walker(&in.InHeader).Create(ctx, in.NodeId, name, int(in.Flags), in.Mode)
+		if err != syscall.EEXIST || in.Flags&syscall.O_EXCL != 0 {
+			return h, err
+		}
+		if r == nil {
+			f.restarts.add(in.Pid, &restart{name: name, flags: accessOf(in.Flags)})
+			return nil, syscall.ESTALE
+		}
+		h, err = f.openInsteadOfCreating(ctx, in, name)
+		if err != syscall.ESTALE {
+			return h, err
+		}
+	}
+}
+
+// openInsteadOfCreating makes the kernel's checks for O_CREAT and a name that exists. It fails with ESTALE if the name is gone again.
+func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
+	a, err := f.fs.Lookup(ctx, in.NodeId, name)
+	_, dir := f.inodes.last(in.NodeId)
+	switch foreign := dir.Mode&syscall.S_ISVTX != 0 && a.UID != in.Uid && a.UID != dir.UID; {
+	case err == syscall.ENOENT:
+		return nil, syscall.ESTALE
+	case err != nil:
+		return nil, err
+	case a.Mode&syscall.S_IFMT == syscall.S_IFLNK: // only the kernel can follow it
+		return nil, syscall.EEXIST
+	case foreign: // as with the setting fs.protected_regular, which most distributions have
+		return nil, syscall.EACCES
+	}
+	return f.walkerWithGroups(&in.InHeader).OpenExisting(ctx, a, int(in.Flags))
+}
+
+// register gives the kernel a handle. It never asks for direct I/O, which would bypass the pages that other
+// descriptors and maps use.
+func (f *fileSystem) register(opened *node.Handle, in *fuse.InHeader, flags uint32, out *fuse.OpenOut) {
+	h := &handle{Handle: opened, opener: in.Pid, opening: true}
+	if f.inodes.opened(h) {
+		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
+	}
+	if !paths.Writes(int(flags)) {
+		out.OpenFlags |= fuse.FOPEN_NOFLUSH
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.last++
+	out.Fh, f.handles[f.last] = f.last, h
+}

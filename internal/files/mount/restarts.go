@@ -1,0 +1,132 @@
+package mount
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"strake/internal/files/node"
+)
+
+const (
+	// restartTimeout is how long the mount waits for the second attempt of an open, which covers a failover of the
+	// name server. None comes if the process is killed, or if the kernel fails the open by itself.
+	restartTimeout = 10 * time.Second
+	// preparedTimeout is how long it waits once a lookup has opened the file. After a second attempt that ended with
+	// ENOENT, that lookup may belong to a stat. So this is shorter than the 2 s for which other nodes wait for a lock.
+	preparedTimeout = 1500 * time.Millisecond
+)
+
+// restarts holds the opens that were answered with ESTALE, and that the kernel is about to repeat. It is safe for
+// concurrent use.
+type restarts struct {
+	mu sync.Mutex
+	// pending has one restart for each thread, and several for the ID 0 of the threads that the mount cannot see.
+	pending map[uint32][]*restart
+}
+
+// restart is an open between its two attempts.
+type restart struct {
+	name   string // the last part of the path
+	flags  int
+	expiry *time.Timer
+	ahead  openedAhead // guarded by restarts.mu until the restart is taken
+}
+
+// openedAhead is the outcome of opening a file before the kernel asks for that. Its zero value is none.
+type openedAhead struct {
+	inode   uint64
+	handle  *node.Handle
+	err     error  // if there is no handle
+	changes uint64 // for inodes.confirmSize
+	// dir is the directory in which the first attempt found the file, or 0 if a later lookup has opened it.
+	dir uint64
+}
+
+func (a openedAhead) close() {
+	if a.handle != nil {
+		go func() { _ = a.handle.Close(context.Background()) }() // nothing was written through it
+	}
+}
+
+func (rs *restarts) add(thread uint32, r *restart) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.pending[thread] = append(rs.pending[thread], r)
+	r.expiry = time.AfterFunc(restartTimeout, func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		if rs.remove(thread, r) {
+			r.ahead.close()
+		}
+	})
+}
+
+// remove reports whether a restart was still pending. The caller holds mu.
+func (rs *restarts) remove(thread uint32, r *restart) bool {
+	i := slices.Index(rs.pending[thread], r)
+	if i < 0 {
+		return false
+	}
+	r.expiry.Stop()
+	rs.pending[thread] = slices.Delete(rs.pending[thread], i, i+1)
+	if len(rs.pending[thread]) == 0 {
+		delete(rs.pending, thread)
+	}
+	return true
+}
+
+// find returns a thread's restart for a name, or nil, and what has been opened for it so far.
+func (rs *restarts) find(thread uint32, name string) (*restart, openedAhead) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, r := range rs.pending[thread] {
+		if r.name == name {
+			return r, r.ahead
+		}
+	}
+	return nil, openedAhead{}
+}
+
+// prepare gives a restart the file that its lookup has found.
+func (rs *restarts) prepare(thread uint32, r *restart, ahead openedAhead) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if !slices.Contains(rs.pending[thread], r) {
+		ahead.close()
+		return
+	}
+	r.ahead.close()
+	r.ahead = ahead
+	r.expiry.Reset(preparedTimeout)
+}
+
+// take ends the restart that an open with these flags belongs to, and returns it. It returns nil for a first attempt.
+// The inode may have been renamed since its lookup, so either its number or its name identifies the restart.
+func (rs *restarts) take(thread uint32, inode uint64, name string, flags int) *restart {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, r := range rs.pending[thread] {
+		sameFile := r.name == name || inode != 0 && r.ahead.inode == inode
+		if sameFile && r.flags == flags {
+			rs.remove(thread, r)
+			return r
+		}
+	}
+	return nil
+}
+
+// close ends all restarts.
+func (rs *restarts) close() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for thread, list := range rs.pending {
+		for _, r := range slices.Clone(list) {
+			rs.remove(thread, r)
+			if r.ahead.handle != nil {
+				_ = r.ahead.handle.Close(context.Background())
+			}
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package mount
+
+import (
+	"context"
+	"slices"
+)
+
+// maxWriteBack bounds the bytes of mapped pages that the mount has accepted and not written yet. Beyond it, the
+// kernel waits.
+const maxWriteBack = 256 << 20
+
+// writeBack accepts pages of a shared map, and writes them in the background, in the order of their arrival.
+//
+// The kernel waits for such a request in close, munmap and exit, where it ignores signals. The request names no
+// process either, so the mount could not tell when to give up. It must therefore not wait for the cell.
+func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
+	bytes := int64(len(data))
+	_ = f.writeBackRoom.Acquire(context.Background(), bytes) // it fails only with its context
+	data = slices.Clone(data)
+	done := make(chan struct{})
+	earlier := f.inodes.queue(h, done)
+	go func() {
+		defer f.writeBackRoom.Release(bytes)
+		defer close(done)
+		_ = await(context.Background(), earlier)
+		if _, err := h.WriteAt(context.Background(), data, offset); err != nil && h.Err() == nil {
+			h.Fail(err)
+		}
+	}()
+}
+
+// queue makes later requests wait for done, and returns what they had to wait for so far, or nil.
+func (c *inodes) queue(h *handle, done chan struct{}) (earlier <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	earlier, h.inode.writtenBack = h.inode.writtenBack, done
+	return earlier
+}
+
+// writtenBack returns what a request without a handle must wait for before it uses a file's content, or nil.
+func (c *inodes) writtenBack(number uint64) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held(number).writtenBack
+}
+
+// ready waits until a request can use the content of a handle's file.
+func (f *fileSystem) ready(ctx context.Context, h *handle) error { return await(ctx, f.inodes.used(h)) }
+
+// await waits until a channel is closed, unless it is nil.
+func await(ctx context.Context, done <-chan struct{}) error {
+	if done == nil {
+		return nil
+	}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"context"
+	"syscall"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files/filespb"
+)
+
+// lockWait is how long an open waits for a node that is alive and keeps a file's lock. That covers the time
+// from its close to its next heartbeat.
+const lockWait = 2 * time.Second
+
+// lock takes the file's lock, unless the node has it. The caller holds busy.
+//
+// A cache gives a complete file a new inode, and the lock is that inode's. lock then fails with ESTALE, after it
+// has passed the reply to renumbered under mu. If renumbered is nil, the next heartbeat releases the lock.
+func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb.Reply)) error {
+	fs := f.fs
+	fs.mu.Lock()
+	held := (f.locked || f.removed) && !f.stale
+	fs.mu.Unlock()
+	if held {
+		return nil
+	}
+	install := func(reply *filespb.Reply) {
+		if reply.Attr.Inode == f.inode {
+			f.tookLock(reply)
+			return
+		}
+		delete(fs.recent, f.inode)
+		if renumbered != nil {
+			renumbered(reply)
+		}
+	}
+	wait := lockWaiter{fs: fs}
+	for {
+		r := &filespb.Open{Inode: f.inode, Write: true, Truncate: truncate}
+		reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: r}}, install)
+		if err == nil && reply.Attr.Inode != f.inode {
+			return syscall.ESTALE
+		}
+		if err != syscall.EBUSY {
+			return err
+		}
+		if err := wait.pause(ctx, reply.Holder, "inode", f.inode); err != nil {
+			return err
+		}
+	}
+}
+
+// tookLock takes the reply that grants the file's lock. The caller holds mu.
+func (f *file) tookLock(reply *filespb.Reply) {
+	if f.writers > 0 && f.owned != reply.Attr.Version {
+		f.failWriters(errs.New(errs.LeaseLost, "", "another node has written the file while this one had no session").WithHint("open the file again"))
+	}
+	f.locked, f.owned, f.stage = true, reply.Attr.Version, filespb.Commit_WRITING
+	f.newest = 0 // no version is newer than the one that comes with the lock
+	f.load(reply)
+}
+
+// lockWaiter paces the attempts to get a lock that another node has.
+type lockWaiter struct {
+	fs    *FS
+	tries int
+	since uint64    // the clock at which the holder took the lock
+	until time.Time // when to give up on that holder
+}
+
+// pause waits before the next attempt. It fails with EBUSY once one holder has kept the lock for lockWait, and
+// logs that with the given attributes. An unresponsive holder is waited for until its session ends.
+func (w *lockWaiter) pause(ctx context.Context, holder *filespb.LockHolder, logged ...any) error {
+	rt := w.fs.cfg.RT
+	now := rt.Now()
+	w.tries++
+	switch {
+	case w.tries == 1 || holder.GetSince() != w.since || holder.GetSilent():
+		w.since, w.until = holder.GetSince(), now.Add(lockWait)
+	case now.After(w.until):
+		w.fs.cfg.Log.Warn("a file is open for writing on another node", append(logged, "node", holder.GetOwner())...)
+		return syscall.EBUSY
+	}
+	return rt.Sleep(ctx, min(retryDelay.Delay(w.tries), heartbeatGap))
+}

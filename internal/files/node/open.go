@@ -1,0 +1,171 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"syscall"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// opening describes an open of a file that exists.
+type opening struct {
+	inode uint64
+	// least is the oldest version that the caller may get.
+	least           uint64
+	write, truncate bool
+	// reopen accepts a file that has been removed, if the node has it open.
+	reopen bool
+}
+
+// Open opens a regular file. For writing it takes the file's lock, or fails with EBUSY. In a cache, that gives a
+// complete file a new inode, which Handle.Attr shows.
+//
+// If another node has just removed the file, Open fails with ESTALE. For reading, it still succeeds if this node has
+// the file's extents, as if it had come a moment earlier.
+func (fs *FS) Open(ctx context.Context, inode uint64, write bool) (*Handle, error) {
+	return fs.open(ctx, opening{inode: inode, write: write})
+}
+
+// OpenFound is Open for attributes that the caller has seen. The handle never has an older version than those.
+func (fs *FS) OpenFound(ctx context.Context, found Attr, write bool) (*Handle, error) {
+	return fs.open(ctx, opening{inode: found.Inode, least: found.Version, write: write})
+}
+
+// Reopen is Open that can also write a removed file, if the node has that open.
+func (fs *FS) Reopen(ctx context.Context, inode uint64, write bool) (*Handle, error) {
+	return fs.open(ctx, opening{inode: inode, write: write, reopen: true})
+}
+
+// OpenTruncated opens a file for writing, and empties it.
+func (fs *FS) OpenTruncated(ctx context.Context, inode uint64) (*Handle, error) {
+	h, err := fs.open(ctx, opening{inode: inode, write: true, truncate: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := h.Truncate(ctx, 0); err != nil {
+		return nil, cmp.Or(err, h.Close(ctx))
+	}
+	return h, nil
+}
+
+func (fs *FS) open(ctx context.Context, o opening) (h *Handle, err error) {
+	if err := fs.checkOpenFiles(); err != nil {
+		return nil, err
+	}
+	fs.mu.Lock()
+	f := fs.hold(o.inode)
+	f.heardOf(o.least)
+	lookup, recent := fs.recent[o.inode]
+	recent = recent && !o.write && fs.cfg.RT.Now().Sub(lookup.at) <= recentAge
+	if recent {
+		f.load(lookup.reply)
+	}
+	current := recent && !f.stale || f.locked && !fs.cache
+	fs.mu.Unlock()
+	defer fs.locked(f.drop) // a handle has a reference of its own
+
+	if o.write {
+		return f.openForWriting(ctx, o)
+	}
+	if !current {
+		if err := f.fetch(ctx); err != nil {
+			return nil, err
+		}
+	}
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if f.attr.Version < o.least && !f.locked { // it was removed before the node could fetch that version
+		return nil, syscall.ESTALE
+	}
+	return &Handle{f: fs.hold(f.inode)}, nil
+}
+
+func (fs *FS) checkOpenFiles() error {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if len(fs.files) >= files.MaxOpen {
+		return syscall.ENFILE
+	}
+	return nil
+}
+
+func (f *file) openForWriting(ctx context.Context, o opening) (h *Handle, err error) {
+	fs := f.fs
+	if err := f.busy.Acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer f.busy.Release()
+	if err := f.settleIfFailed(ctx); err != nil {
+		return nil, err
+	}
+	err = f.lock(ctx, o.truncate, func(renumbered *filespb.Reply) { h = fs.adopt(renumbered) })
+	if h != nil {
+		return h, nil
+	}
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	// A removed file needs no lock, because it is this node's alone. The readers of a cache keep their version, though.
+	if err == syscall.ESTALE && o.reopen && f.loaded() && !fs.cache {
+		f.removed, f.stale, err = true, false, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return fs.hold(f.inode).addWriter(), nil
+}
+
+func (f *file) settleIfFailed(ctx context.Context) error {
+	f.fs.mu.Lock()
+	failed := f.failure != nil
+	f.fs.mu.Unlock()
+	if failed {
+		return f.settle(ctx)
+	}
+	return nil
+}
+
+// addWriter returns a handle that takes over one reference. The caller holds mu.
+func (f *file) addWriter() *Handle {
+	f.writers++
+	return &Handle{f: f, write: true, failures: f.failures}
+}
+
+// adopt opens the new inode in a reply, whose lock the name server has given to the node. The caller holds mu.
+func (fs *FS) adopt(reply *filespb.Reply) *Handle {
+	f := fs.hold(reply.Attr.Inode)
+	f.load(reply)
+	f.locked, f.owned = true, reply.Attr.Version
+	return f.addWriter()
+}
+
+// CreateFile creates a regular file and opens it for writing. In a cache it fails with EBUSY if the name belongs
+// to a file that is hidden because another node is writing it.
+func (fs *FS) CreateFile(ctx context.Context, dir uint64, name string, mode, uid, gid uint32) (*Handle, error) {
+	h, _, err := fs.createFile(ctx, dir, name, mode, uid, gid)
+	return h, err
+}
+
+// CreateFileWhenFree is CreateFile that waits for the writer of a hidden file, as long as Open would.
+func (fs *FS) CreateFileWhenFree(ctx context.Context, dir uint64, name string, mode, uid, gid uint32) (*Handle, error) {
+	wait := lockWaiter{fs: fs}
+	for {
+		h, holder, err := fs.createFile(ctx, dir, name, mode, uid, gid)
+		if err != syscall.EBUSY {
+			return h, err
+		}
+		if err := wait.pause(ctx, holder, "name", name); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (fs *FS) createFile(ctx context.Context, dir uint64, name string, mode, uid, gid uint32) (h *Handle, holder *filespb.LockHolder, err error) {
+	if err := fs.checkOpenFiles(); err != nil {
+		return nil, nil, err
+	}
+	r := &filespb.Create{Dir: dir, Name: []byte(name), Mode: syscall.S_IFREG | mode&0o7777, Uid: uid, Gid: gid}
+	reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Create{Create: r}}, func(reply *filespb.Reply) { h = fs.adopt(reply) })
+	return h, reply.GetHolder(), err
+}

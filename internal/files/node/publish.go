@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+
+	"strake/internal/files/filespb"
+)
+
+// publish commits what the node has written to the file that has a name, because the name is about to move.
+// Programs write a temporary file and rename it so that readers never see a part of it, and many close it only
+// afterwards. A cache takes the file as closed, so that the rename makes it visible.
+func (fs *FS) publish(ctx context.Context, dir uint64, name string) error {
+	if !fs.hasUnpublished() {
+		return nil
+	}
+	a, err := fs.Lookup(ctx, dir, name) // the node does not know the names of its open files
+	if err != nil {
+		return err
+	}
+	fs.mu.Lock()
+	f := fs.files[a.Inode]
+	if f == nil || !f.unpublished() {
+		fs.mu.Unlock()
+		return nil
+	}
+	fs.hold(f.inode)
+	fs.mu.Unlock()
+
+	err = f.commitAndWait(ctx, filespb.Commit_CLOSED)
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if err == nil && f.failedWriters > 0 { // the program has yet to learn from its close that the content is lost
+		err = f.lastErr
+	}
+	f.drop()
+	return err
+}
+
+func (fs *FS) hasUnpublished() bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for _, f := range fs.files {
+		if f.unpublished() {
+			return true
+		}
+	}
+	return false
+}
+
+// unpublished reports whether other nodes would not see what the file's writers have written. The caller holds mu.
+func (f *file) unpublished() bool {
+	return f.needsCommit(filespb.Commit_CLOSED) || f.failure != nil || f.failedWriters > 0
+}

@@ -1,0 +1,121 @@
+package fusemount
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// This file reads the state of a request's thread from /proc. A thread in a PID namespace that the mount cannot
+// see has the ID 0, and counts as running.
+
+// fate says whether a thread is ending, and why.
+type fate int
+
+const (
+	running fate = iota
+	// exiting means that the process has called exit, and the kernel is closing its files.
+	exiting
+	// killed means that a signal is ending the process.
+	killed
+)
+
+// The kernel's flags of a thread.
+const (
+	flagExiting = 0x4 // PF_EXITING
+	// flagSignaled is PF_SIGNALED. A normal exit sets it too, on all threads but the one that called exit.
+	flagSignaled = 0x400
+)
+
+// Killed reports whether a thread is closing its files because a signal has ended its process.
+func Killed(thread uint32) bool {
+	st := statOf(thread)
+	return st.flags&flagExiting != 0 && endedBySignal(thread, st)
+}
+
+func fateOf(thread uint32) fate {
+	st := statOf(thread)
+	switch {
+	case st.flags&flagExiting != 0 && endedBySignal(thread, st):
+		return killed
+	case st.flags&flagExiting != 0:
+		return exiting
+	case killPending(statusOf(thread)):
+		return killed
+	}
+	return running
+}
+
+// endedBySignal tells why a thread is exiting, which must be waiting for the mount.
+func endedBySignal(thread uint32, st threadStat) bool {
+	const signalBits = 0x7f // of a wait status
+	if st.flags&flagSignaled == 0 {
+		return false
+	}
+	for try := 0; st.runnable && st.exitStatus == 0 && try < 1000; try++ { // it has sent its request, and is about to sleep
+		time.Sleep(time.Millisecond)
+		st = statOf(thread)
+	}
+	if st.exitStatus != 0 || st.revealed {
+		return st.exitStatus&signalBits != 0
+	}
+	// Without the exit status, the best evidence is the main thread, which is the one that most programs exit from.
+	process, _ := strconv.ParseUint(statusOf(thread)["Tgid"], 10, 32)
+	return statOf(uint32(process)).flags&flagSignaled != 0
+}
+
+// killPending reports whether SIGKILL is pending, which is how the kernel delivers any fatal signal.
+func killPending(status map[string]string) bool {
+	own, _ := strconv.ParseUint(status["SigPnd"], 16, 64)
+	shared, _ := strconv.ParseUint(status["ShdPnd"], 16, 64)
+	return (own|shared)&(1<<(syscall.SIGKILL-1)) != 0
+}
+
+// Groups returns the supplementary groups of a thread, which a request does not carry.
+func Groups(thread uint32) (groups []uint32) {
+	for _, field := range strings.Fields(statusOf(thread)["Groups"]) {
+		if group, err := strconv.ParseUint(field, 10, 32); err == nil {
+			groups = append(groups, uint32(group))
+		}
+	}
+	return groups
+}
+
+// threadStat holds some fields of proc_pid_stat(5). It is zero for a thread that is gone.
+type threadStat struct {
+	runnable   bool
+	flags      uint64
+	exitStatus uint64
+	// revealed says that the mount may see exitStatus, which otherwise reads as 0. The kernel shows that only for
+	// a thread that sleeps, by its field wchan.
+	revealed bool
+}
+
+func statOf(thread uint32) threadStat {
+	const state, flags, wchan, exitCode = 3, 9, 35, 52 // the fields' numbers in the manual
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/stat", thread))
+	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]) // from the state on: the name before it may have spaces
+	if len(fields) <= exitCode-state {
+		return threadStat{}
+	}
+	number := func(field int) uint64 {
+		n, _ := strconv.ParseUint(string(fields[field-state]), 10, 64)
+		return n
+	}
+	return threadStat{runnable: string(fields[0]) == "R", flags: number(flags), exitStatus: number(exitCode), revealed: number(wchan) != 0}
+}
+
+// statusOf returns the lines of proc_pid_status(5) by their labels.
+func statusOf(thread uint32) map[string]string {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+	status := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		label, value, _ := strings.Cut(line, ":")
+		status[label] = strings.TrimSpace(value)
+	}
+	return status
+}
