@@ -226,6 +226,9 @@ fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
 torture: ## injects faults into a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n]
 	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
 
+stress-files: ## random file operations by several processes on two mounts, and a check of their history: MINUTES=n [SEED=n]
+	$(GO) test ./e2e/filesystems -run TestStress -count=1 -timeout 0 -v -args -stress.duration=$(or $(MINUTES),10)m -stress.seed=$(or $(SEED),1)
+
 linearizable: ## a long history of clients that compete for a volume while servers are killed and paused
 	$(GO) test ./e2e -run TestBlocksAreLinearizable -count=1 -timeout 0 -v -args -linear.rounds=30
 
