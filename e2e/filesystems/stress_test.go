@@ -14,8 +14,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	filestress.WorkIfAsked()
-	os.Exit(m.Run())
+	if !filestress.WorkIfAsked() {
+		os.Exit(m.Run())
+	}
 }
 
 func TestStressOnALocalDirectory(t *testing.T) {

@@ -44,21 +44,21 @@ type process struct {
 	histories *gob.Decoder
 }
 
-// WorkIfAsked must be called first by a program that uses Run. It returns at once, except in the copies
-// of the program that Run starts.
-func WorkIfAsked() {
+// WorkIfAsked must be called first by a program that uses Run. In the copies of the program that Run starts, it does
+// their work and reports true, and the program must then exit.
+func WorkIfAsked() (worked bool) {
 	if os.Getenv(workerVariable) == "" {
-		return
+		return false
 	}
 	tasks, histories := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
 	for {
 		var t task
 		if tasks.Decode(&t) != nil {
-			os.Exit(0)
+			return true
 		}
 		unpinFiles()
 		if histories.Encode(work(t)) != nil {
-			os.Exit(1)
+			return true
 		}
 	}
 }

@@ -13,7 +13,9 @@ import (
 )
 
 func main() {
-	filestress.WorkIfAsked()
+	if filestress.WorkIfAsked() {
+		return
+	}
 	var o filestress.Options
 	flag.IntVar(&o.Processes, "processes", 3, "the number of processes for each directory")
 	flag.Uint64Var(&o.Seed, "seed", 1, "the seed of the processes' choices")
