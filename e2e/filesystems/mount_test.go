@@ -90,6 +90,7 @@ f = os.open("a/map", os.O_RDWR | os.O_CREAT); os.ftruncate(f, 1 << 20); m = mmap
 m = mmap.mmap(os.open("b/map", os.O_RDONLY), 0, access=mmap.ACCESS_COPY); assert m[4999:5003] == b"\0ok\0"'`,
 		"two removals of one tree":    `mkdir -p a/tree/{1..20}/d; rm -rf a/tree & rm -rf b/tree; wait $!; test ! -e a/tree`,
 		"a removed working directory": `mkdir a/cwd; cd b/cwd; rmdir "$0/a/cwd"; test $(stat --cached=never -c %h .) = 0; test -z "$(ls)"`,
+		"no inherited device":         `ls -l /proc/$$/fd > fds; if grep /dev/fuse fds; then exit 1; fi`,
 		"not offered":                 `touch a/x; if ln a/x a/y || mkfifo a/p; then exit 1; fi`,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -74,6 +74,7 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 			WithHint("it needs /dev/fuse, and either root or fusermount3 (package fuse3) and a directory that you own; " +
 				"without root, --allow-other needs user_allow_other in /etc/fuse.conf")
 	}
+	closeDeviceOnExec()
 	m := &Mount{dir: dir, done: make(chan struct{})}
 	go func() {
 		defer close(m.done)
@@ -87,6 +88,18 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 		o.Logger.Warn("the read-ahead stays at 128 KiB: raising it needs root and a writable /sys", "err", err)
 	}
 	return m, nil
+}
+
+// closeDeviceOnExec keeps child processes from inheriting /dev/fuse, which go-fuse allows when it mounts as root.
+// A child that held it would keep the mount alive after this process has ended, and all its users would hang.
+func closeDeviceOnExec() {
+	descriptors, _ := os.ReadDir("/proc/self/fd")
+	for _, d := range descriptors {
+		target, _ := os.Readlink("/proc/self/fd/" + d.Name())
+		if fd, err := strconv.Atoi(d.Name()); err == nil && target == "/dev/fuse" {
+			unix.CloseOnExec(fd)
+		}
+	}
 }
 
 func mountOptions(o Options) *fuse.MountOptions {
