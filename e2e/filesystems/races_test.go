@@ -85,3 +85,20 @@ func TestCreatingAFileInACacheWaitsForAnotherNodesWriter(t *testing.T) {
 		a.sees("config", []byte("b"))
 	})
 }
+
+func TestALookupThatIsOvertakenByTheCloseStillShowsTheNodesOwnWrite(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a := w.node()
+		a.save("first", []byte("it gets the node a data volume, which takes time"))
+		h := a.open("f", create)
+		a.write(h, []byte("written"), 0)
+		a.slowLookups.Store(true)
+		var closing sync.WaitGroup
+		defer closing.Wait()
+		closing.Go(func() {
+			time.Sleep(10 * time.Millisecond)
+			h.Close(w.ctx)
+		})
+		a.sees("f", []byte("written"))
+	})
+}

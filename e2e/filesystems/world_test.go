@@ -154,6 +154,7 @@ type link struct {
 	lossy atomic.Bool // it loses some replies, and sends those requests again much later
 	late  sync.WaitGroup
 
+	slowLookups  atomic.Bool // their replies take a tenth of a second
 	forgetsLocks atomic.Bool // as if its session had been replaced during a write
 }
 
@@ -173,6 +174,9 @@ func (p through) Call(ctx context.Context, address string, r *filespb.Request) (
 		return nil, errs.New(errs.Unavailable, "", "cut off")
 	}
 	reply, err := p.Cell.Call(ctx, address, r)
+	if p.slowLookups.Load() && r.GetLookup() != nil {
+		time.Sleep(100 * time.Millisecond)
+	}
 	if p.lossy.Load() && rand.IntN(5) == 0 {
 		p.late.Go(func() {
 			time.Sleep(time.Duration(rand.IntN(2000)) * time.Millisecond)

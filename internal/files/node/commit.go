@@ -164,6 +164,7 @@ func (f *file) send(stage filespb.Commit_Stage) error {
 		fs.learn(r.Positions)
 		f.clean()
 		f.attr, f.owned, f.stage = attrOf(reply.Attr), reply.Attr.Version, stage
+		fs.committed[f.inode] = f.attr
 		delete(fs.recent, f.inode)
 		f.markCommitted()
 	})

@@ -51,18 +51,21 @@ type FS struct {
 
 	connecting, slots, granting, flights, following *task.Semaphore
 
-	mu          sync.Mutex // guards all below
-	server      *filespb.NameServer
-	session     uint64 // 0: none
-	gone        error  // the file system was removed
-	numbered    uint64 // the last number of a request
-	free        []uint32
-	clock       uint64         // the highest in any reply
-	marks       map[uint64]int // the calls in flight, by the clock at their start
-	usage       Usage
-	growth      int64 // blocks by which files have grown since their commits
-	files       map[uint64]*file
-	recent      map[uint64]lookedUp
+	mu       sync.Mutex // guards all below
+	server   *filespb.NameServer
+	session  uint64 // 0: none
+	gone     error  // the file system was removed
+	numbered uint64 // the last number of a request
+	free     []uint32
+	clock    uint64         // the highest in any reply
+	marks    map[uint64]int // the calls in flight, by the clock at their start
+	usage    Usage
+	growth   int64 // blocks by which files have grown since their commits
+	files    map[uint64]*file
+	recent   map[uint64]lookedUp
+	// committed holds the results of the node's own commits, for as long as a call that began before one is in flight.
+	// The reply to such a call may be older than the commit, and arrive after the file is closed.
+	committed   map[uint64]Attr
 	directories directories
 	volumes
 	bigBuffers int // that files hold
@@ -87,7 +90,8 @@ func Open(ctx context.Context, cfg Config) (_ *FS, err error) {
 	semaphore := func(n int) *task.Semaphore { return task.NewSemaphore(cfg.RT, n) }
 	fs := &FS{cfg: cfg, id: info.Id, cache: info.Cache, server: info.Server, tasks: task.Scope{RT: cfg.RT}, wake: make(chan struct{}, 1),
 		connecting: semaphore(1), slots: semaphore(files.Slots), granting: semaphore(1), flights: semaphore(maxFlights), following: semaphore(maxOpening),
-		marks: map[uint64]int{}, files: map[uint64]*file{}, recent: map[uint64]lookedUp{}, volumes: newVolumes()}
+		marks: map[uint64]int{}, files: map[uint64]*file{}, recent: map[uint64]lookedUp{},
+		committed: map[uint64]Attr{}, volumes: newVolumes()}
 	fs.cfg.Name.Tenant = info.Tenant
 	for slot := range uint32(files.Slots) {
 		fs.free = append(fs.free, slot)

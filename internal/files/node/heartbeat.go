@@ -64,6 +64,7 @@ func (fs *FS) needs() *filespb.Request {
 	for clock := range fs.marks {
 		beat.Seen = min(beat.Seen, clock)
 	}
+	maps.DeleteFunc(fs.committed, func(_ uint64, a Attr) bool { return a.Version <= beat.Seen })
 	for inode, f := range fs.files {
 		if beat.Open = append(beat.Open, inode, f.attr.Version); f.locked {
 			beat.Locks = append(beat.Locks, inode)

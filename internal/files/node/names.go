@@ -40,6 +40,9 @@ type lookedUp struct {
 // current returns attributes with the node's own changes. The caller holds mu.
 func (fs *FS) current(reported *filespb.Attr) Attr {
 	a, f := attrOf(reported), fs.files[reported.Inode]
+	if own, ok := fs.committed[a.Inode]; ok && own.Version > a.Version {
+		a = own
+	}
 	if f == nil {
 		return a
 	}
@@ -81,7 +84,7 @@ func (fs *FS) Lookup(ctx context.Context, dir uint64, name string) (attr Attr, e
 	_, err = fs.callUntilComplete(ctx, r, func(reply *filespb.Reply) {
 		attr = fs.current(reply.Attr)
 		attr.Target = string(reply.Target)
-		if old, ok := fs.recent[attr.Inode]; ok && old.reply.Clock > reply.Clock {
+		if old, ok := fs.recent[attr.Inode]; ok && old.reply.Clock > reply.Clock || attr.Version > reply.Attr.Version {
 			return
 		}
 		if delete(fs.recent, attr.Inode); reply.HasExtents && fs.snapshot == nil {
