@@ -6,12 +6,12 @@ import (
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/gc"
-	"strake/client/internal/gc/clean"
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
 	"strake/client/internal/volume"
 	"strake/internal/erasure"
 	"strake/internal/layout"
+	"strake/internal/room/collect"
 	"strake/internal/task/fiber"
 	"strake/proto/stripe/build"
 )
@@ -33,7 +33,7 @@ var buffers buffer.Pool
 type Cleaning = gc.Policy
 
 // Goal says how much garbage a volume may have.
-type Goal = clean.Goal
+type Goal = collect.Goal
 
 // Options configure a Client.
 type Options struct {

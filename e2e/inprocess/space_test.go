@@ -195,6 +195,26 @@ func TestOverwritesInANearlyFullCellGoOnAsSoonAsAStalledServerDoes(t *testing.T)
 	}
 }
 
+// The unflushed stripes need twice as much of the two other servers at 1+1, which is more than they
+// have. Until those stripes are stored, the collector cannot work.
+func TestStripesThatFailOverInANearlyFullCellAreStoredOnceTheServerReturns(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, cell, sizeFor := smallCell(t)
+		filledVolume(t, cell, "old", sizeFor(58))
+		create(t, cell, "v", int64(sizeFor(24)), 2, 1)
+		v, model := open(t, cell, "v", writing), pattern(1, sizeFor(24))
+		for at := 0; at < len(model); at += mib {
+			write(t, v, model[at:][:mib], int64(at))
+		}
+		c.Chunkds[0].Kill()
+		time.Sleep(10 * time.Second) // of the bubble's clock
+		c.Chunkds[0].Restart()
+		flush(t, v)
+		overwriteRandomly(t, v, model, 1, len(model)/2, 128<<10, nil)
+		holds(t, v, model, 0)
+	})
+}
+
 func TestOverwritesDoNotWaitForASpareServerThatIsDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		long(t)

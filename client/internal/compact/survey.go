@@ -9,6 +9,7 @@ import (
 	"strake/client/internal/gc/clean"
 	"strake/client/internal/volmap"
 	"strake/internal/layout"
+	"strake/internal/room/collect"
 	"strake/proto/pb"
 )
 
@@ -33,9 +34,9 @@ type Request struct {
 // Survey describes the segments that snapshots hold.
 type Survey struct {
 	// Segments can be compacted. Live counts the blocks that any view needs.
-	Segments []clean.Segment
+	Segments []collect.Segment
 	// Former can too, and have a former geometry of the volume.
-	Former []clean.Segment
+	Former []collect.Segment
 	// InUse cannot, because one of their snapshots may not get a new map now.
 	InUse map[layout.SegmentID]bool
 	// Exclusive is what each snapshot alone refers to, as of Stamp. It is nil if that is next to nothing.
@@ -64,7 +65,7 @@ func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error)
 		if seg.Holders > maxHolders || slices.ContainsFunc(c.holders(seg), (*pb.HoldingSnapshot).GetInUse) {
 			s.InUse[layout.SegmentID(seg.Id)] = true
 		}
-		unused := max(0, int64(seg.Stored)-clean.Needs(layout.BlockCount(head[layout.SegmentID(seg.Id)]), g))
+		unused := max(0, int64(seg.Stored)-collect.Needs(layout.BlockCount(head[layout.SegmentID(seg.Id)]), g))
 		if stored += int64(seg.Stored); seg.Map {
 			pagesUnused += unused
 		} else {
@@ -86,10 +87,10 @@ func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error)
 	for i := range s.Segments {
 		seg := &s.Segments[i]
 		if blocks, ok := c.packed[uint64(seg.ID)]; ok && seg.Live >= blocks && seg.Shards >= r.Geometry.Shards() {
-			seg.Stored = min(seg.Stored, clean.Needs(seg.Live, r.Geometry))
+			seg.Stored = min(seg.Stored, collect.Needs(seg.Live, r.Geometry))
 		}
 	}
-	if garbage, _ := clean.Garbage(s.Segments, g); garbage <= c.mapCost(r.Pages, g) {
+	if garbage, _ := collect.Garbage(s.Segments, g); garbage <= c.mapCost(r.Pages, g) {
 		s.Segments = nil
 	}
 	return s, err
@@ -130,7 +131,7 @@ func (c *Compactor) mapCost(pages []extent.SegmentLive, g layout.Geometry) int64
 			views += 1 + int64(s.Dependents)
 		}
 	}
-	return views * clean.Needs(layout.BlockCount(blocks), g)
+	return views * collect.Needs(layout.BlockCount(blocks), g)
 }
 
 // measureData measures the data segments whose witnesses have changed. One that is older than
@@ -240,9 +241,9 @@ func (c *Compactor) measurePages(ctx context.Context) error {
 
 // compactable lists the measured segments that are not in use. A map page counts once for each
 // view that has it, because each gets its own copy.
-func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout.SegmentID]uint64, withPages bool) (list, former []clean.Segment) {
+func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout.SegmentID]uint64, withPages bool) (list, former []collect.Segment) {
 	for _, s := range c.segments {
-		out := clean.Segment{ID: layout.SegmentID(s.Id), Live: c.measured[s.Id].live, Stored: int64(s.Stored), Shards: int(s.Shards), Last: layout.Seq(s.LastSeq), Compact: true}
+		out := collect.Segment{ID: layout.SegmentID(s.Id), Live: c.measured[s.Id].live, Stored: int64(s.Stored), Shards: int(s.Shards), Last: layout.Seq(s.LastSeq), Compact: true}
 		if s.Map {
 			out.Live, out.Last = layout.BlockCount(head[out.ID]), c.covers
 			for _, holder := range c.holders(s) {
@@ -271,7 +272,7 @@ func (c *Compactor) largestCopy(s *pb.HeldSegment, live layout.BlockCount) int64
 	if s.Map {
 		return int64(live) * row
 	}
-	return clean.Needs(live, c.cfg.Writer.Geometry()) + min(int64(s.Holders), int64(live))*row
+	return collect.Needs(live, c.cfg.Writer.Geometry()) + min(int64(s.Holders), int64(live))*row
 }
 
 // exclusive adds up what each snapshot alone refers to. Removing one that is in use frees nothing.
@@ -284,7 +285,7 @@ func (c *Compactor) exclusive(g layout.Geometry) (list []*pb.SnapshotSpace) {
 	}
 	for _, s := range c.snapshots {
 		if !s.InUse && s.Dependents == 0 {
-			list = append(list, &pb.SnapshotSpace{Snapshot: s.Id, Bytes: uint64(clean.Needs(sums[s.Id], g))})
+			list = append(list, &pb.SnapshotSpace{Snapshot: s.Id, Bytes: uint64(collect.Needs(sums[s.Id], g))})
 		}
 	}
 	return list

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -15,19 +16,10 @@ import (
 	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/room"
+	"strake/internal/room/collect"
 	"strake/internal/task"
 	"strake/proto/pb"
-)
-
-const (
-	// A collection that has no room for relocated blocks waits spaceDelay, at most spaceTries
-	// times in a row, for the segments that earlier roots retired. While writes wait, it stops after
-	// starvedWait: only then do writers return their unused space, which may be what it lacks.
-	spaceTries  = 100
-	starvedWait = 3 * time.Second
-	spaceDelay  = 100 * time.Millisecond
-	// A flatten that has no room waits flattenTries times, because the reported room lags by a heartbeat.
-	flattenTries = 30
 )
 
 // Catalog looks up volumes and segments in the metadata service.
@@ -59,6 +51,7 @@ type Writer interface {
 	Context() context.Context
 	Writes() uint64
 	RelocationRoom(ctx context.Context) (layout.Geometry, layout.BlockCount, error)
+	ReserveRelocation(ctx context.Context, length layout.ShardOffset) (_ layout.Geometry, unused layout.ShardOffset, _ error)
 	Relocate(ctx context.Context, list []clean.Live, data *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error)
 	CloseCold()
 	SetGeometry(layout.Geometry)
@@ -92,7 +85,7 @@ type Compactor interface {
 // the defaults; the simulation, whose volumes are tiny, sets them.
 type Policy struct {
 	Interval   time.Duration     // between background checks; 0 or negative: none
-	Busy, Idle clean.Goal        // while the application writes, and otherwise
+	Busy, Idle collect.Goal      // while the application writes, and otherwise
 	BatchRows  layout.BlockCount // rows of a segment that one relocation fills
 }
 
@@ -102,7 +95,7 @@ type Config struct {
 	RT        task.Runtime
 	Log       *slog.Logger
 	Volume    layout.VolumeID
-	Geometry  layout.Geometry
+	Geometry  layout.Geometry     // the volume's, at the start
 	Class     func() layout.Class // the writer's
 	Catalog   Catalog
 	Space     Space
@@ -140,34 +133,32 @@ type Report struct {
 
 // Collector collects the garbage of one volume. It is safe for concurrent use.
 type Collector struct {
-	cfg        Config          // running guards its Geometry
+	cfg        Config
 	ctx        context.Context // ends with Stop or with the writer
 	cancel     context.CancelFunc
 	background chan struct{} // closed when the background task has ended
 	short      atomic.Bool   // space was short at the last report
 
 	running   *task.Semaphore // guards all below
+	core      *collect.Core
 	segments  segmentCache
-	geometry  layout.Geometry // that relocated blocks get
-	reshaping bool            // some segments have a former geometry of the volume
+	reshaping bool // some segments have a former geometry of the volume
 	limiter   limiter
-	writes    activity // the application's
-	skipped   skipList
-	scan      scan // for blocks that are out of order
-	failures  int  // victims of the current round that could not be read
-
-	pressure      pressure
-	limit         int64 // of the application's writes, in bytes a second; 0: none
-	failedSurveys int   // in a row
+	writes    activity       // the application's
+	consumed  write.Consumed // by the application, when the last round began
+	scan      scan           // for blocks that are out of order
+	avoiding  bool           // at the last report, a failure kept the writer off a server, and so off its space
+	// failedSurveys counts how often in a row the snapshots could not be measured.
+	failedSurveys int
 }
 
 // Start returns a Collector, which checks the volume in the background if the policy has an
 // interval.
 func Start(cfg Config) *Collector {
-	cfg.Busy, cfg.Idle = cmp.Or(cfg.Busy, clean.Busy), cmp.Or(cfg.Idle, clean.Idle)
 	cfg.BatchRows = cmp.Or(cfg.BatchRows, layout.MaxUnit/layout.BlockSize)
+	goals := collect.Config{Busy: cmp.Or(cfg.Busy, collect.Busy), Idle: cmp.Or(cfg.Idle, collect.Idle), MaxMapSegments: extent.MaxMapSegments / 2}
 	c := &Collector{cfg: cfg, background: make(chan struct{}), running: task.NewSemaphore(cfg.RT, 1),
-		segments: segmentCache{}, geometry: cfg.Geometry, skipped: skipList{}}
+		core: collect.New(goals, cfg.Geometry), segments: segmentCache{}}
 	c.ctx, c.cancel = context.WithCancel(cfg.Writer.Context())
 	if cfg.Interval > 0 {
 		cfg.Writer.WaitForSpace(true)
@@ -187,12 +178,34 @@ func (c *Collector) Stop(ctx context.Context) {
 
 // Collect restores the volume's logical order and cleans it down to its idle goal. It then
 // evacuates its lost segments, and flattens it if that was requested.
-func (c *Collector) Collect(ctx context.Context) (Report, error) { return c.collect(ctx, state{}) }
+func (c *Collector) Collect(ctx context.Context) (Report, error) {
+	var s collection
+	err := c.collect(ctx, &s)
+	return s.report, err
+}
 
-// collect is Collect from a given state.
-func (c *Collector) collect(ctx context.Context, s state) (r Report, err error) {
+// collection is what the shell carries from round to round.
+type collection struct {
+	background bool       // no caller waits for the result
+	busy       bool       // the application writes
+	reordered  bool       // reordering has had its turn
+	sealed     bool       // wasteful open segments have been sealed
+	measured   layout.Seq // where the log ended when the last measurement began
+	surveyErr  error      // why that measurement is incomplete, if a caller must know
+	report     Report
+}
+
+// round is a round in progress.
+type round struct {
+	collect.Round
+	done     Round // what RoundDone gets
+	failures int   // victims that could not be read
+}
+
+// collect runs one collection.
+func (c *Collector) collect(ctx context.Context, s *collection) error {
 	if err := c.running.Acquire(ctx); err != nil {
-		return r, errs.Wrap(err, "wait for the cleaning in progress")
+		return errs.Wrap(err, "wait for the cleaning in progress")
 	}
 	defer c.running.Release()
 	ctx, cancel := context.WithCancel(ctx)
@@ -202,83 +215,105 @@ func (c *Collector) collect(ctx context.Context, s state) (r Report, err error) 
 		cancel()
 	})
 	defer c.cfg.Writer.CloseCold()
-	defer c.setLimit(0)
-	s.busy = s.periodic && (c.wroteWithin(c.cfg.Interval) || s.busy)
-	if err = c.runRounds(ctx, &s, &r); errs.KindOf(err) == errs.NoSpace || s.periodic && s.pass.number > maxPasses {
-		c.giveUp(ctx, s.measured)
+	defer c.cfg.Writer.SetWriteLimit(0)
+	s.busy = s.background && (c.wroteWithin(c.cfg.Interval) || s.busy)
+	c.core.Begin(s.background)
+	err := c.runRounds(ctx, s)
+	if report, send := c.core.End(err, c.cfg.Writer.Starved(), c.avoiding); send {
+		_ = c.report(ctx, s, report, &usage{}) // The next collection reports again.
+	}
+	return err
+}
+
+// runRounds runs rounds until there is nothing left to do.
+func (c *Collector) runRounds(ctx context.Context, s *collection) error {
+	for {
+		if !s.busy && !s.reordered && c.core.Level() < room.Short {
+			interrupted, err := c.reorder(ctx, &s.report)
+			if err != nil {
+				return err
+			}
+			s.busy = interrupted && s.background // The idle goal would move blocks that the rest of the scan moves again.
+			s.reordered = !s.busy
+			c.core.NewPasses()
+		}
+		began := c.cfg.RT.Now()
+		next, err := c.plan(ctx, s)
+		if next == nil && err == nil {
+			return s.surveyErr
+		}
+		var moved int64
+		if next != nil {
+			moved, err = c.runRound(ctx, &round{Round: *next}, &s.report)
+			s.busy = s.busy && c.wroteWithin(c.cfg.Interval)
+		}
+		now := c.cfg.RT.Now()
+		if !c.core.Finished(now, next, collect.Outcome{Moved: moved, Took: now.Sub(began), Err: err, Waiting: c.cfg.Writer.Starved()}) {
+			return err
+		}
+		if err != nil {
+			c.cfg.Writer.CloseCold()
+			_ = c.cfg.RT.Sleep(ctx, collect.RetryDelay) // The next call sees that ctx has ended.
+		}
+	}
+}
+
+// plan measures the volume, updates the collection's report, and returns the next round or nil.
+func (c *Collector) plan(ctx context.Context, s *collection) (*collect.Round, error) {
+	u, err := c.assess(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.core.Plan(c.cfg.RT.Now(), &u.Usage)
+	// A cell that lacks servers or space may grant a narrow segment, so ask for it before moving anything.
+	if r != nil && len(r.Victims) > 0 && !r.Compact && r.Geometry.Valid() {
+		granted, _, reserveErr := c.reserve(ctx, r, r.Victims)
+		if reserveErr != nil && (errs.KindOf(reserveErr) != errs.NoSpace || c.writerStopped()) {
+			return nil, reserveErr
+		}
+		if reserveErr == nil && granted != r.Geometry {
+			r, err = c.core.Replan(c.cfg.RT.Now(), &u.Usage, r, granted)
+		}
+	}
+	s.report.Garbage, s.report.Needed = c.core.Garbage(&u.Usage)
+	s.report.Blocked, s.report.Inherits = u.blocked, 0
+	for _, segment := range u.Inherited {
+		s.report.Inherits += segment.Live.Bytes()
 	}
 	return r, err
 }
 
-// runRounds runs rounds until there is nothing left to do.
-func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
-	for noSpace, progress := 0, c.cfg.RT.Now(); ; {
-		if !s.busy && !s.reordered && !c.pressure.short() {
-			interrupted, err := c.reorder(ctx, r)
-			if err != nil {
-				return err
-			}
-			// The idle goal would move blocks that the rest of the scan moves again.
-			s.busy = interrupted && s.periodic
-			s.reordered, s.pass = !s.busy, pass{}
-		}
-		began := c.cfg.RT.Now()
-		next, err := c.plan(ctx, s, r)
-		if next == nil && err == nil && s.awaitsRoom && !s.periodic && noSpace < flattenTries {
-			noSpace++
-			_ = c.cfg.RT.Sleep(ctx, spaceDelay) // the next call sees that ctx has ended
-			continue
-		}
-		if next == nil {
-			return cmp.Or(err, s.undone)
-		}
-		s.started = true
-		s.pass.mark(next, true)
-		c.limitWrites(next)
-		moved, err := c.runRound(ctx, s, next, r)
-		if s.busy = s.busy && c.wroteWithin(c.cfg.Interval); next.urgent {
-			c.pressure.pace.Moved(moved, c.cfg.RT.Now().Sub(began))
-		}
-		if noSpace++; err == nil || moved > 0 {
-			noSpace, progress = 0, c.cfg.RT.Now()
-		}
-		if err == nil {
-			continue
-		}
-		if errs.KindOf(err) != errs.NoSpace || noSpace == spaceTries || c.cfg.RT.Now().Sub(progress) > starvedWait && c.cfg.Writer.Starved() {
-			return err
-		}
-		s.retry(next)
-		_ = c.cfg.RT.Sleep(ctx, spaceDelay) // the next call sees that ctx has ended
-	}
-}
-
-// runRound relocates the victims' live blocks, finishes the round, and adds the result to
-// report.
-func (c *Collector) runRound(ctx context.Context, s *state, r *round, report *Report) (moved int64, err error) {
-	if c.failures = 0; r.Compacted {
-		return c.compact(ctx, s, r, report)
+// runRound empties the segments of a round, and adds the result to report.
+func (c *Collector) runRound(ctx context.Context, r *round, report *Report) (moved int64, err error) {
+	consumed := c.cfg.Writer.Consumed()
+	c.cfg.Writer.SetWriteLimit(c.core.Start(&r.Round, consumed.Payload-c.consumed.Payload, consumed.Stored-c.consumed.Stored))
+	c.consumed = consumed
+	r.done = Round{Flat: r.Flat, Compacted: r.Compact, Held: slices.ContainsFunc(r.Victims, func(s collect.Segment) bool { return s.Held })}
+	if r.Compact {
+		return c.compact(ctx, r, report)
 	}
 	moved, err = c.relocate(ctx, r)
-	report.Moved, report.Unreadable = report.Moved+moved, report.Unreadable+c.failures
-	if err != nil && (errs.KindOf(err) != errs.NoSpace || moved == 0) {
+	report.Moved += moved
+	report.Unreadable += r.failures
+	// A round that ran out of space still gets its root if that may free some.
+	rootFrees := moved > 0 || len(r.Dead)+len(r.MapSegments) > 0
+	if err != nil && (errs.KindOf(err) != errs.NoSpace || !rootFrees) {
 		return moved, err
 	}
-	// A round that ran out of space still gets its root, which may free some.
-	r.Emptied = len(r.victims) + len(r.dead) - c.failures
+	r.done.Emptied = len(r.Victims) + len(r.Dead) - r.failures
 	return moved, c.finishRound(ctx, r, report, err)
 }
 
 // finishRound records a root that no longer refers to the segments that a round emptied.
 // moveErr is why not all of its blocks were moved, or nil.
 func (c *Collector) finishRound(ctx context.Context, r *round, report *Report, moveErr error) error {
-	c.cfg.Writer.MovePages(r.mapSegments, r.Flat)
+	c.cfg.Writer.MovePages(r.MapSegments, r.Flat)
 	c.cfg.Writer.CloseCold() // so that the next round finds it sealed, and counts it
 	if err := cmp.Or(c.cfg.Writer.Checkpoint(ctx), moveErr); err != nil {
 		return err
 	}
-	report.Segments += r.Emptied
-	c.cfg.RoundDone(r.Round)
+	report.Segments += r.done.Emptied
+	c.cfg.RoundDone(r.done)
 	return nil
 }
 

@@ -2,15 +2,15 @@
 // (docs/architecture.md#garbage-collection). It also flattens clones, evacuates lost
 // segments and rewrites those of a former geometry, which take the same steps.
 //
-// A [Collector] runs in the process that holds the volume's lease. It works in rounds: count
-// the live blocks of each segment, let package clean choose the victims, append their live
-// blocks to the log again, and record a map root that no longer refers to them.
+// A [Collector] runs in the process that holds the volume's lease, and is the shell of package
+// collect, which makes its decisions. It works in rounds: count the live blocks of each segment,
+// report the garbage to the metadata leader, append the victims' live blocks to the log again, and
+// record a map root that no longer refers to them. Segments that snapshots hold are emptied by
+// package compact.
 //
-// Before each round it reports its garbage to the metadata service, which answers how much room
-// the volume has (docs/architecture.md#back-pressure). When that is short, rounds run back to back
-// and the application's writes are limited to their pace. Writes that are refused a segment wait
-// until the Collector finds that no space is being freed. Segments that snapshots hold are
-// emptied by package compact.
+// The Collector is part of the writer, and not a user of the public API, because it must know that
+// a block is still live at the moment when its copy gets a seq. Its appends use the volume's class:
+// stripes are acknowledged in order, so one that waited behind other classes would delay the application.
 //
 // Before it cleans an idle volume, it scans the map in block order and relocates the windows
 // that random writes have scattered. That comes first because it empties the same segments:

@@ -16,6 +16,8 @@ import (
 	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/room"
+	"strake/internal/room/collect"
 	"strake/internal/task"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -88,13 +90,17 @@ func (*model) RelocationRoom(context.Context) (layout.Geometry, layout.BlockCoun
 	return geometry, layout.MaxStripeBlocks, nil
 }
 
+func (*model) ReserveRelocation(context.Context, layout.ShardOffset) (layout.Geometry, layout.ShardOffset, error) {
+	return geometry, layout.MaxShardLength, nil
+}
+
 // ReportSpace answers as a metadata service of an older release.
 func (*model) ReportSpace(context.Context, *pb.ReportSpaceRequest) (*pb.ReportSpaceReply, error) {
 	return nil, errs.New(errs.Version, "", "no such call")
 }
 
 func (m *model) Locate(_ context.Context, ids []layout.SegmentID) (list []*pb.Segment, _ error) {
-	seal := &pb.Seal{FirstSeq: 1, LastSeq: 1, Shards: []*pb.ShardSeal{{Length: uint64(clean.Needs(segmentBlocks, geometry))}}}
+	seal := &pb.Seal{FirstSeq: 1, LastSeq: 1, Shards: []*pb.ShardSeal{{Length: uint64(collect.Needs(segmentBlocks, geometry))}}}
 	for _, id := range ids {
 		list = append(list, &pb.Segment{Id: uint64(id), Volume: m.owner, Seal: seal})
 	}
@@ -159,7 +165,7 @@ func TestACorruptVictimIsSkippedAndTriedAgainLater(t *testing.T) {
 		}
 		m.corrupt = 0
 		m.wantLeft(t, c, 1, 2)
-		time.Sleep(skipBackoff.First)
+		time.Sleep(collect.FirstSkip)
 		m.wantLeft(t, c, 1)
 	})
 }
@@ -172,7 +178,7 @@ func TestACollectionWaitsForSpaceButNotForEver(t *testing.T) {
 		if r, err := c.Collect(t.Context()); errs.KindOf(err) != errs.NoSpace || r.Garbage == 0 {
 			t.Errorf("got %+v, %v; want garbage and no space", r, err)
 		}
-		m.noSpace = spaceTries - 1
+		m.noSpace = int(9 * time.Second / collect.RetryDelay)
 		m.wantLeft(t, c)
 	})
 }
@@ -182,7 +188,7 @@ func TestACollectionWithoutSpaceGivesUpSoonWhileWritesWait(t *testing.T) {
 		m := newModel(8)
 		m.noSpace, m.starved = 1000, true
 		began := time.Now()
-		if _, err := m.start(0).Collect(t.Context()); errs.KindOf(err) != errs.NoSpace || time.Since(began) > starvedWait+time.Second {
+		if _, err := m.start(0).Collect(t.Context()); errs.KindOf(err) != errs.NoSpace || time.Since(began) > 4*time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
@@ -236,6 +242,7 @@ func TestAnIdleVolumeIsCleanedInTheBackground(t *testing.T) {
 
 func TestTheRateYieldsToReadersAndWritersUnlessSpaceIsShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const readRate, busyRate, idleRate = 22 << 20, 32 << 20, 256 << 20
 		m := newModel()
 		c := m.start(0)
 		for i, step := range []struct {
@@ -247,35 +254,9 @@ func TestTheRateYieldsToReadersAndWritersUnlessSpaceIsShort(t *testing.T) {
 			{100 * time.Millisecond, 5, false, idleRate}, {0, 6, true, readRate}, {0, 6, false, busyRate}} {
 			time.Sleep(step.after)
 			m.writes, m.readers = step.writes, step.readers
-			if got, urgent := c.rate(&round{}), c.rate(&round{pressed: true}); got != step.want || urgent != idleRate {
+			if got, urgent := c.rate(&round{}), c.rate(&round{Round: collect.Round{Level: room.Filling}}); got != step.want || urgent != idleRate {
 				t.Errorf("step %d: %d bytes a second, want %d; %d in a cell that fills up", i, got, step.want, urgent)
 			}
 		}
 	})
-}
-
-// A volume that is overwritten in order empties its old segment by itself.
-func TestLiveBlocksInOpenSegmentsCountAsNeeded(t *testing.T) {
-	const blocks = 1 << 16
-	c := newModel().start(0)
-	var u usage
-	u.add(extent.SegmentLive{Segment: 1, Blocks: blocks / 4}, segmentInfo{own: true, sealed: true, first: 1, stored: clean.Needs(blocks, geometry)}, layout.Held{})
-	if r := c.planCleaning(&u, &state{busy: true}, nil, &pass{newest: 2}); len(r.victims) != 1 {
-		t.Errorf("victims %v of a volume that is three quarters garbage", r.victims)
-	}
-	u.add(extent.SegmentLive{Segment: 2, Blocks: blocks * 3 / 4}, segmentInfo{own: true}, layout.Held{})
-	if r := c.planCleaning(&u, &state{busy: true}, nil, &pass{newest: 2}); len(r.victims) != 0 {
-		t.Errorf("victims %v though there is less garbage than live data", r.victims)
-	}
-}
-
-func TestAVolumeWithLittleGarbageCollectsInAShortageButIsNotSlowed(t *testing.T) {
-	for _, unpaced := range []bool{false, true} {
-		c := &Collector{cfg: Config{Writer: newModel()}}
-		c.pressure.ReportSpaceReply = &pb.ReportSpaceReply{Room: 1 << 20, Headroom: 8 << 20, Collect: true, Unpaced: unpaced}
-		c.pressure.pace.Wrote(4096, 3*4096)
-		if c.limitWrites(&round{live: 4096, gain: 256 << 10}); (c.limit == 0) != unpaced {
-			t.Errorf("with unpaced = %t, writes are limited to %d bytes a second", unpaced, c.limit)
-		}
-	}
 }

@@ -7,35 +7,32 @@ import (
 	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/room"
+	"strake/internal/room/collect"
 	"strake/internal/task"
-)
-
-// Bytes a second that a Collector moves: beside foreground reads, beside the application's
-// writes, and alone. The devices' schedulers limit its reads further, but not its use of
-// processors and the network.
-const (
-	readRate = 22 << 20
-	busyRate = 32 << 20
-	idleRate = 256 << 20
-	// reshapeRate replaces idleRate while the geometry changes, for which somebody may wait.
-	reshapeRate = 2 << 30
 )
 
 // writeWindow is how long after a write the application counts as writing.
 const writeWindow = time.Second
 
-// pause waits until a round may move so many more bytes. An urgent round is not limited.
+// pause waits until a round may move so many more bytes.
 func (c *Collector) pause(ctx context.Context, r *round, bytes int64) error {
-	if r.urgent {
+	rate := c.rate(r)
+	if rate == 0 {
 		return errs.Wrap(ctx.Err(), "relocate")
 	}
-	return c.limiter.wait(ctx, c.cfg.RT, bytes, c.rate(r))
+	return c.limiter.wait(ctx, c.cfg.RT, bytes, rate)
+}
+
+// rate returns how many bytes a second a round may move now, or 0 if there is no limit.
+func (c *Collector) rate(r *round) int64 {
+	return r.Rate(collect.Activity{OthersRead: c.cfg.OthersReading(c.cfg.RT.Now()), Writes: c.wroteWithin(writeWindow), Reshapes: c.reshaping})
 }
 
 // class returns the class of a round's reads. Writes wait for an urgent round, so it must not
 // wait behind them in the background class.
 func (c *Collector) class(r *round) layout.Class {
-	if r.urgent {
+	if r.Level == room.Urgent {
 		return c.cfg.Class()
 	}
 	return layout.ClassBackground
@@ -51,7 +48,7 @@ const (
 
 // batchBlocks returns how many blocks one relocation holds at most.
 func (c *Collector) batchBlocks() layout.BlockCount {
-	return layout.BlockCount(c.cfg.Geometry.K) * c.cfg.BatchRows
+	return layout.BlockCount(c.core.Geometry.K) * c.cfg.BatchRows
 }
 
 // urgentBlocks returns how many of a list's blocks an urgent round may relocate at once.
@@ -59,22 +56,7 @@ func (c *Collector) urgentBlocks(list []clean.Live) (n layout.BlockCount) {
 	for _, e := range list[:min(len(list), urgentExtents)] {
 		n += e.Count
 	}
-	return max(n, layout.BlockCount(c.cfg.Geometry.K)*urgentRows)
-}
-
-// rate returns how many bytes a second a round may move now.
-func (c *Collector) rate(r *round) int64 {
-	switch {
-	case r.pressed:
-		return idleRate
-	case c.cfg.OthersReading(c.cfg.RT.Now()):
-		return readRate
-	case c.wroteWithin(writeWindow):
-		return busyRate
-	case c.reshaping:
-		return reshapeRate
-	}
-	return idleRate
+	return max(n, layout.BlockCount(c.core.Geometry.K)*urgentRows)
 }
 
 // activity records when the Collector last saw a counter change.

@@ -4,65 +4,83 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/gc/clean"
 	"strake/client/internal/reader"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/task"
+	"strake/internal/room"
+	"strake/internal/room/collect"
 )
 
-// maxUnreadable bounds the victims that may fail in one round. If more do, the fault is
-// not theirs.
-const maxUnreadable = 8
-
-// While writes depend on it, a segment that could not be read is tried again after urgentSkip,
-// up to transientFailures times.
-const (
-	urgentSkip        = 2 * time.Second
-	transientFailures = 15
-)
-
-// skipBackoff is how long a segment is skipped after its live blocks could not be read.
-var skipBackoff = task.Backoff{First: time.Minute, Max: time.Hour}
-
-// relocate appends the victims' live blocks to the log.
+// relocate appends the victims' live blocks to the log. While space is short, it begins only those
+// victims for which it holds a segment.
 func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err error) {
-	list, err := c.liveBlocks(ctx, r)
-	if err != nil {
-		return 0, err
+	for victims := r.Victims; len(victims) > 0; {
+		n := len(victims)
+		if r.Level >= room.Short {
+			g, unused, err := c.reserve(ctx, &r.Round, victims)
+			if err != nil {
+				return moved, err
+			}
+			if g.K < r.Geometry.K {
+				return moved, errs.New(errs.NoSpace, "", "too few devices have room for a %v segment", r.Geometry).WithHint("delete data, or add devices")
+			}
+			n = collect.Next(victims, g.K, unused)
+		}
+		list, err := c.liveBlocks(ctx, r, victims[:n])
+		if err != nil {
+			return moved, err
+		}
+		bytes, err := c.move(ctx, r, list)
+		moved += bytes
+		if err != nil {
+			return moved, err
+		}
+		victims = victims[n:]
 	}
-	return c.move(ctx, r, list)
+	return moved, nil
+}
+
+// reserve gets the segment for a round's next victims. While space is short it holds all of the first.
+func (c *Collector) reserve(ctx context.Context, r *collect.Round, victims []collect.Segment) (_ layout.Geometry, unused layout.ShardOffset, _ error) {
+	var length layout.ShardOffset
+	if r.Level >= room.Short {
+		length = victims[0].Length(cmp.Or(r.Geometry, c.core.Geometry).K)
+	}
+	return c.cfg.Writer.ReserveRelocation(ctx, length)
 }
 
 // move appends blocks to the log. It reads each batch while the one before is in flight.
 func (c *Collector) move(ctx context.Context, r *round, list []clean.Live) (moved int64, err error) {
 	var inFlight func(context.Context) error
 	for len(list) > 0 && err == nil {
-		var room layout.BlockCount
-		if _, room, err = c.cfg.Writer.RelocationRoom(ctx); err != nil {
+		var most layout.BlockCount
+		if _, most, err = c.cfg.Writer.RelocationRoom(ctx); err != nil {
 			break
 		}
-		if r.urgent {
-			room = min(room, c.urgentBlocks(list))
+		if r.Level == room.Urgent {
+			most = min(most, c.urgentBlocks(list))
 		}
-		batch, blocks, rest := clean.Batch(list, min(room, c.batchBlocks()))
+		batch, blocks, rest := clean.Batch(list, min(most, c.batchBlocks()))
 		if err = c.pause(ctx, r, blocks.Bytes()); err != nil {
 			break
 		}
-		data, readErr := c.read(ctx, r, batch)
-		if list = rest; readErr != nil {
-			if err = readErr; !r.Reordered {
-				list, err = c.dropUnreadable(ctx, r, batch, rest, readErr)
+		var data *buffer.Buffer
+		data, err = c.read(ctx, r, batch)
+		if err != nil {
+			if !r.done.Reordered {
+				list, err = c.dropUnreadable(ctx, r, batch, rest, err)
 			}
 			continue
 		}
 		n, wait, writeErr := c.cfg.Writer.Relocate(ctx, batch, data)
-		r.Raced = r.Raced || writeErr == nil && n < blocks
-		if err = writeErr; n > 0 {
-			if moved += n.Bytes(); inFlight != nil {
+		list, err = rest, writeErr
+		r.done.Raced = r.done.Raced || err == nil && n < blocks
+		if n > 0 {
+			moved += n.Bytes()
+			if inFlight != nil {
 				err = cmp.Or(err, inFlight(ctx))
 			}
 			inFlight = wait
@@ -74,25 +92,24 @@ func (c *Collector) move(ctx context.Context, r *round, list []clean.Live) (move
 	return moved, err
 }
 
-// liveBlocks lists the victims' live blocks in block order, or for an urgent round in the order
-// in which they are stored, which is faster to read and empties one segment after the other.
-// It skips victims whose stripe headers cannot be read.
-func (c *Collector) liveBlocks(ctx context.Context, r *round) (all []clean.Live, err error) {
-	for _, id := range r.victims {
+// liveBlocks lists the live blocks of victims in block order, or while space is short in the order
+// in which they are stored, which is faster to read. It skips victims whose stripe headers cannot be read.
+func (c *Collector) liveBlocks(ctx context.Context, r *round, victims []collect.Segment) (all []clean.Live, err error) {
+	for _, id := range collect.IDs(victims) {
 		list, err := c.cfg.Map.LiveIn(ctx, id)
 		if err != nil {
-			if err = c.skip(ctx, id, err); err != nil {
+			if err = c.skip(ctx, r, id, err); err != nil {
 				return nil, err
 			}
 		}
-		if r.urgent {
+		if r.Level >= room.Short {
 			slices.SortFunc(list, func(a, b clean.Live) int {
 				return cmp.Or(cmp.Compare(a.Place.Offset, b.Place.Offset), cmp.Compare(a.Place.Index, b.Place.Index))
 			})
 		}
 		all = append(all, list...)
 	}
-	if !r.urgent {
+	if r.Level < room.Short {
 		slices.SortFunc(all, func(a, b clean.Live) int { return cmp.Compare(a.Start, b.Start) })
 	}
 	return all, nil
@@ -136,7 +153,7 @@ func (c *Collector) dropUnreadable(ctx context.Context, r *round, batch, rest []
 			buf.Release()
 			continue
 		}
-		if err = c.skip(ctx, id, err); err != nil {
+		if err = c.skip(ctx, r, id, err); err != nil {
 			return nil, err
 		}
 		bad[id] = true
@@ -149,15 +166,15 @@ func (c *Collector) dropUnreadable(ctx context.Context, r *round, batch, rest []
 
 // skip leaves a victim that could not be read out of this round and the next ones. It
 // returns cause if that says nothing about the victim, or if too many victims have failed.
-func (c *Collector) skip(ctx context.Context, id layout.SegmentID, cause error) error {
+func (c *Collector) skip(ctx context.Context, r *round, id layout.SegmentID, cause error) error {
 	if !unreadable(errs.KindOf(cause)) {
 		return cause
 	}
-	if c.failures++; c.failures > maxUnreadable || ctx.Err() != nil || c.writerStopped() {
+	r.failures++
+	if r.failures > collect.MaxUnreadable || ctx.Err() != nil || c.writerStopped() {
 		return cause
 	}
-	n := c.skipped[id].failures + 1
-	c.skipped[id] = skipEntry{failures: n, at: c.cfg.RT.Now(), transient: n <= transientFailures && errs.KindOf(cause) != errs.Corrupt}
+	c.core.Skip(c.cfg.RT.Now(), id, errs.KindOf(cause) == errs.Corrupt)
 	c.cfg.Log.Warn("segment not cleaned: its live data is unreadable", "volume", c.cfg.Volume, "segment", id, "err", cause)
 	return nil
 }
@@ -169,37 +186,4 @@ func unreadable(kind errs.Kind) bool {
 		return true
 	}
 	return false
-}
-
-// skipList has the segments whose live blocks could not be read. They are tried again
-// later, because their servers may come back.
-type skipList map[layout.SegmentID]skipEntry
-
-type skipEntry struct {
-	failures  int
-	at        time.Time // of the last
-	transient bool      // it is too early to give up on it
-}
-
-// filter returns a copy of list without the segments that are skipped now. One without live
-// blocks needs no read.
-func (l skipList) filter(list []clean.Segment, now time.Time, urgent bool) []clean.Segment {
-	return slices.DeleteFunc(slices.Clone(list), func(s clean.Segment) bool {
-		e, skipped := l[s.ID]
-		if !skipped || s.Live == 0 && !s.Compact {
-			return false
-		}
-		if urgent && e.transient {
-			return now.Sub(e.at) < urgentSkip
-		}
-		return now.Sub(e.at) < skipBackoff.Delay(e.failures)
-	})
-}
-
-// readable returns a copy of list without the segments for which no writer should wait.
-func (l skipList) readable(list []clean.Segment) []clean.Segment {
-	return slices.DeleteFunc(slices.Clone(list), func(s clean.Segment) bool {
-		e, skipped := l[s.ID]
-		return skipped && !e.transient && (s.Live > 0 || s.Compact)
-	})
 }

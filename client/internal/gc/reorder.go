@@ -8,13 +8,14 @@ import (
 	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/room/collect"
 	"strake/proto/pb"
 )
 
 const (
 	// A step ends after stepBytes to move or stepExtents examined. Between steps the
 	// Collector checks again that it may reorder.
-	stepBytes   = lowSpaceBytes
+	stepBytes   = 16 << 20
 	stepExtents = 1 << 16
 	// maxSkip is how many blocks of a hole one lookup skips at most: 64 GiB.
 	maxSkip = 1 << 24
@@ -58,10 +59,10 @@ func (c *Collector) reorder(ctx context.Context, report *Report) (interrupted bo
 	return !c.scan.done && c.cfg.Writer.Writes() != writes, err
 }
 
-// reorderRound moves up to roundBytes, and records a root that frees the emptied segments.
+// reorderRound moves up to collect.RoundBytes, and records a root that frees the emptied segments.
 func (c *Collector) reorderRound(ctx context.Context, writes uint64, report *Report) (more bool, err error) {
-	r, moved := round{Round: Round{Reordered: true}}, int64(0)
-	for first := true; err == nil && moved < roundBytes; first = false {
+	r, moved := round{done: Round{Reordered: true}}, int64(0)
+	for first := true; err == nil && moved < collect.RoundBytes; first = false {
 		var list []clean.Live
 		if list, more, err = c.planStep(ctx, writes, first); !more || err != nil {
 			break
@@ -70,16 +71,17 @@ func (c *Collector) reorderRound(ctx context.Context, writes uint64, report *Rep
 		n, err = c.move(ctx, &r, list)
 		moved += n
 	}
-	if report.Moved += moved; moved == 0 {
+	report.Moved += moved
+	if moved == 0 {
 		return false, err
 	}
 	u, measureErr := c.measure(ctx, layout.Held{})
 	if measureErr != nil {
 		return false, measureErr
 	}
-	for _, s := range u.candidates {
+	for _, s := range u.Own {
 		if s.Live == 0 {
-			r.Emptied++
+			r.done.Emptied++
 		}
 	}
 	return more, c.finishRound(ctx, &r, report, err)
@@ -111,7 +113,7 @@ func (c *Collector) planStep(ctx context.Context, writes uint64, refresh bool) (
 		return nil, true, c.seal(ctx, open) // the next step looks at the same windows
 	}
 	if len(list) > 0 { // a cell that lacks servers grants a narrow geometry, which wastes space
-		if g, _, err := c.cfg.Writer.RelocationRoom(ctx); err != nil || g != c.cfg.Geometry {
+		if g, _, err := c.cfg.Writer.RelocationRoom(ctx); err != nil || g != c.core.Geometry {
 			return nil, false, err
 		}
 	}
@@ -138,7 +140,7 @@ func (c *Collector) seal(ctx context.Context, ids []layout.SegmentID) error {
 
 // findPoor advances a scan by one step, and returns the unshared blocks of its poor windows.
 func (c *Collector) findPoor(ctx context.Context, s *scan, info *pb.Volume) (list []clean.Live, err error) {
-	order, held := clean.NewOrder(c.cfg.Geometry, c.cfg.BatchRows), layout.Held{Newest: layout.Seq(info.FrozenSeq)}
+	order, held := clean.NewOrder(c.core.Geometry, c.cfg.BatchRows), layout.Held{Newest: layout.Seq(info.FrozenSeq)}
 	order.Pack = info.HoldsFiles // each small file was flushed by itself
 	end := layout.BlockNumber(layout.Blocks(c.cfg.Map.Size()))
 	if !c.segments.anyUnshared(held) {

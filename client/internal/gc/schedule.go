@@ -41,15 +41,17 @@ func (c *Collector) run() {
 			if rt.Now().Before(due) {
 				continue
 			}
-			if due, idle = rt.Now().Add(interval), idle+1; idle < idleIntervals {
+			due, idle = rt.Now().Add(interval), idle+1
+			if idle < idleIntervals {
 				continue
 			}
 		}
-		_, err := c.collect(c.ctx, state{periodic: true, busy: changed})
-		if last, idle = c.cfg.Map.Applied(), 0; changed || asked || err != nil {
+		err := c.collect(c.ctx, &collection{background: true, busy: changed})
+		last, idle, due = c.cfg.Map.Applied(), 0, rt.Now().Add(interval)
+		if changed || asked || err != nil {
 			idle = idleIntervals // check again as soon as the writes stop, or the delay is over
 		}
-		if due = rt.Now().Add(interval); err == nil {
+		if err == nil {
 			failures = 0
 		} else if c.ctx.Err() == nil {
 			c.cfg.Log.Warn("cleaning failed", "volume", c.cfg.Volume, "err", err)

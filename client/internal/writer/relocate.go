@@ -3,6 +3,7 @@ package writer
 import (
 	"context"
 	"slices"
+	"time"
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
@@ -94,6 +95,16 @@ func (w *Writer) RelocationRoom(ctx context.Context) (g layout.Geometry, room la
 		return room > 0, err
 	}, nil)
 	return g, room, err
+}
+
+// ReserveRelocation waits for a segment for relocated blocks that has at least a length of each
+// shard unused. It may have less if the cell allows no shard that long.
+func (w *Writer) ReserveRelocation(ctx context.Context, length layout.ShardOffset) (g layout.Geometry, unused layout.ShardOffset, err error) {
+	w.input(func(now time.Duration) { w.core.ReserveCold(now, length) })
+	g, _, err = w.RelocationRoom(ctx)
+	w.m.Lock()
+	defer w.m.Unlock()
+	return g, w.core.ColdUnused(), err
 }
 
 // Seal ends those of the segments that are open, and waits until all are sealed.

@@ -11,6 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/room/govern"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
@@ -41,7 +42,11 @@ type Allocator struct {
 
 // New returns an Allocator. It reports failed creates to prober.
 func New(store *consensus.Store, alive *fleet.Liveness, chunks *fleet.Client, prober *fleet.Prober, governor *space.Governor) *Allocator {
-	return &Allocator{store: store, alive: alive, chunks: chunks, prober: prober, space: governor, began: store.Runtime.Now(), creating: map[layout.SegmentID]*allocation{}}
+	al := &Allocator{store: store, alive: alive, chunks: chunks, prober: prober, space: governor, began: store.Runtime.Now(), creating: map[layout.SegmentID]*allocation{}}
+	for _, tier := range layout.Tiers {
+		al.placers[tier].tier = tier
+	}
+	return al
 }
 
 // Allocate returns open segments: as many as were requested, or fewer if space is short.
@@ -132,13 +137,13 @@ type allocation struct {
 	anyGeometry bool                                   // the writer follows a change of the geometry
 	purpose     layout.Purpose
 	createFor   layout.Purpose // how far into the reserve this attempt's shards may go
-	grant       space.Grant    // of this attempt
+	grant       govern.Grant   // of this attempt
 	claimed     []layout.SegmentID
 }
 
 // try makes one attempt: place, record, create, open.
 func (a *allocation) try(ctx context.Context) ([]layout.SegmentID, error) {
-	a.again, a.createFor = false, a.purpose
+	a.again, a.createFor = false, layout.ForData
 	segments, err := a.record(ctx)
 	if err != nil {
 		return nil, err
@@ -186,6 +191,7 @@ func withoutOpen(view *state.View, list []layout.SegmentID) []layout.SegmentID {
 func (a *allocation) record(ctx context.Context) ([]layout.SegmentID, error) {
 	view := a.store.View()
 	if ids := existing(view, &a.cmd); len(ids) > 0 {
+		a.createFor = a.purpose
 		return ids, nil
 	}
 	v, err := view.Resolve(state.VolumeRef{ID: a.cmd.Volume})
@@ -202,6 +208,7 @@ func (a *allocation) record(ctx context.Context) ([]layout.SegmentID, error) {
 		}
 		return nil, err
 	}
+	cmd.ShardLength = min(cmd.ShardLength, a.leastLength(v.Geometry, v.Geometry.K))
 	result, err := a.store.Propose(ctx, cmd)
 	return result.Segments, err
 }

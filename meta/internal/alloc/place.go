@@ -30,8 +30,10 @@ func lacks(list []state.PlacedSegment, err error, v *state.Volume) bool {
 
 // tierPlacer is the placer of one tier, which allocations share.
 type tierPlacer struct {
+	tier    layout.Tier
 	mu      sync.Mutex
 	placer  *placement.Placer // guarded by mu
+	deep    *placement.Placer // guarded by mu: for the reserve; it is kept only for its copysets
 	survey  reconcile.Survey  // guarded by mu: when placer is renewed
 	arrived uint64            // guarded by mu: Liveness.Arrivals at that time
 }
@@ -46,16 +48,16 @@ func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSe
 	arrived := a.alive.Arrivals()
 	// While a new leader is still hearing servers, the first few must not get all segments.
 	if !t.survey.Due(view, a.store.Runtime.Now().Sub(a.began)) && arrived <= t.arrived+uint64(t.placer.Servers()/8) {
-		if list, err := a.place(t.placer, view, v); !lacks(list, err, v) {
+		if list, err := a.place(t, view, v); !lacks(list, err, v) {
 			return list, err
 		}
 	}
 	t.placer, t.arrived = t.placer.Renew(placement.Of(view, a.alive.Up, a.alive.Usage).In(v.Tier)), arrived
-	return a.place(t.placer, view, v)
+	return a.place(t, view, v)
 }
 
 // place places the segments of the call.
-func (a *allocation) place(placer *placement.Placer, view *state.View, v *state.Volume) (list []state.PlacedSegment, err error) {
+func (a *allocation) place(t *tierPlacer, view *state.View, v *state.Volume) (list []state.PlacedSegment, err error) {
 	source := rand.NewPCG(a.store.Runtime.Uint64(), a.store.Runtime.Uint64())
 	var held, taken uint64
 	if a.ahead > 0 {
@@ -66,13 +68,14 @@ func (a *allocation) place(placer *placement.Placer, view *state.View, v *state.
 		bytes := uint64(req.ShardLength) * uint64(v.Geometry.Shards())
 		var p state.PlacedSegment
 		switch {
-		case i+a.ahead >= uint64(a.cmd.Count) && (int64(held+taken+bytes) > a.grant.Ahead || !placer.Spares(held+taken)):
+		case i+a.ahead >= uint64(a.cmd.Count) && (int64(held+taken+bytes) > a.grant.Ahead || !t.placer.Spares(held+taken)):
 			err = errs.New(errs.NoSpace, "place segment", "the volume's segments hold %s, an eighth of the free space, and another is not needed yet", layout.SizeText(held)).
 				WithHint("retry when it is needed; delete data, or add devices")
 		case a.purpose == layout.ForData && int64(taken+bytes) > a.grant.Bytes:
-			err = a.grant.Refusal()
+			err = a.space.ErrLimit(view, a.grant.LimitedBy)
 		default:
-			if p, err = a.placeOne(placer, view, v, &req, source); v.Tier != layout.Hot || view.Tiered() {
+			p, err = a.placeOne(t, view, &req, source)
+			if v.Tier != layout.Hot || view.Tiered() {
 				err = errs.Wrap(err, "%v tier", v.Tier)
 			}
 		}
@@ -90,17 +93,16 @@ func (a *allocation) place(placer *placement.Placer, view *state.View, v *state.
 
 // request returns the placement request for the call's i-th segment.
 func (a *allocation) request(view *state.View, v *state.Volume, i uint64) placement.Request {
-	req := placement.Request{Geometry: v.Geometry, Purpose: a.purpose, Refused: a.refused,
-		ShardLength: placement.ShardLength(v.Segments+i, view.Cell().ShardLength, 0)}
+	length := placement.ShardLength(v.Segments+i, view.Cell().ShardLength, 0)
 	switch {
 	case a.urgent:
-		req.ShardLength = a.atLeast(layout.BlockSize) // what is needed, and no more
+		length = layout.BlockSize // what is needed, and no more
 	case a.purpose == layout.ForUpkeep:
-		req.ShardLength = a.atLeast(min(req.ShardLength, a.grant.Longest))
-		req.Purpose = layout.ForData // not from the reserve where there is other room
+		length = min(length, a.grant.Longest)
 	default:
-		req.ShardLength = a.atLeast(min(req.ShardLength, a.grant.Data))
+		length = min(length, a.grant.Data)
 	}
+	req := placement.Request{Geometry: v.Geometry, Refused: a.refused, ShardLength: max(length, a.leastLength(v.Geometry, v.Geometry.K))}
 	for _, id := range a.avoid {
 		req.AvoidServers = append(req.AvoidServers, layout.ServerID(id))
 	}
@@ -110,34 +112,6 @@ func (a *allocation) request(view *state.View, v *state.Volume, i uint64) placem
 		}
 	}
 	return req
-}
-
-// atLeast raises a shard length to what the caller asked for.
-func (a *allocation) atLeast(length layout.ShardOffset) layout.ShardOffset {
-	return max(length, layout.ShardOffset(layout.Blocks(int64(a.cmd.ShardLength)).Bytes()))
-}
-
-// placeOne places a segment, in the reserve if there is no other room and its purpose allows.
-func (a *allocation) placeOne(placer *placement.Placer, view *state.View, v *state.Volume, req *placement.Request, source placement.Source) (p state.PlacedSegment, err error) {
-	try := *req
-	p.Devices, p.Geometry, err = placer.PlaceShorter(&try, a.cmd.ShardLength, source)
-	p.ShardLength = try.ShardLength
-	full, k := errs.KindOf(err) == errs.NoSpace, v.Geometry.K
-	if full || p.Geometry.K < k { // as wide as the servers allow, whatever their space
-		k = uint8(min(int(k), max(1, placer.Accepting(req.AvoidDevices)-len(a.avoid)-int(v.Geometry.M))))
-	}
-	switch narrowed := err == nil && p.Geometry.K < k; {
-	case !full && !narrowed:
-	case a.purpose == layout.ForUpkeep:
-		return a.forCollector(view, v, req, k, source)
-	case a.purpose == layout.ForNeed && full:
-		return a.anyway(placer, &try, source)
-	case a.purpose == layout.ForData && a.grant.Emergency:
-		return a.fromReserve(view, v, req, emergencyLevel, k, source)
-	case a.purpose == layout.ForData && narrowed:
-		err = a.grant.Narrowed
-	}
-	return p, err
 }
 
 // existing returns the unsealed segments of an earlier call with the same command id.

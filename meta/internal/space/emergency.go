@@ -8,30 +8,22 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/room/govern"
 	"strake/meta/state"
-)
-
-// The emergency reserve is released in two steps. The writes that wait in a host's page cache may
-// take all that they are given, and something must be left to replay the journal and delete files.
-const (
-	// EmergencyShare is the part of each device, in thousandths, that the emergency reserve has.
-	EmergencyShare = 15
-	// firstShare is the part of it that the first release gives.
-	firstShare = 3
 )
 
 const secondReleaseHint = "give up the writes that wait (strake detach %[1]s --force, and unmount it), " +
 	"then release the rest of the emergency reserve: strake volume set %[1]s --emergency-reserve 1h"
 
-// released returns how much of a reserve a volume may use now.
-func (g *Governor) released(view *state.View, v *state.Volume, reserve int64) int64 {
+// released returns how much of the emergency reserve a volume may use now.
+func (g *Governor) released(view *state.View, v *state.Volume) govern.Release {
 	switch s, _ := VolumeSettings.Get(view, Key(v)); {
-	case !s.Emergency(g.store.Runtime.Now()) && !v.IsIndex(): // removing a file takes a write to the index
-		return 0
+	case !s.Emergency(g.now()) && !v.IsIndex(): // Removing a file takes a write to the index.
+		return govern.Unreleased
 	case s.EmergencyAll:
-		return reserve
+		return govern.FullRelease
 	}
-	return reserve / firstShare
+	return govern.FirstRelease
 }
 
 // Release changes a volume's settings so that it may use the emergency reserve for a time, or no
@@ -43,7 +35,7 @@ func (g *Governor) Release(view *state.View, v *state.Volume, s *Settings, d tim
 		return nil
 	}
 	g.mu.Lock()
-	needsRest := slices.ContainsFunc(g.limits(view, v), func(l limit) bool { return l.drawn > l.reserve/firstShare/2 })
+	needsRest := slices.ContainsFunc(g.limitsWith(view, v, govern.FirstRelease).List, func(l govern.Limit) bool { return l.FirstReleaseSpent() })
 	g.mu.Unlock()
 	if _, refused := g.Refusal(view, v); needsRest && refused != nil && !s.EmergencyAll {
 		return errs.New(errs.Conflict, "", "the first part of the emergency reserve is used up, and the volume's waiting writes could take the rest").

@@ -7,18 +7,13 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/planted"
+	"strake/internal/room"
+	"strake/internal/room/govern"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/session"
 	"strake/meta/state"
 	"strake/proto/pb"
-)
-
-const (
-	// shortFor is how long a scope counts as short of space after an allocation found it so.
-	shortFor = 3 * time.Second
-	// reportAge is the age of a report at which a short scope asks for another.
-	reportAge = 5 * time.Second
 )
 
 // Governor divides space among the volumes, for one metadata server. It is safe for concurrent use.
@@ -36,28 +31,10 @@ type Governor struct {
 	summary   fleet.Summary[*survey]
 
 	mu        sync.Mutex
-	reports   map[layout.VolumeID]report   // guarded by mu
+	core      *govern.Core                 // guarded by mu
 	exclusive map[layout.VolumeID]measured // guarded by mu
 	unheld    map[layout.VolumeID]unheld   // guarded by mu
-	downAt    [len(layout.Tiers)]time.Time // guarded by mu: when a survey last found a device down
-	shortAt   map[scope]time.Time          // guarded by mu: when each was last short
-	shortages map[scope]shortage           // guarded by mu
 }
-
-// report is what a volume's collector last reported. See pb.ReportSpaceRequest.
-type report struct {
-	at                           time.Time
-	epoch                        layout.Epoch
-	needed, garbage, reclaimable int64
-	writeLimit                   int64
-	waiting, unmeasured          bool
-	shortage, stamp              uint64
-	fullSince                    time.Time // see settling
-	dataShards                   uint32
-}
-
-// current reports whether the report is from the volume's writer.
-func (r *report) current(v *state.Volume) bool { return v.Holder != 0 && r.epoch == v.Epoch }
 
 // New returns a Governor. It never calls willClean with its lock held.
 func New(store *consensus.Store, alive *fleet.Liveness, sessions *session.Table, willClean func(*state.View, *state.Volume) bool) *Governor {
@@ -70,68 +47,138 @@ func New(store *consensus.Store, alive *fleet.Liveness, sessions *session.Table,
 func (g *Governor) Begin() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.reports, g.exclusive = map[layout.VolumeID]report{}, map[layout.VolumeID]measured{}
-	g.unheld = map[layout.VolumeID]unheld{}
-	g.shortAt, g.shortages = map[scope]time.Time{}, map[scope]shortage{}
+	g.core, g.exclusive, g.unheld = govern.New(), map[layout.VolumeID]measured{}, map[layout.VolumeID]unheld{}
 }
+
+func (g *Governor) now() time.Time { return g.store.Runtime.Now() }
 
 // Report takes the report of a volume's writer, and returns how urgent its garbage is.
 func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRequest) *pb.ReportSpaceReply {
 	bounded := func(n uint64) int64 { return int64(min(n, v.StoredBytes+v.ReservedBytes)) }
-	own := report{at: g.store.Runtime.Now(), epoch: v.Epoch, needed: bounded(r.GetNeeded()), garbage: bounded(r.GetGarbage()),
-		reclaimable: bounded(r.GetReclaimable()), writeLimit: int64(r.GetWriteLimit()), waiting: r.GetWaiting(), shortage: r.GetShortage(),
-		unmeasured: r.GetUnmeasured(), stamp: r.GetVolumeStamp(), dataShards: r.GetDataShards()}
-	stuck := own.waiting && own.reclaimable == 0
+	report := room.Report{Needed: bounded(r.GetNeeded()), Garbage: bounded(r.GetGarbage()), Reclaimable: bounded(r.GetReclaimable()),
+		WriteLimit: int64(r.GetWriteLimit()), Waiting: r.GetWaiting(), Unmeasured: r.GetUnmeasured(), Shortage: r.GetShortage(),
+		Stamp: r.GetVolumeStamp(), DataShards: uint8(r.GetDataShards())}
 	g.mu.Lock()
-	if last := g.reports[v.ID]; last.current(v) {
-		own.fullSince = last.fullSince
-	}
-	g.reports[v.ID] = own
+	g.core.Record(g.now(), v.ID, v.Epoch, scopesOf(v), report)
 	g.noteExclusive(v, r)
 	limits := g.limits(view, v)
-	l := tightest(limits)
-	reply := &pb.ReportSpaceReply{Room: uint64(max(l.room, 0)), Headroom: uint64(l.headroom), Collect: l.pays(own.reclaimable),
-		DataShards: limits[0].pool.dataShards(v.Geometry)}
-	reply.DownPermille = uint32(l.pool.down / max((l.pool.down+l.pool.total)/1000, 1))
-	refusing := refusing(limits, v)
-	began := stuck && g.extendShortage(refusing.scope)
-	reply.Shortage = g.shortageOf(v)
-	reply.Unpaced = !reply.Collect && own.reclaimable > 0 && (own.waiting || reply.Shortage != 0)
-	reply.Collect = reply.Collect || reply.Unpaced
+	a, shortageBegins := g.core.Answer(g.now(), limits)
 	g.mu.Unlock()
-	if began {
-		g.wakeWriters(view, []scope{refusing.scope}, 0)
+	if shortageBegins {
+		g.wakeWriters(view, 0, func(other *state.Volume) bool { return inScope(other, limits.Refusing().Scope) })
 	}
-	reply.Reclaiming = stuck && !planted.Is(planted.RefusedWhileReclaiming) && (g.reclaiming(view, v, &refusing, &limits[0].pool) || g.settling(v))
-	return reply
+	if report.Stuck() {
+		a.Reclaiming = !planted.Is(planted.RefusedWhileReclaiming) && (a.Reclaiming || g.keepsWaiting(view, limits))
+	}
+	return &pb.ReportSpaceReply{Room: uint64(a.Room), Headroom: uint64(a.Headroom), Collect: a.Collect, Unpaced: a.Unpaced, Shortage: a.Shortage,
+		Reclaiming: a.Reclaiming, DataShards: uint32(a.DataShards), DownPermille: uint32(a.DownPermille)}
+}
+
+// keepsWaiting reports whether a stuck writer may still get a segment, from work that no collector reports.
+func (g *Governor) keepsWaiting(view *state.View, limits *govern.Limits) bool {
+	scope := limits.Refusing().Scope
+	if freeing(view, scope) || g.CachesCanGiveWay != nil && g.CachesCanGiveWay(view, scope.Tier, scope.Tenant) {
+		return true
+	}
+	var stored int64
+	var writers []govern.Writer
+	for v := range branches(view, scope.Tenant) {
+		if !inScope(v, scope) {
+			continue
+		}
+		if g.serverFrees(view, v) {
+			return true
+		}
+		stored += int64(v.StoredBytes)
+		if v.Holder != 0 {
+			writers = append(writers, govern.Writer{Volume: v.ID, Epoch: v.Epoch, Stamp: HeldStamp(view, v)})
+		}
+	}
+	g.mu.Lock()
+	wait, remind := g.core.KeepsWaiting(g.now(), limits, stored, writers)
+	g.mu.Unlock()
+	if v, ok := view.Volume(remind); ok {
+		g.wake(&v)
+	}
+	return wait
+}
+
+// serverFrees reports whether a chunk server recovers a volume or collects its garbage, or soon will.
+func (g *Governor) serverFrees(view *state.View, v *state.Volume) bool {
+	if v.Holder == 0 {
+		awaitsRecovery := v.Unsealed > 0 && v.Undecided == "" && !v.Purged
+		return awaitsRecovery || g.willClean(view, v)
+	}
+	holder, _ := view.Session(v.Holder)
+	return holder.Janitor && !v.Flattening
+}
+
+// Grant returns what a volume may allocate now.
+func (g *Governor) Grant(view *state.View, v *state.Volume) govern.Grant {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.core.Grant(g.now(), g.limits(view, v))
+}
+
+// Allocated accounts for segments whose shards were just created, until heartbeats do. forWrites
+// means that the application can write to one of them. Once the cell is filling up, each
+// allocation wakes the volume's collector.
+func (g *Governor) Allocated(view *state.View, segments []state.Segment, forWrites bool) {
+	for i := range segments {
+		for _, p := range segments[i].Placements {
+			g.alive.Charge(p.Device, uint64(segments[i].ShardLength))
+		}
+	}
+	if len(segments) == 0 || segments[0].Map {
+		return
+	}
+	v, _ := view.Volume(segments[0].Volume)
+	g.mu.Lock()
+	if forWrites {
+		g.core.Served(v.ID)
+	}
+	level := g.limits(view, &v).Tightest().Level()
+	g.mu.Unlock()
+	if level >= room.Filling {
+		g.wake(&v)
+	}
+}
+
+// Deleted accounts for a segment whose shards were just deleted, until heartbeats do.
+func (g *Governor) Deleted(s *state.Segment) {
+	if s.State == state.Dropped { // Its shards may have been short, or never created.
+		return
+	}
+	for i, p := range s.Placements {
+		g.alive.Free(p.Device, uint64(charged(s, i)))
+	}
+}
+
+// Finalized is Deleted for the unused end of a segment.
+func (g *Governor) Finalized(s *state.Segment) {
+	for i, p := range s.Placements {
+		g.alive.Free(p.Device, uint64(unusedEnd(s, i)))
+	}
 }
 
 // Tick asks the writers that compete for scarce space to report. The leader calls it every second.
 func (g *Governor) Tick(view *state.View) {
-	var short []scope
 	g.mu.Lock()
-	for s, at := range g.shortAt {
-		if g.store.Runtime.Now().Sub(at) < shortFor {
-			short = append(short, s) // the order does not matter
-		} else {
-			delete(g.shortAt, s)
-			delete(g.shortages, s)
-		}
-	}
+	anyShort := g.core.Tick(g.now())
 	g.forgetExclusive(view)
 	g.mu.Unlock()
-	if len(short) > 0 {
-		g.wakeWriters(view, short, reportAge)
+	if anyShort {
+		g.wakeWriters(view, govern.ReportAge, g.Short)
 	}
 }
 
-// wakeWriters wakes the collectors in some scopes whose last report has at least the given age.
-func (g *Governor) wakeWriters(view *state.View, scopes []scope, age time.Duration) {
+// wakeWriters wakes the collectors of some volumes, if their last report has at least the given age.
+func (g *Governor) wakeWriters(view *state.View, age time.Duration, of func(*state.Volume) bool) {
 	view.EachVolume(func(v *state.Volume) {
-		if v.Holder == 0 || !slices.ContainsFunc(scopes, func(s scope) bool { return s.has(v) }) {
+		if v.Holder == 0 || !of(v) {
 			return
 		}
-		if r, ok := g.reportOf(v); !ok || g.store.Runtime.Now().Sub(r.at) >= age {
+		if r, ok := g.reportOf(v); !ok || g.now().Sub(r.At) >= age {
 			g.wake(v)
 		}
 	})
@@ -141,26 +188,38 @@ func (g *Governor) wake(v *state.Volume) {
 	g.sessions.Notify(v.Holder, &pb.SessionEvent{Kind: pb.SessionEvent_COLLECT, Volume: uint64(v.ID)})
 }
 
-func (g *Governor) reportOf(v *state.Volume) (report, bool) {
+func (g *Governor) reportOf(v *state.Volume) (govern.Reported, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r, ok := g.reports[v.ID]
-	return r, ok && r.current(v)
+	return g.core.Last(v.ID, writerEpoch(v))
 }
 
 // Short reports whether a volume competes for space that has just been short.
 func (g *Governor) Short(v *state.Volume) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	_, tier := g.shortAt[scope{tier: v.Tier}]
-	_, quota := g.shortAt[scope{tenant: v.Tenant}]
-	return tier || quota
+	return g.core.Short(g.now(), scopesOf(v))
 }
 
 // Garbage returns a volume's garbage by its writer's report, or else by its last map root.
 func (g *Governor) Garbage(v *state.Volume) uint64 {
 	if r, ok := g.reportOf(v); ok {
-		return uint64(r.garbage)
+		return uint64(r.Garbage)
 	}
 	return v.Garbage()
+}
+
+// writerEpoch returns the epoch of a volume's writer, or 0 if it has none.
+func writerEpoch(v *state.Volume) layout.Epoch {
+	if v.Holder == 0 {
+		return 0
+	}
+	return v.Epoch
+}
+
+func scopesOf(v *state.Volume) [2]govern.Scope { return govern.ScopesOf(v.Tier, v.Tenant) }
+
+func inScope(v *state.Volume, scope govern.Scope) bool {
+	scopes := scopesOf(v)
+	return slices.Contains(scopes[:], scope)
 }

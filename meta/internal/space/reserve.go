@@ -138,7 +138,7 @@ func (g *Governor) live(view *state.View, v *state.Volume) uint64 {
 // garbage is collected.
 func (g *Governor) guaranteed(view *state.View, want *state.Volume) uint64 {
 	g.mu.Lock()
-	coming := uint64(max(g.survey(view).pool(scope{tier: want.Tier}).coming, 0))
+	coming := uint64(max(g.survey(view).tiers[want.Tier].Pool.Coming, 0))
 	g.mu.Unlock()
 	view.EachVolume(func(v *state.Volume) {
 		if v.Tier == want.Tier {

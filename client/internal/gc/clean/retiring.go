@@ -1,6 +1,7 @@
 package clean
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -78,4 +79,14 @@ func (r *Retiring) Told(gone []layout.SegmentID) {
 		delete(r.waiting, id)
 	}
 	r.asked = nil
+}
+
+// Surplus returns the emptiest map segments beyond the given number.
+func Surplus(list []extent.SegmentLive, most int) (out []layout.SegmentID) {
+	list = slices.Clone(list)
+	slices.SortStableFunc(list, func(a, b extent.SegmentLive) int { return cmp.Compare(b.Blocks, a.Blocks) })
+	for _, s := range list[min(most, len(list)):] {
+		out = append(out, s.Segment)
+	}
+	return out
 }

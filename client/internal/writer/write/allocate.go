@@ -182,6 +182,9 @@ func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 		c.abort(errs.Wrap(err, "write map pages"))
 	default:
 		c.noRoom = true
+		if asked.Urgent { // The next segment may be wider than the last, and then needs less of each device.
+			c.lastK = 0
+		}
 		if asked.unsynced { // servers count a unit as reserved and as used until it is synced
 			c.autoGoal = c.lastSeq
 		}
@@ -190,7 +193,8 @@ func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 		} else {
 			c.refuse(errs.Wrap(err, "write"), asked.Urgent && !asked.unsynced)
 		}
-		if limit = retryMax / 20; c.urgent() && !asked.Urgent {
+		limit = noSpaceRetry
+		if c.urgent() && !asked.Urgent {
 			c.retry = backoff{}
 			return
 		}

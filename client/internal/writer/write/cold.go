@@ -18,6 +18,8 @@ type cold struct {
 	allocation *Allocation // in flight, or nil
 	refused    error       // why the last request was refused; nil when it was not
 	retry      backoff
+	length     layout.ShardOffset // the shortest shard that the next request may get
+	asked      layout.ShardOffset // the same for the request that brought segment
 }
 
 // RelocationRoom returns how many blocks the next relocation may hold, in which geometry, and
@@ -32,16 +34,34 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 	}
 	if s := c.cold.segment; s != nil {
 		ready = now >= c.pauseUntil && c.moving.Len() == 0 && s.flight < min(coldInFlight, c.cfg.InFlight) &&
-			c.held-c.pendBlocks.Bytes() < c.cfg.MemoryCap // writes that wait for space may fill the cap
+			c.unflushed() < c.cfg.MemoryCap // writes that wait for space may fill the cap
 		return s.pub.Geometry, s.room(), ready, nil
 	}
 	err, c.cold.refused = c.cold.refused, nil
 	if c.cold.allocation == nil && err == nil && c.cold.retry.passed(now) {
 		c.requests++
-		c.cold.allocation = &Allocation{Request: c.requests, Cold: true, Count: 1, Avoid: c.peers.avoided(now), failures: c.failures}
+		c.cold.allocation = &Allocation{Request: c.requests, Cold: true, Count: 1, MinLength: c.cold.length, Avoid: c.peers.avoided(now), failures: c.failures}
 		c.do(Action{Kind: Allocate, Allocation: c.cold.allocation})
 	}
 	return g, 0, false, err
+}
+
+// ReserveCold makes the next segment for relocations have shards of at least a length, and ends the
+// open one if less than that is left of it. An unused one that was asked for with that length
+// stays, because the cell allows no longer shard.
+func (c *Core) ReserveCold(now time.Duration, length layout.ShardOffset) {
+	if s := c.cold.segment; s != nil && c.ColdUnused() < length && (s.stripes > 0 || c.cold.asked < length) {
+		c.CloseCold(now)
+	}
+	c.cold.length = length
+}
+
+// ColdUnused returns how much of each shard of the segment for relocations is left.
+func (c *Core) ColdUnused() layout.ShardOffset {
+	if s := c.cold.segment; s != nil {
+		return s.pub.Length - s.end
+	}
+	return 0
 }
 
 // Relocate cuts a stripe of relocated blocks. RelocationRoom must have just reported ready. The stripe
@@ -68,6 +88,7 @@ func (c *Core) CloseCold(now time.Duration) {
 		c.close(s, full)
 		c.sealAll(now)
 	}
+	c.cold.length = 0
 }
 
 // grantedCold handles the reply to a cold allocation. It returns false if id is a different request.
@@ -86,9 +107,13 @@ func (c *Core) grantedCold(now time.Duration, id RequestID, segments []Segment, 
 		s.knownFailures, s.cold, s.state = a.failures, true, open
 		c.open = append(c.open, s)
 		c.cold.segment, c.cold.retry = s, backoff{}
+		c.cold.asked, c.cold.length = a.MinLength, 0
 	case fatalMetaError(err):
 		c.end(errs.Wrap(err, "allocate a segment for relocations"))
 		return true
+	case errs.KindOf(err) == errs.NoSpace: // Writes may wait for the relocation.
+		c.cold.refused = err
+		c.cold.retry.refused(now, noSpaceRetry)
 	default:
 		c.cold.refused = err
 		c.cold.retry.refused(now, retryMax)

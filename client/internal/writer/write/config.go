@@ -45,6 +45,7 @@ const (
 	openAfter           = 20 * time.Millisecond // how long open segments are saturated before another opens
 	retryFirst          = 10 * time.Millisecond // initial backoff
 	retryMax            = 2 * time.Second       // maximum backoff
+	noSpaceRetry        = retryMax / 20         // maximum backoff after a refusal for lack of space
 	freeMoves           = 3                     // failovers without progress that cause no pause
 	overloadedWait      = 2 * time.Millisecond  // delay before an append or sync is retried
 	blocksPerUnit       = layout.MaxUnit / layout.BlockSize

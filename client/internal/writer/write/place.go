@@ -75,7 +75,7 @@ func (c *Core) forNew(now time.Duration) *segment {
 			best = s
 		}
 	}
-	if best == nil && c.warm() == 0 {
+	if best == nil && c.warm() == 0 && c.unflushed() < c.movable() {
 		best = c.openSpare(now, 0, c.lastSeq+1, 0)
 		c.need = best == nil
 	}
@@ -114,7 +114,7 @@ func (c *Core) openSpare(now time.Duration, n layout.BlockCount, seq layout.Seq,
 // limited opens another segment if the open ones have been saturated for openAfter, and reports whether it
 // did. They are saturated when all their in-flight slots are taken and a full stripe is pending.
 func (c *Core) limited(now time.Duration) bool {
-	limited := c.warm() > 0 && !c.mapped && c.pendBlocks >= fullStripe(c.oldestWarm().pub.Geometry)
+	limited := c.warm() > 0 && !c.mapped && c.pendBlocks >= fullStripe(c.oldestWarm().pub.Geometry) && c.unflushed() < c.movable()
 	for _, s := range c.open {
 		limited = limited && !c.takes(s)
 	}

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -44,6 +45,23 @@ func (c *Core) keepsWaiting(refused *Allocation) bool {
 	}
 	return true
 }
+
+// movableShards is the unflushed payload, in shard lengths, at which a writer opens no further
+// segment while space is scarce. A shard is then an eighth of a device's room, so half of that room
+// holds all that a failover moves, even with k = 1.
+const movableShards = 4
+
+// movable returns how much unflushed payload a failover is sure to find room for (I4 of package
+// room). Only a lack of space makes shards shorter than those of a first segment.
+func (c *Core) movable() int64 {
+	if c.mapped || c.lastLength == 0 || c.lastLength >= layout.FirstShardLength {
+		return math.MaxInt64
+	}
+	return movableShards * int64(c.lastLength)
+}
+
+// unflushed returns the payload of the stripes that a failover would move.
+func (c *Core) unflushed() int64 { return c.held - c.pendBlocks.Bytes() }
 
 // SyncAll makes the core flush every stripe that has a seq, and returns the last. Unlike Flush
 // it does not wait for pending writes, which may themselves wait for space.

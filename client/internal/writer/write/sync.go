@@ -33,12 +33,14 @@ func (c *Core) sync(now time.Duration) {
 }
 
 // autoFlush starts a flush of the whole log when the held payload reaches SyncBytes or half the memory cap,
-// when the oldest stripe is SyncAfter old, or during a release.
+// when half of what a failover may have to move is unflushed, when the oldest stripe is SyncAfter old, or
+// during a release.
 func (c *Core) autoFlush(now time.Duration) {
 	if c.autoGoal > c.flushed || c.log.Len() == 0 {
 		return
 	}
-	if c.held >= min(c.cfg.MemoryCap/2, SyncBytes) || now-(*c.log.At(0)).cutAt >= SyncAfter || c.releasing {
+	large := c.held >= min(c.cfg.MemoryCap/2, SyncBytes) || c.unflushed() >= c.movable()/2
+	if large || now-(*c.log.At(0)).cutAt >= SyncAfter || c.releasing {
 		c.autoGoal = c.lastSeq
 	}
 }

@@ -1,14 +1,13 @@
-package clean
+package collect
 
 import (
 	"cmp"
 	"slices"
 
-	"strake/client/internal/extent"
 	"strake/internal/layout"
 )
 
-// MinGarbage is left alone, in bytes on all shards.
+// MinGarbage is left alone, in bytes on all shards. A round costs a map root, which is not worth less.
 const MinGarbage = 4 << 20
 
 // Least gain of a victim, as a share of what it stores. One that is held comes back
@@ -72,12 +71,13 @@ func Garbage(list []Segment, g layout.Geometry) (garbage, needed int64) {
 // alone.
 type Goal struct{ Start, Stop, Least int64 }
 
-// Goals.
+// The goals. Moving a block costs most when segments are nearly full, so each tolerates as much
+// garbage as its situation allows.
 var (
-	Busy    = Goal{1000, 800, MinGarbage} // while it is written
-	Idle    = Goal{100, 50, MinGarbage}   // else
-	Pressed = Goal{500, 400, MinGarbage}  // while it is written, in a cell that is filling up
-	Short   = Goal{0, 0, MinGarbage / 16} // while writes depend on it
+	Busy    = Goal{1000, 800, MinGarbage} // while the volume is written
+	Filling = Goal{500, 400, MinGarbage}  // while it is written, in a cell that is filling up
+	Idle    = Goal{100, 50, MinGarbage}   // while it is not written
+	Urgent  = Goal{0, 0, MinGarbage / 16} // while writes depend on the collection
 )
 
 // Excess is how much garbage is to be collected; 0: none.
@@ -128,16 +128,6 @@ func Reclaimable(list []Segment, g layout.Geometry) (bytes int64) {
 		}
 	}
 	return bytes
-}
-
-// Surplus returns the emptiest map segments beyond the given number.
-func Surplus(list []extent.SegmentLive, most int) (out []layout.SegmentID) {
-	list = slices.Clone(list)
-	slices.SortStableFunc(list, func(a, b extent.SegmentLive) int { return cmp.Compare(b.Blocks, a.Blocks) })
-	for _, s := range list[min(most, len(list)):] {
-		out = append(out, s.Segment)
-	}
-	return out
 }
 
 // Pages is a map segment: how many of its blocks are pages that the root names.

@@ -1,0 +1,249 @@
+package collect
+
+import (
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/room"
+)
+
+const (
+	// RetryDelay is the pause after a round that found no room. The segments that the last root
+	// has retired are usually deleted by then.
+	RetryDelay = 100 * time.Millisecond
+	// briefWait is how long a collection waits for room: as long as the leader's figures may lag.
+	// It then reports that it is stuck, so that all writers return their unused space.
+	briefWait = 3 * time.Second
+	// longWait replaces it while no write waits and a caller does, who would get an error.
+	longWait = 10 * time.Second
+	// idleShare is the part of the headroom that an unsealed segment may leave unused while space is
+	// short. It is the part that the leader keeps for the volumes that do not pay for the shortage.
+	idleShare = 8
+)
+
+// Config is the policy of a Core.
+type Config struct {
+	Busy, Idle     Goal // while the application writes, and otherwise
+	MaxMapSegments int  // beyond which map pages are packed, however little that frees
+}
+
+// Core decides for the collector of one volume. It is not safe for concurrent use.
+//
+// A collection is a call of Begin, and then for each round Target, Report, Answered, Plan, Start
+// and Finished. End ends it.
+type Core struct {
+	// Geometry is the volume's. The shell changes it between rounds.
+	Geometry layout.Geometry
+
+	cfg      Config
+	target   layout.Geometry // that relocated blocks get
+	report   room.Report     // the last, with what was really found reclaimable
+	answer   room.Answer     // to that report
+	returned uint64          // the shortage for which all unused space was returned
+	stuck    bool            // writes depended on the last collection, and no round has succeeded since it failed
+	limit    int64           // of the application's writes, in bytes a second; 0 means none
+	pace     Pace
+	skipped  skipList
+	run      collection
+}
+
+// collection is what one collection carries from round to round.
+type collection struct {
+	background bool // no caller waits for the result
+	rounds     int  // that were started
+	pass       pass
+	tried      map[attempt]bool // by the rounds that are not part of a pass
+	compacted  int              // the most victims of a compaction
+	// refusedAt is when the refusals of room began, and zero after any progress. fits is the most
+	// live blocks of a victim that may fit meanwhile.
+	refusedAt time.Time
+	fits      layout.BlockCount
+}
+
+// New returns the Core of a volume.
+func New(cfg Config, g layout.Geometry) *Core {
+	return &Core{Geometry: g, cfg: cfg, target: g, skipped: skipList{}}
+}
+
+// Begin starts a collection.
+func (c *Core) Begin(background bool) {
+	c.run = collection{background: background, tried: map[attempt]bool{}, compacted: maxCompacted}
+}
+
+// Level returns how scarce space is, by the leader's last answer.
+func (c *Core) Level() room.Level {
+	level := c.answer.Level()
+	unheard := c.stuck || !c.run.background // The leader knows of neither the garbage nor the caller.
+	if level == room.Short && unheard {
+		return room.Urgent
+	}
+	return level
+}
+
+// Target returns the geometry that relocated blocks can expect, and assumes it from now on.
+func (c *Core) Target() layout.Geometry {
+	c.target = c.Geometry
+	if c.answer.DataShards > 0 {
+		c.target.K = min(c.target.K, c.answer.DataShards)
+	}
+	return c.target
+}
+
+// Unsealed is a segment that the volume's writer holds. Sizes are in bytes with parity.
+type Unsealed struct {
+	ID              layout.SegmentID
+	Written, Unused int64
+	Map             bool
+}
+
+// Unneeded returns the segments that keep space from others, which in a new shortage are all.
+// A writer that waits needs its data sealed, because only then can it be collected.
+func (c *Core) Unneeded(list []Unsealed, waiting bool) (ids []layout.SegmentID) {
+	for _, s := range list {
+		idle := c.answer.Level() == room.Short && s.Unused > c.answer.Headroom/idleShare
+		if c.OwesSpace() || waiting && !s.Map || idle {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// OwesSpace reports whether there is a shortage for which the writer has not returned its segments.
+func (c *Core) OwesSpace() bool { return c.answer.Shortage != 0 && c.answer.Shortage != c.returned }
+
+// Returned notes that the segments which Unneeded has named are sealed.
+func (c *Core) Returned() { c.returned = c.answer.Shortage }
+
+// Wasteful returns the unsealed segments of an idle volume, if they hold enough garbage.
+func (c *Core) Wasteful(u *Usage, list []Unsealed) (ids []layout.SegmentID) {
+	_, needed := Garbage(u.Own, c.Geometry)
+	for _, isMap := range []bool{false, true} {
+		live := Needs(u.Unsealed, c.Geometry)
+		if isMap {
+			live = Needs(u.UnsealedPages, c.Geometry)
+		}
+		var written int64
+		var used []layout.SegmentID
+		for _, s := range list {
+			if s.Map == isMap && s.Written > 0 {
+				written += s.Written
+				used = append(used, s.ID)
+			}
+		}
+		if c.cfg.Idle.Excess(written-live, needed+live) > 0 {
+			ids = append(ids, used...)
+		}
+	}
+	return ids
+}
+
+// Report returns the report of a usage. waiting says whether writes wait for space. A collector
+// that is stuck promises nothing until a round succeeds, so that no writer waits for it for ever.
+func (c *Core) Report(u *Usage, waiting bool) room.Report {
+	needed, garbage := u.totals(c.Geometry)
+	reclaimable := Reclaimable(c.skipped.readable(c.emptiable(u, true)), c.target)
+	if reclaimable <= min(c.cfg.Idle.Least, Urgent.Least) {
+		reclaimable = 0
+	}
+	c.report = room.Report{Needed: needed, Garbage: garbage, Reclaimable: reclaimable, WriteLimit: c.limit, Waiting: waiting,
+		Unmeasured: u.FailedSurveys > 0 && u.FailedSurveys <= transientFailures, Shortage: c.returned, Stamp: u.Stamp, DataShards: c.target.K}
+	sent := c.report
+	if c.stuck {
+		sent.Reclaimable = 0
+	}
+	return sent
+}
+
+// Answered takes the leader's answer to the last report. It reports whether the writes that wait
+// must fail, because nothing is going to free space for them.
+func (c *Core) Answered(a room.Answer) (fail bool) {
+	c.answer = a
+	if a.Level() < room.Short {
+		c.stuck = false
+	}
+	return c.report.Stuck() && !c.report.Unmeasured && !a.Reclaiming
+}
+
+// Start notes that a round begins, and returns the bytes a second to which the application's
+// writes are limited during it, or 0. They have taken stored bytes for payload since the last call.
+func (c *Core) Start(r *Round, payload, stored int64) (limit int64) {
+	c.run.rounds++
+	c.mark(r, true)
+	c.pace.Wrote(payload, stored)
+	c.limit = 0
+	if c.answer.Collect && !c.answer.Unpaced && r.gain > 0 {
+		c.limit = c.pace.Limit(r.live, r.gain, c.answer.Room, c.answer.Headroom)
+	}
+	return c.limit
+}
+
+// Outcome is how a round has ended, or the attempt to plan one.
+type Outcome struct {
+	Moved   int64 // bytes, without parity
+	Took    time.Duration
+	Err     error
+	Waiting bool // writes wait for space
+}
+
+// Finished takes the outcome of a round, which is nil if planning failed. It reports whether the
+// collection continues. After an error the shell first waits for RetryDelay.
+func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
+	if r != nil && r.Level == room.Urgent {
+		c.pace.Moved(o.Moved, o.Took)
+	}
+	if o.Err == nil || o.Moved > 0 {
+		c.run.refusedAt, c.run.fits = time.Time{}, 0
+	}
+	if o.Err == nil {
+		c.stuck = false
+		return true
+	}
+	nobodyWaits := r == nil && c.run.background && c.Level() != room.Urgent
+	if errs.KindOf(o.Err) != errs.NoSpace || nobodyWaits {
+		return false
+	}
+	if r != nil {
+		c.Retry(r)
+		if o.Moved == 0 {
+			c.refused(r)
+		}
+	}
+	if c.run.refusedAt.IsZero() {
+		c.run.refusedAt = now
+	}
+	if c.run.background || o.Waiting {
+		return now.Sub(c.run.refusedAt) < briefWait
+	}
+	return now.Sub(c.run.refusedAt) < longWait
+}
+
+// refused notes that there was no room for the first victim of a round.
+func (c *Core) refused(r *Round) {
+	if len(r.Victims) > 0 {
+		c.run.fits = r.Victims[0].Live / 2
+	}
+}
+
+// Retry lets the collection choose the segments of a round again. Compactions then take one
+// victim at a time, which needs less room and finds the one at fault.
+func (c *Core) Retry(r *Round) {
+	c.mark(r, false)
+	if r.Compact {
+		c.run.compacted = 1
+	}
+}
+
+// End ends a collection with its error. If the garbage that was reported cannot be freed now, it
+// returns a report that says so, which the shell must send. It does not while the writer is avoiding
+// a server, because that will end.
+func (c *Core) End(err error, waiting, avoiding bool) (_ room.Report, send bool) {
+	c.limit = 0
+	failed := errs.KindOf(err) == errs.NoSpace || c.run.background && c.run.pass.number > maxPasses
+	if !failed || avoiding || c.report.Reclaimable == 0 {
+		return room.Report{}, false
+	}
+	c.stuck = c.Level() == room.Urgent
+	c.report.Reclaimable, c.report.Waiting, c.report.Shortage = 0, waiting, c.returned
+	return c.report, true
+}

@@ -1,0 +1,36 @@
+// Package collect makes the decisions of one volume's garbage collector: whether there is garbage
+// worth collecting, which segments to empty, how fast, how much the application may write
+// meanwhile, and when to give up. It is pure, and time is an argument. Package client/internal/gc
+// measures the volume for it and moves the blocks.
+//
+// # What garbage is
+//
+// A segment stores bytes on k+m shards. Its live blocks, packed into full stripes of the geometry
+// that relocations get now, would need fewer: the difference is its gain. So one figure stands for
+// overwritten and discarded blocks, for narrow stripes, and for segments that were narrowed while
+// servers were missing.
+//
+// A segment that a snapshot needs gains nothing by relocation, unless snapshots are taken and
+// removed in turn (layout.Held.Rolls). The newest snapshot then always holds the old segments, and
+// such a volume once stored ten times its data. So they are emptied when half of them is garbage,
+// which pays for storing the moved blocks twice for a while. That stops while space is short.
+//
+// # When it collects, and how far
+//
+// The volume's room.Level selects a [Goal]. While a volume is written and space is ample, garbage
+// may pile up to as much as is needed, so that blocks which will soon be overwritten are not moved.
+//
+// # Which segments
+//
+// Cost and benefit, after Rosenblum and Ousterhout: what emptying a segment frees, for what must be
+// read and written for it. That is weighted by its age, because young segments lose more blocks by
+// themselves. The weight goes only from one half to one and a half, so that a young segment full of
+// garbage always comes before an old one with little.
+//
+// # Invariants
+//
+//   - I1 Choose returns each segment once, and none that gains less than a twentieth of what it
+//     stores. So the garbage falls with each round.
+//   - I2 A collection of a volume that does not change ends: it tries each segment once in each of
+//     at most maxPasses passes, and waits for room for a limited time.
+package collect

@@ -1,0 +1,128 @@
+package collect
+
+import (
+	"slices"
+	"time"
+
+	"strake/internal/layout"
+)
+
+// Usage is what a volume's segments hold at one moment.
+type Usage struct {
+	Own         []Segment // sealed, and needed by no lasting snapshot
+	Held        []Segment // sealed, and needed by a lasting snapshot
+	Compactable []Segment // held by snapshots that can all get new maps
+	Pages       []Pages   // sealed map segments
+	// Unsealed and UnsealedPages count the live blocks in segments that are not sealed.
+	Unsealed, UnsealedPages layout.BlockCount
+
+	Head          layout.Seq       // the log's last seq
+	Newest        layout.SegmentID // of all that the volume and its snapshots refer to
+	Stripes       int64            // that the application has written; they and Stamp change with all that makes garbage
+	Stamp         uint64           // of the volume's snapshots
+	Busy          bool             // the application writes, so more garbage is tolerated
+	FailedSurveys int              // how often in a row the snapshots could not be measured
+
+	// Lost segments cannot be read in full. Evacuate has those whose live blocks can.
+	Lost, Evacuate []layout.SegmentID
+	// Former, FormerHeld and FormerPages are those of Own, Compactable and Pages that are to be
+	// rewritten because the volume's geometry was changed.
+	Former, FormerHeld []Segment
+	FormerPages        []layout.SegmentID
+	// Inherited and InheritedPages are the segments of ancestors with live blocks. With Flatten they
+	// are to be emptied.
+	Inherited      []Segment
+	InheritedPages []layout.SegmentID
+	Flatten        bool
+}
+
+// totals returns what the live blocks need that no snapshot holds, and the garbage.
+func (u *Usage) totals(g layout.Geometry) (needed, garbage int64) {
+	own := Free(u.Own)
+	garbage, _ = Garbage(slices.Concat(own, u.Compactable), g)
+	live := u.Unsealed + u.UnsealedPages
+	for _, s := range own {
+		live += s.Live
+	}
+	for _, p := range u.Pages {
+		live += p.Live
+		garbage += max(0, p.Stored-Needs(p.Live, g))
+	}
+	return Needs(live, g), garbage
+}
+
+// emptiable returns the segments that a round may choose from. With soon it counts only the space
+// that writes can use soon: none that a snapshot keeps, and none on the servers that a narrow
+// segment has to do without.
+func (c *Core) emptiable(u *Usage, soon bool) []Segment {
+	list := slices.Clone(u.Own)
+	for _, s := range u.Compactable {
+		// Copies for clones stay out of the reserve, because a clone may be slow to catch up.
+		needsReserve := s.Cloned && Needs(s.Live, c.target) > c.answer.Room
+		if !needsReserve && !slices.Contains(u.Lost, s.ID) {
+			list = append(list, s)
+		}
+	}
+	if !soon {
+		return list
+	}
+	up := c.target.Shards()
+	for i := range list {
+		if s := &list[i]; s.Shards > up {
+			s.Stored = s.Stored / int64(s.Shards) * int64(up)
+		} else if up == c.Geometry.Shards() { // Only the average is known.
+			s.Stored -= s.Stored / 1000 * c.answer.DownPermille
+		}
+	}
+	return Free(list)
+}
+
+const (
+	// While writes depend on it, a segment that could not be read is tried again after urgentSkip,
+	// up to transientFailures times. Together they outlast the restart of a server.
+	urgentSkip        = 2 * time.Second
+	transientFailures = 15
+	// Otherwise it is skipped for FirstSkip, which doubles with each failure up to longestSkip.
+	FirstSkip   = time.Minute
+	longestSkip = time.Hour
+)
+
+// skipList has the segments whose live blocks could not be read. They are tried again later,
+// because their servers may come back.
+type skipList map[layout.SegmentID]skipEntry
+
+type skipEntry struct {
+	failures  int
+	at        time.Time     // of the last
+	delay     time.Duration // from then
+	transient bool          // it is too early to give up on it
+}
+
+// Skip leaves a segment whose live blocks could not be read out of the next rounds.
+func (c *Core) Skip(now time.Time, id layout.SegmentID, corrupt bool) {
+	last := c.skipped[id]
+	c.skipped[id] = skipEntry{failures: last.failures + 1, at: now, delay: min(max(2*last.delay, FirstSkip), longestSkip),
+		transient: last.failures < transientFailures && !corrupt}
+}
+
+// filter returns a copy of list without the segments that are skipped now.
+func (l skipList) filter(list []Segment, now time.Time, urgent bool) []Segment {
+	return slices.DeleteFunc(slices.Clone(list), func(s Segment) bool {
+		e, failed := l[s.ID]
+		if urgent && e.transient {
+			e.delay = urgentSkip
+		}
+		return failed && !s.dead() && now.Sub(e.at) < e.delay
+	})
+}
+
+// readable returns a copy of list without the segments for which no writer should wait.
+func (l skipList) readable(list []Segment) []Segment {
+	return slices.DeleteFunc(slices.Clone(list), func(s Segment) bool {
+		e, failed := l[s.ID]
+		return failed && !s.dead() && !e.transient
+	})
+}
+
+// dead reports whether a root alone frees the segment.
+func (s *Segment) dead() bool { return s.Live == 0 && !s.Compact }

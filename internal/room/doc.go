@@ -1,0 +1,21 @@
+// Package room states the rules by which writers, collectors and rebuilds share the free space of
+// a cell (docs/architecture.md#back-pressure). Package govern applies them for the metadata leader,
+// and package collect for the garbage collector of one volume. All three are pure, and
+// e2e/spacemodel checks the two cores against each other.
+//
+// # Invariants
+//
+// With at most m servers down, the collectors keep the room to finish a round once the servers
+// return. That follows from four rules:
+//
+//   - I1 Whatever adds data stays above [RebuildFloor]. So does a narrow segment, because it takes
+//     more of each device than what it replaces.
+//   - I2 A shard takes at most [LongestShard]. The live blocks of any victim therefore fit between
+//     RebuildFloor and [CollectorFloor], and the map pages of its round below that.
+//   - I3 Below RebuildFloor, a collector begins a victim only with a segment that holds all of
+//     it, and prefers victims that are as wide as that segment. Each round thus frees more of
+//     each device than it takes, however many collectors compete.
+//   - I4 Stripes that fail over take a narrow segment from the reserve only if it holds all of
+//     them, and a writer has few unflushed stripes while space is scarce. They block their
+//     collector until they are stored, so they must not be left half done.
+package room

@@ -1,0 +1,114 @@
+package govern
+
+import (
+	"math"
+	"time"
+
+	"strake/internal/layout"
+	"strake/internal/room"
+)
+
+// Grant is what one allocation may take. Sizes are in bytes with parity.
+type Grant struct {
+	// Longest is the longest shard on the tier's devices. Data is the longest that the volume's
+	// room allows for data and map pages, and Least the shortest that is worth a segment.
+	Longest, Data, Least layout.ShardOffset
+	// Bytes limits the new data segments. LimitedBy is the cause, or nil if nothing limits them.
+	Bytes     int64
+	LimitedBy *Limit
+	// Ahead limits the volume's unsealed segments, beyond which it gets none before it needs them.
+	Ahead int64
+	// AwaitsGarbage means that data is not narrowed for lack of space. The writer can wait for a
+	// full-width segment, and a narrow one would add to the garbage.
+	AwaitsGarbage bool
+
+	emergency bool  // data may use the emergency reserve
+	fullK     uint8 // the k that the servers allow once those that are down have returned
+	// lastResort lets relocations go below room.RebuildFloor. That is for a collector which was last told that
+	// it has no room, because only then does it choose victims that give back what they take (I3 of package room).
+	lastResort bool
+}
+
+// Grant returns what a volume may allocate now.
+func (c *Core) Grant(now time.Time, all *Limits) Grant {
+	v, tier := &all.Volume, &all.List[0]
+	own, reported := c.Last(v.ID, v.Epoch)
+	longest := room.LongestShard(all.Tier.Size() / int64(max(len(all.Tier.Cell.Devices), 1)))
+	g := Grant{Longest: longest, Data: longest, Least: longest, Bytes: math.MaxInt64, Ahead: math.MaxInt64,
+		lastResort: own.room == 0 && !tier.outgrown, fullK: DataShards(v.Geometry, all.Tier.Servers)}
+	for i := range all.List {
+		l := &all.List[i]
+		free, pays := l.Free, l.pays(own.Reclaimable)
+		if pays {
+			free = min(free, l.Room-l.Headroom/payerShare)
+		}
+		if (l.binding || pays) && free < g.Bytes {
+			g.Bytes, g.LimitedBy = free, l
+		}
+		least := l.leastShard(v.Geometry)
+		g.Least = min(g.Least, least)
+		g.Data = min(g.Data, max(room.WholeBlocks(free/segmentShare/int64(v.Geometry.Shards())), least))
+		g.Ahead = min(g.Ahead, 2*free/segmentShare) // an open segment and a spare
+		if l.Level() == room.Short {
+			c.scope(l.Scope).shortAt = now
+		}
+	}
+	// Only the leader keeps a release to its part, so its figures must already show the devices full.
+	g.emergency = v.Release != Unreleased && tier.Free < tier.reserve+tier.Headroom
+	g.AwaitsGarbage = reported && tier.Free < tier.Headroom && tier.freesSegment(v.Geometry)
+	return g
+}
+
+// Attempt is one way to place a segment: above a floor, with at least so many data shards.
+type Attempt struct {
+	room.Floor
+	LeastK uint8
+	// AnyServer also uses the servers that the writer would rather avoid, if that is necessary.
+	AnyServer bool
+	// Hopeful ignores the leader's figures, which may be a heartbeat old. The chunk servers decide.
+	Hopeful bool
+}
+
+// Attempts returns the ways to place a segment for a purpose, the most modest first. availableK is
+// the k that the servers allow which are up, and which the writer does not avoid.
+func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
+	list := []Attempt{{Floor: room.DataFloor, LeastK: availableK}}
+	add := func(allowed bool, a Attempt) {
+		if allowed {
+			list = append(list, a)
+		}
+	}
+	switch purpose {
+	case layout.ForData:
+		add(g.emergency, Attempt{Floor: room.EmergencyFloor, LeastK: availableK})
+		add(!g.AwaitsGarbage, Attempt{Floor: room.DataFloor, LeastK: 1})
+	case layout.ForUpkeep: // Relocated blocks leave the map pages of their round some room below them.
+		add(availableK < g.fullK, Attempt{Floor: room.EmergencyFloor, LeastK: availableK})
+		add(true, Attempt{Floor: room.RebuildFloor, LeastK: g.fullK, AnyServer: true})
+		add(g.lastResort, Attempt{Floor: room.CollectorFloor, LeastK: g.fullK, AnyServer: true})
+		add(true, Attempt{Floor: room.EmergencyFloor, LeastK: 1})
+	case layout.ForNeed:
+		add(true, Attempt{Floor: room.RebuildFloor, LeastK: availableK})
+		add(true, Attempt{Floor: room.LastFloor, LeastK: g.fullK, AnyServer: true})
+		add(true, Attempt{Floor: room.RebuildFloor, LeastK: 1})
+		// With no server missing there is nothing to wait for, and a root may free space.
+		add(availableK >= g.fullK, Attempt{Floor: room.LastFloor, LeastK: 1, Hopeful: true})
+	}
+	return list
+}
+
+// Enforced returns the purpose for which the chunk servers create the shards that an attempt has
+// placed with k data shards. They apply I1 of package room even if the leader's figures are wrong.
+func (g *Grant) Enforced(purpose layout.Purpose, a Attempt, k uint8) layout.Purpose {
+	if k < g.fullK {
+		purpose = min(purpose, room.RebuildFloor.Purpose)
+	}
+	return max(purpose, a.Purpose)
+}
+
+// Widened returns the shard length at which a segment of k data shards holds what a writer has
+// asked for in its volume's geometry.
+func Widened(length layout.ShardOffset, g layout.Geometry, k uint8) layout.ShardOffset {
+	rows := (int64(layout.Blocks(int64(length)))*int64(g.K) + int64(k) - 1) / int64(k)
+	return layout.ShardOffset(min(rows*layout.BlockSize, layout.MaxShardLength))
+}

@@ -1,0 +1,174 @@
+package govern
+
+import (
+	"strake/internal/layout"
+	"strake/internal/room"
+)
+
+const (
+	// headroomShare is the part of a tier that collectors try to keep free for data. Any more
+	// would come out of the garbage, and less garbage makes collecting it dearer.
+	headroomShare = 25
+	// payerShare says which volumes pay for a shortage: those that can reclaim at least this part
+	// of what any can. They also leave this part of the headroom to the others.
+	payerShare = 8
+	// segmentShare is the part of a volume's room that one new segment takes at most, so that
+	// several writers can each hold a few.
+	segmentShare = 8
+	// marginShare is the part of a quota's slack that needs no garbage. The first overwrite of a
+	// tenant whose data fills its quota goes there.
+	marginShare = 8
+	// shortestShard holds the largest map page.
+	shortestShard = 64 << 10
+)
+
+// Release is how many thirds of the emergency reserve a volume may use. The writes that wait in a
+// host's page cache may take all that they are given, and something must be left to replay the
+// journal and delete files. So the reserve is released in two steps.
+type Release int64
+
+// The steps of a release.
+const (
+	Unreleased   Release = 0
+	FirstRelease Release = 1
+	FullRelease  Release = 3
+)
+
+func (r Release) of(reserve int64) int64 { return reserve * int64(r) / int64(FullRelease) }
+
+// Volume is what the decisions need to know of a volume.
+type Volume struct {
+	ID       layout.VolumeID
+	Epoch    layout.Epoch // of its writer's lease; 0 if it has no writer
+	Tier     layout.Tier
+	Tenant   string
+	Geometry layout.Geometry
+	Release  Release
+	// Slack is the room for garbage that comes with its reservation, or 0 if it has none.
+	Slack int64
+	// Unused and UnusedQuota are what the reservation still holds of the tier and of the tenant's quota.
+	Unused, UnusedQuota int64
+}
+
+// Scope is a set of volumes that compete for space: those of a tier, or of a tenant with a quota.
+type Scope struct {
+	Tier   layout.Tier
+	Tenant string // empty for a tier
+}
+
+// ScopesOf returns the two scopes to which a volume of a tier and tenant belongs.
+func ScopesOf(tier layout.Tier, tenant string) [2]Scope {
+	return [2]Scope{{Tier: tier}, {Tenant: tenant}}
+}
+
+// Pool adds up the volumes of a scope, in bytes with parity.
+type Pool struct {
+	Coming      int64 // in segments that wait to be deleted or trimmed
+	Garbage     int64 // by the collectors' reports
+	Reclaimable int64 // the part of that which they expect to free
+	Largest     int64 // the most that one volume can reclaim
+	Reserved    int64 // for volumes that have not used it yet
+}
+
+// Limit is the space that one scope leaves to a volume, in bytes with parity.
+type Limit struct {
+	Scope    Scope
+	Pool     Pool
+	Free     int64 // may be allocated now; negative if it is overdrawn
+	Room     int64 // may be allocated once the pending deletions are done
+	Headroom int64
+
+	soon      int64 // what Free becomes once the pending deletions are done
+	collected int64 // of a quota: what Free becomes once all garbage is collected
+	reserve   int64 // the size of the emergency reserve
+	binding   bool  // only the leader enforces it, because the devices may have more
+	outgrown  bool  // of a tier: the live data is too much for its smaller servers
+}
+
+// Level returns the level that the limit implies.
+func (l *Limit) Level() room.Level { return room.LevelOf(l.Room, l.Headroom) }
+
+// Refuses reports whether the limit leaves no room for a segment.
+func (l *Limit) Refuses(g layout.Geometry) bool { return l.Free < l.leastSegment(g) }
+
+// FirstReleaseSpent reports whether half of the first release is gone. The limit must be that of
+// a volume with FirstRelease.
+func (l *Limit) FirstReleaseSpent() bool { return l.Free < FirstRelease.of(l.reserve)/2 }
+
+// freesSegment reports whether deletions and collectors are about to bring room for a segment.
+func (l *Limit) freesSegment(g layout.Geometry) bool {
+	expected := l.soon + l.Pool.Reclaimable
+	return expected > l.Free && expected >= l.leastSegment(g)
+}
+
+// pays reports whether a volume that can reclaim so much must do so now.
+func (l *Limit) pays(reclaimable int64) bool {
+	return l.Level() == room.Short && reclaimable > 0 && reclaimable*payerShare >= l.Pool.Largest
+}
+
+// leastShard returns the length below which shards are not shortened. It is their length at the
+// room where payers are refused.
+func (l *Limit) leastShard(g layout.Geometry) layout.ShardOffset {
+	length := l.Headroom / payerShare / segmentShare / int64(g.Shards())
+	return room.WholeBlocks(min(max(length, shortestShard), layout.FirstShardLength))
+}
+
+func (l *Limit) leastSegment(g layout.Geometry) int64 {
+	return int64(l.leastShard(g)) * int64(g.Shards())
+}
+
+// Quota is the stored quota of a tenant, in bytes with parity.
+type Quota struct {
+	Pool  Pool
+	Left  int64 // the quota, less what the tenant is charged for
+	Slack int64 // how far garbage may take the tenant past the quota
+}
+
+// Limit returns what the quota leaves to a volume. A tenant may exceed its quota by a margin and
+// by its garbage, up to the slack.
+func (q *Quota) Limit(v *Volume) Limit {
+	margin := q.Slack / marginShare
+	l := Limit{Scope: Scope{Tenant: v.Tenant}, Pool: q.Pool, Headroom: q.Slack / 2, reserve: q.Slack - margin, binding: true}
+	left := q.Left - (q.Pool.Reserved - v.UnusedQuota)
+	allowed := margin + q.Pool.Garbage + v.Release.of(l.reserve)
+	if v.Slack > 0 { // The tenant's other volumes may have filled the margin.
+		allowed += margin
+	}
+	l.Free = left + min(allowed, q.Slack)
+	l.soon, l.collected = l.Free+q.Pool.Coming, left+allowed
+	l.Room = left + q.Slack + q.Pool.Coming
+	return l
+}
+
+// Limits are all that limit one volume.
+type Limits struct {
+	Volume Volume
+	Tier   *Tier
+	List   []Limit // that of the tier first
+}
+
+// LimitsOf returns a volume's limits. quota is nil if its tenant has none.
+func LimitsOf(v Volume, tier *Tier, quota *Quota) *Limits {
+	all := &Limits{Volume: v, Tier: tier, List: []Limit{tier.limit(&v)}}
+	if quota != nil {
+		all.List = append(all.List, quota.Limit(&v))
+	}
+	return all
+}
+
+// Tightest returns the limit with the least room for its headroom.
+func (all *Limits) Tightest() *Limit {
+	tier, last := &all.List[0], &all.List[len(all.List)-1]
+	if float64(last.Room)*float64(tier.Headroom) < float64(tier.Room)*float64(last.Headroom) {
+		return last
+	}
+	return tier
+}
+
+// Refusing returns the limit that is the cause if the volume is refused a segment.
+func (all *Limits) Refusing() *Limit {
+	if last := &all.List[len(all.List)-1]; last.Refuses(all.Volume.Geometry) {
+		return last
+	}
+	return &all.List[0]
+}

@@ -1,0 +1,142 @@
+package govern
+
+import (
+	"strake/internal/fit"
+	"strake/internal/layout"
+	"strake/internal/room"
+)
+
+// Tier is the devices of a tier at one moment. Its fields must not change once it is in use.
+type Tier struct {
+	Pool Pool
+	// Cell has the devices that take shards, and the unused reservations as its promises.
+	Cell fit.Cell
+	// Coming is what each device of Cell gets back from the deletions that need no server which is
+	// down. It is nil if there are none.
+	Coming []int64
+	// Down is the size of the devices that are down and have not been given up.
+	Down int64
+	// Servers counts the servers of Cell and those that are down.
+	Servers int
+
+	rooms map[question]rooms
+}
+
+// question is all that the room of a volume depends on, so that volumes can share the result.
+type question struct {
+	geometry layout.Geometry
+	release  Release
+	promises bool // the promises must be kept
+}
+
+// rooms is what a tier has for the segments of a question: when it is empty, now, and after Coming.
+type rooms struct {
+	capacity, now, soon int64
+	outgrown            bool // see usableGeometry
+}
+
+// limit returns what the tier leaves to a volume.
+func (t *Tier) limit(v *Volume) Limit {
+	othersReserved := t.Pool.Reserved > v.Unused
+	r := t.roomsFor(question{v.Geometry, v.Release, othersReserved})
+	l := Limit{Scope: Scope{Tier: v.Tier}, Pool: t.Pool, Free: r.now, Room: r.soon, Headroom: r.capacity / headroomShare,
+		reserve: emergencyReserve(r.capacity), binding: othersReserved || v.Release != Unreleased, outgrown: r.outgrown}
+	if othersReserved { // The volume's own promise is among those that were kept.
+		l.Free += v.Unused
+		l.Room += v.Unused
+	}
+	l.soon = l.Room
+	if v.Slack > 0 { // Its slack may be all the room there is.
+		l.Headroom = min(l.Headroom, v.Slack/2)
+	}
+	return l
+}
+
+// usable returns how much live data a capacity holds without being short of space.
+func usable(capacity int64) int64 {
+	return capacity - int64(room.DataFloor.Bytes(uint64(capacity))) - capacity/headroomShare
+}
+
+func emergencyReserve(bytes int64) int64 {
+	return int64(room.DataFloor.Bytes(uint64(bytes)) - room.EmergencyFloor.Bytes(uint64(bytes)))
+}
+
+func (t *Tier) roomsFor(q question) rooms {
+	r, known := t.rooms[q]
+	if known {
+		return r
+	}
+	g, capacity, outgrown := t.usableGeometry(q.geometry)
+	free := func(i int, d fit.Device) int64 { return d.Free + q.release.of(emergencyReserve(int64(d.Total))) }
+	r = rooms{capacity: capacity, outgrown: outgrown, now: t.with(free, q.promises).Room(g)}
+	r.soon = r.now
+	if t.Coming != nil {
+		r.soon = t.with(func(i int, d fit.Device) int64 { return free(i, d) + t.Coming[i] }, q.promises).Room(g)
+	}
+	if t.rooms == nil {
+		t.rooms = map[question]rooms{}
+	}
+	t.rooms[q] = r
+	return r
+}
+
+// usableGeometry returns the geometry in which room is counted, and how much of it the devices
+// hold. That is the volume's own, unless the live data has outgrown some small servers: collecting
+// garbage would then never bring room at the full width, and placement narrows the segments.
+func (t *Tier) usableGeometry(want layout.Geometry) (g layout.Geometry, capacity int64, outgrown bool) {
+	empty := t.with(func(_ int, d fit.Device) int64 { return int64(d.Total) }, false)
+	live := -t.Pool.Garbage - t.Pool.Coming
+	for _, d := range t.Cell.Devices {
+		live += int64(d.Used)
+	}
+	g = empty.Geometry(t.counted(want))
+	capacity = empty.Room(g)
+	for narrow := g; live > usable(capacity) && narrow.K > 1; {
+		narrow.K--
+		holds := empty.Room(narrow)
+		outgrown = outgrown || holds > capacity+capacity/headroomShare
+		if live <= usable(holds) {
+			return narrow, holds, outgrown
+		}
+	}
+	return g, capacity, outgrown
+}
+
+// with returns the tier's cell with other figures of free space.
+func (t *Tier) with(free func(i int, d fit.Device) int64, promises bool) fit.Cell {
+	cell := fit.Cell{Single: t.Cell.Single, Devices: make([]fit.Device, len(t.Cell.Devices))}
+	for i, d := range t.Cell.Devices {
+		cell.Devices[i] = d
+		cell.Devices[i].Free = free(i, d)
+	}
+	if promises {
+		for _, p := range t.Cell.Promised {
+			cell.Promised = append(cell.Promised, fit.Load{Geometry: t.counted(p.Geometry), Bytes: p.Bytes})
+		}
+	}
+	return cell
+}
+
+// counted returns a geometry with no more parity than the servers that are up could hold. No such
+// segment is ever placed, but a lack of servers must not be taken for a lack of space.
+func (t *Tier) counted(g layout.Geometry) layout.Geometry {
+	g.M = uint8(min(int(g.M), max(t.Cell.Servers()-1, 0)))
+	return g
+}
+
+// Size returns the size of the devices that take shards.
+func (t *Tier) Size() (bytes int64) {
+	for _, d := range t.Cell.Devices {
+		bytes += int64(d.Total)
+	}
+	return bytes
+}
+
+// DataShards returns the k that so many servers allow a geometry. With m or fewer it is the
+// geometry's own, because no segment can be placed at all.
+func DataShards(g layout.Geometry, servers int) uint8 {
+	if servers <= int(g.M) {
+		return g.K
+	}
+	return uint8(min(int(g.K), servers-int(g.M)))
+}

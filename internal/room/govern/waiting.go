@@ -1,0 +1,79 @@
+package govern
+
+import (
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	// answerWithin is how long a shortage waits for the writers' reports: two of their intervals.
+	// Clients of the first release send none.
+	answerWithin = 2 * ReportAge
+	// settleFor is how long the figures of free space may lag: a heartbeat and a survey, of a
+	// second each, and a margin.
+	settleFor = 2500 * time.Millisecond
+	// sweptWithin is how long a server that has returned takes to delete the shards that were
+	// freed without it.
+	sweptWithin = 20 * time.Second
+	// silentAfter is the age of a report from which no writer waits for the next one. It is the
+	// longest delay of a collector after a failure.
+	silentAfter = time.Minute
+	// remindAfter keeps the leader from waking a collector more often than it looks at the cell.
+	remindAfter = time.Second
+)
+
+// expectsRoom reports whether what the leader already knows promises a stuck writer a segment.
+func (c *Core) expectsRoom(now time.Time, all *Limits) bool {
+	v, l := &all.Volume, all.Refusing()
+	sweeping := all.Tier.Down == 0 && now.Sub(c.scope(l.Scope).downAt) < sweptWithin
+	measuredOtherWidth := c.reports[v.ID].DataShards != all.Tier.Cell.Geometry(v.Geometry).K
+	return sweeping || measuredOtherWidth || l.freesSegment(v.Geometry)
+}
+
+// Writer is a client that holds the lease of a volume.
+type Writer struct {
+	Volume layout.VolumeID
+	Epoch  layout.Epoch
+	Stamp  uint64 // of the volume's snapshots
+}
+
+// fitsOnReturn reports whether servers are down, and a stuck writer's data will fit once they are
+// back. Their garbage is of no use until then. stored is what the volumes of the refusing scope store.
+func (all *Limits) fitsOnReturn(stored int64) bool {
+	l, size := all.Refusing(), all.Tier.Size()+all.Tier.Down
+	spare := l.collected
+	if l.Scope.Tenant == "" {
+		spare = usable(size) - (stored - l.Pool.Garbage) - (l.Pool.Reserved - all.Volume.Unused)
+	}
+	return all.Tier.Down > 0 && spare >= l.leastSegment(all.Volume.Geometry)
+}
+
+// KeepsWaiting has the last word on a stuck writer for which nothing is being freed. stored and
+// writers describe the scope that refuses it. It waits for servers whose return will bring room, and
+// for writers that may have garbage or unused space which no report shows yet. The caller must wake
+// the collector of remind unless that is 0. After that it waits for settleFor, once: until it has a
+// segment again, later writes fail at once.
+func (c *Core) KeepsWaiting(now time.Time, all *Limits, stored int64, writers []Writer) (wait bool, remind layout.VolumeID) {
+	if all.fitsOnReturn(stored) {
+		return true, 0
+	}
+	s := c.scope(all.Refusing().Scope)
+	for _, w := range writers {
+		r, reported := c.Last(w.Volume, w.Epoch)
+		outdated := reported && now.Sub(r.At) < silentAfter && (r.Unmeasured || r.Stamp != w.Stamp)
+		if outdated && now.Sub(r.At) >= remindAfter {
+			return true, w.Volume
+		}
+		unanswered := r.Shortage < s.shortage(now) && now.Sub(s.began) < answerWithin
+		if outdated || unanswered {
+			return true, 0
+		}
+	}
+	own, reported := c.reports[all.Volume.ID]
+	if reported && own.FullSince.IsZero() {
+		own.FullSince = now
+		c.reports[all.Volume.ID] = own
+	}
+	return now.Sub(own.FullSince) < settleFor, 0
+}

@@ -1,0 +1,106 @@
+package alloc
+
+import (
+	"slices"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/room"
+	"strake/internal/room/govern"
+	"strake/meta/internal/space"
+	"strake/meta/placement"
+	"strake/meta/state"
+)
+
+// placeOne places a segment by the first of the grant's attempts that succeeds. It sets the
+// purpose for which the shards are created.
+func (a *allocation) placeOne(t *tierPlacer, view *state.View, req *placement.Request, source placement.Source) (p state.PlacedSegment, err error) {
+	shorter := *req
+	devices, geometry, asDataErr := t.placer.PlaceShorter(&shorter, a.leastLength(req.Geometry, req.Geometry.K), source)
+	asData := state.PlacedSegment{Devices: devices, Geometry: geometry, ShardLength: shorter.ShardLength}
+	availableK := req.Geometry.K
+	if asDataErr != nil || geometry.K < availableK {
+		availableK = govern.DataShards(req.Geometry, available(t.placer, view, req))
+	}
+	for _, attempt := range a.grant.Attempts(a.purpose, availableK) {
+		p, err = asData, asDataErr
+		if attempt.Floor != room.DataFloor {
+			p, err = a.placeAbove(attempt, t, view, *req, source)
+		}
+		if err == nil && (p.Geometry.K < attempt.LeastK || p.ShardLength < a.leastLength(req.Geometry, p.Geometry.K)) {
+			err = a.errNarrow(req.Geometry)
+		}
+		if err == nil {
+			a.createFor = max(a.createFor, a.grant.Enforced(a.purpose, attempt, p.Geometry.K))
+		}
+		if errs.KindOf(err) != errs.NoSpace {
+			break
+		}
+	}
+	return p, err
+}
+
+// available counts the servers that could take a shard of a request if they had the space.
+func available(placer *placement.Placer, view *state.View, req *placement.Request) int {
+	except := slices.Clone(req.AvoidDevices)
+	if len(req.AvoidServers) > 0 {
+		for d := range view.AllDevices() {
+			if slices.Contains(req.AvoidServers, d.Server) {
+				except = append(except, d.ID)
+			}
+		}
+	}
+	return max(placer.Accepting(except), int(req.Geometry.M)+1) // Placement avoids no server that it cannot do without.
+}
+
+// placeAbove places a segment in the reserve, down to an attempt's floor. It returns the longest
+// shards that give the attempt's width, or else the result for the shortest.
+func (a *allocation) placeAbove(attempt govern.Attempt, t *tierPlacer, view *state.View, req placement.Request, source placement.Source) (p state.PlacedSegment, err error) {
+	cluster := placement.Of(view, a.alive.Up, a.alive.Usage).In(t.tier)
+	for i := range cluster.Devices {
+		d := &cluster.Devices[i]
+		d.Other += attempt.Bytes(d.Total) - min(attempt.Bytes(d.Total), attempt.Purpose.Kept(d.Total))
+	}
+	req.Purpose, req.Hopeful = attempt.Purpose, attempt.Hopeful
+	least := max(min(req.ShardLength, a.grant.Least), a.leastLength(req.Geometry, req.Geometry.K))
+	p.ShardLength = req.ShardLength
+	if attempt.Hopeful {
+		p.ShardLength = least
+	}
+	for {
+		req.ShardLength = p.ShardLength
+		t.deep = t.deep.Renew(cluster)
+		p.Devices, p.Geometry, err = t.deep.Place(req, source)
+		lacksRoom := errs.KindOf(err) == errs.NoSpace || err == nil && p.Geometry.K < attempt.LeastK
+		switch {
+		case !lacksRoom && err == nil && p.ShardLength < a.leastLength(req.Geometry, p.Geometry.K):
+			least = a.leastLength(req.Geometry, p.Geometry.K)
+			p.ShardLength = least
+		case lacksRoom && p.ShardLength > least:
+			p.ShardLength = max(room.WholeBlocks(int64(p.ShardLength/2)), least)
+		case lacksRoom && attempt.AnyServer && len(req.AvoidServers) > 0:
+			req.AvoidServers = nil
+		default:
+			return p, err
+		}
+	}
+}
+
+// leastLength returns the shortest shard that serves the caller in a segment of k data shards.
+func (a *allocation) leastLength(g layout.Geometry, k uint8) layout.ShardOffset {
+	asked := layout.ShardOffset(layout.Blocks(int64(a.cmd.ShardLength)).Bytes())
+	switch {
+	case a.urgent: // Stripes that fail over move all at once, or not at all (I4 of package room).
+		return govern.Widened(asked, g, k)
+	case a.purpose == layout.ForUpkeep && !a.copies: // A victim from before that limit takes several segments.
+		return min(asked, a.grant.Longest)
+	}
+	return asked
+}
+
+func (a *allocation) errNarrow(g layout.Geometry) error {
+	if a.purpose == layout.ForData && a.grant.AwaitsGarbage {
+		return space.ErrAwaitsGarbage()
+	}
+	return errs.New(errs.NoSpace, "place segment", "too few devices have room for a %v segment", g).WithHint("delete data, or add devices")
+}
