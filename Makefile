@@ -30,7 +30,7 @@ export GORACE ?= clear_shadow_mmap_threshold=16777216 atexit_sleep_ms=0
 # The packages whose tests start strake processes, and wait on real time.
 PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
 # The packages with slow tests and no concurrency, in which the race detector can find nothing.
-SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
+SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model e2e/spacemodel e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
   $(addprefix client/internal/,extent reader/read takeover/recovery writer/write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
 # The slowest packages whose tests run on fake time, so that CI can give them the lowest priority.
@@ -240,6 +240,9 @@ simulate-scale: ## the metadata service of a simulated large cell: [SERVERS=1000
 
 test-hundred: ## a cell of many chunk server processes, through writes, kills and a rebuild: [SERVERS=100]
 	$(GO) test ./e2e -run TestManyChunkServers -count=1 -timeout 30m -v -args -many.servers=$(or $(SERVERS),100)
+
+test-restarts: ## kills and restarts one of k+m servers under overwrites, at 66% and 80% full: [CYCLES=100]
+	$(GO) test ./e2e -run TestAFullCellRecoversFromEveryRestart -count=1 -timeout 0 -v -args -restart.cycles=$(or $(CYCLES),100)
 
 ##@ Measure
 
