@@ -19,6 +19,9 @@ import (
 // blockTimeout bounds one block of the document.
 const blockTimeout = 2 * time.Minute
 
+// servers is the number of machines that "each machine" means.
+const servers = 3
+
 // block is a piece of the document that is typed somewhere.
 type block struct {
 	where string // "each machine", or an address
@@ -46,7 +49,7 @@ func blocks(t *testing.T, document string) []block {
 }
 
 // machine is a host of its own network, processes, name and files: what is written
-// to /etc, /usr/local, /var and /root stays its own.
+// to /etc, /usr/local, /var, /run and /root stays its own.
 type machine struct {
 	address string
 	init    *exec.Cmd
@@ -68,7 +71,7 @@ func startMachine(t *testing.T, i int) *machine {
 		at := filepath.Join(dir, folder)
 		script += fmt.Sprintf("mkdir -p %s/up %s/work\nmount -t overlay overlay -o lowerdir=/%s,upperdir=%s/up,workdir=%s/work /%s\n", at, at, folder, at, at, folder)
 	}
-	script += "hostname machine-" + strconv.Itoa(i) + "\nmount -t proc proc /proc\necho ready\nexec sleep infinity\n"
+	script += "hostname machine-" + strconv.Itoa(i) + "\nmount -t tmpfs -o mode=755 none /run\nmount -t proc proc /proc\necho ready\nexec sleep infinity\n"
 	m.init = exec.Command("unshare", "--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "sh", "-c", script)
 	m.init.Stderr = os.Stderr
 	out, err := m.init.StdoutPipe()
@@ -148,6 +151,7 @@ for unit; do
   start)
     [ ! -e /var/log/$unit.pid ] || continue
     for d in $(get StateDirectory); do install -d -m "$(get StateDirectoryMode)" -o "$(get User)" -g "$(get Group)" "/var/lib/$d"; done
+    for d in $(get RuntimeDirectory); do install -d -o "$(get User)" -g "$(get Group)" "/run/$d"; done
     setsid setpriv --reuid "$(get User)" --regid "$(get Group)" --clear-groups $(get ExecStart) </dev/null >>/var/log/$unit.log 2>&1 &
     echo $! >/var/log/$unit.pid ;;
   stop)
@@ -173,7 +177,7 @@ at=$shared/$self; mkfifo $at.command $at.exit
 (set +e; while read -r line <$at.command; do bash -c "$line" <$at.input >$at.output 2>&1; echo $? >$at.exit; done) </dev/null >/dev/null 2>&1 &
 `
 
-// TestTheDocumentsOwnCommands types docs/quickstart.md on three machines.
+// TestTheDocumentsOwnCommands types docs/quickstart.md on three servers and a GPU node.
 func TestTheDocumentsOwnCommands(t *testing.T) {
 	skiptest.Long(t, "a cell of three machines, for half a minute")
 	if err := able(); err != nil {
@@ -181,7 +185,7 @@ func TestTheDocumentsOwnCommands(t *testing.T) {
 	}
 	source := sourceFolder(t)
 	var machines []*machine
-	for i := range 3 {
+	for i := range servers + 1 { // the last is the GPU node
 		machines = append(machines, startMachine(t, i+1))
 	}
 	connect(t, machines)
@@ -199,8 +203,9 @@ func TestTheDocumentsOwnCommands(t *testing.T) {
 	})
 	for _, b := range blocks(t, "../../docs/quickstart.md") {
 		typed := 0
-		for _, m := range machines {
-			if b.where != "each machine" && b.where != m.address {
+		for i, m := range machines {
+			isServer := i < servers
+			if b.where != m.address && (b.where != "each machine" || !isServer) {
 				continue
 			}
 			typed++

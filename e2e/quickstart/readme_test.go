@@ -20,21 +20,22 @@ import (
 	"strake/internal/skiptest"
 )
 
-// TestTheREADMEsCommands runs the README's shell blocks in order.
+// TestTheREADMEsCommands runs the README's shell blocks in order, and then those that try a volume as a disk.
 func TestTheREADMEsCommands(t *testing.T) {
 	skiptest.Long(t, "starts a cell")
 	text, err := os.ReadFile("../../README.md")
 	check(t, err)
+	page, err := os.ReadFile("../../docs/attach.md")
+	check(t, err)
+	tryDisk, _, _ := strings.Cut(string(page), "## Attach and detach")
 	s := newSession(t)
-	for _, part := range strings.Split(string(text), "```sh\n")[1:] {
+	for _, part := range strings.Split(string(text)+tryDisk, "```sh\n")[1:] {
 		script, _, _ := strings.Cut(part, "```")
 		switch {
 		case strings.HasPrefix(script, "make "):
 			checkMakeTargets(t, script)
 		case strings.HasPrefix(script, "# terminal 1\n"):
 			s.startCell(t, script)
-		case strings.Contains(script, "strake fs create runs"):
-			s.mustPrint(t, script, "runs")
 		case strings.HasPrefix(script, "# terminal 2\n"):
 			s.mustPrint(t, script, "architecture.md")
 		case strings.HasPrefix(script, "# terminal 2, as root"):
