@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import atexit
+import contextlib
 import io
 import os
+import weakref
+from collections.abc import Callable
 from typing import Any
 
 from . import errors
@@ -46,7 +50,7 @@ class _Raw(io.RawIOBase):
         return int(self._handle.call("stat")["size"])
 
     def readable(self) -> bool:
-        return self._access.endswith("+")
+        return True  # io.BufferedRandom needs that; _File has the answer for programs
 
     def writable(self) -> bool:
         return True
@@ -64,7 +68,12 @@ class _Raw(io.RawIOBase):
         self._position = integer("position", base + offset)
         return self._position
 
+    def _check_readable(self) -> None:
+        if not self._access.endswith("+"):
+            raise io.UnsupportedOperation("the file is not open for reading")
+
     def readinto(self, buffer: Any) -> int:
+        self._check_readable()
         view = bytes_of(buffer, writable=True)
         n = max(min(len(view), self._size() - self._position), 0)
         self._handle.read_into(view, [(self._position, n, 0)])
@@ -72,6 +81,7 @@ class _Raw(io.RawIOBase):
         return n
 
     def readall(self) -> bytes:
+        self._check_readable()
         data = self._handle.read(self._position, max(self._size() - self._position, 0))
         self._position += len(data)
         return data
@@ -97,8 +107,11 @@ class _Raw(io.RawIOBase):
             super().close()
 
 
-class _Written:
-    """What fsspec expects of a file. In a transaction, it has a temporary name until commit."""
+class _File(io.BufferedRandom):
+    """What fsspec expects of a file. In a transaction, it has a temporary name until commit.
+
+    It is not an io.BufferedWriter even if it only writes, because numpy 1.24 takes those to have a descriptor.
+    """
 
     raw: Any
     fs: Any
@@ -110,15 +123,18 @@ class _Written:
     def autocommit(self) -> bool:
         return self.temporary is None
 
+    def readable(self) -> bool:
+        return bool(self.raw.mode.endswith("+"))
+
     def flush(self) -> None:
         """Make the file durable, and visible on all nodes."""
-        super().flush()  # type: ignore[misc]
+        super().flush()
         if not self._closing:  # which commits it anyway
             self.raw.commit()
 
     def close(self) -> None:
         self._closing = True
-        super().close()  # type: ignore[misc]
+        super().close()
 
     def commit(self) -> None:
         self.close()
@@ -132,22 +148,26 @@ class _Written:
             if self.temporary is not None:
                 self.fs.rm_file(self.temporary)
 
-    def __del__(self) -> None:
-        """Unlike that of io, this finalizer lets Python print a failure."""
-        if self.raw._handle._pid == os.getpid():
+    def __del__(self, getpid: Callable[[], int] = os.getpid) -> None:
+        """Unlike that of io, this finalizer lets Python print a failure. At exit, it may outlive the name os."""
+        if not self.closed and self.raw._handle._pid == getpid():
             self.close()
 
 
-class _Writer(_Written, io.BufferedWriter):
-    pass
+_files: weakref.WeakSet[_File] = weakref.WeakSet()
 
 
-class _Updater(_Written, io.BufferedRandom):
-    pass
+@atexit.register
+def _flush_at_exit() -> None:
+    """Python may never finalize a file that is still referenced. It stays open for the exit handlers that follow."""
+    with contextlib.ExitStack() as flushes:  # which runs them all, even if one fails
+        for file in list(_files):
+            if not file.closed and file.raw._handle._pid == os.getpid():
+                flushes.callback(file.flush)
 
 
 def writable_file(fs: Any, path: str, handle: Handle, access: str, temporary: str | None) -> io.BufferedIOBase:
-    raw = _Raw(handle, access)
-    file = _Updater(raw, _BUFFER_BYTES) if raw.readable() else _Writer(raw, _BUFFER_BYTES)
+    file = _File(_Raw(handle, access), _BUFFER_BYTES)
     file.fs, file.path, file.temporary = fs, path, temporary
+    _files.add(file)
     return file

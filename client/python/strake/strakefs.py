@@ -13,6 +13,7 @@ import re
 import shutil
 import stat
 import uuid
+import warnings
 from collections.abc import Iterator
 from typing import Any
 
@@ -28,6 +29,8 @@ __all__ = ["SharedFileSystem"]
 
 # fsspec takes any error to mean that a path names nothing, an outage included.
 _ABSENT = errors.NotFoundError, NotADirectoryError
+# A link that leaves the file system, or that leads in a circle, is like one whose target does not exist.
+_DEAD_ENDS = errno.EXDEV, errno.ELOOP
 _COPY_BYTES = 16 << 20
 
 
@@ -86,6 +89,10 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             return str(self.info(path)["type"])
         except _ABSENT:
             return None
+        except errors.Error as error:
+            if error.errno in _DEAD_ENDS:
+                return None
+            raise
 
     def exists(self, path: str, **options: Any) -> bool:
         return self._type(path) is not None
@@ -136,8 +143,48 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
     def walk(
         self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any,
     ) -> Iterator[Any]:
-        """By default, only a directory that does not exist is omitted. Any other error is raised."""
-        yield from super().walk(path, maxdepth, topdown, on_error or _raise_unless_absent, **options)
+        """By default, only a directory that does not exist is omitted. Any other error is raised.
+
+        This does not use the walk of fsspec, whose older releases omit a directory after any error.
+        """
+        if maxdepth is not None and maxdepth < 1:
+            raise ValueError("maxdepth must be at least 1")
+        path = self._strip_protocol(path)
+        try:
+            listing = self.ls(path)
+        except OSError as error:
+            if on_error == "raise" or on_error is None and not isinstance(error, _ABSENT):
+                raise
+            if callable(on_error):
+                on_error(error)
+            return
+        # A path that is a file lists itself, which fsspec expects under the empty name.
+        by_name = {entry["name"][len(path):].lstrip("/"): entry for entry in listing}
+        directories = {name: entry for name, entry in by_name.items() if name and entry["type"] == "directory"}
+        files = {name: entry for name, entry in by_name.items() if name not in directories}
+        level = (path, directories, files) if options.get("detail") else (path, list(directories), list(files))
+        if topdown:
+            yield level
+        if maxdepth != 1:
+            for name in level[1]:  # the caller may have removed some
+                yield from self.walk(directories[name]["name"], maxdepth and maxdepth - 1, topdown, on_error, **options)
+        if not topdown:
+            yield level
+
+    def expand_path(self, path: Any, recursive: bool = False, *args: Any, **options: Any) -> list[str]:
+        """A recursive get, copy or cat leaves out the links that do not lead to a file, and warns of each."""
+        paths: list[str] = super().expand_path(path, recursive, *args, **options)
+        links = self._links_among(paths) if recursive else []
+        for link in links:
+            warnings.warn(f"leaving out {link}: strakefs copies only links that lead to a file", stacklevel=2)
+        return sorted(set(paths) - set(links))
+
+    def _links_among(self, paths: list[str]) -> list[str]:
+        """Return the links that lead to no file, of those paths whose directory is in the list too."""
+        listed = set(paths)
+        directories = sorted(listed & {path.rpartition("/")[0] for path in paths})
+        entries = (entry for directory in directories for entry in self.ls(directory))
+        return [entry["name"] for entry in entries if entry["type"] == "other" and entry["name"] in listed]
 
     def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:
         try:
@@ -200,13 +247,25 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             return
         plain = isinstance(source, str) and isinstance(target, str) and not maxdepth and not self._is_pattern(source)
         if not plain or source.partition("/")[0] != target.partition("/")[0]:
-            super().mv(path1, path2, recursive=recursive or plain and self.isdir(source), maxdepth=maxdepth, **options)
+            recursive = recursive or plain and self.isdir(source)
+            if recursive:
+                self._refuse_to_lose_links(source, maxdepth)
+            super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
             return
         if str(path2).endswith("/") or self.isdir(target):
             target += "/" + source.rpartition("/")[2]
         if self.auto_mkdir and self.exists(source):
             self.makedirs(self._parent(target), exist_ok=True)
         self._rename(source, target)
+
+    def _refuse_to_lose_links(self, sources: Any, maxdepth: int | None) -> None:
+        """A move by copying would remove the links that a copy leaves out."""
+        for given in sources if isinstance(sources, list) else [sources]:
+            for source in self.glob(given) if self._is_pattern(given) else [given]:
+                for path, entry in self.find(source, maxdepth, detail=True).items():
+                    if entry.get("type") == "other":
+                        raise errors.InvalidArgumentError(
+                            f"move {path}: it is a link that would be lost", "move the tree through a mount")
 
     def _rename(self, source: str, target: str) -> None:
         self._call("fs.rename", source, changes=True, to=self._params(target)["path"])
@@ -281,11 +340,6 @@ def _describe(name: str, entry: Record) -> Record:
         "mtime": entry["mtime_ns"] / 1e9, "created": entry["ctime_ns"] / 1e9, "ino": entry["inode"],
         "version": entry["version"], "islink": stat.S_ISLNK(mode),
     }
-
-
-def _raise_unless_absent(error: OSError) -> None:
-    if not isinstance(error, _ABSENT):
-        raise error
 
 
 # An installed package is found by its entry point. This serves one that is only on the path.

@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import io
 import os
 import pickle
 import signal
@@ -162,6 +163,50 @@ def test_a_directory_is_renamed_and_removed_without_following_links(fs, here, mo
     assert fs.info(f"{here}/step/1/last")["ino"] == inode and fs.cat(f"{here}/step/1/link/g") == b"2"
     fs.rm(f"{here}/step", recursive=True)
     assert fs.find(here) == [f"{here}/kept/g"]
+
+
+def test_links_that_lead_to_no_file_stop_no_copy_and_are_named(fs, here, mounts, name, tmp_path):
+    fs.pipe(f"{here}/run/step1/weights", b"w")
+    run = f"{mounts[0]}/{name}/run"
+    links = {"absolute": f"{run}/step1", "circle": "circle", "dangling": "nothing", "directory": "step1"}
+    for link, target in {**links, "file": "step1/weights"}.items():
+        os.symlink(target, f"{run}/{link}")
+    assert [link for link in links if fs.exists(f"{here}/run/{link}")] == ["directory"]
+
+    for copy, target, local in [
+        (fs.get, str(tmp_path / "got"), tmp_path / "got"),
+        (fs.copy, f"{here}/copied", f"{mounts[1]}/{name}/copied"),
+    ]:
+        with pytest.warns(UserWarning) as warned:
+            copy(f"{here}/run", target, recursive=True)
+        assert [str(w.message).split(":")[0] for w in warned] == [f"leaving out {here}/run/{link}" for link in links]
+        assert sorted(os.listdir(local)) == ["file", "step1"] and os.listdir(f"{local}/step1") == ["weights"]
+
+    with pytest.raises(strake.InvalidArgumentError, match="link that would be lost"):
+        fs.mv(f"{here}/run", "another/run", recursive=True)
+    assert len(os.listdir(run)) == len(links) + 2
+
+
+def test_a_file_that_is_only_written_is_not_taken_for_one_with_a_descriptor(fs, here):
+    with fs.open(f"{here}/array.npy", "wb") as file:
+        assert not isinstance(file, (io.FileIO, io.BufferedReader, io.BufferedWriter))  # the check of numpy 1.24
+        assert not file.readable()
+        with pytest.raises(io.UnsupportedOperation):
+            file.read()
+        numpy.save(file, numpy.arange(3))
+    with fs.open(f"{here}/array.npy") as file:
+        assert numpy.load(file).tolist() == [0, 1, 2]
+
+
+@pytest.mark.parametrize("ending", ["file.close()", "pass"])
+def test_a_file_object_that_is_alive_at_exit_is_complete_and_prints_nothing(fs, here, ending):
+    program = f"""
+import sys, fsspec, strake.strakefs
+file = sys.kept = fsspec.filesystem("strakefs").open("{here}/f", "wb")
+file.write(b"data")
+{ending}"""
+    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert (ended.returncode, ended.stderr, fs.cat(f"{here}/f")) == (0, "", b"data")
 
 
 def test_mistakes_have_their_errno(fs, here, mounts, name):
