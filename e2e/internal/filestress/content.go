@@ -16,7 +16,7 @@ type change struct {
 	by *session
 	// published is when the call returned that made the change visible to other nodes.
 	published int64
-	// optional marks a store that a truncation may have put past the end of the file, where it has no effect.
+	// optional marks a store that may have been past the end of the file, where it has no effect.
 	optional bool
 }
 
@@ -92,7 +92,7 @@ func (f *file) check() string {
 	slices.SortFunc(f.sessions, func(a, b *session) int { return int(a.Open.Start - b.Open.Start) })
 	for i := range f.changes {
 		c := &f.changes[i]
-		c.optional = c.Kind == storeMapped && f.truncatedDuring(c.Time, c.Cell)
+		c.optional = c.Kind == storeMapped && (c.Faulted || f.truncatedDuring(c.Time, c.Cell))
 	}
 	for _, s := range f.sessions {
 		for _, a := range s.Accesses {
@@ -178,7 +178,14 @@ func (v view) checkCells() string {
 	for i, stamps := range v.access.Seen {
 		cell := v.access.Cell + i
 		for _, stamp := range stamps {
-			if !v.allows(stamp, func(c *change) (uint64, bool) { return c.stampOf(cell) }) {
+			effect := func(c *change) (uint64, bool) {
+				written, touches := c.stampOf(cell)
+				if touches && stamp == 0 && v.mayBeZeroed(c, cell) {
+					return 0, true
+				}
+				return written, touches
+			}
+			if !v.allows(stamp, effect) {
 				return fmt.Sprintf("cell %d cannot hold the stamp %x", cell, stamp)
 			}
 		}

@@ -221,12 +221,12 @@ func (d *descriptor) useMap(a *access, use func(cell []byte)) {
 		return
 	}
 	a.Cell, a.Count = d.w.rand.IntN(min(size.Cell, mappedCells)), 1
-	faulted := catchFault(func() { use(d.mapped[a.Cell*cellBytes:][:cellBytes]) })
+	a.Faulted = catchFault(func() { use(d.mapped[a.Cell*cellBytes:][:cellBytes]) })
 	a.Time = span{size.Time.Start, now()}
-	if faulted {
+	if a.Faulted {
 		d.record(access{Kind: faultMapped, Time: a.Time, Cell: a.Cell})
 	}
-	if !faulted || a.Kind == storeMapped { // a part of the store may have arrived
+	if !a.Faulted || a.Kind == storeMapped { // a part of the store may have arrived
 		d.record(*a)
 	}
 }

@@ -14,4 +14,6 @@
 //     of its own node, and those that another node had closed, synced or renamed before the file was opened.
 //     A descriptor that can write must see all earlier changes, because a file has one writer.
 //   - Appends: two appends get the same place only if a truncation can have come between them.
+//
+// The checker excuses one fault of newer kernels, which kernel.go describes.
 package filestress

@@ -75,6 +75,8 @@ type access struct {
 	Count int
 	// Stamp is what was written.
 	Stamp uint64
+	// Faulted says that a store ended with SIGBUS.
+	Faulted bool
 	// Seen holds the stamps at the start and at the end of each cell that was read.
 	Seen [][2]uint64
 }
@@ -102,7 +104,7 @@ type nameCall struct {
 
 // describe lists the sessions of a file around a time, for the report of a fault.
 func describe(sessions []*session, at int64) string {
-	const before, after = int64(2e9), int64(1e8)
+	const before, after = int64(5e8), int64(1e7)
 	var b strings.Builder
 	relative := func(s span) string {
 		return fmt.Sprintf("%9.3f to %9.3f ms", float64(s.Start-at)/1e6, float64(s.End-at)/1e6)

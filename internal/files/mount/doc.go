@@ -19,6 +19,9 @@
 //	K5  After ESTALE it restarts a system call from the path, but only once.
 //	K6  It takes a failed lookup to mean that the name is gone, and detaches the mounts below it.
 //
+// No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
+// extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.
+//
 // # What the mount guarantees
 //
 //	M1  No name is cached, so each step of a path is a lookup. The node answers most of those for directories itself.

@@ -1,0 +1,35 @@
+package filestress
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// kernelZeroesWrites reports whether the kernel has a fault that no FUSE file system can work around, and that
+// go-fuse's loopback example shows too. Since Linux 6.17, the write-back of a mapped page zeroes the page past
+// the end of the file. A write that extends the file has by then put its data there, but not yet raised the size.
+var kernelZeroesWrites = sync.OnceValue(func() bool {
+	var name unix.Utsname
+	var major, minor int
+	_ = unix.Uname(&name) // it fails only for a bad address
+	_, _ = fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor)
+	return major > 6 || major == 6 && minor >= 17
+})
+
+// mayBeZeroed reports whether that fault can have hit a cell of a write. The cell must have been past the end of the
+// file, in a page that a map on the same node had made dirty.
+func (f *file) mayBeZeroed(write *change, cell int) bool {
+	if !kernelZeroesWrites() || write.Kind != writeCells && write.Kind != appendCells {
+		return false
+	}
+	cellsPerPage := os.Getpagesize() / cellBytes
+	dirty := slices.ContainsFunc(f.changes, func(store change) bool {
+		samePage := store.by.Node == write.by.Node && store.Cell/cellsPerPage == cell/cellsPerPage
+		return store.Kind == storeMapped && samePage && write.Time.overlaps(span{store.Time.Start, store.published})
+	})
+	return dirty && view{f, write.by, write.access}.checkPresence(cell, absent) == ""
+}
