@@ -7,10 +7,12 @@
 #   kernel        the uncompressed kernel
 #   base.cpio     a shell, kernel modules, nvme-cli and file system tools
 #   fio.cpio      fio and the libraries that only fio needs
+#   files.cpio    Python and LMDB's tools, for the tests of mounts
 #   systemd.cpio  systemd and udev, with Debian's units and rules
 #
 # It needs current package lists (apt-get update), cpio, xz and zstd, and returns at
-# once if DIR is up to date. GUEST_KERNEL names another kernel package.
+# once if DIR is up to date. GUEST_KERNEL names another kernel package, and
+# GUEST_KERNEL_SUITE the Debian release that has it, such as bullseye.
 set -euo pipefail
 export LC_ALL=C
 
@@ -20,9 +22,10 @@ out=$(cd "$1" && pwd)
 work=$out/work
 tree=$work/packages
 kernel_package=${GUEST_KERNEL:-linux-image-6.12-amd64}
+kernel_suite=${GUEST_KERNEL_SUITE:-}
 
 packages=(busybox-static bash coreutils diffutils kmod util-linux mount e2fsprogs xfsprogs
-  nvme-cli iproute2 fio systemd udev findutils)
+  nvme-cli iproute2 fio systemd udev findutils python3 lmdb-utils)
 # BusyBox provides every other common command.
 programs=(bash kmod cat cp dd sha256sum sync cmp find blkdiscard blockdev fstrim mount umount
   e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv unshare)
@@ -44,17 +47,30 @@ unpack_packages() {
     fail "cannot download the packages; run apt-get update"
   for dir in bin sbin lib lib64; do ln -s "usr/$dir" "$tree/$dir"; done
   for deb in "$work"/debs/*.deb; do
-    dpkg --fsys-tarfile "$deb" | tar -C "$tree" -x --keep-directory-symlink --no-same-owner \
-      --exclude=./usr/share --exclude='./usr/lib/python3*'
+    dpkg --fsys-tarfile "$deb" | tar -C "$tree" -x --keep-directory-symlink --no-same-owner --exclude=./usr/share
   done
+}
+
+# use_kernel_suite fetches the package lists of another Debian release from this machine's mirror, and sets
+# $sources to the options that make apt use them.
+use_kernel_suite() {
+  local mirror
+  # shellcheck disable=SC2016 # apt expands these
+  mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI) $(RELEASE)' | awk '$2 == "bookworm" && !n++ { print $1 }')
+  mkdir -p "$work/lists/partial" "$work/none"
+  echo "deb $mirror $kernel_suite main" >"$work/sources.list"
+  sources=(-o Dir::Etc::sourcelist="$work/sources.list" -o Dir::Etc::sourceparts="$work/none" -o Dir::State::lists="$work/lists"
+    -o Dir::State::status="$work/status" -o Dir::Cache="$work" -o Acquire::Languages=none)
+  apt_get "${sources[@]}" update --error-on=any || fail "cannot fetch the package lists of $kernel_suite"
 }
 
 # unpack_kernel unpacks the kernel into $work/kernel and sets $version.
 unpack_kernel() {
-  local image
-  image=$(apt-cache depends "$kernel_package" | sed -n 's/^ *Depends: \(linux-image-[0-9].*\)/\1/p')
+  local image sources=()
+  [[ -z $kernel_suite ]] || use_kernel_suite
+  image=$(apt-cache "${sources[@]}" depends "$kernel_package" | sed -n 's/^ *Depends: \(linux-image-[0-9].*\)/\1/p')
   mkdir "$work/kernel"
-  (cd "$work/kernel" && apt_get download "${image:-$kernel_package}" && dpkg -x ./*.deb .) ||
+  (cd "$work/kernel" && apt_get "${sources[@]}" download "${image:-$kernel_package}" && dpkg -x ./*.deb .) ||
     fail "cannot download $kernel_package; run apt-get update, or set GUEST_KERNEL"
   [[ -d $work/kernel/lib/modules ]] || ln -s usr/lib "$work/kernel/lib"
   version=$(basename "$work"/kernel/lib/modules/*)
@@ -112,13 +128,20 @@ build_systemd() {
   echo ID=debian >"$root/etc/os-release"
 }
 
-# add_modules copies the modules and their dependencies, uncompressed.
+build_files() {
+  local root=$work/files name
+  for name in python3 mdb_load mdb_stat; do add_program "$root" "$name"; done
+  cp -a "$tree"/usr/lib/python3.* "$root/usr/lib/"
+}
+
+# add_modules copies the modules and their dependencies, uncompressed. An older kernel lacks some of them.
 add_modules() {
   local from=$work/kernel/lib/modules/$version to=$work/base/usr/lib/modules/$version file target
   kmod depmod -b "$work/kernel" "$version"
   mkdir -p "$to"
   cp "$from"/modules.{order,builtin,builtin.modinfo} "$to/"
-  kmod modprobe -C /dev/null -d "$work/kernel" -S "$version" --show-depends -a "${modules[@]}" >"$work/modules"
+  kmod modprobe -C /dev/null -d "$work/kernel" -S "$version" --show-depends -a "${modules[@]}" >"$work/modules" ||
+    [[ ${GUEST_KERNEL:-} ]]
   awk '$1 == "insmod" { print $2 }' "$work/modules" | sort -u | while read -r file; do
     target=$to/${file##*/}
     case $file in
@@ -145,7 +168,7 @@ pack() { (cd "$work/$1" && find . -print0 | sort -z | cpio -0o -H newc -R 0:0 --
 
 exec 9>"$out/lock"
 flock 9
-stamp="$kernel_package $(sha256sum <"$here/build.sh")"
+stamp="$kernel_package $kernel_suite $(sha256sum <"$here/build.sh")"
 [[ -f $out/stamp && $(<"$out/stamp") == "$stamp" ]] && exit 0
 rm -rf "$out/stamp" "$work"
 for tool in apt-get cpio xz zstd; do
@@ -160,8 +183,10 @@ log "building the initramfs for $version"
 build_base
 add_modules
 add_program "$work/fio" fio
+build_files
 build_systemd
 pack base
+pack files
 pack fio
 pack systemd
 extract_kernel $'\x28\xb5\x2f\xfd' zstd -qdc || extract_kernel $'\xfd7zXZ' xz -qdc ||

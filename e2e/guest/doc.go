@@ -1,5 +1,5 @@
 // Package guest boots Linux in QEMU, so that tests can use the ublk, nbd, NVMe and RDMA
-// drivers of a real kernel. It needs neither KVM nor those drivers on the host.
+// drivers of a real kernel, and the FUSE of older ones. It needs neither KVM nor those drivers on the host.
 //
 // build.sh makes the kernel and the initramfs from Debian packages. init.sh is the
 // guest's first process, and runs the scripts that Machine.Run sends. steps.sh holds the

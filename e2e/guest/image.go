@@ -34,7 +34,7 @@ func NewImage(ctx context.Context, cache, binary, dir string) (Image, error) {
 	}
 	defer out.Close()
 	// The kernel unpacks concatenated archives one over the other.
-	for _, name := range []string{"base.cpio", "fio.cpio", "systemd.cpio"} {
+	for _, name := range []string{"base.cpio", "fio.cpio", "files.cpio", "systemd.cpio"} {
 		if err := appendFile(out, filepath.Join(cache, name)); err != nil {
 			return image, err
 		}

@@ -1,0 +1,51 @@
+package guest_test
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"strake/e2e/guest"
+)
+
+var stressDuration = flag.Duration("stress.duration", 0, "how long TestMounts runs the stress test, up to 4 minutes; by default, three rounds")
+
+// TestMounts runs the tests of both kinds of mount on the guest's kernel, whose FUSE may be much older than the host's.
+func TestMounts(t *testing.T) {
+	cell, dir := newCell(t), t.TempDir()
+	build := func(name string, args ...string) string {
+		path := filepath.Join(dir, name)
+		cmd := exec.CommandContext(t.Context(), "go", append(args[:len(args)-1:len(args)-1], "-ldflags=-s", "-o", path, args[len(args)-1])...)
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+		if output, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, output)
+		}
+		return path
+	}
+	withTests, err := image.With(t.Context(), dir,
+		build("filestress", "build", "strake/e2e/internal/filestress/run"),
+		build("filesystems.test", "test", "-c", "strake/e2e/filesystems"),
+		build("dataset.test", "test", "-c", "strake/client/dataset/mount"))
+	must(t, err)
+	strake(t, cell, "fs", "create", "files", "--size", "1GiB")
+	m := bootAll(t, cell, guest.Options{Image: withTests})[0]
+	t.Log("Linux", m.sh(t, `modprobe fuse; uname -r`))
+	m.set("STRAKE_TEST_NO_SKIP", "1")
+	m.set("DURATION", min(*stressDuration, scriptTimeout-time.Minute).String())
+	m.sh(t, `for node in a b; do strake mount files /mnt/$node --direct; mountpoint -q /mnt/$node; done`)
+
+	t.Run("the stress test", func(t *testing.T) { t.Log(m.sh(t, `filestress -duration $DURATION /mnt/a /mnt/b`)) })
+	// LMDB writes its meta page through a descriptor of its own, and reads it through a map. mdb_load commits every 100 records.
+	t.Run("LMDB keeps its commits", m.script(`
+		mkdir /mnt/a/db
+		seq 800 | mdb_load -T /mnt/a/db
+		for node in a b; do expect "entries on $node" "$(mdb_stat /mnt/$node/db | sed -n 's/ *Entries: //p')" 400; done`))
+	t.Run("maps, appends and restarted opens", m.script(`
+		filesystems.test -test.run 'TestAMapOf|AsynchronousAppend|AWriterThatWaited|RewrittenFile|MountedCache'`))
+	t.Run("signals and outages", m.script(`
+		filesystems.test -test.run 'CanBeTerminated|ThreadedProgram|NestedMount'`))
+	t.Run("the mount of a dataset", m.script(`dataset.test`))
+}
