@@ -45,7 +45,7 @@ def train(epochs: int, output: Path) -> None:
             optimizer.step()
             total += loss.item()
         done.fill_(epoch)
-        dcp.save(state, storage_writer=strake.torch.CheckpointWriter(RUN, step=epoch, keep=3))
+        dcp.save(state, storage_writer=strake.torch.CheckpointWriter(RUN, step=epoch, keep=5))
         print(f"epoch {epoch}: loss {total / len(loader):.3f}")
 
     torch.save(model.state_dict(), output / "model.pt")  # This is an ordinary file, on a mount or anywhere else.
