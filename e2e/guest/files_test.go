@@ -35,7 +35,7 @@ func TestMounts(t *testing.T) {
 	t.Log("Linux", m.sh(t, `modprobe fuse; uname -r`))
 	m.set("STRAKE_TEST_NO_SKIP", "1")
 	m.set("DURATION", min(*stressDuration, scriptTimeout-time.Minute).String())
-	m.sh(t, `for node in a b; do strake mount files /mnt/$node --direct; mountpoint -q /mnt/$node; done`)
+	m.sh(t, `for node in a b; do strake mount files /mnt/$node --direct; grep -q " /mnt/$node fuse" /proc/mounts; done`)
 
 	t.Run("the stress test", func(t *testing.T) { t.Log(m.sh(t, `filestress -duration $DURATION /mnt/a /mnt/b`)) })
 	// LMDB writes its meta page through a descriptor of its own, and reads it through a map. mdb_load commits every 100 records.
