@@ -1,7 +1,7 @@
 // Package filework is the simulator's workload for a file system, and its checks.
 //
 //	F-content   A read returns a whole version of its file, no older than the last close or sync that had returned
-//	            when the lookup began. In a cache, that is the version that was closed.
+//	            when the lookup began. In a cache, that is the version that was closed, unless its node renamed it earlier.
 //	F-open      An open file stays readable, unless a session has expired.
 //	F-names     The operations on names are linearizable.
 //	F-snapshot  A snapshot has such versions as of its creation, and never changes.

@@ -3,6 +3,7 @@ package filework
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -28,9 +29,11 @@ var background = context.Background()
 // program is one life of a node. Its calls have no deadline, as those of a mount.
 type program struct {
 	*Model
-	cell    *simclient.Client
-	fs      *node.FS
-	writing map[uint64]bool // the inodes that one of its tasks writes
+	cell     *simclient.Client
+	fs       *node.FS
+	writing  map[uint64]bool // the inodes that one of its tasks writes
+	drafts   []*draft
+	renaming int // calls in flight
 }
 
 func (m *Model) open(cell *simclient.Client, snapshot string, frozen bool) (*node.FS, error) {
@@ -66,13 +69,38 @@ func (p *program) work() {
 		case n < 75:
 			p.read(name)
 		case n < 85:
-			end := p.begin(call{rename, name, to})
-			end(0, p.fs.Rename(background, files.RootInode, strconv.Itoa(name), files.RootInode, strconv.Itoa(to), false))
+			p.rename(name, to)
 		case n < 93:
 			p.remove(name)
 		case !p.Cache:
 			p.useSnapshots()
 		}
+	}
+}
+
+func (p *program) rename(name, to int) {
+	for _, d := range p.drafts {
+		p.expose(d)
+	}
+	p.renaming++
+	end := p.begin(call{rename, name, to})
+	end(0, p.fs.Rename(background, files.RootInode, strconv.Itoa(name), files.RootInode, strconv.Itoa(to), false))
+	p.renaming--
+}
+
+// draft is a file that a task is writing.
+type draft struct {
+	inode   uint64
+	content []byte
+	// exposed says that the node has renamed a file meanwhile. If it was this one, a cache shows it before its close.
+	exposed bool
+}
+
+// expose makes the present content of a draft in a cache, and each later one, a version that a reader may get.
+func (p *program) expose(d *draft) {
+	if p.Cache && !d.exposed {
+		d.exposed = true
+		p.wrote(d.inode, d.content)
 	}
 }
 
@@ -158,8 +186,16 @@ func (p *program) write(name int) error {
 	}
 	defer delete(p.writing, inode)
 	version := 0
+	d := &draft{inode: inode, content: content}
+	p.drafts = append(p.drafts, d)
+	defer func() { p.drafts = slices.DeleteFunc(p.drafts, func(other *draft) bool { return other == d }) }()
+	if p.renaming > 0 {
+		p.expose(d)
+	}
 	for range 1 + p.Rand.IntN(4) {
-		if content, err = p.change(h, content); !p.Cache {
+		content, err = p.change(h, content)
+		d.content = slices.Clone(content)
+		if !p.Cache || d.exposed {
 			version = p.wrote(inode, content)
 		}
 		if err == nil && p.Chance(250) {
