@@ -37,6 +37,7 @@ func TestBrokenLinksAreReported(t *testing.T) {
 	broken.texts["README.md"] = "[a](docs/a.md#add-a-drive) [b](docs/a.md#add-a-drive-1) [web](https://example.org/x) `[code](no)`\n" +
 		"[c](docs/gone.md)\n[d](docs/a.md#comment)\n[e](#nothing)\n"
 	broken.texts["docs/a.md"] = "## Add a `drive`\n```sh\n# comment\n```\n## Add a drive?\n[up](../README.md)\n"
+	broken.texts["docs/README.md"] = "[a](a.md)\n"
 	broken.texts["docs/orphan.md"] = "# Orphan\n"
 	if err := broken.add("x/x.go", "package x // See docs/a.md#add-a-drive and docs/old.md.\n"); err != nil {
 		t.Fatal(err)
@@ -46,7 +47,7 @@ func TestBrokenLinksAreReported(t *testing.T) {
 		"README.md:2: docs/gone.md does not exist",
 		"README.md:3: docs/a.md has no heading #comment",
 		"README.md:4: README.md has no heading #nothing",
-		"docs/orphan.md:1: README.md does not link to this page",
+		"docs/orphan.md:1: docs/README.md does not link to this page",
 		"x/x.go:1: docs/old.md does not exist",
 	}
 	if got := ruleLinksResolve(broken, files); !slices.Equal(got, want) {
@@ -54,9 +55,10 @@ func TestBrokenLinksAreReported(t *testing.T) {
 	}
 }
 
-// ruleLinksResolve: relative links name existing files and headings, and the README links
-// to every page of the manual.
+// ruleLinksResolve: relative links name existing files and headings, and the manual's index links
+// to every other page of it.
 func ruleLinksResolve(t *tree, files fs.FS) (bad []string) {
+	const index = "docs/README.md"
 	for _, page := range slices.Sorted(maps.Keys(t.texts)) {
 		if path.Ext(page) != ".md" {
 			continue
@@ -68,8 +70,8 @@ func ruleLinksResolve(t *tree, files fs.FS) (bad []string) {
 				}
 			}
 		}
-		if path.Dir(page) == "docs" && !strings.Contains(t.texts["README.md"], "]("+page) {
-			bad = append(bad, page+":1: README.md does not link to this page")
+		if path.Dir(page) == "docs" && page != index && !strings.Contains(t.texts[index], "]("+path.Base(page)) {
+			bad = append(bad, page+":1: "+index+" does not link to this page")
 		}
 	}
 	for _, f := range t.written() {
