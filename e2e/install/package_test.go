@@ -16,13 +16,21 @@ func TestPackagesAreReproducibleAndInstall(t *testing.T) {
 	u := newUser(t, "dpkg-deb", "dpkg")
 	wanted := cmp.Or(*arches, runtime.GOARCH)
 	u.env = append(u.env, "ARCHES="+wanted, "ARCH="+runtime.GOARCH)
+	// The second build starts with an empty build cache. With the shared one it would compile
+	// nothing, and so could not differ from the first.
 	u.sh(`
 		git clone -q ` + exampleURL + ` first
 		make -C first dist
-		(umask 077; export TZ=Pacific/Auckland; git clone -q ` + exampleURL + ` "second copy"; make -C "second copy" dist)
+		(
+			umask 077
+			export TZ=Pacific/Auckland GOCACHE="$HOME/cache"
+			git clone -q ` + exampleURL + ` "second copy"
+			make -C "second copy" dist
+		)
+		grep -rqF strake/ctl.Version cache # It did compile there.
 		diff first/dist/SHA256SUMS "second copy/dist/SHA256SUMS"
 		mv first/dist .
-		rm -rf first "second copy"
+		rm -rf first "second copy" cache
 		cd dist && sha256sum --check SHA256SUMS`)
 
 	for arch := range strings.FieldsSeq(wanted) {
