@@ -33,6 +33,9 @@ PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
 SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model e2e/spacemodel e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
   $(addprefix client/internal/,extent reader/read takeover/recovery writer/write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
+TEST_PACKAGES = $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
+# The packages in which -short leaves out a test or makes it smaller.
+LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long|testing\.Short' . | sed 's,^\.,strake,; s,/[^/]*$$,,'),$(TEST_PACKAGES))
 # The slowest packages whose tests run on fake time, so that CI can give them the lowest priority.
 FAKE_TIME     = $(addprefix strake/,meta e2e/inprocess client/archive client/checkpoint)
 RACE_ALL      = $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
@@ -115,9 +118,15 @@ down: ## remove that cell and its data
 
 ##@ Develop
 
-test: build ## vet, the tests of each package, whole cells on fake time, and simulation seeds
-	$(GO) vet ./...
-	@$(GO) test -vet=off -timeout 20m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
+test: ## the tests of each package, whole cells on fake time, and simulation seeds, without the long cases
+	@echo "make test: this takes about 6 minutes on two cores. The first run also downloads and compiles the dependencies."
+	@$(MAKE) --no-print-directory build
+	@echo "make test: testing $(words $(TEST_PACKAGES)) packages. Each prints a line when it and those before it are done; some take a minute or two."
+	@$(GO) test -vet=off -short -timeout 20m $(TEST_PACKAGES)
+	@echo "make test: passed. 'make test-long' runs the long cases, and 'make lint' runs vet and the other linters."
+
+test-long: build ## the packages that have long cases, with those cases
+	@$(GO) test -vet=off -timeout 30m $(LONG_PACKAGES)
 
 lint: ## format, vet, staticcheck, go.mod as the code needs it
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
@@ -133,7 +142,7 @@ lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the cod
 	CGO_ENABLED=1 $(GO) vet -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 
-race: ## `make test` under the race detector, without its long tests; in two halves: [CLOCK=fake|real]
+race: ## `make test` under the race detector; in two halves: [CLOCK=fake|real]
 	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m $(RACE_PACKAGES)
 
 build-race: ## compile what `make race` runs
