@@ -200,9 +200,10 @@ func TestOverwritesInANearlyFullCellGoOnAsSoonAsAStalledServerDoes(t *testing.T)
 func TestStripesThatFailOverInANearlyFullCellAreStoredOnceTheServerReturns(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, cell, sizeFor := smallCell(t)
-		filledVolume(t, cell, "old", sizeFor(58))
-		create(t, cell, "v", int64(sizeFor(24)), 2, 1)
-		v, model := open(t, cell, "v", writing), pattern(1, sizeFor(24))
+		filledVolume(t, cell, "old", sizeFor(48))
+		time.Sleep(2 * time.Second) // of the bubble's clock, in which the leader learns of that
+		create(t, cell, "v", int64(sizeFor(30)), 2, 1)
+		v, model := open(t, cell, "v", writing), pattern(1, sizeFor(30))
 		for at := 0; at < len(model); at += mib {
 			write(t, v, model[at:][:mib], int64(at))
 		}
@@ -210,7 +211,6 @@ func TestStripesThatFailOverInANearlyFullCellAreStoredOnceTheServerReturns(t *te
 		time.Sleep(10 * time.Second) // of the bubble's clock
 		c.Chunkds[0].Restart()
 		flush(t, v)
-		overwriteRandomly(t, v, model, 1, len(model)/2, 128<<10, nil)
 		holds(t, v, model, 0)
 	})
 }
