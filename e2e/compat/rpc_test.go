@@ -2,7 +2,6 @@ package compat
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -30,23 +29,24 @@ func compareRPCs(t *testing.T, old baseline, current build) {
 	}
 }
 
-// wireFormat describes each method, field and enum value of a tree's .proto files.
+// wireFormat describes each method, field and enum value of a tree's .proto files. It includes those
+// in internal packages, because a release's clients call them too.
 func wireFormat(t *testing.T, source string) (elements []string) {
 	t.Helper()
-	dir := filepath.Join(source, "proto", "pb")
-	entries, err := os.ReadDir(dir)
-	must(t, err)
-	compiler := protocompile.Compiler{Resolver: &protocompile.SourceResolver{ImportPaths: []string{dir}}}
-	for _, entry := range entries {
-		if filepath.Ext(entry.Name()) != ".proto" {
-			continue
-		}
-		files, err := compiler.Compile(t.Context(), entry.Name())
-		must(t, err)
-		must(t, walk.Descriptors(files[0], func(d protoreflect.Descriptor) error {
-			elements = append(elements, fmt.Sprint(d.FullName(), " ", encoding(d)))
-			return nil
-		}))
+	for _, top := range productDirs {
+		eachFile(t, filepath.Join(source, top), func(path, _ string) {
+			if filepath.Ext(path) != ".proto" {
+				return
+			}
+			imports := []string{filepath.Dir(path), filepath.Join(source, "proto", "pb")}
+			compiler := protocompile.Compiler{Resolver: &protocompile.SourceResolver{ImportPaths: imports}}
+			files, err := compiler.Compile(t.Context(), filepath.Base(path))
+			must(t, err)
+			must(t, walk.Descriptors(files[0], func(d protoreflect.Descriptor) error {
+				elements = append(elements, fmt.Sprint(d.FullName(), " ", encoding(d)))
+				return nil
+			}))
+		})
 	}
 	return elements
 }

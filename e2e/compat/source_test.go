@@ -26,9 +26,12 @@ var (
 	metricName = regexp.MustCompile(`\bstrake_\w+`)
 )
 
+// productDirs are the top directories with the code that users run.
+var productDirs = []string{"chunkd", "client", "ctl", "internal", "meta", "proto"}
+
 func readDeclared(t *testing.T, tree string) *declared {
 	d := &declared{events: map[string]bool{}}
-	for _, dir := range []string{"chunkd", "client", "ctl", "internal", "meta", "proto"} {
+	for _, dir := range productDirs {
 		eachFile(t, filepath.Join(tree, dir), func(path, text string) {
 			if strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				d.addFile(t, path, text, dir == "meta")

@@ -29,6 +29,8 @@ var storedCases = []struct {
 	{release.Second, storeArchives},
 	{release.Second, storeTenants},
 	{release.Second, storeCertificates},
+	{release.Third, storeEncryptedArchives},
+	{release.Third, storeFileSystems},
 }
 
 // storeCases stores each case that the cell's release supports, and returns their checks.
@@ -148,10 +150,22 @@ func storeCheckpoints(c *cell) func() {
 	}
 }
 
-func storeArchives(c *cell) func() {
+// startStore starts an S3 server, and returns the arguments that name a prefix in it.
+func (c *cell) startStore() string {
 	keys := filepath.Join(c.t.TempDir(), "s3")
 	must(c.t, os.WriteFile(keys, s3test.CredentialsFile(s3test.Start(c.t).Endpoint), 0o600))
-	store := fmt.Sprintf("s3://%s/cell --s3-credentials %s", s3test.Bucket, keys)
+	return fmt.Sprintf("s3://%s/cell --s3-credentials %s", s3test.Bucket, keys)
+}
+
+// newArchiveKey has the release make an encryption key, and returns the flag that uses it.
+func (c *cell) newArchiveKey() string {
+	key := filepath.Join(c.t.TempDir(), "archive.key")
+	c.run(c.old, "archive keygen %s", key)
+	return "--encryption-key " + key
+}
+
+func storeArchives(c *cell) func() {
+	store := c.startStore()
 	c.create(c.old, "archived", "")
 	for i, name := range []string{"archived@full", "archived@incremental"} {
 		c.write(c.old, "archived", i*mib/2, mib)
@@ -179,6 +193,36 @@ func storeArchives(c *cell) func() {
 		}
 		if got := c.digest(c.current, "restored-incremental@incremental"); got != digest {
 			c.t.Errorf("the restored tag has the digest %s, want %s", got, digest)
+		}
+	}
+}
+
+// storeEncryptedArchives archives a volume that is mostly compressible, so both kinds of frame are stored.
+func storeEncryptedArchives(c *cell) func() {
+	store, key := c.startStore(), c.newArchiveKey()
+	c.create(c.old, "secret", "")
+	text := strings.Repeat("compress", mib/8)
+	file := filepath.Join(c.t.TempDir(), "text")
+	must(c.t, os.WriteFile(file, []byte(text), 0o600))
+	c.run(c.old, "volume import secret %s", file)
+	copy(c.want["secret"], text)
+	for i, name := range []string{"secret@full", "secret@incremental"} {
+		c.write(c.old, "secret", (2+i)*mib, 300_000)
+		c.snapshot(c.old, "snapshot", name)
+		c.run(c.old, "archive create %s %s %s", name, store, key)
+	}
+	sameList := c.remember("archive ls " + store)
+	return func() {
+		sameList()
+		c.fails("unauthenticated", c.current, "archive restore secret@full %s --as no-key", store)
+		// A new archive builds on the release's encrypted objects.
+		c.write(c.current, "secret", 5*mib, 4096)
+		c.snapshot(c.current, "snapshot", "secret@new")
+		c.run(c.current, "archive create secret@new %s %s", store, key)
+		c.run(c.current, "archive verify --all %s %s", store, key)
+		for _, name := range []string{"incremental", "new"} {
+			c.run(c.current, "archive restore secret@%s %s %s --as decrypted-%[1]s", name, store, key)
+			c.want["decrypted-"+name] = slices.Clone(c.want["secret@"+name])
 		}
 	}
 }

@@ -105,7 +105,9 @@ func rollUpgrade(t *testing.T, old baseline, current build) {
 	digest := c.fill()
 	both := []string{c.current, c.old}
 	c.verify([]string{c.current}, "base", "base@"+digest, "nested")
-	c.readWantingRDMA("nested")
+	if old.release < release.Third {
+		c.readWantingRDMA("nested")
+	}
 	c.run(c.current, "tag verify base@v1")
 	before := c.outputs(c.old)
 	c.compareOutputs("the current client and release servers", before, c.outputs(c.current))

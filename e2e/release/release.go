@@ -20,12 +20,14 @@ type Release int
 const (
 	First  Release = iota // volumes, snapshots, tags and classes
 	Second                // adds datasets, checkpoints, archives, tenants, TLS, Python and C
+	Third                 // 0.3.0: adds file systems, encrypted archives and RDMA
 )
 
 // Commits has the commit of each release.
 var Commits = [...]string{
 	First:  "646de282151af487b9e2b8cf9176d0bb6208fde9",
 	Second: "c08c19aa0880ab6dd06a71c30cede8d75e24875b",
+	Third:  "63a7a565708dcc84f550d0a539da708eed5ac5d8",
 }
 
 // String returns the release's abbreviated commit.

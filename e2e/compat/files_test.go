@@ -1,0 +1,235 @@
+package compat
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"strake/ctl/bench/cluster"
+	"strake/e2e/release"
+	"strake/internal/skiptest"
+)
+
+// mount is a file system or a snapshot that a process of one build has mounted.
+type mount struct {
+	*cell
+	dir     string
+	process *cluster.Process
+}
+
+func (c *cell) mount(binary, name string) mount {
+	c.t.Helper()
+	if _, err := exec.LookPath("fusermount3"); err != nil || unix.Access("/dev/fuse", unix.W_OK) != nil {
+		skiptest.Missing(c.t, "mounting needs /dev/fuse and fusermount3")
+	}
+	dir := c.t.TempDir()
+	process, err := c.Spawn("mount-"+filepath.Base(dir), cluster.Program{Binary: binary,
+		Args: []string{"mount", name, dir, "--foreground", "--direct", "--cell", c.Cell}})
+	must(c.t, err)
+	process.MayExit()
+	c.t.Cleanup(func() { _ = exec.Command("fusermount3", "-uz", dir).Run() }) // It fails if the test has unmounted.
+	c.eventually(func() bool { return !process.Running() || strings.Contains(process.Tail(20), "mounted "+name+" on ") })
+	if !process.Running() {
+		c.t.Fatalf("%s could not mount %s:\n%s", filepath.Base(binary), name, process.Tail(20))
+	}
+	return mount{c, dir, process}
+}
+
+// unmount ends the mount with a signal, on which it commits its files.
+func (m mount) unmount() {
+	m.t.Helper()
+	must(m.t, m.process.Stop())
+}
+
+func (m mount) path(name string) string { return filepath.Join(m.dir, name) }
+
+// fileTree has a description of each name in a directory tree.
+type fileTree map[string]string
+
+// describeTree lists the modes of all names, the times and contents of files, and the targets of links.
+func describeTree(t *testing.T, dir string) fileTree {
+	t.Helper()
+	tree := fileTree{}
+	root := os.DirFS(dir)
+	must(t, fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || name == "." {
+			return err
+		}
+		info, err := fs.Lstat(root, name)
+		if err != nil {
+			return err
+		}
+		tree[name] = info.Mode().String()
+		switch {
+		case info.Mode().IsRegular():
+			content, err := fs.ReadFile(root, name)
+			tree[name] += fmt.Sprintf(" %d %s", info.ModTime().Unix(), content)
+			return err
+		case info.Mode()&fs.ModeSymlink != 0:
+			target, err := fs.ReadLink(root, name)
+			tree[name] += " " + target
+			return err
+		}
+		return nil
+	}))
+	return tree
+}
+
+// expect checks that the mount shows exactly the given tree.
+func (m mount) expect(want fileTree) {
+	m.t.Helper()
+	got := describeTree(m.t, m.dir)
+	if gotNames, wantNames := slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)); !slices.Equal(gotNames, wantNames) {
+		m.t.Fatalf("%s has the names %q, want %q", m.process.Name, gotNames, wantNames)
+	}
+	for name := range want {
+		if got[name] != want[name] {
+			m.t.Errorf("%s shows %s as %.40q in %d bytes, want %.40q in %d", m.process.Name, name, got[name], len(got[name]), want[name], len(want[name]))
+		}
+	}
+}
+
+// addFiles makes one of each kind of change in a new directory of the mount. It makes the same
+// changes in a local directory, which is then the reference.
+func (m mount) addFiles(local, dir string) {
+	m.t.Helper()
+	data := make([]byte, mib+1)
+	m.random.Read(data)
+	for _, root := range []string{filepath.Join(local, dir), m.path(dir)} {
+		at := func(name string) string { return filepath.Join(root, name) }
+		must(m.t, os.MkdirAll(at("tmp/empty"), 0o750))
+		for name, size := range map[string]int{"tmp/größe": 5000, "large": len(data), "empty": 0, "sparse": 100, "removed": 8192} {
+			must(m.t, os.WriteFile(at(name), data[:size], 0o640))
+		}
+		must(m.t, os.Truncate(at("sparse"), 2*mib))
+		sparse, err := os.OpenFile(at("sparse"), os.O_WRONLY, 0)
+		must(m.t, err)
+		_, err = sparse.WriteAt(data[:7000], mib+3)
+		must(m.t, err)
+		must(m.t, sparse.Close())
+		must(m.t, os.Rename(at("tmp"), at("renamed")))
+		must(m.t, os.Remove(at("removed")))
+		must(m.t, os.Symlink("renamed/größe", at("link")))
+		must(m.t, os.Chmod(at("large"), 0o755))
+		for _, name := range []string{"renamed/größe", "large", "empty", "sparse"} {
+			must(m.t, os.Chtimes(at(name), time.Time{}, time.Unix(1_700_000_000, 0)))
+		}
+	}
+}
+
+// storeFileSystems stores a file system with a snapshot and an encrypted archive, and a cache.
+// The last node to write is killed, so its session and its data volume are left open.
+func storeFileSystems(c *cell) func() {
+	local := c.t.TempDir()
+	store := c.startStore() + " " + c.newArchiveKey()
+	c.run(c.old, "fs create files --size 1GiB")
+	m := c.mount(c.old, "files")
+	m.addFiles(local, "first")
+	m.unmount()
+	c.run(c.old, "snapshot create files@first")
+	c.run(c.old, "archive create files@first %s", store)
+	snapshot := describeTree(c.t, local)
+
+	c.run(c.old, "fs create cache --size 1GiB --cache")
+	m = c.mount(c.old, "cache")
+	object := c.randomFile(filepath.Join(c.t.TempDir(), "object"), 300_000)
+	must(c.t, os.WriteFile(m.path("object"), []byte(object), 0o644))
+	// The release publishes a cache's file only after close has returned, and drops it if the mount ends first.
+	reader := c.mount(c.old, "cache")
+	c.eventually(func() bool {
+		got, err := os.ReadFile(reader.path("object"))
+		return err == nil && string(got) == object
+	})
+	reader.unmount()
+	m.unmount()
+
+	m = c.mount(c.old, "files")
+	m.addFiles(local, "second")
+	must(c.t, m.process.Kill())
+
+	return func() {
+		c.run(c.current, "archive restore files@first %s --as restored-files", store)
+		for _, name := range []string{"files@first", "restored-files"} {
+			m := c.mount(c.current, name)
+			m.expect(snapshot)
+			m.unmount()
+		}
+		m := c.mount(c.current, "cache")
+		if got, err := os.ReadFile(m.path("object")); err != nil || string(got) != object {
+			c.t.Errorf("read %d bytes from the cache that differ from the %d stored: %v", len(got), len(object), err)
+		}
+		m.unmount()
+
+		m = c.mount(c.current, "files")
+		m.expect(describeTree(c.t, local))
+		m.addFiles(local, "third")
+		m.unmount()
+		m = c.mount(c.old, "files")
+		m.expect(describeTree(c.t, local))
+		m.unmount()
+		c.run(c.current, "fs check files --data")
+	}
+}
+
+// TestAMountOfTheReleaseWorksThroughAnUpgrade keeps the release's mount while every server is
+// replaced. It then shares the file system with a mount of the working tree.
+func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
+	eachRelease(t, release.Third, func(t *testing.T, old baseline, current build) {
+		c, local := startOldCell(t, old, current), t.TempDir()
+		c.run(c.old, "fs create files --size 1GiB")
+		oldMount := c.mount(c.old, "files")
+		oldMount.addFiles(local, "before")
+
+		// Clients are upgraded last, but one that comes early must work too.
+		early := c.mount(c.current, "files")
+		early.addFiles(local, "early")
+		early.expect(describeTree(t, local))
+		early.unmount()
+
+		c.installCurrent()
+		for _, p := range slices.Concat(c.Metas, c.Chunkds) {
+			must(t, p.Stop())
+			must(t, p.Restart())
+			must(t, c.WaitHealthy(t.Context()))
+			oldMount.addFiles(local, "after-"+p.Name)
+		}
+
+		newMount := c.mount(c.current, "files")
+		newMount.addFiles(local, "new")
+		oldMount.expect(describeTree(t, local))
+		newMount.expect(describeTree(t, local))
+		takeTurnsAppending(t, oldMount, newMount)
+		oldMount.unmount()
+		newMount.unmount()
+		for _, binary := range []string{c.current, c.old} {
+			c.run(binary, "fs check files --data")
+		}
+	})
+}
+
+// takeTurnsAppending checks that each mount sees what the other has closed, and can continue the file.
+func takeTurnsAppending(t *testing.T, first, second mount) {
+	want := ""
+	for i := range 4 {
+		line := fmt.Sprintln("line", i)
+		log, err := os.OpenFile(first.path("log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+		must(t, err)
+		_, err = log.WriteString(line)
+		must(t, err)
+		must(t, log.Close())
+		want += line
+		if got, err := os.ReadFile(second.path("log")); err != nil || string(got) != want {
+			t.Fatalf("%s reads %q, %v; want %q", second.process.Name, got, err, want)
+		}
+		first, second = second, first
+	}
+}
