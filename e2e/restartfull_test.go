@@ -17,9 +17,11 @@ import (
 var restartCycles = flag.Int("restart.cycles", 0, "cycles of TestAFullCellRecoversFromEveryRestart at each fill; 0 skips it")
 
 const (
-	restartDevice = 256 << 20
-	restartPiece  = 512 << 10
-	restartDepth  = 4
+	// Each device has restartDevice bytes for shards, beside its append log and index.
+	restartDevice   = 128 << 20
+	restartOverhead = 34 << 20
+	restartPiece    = 512 << 10
+	restartDepth    = 4
 	// A server stays down until no write has finished for blockedAfter, or for longestOutage.
 	blockedAfter  = 5 * time.Second
 	longestOutage = time.Minute
@@ -83,11 +85,12 @@ func TestAFullCellRecoversFromEveryRestart(t *testing.T) {
 	}
 	for _, percent := range []int{66, 80} {
 		t.Run(fmt.Sprint(percent, "-percent"), func(t *testing.T) {
-			c := start(t, cluster.Options{Chunkds: 6, ChunkdArgs: []string{"--capacity", fmt.Sprint(restartDevice)}}) // 4+2
+			c := start(t, cluster.Options{Chunkds: 6, ChunkdArgs: []string{"--capacity", fmt.Sprint(restartDevice + restartOverhead)}}) // 4+2
 			size := 4 * restartDevice * percent / 100 / restartPiece * restartPiece
 			create(t, c, "v", int64(size/4096))
-			o := &overwriter{t: t, volume: open(t, c, "v", client.OpenOptions{Write: true}), content: make([]byte, size), random: rand.NewChaCha8([32]byte{})}
+			o := &overwriter{t: t, content: make([]byte, size), random: rand.NewChaCha8([32]byte{})}
 			_, _ = o.random.Read(o.content)
+			o.volume = open(t, c, "v", client.OpenOptions{Write: true})
 			for at := 0; at < size; at += restartPiece {
 				_, err := o.volume.WriteAt(o.content[at:][:restartPiece], int64(at))
 				check(t, err)
