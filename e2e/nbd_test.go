@@ -166,3 +166,29 @@ func TestNBDExportsChangeWithoutARestart(t *testing.T) {
 	await("c", true)
 	tool(t, "qemu-io", "-f", "raw", "-c", "read -P 7 0 4k", "nbd+unix:///c?socket="+socket)
 }
+
+func TestABadLineKeepsNoOtherNBDExportDown(t *testing.T) {
+	needTools(t, "nbdinfo")
+	c, dir := start(t, cluster.Options{Chunkds: 3}), t.TempDir()
+	file, socket := filepath.Join(dir, "exports"), filepath.Join(dir, "s")
+	served := func(name string) bool {
+		return exec.Command("nbdinfo", "--size", "nbd+unix:///"+name+"?socket="+socket).Run() == nil
+	}
+	for _, name := range []string{"a", "held", "later"} {
+		strakeExits(t, c, 0, "volume", "create", name, "--size", "1MiB")
+	}
+	holder, uris := serveNBD(t, c, "127.0.0.1:0", "gone", "held")
+	if len(uris) != 1 || exec.Command("nbdinfo", "--size", strings.TrimSuffix(uris[0], "held")).Run() == nil {
+		t.Errorf("of two volumes, one missing, it serves %q; want one, and no default export", uris)
+	}
+	const lines = "a@gone\nheld\nnot/a/valid/name!\na\n"
+	check(t, os.WriteFile(file, []byte(lines), 0o600))
+	serveNBD(t, c, "unix:"+socket, "--exports", file)
+	if !served("a") {
+		t.Error("a is not served")
+	}
+	check(t, os.WriteFile(file, []byte(lines+"later\n"), 0o600))
+	check(t, holder.Stop())
+	eventually(t, "the other exports are served", time.Minute, func() bool { return served("later") && served("held") })
+	strakeExits(t, c, 1, "nbd", "serve", "gone", "a@gone", "--listen", "127.0.0.1:0")
+}

@@ -2,6 +2,7 @@ package export
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"strake/client"
@@ -62,6 +63,8 @@ func (v *Volume) retry(ctx context.Context, request func(context.Context, *clien
 			err = v.reopen(ctx, h, err)
 		case temporary(err):
 			err = pause(ctx, err)
+		case v.snapshotIsGone(ctx, err):
+			err = v.fenceOnce(err)
 		}
 		if err != nil {
 			return err
@@ -123,6 +126,26 @@ func (v *Volume) reopen(ctx context.Context, old *client.Volume, cause error) er
 		return pause(ctx, err)
 	}
 	return v.fence(err)
+}
+
+// snapshotIsGone reports whether a request failed because the export's snapshot was removed while the
+// session was expired. Only the session kept its data.
+func (v *Volume) snapshotIsGone(ctx context.Context, err error) bool {
+	if !strings.Contains(v.name, "@") || client.KindOf(err) != client.ErrNotFound {
+		return false
+	}
+	kind := client.KindOf(v.checkSnapshot(ctx))
+	return kind == client.ErrNotFound || kind == client.ErrConflict
+}
+
+// fenceOnce is fence for a caller without the reopening token.
+func (v *Volume) fenceOnce(cause error) error {
+	v.reopening <- struct{}{} // an export of a snapshot is never reopened, so this does not wait long
+	defer func() { <-v.reopening }()
+	if err := v.Err(); err != nil {
+		return err
+	}
+	return v.fence(cause)
 }
 
 // fence fails the export permanently. The caller holds the reopening token.

@@ -1,6 +1,7 @@
 package nvmet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 
 	"strake/client"
 	"strake/client/export"
+	"strake/internal/layout"
 )
 
 // Gateway is a running set of exports on one address.
@@ -20,6 +22,7 @@ type Gateway struct {
 	cfg    Config
 	driver export.Driver
 	paths  []*path
+	unused []*path // that could not be opened; they are never published
 	record record
 	failed chan error
 
@@ -40,7 +43,8 @@ type Export struct {
 }
 
 // Start exports volumes and returns when initiators can connect. It first removes what
-// dead gateways have left behind. ctx bounds only the call.
+// dead gateways have left behind. It logs and leaves out a volume that cannot be exported, unless
+// that leaves none. ctx bounds only the call.
 func Start(ctx context.Context, cell *client.Cell, cfg Config) (*Gateway, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, err
@@ -66,10 +70,16 @@ func Start(ctx context.Context, cell *client.Cell, cfg Config) (*Gateway, error)
 
 func (g *Gateway) findVolumes(ctx context.Context, cell *client.Cell) error {
 	var sources []source
+	var failures []error
 	for _, name := range g.cfg.Volumes {
 		s, err := lookUp(ctx, cell, name)
-		if err != nil {
+		if err != nil && !ofOneVolume(err) {
 			return err
+		}
+		if err != nil { // It keeps its ANA group, which a gateway that started earlier has given it.
+			full, _ := layout.ParseVolumeNameIn(cmp.Or(cell.Tenant(), layout.DefaultTenant), name)
+			s = source{name: full.String()}
+			failures = append(failures, err)
 		}
 		if !slices.Contains(sources, s) {
 			sources = append(sources, s)
@@ -78,7 +88,29 @@ func (g *Gateway) findVolumes(ctx context.Context, cell *client.Cell) error {
 	// Gateways with the same volumes give them the same ANA groups.
 	slices.SortFunc(sources, func(a, b source) int { return strings.Compare(a.name, b.name) })
 	for i, s := range sources {
-		g.paths = append(g.paths, newPath(g.cfg, cell, cell.ID(), s, i+1))
+		if s.id != 0 {
+			g.paths = append(g.paths, newPath(g.cfg, cell, cell.ID(), s, i+1))
+		}
+	}
+	return g.leaveOut(failures)
+}
+
+// ofOneVolume reports whether an error says that one volume cannot be exported, and nothing of the others.
+func ofOneVolume(err error) bool {
+	switch client.KindOf(err) {
+	case client.ErrNotFound, client.ErrPermissionDenied, client.ErrLeaseHeld, client.ErrConflict, client.ErrUndecided, client.ErrCorrupt, client.ErrInvalidArgument:
+		return true
+	}
+	return false
+}
+
+// leaveOut logs why some volumes are not exported, or returns the first reason if no volume is left.
+func (g *Gateway) leaveOut(failures []error) error {
+	if len(g.paths) == 0 {
+		return failures[0]
+	}
+	for _, err := range failures {
+		g.cfg.Logger.Error("volume is not exported; restart the gateway once it can be", "err", err)
 	}
 	return nil
 }
@@ -157,10 +189,31 @@ func (g *Gateway) attach(ctx context.Context) error {
 
 func (g *Gateway) open(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	for _, p := range g.paths {
-		group.Go(func() error { return p.start(ctx) })
+	results := make([]error, len(g.paths))
+	for i, p := range g.paths {
+		group.Go(func() error {
+			results[i] = p.start(ctx)
+			if ofOneVolume(results[i]) {
+				return nil
+			}
+			return results[i]
+		})
 	}
-	return group.Wait()
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	var opened []*path
+	var failures []error
+	for i, p := range g.paths {
+		if results[i] == nil {
+			opened = append(opened, p)
+		} else {
+			g.unused = append(g.unused, p)
+			failures = append(failures, results[i])
+		}
+	}
+	g.paths = opened
+	return g.leaveOut(failures)
 }
 
 // publish starts to listen. All volumes appear together, because an initiator gives up a
@@ -211,12 +264,13 @@ func (g *Gateway) Failed() <-chan error { return g.failed }
 // Close drops the connections, removes the exports and releases the leases. Call it once.
 func (g *Gateway) Close() (err error) {
 	g.stopPaths()
-	for _, p := range g.paths {
+	all := slices.Concat(g.paths, g.unused)
+	for _, p := range all {
 		err = errors.Join(err, p.unpublish())
 	}
 	g.running.Wait()
 	var group errgroup.Group
-	for _, p := range g.paths {
+	for _, p := range all {
 		group.Go(func() error {
 			if err := p.release(); p.current() != Deposed && err != nil {
 				p.log.Warn("failed to release the lease; it will expire", "err", err)

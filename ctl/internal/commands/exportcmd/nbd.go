@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -41,6 +40,9 @@ acknowledges is durable, unless you pass --write-back.
 --exports names a file with more volumes. The server follows its changes within a second or two.
 A dropped export takes no new clients, and is closed when its last one has gone. There is then no
 default export.
+
+An export that cannot be opened is logged and tried again, and the others are served. The server
+exits only if it can open none at its start.
 
 With credentials, TCP clients must use TLS and a certificate of the cell, and each gets only
 its own tenant's exports. On a Unix socket, its file permissions control access.`
@@ -149,20 +151,18 @@ func staleSocket(path string) bool {
 
 func (a *app) serveNBD(ctx context.Context, cell *client.Cell, policy network.Policy, l net.Listener, fixed []string, file string, o export.Options) (err error) {
 	o.Logger = a.Logger()
-	list := func() (names []string, err error) {
-		if file != "" {
-			names, err = a.readExports(file)
-		}
-		return shortNames(cell, slices.Concat(fixed, names)), err
+	source := &exportList{app: a, cell: cell, fixed: fixed, file: file, log: o.Logger}
+	names, err := source.read()
+	if err == nil && len(names) == 0 && len(source.invalid) > 0 {
+		err = source.invalid[0]
 	}
-	names, err := list()
 	if err != nil {
 		return err
 	}
-	e := &exports{cell: cell, options: o, log: o.Logger, open: map[string]*export.Volume{}}
+	e := newExports(ctx, cell, o)
 	defer func() { err = errors.Join(err, e.close(ctx)) }()
-	if failures := e.add(ctx, names); len(failures) > 0 {
-		return withTakeoverHint(failures[0])
+	if err := e.start(names); err != nil {
+		return withTakeoverHint(err)
 	}
 	if err := a.printExports(l.Addr(), policy.RequiresTLS(), e.disks(names)); err != nil {
 		return err
@@ -171,11 +171,11 @@ func (a *app) serveNBD(ctx context.Context, cell *client.Cell, policy network.Po
 	if l.Addr().Network() != "unix" {
 		server.Guard = nbdGuard{policy, cell.Tenant()}
 	}
-	if file != "" {
-		server.SetDisks(e.disks(names))
+	if file != "" || len(e.disks(names)) < len(names) {
+		server.SetDisks(e.disks(names)) // the only export that is open must not become the default one
 		following, stop := context.WithCancel(ctx)
 		var follower sync.WaitGroup
-		follower.Go(func() { e.follow(following, server, names, list) })
+		follower.Go(func() { e.follow(following, server, names, source.read) })
 		defer follower.Wait()
 		defer stop()
 	}

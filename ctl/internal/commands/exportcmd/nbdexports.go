@@ -3,12 +3,10 @@ package exportcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,65 +16,114 @@ import (
 	"strake/client/export/nbd"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
-	"strake/internal/task"
 )
 
 const (
 	// exportsPoll is how often the file of exports is read. A change counts once two reads agree, because an
 	// editor may be halfway through.
 	exportsPoll = 500 * time.Millisecond
-	// openTimeout bounds an attempt to open a new export, and openRetry is the time between two.
+	// openTimeout bounds an attempt to open an export, and openRetry is the time between two.
 	openTimeout, openRetry = time.Minute, 5 * time.Second
-	maxExportsText         = 1 << 20
+	// startGrace is how long the exports that are open wait for the next one before the server starts.
+	startGrace = 10 * time.Second
 )
 
-// exports are the volumes that an NBD server has open. One goroutine uses them.
+// exports are the volumes that an NBD server has open. One goroutine uses them. Each volume is opened
+// in the background, so that one which fails or hangs delays no other.
 type exports struct {
 	cell    *client.Cell
 	options export.Options
 	log     *slog.Logger
 	open    map[string]*export.Volume // also those that are dropped, until their clients have gone
+
+	opening  map[string]bool   // the attempts whose result has not been taken
+	failures map[string]string // what was last logged of each export that is not served
+	results  chan opened
+	slots    chan struct{} // holds a token for each attempt that runs
+	attempts sync.WaitGroup
+	ctx      context.Context // of the attempts
+	cancel   context.CancelFunc
 }
 
-// readExports returns the names in a file: one or more on each line, and # begins a comment.
-func (a *app) readExports(path string) (names []string, _ error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, errs.As(err, errs.NotFound, "read --exports")
-	}
-	defer f.Close()
-	text, err := a.ReadText(f, "", maxExportsText)
-	if err != nil || len(text) >= maxExportsText {
-		return nil, errs.As(cmp.Or(err, errors.New("it has 1 MiB or more")), errs.InvalidArgument, "read %s", path)
-	}
-	for line := range strings.Lines(text) {
-		line, _, _ = strings.Cut(line, "#")
-		names = append(names, strings.Fields(line)...)
-	}
-	names, err = exportNames(names)
-	return names, errs.Wrap(err, "read %s", path)
+// opened is the result of an attempt to open an export.
+type opened struct {
+	name   string
+	volume *export.Volume
+	err    error
 }
 
-// add opens those of some volumes that are not open, and returns the errors.
-func (e *exports) add(ctx context.Context, names []string) []error {
-	volumes, failures := make([]*export.Volume, len(names)), make([]error, len(names))
-	var opening errgroup.Group
-	opening.SetLimit(exportsAtOnce)
-	for i, name := range names {
+func newExports(ctx context.Context, cell *client.Cell, o export.Options) *exports {
+	e := &exports{cell: cell, options: o, log: o.Logger, open: map[string]*export.Volume{}, opening: map[string]bool{},
+		failures: map[string]string{}, results: make(chan opened), slots: make(chan struct{}, exportsAtOnce)}
+	e.ctx, e.cancel = context.WithCancel(ctx)
+	return e
+}
+
+// start opens the first exports. It fails only if none can be opened, with the error of the first.
+func (e *exports) start(names []string) error {
+	timeout := openTimeout
+	if len(names) == 1 { // there is nothing else to serve
+		timeout = 0
+	}
+	e.begin(names, timeout)
+	failed := map[string]error{}
+	for waiting := true; waiting && len(e.opening) > 0; {
+		select {
+		case r := <-e.results:
+			e.take(r)
+			failed[r.name] = r.err
+		case <-time.After(startGrace):
+			waiting = len(e.open) == 0
+		}
+	}
+	if len(names) > 0 && len(e.open) == 0 {
+		return failed[names[0]]
+	}
+	for _, name := range names {
 		if e.open[name] == nil {
-			opening.Go(func() error {
-				volumes[i], failures[i] = export.Open(ctx, e.cell, name, e.options)
-				return nil
-			})
+			e.report(name, cmp.Or[error](failed[name], errs.New(errs.Deadline, "open "+name, "it takes long")))
 		}
 	}
-	_ = opening.Wait() // failures has the errors
-	for i, v := range volumes {
-		if v != nil {
-			e.open[names[i]] = v
+	return nil
+}
+
+// begin starts to open those of some volumes that are neither open nor being opened. A timeout of 0 is none.
+func (e *exports) begin(names []string, timeout time.Duration) {
+	for _, name := range names {
+		if e.open[name] == nil && !e.opening[name] {
+			e.opening[name] = true
+			e.attempts.Go(func() { e.results <- e.attempt(name, timeout) })
 		}
 	}
-	return slices.DeleteFunc(failures, func(err error) bool { return err == nil })
+}
+
+func (e *exports) attempt(name string, timeout time.Duration) opened {
+	e.slots <- struct{}{}
+	defer func() { <-e.slots }()
+	ctx := e.ctx
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	v, err := export.Open(ctx, e.cell, name, e.options)
+	return opened{name, v, err}
+}
+
+func (e *exports) take(r opened) {
+	delete(e.opening, r.name)
+	if r.err == nil {
+		e.open[r.name] = r.volume
+		delete(e.failures, r.name)
+	}
+}
+
+// report logs why an export is not served, unless that was the last thing logged of it.
+func (e *exports) report(name string, err error) {
+	if e.failures[name] != err.Error() {
+		e.failures[name] = err.Error()
+		e.log.Warn("cannot add an export yet", "volume", name, "err", err, "hint", errs.HintOf(withTakeoverHint(err)))
+	}
 }
 
 // disks returns those of some volumes that are open.
@@ -91,35 +138,66 @@ func (e *exports) disks(names []string) (list []export.Disk) {
 
 // follow keeps a server's exports equal to what list returns, until ctx ends. While that fails, they stay as they are.
 func (e *exports) follow(ctx context.Context, server *nbd.Server, served []string, list func() ([]string, error)) {
-	var retryAt time.Time
+	poll := time.NewTicker(exportsPoll)
+	defer poll.Stop()
+	retryAt, last := time.Now().Add(openRetry), served
 	var problem string
-	for last := served; task.Real.Sleep(ctx, exportsPoll) == nil; e.closeUnused(ctx, server, served) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case r := <-e.results:
+			e.take(r)
+			if r.err != nil {
+				e.report(r.name, r.err)
+			} else {
+				e.offer(server, served)
+			}
+			continue
+		case <-poll.C:
+		}
 		names, err := list()
-		if err != nil {
+		if err == nil {
+			problem = ""
+		} else {
 			if err.Error() != problem {
 				e.log.Warn("the exports stay as they are", "err", err)
 			}
-			problem, last = err.Error(), served
-			continue
+			problem, names = err.Error(), served
 		}
-		settled := slices.Equal(names, last)
-		incomplete := len(e.disks(names)) < len(names) && time.Now().After(retryAt)
-		if problem, last = "", names; settled && (!slices.Equal(names, served) || incomplete) {
-			e.change(ctx, server, names)
-			served, retryAt = names, time.Now().Add(openRetry)
+		changed := slices.Equal(names, last) && !slices.Equal(names, served)
+		last = names
+		if changed {
+			served = names
+			maps.DeleteFunc(e.failures, func(name string, _ string) bool { return !slices.Contains(served, name) })
+			e.offer(server, served) // a drop does not wait for an open
 		}
+		if changed || time.Now().After(retryAt) {
+			e.begin(served, openTimeout)
+			retryAt = time.Now().Add(openRetry)
+		}
+		e.reportFenced(served)
+		e.closeUnused(ctx, server, served)
 	}
 }
 
-func (e *exports) change(ctx context.Context, server *nbd.Server, names []string) {
-	server.SetDisks(e.disks(names)) // a drop does not wait for an open
-	ctx, cancel := context.WithTimeout(ctx, openTimeout)
-	defer cancel()
-	for _, err := range e.add(ctx, names) {
-		e.log.Warn("cannot add an export yet", "err", err, "hint", errs.HintOf(withTakeoverHint(err)))
+func (e *exports) offer(server *nbd.Server, names []string) {
+	disks := e.disks(names)
+	server.SetDisks(disks)
+	e.log.Info("exports changed", "listed", len(names), "served", len(disks))
+}
+
+// reportFenced says how to bring a fenced export back. The server does not do that by itself: a client
+// that reconnects would go on with its caches, although another writer may have changed the volume.
+func (e *exports) reportFenced(served []string) {
+	const fenced = "fenced"
+	for _, name := range served {
+		if v := e.open[name]; v != nil && v.Err() != nil && e.failures[name] != fenced {
+			e.failures[name] = fenced
+			e.log.Warn("a fenced export takes no clients", "volume", name,
+				"hint", "stop its clients, remove its line from --exports until the export is closed, and add it again")
+		}
 	}
-	server.SetDisks(e.disks(names))
-	e.log.Info("exports changed", "listed", len(names), "served", len(e.disks(names)))
 }
 
 // closeUnused closes the volumes that are no longer served, and have no clients.
@@ -138,6 +216,11 @@ func (e *exports) closeUnused(ctx context.Context, server *nbd.Server, served []
 }
 
 func (e *exports) close(ctx context.Context) error {
+	e.cancel()
+	for len(e.opening) > 0 {
+		e.take(<-e.results)
+	}
+	e.attempts.Wait()
 	ctx, cancel := cli.ShutdownContext(ctx)
 	defer cancel()
 	var closing errgroup.Group

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/netip"
 	"os"
 	"os/exec"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -41,7 +43,8 @@ func (a *app) nvmeServe() *cobra.Command {
 		Use: "serve VOLUME[@SNAPSHOT]...", Short: "run an NVMe over Fabrics gateway",
 		Long: `Export volumes through the kernel's NVMe target, and print the command that connects to
 each. The gateway needs root and runs until it is stopped. Every write that it acknowledges
-is durable. Snapshots and tags are read-only.
+is durable. Snapshots and tags are read-only. A volume that is gone or has another writer is
+logged and left out, unless that leaves none.
 
 Beyond loopback, every host must authenticate with a DH-HMAC-CHAP secret from --hosts-file,
 unless you pass the insecure flag. The data is not encrypted.
@@ -92,7 +95,7 @@ func (o *nvmeOptions) complete(ctx context.Context) (err error) {
 		return cli.Usage(err)
 	}
 	if o.hostsFile != "" {
-		if o.Hosts, err = readHostsFile(o.hostsFile); err != nil {
+		if o.Hosts, err = readHostsFile(o.hostsFile, o.Logger); err != nil {
 			return err
 		}
 	}
@@ -112,7 +115,8 @@ func (o *nvmeOptions) complete(ctx context.Context) (err error) {
 	return nvmet.Available(o.Transport)
 }
 
-func readHostsFile(path string) ([]nvmet.Host, error) {
+// readHostsFile skips and logs invalid lines, which admit no host, unless the file has no other.
+func readHostsFile(path string, log *slog.Logger) ([]nvmet.Host, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "read the hosts file")
@@ -125,8 +129,28 @@ func readHostsFile(path string) ([]nvmet.Host, error) {
 	if len(text) > maxHostsFile {
 		return nil, errs.New(errs.TooLarge, "read "+path, "a hosts file holds at most %d MiB", maxHostsFile>>20)
 	}
-	hosts, err := nvmet.ParseHosts(text)
-	return hosts, errs.Wrap(err, "read %s", path)
+	hosts, whole := nvmet.ParseHosts(text)
+	if whole == nil {
+		return hosts, nil
+	}
+	var invalid []error
+	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+		if entry, _, _ := strings.Cut(line, "#"); strings.TrimSpace(entry) == "" {
+			continue
+		}
+		host, err := nvmet.ParseHosts([]byte(strings.Repeat("\n", i) + line)) // so that the error has the line's number
+		if err != nil {
+			invalid = append(invalid, err)
+		}
+		hosts = append(hosts, host...)
+	}
+	if len(hosts) == 0 {
+		return nil, errs.Wrap(whole, "read %s", path)
+	}
+	for _, err := range invalid {
+		log.Warn("skipping an invalid host", "file", path, "err", err, "hint", errs.HintOf(err))
+	}
+	return hosts, nil
 }
 
 // nvmeExport is an export as the command prints it.

@@ -2,6 +2,7 @@ package exportcmd
 
 import (
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -42,5 +43,20 @@ func TestNVMeServeRefusesBadOptions(t *testing.T) {
 		if code != c.code || !strings.Contains(stderr.String(), c.want) {
 			t.Errorf("%s: exit %d with %q, want %d with %q", c.args, code, &stderr, c.code, c.want)
 		}
+	}
+}
+
+func TestAnInvalidLineOfTheHostsFileKeepsNoOtherHostOut(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "hosts")
+	if err := os.WriteFile(file, []byte("# hosts\nnqn.2026-01.org.example:a bad-secret\nnqn.2026-01.org.example:b\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	hosts, err := readHostsFile(file, slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil || len(hosts) != 1 || hosts[0].NQN != "nqn.2026-01.org.example:b" {
+		t.Errorf("got %v, %v; want only host b", hosts, err)
+	}
+	if !strings.Contains(log.String(), "line 2") || strings.Contains(log.String(), "bad-secret") {
+		t.Errorf("the log is %q; want the line's number, and not its secret", &log)
 	}
 }
