@@ -23,6 +23,12 @@ type Load struct {
 	Bytes    uint64 // with parity
 }
 
+// As returns the same data in another geometry.
+func (l Load) As(g layout.Geometry) Load {
+	growth := float64(g.Shards()*int(l.Geometry.K)) / float64(l.Geometry.Shards()*int(g.K))
+	return Load{g, uint64(float64(l.Bytes) * growth)}
+}
+
 // Cell is the devices of one tier, and what has been promised of them. Its methods do not
 // change it.
 type Cell struct {
@@ -37,11 +43,14 @@ type Cell struct {
 // promised still fits afterwards. If the promises do not fit even now, it is negative by what
 // they lack. The room of a volume with a promise of its own is Room plus that promise.
 //
+// The promises survive an eighth of the room wherever placement puts it. A caller that enforces
+// them therefore asks again after each eighth.
+//
 // Segments are as wide as [Cell.Geometry] says. Room does not count the narrower ones that
 // placement resorts to when devices are full.
 func (c Cell) Room(g layout.Geometry) int64 {
 	now := newFill(c)
-	promised := c.promises(now)
+	promised := c.promises()
 	if lacking := now.clone().placeAll(promised); lacking > 0 {
 		return -int64(lacking)
 	}
@@ -53,9 +62,10 @@ func (c Cell) Room(g layout.Geometry) int64 {
 	// The new data comes first, because its writer does not wait for the promised data.
 	var least float64
 	for most-least > max(layout.BlockSize, least/precision) {
-		try, after := (least+most)/2, now.clone()
-		after.place(g, try)
-		if after.placeAll(promised) > 0 {
+		try, expected, worst := (least+most)/2, now.clone(), now.clone()
+		expected.place(g, try)
+		worst.stray(g.Shards(), try*strayShare)
+		if expected.placeAll(promised) > 0 || worst.placeAll(promised) > 0 {
 			most = try
 		} else {
 			least = try
@@ -75,14 +85,12 @@ func (c Cell) Fits(loads ...Load) bool {
 		}
 	}
 	c.Promised = slices.Concat(c.Promised, loads)
-	now := newFill(c)
-	return now.placeAll(c.promises(now)) == 0
+	return newFill(c).placeAll(c.promises()) == 0
 }
 
-// promises adds up the promises by the geometry that they would get, each with its margin. The
-// narrowest come first, which is the worst order: they can use up a server without which the wider
-// ones do not fit.
-func (c Cell) promises(f fill) []Load {
+// promises adds up the promises by the geometry that they would get. The narrowest come first,
+// which is the worst order: they can use up a server without which the wider ones do not fit.
+func (c Cell) promises() []Load {
 	var sums []Load
 	for _, p := range c.Promised {
 		i := slices.IndexFunc(sums, func(sum Load) bool { return sum.Geometry == p.Geometry })
@@ -94,7 +102,6 @@ func (c Cell) promises(f fill) []Load {
 	}
 	for i := range sums {
 		sums[i].Geometry = c.Geometry(sums[i].Geometry)
-		sums[i].Bytes += uint64(f.margin(sums[i].Geometry) * float64(sums[i].Bytes))
 	}
 	slices.SortFunc(sums, func(a, b Load) int {
 		return cmp.Or(cmp.Compare(a.Geometry.Shards(), b.Geometry.Shards()), cmp.Compare(a.Geometry.M, b.Geometry.M))

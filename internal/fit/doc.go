@@ -6,12 +6,14 @@
 // over the widest failure domains that have room, and prefers the devices with the largest
 // part free. [Cell.Room] follows those two rules with segments of arbitrarily short shards.
 //
+// [Cell.OverwriteLimit] asks the same of a cell that lacks a server.
+//
 // The package is pure, and owns no state. Sizes are in bytes with parity.
 //
 // # Accuracy
 //
-// Real placement draws at random, so a promise counts with a margin: nothing on exactly k+m
-// servers, a quarter if a segment's shards must share hosts, and else a sixteenth. The tests in
-// meta/internal/space run the real placement on random uneven cells, and check that what is
-// accepted is placed, and that what is refused did not fit with much to spare.
+// Real placement draws at random, so a promise that depends on its choices counts with a margin
+// (promise.go; docs/architecture.md#what-fits). The tests in meta/internal/space run the real placement
+// on random uneven cells, and check that what is accepted is placed, and that what is refused did
+// not fit with much to spare.
 package fit

@@ -97,43 +97,35 @@ func domainsAt(paths []string, level int) (d domains) {
 
 func (f fill) clone() fill { return fill{f.topology, slices.Clone(f.free)} }
 
-// margin returns the part by which a promise is raised, because real placement may store less than
-// the model. The figures are from the test that compares the two.
-func (f fill) margin(g layout.Geometry) float64 {
-	hosts := f.levels[pathLevels-1].count
-	switch {
-	case f.servers <= g.Shards(): // Each server gets a shard of every segment, and nothing is left to chance.
-		return 0
-	case hosts > 1 && hosts < f.servers && hosts < g.Shards(): // Placement moves shards off a crowded host without regard to space.
-		return 1.0 / 4
-	}
-	return 1.0 / 16
+// place places up to so many bytes, and returns how many found room.
+func (f fill) place(g layout.Geometry, bytes float64) float64 {
+	placed := f.placeSpread(g, bytes)
+	return placed + f.placeCrowded(g, bytes-placed)
 }
 
-// placeAll places the loads in order, and returns the bytes that found no room.
-func (f fill) placeAll(loads []Load) (lacking float64) {
-	for _, l := range loads {
-		if left := float64(l.Bytes) - f.place(l.Geometry, float64(l.Bytes)); left > rounding {
-			lacking += left
-		}
-	}
-	return lacking
-}
-
-// place places up to so many bytes, and returns how many found room. Like placement, it gives each
-// shard a zone of its own for as long as it can, then a rack, then a host. After that a host
-// gets m shards of a segment, and more only if the other hosts cannot take them.
-func (f fill) place(g layout.Geometry, bytes float64) (placed float64) {
-	width := g.Shards()
+// placeSpread places the segments that survive the loss of a host. Like placement, it gives each shard
+// a zone of its own for as long as it can, then a rack, then a host, and then each host m shards.
+func (f fill) placeSpread(g layout.Geometry, bytes float64) (placed float64) {
 	for _, level := range f.levels {
-		placed += f.placeApart(level, 1, width, bytes-placed)
+		placed += f.placeApart(level, 1, g.Shards(), bytes-placed)
 	}
-	hosts := f.levels[pathLevels-1]
-	for share := max(2, int(g.M)); share <= width && hosts.count < f.servers; share++ {
-		placed += f.placeApart(hosts, share, width, bytes-placed)
+	if hosts := f.hosts(); hosts.count == 1 { // there is no other host to prefer
+		placed += f.placeApart(hosts, g.Shards(), g.Shards(), bytes-placed)
+	} else if hosts.count < f.servers {
+		placed += f.placeApart(hosts, int(g.M), g.Shards(), bytes-placed)
 	}
 	return placed
 }
+
+// placeCrowded places segments of which a host gets more than m shards, and as few more as possible.
+func (f fill) placeCrowded(g layout.Geometry, bytes float64) (placed float64) {
+	for share := int(g.M) + 1; share <= g.Shards() && f.hosts().count < f.servers; share++ {
+		placed += f.placeApart(f.hosts(), share, g.Shards(), bytes-placed)
+	}
+	return placed
+}
+
+func (f fill) hosts() domains { return f.levels[pathLevels-1] }
 
 // placeApart places segments of which each domain gets at most share shards. Like placement, it
 // uses the emptiest devices first: it lowers a mark, and takes only what is free above it.
@@ -150,16 +142,21 @@ func (f fill) placeApart(level domains, share, width int, bytes float64) (placed
 		if mark < lowestMark {
 			mark = 0
 		}
-		clear(f.offered)
-		for i := range f.free {
-			f.offered[f.server[i]] += f.above(i, mark)
-		}
+		f.offer(mark)
 		depth := f.deepest(level, share, width)
 		part := min(1, (bytes-placed)/max(depth*float64(width), 1))
 		f.take(level, share, mark, depth, part)
 		placed += depth * float64(width) * part
 	}
 	return placed
+}
+
+// offer sets what each server has free above a mark.
+func (f fill) offer(mark float64) {
+	clear(f.offered)
+	for i := range f.free {
+		f.offered[f.server[i]] += f.above(i, mark)
+	}
 }
 
 // above returns what a device has free above a mark, which is a part of its size.

@@ -293,7 +293,7 @@ func (p *Placer) pick(l level, n int, req *Request, usable []bool, rnd Source) (
 		}
 		return p.even(l, req, candidates, best, most)
 	}
-	return best
+	return p.withLargest(l, req, usable, best)
 }
 
 const (

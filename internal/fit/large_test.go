@@ -1,11 +1,15 @@
-package space
+package fit
 
-import "testing"
+import (
+	"testing"
+
+	"strake/internal/layout"
+)
 
 func TestALargeServerAddsOnlyWhatTheOthersCanMatch(t *testing.T) {
 	for _, c := range []struct {
 		free  []uint64
-		width int
+		width uint8
 		want  uint64
 	}{
 		{[]uint64{10, 10, 10}, 3, 30},
@@ -14,8 +18,9 @@ func TestALargeServerAddsOnlyWhatTheOthersCanMatch(t *testing.T) {
 		{[]uint64{0, 10, 10}, 3, 0},
 		{[]uint64{10, 10}, 3, 0},
 	} {
-		if got := placeable(c.free, c.width); got != c.want {
-			t.Errorf("%v, %d wide: got %d, want %d", c.free, c.width, got, c.want)
+		got := cellOf(c.free...).Room(layout.Geometry{K: 1, M: c.width - 1})
+		if rounded := uint64(got+mib/2) / mib; rounded != c.want {
+			t.Errorf("%v, %d wide: got %d, want %d", c.free, c.width, rounded, c.want)
 		}
 	}
 }

@@ -1,0 +1,42 @@
+package fit
+
+import (
+	"slices"
+
+	"strake/internal/layout"
+)
+
+// Headroom returns the part of a device or a tier that garbage collection keeps free to work in.
+func Headroom(total uint64) uint64 { return total / 25 }
+
+// Without returns the cell without the devices of some servers.
+func (c Cell) Without(servers ...layout.ServerID) Cell {
+	c.Devices = slices.DeleteFunc(slices.Clone(c.Devices), func(d Device) bool { return slices.Contains(servers, d.Server) })
+	return c
+}
+
+// Largest returns the server with the most space, which is the one that the cell misses most.
+func (c Cell) Largest() (largest layout.ServerID) {
+	totals := map[layout.ServerID]uint64{}
+	for _, d := range c.Devices {
+		totals[d.Server] += d.Total
+		if totals[d.Server] > totals[largest] {
+			largest = d.Server
+		}
+	}
+	return largest
+}
+
+// OverwriteLimit returns how much live data of a geometry the cell can go on overwriting. It is
+// meant for a cell [Cell.Without] the servers that are down. All of the data ends up on the
+// servers that are left, beside their headroom. If they are fewer than k+m, its segments get
+// narrower and so larger; the result is what the data takes at its full width.
+func (c Cell) OverwriteLimit(g layout.Geometry) uint64 {
+	empty := Cell{Devices: slices.Clone(c.Devices), Single: c.Single}
+	for i := range empty.Devices {
+		d := &empty.Devices[i]
+		d.Free += int64(d.Used) - int64(Headroom(d.Total))
+		d.Used = 0
+	}
+	return Load{c.Geometry(g), uint64(empty.Room(g))}.As(g).Bytes
+}

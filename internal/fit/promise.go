@@ -1,0 +1,111 @@
+package fit
+
+import (
+	"cmp"
+	"slices"
+
+	"strake/internal/layout"
+)
+
+// This file holds what a promise counts beyond the model in fill.go, because real placement draws at
+// random. The figures are from the test that compares the two.
+
+// strayShare is the part of some data that is taken to land on the worst servers for a later promise.
+// It is also the most of its room that a volume may take in one allocation.
+const strayShare = 1.0 / 8
+
+// placeAll places promised loads in order, and returns the bytes that are not sure to find room.
+func (f fill) placeAll(loads []Load) (lacking float64) {
+	for i, l := range loads {
+		g, width, bytes := l.Geometry, l.Geometry.Shards(), float64(l.Bytes)
+		if bytes <= f.surely(width)+rounding {
+			f.place(g, bytes)
+		} else {
+			bytes *= 1 + f.margin(g)
+			left := bytes - f.placeSpread(g, bytes)
+			left -= f.placeCrowded(g, min(left, f.surely(width))) // its model is too rough for a promise
+			if left > rounding {
+				lacking += left
+			}
+		}
+		if i == len(loads)-1 || f.servers <= width {
+			continue
+		}
+		if f.crowded(g) {
+			f.stray(width, bytes)
+		} else {
+			f.stray(width, bytes*strayShare)
+		}
+	}
+	return lacking
+}
+
+// margin returns the part by which a promise is raised if it depends on the choices of placement.
+func (f fill) margin(g layout.Geometry) float64 {
+	switch hosts := f.hosts().count; {
+	case f.servers <= g.Shards(): // Each server gets a shard of every segment.
+		return 0
+	case f.even() && !f.crowded(g):
+		return 1.0 / 64
+	case hosts > 1 && hosts < f.servers:
+		return 1.0 / 4
+	}
+	return 1.0 / 8
+}
+
+// crowded reports whether the shards of a segment must share hosts. Placement then moves them from one
+// host to another without regard to space.
+func (f fill) crowded(g layout.Geometry) bool {
+	hosts := f.hosts().count
+	return hosts > 1 && hosts < f.servers && hosts < g.Shards()
+}
+
+// even reports whether all servers have about as much free, and the domains of each level as many servers.
+func (f fill) even() bool {
+	for _, level := range f.levels {
+		servers := make([]int, level.count)
+		for _, domain := range level.of {
+			servers[domain]++
+		}
+		if slices.Min(servers) != slices.Max(servers) {
+			return false
+		}
+	}
+	f.offer(0)
+	return slices.Min(f.offered) >= slices.Max(f.offered)*7/8
+}
+
+// surely returns what fits whichever servers placement chooses. That is nearly everything on exactly
+// width servers and on very many. Segments fit until all but width-1 servers are full. At worst the full ones
+// are those with the least free. To fill them takes the sum of that, and width times the most that one has.
+func (f fill) surely(width int) float64 {
+	if f.servers < width {
+		return 0
+	}
+	f.offer(0)
+	slices.Sort(f.offered)
+	smallest := f.offered[:f.servers-width+1]
+	var sum float64
+	for _, bytes := range smallest {
+		sum += bytes
+	}
+	return max(sum, float64(width)*slices.Max(smallest))
+}
+
+// stray places segments on the servers that have the least free, where they harm a promise most.
+func (f fill) stray(width int, bytes float64) {
+	f.offer(0)
+	var open []int
+	for server, free := range f.offered {
+		if free > 0 {
+			open = append(open, server)
+		}
+	}
+	slices.SortStableFunc(open, func(a, b int) int { return cmp.Compare(f.offered[a], f.offered[b]) })
+	worst := open[:min(width, len(open))]
+	for i, server := range f.server {
+		if slices.Contains(worst, server) {
+			f.free[i] *= max(0, 1-bytes/float64(width)/f.offered[server])
+		}
+	}
+}
