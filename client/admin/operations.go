@@ -97,7 +97,13 @@ func (c *Client) Drain(ctx context.Context, o DrainOptions) (devices []uint64, n
 // it ends. It stops holding the rebuild off if data loses its redundancy, unless atRisk is set.
 //
 // Errors: ErrNotFound, ErrConflict (data would be unreadable or, without atRisk, have no redundancy).
-func (c *Client) SetMaintenance(ctx context.Context, server uint64, d time.Duration, atRisk bool) (until time.Time, _ error) {
+func (c *Client) SetMaintenance(ctx context.Context, server uint64, d time.Duration, atRisk bool) (until time.Time, err error) {
+	until, _, err = c.SetMaintenanceWithWarnings(ctx, server, d, atRisk)
+	return until, err
+}
+
+// SetMaintenanceWithWarnings is SetMaintenance, and also says which writes may wait while the server is down.
+func (c *Client) SetMaintenanceWithWarnings(ctx context.Context, server uint64, d time.Duration, atRisk bool) (until time.Time, warnings []string, _ error) {
 	r, err := c.operations().SetMaintenance(ctx, &opspb.SetMaintenanceRequest{Server: server, Seconds: uint64((max(d, 0) + time.Second - 1) / time.Second), AtRisk: atRisk})
-	return unixTime(r.GetUntilUnix()), errs.Wrap(err, "set the maintenance of server %d", server)
+	return unixTime(r.GetUntilUnix()), r.GetWarnings(), errs.Wrap(err, "set the maintenance of server %d", server)
 }

@@ -33,6 +33,14 @@ type CellStatus struct {
 	Tenant string `json:"tenant,omitempty"`
 	// RDMA is nil while no chunk server or client wants it.
 	RDMA *RDMAStatus `json:"rdma,omitempty"`
+	// GuaranteedBytes is the space of the volumes that have reserved theirs. ReservedBytes is what open segments may take.
+	GuaranteedBytes uint64 `json:"guaranteed_bytes,omitempty"`
+	// LiveBytes is what the volumes of the hot tier store, with parity and without garbage. Up to
+	// OverwriteLimitBytes of it, overwrites continue with any one server down.
+	LiveBytes           uint64 `json:"live_bytes,omitempty"`
+	OverwriteLimitBytes uint64 `json:"overwrite_limit_bytes,omitempty"`
+	// Overwrites says that in words, for all tiers. It is empty for a confined caller, and in a cell of one server.
+	Overwrites string `json:"overwrites,omitempty"`
 }
 
 // MemberStatus is one metadata server.
@@ -89,7 +97,7 @@ func (c *Client) Status(ctx context.Context) (CellStatus, error) {
 		Volumes: r.Volumes, Segments: r.Segments, SegmentsDegraded: r.SegmentsDegraded, SegmentsAtRisk: r.SegmentsAtRisk,
 		SegmentsLost: r.SegmentsLost, TotalBytes: r.TotalBytes, UsedBytes: r.UsedBytes, ReservedBytes: r.ReservedBytes, OtherBytes: r.OtherBytes,
 		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...), Tiers: tiersFromPB(r.Tiers), Tenant: r.Tenant,
-		RDMA: rdmaStatusFromPB(r.Rdma),
+		RDMA: rdmaStatusFromPB(r.Rdma), GuaranteedBytes: r.GuaranteedBytes, LiveBytes: r.LiveBytes, OverwriteLimitBytes: r.OverwriteLimitBytes, Overwrites: r.Overwrites,
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})

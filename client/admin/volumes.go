@@ -78,6 +78,16 @@ type VolumeInfo struct {
 	FileSystem bool `json:"file_system,omitempty"`
 	// ReshapeBytes is what it and its snapshots still store in a former geometry, with parity.
 	ReshapeBytes uint64 `json:"reshape_bytes,omitempty"`
+	// WaitsFor says why a change of its geometry or tier cannot finish; advice follows after a newline.
+	// Only Client.Volume sets it, and the next three.
+	WaitsFor string `json:"waits_for,omitempty"`
+	// Tolerance is how many servers may be lost of the weakest segment that it reads. It is below M
+	// while data has a former geometry, or if data that it shares with its origin has fewer parity shards.
+	Tolerance int `json:"tolerance,omitempty"`
+	// Weakest is the geometry of that segment, such as 2+1, if Tolerance is below M.
+	Weakest string `json:"weakest,omitempty"`
+	// WeakestInherited says that this segment belongs to its origin.
+	WeakestInherited bool `json:"weakest_inherited,omitempty"`
 }
 
 // Loss records a data loss that an operator accepted during recovery.
@@ -297,7 +307,10 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 		State: v.State, Holder: v.Holder, Epoch: v.Epoch, Segments: v.Segments, Unsealed: v.Unsealed,
 		StoredBytes: v.StoredBytes, ReservedBytes: v.ReservedBytes, MapRoot: v.RootNumber, Undecided: v.Undecided, Blocked: v.Blocked,
 		Health: v.Health, Lost: v.Lost, LostHint: v.LostHint, Tier: layout.Tier(v.Tier).String(), OffTierBytes: v.OffTierBytes, Limit: rateFromPB(v.Limit),
-		ReshapeBytes: v.ReshapeBytes,
+		ReshapeBytes: v.ReshapeBytes, WaitsFor: v.WaitsFor, Tolerance: int(v.GetWeakest().GetM()), WeakestInherited: v.WeakestInherited,
+	}
+	if v.Weakest != nil && info.Tolerance < info.M {
+		info.Weakest = fmt.Sprintf("%d+%d", v.Weakest.K, v.Weakest.M)
 	}
 	if info.FileSystem = v.FileSystemBytes != 0; info.FileSystem {
 		info.Size = int64(v.FileSystemBytes)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"strake/internal/fit"
 	"strake/internal/layout"
 )
 
@@ -49,9 +50,28 @@ func (c Cell) UsableBytes() float64 {
 }
 
 // RecommendedBytes is the most data with which the cell stays below its fill warning after a
-// server's shards were rebuilt on the others.
+// server's shards were rebuilt on the others, and can be overwritten while a server is down.
+// Where no write continues without a server, only the first applies.
 func (c Cell) RecommendedBytes() float64 {
-	return c.RawBytes() * warnFill * float64(c.Servers-1) / float64(c.Servers) * c.efficiency()
+	fill := warnFill * float64(c.Servers-1) / float64(c.Servers)
+	if limit := c.OverwriteFill(); limit > 0 {
+		fill = min(fill, limit)
+	}
+	return c.RawBytes() * fill * c.efficiency()
+}
+
+// OverwriteBytes is the most data that can be overwritten while a server is down.
+func (c Cell) OverwriteBytes() float64 { return c.RawBytes() * c.OverwriteFill() * c.efficiency() }
+
+// OverwriteFill is the same as a fraction of the raw space, with parity.
+func (c Cell) OverwriteFill() float64 {
+	// The fraction does not depend on the size of the equal servers, and this one cannot overflow.
+	const size = 1 << 40
+	var left fit.Cell
+	for id := range layout.ServerID(c.Servers - 1) {
+		left.Devices = append(left.Devices, fit.Device{Server: id, Total: size, Free: int64(size - layout.ForData.Kept(size))})
+	}
+	return float64(left.OverwriteLimit(c.Geometry)) / size / float64(c.Servers)
 }
 
 // Throughput is the rate of large reads or writes that the hardware allows.

@@ -115,6 +115,16 @@ func (g Geometry) Replaces(segment Geometry, before bool) bool {
 	return segment != g && (before || segment.M != g.M || segment.K > g.K)
 }
 
+// DefaultGeometry returns the geometry of a new volume on so many servers, unless another is chosen.
+func DefaultGeometry(servers int) Geometry {
+	for _, g := range []Geometry{{K: 4, M: 2}, {K: 2, M: 2}, {K: 2, M: 1}} {
+		if g.Shards() <= servers {
+			return g
+		}
+	}
+	return Geometry{K: 1, M: 1}
+}
+
 // ParseGeometry parses K+M.
 func ParseGeometry(text string) (g Geometry, _ error) {
 	k, m, _ := strings.Cut(text, "+")

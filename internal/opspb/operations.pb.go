@@ -627,6 +627,7 @@ func (x *SetMaintenanceRequest) GetAtRisk() bool {
 type SetMaintenanceReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	UntilUnix     int64                  `protobuf:"varint,1,opt,name=until_unix,json=untilUnix,proto3" json:"until_unix,omitempty"`
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -666,6 +667,13 @@ func (x *SetMaintenanceReply) GetUntilUnix() int64 {
 		return x.UntilUnix
 	}
 	return 0
+}
+
+func (x *SetMaintenanceReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 var File_operations_proto protoreflect.FileDescriptor
@@ -716,10 +724,11 @@ const file_operations_proto_rawDesc = "" +
 	"\x15SetMaintenanceRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12\x18\n" +
 	"\aseconds\x18\x02 \x01(\x04R\aseconds\x12\x17\n" +
-	"\aat_risk\x18\x03 \x01(\bR\x06atRisk\"4\n" +
+	"\aat_risk\x18\x03 \x01(\bR\x06atRisk\"P\n" +
 	"\x13SetMaintenanceReply\x12\x1d\n" +
 	"\n" +
-	"until_unix\x18\x01 \x01(\x03R\tuntilUnix2\xb7\x01\n" +
+	"until_unix\x18\x01 \x01(\x03R\tuntilUnix\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings2\xb7\x01\n" +
 	"\x06Access\x12N\n" +
 	"\n" +
 	"ListAccess\x12 .strake.ops.v1.ListAccessRequest\x1a\x1e.strake.ops.v1.ListAccessReply\x12]\n" +

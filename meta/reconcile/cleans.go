@@ -210,7 +210,7 @@ func (pl *plan) compactState(v *state.Volume) (s compactState) {
 	}
 	for f := range pl.view.NewestFirst(v.ID) {
 		dependents, movable := pl.view.Dependents(f)
-		if movable {
+		if movable && (pl.p.KeepsMap == nil || !pl.p.KeepsMap(pl.view, f)) {
 			s.movable, s.newest = s.movable+1, max(s.newest, f.ID)
 		}
 		if dependents > 0 {

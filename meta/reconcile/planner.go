@@ -17,6 +17,9 @@ type Planner struct {
 	// InMaintenance, if set, reports whether a server's absence should start no rebuild now.
 	InMaintenance func(*state.View, layout.ServerID) bool
 
+	// KeepsMap, if set, reports whether a snapshot may not be compacted although no session has it open.
+	KeepsMap func(*state.View, *state.Frozen) bool
+
 	limits Limits
 	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0: unknown
 

@@ -112,6 +112,9 @@ func (s *Server) RecordRoot(ctx context.Context, r *pb.RecordRootRequest) (*pb.R
 		Root: wire.RootIn(r.GetRoot()), MapLists: lists,
 		Flat: r.GetFlat(), Retired: wire.SegmentIDsIn(r.GetRetired()), RetiredMap: wire.SegmentIDsIn(r.GetRetiredMap()),
 	}, r.GetCompaction())
+	if err == nil {
+		err = checkOldReaders(s.store.View(), cmd)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -64,45 +64,51 @@ func (o operations) SetGeometry(ctx context.Context, r *opspb.SetGeometryRequest
 	if err != nil {
 		return nil, err
 	}
-	old, missing := view.Resolve(ref)
-	if missing == nil && g.Valid() && !r.GetOvercommit() {
-		if err := o.s.leader.Space.CheckGeometry(view, &old, g); err != nil {
-			return nil, err
-		}
-	}
+	old, _ := view.Resolve(ref) // the command refuses an unknown volume
 	if err := o.s.setGeometry(ctx, ref, g, r.GetOvercommit()); err != nil {
 		return nil, err
 	}
-	reply := &opspb.SetGeometryReply{Warnings: o.s.status.Warnings(old.ID)}
-	if g.M < old.Geometry.M {
-		reply.Warnings = append(reply.Warnings, fmt.Sprintf("it now survives the loss of %s, not %d", layout.CountText(int(g.M), "server", "servers"), old.Geometry.M))
-	}
-	if old.Origin != 0 && old.Flat == 0 {
-		reply.Warnings = append(reply.Warnings, "what it shares with its origin keeps the origin's geometry; to copy that: strake volume flatten "+old.FullName())
-	}
-	return reply, nil
+	return &opspb.SetGeometryReply{Warnings: o.s.status.GeometryWarnings(&old, g)}, nil
 }
 
 func (s *Server) setGeometry(ctx context.Context, ref state.VolumeRef, g layout.Geometry, overcommit bool) error {
-	_, err := s.proposeReserved(ctx, state.SetGeometry{Volume: ref, K: g.K, M: g.M, Overcommit: overcommit}, func(view *state.View) (state.Volume, bool) {
+	_, err := s.proposeIfItFits(ctx, state.SetGeometry{Volume: ref, K: g.K, M: g.M, Overcommit: overcommit}, func(view *state.View) error {
 		v, err := view.Resolve(ref)
-		grows := g.Valid() && g.Shards()*int(v.Geometry.K) > v.Geometry.Shards()*int(g.K)
+		if err != nil || !g.Valid() || v.Removed {
+			return nil
+		}
+		grows := space.Grows(v.Geometry, g)
+		if !overcommit {
+			err = s.leader.Space.CheckGeometry(view, &v, g)
+		}
+		if err == nil && grows && !overcommit {
+			err = s.status.CheckSize(view, "", v.QuotaBytes(), g, v.Tier)
+		}
+		if err != nil || !grows && g.Shards() <= v.Geometry.Shards() {
+			return err
+		}
 		v.Geometry = g
-		return v, err == nil && grows && !v.Removed
+		return s.checkReserved(view, &v)
 	})
 	return err
 }
 
 // narrow lowers k of the volumes that are too wide for the cell without some devices, and names them.
+// It changes none unless all of them fit afterwards. The caller holds s.reserving.
 func (s *Server) narrow(ctx context.Context, view *state.View, ids []layout.DeviceID) (narrowed []string, _ error) {
 	changes, err := s.status.Narrowing(view, ids)
-	for i := 0; err == nil && i < len(changes); i++ {
-		v, g := changes[i].Volume, changes[i].To
-		if err = errs.Wrap(s.setGeometry(ctx, state.VolumeRef{ID: v.ID}, g, true), "narrow %s", v.FullName()); err == nil {
-			narrowed = append(narrowed, fmt.Sprintf("%s from %v to %v", v.FullName(), v.Geometry, g))
-		}
+	if err != nil {
+		return nil, err
 	}
-	return narrowed, err
+	for _, c := range changes {
+		// Overcommit concerns the volume's size, which is thin. Its data was found to fit.
+		cmd := state.SetGeometry{Volume: state.VolumeRef{ID: c.Volume.ID}, K: c.To.K, M: c.To.M, Overcommit: true}
+		if err := s.store.Do(ctx, cmd); err != nil {
+			return narrowed, errs.Wrap(err, "narrow %s", c.Volume.FullName())
+		}
+		narrowed = append(narrowed, fmt.Sprintf("%s from %v to %v", c.Volume.FullName(), c.Volume.Geometry, c.To))
+	}
+	return narrowed, nil
 }
 
 // SetMaintenance runs one at a time with the changes of devices, because two that are safe alone may not be together.
@@ -136,7 +142,11 @@ func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceR
 	if _, was := maintenance.Of(view, server.ID, now); err == nil && (was || w.UntilUnix != 0) {
 		o.s.leader.Journal.Add("maintenance", fmt.Sprintf("server %d %s", server.ID, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
 	}
-	return &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}, err
+	reply := &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}
+	if err == nil && w.UntilUnix != 0 {
+		reply.Warnings = o.s.status.MaintenanceWarnings(view, server.ID)
+	}
+	return reply, err
 }
 
 func maintenanceText(w maintenance.Window) string {

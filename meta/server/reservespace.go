@@ -114,22 +114,39 @@ func (s *Server) createReserved(ctx context.Context, cmd state.CreateVolume) (la
 	return result.Volume, err
 }
 
-// proposeReserved proposes a command that may need more space for a volume with a reservation.
-// after returns the volume as the command leaves it, and false if that needs no check.
-func (s *Server) proposeReserved(ctx context.Context, cmd state.Command, after func(*state.View) (state.Volume, bool)) (state.Result, error) {
+// proposeIfItFits proposes a command that needs space, unless check refuses it. Such commands run one
+// at a time, so that each check counts what the others were promised. A repeated command passes.
+func (s *Server) proposeIfItFits(ctx context.Context, cmd state.Command, check func(*state.View) error) (state.Result, error) {
 	if err := s.reserving.Acquire(ctx); err != nil {
 		return state.Result{}, err
 	}
 	defer s.reserving.Release()
-	view := s.store.View()
-	if v, check := after(view); check && !view.Remembers(cmd.CommandID()) {
-		if settings, _ := space.VolumeSettings.Get(view, space.Key(&v)); settings.Reserved {
-			if err := s.leader.Space.CheckReservation(view, &v); err != nil {
-				return state.Result{}, err
-			}
+	if view := s.store.View(); !view.Remembers(cmd.CommandID()) {
+		if err := check(view); err != nil {
+			return state.Result{}, err
 		}
 	}
 	return s.store.Propose(ctx, cmd)
+}
+
+// proposeReserved proposes a command that may need more space for a volume with a reservation.
+// after returns the volume as the command leaves it, and false if that needs no check.
+func (s *Server) proposeReserved(ctx context.Context, cmd state.Command, after func(*state.View) (state.Volume, bool)) (state.Result, error) {
+	return s.proposeIfItFits(ctx, cmd, func(view *state.View) error {
+		if v, check := after(view); check {
+			return s.checkReserved(view, &v)
+		}
+		return nil
+	})
+}
+
+// checkReserved refuses a change that a volume's reservation would not survive, if it has one. want is
+// the volume as it would be.
+func (s *Server) checkReserved(view *state.View, want *state.Volume) error {
+	if settings, _ := space.VolumeSettings.Get(view, space.Key(want)); !settings.Reserved {
+		return nil
+	}
+	return s.leader.Space.CheckReservation(view, want)
 }
 
 func resized(ref state.VolumeRef, size uint64) func(*state.View) (state.Volume, bool) {
@@ -145,15 +162,6 @@ func rolledBack(ref state.VolumeRef, snapshot string) func(*state.View) (state.V
 	return func(view *state.View) (state.Volume, bool) {
 		f, _ := view.FindSnapshot(ref, snapshot) // without it, the size is 0
 		return resized(ref, f.SizeBytes)(view)
-	}
-}
-
-func moved(ref state.VolumeRef, to layout.Tier) func(*state.View) (state.Volume, bool) {
-	return func(view *state.View) (state.Volume, bool) {
-		v, err := view.Resolve(ref)
-		moves := v.Tier != to
-		v.Tier = to
-		return v, err == nil && moves
 	}
 }
 

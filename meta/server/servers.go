@@ -52,6 +52,10 @@ func (s *Server) ChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) 
 		return nil, errs.As(err, errs.Deadline, "change devices: another change is in progress")
 	}
 	defer s.changing.Release()
+	if err := s.reserving.Acquire(ctx); err != nil { // no space is promised between the check and the change
+		return nil, err
+	}
+	defer s.reserving.Release()
 	view, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err

@@ -21,6 +21,7 @@ func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb
 		return nil, err
 	}
 	s.issuer.NoteSession(ctx, result.Session)
+	s.leader.OldReaders.Saw(result.Session, r.GetFollowsCompaction())
 	return &pb.OpenSessionReply{
 		Session: uint64(result.Session), TtlMs: uint32(s.leader.Timing.SessionTTL.Milliseconds()),
 		Cell: uint64(s.store.View().Cell().ID), Tenant: tenancy.Of(ctx),
@@ -33,6 +34,8 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	id := layout.SessionID(r.GetSession())
 	s.leader.Shares.Stalled(r.GetStalls())
 	s.issuer.NoteSession(ctx, id)
+	s.leader.OldReaders.Saw(id, r.GetFollowsCompaction())
+	s.recordOldReader(ctx, id)
 	events, err := s.leader.Sessions.Keep(ctx, id, r.GetSeenEvent(), wait)
 	if err != nil {
 		return nil, err
@@ -56,6 +59,23 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 // CloseSession implements pb.MetaServer.
 func (s *Server) CloseSession(ctx context.Context, r *pb.CloseSessionRequest) (*pb.CloseSessionReply, error) {
 	s.leader.Shares.Stalled(r.GetStalls())
+	was, _ := s.store.View().Session(layout.SessionID(r.GetSession()))
 	_, err := s.store.Propose(ctx, state.CloseSession{Session: layout.SessionID(r.GetSession())})
+	if err == nil {
+		err = s.leader.OldReaders.Release(ctx, &was, was.Pins...)
+	}
 	return &pb.CloseSessionReply{}, err
+}
+
+// recordOldReader records the open snapshots of a session of an earlier release. A failure does not
+// fail the client's call: the pins protect it while it lives, and each renewal tries again.
+func (s *Server) recordOldReader(ctx context.Context, id layout.SessionID) {
+	if !s.leader.OldReaders.IsOld(id) {
+		return
+	}
+	ctx, cancel := s.opts.Runtime.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	if err := s.leader.OldReaders.Record(ctx, id); err != nil {
+		s.store.Log.Debug("cannot record the snapshots of a reader of an earlier release", "session", id, "err", err)
+	}
 }

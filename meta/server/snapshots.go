@@ -129,13 +129,19 @@ func (s *Server) OpenSnapshot(ctx context.Context, r *pb.OpenSnapshotRequest) (*
 		return nil, err
 	}
 	s.leader.Planner.SnapshotOpened(view, f.ID)
+	s.recordOldReader(ctx, layout.SessionID(r.GetSession()))
 	s.tiering.NoteOpened(view, layout.SessionID(r.GetSession()), &f)
 	return &pb.OpenSnapshotReply{Open: s.openOut(view, &open), Snapshot: wire.SnapshotOut(view, &f)}, nil
 }
 
 // CloseSnapshot implements pb.MetaServer.
 func (s *Server) CloseSnapshot(ctx context.Context, r *pb.CloseSnapshotRequest) (*pb.CloseSnapshotReply, error) {
-	return &pb.CloseSnapshotReply{}, s.store.Do(ctx, state.UnpinSnapshot{Session: layout.SessionID(r.GetSession()), Snapshot: layout.SnapshotID(r.GetSnapshot())})
+	cmd := state.UnpinSnapshot{Session: layout.SessionID(r.GetSession()), Snapshot: layout.SnapshotID(r.GetSnapshot())}
+	reader, _ := s.store.View().Session(cmd.Session)
+	if err := s.store.Do(ctx, cmd); err != nil {
+		return nil, err
+	}
+	return &pb.CloseSnapshotReply{}, s.leader.OldReaders.Release(ctx, &reader, cmd.Snapshot)
 }
 
 // FlattenVolume implements pb.MetaServer.

@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/internal/oldreaders"
 	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
@@ -85,6 +86,21 @@ func withCompaction(root state.RecordRoot, c *pb.Compaction) (state.Command, err
 	}
 	cmd.Pages, err = wire.SealsIn(c.GetPages())
 	return cmd, err
+}
+
+// checkOldReaders refuses a compaction under a reader of an earlier release whose session has expired
+// since the collector listed the snapshots. The command itself knows only the pins of sessions.
+func checkOldReaders(view *state.View, cmd state.Command) error {
+	c, compacts := cmd.(state.CompactSnapshots)
+	if v, _ := view.Volume(c.Root.Volume); !compacts || c.Root.Root.Number <= v.Root.Number { // a repeat passes
+		return nil
+	}
+	for _, m := range c.Snapshots {
+		if f, ok := view.SnapshotByID(m.Snapshot); ok && oldreaders.Keep(view, &f) {
+			return errs.New(errs.Busy, "compact snapshots", "a reader of an earlier release depends on the map of snapshot %s", f.Name)
+		}
+	}
+	return nil
 }
 
 // endCleaning takes a removed volume from the chunk server that collects its garbage, and waits

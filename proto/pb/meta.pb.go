@@ -538,11 +538,15 @@ type StatusReply struct {
 	Problems              []string               `protobuf:"bytes,14,rep,name=problems,proto3" json:"problems,omitempty"` // one sentence each, the worst first
 	ShardLength           uint64                 `protobuf:"varint,15,opt,name=shard_length,json=shardLength,proto3" json:"shard_length,omitempty"`
 	AppliedIndex          uint64                 `protobuf:"varint,16,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	OtherBytes            uint64                 `protobuf:"varint,17,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"` // neither stored nor promised: logs, indexes, others' files
-	Warnings              []string               `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // one sentence each; they do not make the cell unhealthy
-	Tiers                 []*TierStatus          `protobuf:"bytes,50,rep,name=tiers,proto3" json:"tiers,omitempty"`                              // empty while all devices are hot
-	Tenant                string                 `protobuf:"bytes,73,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // if set, the volumes, segments, used and reserved bytes are only this tenant's
-	Rdma                  *RdmaStatus            `protobuf:"bytes,74,opt,name=rdma,proto3" json:"rdma,omitempty"`                                // absent while no server or client wants RDMA
+	OtherBytes            uint64                 `protobuf:"varint,17,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"`                              // neither stored nor promised: logs, indexes, others' files
+	Warnings              []string               `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                     // one sentence each; they do not make the cell unhealthy
+	Tiers                 []*TierStatus          `protobuf:"bytes,50,rep,name=tiers,proto3" json:"tiers,omitempty"`                                                           // empty while all devices are hot
+	Tenant                string                 `protobuf:"bytes,73,opt,name=tenant,proto3" json:"tenant,omitempty"`                                                         // if set, the volumes, segments, used and reserved bytes are only this tenant's
+	Rdma                  *RdmaStatus            `protobuf:"bytes,74,opt,name=rdma,proto3" json:"rdma,omitempty"`                                                             // absent while no server or client wants RDMA
+	GuaranteedBytes       uint64                 `protobuf:"varint,90,opt,name=guaranteed_bytes,json=guaranteedBytes,proto3" json:"guaranteed_bytes,omitempty"`               // of the volumes with reserved space, used or not
+	LiveBytes             uint64                 `protobuf:"varint,91,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                                 // in the hot tier: with parity, without garbage
+	OverwriteLimitBytes   uint64                 `protobuf:"varint,92,opt,name=overwrite_limit_bytes,json=overwriteLimitBytes,proto3" json:"overwrite_limit_bytes,omitempty"` // the live_bytes up to which overwrites continue with any one server down
+	Overwrites            string                 `protobuf:"bytes,93,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                 // the same for people, of all tiers; empty in a cell of one server
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -722,6 +726,34 @@ func (x *StatusReply) GetRdma() *RdmaStatus {
 		return x.Rdma
 	}
 	return nil
+}
+
+func (x *StatusReply) GetGuaranteedBytes() uint64 {
+	if x != nil {
+		return x.GuaranteedBytes
+	}
+	return 0
+}
+
+func (x *StatusReply) GetLiveBytes() uint64 {
+	if x != nil {
+		return x.LiveBytes
+	}
+	return 0
+}
+
+func (x *StatusReply) GetOverwriteLimitBytes() uint64 {
+	if x != nil {
+		return x.OverwriteLimitBytes
+	}
+	return 0
+}
+
+func (x *StatusReply) GetOverwrites() string {
+	if x != nil {
+		return x.Overwrites
+	}
+	return ""
 }
 
 type Member struct {
@@ -3264,12 +3296,13 @@ func (x *ListServersReply) GetServers() []*Server {
 }
 
 type OpenSessionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
-	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`      // for people: host, pid, program
-	Janitor       bool                   `protobuf:"varint,3,opt,name=janitor,proto3" json:"janitor,omitempty"` // it cleans by order of the metadata leader: others take its leases without force
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Command           uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
+	Owner             string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`                                                    // for people: host, pid, program
+	Janitor           bool                   `protobuf:"varint,3,opt,name=janitor,proto3" json:"janitor,omitempty"`                                               // it cleans by order of the metadata leader: others take its leases without force
+	FollowsCompaction bool                   `protobuf:"varint,90,opt,name=follows_compaction,json=followsCompaction,proto3" json:"follows_compaction,omitempty"` // it reloads the map of a snapshot that was compacted while its session was expired
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *OpenSessionRequest) Reset() {
@@ -3319,6 +3352,13 @@ func (x *OpenSessionRequest) GetOwner() string {
 func (x *OpenSessionRequest) GetJanitor() bool {
 	if x != nil {
 		return x.Janitor
+	}
+	return false
+}
+
+func (x *OpenSessionRequest) GetFollowsCompaction() bool {
+	if x != nil {
+		return x.FollowsCompaction
 	}
 	return false
 }
@@ -3392,13 +3432,14 @@ func (x *OpenSessionReply) GetTenant() string {
 }
 
 type KeepSessionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	WaitMs        uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	SeenEvent     uint64                 `protobuf:"varint,3,opt,name=seen_event,json=seenEvent,proto3" json:"seen_event,omitempty"` // the last event that the client has dealt with
-	Stalls        []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Session           uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	WaitMs            uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	SeenEvent         uint64                 `protobuf:"varint,3,opt,name=seen_event,json=seenEvent,proto3" json:"seen_event,omitempty"` // the last event that the client has dealt with
+	Stalls            []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
+	FollowsCompaction bool                   `protobuf:"varint,90,opt,name=follows_compaction,json=followsCompaction,proto3" json:"follows_compaction,omitempty"` // as in OpenSessionRequest, for a new leader
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *KeepSessionRequest) Reset() {
@@ -3457,6 +3498,13 @@ func (x *KeepSessionRequest) GetStalls() []*JobStall {
 		return x.Stalls
 	}
 	return nil
+}
+
+func (x *KeepSessionRequest) GetFollowsCompaction() bool {
+	if x != nil {
+		return x.FollowsCompaction
+	}
+	return false
 }
 
 // JobStall is how long a job has waited for data since the session's last report.
@@ -3812,8 +3860,12 @@ type Volume struct {
 	GeometryChangedAt  uint64                 `protobuf:"varint,78,opt,name=geometry_changed_at,json=geometryChangedAt,proto3" json:"geometry_changed_at,omitempty"`    // the last segment ID when its geometry was last changed
 	Reshaping          bool                   `protobuf:"varint,79,opt,name=reshaping,proto3" json:"reshaping,omitempty"`                                               // some of its own segments have a former geometry
 	ReshapeBytes       uint64                 `protobuf:"varint,80,opt,name=reshape_bytes,json=reshapeBytes,proto3" json:"reshape_bytes,omitempty"`                     // stored in such segments of all its branches and data volumes
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The next three come only from GetVolume by name.
+	Weakest          *Geometry `protobuf:"bytes,90,opt,name=weakest,proto3" json:"weakest,omitempty"`                                            // of the segment with the fewest parity shards that it reads; its own if none has fewer
+	WeakestInherited bool      `protobuf:"varint,91,opt,name=weakest_inherited,json=weakestInherited,proto3" json:"weakest_inherited,omitempty"` // that segment belongs to its origin
+	WaitsFor         string    `protobuf:"bytes,92,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`                          // why its change of geometry or tier does not proceed
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Volume) Reset() {
@@ -4194,6 +4246,27 @@ func (x *Volume) GetReshapeBytes() uint64 {
 		return x.ReshapeBytes
 	}
 	return 0
+}
+
+func (x *Volume) GetWeakest() *Geometry {
+	if x != nil {
+		return x.Weakest
+	}
+	return nil
+}
+
+func (x *Volume) GetWeakestInherited() bool {
+	if x != nil {
+		return x.WeakestInherited
+	}
+	return false
+}
+
+func (x *Volume) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
 }
 
 type Loss struct {
@@ -11562,7 +11635,7 @@ const file_meta_proto_rawDesc = "" +
 	"used_bytes\x18\x05 \x01(\x04R\tusedBytes\x12%\n" +
 	"\x0ereserved_bytes\x18\x06 \x01(\x04R\rreservedBytes\x12\x1f\n" +
 	"\vother_bytes\x18\a \x01(\x04R\n" +
-	"otherBytes\"\xf2\x05\n" +
+	"otherBytes\"\x90\a\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -11589,7 +11662,14 @@ const file_meta_proto_rawDesc = "" +
 	"\bwarnings\x18\x12 \x03(\tR\bwarnings\x12+\n" +
 	"\x05tiers\x182 \x03(\v2\x15.strake.v1.TierStatusR\x05tiers\x12\x16\n" +
 	"\x06tenant\x18I \x01(\tR\x06tenant\x12)\n" +
-	"\x04rdma\x18J \x01(\v2\x15.strake.v1.RdmaStatusR\x04rdma\"\x80\x01\n" +
+	"\x04rdma\x18J \x01(\v2\x15.strake.v1.RdmaStatusR\x04rdma\x12)\n" +
+	"\x10guaranteed_bytes\x18Z \x01(\x04R\x0fguaranteedBytes\x12\x1d\n" +
+	"\n" +
+	"live_bytes\x18[ \x01(\x04R\tliveBytes\x122\n" +
+	"\x15overwrite_limit_bytes\x18\\ \x01(\x04R\x13overwriteLimitBytes\x12\x1e\n" +
+	"\n" +
+	"overwrites\x18] \x01(\tR\n" +
+	"overwrites\"\x80\x01\n" +
 	"\x06Member\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x14\n" +
@@ -11809,22 +11889,24 @@ const file_meta_proto_rawDesc = "" +
 	"\aenforce\x18\f \x01(\bR\aenforce\"\x14\n" +
 	"\x12ListServersRequest\"?\n" +
 	"\x10ListServersReply\x12+\n" +
-	"\aservers\x18\x01 \x03(\v2\x11.strake.v1.ServerR\aservers\"^\n" +
+	"\aservers\x18\x01 \x03(\v2\x11.strake.v1.ServerR\aservers\"\x8d\x01\n" +
 	"\x12OpenSessionRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x18\n" +
-	"\ajanitor\x18\x03 \x01(\bR\ajanitor\"o\n" +
+	"\ajanitor\x18\x03 \x01(\bR\ajanitor\x12-\n" +
+	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\"o\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rR\x05ttlMs\x12\x12\n" +
 	"\x04cell\x18\x03 \x01(\x04R\x04cell\x12\x16\n" +
-	"\x06tenant\x18\x04 \x01(\tR\x06tenant\"\x93\x01\n" +
+	"\x06tenant\x18\x04 \x01(\tR\x06tenant\"\xc2\x01\n" +
 	"\x12KeepSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x17\n" +
 	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x1d\n" +
 	"\n" +
 	"seen_event\x18\x03 \x01(\x04R\tseenEvent\x12+\n" +
-	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"7\n" +
+	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\x12-\n" +
+	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\"7\n" +
 	"\bJobStall\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
 	"\bstall_ns\x18\x02 \x01(\x04R\astallNs\"\x85\x02\n" +
@@ -11853,7 +11935,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xd0\f\n" +
+	"\x11CloseSessionReply\"\xc9\r\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11916,7 +11998,10 @@ const file_meta_proto_rawDesc = "" +
 	"holdsFiles\x12.\n" +
 	"\x13geometry_changed_at\x18N \x01(\x04R\x11geometryChangedAt\x12\x1c\n" +
 	"\treshaping\x18O \x01(\bR\treshaping\x12#\n" +
-	"\rreshape_bytes\x18P \x01(\x04R\freshapeBytes\"m\n" +
+	"\rreshape_bytes\x18P \x01(\x04R\freshapeBytes\x12-\n" +
+	"\aweakest\x18Z \x01(\v2\x13.strake.v1.GeometryR\aweakest\x12+\n" +
+	"\x11weakest_inherited\x18[ \x01(\bR\x10weakestInherited\x12\x1b\n" +
+	"\twaits_for\x18\\ \x01(\tR\bwaitsFor\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
@@ -12804,209 +12889,210 @@ var file_meta_proto_depIdxs = []int32{
 	163, // 47: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
 	51,  // 48: strake.v1.Volume.losses:type_name -> strake.v1.Loss
 	31,  // 49: strake.v1.Volume.limit:type_name -> strake.v1.Rate
-	163, // 50: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	50,  // 51: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 52: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 53: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	50,  // 54: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 55: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	161, // 56: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	64,  // 57: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	64,  // 58: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	64,  // 59: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	64,  // 60: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
-	93,  // 61: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	64,  // 62: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	50,  // 63: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 64: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	64,  // 65: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	64,  // 66: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	163, // 67: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	87,  // 68: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	164, // 69: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	50,  // 70: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	90,  // 71: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	91,  // 72: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	88,  // 73: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	89,  // 74: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	94,  // 75: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	88,  // 76: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	93,  // 77: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	88,  // 78: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 79: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	164, // 80: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	164, // 81: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	90,  // 82: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	164, // 83: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	106, // 84: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
-	164, // 85: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
-	164, // 86: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
-	164, // 87: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
-	107, // 88: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
-	88,  // 89: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 90: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	88,  // 91: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 92: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	165, // 93: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	115, // 94: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	116, // 95: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	165, // 96: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	165, // 97: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	165, // 98: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	165, // 99: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	121, // 100: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	165, // 101: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	166, // 102: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	121, // 103: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	50,  // 104: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	126, // 105: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	127, // 106: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 107: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	136, // 108: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 109: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	143, // 110: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	39,  // 111: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	39,  // 112: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	39,  // 113: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	31,  // 114: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	31,  // 115: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	31,  // 116: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
-	31,  // 117: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
-	150, // 118: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	150, // 119: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	31,  // 120: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	31,  // 121: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	31,  // 122: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	38,  // 123: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	150, // 124: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	150, // 125: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	31,  // 126: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	38,  // 127: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	31,  // 128: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	50,  // 129: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 130: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 131: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 132: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 133: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 134: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 135: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 136: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	40,  // 137: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	42,  // 138: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	44,  // 139: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	48,  // 140: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	52,  // 141: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	54,  // 142: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	56,  // 143: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	58,  // 144: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	60,  // 145: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	62,  // 146: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	65,  // 147: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	67,  // 148: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	69,  // 149: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	71,  // 150: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	73,  // 151: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	75,  // 152: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	77,  // 153: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	79,  // 154: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	81,  // 155: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	159, // 156: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	83,  // 157: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	85,  // 158: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	92,  // 159: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	95,  // 160: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	97,  // 161: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	99,  // 162: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	101, // 163: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	103, // 164: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	105, // 165: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	109, // 166: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	111, // 167: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	113, // 168: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	117, // 169: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	119, // 170: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	122, // 171: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	132, // 172: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	134, // 173: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	137, // 174: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	139, // 175: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	137, // 176: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	139, // 177: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	141, // 178: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	144, // 179: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	146, // 180: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	148, // 181: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	151, // 182: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	153, // 183: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	155, // 184: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	157, // 185: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	124, // 186: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	128, // 187: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	130, // 188: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 189: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 190: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 191: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 192: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 193: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 194: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	29,  // 195: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	41,  // 196: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	43,  // 197: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	47,  // 198: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	49,  // 199: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	53,  // 200: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	55,  // 201: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	57,  // 202: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	59,  // 203: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	61,  // 204: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	63,  // 205: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	66,  // 206: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	68,  // 207: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	70,  // 208: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	72,  // 209: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	74,  // 210: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	76,  // 211: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	78,  // 212: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	80,  // 213: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	82,  // 214: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	160, // 215: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	84,  // 216: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	86,  // 217: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	93,  // 218: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	96,  // 219: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	98,  // 220: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	100, // 221: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	102, // 222: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	104, // 223: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	108, // 224: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	110, // 225: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	112, // 226: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	114, // 227: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	118, // 228: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	120, // 229: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	123, // 230: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	133, // 231: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	135, // 232: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	138, // 233: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	140, // 234: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	138, // 235: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	140, // 236: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	142, // 237: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	145, // 238: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	147, // 239: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	149, // 240: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	152, // 241: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	154, // 242: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	156, // 243: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	158, // 244: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	125, // 245: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	129, // 246: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	131, // 247: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	189, // [189:248] is the sub-list for method output_type
-	130, // [130:189] is the sub-list for method input_type
-	130, // [130:130] is the sub-list for extension type_name
-	130, // [130:130] is the sub-list for extension extendee
-	0,   // [0:130] is the sub-list for field type_name
+	163, // 50: strake.v1.Volume.weakest:type_name -> strake.v1.Geometry
+	163, // 51: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	50,  // 52: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 53: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 54: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	50,  // 55: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 56: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	161, // 57: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	64,  // 58: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	64,  // 59: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	64,  // 60: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	64,  // 61: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	93,  // 62: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	64,  // 63: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	50,  // 64: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 65: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	64,  // 66: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	64,  // 67: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	163, // 68: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	87,  // 69: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	164, // 70: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	50,  // 71: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	90,  // 72: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	91,  // 73: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	88,  // 74: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	89,  // 75: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	94,  // 76: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	88,  // 77: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	93,  // 78: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	88,  // 79: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 80: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	164, // 81: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	164, // 82: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	90,  // 83: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	164, // 84: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	106, // 85: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
+	164, // 86: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
+	164, // 87: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
+	164, // 88: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
+	107, // 89: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
+	88,  // 90: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 91: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	88,  // 92: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 93: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	165, // 94: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	115, // 95: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	116, // 96: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	165, // 97: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	165, // 98: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	165, // 99: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	165, // 100: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	121, // 101: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	165, // 102: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	166, // 103: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	121, // 104: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	50,  // 105: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	126, // 106: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	127, // 107: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 108: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	136, // 109: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 110: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	143, // 111: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	39,  // 112: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	39,  // 113: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	39,  // 114: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	31,  // 115: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	31,  // 116: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	31,  // 117: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	31,  // 118: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
+	150, // 119: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	150, // 120: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	31,  // 121: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	31,  // 122: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	31,  // 123: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	38,  // 124: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	150, // 125: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	150, // 126: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	31,  // 127: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	38,  // 128: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	31,  // 129: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	50,  // 130: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 131: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 132: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 133: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 134: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 135: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 136: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 137: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	40,  // 138: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	42,  // 139: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	44,  // 140: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	48,  // 141: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	52,  // 142: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	54,  // 143: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	56,  // 144: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	58,  // 145: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	60,  // 146: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	62,  // 147: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	65,  // 148: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	67,  // 149: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	69,  // 150: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	71,  // 151: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	73,  // 152: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	75,  // 153: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	77,  // 154: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	79,  // 155: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	81,  // 156: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	159, // 157: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	83,  // 158: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	85,  // 159: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	92,  // 160: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	95,  // 161: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	97,  // 162: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	99,  // 163: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	101, // 164: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	103, // 165: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	105, // 166: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	109, // 167: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	111, // 168: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	113, // 169: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	117, // 170: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	119, // 171: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	122, // 172: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	132, // 173: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	134, // 174: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	137, // 175: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 176: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	137, // 177: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 178: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	141, // 179: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	144, // 180: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	146, // 181: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	148, // 182: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	151, // 183: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	153, // 184: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	155, // 185: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	157, // 186: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	124, // 187: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	128, // 188: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	130, // 189: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 190: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 191: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 192: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 193: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 194: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 195: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	29,  // 196: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	41,  // 197: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	43,  // 198: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	47,  // 199: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	49,  // 200: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	53,  // 201: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	55,  // 202: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	57,  // 203: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	59,  // 204: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	61,  // 205: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	63,  // 206: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	66,  // 207: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	68,  // 208: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	70,  // 209: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	72,  // 210: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	74,  // 211: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	76,  // 212: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	78,  // 213: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	80,  // 214: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	82,  // 215: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	160, // 216: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	84,  // 217: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	86,  // 218: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	93,  // 219: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	96,  // 220: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	98,  // 221: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	100, // 222: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	102, // 223: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	104, // 224: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	108, // 225: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	110, // 226: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	112, // 227: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	114, // 228: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	118, // 229: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	120, // 230: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	123, // 231: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	133, // 232: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	135, // 233: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	138, // 234: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 235: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	138, // 236: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 237: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	142, // 238: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	145, // 239: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	147, // 240: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	149, // 241: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	152, // 242: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	154, // 243: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	156, // 244: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	158, // 245: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	125, // 246: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	129, // 247: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	131, // 248: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	190, // [190:249] is the sub-list for method output_type
+	131, // [131:190] is the sub-list for method input_type
+	131, // [131:131] is the sub-list for extension type_name
+	131, // [131:131] is the sub-list for extension extendee
+	0,   // [0:131] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }

@@ -110,7 +110,7 @@ func (s *Session) Open(ctx context.Context) error {
 }
 
 func (s *Session) open(ctx context.Context) (*pb.OpenSessionReply, error) {
-	request := &pb.OpenSessionRequest{Command: s.NewCommand(), Owner: s.Owner, Janitor: s.Janitor}
+	request := &pb.OpenSessionRequest{Command: s.NewCommand(), Owner: s.Owner, Janitor: s.Janitor, FollowsCompaction: true}
 	r, err := Call(ctx, s, "open a session", pb.MetaClient.OpenSession, request)
 	if err == nil {
 		s.id.Store(r.Session)
@@ -204,7 +204,7 @@ func (s *Session) renew(seen uint64) (*pb.KeepSessionReply, error) {
 	wait := s.ttlPart(3)
 	ctx, cancel := s.RT.WithTimeout(s.ctx, wait+s.ttlPart(3))
 	defer cancel()
-	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen, Stalls: s.stalls.take()}
+	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen, Stalls: s.stalls.take(), FollowsCompaction: true}
 	return DoWithin(ctx, s.Meta, wait+s.ttlPart(4), pb.MetaClient.KeepSession, request)
 }
 

@@ -18,6 +18,7 @@ import (
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/journal"
 	"strake/meta/internal/objective"
+	"strake/meta/internal/oldreaders"
 	"strake/meta/internal/plan"
 	"strake/meta/internal/repair"
 	"strake/meta/internal/session"
@@ -53,6 +54,7 @@ type Leader struct {
 	Moves      session.MoveLimiter
 	Blocked    session.BlockedWriters
 	Space      *space.Governor
+	OldReaders *oldreaders.Registry
 	Allocator  *alloc.Allocator
 	Reports    repair.Reports
 	Shards     *repair.Shards
@@ -88,6 +90,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Sessions = session.NewTable(rt, t.SessionTTL, l.Planner.Renewed)
 	l.Barriers = session.NewBarriers(store, l.Sessions)
 	l.Space = space.New(store, l.Alive, l.Sessions, l.Planner.WillClean)
+	l.OldReaders = oldreaders.New(store)
 	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober, l.Space)
 	l.Shards = repair.NewShards(store, l.Chunks, &l.Reports)
 	l.Orphans = repair.NewOrphans(store, l.Alive, l.Planner)
@@ -111,6 +114,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 	defer l.Planner.End()
 	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
 		p.ShortOfSpace, p.InMaintenance = l.Space.Short, l.holdsOffRebuild
+		p.KeepsMap = oldreaders.Keep
 	})
 	l.Alive.Begin()
 	l.Space.Begin()

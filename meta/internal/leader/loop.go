@@ -43,6 +43,9 @@ func (l *Leader) run(ctx context.Context) {
 			if err := l.Space.Sweep(ctx); err != nil && ctx.Err() == nil {
 				l.log.Warn("cannot delete the settings of purged volumes", "err", err)
 			}
+			if err := l.OldReaders.Sweep(ctx); err != nil && ctx.Err() == nil {
+				l.log.Warn("cannot update the records of readers of earlier releases", "err", err)
+			}
 			nextSpace = now.Add(l.Timing.Control)
 		}
 		if survey.Due(l.Store.View(), l.rt.Now().Sub(began)) {

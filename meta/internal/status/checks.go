@@ -23,6 +23,7 @@ func (rp *Reporter) Warnings(id layout.VolumeID) []string {
 	if v, ok := view.Volume(id); ok {
 		rp.checkHostsOf(view, o, &v, c)
 		o.checkRoom(v.Tier, []layout.Geometry{v.Geometry}, c)
+		rp.checkBesideReservations(view, &v, c)
 	}
 	return summarize(slices.Concat(c.problems, o.placement.problems, c.warnings, o.placement.warnings))
 }

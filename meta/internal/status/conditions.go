@@ -30,6 +30,7 @@ const (
 	kindUnsupportedFileSystem = "unsupported_file_system"
 
 	kindWritesSlowed       = "writes_slowed"
+	kindOutageBlocksWrites = "outage_blocks_writes"
 	kindEmergencyReserve   = "emergency_reserve"
 	kindServerReplaced     = "server_replaced"
 	kindPolicyIncomplete   = "policy_incomplete"
@@ -48,7 +49,7 @@ var (
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull, kindNoRDMA, kindRDMAFallback}
+		kindFilesNearlyFull, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

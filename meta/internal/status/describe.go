@@ -50,6 +50,9 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 		}
 		out.SnapshotBytes = max(out.SnapshotBytes, exclusive)
 		rp.addHealth(view, rp.damage(view), v, out)
+		g, inherited := weakest(view, v)
+		out.Weakest, out.WeakestInherited = &pb.Geometry{K: uint32(g.K), M: uint32(g.M)}, inherited
+		out.WaitsFor = rp.waitsFor(view, v, out.OffTierBytes)
 	}
 	return out
 }
@@ -95,7 +98,7 @@ func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 			dev.Note = fmt.Sprintf("device %d gets no new shards: %s", id, why)
 		}
 		if d.State == state.DeviceDraining {
-			drainOut(view, id, dev)
+			rp.drainOut(view, id, dev)
 		}
 		if out.State == "down" && (d.State == state.DeviceUp || d.State == state.DeviceLimping) {
 			dev.State = "down" // the record has its server's last report
@@ -124,18 +127,13 @@ func replaced(view *state.View, d *state.Device) bool {
 }
 
 // drainOut notes that a draining device is empty, or holds only open segments, which no task moves.
-func drainOut(view *state.View, id layout.DeviceID, out *pb.Device) {
+func (rp *Reporter) drainOut(view *state.View, id layout.DeviceID, out *pb.Device) {
 	left, _ := view.SegmentsOnDevice(id, 0, state.MaxPage)
-	former := func(s *state.Segment) bool {
-		v, _ := view.Volume(s.Volume)
-		return v.HasFormerGeometry(s)
-	}
 	switch {
 	case len(left) == 0:
 		out.State = "drained"
-	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !former(&s) }):
-		out.Note = fmt.Sprintf("the drain of device %d waits until %s has its new geometry; snapshots that are open and writers of older releases delay that",
-			id, names(view, volumesOn(view, []layout.DeviceID{id}, former)))
+	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !hasFormerGeometry(view, &s) }):
+		out.Note = rp.rewriteNote(view, id, left)
 	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !s.Unsealed() }):
 		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once their writers or a recovery have sealed them",
 			id, names(view, volumesOn(view, []layout.DeviceID{id}, (*state.Segment).Unsealed)))

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,28 +30,36 @@ type Narrowed struct {
 // Narrowing returns the changes that let devices be drained. They keep m. Error: Frozen or NoSpace if none would.
 func (rp *Reporter) Narrowing(view *state.View, ids []layout.DeviceID) (list []Narrowed, _ error) {
 	left, byFamily := rp.without(view, ids), map[layout.VolumeID]state.Volume{}
+	add := func(part *state.Volume) {
+		v := headOf(view, part)
+		byFamily[v.FamilyID()] = v
+	}
 	for _, id := range ids {
 		for seg := range view.AllOnDevice(id, 0) {
 			if view.Needed(seg) && staysTooWide(view, seg, left.places) {
 				v, _ := view.Volume(seg.Volume)
-				v, _ = view.Volume(cmp.Or(v.FileSystem.Of, v.ID))
-				byFamily[v.FamilyID()] = v
+				add(&v)
 			}
 		}
 	}
+	view.EachVolume(func(v *state.Volume) { // A new clone or an empty volume has no segment there.
+		if v.Geometry.Shards() > left.places && int(v.Geometry.M) < left.places {
+			add(v)
+		}
+	})
+	var narrowed []state.Volume
 	for _, family := range slices.Sorted(maps.Keys(byFamily)) {
 		v := byFamily[family]
-		if head, ok := view.VolumeByName(v.Tenant, v.Name); ok && head.FamilyID() == family {
-			v = head
-		}
 		k := min(int(v.Geometry.K), left.places-int(v.Geometry.M))
 		if k < 1 {
 			return nil, errs.New(errs.Frozen, "drain", "%s would be left to take shards, too few for the %d parity shards of volume %s", left.what(), v.Geometry.M, v.FullName()).
 				WithHint("add servers first, or lower its redundancy with `strake volume set`")
 		}
 		list = append(list, Narrowed{v, layout.Geometry{K: uint8(k), M: v.Geometry.M}})
+		v.Geometry.K = uint8(k)
+		narrowed = append(narrowed, v)
 	}
-	return list, rp.checkDrainRoom(view, ids, &left)
+	return list, rp.checkDrainRoom(view, ids, narrowed)
 }
 
 // MayMaintain refuses a server whose absence, with that of the others in maintenance, would make data unreadable.

@@ -47,6 +47,8 @@ func (rp *Reporter) explain(view *state.View, v state.Volume, d damage) *pb.Expl
 	}
 	e.conditions(own, &o.placement)
 	e.damage(d.lost)
+	e.tolerance()
+	rp.explainChange(e)
 	e.writer()
 	e.limit()
 	e.losses()
@@ -66,6 +68,11 @@ type explanation struct {
 
 func (e *explanation) wrong(hint, format string, args ...any) {
 	e.bad = append(e.bad, &pb.Finding{Bad: true, Text: fmt.Sprintf(format, args...), Hint: hint})
+}
+
+// warn adds a finding that leaves the volume healthy.
+func (e *explanation) warn(hint, format string, args ...any) {
+	e.warnings = append(e.warnings, &pb.Finding{Warning: true, Text: fmt.Sprintf(format, args...), Hint: hint})
 }
 
 func (e *explanation) well(format string, args ...any) {
@@ -194,7 +201,7 @@ func (e *explanation) conditions(own, cell *conditions) {
 	}
 	for _, sentence := range summarize(slices.Concat(cell.problems, own.warnings, cell.warnings)) {
 		text, hint, _ := strings.Cut(sentence, "\n")
-		e.warnings = append(e.warnings, &pb.Finding{Warning: true, Text: text, Hint: hint})
+		e.warn(hint, "%s", text)
 	}
 }
 

@@ -1,11 +1,9 @@
 package status
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 
-	"strake/internal/errs"
 	"strake/internal/fstype"
 	"strake/internal/layout"
 	"strake/meta/internal/wire"
@@ -89,38 +87,6 @@ func (rp *Reporter) tiers(view *state.View) (list []*pb.TierStatus) {
 	}
 	view.EachVolume(func(v *state.Volume) { list[v.Tier].Volumes++ })
 	return list
-}
-
-// CheckNewVolume refuses a volume that fits the cell only if a shared file system is
-// counted more than once. The state does not know of file systems, and checks the rest.
-func (rp *Reporter) CheckNewVolume(r *pb.CreateVolumeRequest, g layout.Geometry, tier layout.Tier) error {
-	view := rp.Store.View()
-	if _, err := view.Resolve(wire.RefIn(r.GetTenant(), r.GetName(), 0)); err == nil || r.GetOvercommit() {
-		return nil // an existing name is a retry or another error
-	}
-	return rp.checkSize(view, "create volume "+r.GetName(), r.GetSizeBytes(), g, tier)
-}
-
-// CheckNewSize is checkNewVolume for a volume that grows.
-func (rp *Reporter) CheckNewSize(r *pb.ResizeVolumeRequest) error {
-	view := rp.Store.View()
-	v, err := view.Resolve(wire.RefIn(r.GetTenant(), r.GetName(), 0))
-	if err != nil || r.GetOvercommit() || r.GetSizeBytes() <= v.QuotaBytes() {
-		return nil
-	}
-	return rp.checkSize(view, "resize volume "+r.GetName(), r.GetSizeBytes(), v.Geometry, v.Tier)
-}
-
-func (rp *Reporter) checkSize(view *state.View, op string, size uint64, g layout.Geometry, tier layout.Tier) error {
-	t := &rp.overview(view).tiers[tier]
-	if !t.shared || size > layout.MaxVolumeBytes || size%layout.BlockSize != 0 {
-		return nil
-	}
-	err := view.CheckSize(op, size, g, tier, t.space.total)
-	if refusal, ok := errors.AsType[*errs.Error](err); ok {
-		refusal.Message += " (devices that share a file system count once)"
-	}
-	return err
 }
 
 // checkFileSystems reports file systems that are shared, or are not ext4 or XFS.

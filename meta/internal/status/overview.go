@@ -1,6 +1,7 @@
 package status
 
 import (
+	"strake/internal/fit"
 	"strake/internal/layout"
 	"strake/meta/placement"
 	"strake/meta/state"
@@ -19,7 +20,9 @@ type tierOverview struct {
 	hosts         placement.Hosts
 	servers, room int // all, and those that can take a shard
 	space         usage
-	shared        bool // space is less than the sum of the devices
+	shared        bool     // space is less than the sum of the devices
+	empty         fit.Cell // see emptied
+	smallest      uint64
 }
 
 // overview returns a recent overview; see fleet.Summary.
@@ -32,6 +35,7 @@ func (rp *Reporter) overview(view *state.View) *overview {
 			placer := placement.New(own)
 			t.hosts, t.servers, t.room = own.Hosts(), placer.Servers(), placer.Room(layout.ForData)
 			t.space, t.shared = rp.space(view, tier)
+			t.empty, t.smallest = emptied(own)
 		}
 		rp.checkRejections(view, &o.placement)
 		rp.checkRefusals(view, &o.placement)

@@ -10,12 +10,12 @@ import (
 	"strake/meta/state"
 )
 
-// MayDrain refuses to drain devices whose shards would have nowhere to go.
+// MayDrain refuses to drain devices whose shards would have nowhere to go, or that a promise needs.
 func (rp *Reporter) MayDrain(view *state.View, ids []layout.DeviceID) error {
 	left := rp.without(view, ids)
 	short := volumesOn(view, ids, func(seg *state.Segment) bool { return staysTooWide(view, seg, left.places) })
 	if len(short) == 0 {
-		return rp.checkDrainRoom(view, ids, &left)
+		return rp.checkDrainRoom(view, ids, nil)
 	}
 	hint := "add servers first"
 	if _, err := rp.Narrowing(view, ids); err == nil {
@@ -24,18 +24,21 @@ func (rp *Reporter) MayDrain(view *state.View, ids []layout.DeviceID) error {
 	return errs.New(errs.Frozen, "drain", "%s would be left to take shards, too few for %s", left.what(), names(view, short)).WithHint("%s", hint)
 }
 
-func (rp *Reporter) checkDrainRoom(view *state.View, ids []layout.DeviceID, left *remainder) error {
-	if left.used > left.free {
-		all := volumesOn(view, ids, func(*state.Segment) bool { return true })
-		return errs.New(errs.NoSpace, "drain", "%s must move, of %s among others, and the other devices have room for %s", layout.SizeText(left.used), names(view, all), layout.SizeText(left.free)).
-			WithHint("add devices first, or delete data")
+// checkDrainRoom adds the volumes on the devices to the error of space.Governor.CheckDrain.
+func (rp *Reporter) checkDrainRoom(view *state.View, ids []layout.DeviceID, narrowed []state.Volume) error {
+	err := rp.Space.CheckDrain(view, ids, narrowed)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if all := volumesOn(view, ids, func(*state.Segment) bool { return true }); len(all) > 0 {
+		err = errs.Wrap(err, "move the shards of %s", names(view, all))
+	}
+	return errs.Wrap(err, "drain")
 }
 
 // MayRemove refuses to remove devices without which a segment would be lost. Unless atRisk is set,
-// it also refuses if a segment would have no redundancy, or its shards nowhere to go. A device
-// that is already down takes nothing away.
+// it also refuses if a segment would have no redundancy, if its shards would have nowhere to go, or if
+// a promise needs the space. A device that is already down takes nothing away.
 func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bool) error {
 	const op = "remove devices"
 	lost := volumesOn(view, ids, func(seg *state.Segment) bool {
@@ -64,6 +67,12 @@ func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bo
 	})
 	if len(unplaceable) > 0 {
 		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to rebuild %s", left.what(), names(view, unplaceable)).WithHint("%s", hint)
+	}
+	if !slices.ContainsFunc(ids, func(id layout.DeviceID) bool { return rp.takesShards(view, id) }) {
+		return nil
+	}
+	if err := rp.Space.CheckDrain(view, ids, nil); err != nil {
+		return errs.New(errs.Conflict, op, "%v", err).WithHint("%s; or accept the risk with --at-risk", errs.HintOf(err))
 	}
 	return nil
 }
@@ -115,9 +124,8 @@ func (rp *Reporter) missing(view *state.View, seg *state.Segment, ids []layout.D
 
 // remainder is what a cell has left without some devices and those that are draining.
 type remainder struct {
-	places     int  // for shards of one segment: servers, or devices where there is one server alone
-	devices    bool // places counts devices
-	free, used uint64
+	places  int  // for shards of one segment: servers, or devices where there is one server alone
+	devices bool // places counts devices
 }
 
 func (r *remainder) what() string {
@@ -127,39 +135,27 @@ func (r *remainder) what() string {
 	return layout.CountText(r.places, "server", "servers")
 }
 
-// without returns what is left without some devices: used must move, and free is the space for it.
+// without returns what is left without some devices.
 func (rp *Reporter) without(view *state.View, ids []layout.DeviceID) (left remainder) {
 	servers := map[layout.ServerID]bool{}
 	left.devices = len(view.Servers()) == 1
 	for d := range view.AllDevices() {
-		if stats, ok := rp.Alive.Stats(d.ID); ok {
-			d.Total, d.Used, d.Reserved = stats.Total, stats.Used, stats.Reserved+stats.Other
-		}
-		if slices.Contains(ids, d.ID) || d.State == state.DeviceDraining {
-			left.used += toMove(view, &d)
-			continue
-		}
-		srv, _ := view.Server(d.Server)
-		if d.State != state.DeviceUp && d.State != state.DeviceLimping || !srv.Up || !rp.Alive.Up(srv.ID) {
+		if slices.Contains(ids, d.ID) || !rp.takesShards(view, d.ID) {
 			continue
 		}
 		if left.devices || !servers[d.Server] {
 			left.places++
 		}
 		servers[d.Server] = true
-		left.free += d.Total - min(d.Total, d.Used+d.Reserved+layout.ForUpkeep.Kept(d.Total))
 	}
 	return left
 }
 
-// toMove returns the bytes that must leave a device. One that is down keeps its last reported
-// usage, even after all its shards were rebuilt.
-func toMove(view *state.View, d *state.Device) uint64 {
-	gone := d.State == state.DeviceDown || d.State == state.DeviceDead
-	if gone && view.Empty(d.ID) {
-		return 0
-	}
-	return d.Used
+// takesShards reports whether a device and its server are up, and the device is not draining.
+func (rp *Reporter) takesShards(view *state.View, id layout.DeviceID) bool {
+	d, _ := view.Device(id)
+	srv, _ := view.Server(d.Server)
+	return (d.State == state.DeviceUp || d.State == state.DeviceLimping) && srv.Up && rp.Alive.Up(srv.ID)
 }
 
 // volumesOn names the volumes that have a needed, matching segment on the devices.

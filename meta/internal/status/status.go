@@ -48,7 +48,7 @@ func (rp *Reporter) status(view *state.View) (*pb.StatusReply, *conditions) {
 		SegmentsDegraded: uint64(health.Degraded), SegmentsAtRisk: uint64(health.AtRisk), SegmentsLost: uint64(health.Lost),
 		UnsealedWithoutWriter: uint64(counts.UnsealedWithoutWriter),
 		TotalBytes:            space.total, UsedBytes: space.used, ReservedBytes: space.reserved, OtherBytes: space.other,
-		Tiers: rp.tiers(view),
+		Tiers: rp.tiers(view), GuaranteedBytes: guaranteed(view, ""),
 	}
 	for _, m := range rp.Store.Replica.Members() {
 		r.Members = append(r.Members, &pb.Member{Address: m.Address, Leader: m.Leader, Voter: m.Voter, Reachable: m.Reachable, Lag: m.Lag})
@@ -81,6 +81,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		o.checkRoom(tier, geometries(view, tier), c)
 	}
 	rp.checkFill(view, c)
+	rp.checkOutage(view, r, c)
 	checkRecoveries(view, c)
 	checkMembers(r.Members, c)
 	rp.checkServers(view, r.SegmentsLost > 0, c)

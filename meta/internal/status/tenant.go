@@ -17,7 +17,7 @@ func (rp *Reporter) Tenant(view *state.View, tenant string) *pb.StatusReply {
 	usage, c := view.Usage(tenant), &conditions{}
 	r := &pb.StatusReply{Tenant: tenant, Cell: cell.Cell, Members: cell.Members, ServersUp: cell.ServersUp, ServersDown: cell.ServersDown,
 		ShardLength: cell.ShardLength, TotalBytes: cell.TotalBytes, OtherBytes: cell.OtherBytes,
-		Volumes: usage.Volumes, UsedBytes: usage.StoredBytes, ReservedBytes: usage.ReservedBytes}
+		Volumes: usage.Volumes, UsedBytes: usage.StoredBytes, ReservedBytes: usage.ReservedBytes, GuaranteedBytes: guaranteed(view, tenant)}
 	var own []*state.Volume
 	view.EachVolume(func(v *state.Volume) {
 		if v.Tenant == tenant {

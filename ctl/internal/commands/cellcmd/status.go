@@ -67,11 +67,15 @@ func (a *app) noQuorum(ctx context.Context, err error) error {
 }
 
 func statusText(w io.Writer, s client.CellStatus) {
-	space := fmt.Sprintf("%s used, %s reserved and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))
+	space := fmt.Sprintf("%s used, %s reserved by open segments and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))
 	scope := ""
 	if s.Tenant != "" {
 		scope = s.Tenant + "; the next three lines count only its data"
-		space = fmt.Sprintf("%s used and %s reserved, in a cell of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.TotalBytes))
+		space = fmt.Sprintf("%s used and %s reserved by open segments, in a cell of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.TotalBytes))
+	}
+	guaranteed := ""
+	if s.GuaranteedBytes > 0 {
+		guaranteed = layout.SizeText(s.GuaranteedBytes) + " for volumes with reserved space, used or not"
 	}
 	cli.Pairs(w, [][2]string{
 		{"cell", s.Cell}, {"health", s.Health},
@@ -80,7 +84,8 @@ func statusText(w io.Writer, s client.CellStatus) {
 		{"tenant", scope},
 		{"volumes", strconv.FormatUint(s.Volumes, 10)},
 		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
-		{"space", space},
+		{"space", space}, {"guaranteed", guaranteed},
+		{"a server down", s.Overwrites},
 	})
 	tierTable(w, s.Tiers)
 	fmt.Fprintln(w)

@@ -25,6 +25,8 @@ type report struct {
 	RawBytes         float64             `json:"raw_bytes"`
 	UsableBytes      float64             `json:"usable_bytes"`
 	RecommendedBytes float64             `json:"recommended_bytes"`
+	OverwriteFill    float64             `json:"overwrite_fill"` // up to which overwrites continue with a server down
+	OverwriteBytes   float64             `json:"overwrite_bytes"`
 	Read             capacity.Throughput `json:"read"`
 	Write            capacity.Throughput `json:"write"`
 	RebuildDevice    capacity.Rebuild    `json:"rebuild_device"`
@@ -38,6 +40,7 @@ type report struct {
 
 func reportOf(c capacity.Cell) *report {
 	r := &report{cell: c, RawBytes: c.RawBytes(), UsableBytes: math.Floor(c.UsableBytes()), RecommendedBytes: math.Floor(c.RecommendedBytes()),
+		OverwriteFill: c.OverwriteFill(), OverwriteBytes: math.Floor(c.OverwriteBytes()),
 		Read: c.Read(), Write: c.Write(), RebuildDevice: c.RebuildDevice(), LossNew: c.LossWhenNew(), LossAged: c.LossWhenAged(),
 		Segments: c.Segments(), MetadataBytes: c.MetadataBytes()}
 	if server, ok := c.RebuildServer(); ok {
@@ -53,6 +56,9 @@ func (r *report) warnings() (list []string) {
 		list = append(list, fmt.Sprintf("a failed server cannot be rebuilt until it is replaced: that takes %d servers at %v", c.Geometry.Shards()+1, c.Geometry))
 	} else if c.Fill*float64(c.Servers)/float64(c.Servers-1) > 0.95 {
 		list = append(list, "at this fill the other servers have no room for the shards of a failed one, beside their reserve")
+	}
+	if r.OverwriteFill > 0 && c.Fill > r.OverwriteFill {
+		list = append(list, "at this fill, overwrites may run out of space and wait while a server is down")
 	}
 	if n := c.Servers * c.Devices; n > simulatedDevices {
 		list = append(list, fmt.Sprintf("%d devices are more than the %d that were simulated; consider several cells", n, simulatedDevices))
@@ -84,6 +90,7 @@ func (r *report) text(w io.Writer) {
 		{"cell", fmt.Sprintf("%d servers, each with %d x %s and %.4g Gb/s; %v; %.4g%% full", c.Servers, c.Devices, size(c.DeviceBytes), c.LinkRate*8/1e9, c.Geometry, 100*c.Fill)},
 		{"raw space", size(r.RawBytes)},
 		{"usable space", fmt.Sprintf("%s; plan for %s, which leaves room for a rebuild", size(r.UsableBytes), size(r.RecommendedBytes))},
+		{"a server down", r.overwriteText()},
 		{"read", throughputText(r.Read)},
 		{"write", throughputText(r.Write)},
 		{"rebuild share", fmt.Sprintf("%.4g%% of the bandwidth, starting %s after the failure", 100*c.RebuildShare, timeText(c.RebuildAfter.Seconds()))},
@@ -104,6 +111,13 @@ func (r *report) text(w io.Writer) {
 		fmt.Fprintln(w)
 		cli.PrintWarnings(w, r.Warnings)
 	}
+}
+
+func (r *report) overwriteText() string {
+	if r.OverwriteFill == 0 {
+		return "writes wait until it returns"
+	}
+	return fmt.Sprintf("overwrites continue up to %.0f%% full, with %s of data", math.Floor(100*r.OverwriteFill), size(r.OverwriteBytes))
 }
 
 func size(bytes float64) string {

@@ -45,7 +45,7 @@ move, move the volume back. Data that a clone shares stays in the tier of its or
 	c.Flags().Var(&tier, "tier", "hot or warm")
 	c.Flags().Lookup("tier").DefValue = ""
 	c.Flags().BoolVar(&detach, "detach", false, "start the move and return at once")
-	c.Flags().BoolVar(&overcommit, "overcommit", false, "allow a size beyond the tier's capacity; the move pauses while the tier is full")
+	c.Flags().BoolVar(&overcommit, "overcommit", false, "allow a size or data beyond the tier's capacity; the move pauses while the tier is full")
 	_ = c.MarkFlagRequired("tier")
 	return c
 }
@@ -55,6 +55,7 @@ func (a *app) awaitMove(ctx context.Context, cell *client.Cell, v client.VolumeI
 	name, tier, left := v.Name, v.Tier, v.OffTierBytes
 	p := a.NewProgress("move "+name, int64(left))
 	defer p.Finish()
+	var stalled stall
 	for v.OffTierBytes > 0 {
 		select {
 		case <-ctx.Done():
@@ -68,6 +69,7 @@ func (a *app) awaitMove(ctx context.Context, cell *client.Cell, v client.VolumeI
 			return v, errs.New(errs.Conflict, "move volume "+name, "another command has moved it to the %s tier", v.Tier)
 		}
 		done := left - min(left, v.OffTierBytes)
+		stalled.observe(a, v, done > 0)
 		p.Add(int64(done))
 		left -= done
 	}

@@ -102,12 +102,31 @@ func (s *settings) check(given func(flag string) bool) error {
 	return checkVolume("set volume", layout.MinVolumeBytes, s.geometry.K, s.geometry.M, given("k"))
 }
 
-// reshapePatience is how long a change of geometry may make no progress before the user is told what it may wait for.
-const reshapePatience = 30 * time.Second
+// stalledPolls is how many polls in a row a change must make no progress before the user is told what it
+// waits for. Clones and readers come and go, so a reason may pass by itself.
+const stalledPolls = 6
+
+// stall tells the user why a change of geometry or tier makes no progress, once for each reason.
+type stall struct {
+	polls int    // without progress
+	told  string // the last reason
+}
+
+func (s *stall) observe(a *app, v client.VolumeInfo, progress bool) {
+	s.polls++
+	if progress {
+		s.polls = 0
+	}
+	if s.polls >= stalledPolls && v.WaitsFor != "" && v.WaitsFor != s.told {
+		s.told = v.WaitsFor
+		a.Warnf("%s waits: %s", v.Name, waitText(v))
+	}
+}
 
 // awaitReshape waits until all data of a volume has its geometry.
 func (a *app) awaitReshape(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (_ client.VolumeInfo, err error) {
-	left, polls := v.ReshapeBytes, 0
+	left := v.ReshapeBytes
+	var stalled stall
 	p := a.NewProgress("rewrite "+v.Name, int64(left))
 	defer p.Finish()
 	for name := v.Name; v.ReshapeBytes > 0; {
@@ -117,11 +136,10 @@ func (a *app) awaitReshape(ctx context.Context, cell *client.Cell, v client.Volu
 		if v, err = sameVolume(ctx, cell, v); err != nil {
 			return v, err
 		}
-		if polls++; v.ReshapeBytes < left {
+		stalled.observe(a, v, v.ReshapeBytes < left)
+		if v.ReshapeBytes < left {
 			p.Add(int64(left - v.ReshapeBytes))
-			left, polls = v.ReshapeBytes, 0
-		} else if polls == int(reshapePatience/movePoll) {
-			a.Warnf("rewriting waits while a snapshot is open or cloned by another tenant, the writer is of an older release, or the cell lacks servers or space")
+			left = v.ReshapeBytes
 		}
 	}
 	return v, nil

@@ -205,8 +205,8 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 	cli.Pairs(w, [][2]string{
 		{"name", v.Name}, {"id", strconv.FormatUint(v.ID, 10)},
 		{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(v.Size)), v.Size)},
-		{"geometry", fmt.Sprintf("%d+%d: up to %d of a segment's %d servers may be lost", v.K, v.M, v.M, v.K+v.M)},
-		{"rewriting", reshapeText(v)},
+		{"geometry", geometryText(v)},
+		{"rewriting", reshapeText(v)}, {"waits", waitText(v)},
 		{"class", v.Class}, {"limit", limitText(v)}, {"tier", tierText(v)}, {"state", v.State}, {"health", v.Health}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
 		{"epoch", strconv.FormatUint(v.Epoch, 10)},
 		{"segments", fmt.Sprintf("%d (%d unsealed)", v.Segments, v.Unsealed)},
@@ -220,6 +220,21 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 	})
 	lostLines(w, v.Lost, v.LostHint)
 }
+
+// geometryText gives the tolerance of the weakest segment that a volume reads.
+func geometryText(v client.VolumeInfo) string {
+	if v.Weakest == "" {
+		return fmt.Sprintf("%d+%d: up to %d of a segment's %d servers may be lost", v.K, v.M, v.M, v.K+v.M)
+	}
+	which := "data that is not rewritten yet"
+	if v.WeakestInherited {
+		which = "data that it shares with its origin"
+	}
+	return fmt.Sprintf("%d+%d for new data, but only %s may be lost: %s is %s", v.K, v.M, layout.CountText(v.Tolerance, "server", "servers"), which, v.Weakest)
+}
+
+// waitText says on one line why a change of geometry or tier cannot finish, and what to do.
+func waitText(v client.VolumeInfo) string { return strings.ReplaceAll(v.WaitsFor, "\n", "; ") }
 
 // lostLines tells of a volume's lost segments, if it has any.
 func lostLines(w io.Writer, lost, hint string) {

@@ -58,12 +58,7 @@ func (t *Tables) width(tier layout.Tier) (n int, what string) {
 func (t *Tables) GeometryFor(op string, want layout.Geometry, tier layout.Tier) (layout.Geometry, error) {
 	width, what := t.width(tier)
 	if want == (layout.Geometry{}) {
-		for _, g := range []layout.Geometry{{K: 4, M: 2}, {K: 2, M: 2}, {K: 2, M: 1}, {K: 1, M: 1}} {
-			if g.Shards() <= width {
-				return g, nil
-			}
-		}
-		want = layout.Geometry{K: 1, M: 1}
+		want = layout.DefaultGeometry(width)
 	}
 	if want.Shards() > width {
 		refused := errs.New(errs.InvalidArgument, op, "geometry %v needs %d %s, %s has %d", want, want.Shards(), what, t.tierName(tier), width)

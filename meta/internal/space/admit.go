@@ -1,0 +1,173 @@
+package space
+
+import (
+	"fmt"
+	"slices"
+
+	"strake/internal/errs"
+	"strake/internal/fit"
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+// CheckGeometry refuses a geometry in which the data that a volume has would not fit. Error: NoSpace.
+func (g *Governor) CheckGeometry(view *state.View, v *state.Volume, to layout.Geometry) error {
+	grows := Grows(v.Geometry, to)
+	if !grows && to.Shards() <= v.Geometry.Shards() { // it fits wherever the data is now
+		return nil
+	}
+	want := *v
+	want.Geometry = to
+	f := g.forecast(view, change{volumes: []state.Volume{want}, waits: !grows})
+	if f.storedBy(v) == 0 {
+		return nil
+	}
+	if err := f.checkRewrite(&want, grows); err != nil {
+		return err.WithHint("delete data or add devices first; --overcommit starts anyway, and can fill the cell")
+	}
+	return f.checkGrowth([]state.Volume{want})
+}
+
+// CheckMove refuses a tier in which the data that a volume has would not fit. Error: NoSpace.
+func (g *Governor) CheckMove(view *state.View, v *state.Volume, to layout.Tier) error {
+	want := *v
+	want.Tier = to
+	f := g.forecast(view, change{volumes: []state.Volume{want}, waits: true})
+	tooFew := TierOf(f.cluster, to).Servers() < v.Geometry.Shards() // the command says so
+	if tooFew || f.storedBy(v) == 0 {
+		return nil
+	}
+	if err := f.checkRewrite(&want, false); err != nil {
+		return err.WithHint("delete data or add devices first; --overcommit starts anyway, and the move pauses while the tier is full")
+	}
+	return nil
+}
+
+// CheckDrain refuses to take devices away if their shards would find no room, or if a promise could no
+// longer be kept. narrowed are the volumes that get another geometry with the drain. Error: NoSpace.
+func (g *Governor) CheckDrain(view *state.View, ids []layout.DeviceID, narrowed []state.Volume) error {
+	f := g.forecast(view, change{volumes: narrowed, leaving: ids})
+	if f.stranded > 0 {
+		return errs.New(errs.NoSpace, "", "the servers that could take the shards have no room for %s of them", layout.SizeText(f.stranded)).
+			WithHint("add devices first, or delete data")
+	}
+	for i := range narrowed {
+		if f.storedBy(&narrowed[i]) == 0 {
+			continue
+		}
+		if err := f.checkRewrite(&narrowed[i], true); err != nil {
+			err.Op = "narrow " + narrowed[i].FullName()
+			return err.WithHint("add devices first, or delete data")
+		}
+	}
+	for _, tier := range layout.Tiers {
+		// A promise that is already broken does not keep a failing device in service.
+		if cell := f.tier(tier, 0); !cell.Fits() && g.forecast(view, change{}).tier(tier, 0).Fits() {
+			return errs.New(errs.NoSpace, "", "the rest of the %v tier could not hold the %s that are reserved for volumes or being rewritten", tier, layout.SizeText(promised(cell))).
+				WithHint("add devices first, delete data, or end a reservation: strake volume set NAME --reserve-space=false")
+		}
+	}
+	return f.checkGrowth(narrowed)
+}
+
+// Shortage says what a volume's change of geometry or tier lacks to finish, or returns "".
+func (g *Governor) Shortage(view *state.View, v *state.Volume) string {
+	f := g.forecast(view, change{})
+	if servers := TierOf(f.cluster, v.Tier).Servers(); servers < v.Geometry.Shards() {
+		return fmt.Sprintf("%v needs %d servers, and %d of the %v tier take shards\nstart the servers that are down, or add some", v.Geometry, v.Geometry.Shards(), servers, v.Tier)
+	}
+	if err := f.checkRewrite(v, f.growthOf(v) > 0); err != nil {
+		return err.Message + "\ndelete data or add devices"
+	}
+	if err := f.checkGrowth([]state.Volume{*v}); err != nil {
+		return fmt.Sprintf("%v\n%s", err, errs.HintOf(err))
+	}
+	return ""
+}
+
+// Grows reports whether data takes more space in one geometry than in another.
+func Grows(from, to layout.Geometry) bool { return to.Shards()*int(from.K) > from.Shards()*int(to.K) }
+
+// checkRewrite refuses if the data that moves does not fit in the tier of v, beside the reservations.
+// A collector that makes data larger leaves the headroom alone.
+func (f *forecast) checkRewrite(v *state.Volume, grows bool) *errs.Error {
+	cell := f.tier(v.Tier, 0)
+	var headroom uint64
+	if grows {
+		for _, d := range cell.Devices {
+			headroom += fit.Headroom(d.Total)
+		}
+	}
+	if cell.Servers() >= v.Geometry.Shards() && cell.Fits(fit.Load{Geometry: v.Geometry, Bytes: headroom}) {
+		return nil
+	}
+	need := uint64(int64(f.storedBy(v)) + f.growthOf(v))
+	others := less(promised(cell), need)
+	cell.Promised = []fit.Load{{Geometry: v.Geometry, Bytes: others}}
+	return errs.New(errs.NoSpace, "", "its data needs %s as %v, with room for garbage collection; %s", layout.SizeText(need+headroom), v.Geometry, roomText(cell, v.Tier, v.Geometry))
+}
+
+// checkGrowth refuses if the new geometries of some volumes take their tenants past their stored limits.
+func (f *forecast) checkGrowth(volumes []state.Volume) error {
+	growth := map[string]int64{}
+	for i := range volumes {
+		v := &volumes[i]
+		growth[v.Tenant] += f.growthOf(v)
+		if growth[v.Tenant] <= 0 {
+			continue
+		}
+		if err := f.g.checkQuota(f.view, v.Tenant, uint64(growth[v.Tenant]), f.g.unusedOfTenant(f.view, v)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Parts returns a volume with its former branches, and with its data volumes if it is a file system.
+func Parts(view *state.View, v *state.Volume) []*state.Volume {
+	parts := slices.Concat([]*state.Volume{v}, view.DataVolumes(v.ID))
+	for _, id := range view.FormerIDs(v) {
+		if branch, ok := view.Volume(id); ok {
+			parts = append(parts, &branch)
+		}
+	}
+	return parts
+}
+
+// storedBy returns what the parts of a volume store now, without garbage.
+func (f *forecast) storedBy(v *state.Volume) (bytes uint64) {
+	for _, part := range Parts(f.view, v) {
+		bytes += less(part.StoredBytes, f.g.Garbage(part))
+	}
+	return bytes
+}
+
+// growthOf returns by how much that changes with the new geometry.
+func (f *forecast) growthOf(v *state.Volume) (bytes int64) {
+	for _, part := range Parts(f.view, v) {
+		live := less(part.StoredBytes, f.g.Garbage(part))
+		bytes += int64(f.rewritten(part.ID, live)) - int64(live)
+	}
+	return bytes
+}
+
+func promised(cell fit.Cell) (bytes uint64) {
+	for _, p := range cell.Promised {
+		bytes += p.Bytes
+	}
+	return bytes
+}
+
+// roomText says what a tier has for a geometry, and what is promised of that.
+func roomText(cell fit.Cell, tier layout.Tier, g layout.Geometry) string {
+	if servers := cell.Servers(); servers < g.Shards() {
+		return fmt.Sprintf("the %v tier has no room for %v segments, because only %d of its servers take shards", tier, g, servers)
+	}
+	others := promised(cell)
+	cell.Promised = nil
+	text := fmt.Sprintf("the %v tier has %s free for %v segments", tier, layout.SizeText(uint64(cell.Room(g))), g)
+	if others >= layout.BlockSize*uint64(g.Shards()) { // less is rounding
+		text += fmt.Sprintf(", and %s reserved for other volumes", layout.SizeText(others))
+	}
+	return text
+}

@@ -1,0 +1,154 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"strake/internal/fit"
+	"strake/internal/layout"
+	"strake/meta/internal/maintenance"
+	"strake/meta/internal/space"
+	"strake/meta/placement"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// outage says whether the volumes of a tier can be overwritten while some servers are down.
+// Sizes are in bytes with parity.
+type outage struct {
+	total   uint64            // of the tier's devices, with those that are down
+	live    uint64            // what its volumes store, without garbage
+	limit   uint64            // the most live data with which overwrites continue
+	stopped []layout.Geometry // that have too few servers left to take any write
+}
+
+// outageOf returns the outage of a tier of which only some devices are left.
+func (rp *Reporter) outageOf(view *state.View, tier layout.Tier, whole, left fit.Cell) (o outage) {
+	for _, d := range whole.Devices {
+		o.total += d.Total
+	}
+	// Each geometry takes its share of the data divided by its limit, and the shares may add up to one.
+	var weights, taken float64
+	for _, load := range rp.liveData(view, tier, whole) {
+		o.live += load.Bytes
+		if left.Servers() <= int(load.Geometry.M) {
+			o.stopped = append(o.stopped, load.Geometry)
+			continue
+		}
+		weight := float64(max(load.Bytes, 1))
+		weights += weight
+		taken += weight / float64(max(left.OverwriteLimit(load.Geometry), 1))
+	}
+	if taken > 0 {
+		o.limit = uint64(weights / taken)
+	}
+	return o
+}
+
+// liveData returns the live data of a tier by geometry. Without volumes it returns the default geometry.
+func (rp *Reporter) liveData(view *state.View, tier layout.Tier, cell fit.Cell) (list []fit.Load) {
+	for _, id := range view.VolumeIDs() {
+		v, _ := view.Volume(id)
+		if v.Tier != tier || v.Removed && v.StoredBytes == 0 {
+			continue
+		}
+		i := slices.IndexFunc(list, func(l fit.Load) bool { return l.Geometry == v.Geometry })
+		if i < 0 {
+			i = len(list)
+			list = append(list, fit.Load{Geometry: v.Geometry})
+		}
+		list[i].Bytes += v.StoredBytes - min(v.StoredBytes, rp.Space.Garbage(&v))
+	}
+	if len(list) == 0 {
+		return []fit.Load{{Geometry: layout.DefaultGeometry(cell.Servers())}}
+	}
+	return list
+}
+
+func (o outage) past() bool { return o.limit > 0 && o.live > o.limit }
+
+// text completes "with a server down, ".
+func (o outage) text() string {
+	var parts []string
+	if o.limit > 0 {
+		parts = append(parts, fmt.Sprintf("overwrites continue up to %d %% full (%s of live data with parity; now %d %%)",
+			percent(o.limit, o.total), layout.SizeText(o.limit), percent(o.live, o.total)))
+	}
+	for _, g := range o.stopped {
+		parts = append(parts, fmt.Sprintf("writes to %v volumes wait for it", g))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// allUp returns the cell's devices as if no server were down.
+func (rp *Reporter) allUp(view *state.View) placement.Cluster {
+	cluster := placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
+	for i := range cluster.Devices {
+		cluster.Devices[i].Up = true
+	}
+	return cluster
+}
+
+// checkOutage adds to a status how full each tier may be with a server down, and notes one that is fuller.
+func (rp *Reporter) checkOutage(view *state.View, r *pb.StatusReply, c *conditions) {
+	cluster := rp.allUp(view)
+	var texts []string
+	for _, tier := range layout.Tiers {
+		whole := space.TierOf(cluster, tier)
+		if cluster.Single || whole.Servers() < 2 {
+			continue
+		}
+		o := rp.outageOf(view, tier, whole, whole.Without(whole.Largest()))
+		if tier == layout.Hot {
+			r.LiveBytes, r.OverwriteLimitBytes = o.live, o.limit
+		}
+		if view.Tiered() {
+			texts = append(texts, fmt.Sprintf("%v tier: %s", tier, o.text()))
+		} else {
+			texts = append(texts, o.text())
+		}
+		if o.past() {
+			c.warning(kindOutageBlocksWrites, "%s is %d %% full, and with one server down overwrites continue only up to %d %%: writes may then wait until it returns\n"+
+				"add a server, or delete data", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total))
+		}
+	}
+	r.Overwrites = strings.Join(texts, "; ")
+}
+
+// MaintenanceWarnings says which writes may wait while a server is away, with those that are down or
+// in maintenance already.
+func (rp *Reporter) MaintenanceWarnings(view *state.View, server layout.ServerID) (list []string) {
+	away := []layout.ServerID{server}
+	for id := range maintenance.All(view, rp.Store.Runtime.Now()) {
+		away = append(away, id)
+	}
+	cluster, now := rp.allUp(view), placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
+	for _, tier := range layout.Tiers {
+		whole := space.TierOf(cluster, tier)
+		inTier := slices.ContainsFunc(whole.Devices, func(d fit.Device) bool { return d.Server == server })
+		if !inTier || len(geometries(view, tier)) == 0 {
+			continue
+		}
+		left := space.TierOf(now, tier).Without(away...)
+		o := rp.outageOf(view, tier, whole, left)
+		for _, g := range o.stopped {
+			list = append(list, fmt.Sprintf("writes to %v volumes will wait until the server returns: they need %d servers\nadd a server first", g, g.M+1))
+		}
+		if o.past() {
+			list = append(list, fmt.Sprintf("writes may run out of space and wait until the server returns: %s is %d %% full, and without the server overwrites continue only up to %d %%\n"+
+				"keep the maintenance short, pause the writers, or add a server first", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total)))
+		} else if len(o.stopped) == 0 && !rp.Space.Tier(view, tier).Without(away...).Fits() {
+			list = append(list, "volumes with reserved space may wait for room until the server returns\nkeep the maintenance short, or add a server first")
+		}
+	}
+	return list
+}
+
+// tierName names a tier in a sentence. In a cell of hot devices, the hot tier is the cell.
+func tierName(view *state.View, tier layout.Tier) string {
+	if tier == layout.Hot && !view.Tiered() {
+		return "the cell"
+	}
+	return "the " + tier.String() + " tier"
+}

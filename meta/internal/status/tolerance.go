@@ -1,0 +1,110 @@
+package status
+
+import (
+	"fmt"
+	"iter"
+
+	"strake/internal/layout"
+	"strake/meta/internal/space"
+	"strake/meta/state"
+)
+
+// origins iterates over the snapshots whose data a volume may read, the nearest first, with their branches.
+func origins(view *state.View, v *state.Volume) iter.Seq2[*state.Frozen, *state.Volume] {
+	return func(yield func(*state.Frozen, *state.Volume) bool) {
+		branch, flat := *v, v.Flat != 0
+		for !flat {
+			f, ok := view.SnapshotByID(branch.Origin)
+			if !ok {
+				return
+			}
+			branch, _ = view.Volume(f.Volume)
+			if !yield(&f, &branch) {
+				return
+			}
+			flat = branch.Flat != 0 && f.Root.Number >= branch.Flat
+		}
+	}
+}
+
+// weakest returns the geometry of the segment with the fewest parity shards that a volume or its
+// snapshots read, or the volume's own if none has fewer. inherited says that it is another volume's.
+func weakest(view *state.View, v *state.Volume) (g layout.Geometry, inherited bool) {
+	g = v.Geometry
+	// Without segments of a former geometry, all of a branch's have its m, and need no scan.
+	lower := func(branch *state.Volume, reads func(*state.Segment) bool) (lowered bool) {
+		for s := range view.AllOfVolume(branch.ID) {
+			if branch.FormerSegments == 0 && branch.Geometry.M >= g.M {
+				break
+			}
+			if s.Geometry.M < g.M && reads(s) {
+				g, lowered = s.Geometry, true
+			}
+		}
+		return lowered
+	}
+	for _, part := range space.Parts(view, v) {
+		lower(part, view.Needed)
+	}
+	for f, branch := range origins(view, v) {
+		if lower(branch, f.Needs) {
+			inherited = branch.FamilyID() != v.FamilyID()
+		}
+	}
+	return g, inherited
+}
+
+// tolerance says how many servers the volume may lose.
+func (e *explanation) tolerance() {
+	g, inherited := weakest(e.view, e.v)
+	servers := layout.CountText(int(g.M), "server", "servers")
+	switch {
+	case g.M == e.v.Geometry.M:
+		e.well("with all its shards, each segment that it reads tolerates the loss of %s", servers)
+	case inherited:
+		e.warn("copy that data in its own geometry: strake volume flatten "+e.name,
+			"it survives the loss of %s, not %d: data that it shares with its origin is %v", servers, e.v.Geometry.M, g)
+	default:
+		e.warn("", "it survives the loss of %s, not %d, until its %v data is rewritten", servers, e.v.Geometry.M, g)
+	}
+}
+
+// GeometryWarnings lists what a change of geometry means for a volume and for its clones. was is the
+// volume before the change.
+func (rp *Reporter) GeometryWarnings(was *state.Volume, to layout.Geometry) []string {
+	view, list := rp.Store.View(), rp.Warnings(was.ID)
+	survives := layout.CountText(int(to.M), "server", "servers")
+	if to.M < was.Geometry.M {
+		list = append(list, fmt.Sprintf("it now survives the loss of %s, not %d", survives, was.Geometry.M))
+	}
+	if clones := weakened(view, was, to); len(clones) > 0 {
+		list = append(list, fmt.Sprintf("the data that it shares with %s is rewritten too, and then survives the loss of only %s\n"+
+			"to give a clone a copy in its own geometry: strake volume flatten %s", listed("clone", clones), survives, clones[0]))
+	}
+	for _, branch := range origins(view, was) {
+		if branch.FamilyID() != was.FamilyID() { // after a rollback the origin is a former branch, which is rewritten too
+			return append(list, "what it shares with its origin keeps the origin's geometry; to copy that: strake volume flatten "+was.FullName())
+		}
+	}
+	return list
+}
+
+// weakened names the volumes that read data of v, and have more parity shards than a new geometry
+// of v. The data of another tenant's clone is never rewritten.
+func weakened(view *state.View, v *state.Volume, to layout.Geometry) (clones []string) {
+	if to.M >= v.Geometry.M {
+		return nil
+	}
+	view.EachVolume(func(clone *state.Volume) {
+		if clone.FamilyID() == v.FamilyID() || clone.Tenant != v.Tenant || clone.Geometry.M <= to.M {
+			return
+		}
+		for _, branch := range origins(view, clone) {
+			if branch.FamilyID() == v.FamilyID() {
+				clones = append(clones, clone.FullName())
+				return
+			}
+		}
+	})
+	return clones
+}
