@@ -82,6 +82,9 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		if f.test && f.dir == "ctl/internal/console" {
 			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell
 		}
+		if f.test && f.dir == "client/export/nvmet" {
+			allowed = append(allowed, "e2e/inprocess") // the start of a gateway is tested against a real cell
+		}
 		if f.test && f.dir == "internal/network/rdma" {
 			allowed = append(allowed, "proto/") // the transport's conformance suite runs over it
 		}

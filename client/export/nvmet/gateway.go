@@ -1,7 +1,6 @@
 package nvmet
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -14,7 +13,6 @@ import (
 
 	"strake/client"
 	"strake/client/export"
-	"strake/internal/layout"
 )
 
 // Gateway is a running set of exports on one address.
@@ -77,8 +75,7 @@ func (g *Gateway) findVolumes(ctx context.Context, cell *client.Cell) error {
 			return err
 		}
 		if err != nil { // It keeps its ANA group, which a gateway that started earlier has given it.
-			full, _ := layout.ParseVolumeNameIn(cmp.Or(cell.Tenant(), layout.DefaultTenant), name)
-			s = source{name: full.String()}
+			s = source{name: spelled(cell.Tenant(), name)}
 			failures = append(failures, err)
 		}
 		if !slices.Contains(sources, s) {
@@ -93,6 +90,14 @@ func (g *Gateway) findVolumes(ctx context.Context, cell *client.Cell) error {
 		}
 	}
 	return g.leaveOut(failures)
+}
+
+// spelled returns a name as the cell spells it for a caller of a tenant: with its tenant, unless that is the default one.
+func spelled(tenant, name string) string {
+	if tenant != "" && !strings.Contains(name, "/") {
+		name = tenant + "/" + name
+	}
+	return strings.TrimPrefix(name, "default/")
 }
 
 // ofOneVolume reports whether an error says that one volume cannot be exported, and nothing of the others.
