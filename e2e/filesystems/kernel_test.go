@@ -178,6 +178,37 @@ func TestNoOrderOfAnotherNodesCreationsAndRemovalsGivesESTALE(t *testing.T) {
 	}
 }
 
+func TestAnOpenRestartsUnderItsOwnNameAfterTheFileWasSeenUnderAnother(t *testing.T) {
+	r, ctx := newRig(t, 0), t.Context()
+	var mode atomic.Uint32
+	change := func(inode uint64) error {
+		_, err := r.other.FS.SetAttr(ctx, &filespb.SetAttr{Inode: inode, Mode: new(0o600 | mode.Add(1)%0o100)})
+		return err
+	}
+	must(t, r.scatter("log"))
+	var old unix.Stat_t
+	must(t, unix.Stat(r.dir+"/log", &old))
+	must(t, change(old.Ino)) // the kernel will ask for the attributes between its lookup and its open
+
+	var rotated atomic.Bool
+	r.beforeEachCall(func(call *filespb.Request) error {
+		if open := call.GetOpen(); open.GetWrite() {
+			return change(open.Inode) // no first attempt has the exact attributes
+		}
+		if call.GetGetAttr().GetInode() != old.Ino || rotated.Swap(true) {
+			return nil
+		}
+		err := r.other.FS.Rename(ctx, files.RootInode, "log", files.RootInode, "log.1", false)
+		return errors.Join(err, r.scatter("log"), unix.Stat(r.dir+"/log.1", new(unix.Stat_t)))
+	})
+	f, err := os.OpenFile(r.dir+"/log", os.O_WRONLY, 0)
+	must(t, err)
+	must(t, f.Close())
+	if !rotated.Load() {
+		t.Error("the open made no call at which the file could be renamed")
+	}
+}
+
 func TestOtherNodesNeverSeeARewrittenFileEmpty(t *testing.T) {
 	dir := mounts(t)
 	must(t, os.WriteFile(dir+"/a/f", []byte("old"), 0o644))

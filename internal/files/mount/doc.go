@@ -40,6 +40,6 @@
 //	M7  The write-back of mapped pages is answered at once. It stays ahead of all later requests for the file's content.
 //	M8  A lookup that cannot reach the cell repeats its last answer, and the request for attributes that follows fails.
 //
-// inodes.go has M3 and M5, open.go M4 and M6, and writeback.go M7. The kernel checks permissions, and keeps locks
+// inodes.go has M3 and M5, open.go and restarts.go M4 and M6, and writeback.go M7. The kernel checks permissions, and keeps locks
 // by itself, so they hold on one node only.
 package mount

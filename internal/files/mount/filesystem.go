@@ -38,6 +38,7 @@ type fileSystem struct {
 
 	inodes        *inodes
 	restarts      restarts
+	lastLookups   lastLookups
 	writeBackRoom *semaphore.Weighted // in bytes
 
 	mu      sync.Mutex // guards all below

@@ -28,12 +28,16 @@ func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, g
 
 func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
-		if r, ahead := f.restarts.find(in.Pid, name); r != nil {
-			return f.lookUpAgain(ctx, in, r, ahead)
+		r, ahead := f.restarts.beginLookup(in.Pid, name)
+		if r == nil {
+			return f.fs.Lookup(ctx, in.NodeId, name)
 		}
-		return f.fs.Lookup(ctx, in.NodeId, name)
+		defer f.restarts.endLookup(in.Pid, r)
+		return f.lookUpAgain(ctx, in, r, ahead)
 	})
 	switch status {
+	case fuse.OK:
+		f.lastLookups.record(in.Pid, entryName{in.NodeId, name}, out.NodeId)
 	case fuse.ENOENT:
 		f.inodes.removed(entryName{in.NodeId, name})
 	case fuse.EIO, fuse.EINTR: // the cell has not answered, which says nothing about the name

@@ -53,6 +53,9 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 // open returns the file, or fails with ESTALE to restart the open if this is its first attempt.
 func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn) (*node.Handle, error) {
 	name, seen := f.inodes.last(in.NodeId)
+	if used, ok := f.lastLookups.nameOf(in.Pid, in.NodeId); ok {
+		name = used
+	}
 	access := accessOf(in.Flags)
 	if r := f.restarts.take(in.Pid, in.NodeId, name.name, access); r != nil {
 		return f.finishRestart(ctx, r, seen)

@@ -11,7 +11,8 @@ import (
 
 const (
 	// restartTimeout is how long the mount waits for the second attempt of an open, which covers a failover of the
-	// name server. None comes if the process is killed, or if the kernel fails the open by itself.
+	// name server. None comes if the process is killed, or if the kernel fails the open by itself. Neither timeout runs
+	// while the mount serves a lookup of the file's name, because that may wait for the file's lock.
 	restartTimeout = 10 * time.Second
 	// preparedTimeout is how long it waits once a lookup has opened the file. After a second attempt that ended with
 	// ENOENT, that lookup may belong to a stat. So this is shorter than the 2 s for which other nodes wait for a lock.
@@ -28,10 +29,17 @@ type restarts struct {
 
 // restart is an open between its two attempts.
 type restart struct {
-	name   string // the last part of the path
-	flags  int
-	expiry *time.Timer
-	ahead  openedAhead // guarded by restarts.mu until the restart is taken
+	name  string // the last part of the path
+	flags int
+
+	// The rest is guarded by restarts.mu until the restart is taken.
+	ahead   openedAhead
+	lookups int // in progress
+	// left is the time that remained at startedAt, when expiry was last started. It never grows, so a thread
+	// that keeps polling the name after a failed open does not keep the file's lock.
+	left      time.Duration
+	startedAt time.Time
+	expiry    *time.Timer
 }
 
 // openedAhead is the outcome of opening a file before the kernel asks for that. Its zero value is none.
@@ -54,10 +62,11 @@ func (rs *restarts) add(thread uint32, r *restart) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.pending[thread] = append(rs.pending[thread], r)
-	r.expiry = time.AfterFunc(restartTimeout, func() {
+	r.left, r.startedAt = restartTimeout, time.Now()
+	r.expiry = time.AfterFunc(r.left, func() {
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
-		if rs.remove(thread, r) {
+		if r.lookups == 0 && rs.remove(thread, r) {
 			r.ahead.close()
 		}
 	})
@@ -77,19 +86,36 @@ func (rs *restarts) remove(thread uint32, r *restart) bool {
 	return true
 }
 
-// find returns a thread's restart for a name, or nil, and what has been opened for it so far.
-func (rs *restarts) find(thread uint32, name string) (*restart, openedAhead) {
+// beginLookup returns a thread's restart for a name, or nil, and what has been opened for it so far. The restart does
+// not expire until endLookup.
+func (rs *restarts) beginLookup(thread uint32, name string) (*restart, openedAhead) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, r := range rs.pending[thread] {
-		if r.name == name {
-			return r, r.ahead
+		if r.name != name {
+			continue
 		}
+		if r.lookups == 0 {
+			r.expiry.Stop()
+			r.left -= time.Since(r.startedAt)
+		}
+		r.lookups++
+		return r, r.ahead
 	}
 	return nil, openedAhead{}
 }
 
-// prepare gives a restart the file that its lookup has found.
+func (rs *restarts) endLookup(thread uint32, r *restart) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r.lookups--
+	if r.lookups == 0 && slices.Contains(rs.pending[thread], r) {
+		r.startedAt = time.Now()
+		r.expiry.Reset(r.left)
+	}
+}
+
+// prepare gives a restart the file that a lookup in progress has found.
 func (rs *restarts) prepare(thread uint32, r *restart, ahead openedAhead) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -99,7 +125,7 @@ func (rs *restarts) prepare(thread uint32, r *restart, ahead openedAhead) {
 	}
 	r.ahead.close()
 	r.ahead = ahead
-	r.expiry.Reset(preparedTimeout)
+	r.left = min(r.left, preparedTimeout)
 }
 
 // take ends the restart that an open with these flags belongs to, and returns it. It returns nil for a first attempt.

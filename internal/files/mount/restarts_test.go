@@ -1,0 +1,64 @@
+package mount
+
+import (
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const (
+	thread = 7
+	found  = 42 // the inode that a lookup opens
+)
+
+func withRestart(t *testing.T, test func(*testing.T, *restarts)) {
+	synctest.Test(t, func(t *testing.T) {
+		rs := &restarts{pending: map[uint32][]*restart{}}
+		defer rs.close()
+		rs.add(thread, &restart{name: "log", flags: syscall.O_WRONLY})
+		test(t, rs)
+	})
+}
+
+// lookUp serves a lookup that takes some time, and reports whether it belonged to a restart.
+func lookUp(rs *restarts, takes time.Duration) bool {
+	r, _ := rs.beginLookup(thread, "log")
+	if r == nil {
+		return false
+	}
+	defer rs.endLookup(thread, r)
+	time.Sleep(takes)
+	rs.prepare(thread, r, openedAhead{inode: found})
+	return true
+}
+
+func TestARestartOutlastsALookupThatWaitsForTheLock(t *testing.T) {
+	withRestart(t, func(t *testing.T, rs *restarts) {
+		lookUp(rs, 3*restartTimeout)
+		r := rs.take(thread, found, "log", syscall.O_WRONLY)
+		if r == nil || r.ahead.inode != found {
+			t.Errorf("the second attempt has found the restart %+v", r)
+		}
+	})
+}
+
+func TestPollingANameDoesNotKeepItsRestart(t *testing.T) {
+	withRestart(t, func(t *testing.T, rs *restarts) {
+		const interval = 100 * time.Millisecond
+		for start := time.Now(); lookUp(rs, 0); time.Sleep(interval) {
+			if held := time.Since(start); held > preparedTimeout+interval {
+				t.Fatalf("the file is still open after %v", held)
+			}
+		}
+	})
+}
+
+func TestARestartWithoutASecondAttemptExpires(t *testing.T) {
+	withRestart(t, func(t *testing.T, rs *restarts) {
+		time.Sleep(restartTimeout + time.Millisecond)
+		if lookUp(rs, 0) {
+			t.Error("a later lookup has found the restart")
+		}
+	})
+}
