@@ -65,7 +65,7 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 		return nil, err
 	}
 	flow.Dense, flow.Salvage = o.dense, o.noWait
-	flow.Plain = !o.Write && !o.index && o.salvage == nil
+	flow.Plain = !o.Write && !o.index
 	var h *volume.Handle
 	switch {
 	case n.Snapshot != "" && o.Write:

@@ -377,6 +377,29 @@ func TestACacheGivesWayToOtherData(t *testing.T) {
 	})
 }
 
+func TestASnapshotReportsTheFilesThatItAloneHolds(t *testing.T) {
+	inWorld(t, smallCell, client.FileSystemOptions{}, func(w *world) {
+		a := w.node()
+		for i, name := range []string{"first", "second"} {
+			a.save(name, pattern(1, (4+4*i)*mib))
+			_, err := w.admin.CreateSnapshots(w.ctx, "fs@"+name)
+			must(w.t, err)
+		}
+		must(w.t, a.Remove(w.ctx, "first")) // which both snapshots have
+		must(w.t, a.Remove(w.ctx, "second"))
+		w.Eventually("the figures have the files, with parity", func() error {
+			list, _, err := w.admin.SnapshotsWithSpace(w.ctx, "fs", 0, 0, false)
+			must(w.t, err)
+			v, err := w.admin.Volume(w.ctx, "fs")
+			got := [3]uint64{list[0].CleanableBytes / mib, list[1].CleanableBytes / mib, v.SnapshotBytes / mib}
+			if got != [3]uint64{0, 12, 18} {
+				return fmt.Errorf("they are %v MiB", got)
+			}
+			return err
+		})
+	})
+}
+
 func TestTheNameServerListsItsNodesAndWhatTheyWrite(t *testing.T) {
 	inWorld(t, smallCell, client.FileSystemOptions{}, func(w *world) {
 		a := w.node()

@@ -59,6 +59,7 @@ func (s *Sim) playFiles() {
 	}
 	s.meta.agree()
 	s.files.CheckNames()
+	s.fileDisaster(index.ID)
 }
 
 func (s *Sim) createFileSystem(g layout.Geometry) {

@@ -99,7 +99,8 @@ func TestMain(m *testing.M) {
 func TestSeeds(t *testing.T) { runSeeds(t, Options{}, 100, mustReach) }
 
 func TestFileSystemSeeds(t *testing.T) {
-	runSeeds(t, Options{Files: true}, 30, []string{"a name server replaced", "a node's session expired", "a file read from a snapshot", "a writer of a file is told of a failure"})
+	runSeeds(t, Options{Files: true}, 30, []string{"a name server replaced", "a node's session expired", "a file read from a snapshot", "a writer of a file is told of a failure",
+		"a file read after a restore", "a file named as lost after a restore", "files salvaged from a damaged index"})
 }
 
 func runSeeds(t *testing.T, o Options, usual uint64, mustReach []string) {

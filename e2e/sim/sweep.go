@@ -84,7 +84,8 @@ func (s sweeper) missing(reports []*pb.ShardReport) {
 	for _, r := range reports {
 		c.s.Note("missed", uint64(c.number), r.Shard.Segment<<8|uint64(r.Shard.Shard), uint64(r.Shard.Generation))
 		c.s.Rare("a placed shard missed by its server")
-		if !c.s.Corrupted[c.device] {
+		cell := c.s.meta.view().Cell()
+		if !c.s.Corrupted[c.device] && !cell.Older(layout.SegmentID(r.Shard.Segment)) { // a restore brings deleted segments back
 			c.s.Fail("P3: server %d, whose medium is sound, does not have shard %v, which is placed there: %s", c.id, r.Shard, r.Detail)
 		}
 	}

@@ -18,4 +18,6 @@
 //	F3  An extent is committed only after its blocks are flushed.
 //	F4  No reply reveals a change of the index before that is flushed.
 //	F5  A read of a block that was discarded fails.
+//	F6  No clock, inode number or address is handed out twice, even after the index was set back.
+//	F7  Only an index that was loaded whole is written, or decides what is discarded.
 package files

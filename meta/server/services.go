@@ -18,7 +18,9 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterTiersServer(to, tiers{s: s})
 	pb.RegisterVolumeQosServer(to, volumeQoS{s: s})
 	pb.RegisterSpaceServer(to, spaceService{s: s})
-	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage, s.leader.Shares.Traffic, s.issuer.CancelTokens))
+	tenants := tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage, s.leader.Shares.Traffic, s.issuer.CancelTokens)
+	tenants.FilesHeld = s.names.HeldOfTenant
+	pb.RegisterTenantsServer(to, tenants)
 	pb.RegisterObjectivesServer(to, s.leader.Objectives)
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)

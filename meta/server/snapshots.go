@@ -47,6 +47,7 @@ func (s *Server) snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot 
 	out.Open = read
 	s.status.MarkLost(view, f.Volume, out)
 	out.FreesBytes, out.CleanableBytes = s.leader.Space.Frees(view, f)
+	out.CleanableBytes += s.filesHeldAlone(view, f)
 	return out
 }
 
@@ -84,8 +85,15 @@ func (s *Server) addFreed(view *state.View, list []*pb.Snapshot) {
 			branches[f.Volume] = s.leader.Space.FreesEach(view, f.Volume)
 		}
 		freed := branches[f.Volume][f.ID]
-		out.FreesBytes, out.CleanableBytes = freed.Now, freed.Later
+		out.FreesBytes, out.CleanableBytes = freed.Now, freed.Later+s.filesHeldAlone(view, &f)
 	}
+}
+
+// filesHeldAlone returns the data of files that only one snapshot of a file system has. It is 0 for other snapshots.
+func (s *Server) filesHeldAlone(view *state.View, f *state.Frozen) uint64 {
+	v, _ := view.Volume(f.Volume)
+	_, alone := s.names.HeldBySnapshots(&v, f.ID)
+	return alone
 }
 
 // GetSnapshot implements pb.MetaServer.

@@ -66,7 +66,9 @@ func (r *recoverer) decide(ctx context.Context) (plan recovery.Plan, err error) 
 		if undecided, err = false, r.fence(ctx); err != nil {
 			return false, err
 		}
-		r.dropDeleted(ctx)
+		if err = r.allowForRestore(ctx); err != nil {
+			return false, err
+		}
 		if plan, err = recovery.Decide(r.in); r.Decided != nil {
 			r.Decided(r.lease, &r.in, &plan, err)
 		}

@@ -5,37 +5,46 @@ import (
 	"slices"
 
 	"strake/client/internal/takeover/recovery"
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/layout"
 )
 
-// dropDeleted counts the unsealed segments of a file system that were deleted between a metadata backup and its restore as
-// empty. Most were: a writer keeps spare segments, and they are deleted when it ends. A file system always has writers, so
-// without this rule every restore would block the recovery of its volumes.
+// allowForRestore adapts the answers for a volume of a file system that had a writer when a restored metadata backup was
+// taken. A file system always has writers, so without these rules every restore would block the recovery of its volumes:
 //
-// If such a segment of a data volume had stripes, the files that need them fail to read. An index has no such check, so
-// its log must reach the seq that the backup recorded, and without that record an operator decides.
-func (r *recoverer) dropDeleted(ctx context.Context) {
+//   - An unsealed segment that has been deleted since counts as empty. Most were: a writer keeps spare segments.
+//   - The log may end where it continued in a segment that the backup does not know.
+//
+// An index's log must still reach the seq that the backup recorded, and without that record an operator decides. A data volume
+// has no such record, and a file that needs a missing stripe fails to read. It gets only one of the rules at a time, because
+// both together could cut off stripes that are older than the backup and intact.
+func (r *recoverer) allowForRestore(ctx context.Context) error {
+	var restored bool
 	var deleted []*recovery.Segment
 	for i := range r.in.Segments {
 		s := &r.in.Segments[i]
-		beforeRestore := r.lease.Epoch-s.Epoch >= files.RestoreEpochs
-		if beforeRestore && r.absent[s.ID] > int(s.Geometry.M) && !slices.ContainsFunc(s.Shards, exists) {
+		if r.lease.Epoch-s.Epoch < files.RestoreEpochs {
+			continue
+		}
+		restored = true
+		if r.absent[s.ID] > int(s.Geometry.M) && !slices.ContainsFunc(s.Shards, exists) {
 			deleted = append(deleted, s)
 		}
 	}
-	if len(deleted) == 0 {
-		return
-	}
-	if r.volume.FileSystemBytes > 0 {
-		seq, known := r.backedUpSeq(ctx)
-		if !known {
-			return
+	_, isData := files.DataVolumeNumber(r.volume.Name)
+	switch {
+	case restored && isData:
+		r.in.Restored = len(deleted) == 0
+	case restored && r.volume.FileSystemBytes > 0:
+		seq, err := r.backedUpSeq(ctx)
+		if seq == nil {
+			return err
 		}
-		r.in.Flushed = seq
-	} else if _, isData := files.DataVolumeNumber(r.volume.Name); !isData {
-		return
+		r.in.Restored, r.in.Flushed = true, layout.Seq(*seq)
+	default:
+		return nil
 	}
 	for _, s := range deleted {
 		for i := range s.Shards {
@@ -44,16 +53,20 @@ func (r *recoverer) dropDeleted(ctx context.Context) {
 			}
 		}
 	}
+	return nil
 }
 
 // exists reports whether a server has shown that it has a shard.
 func exists(s recovery.Shard) bool { return s.State == recovery.Listed || len(s.Stripes) > 0 }
 
-// backedUpSeq returns a seq that an index volume's log had reached when the restored backup was taken.
-func (r *recoverer) backedUpSeq(ctx context.Context) (seq layout.Seq, known bool) {
-	if r.Session.Leader == nil {
-		return 0, false
-	}
+// backedUpSeq returns a seq that an index volume's log had reached when the restored backup was taken, or nil if none is known.
+func (r *recoverer) backedUpSeq(ctx context.Context) (*uint64, error) {
 	info, err := filespb.NewFileSystemsClient(r.Session.Leader).GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: r.volume.Id})
-	return layout.Seq(info.GetBackedUpSeq()), err == nil && info.BackedUpSeq != nil
+	if errs.KindOf(err) == errs.NotFound { // it is removed
+		return nil, nil
+	}
+	if err != nil {
+		return nil, errs.Wrap(err, "look up the file system")
+	}
+	return info.BackedUpSeq, nil
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
 	"strake/internal/layout"
 )
 
@@ -89,9 +91,20 @@ type Sample struct {
 	Servers []client.ServerFigures
 	Classes map[uint32]BookedClass
 	Volumes map[uint64]string
-	heirs   map[uint64]uint64 // a volume's id, by those that it had before rollbacks
+	heirs   map[uint64]uint64 // a volume's id, by those that it had before rollbacks; a file system's, by those of its data volumes
 
 	Enforcements []client.Enforcement
+}
+
+// addDataVolumes makes the requests to a file system's data volumes count as its own.
+func (l *Sample) addDataVolumes(ctx context.Context, cell *client.Cell) error {
+	reply, err := files.CellOf(cell).Meta().ListFileSystems(ctx, &filespb.ListFileSystemsRequest{})
+	for _, fs := range reply.GetFileSystems() {
+		for _, id := range fs.DataVolumeIds {
+			l.heirs[id] = fs.Id
+		}
+	}
+	return err
 }
 
 // TakeSample asks the cell for everything that rates are made of.
@@ -116,6 +129,11 @@ func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
 		l.Volumes[v.ID] = v.Name
 		for _, id := range v.FormerIDs {
 			l.heirs[id] = v.ID
+		}
+	}
+	if slices.ContainsFunc(volumes, func(v client.VolumeInfo) bool { return v.FileSystem }) {
+		if err := l.addDataVolumes(ctx, cell); err != nil {
+			return nil, err
 		}
 	}
 	if slices.ContainsFunc(classes, func(c client.Class) bool { return c.Enforce }) {

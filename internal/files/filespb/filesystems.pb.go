@@ -43,7 +43,8 @@ type FileSystem struct {
 	// If not empty, no name server can load the index, and the return of no server would change that.
 	IndexDamage string `protobuf:"bytes,16,opt,name=index_damage,json=indexDamage,proto3" json:"index_damage,omitempty"`
 	// If the last metadata backup has protected the index, this is a seq that its log had reached by then.
-	BackedUpSeq   *uint64 `protobuf:"varint,17,opt,name=backed_up_seq,json=backedUpSeq,proto3,oneof" json:"backed_up_seq,omitempty"`
+	BackedUpSeq   *uint64  `protobuf:"varint,17,opt,name=backed_up_seq,json=backedUpSeq,proto3,oneof" json:"backed_up_seq,omitempty"`
+	DataVolumeIds []uint64 `protobuf:"varint,18,rep,packed,name=data_volume_ids,json=dataVolumeIds,proto3" json:"data_volume_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -195,6 +196,13 @@ func (x *FileSystem) GetBackedUpSeq() uint64 {
 		return *x.BackedUpSeq
 	}
 	return 0
+}
+
+func (x *FileSystem) GetDataVolumeIds() []uint64 {
+	if x != nil {
+		return x.DataVolumeIds
+	}
+	return nil
 }
 
 // NameServer is what a name server last reported.
@@ -564,7 +572,9 @@ type ReportFileSystemRequest struct {
 	Epoch  uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Server *NameServer            `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	// If not 0, the cell refuses snapshots of the index volume below this seq from now on, and lists those that exist.
-	Floor         uint64 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`
+	Floor uint64 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`
+	// HeldBySnapshots is sent only after a reply with takes_held, because leaders of release 0.3.0 refuse it.
+	Held          *HeldBySnapshots `protobuf:"bytes,5,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -627,6 +637,66 @@ func (x *ReportFileSystemRequest) GetFloor() uint64 {
 	return 0
 }
 
+func (x *ReportFileSystemRequest) GetHeld() *HeldBySnapshots {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
+// HeldBySnapshots is the data of files that only snapshots have, in bytes without parity.
+type HeldBySnapshots struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Total         uint64                 `protobuf:"varint,1,opt,name=total,proto3" json:"total,omitempty"`
+	Alone         map[uint64]uint64      `protobuf:"bytes,2,rep,name=alone,proto3" json:"alone,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by the ID of the only snapshot that has it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeldBySnapshots) Reset() {
+	*x = HeldBySnapshots{}
+	mi := &file_filesystems_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeldBySnapshots) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeldBySnapshots) ProtoMessage() {}
+
+func (x *HeldBySnapshots) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeldBySnapshots.ProtoReflect.Descriptor instead.
+func (*HeldBySnapshots) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *HeldBySnapshots) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *HeldBySnapshots) GetAlone() map[uint64]uint64 {
+	if x != nil {
+		return x.Alone
+	}
+	return nil
+}
+
 type ReportFileSystemReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SizeBytes uint64                 `protobuf:"varint,1,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
@@ -639,13 +709,14 @@ type ReportFileSystemReply struct {
 	BlockedVolumes  []uint64 `protobuf:"varint,6,rep,packed,name=blocked_volumes,json=blockedVolumes,proto3" json:"blocked_volumes,omitempty"` // those of them whose recovery is blocked
 	CacheLimitBytes uint64   `protobuf:"varint,7,opt,name=cache_limit_bytes,json=cacheLimitBytes,proto3" json:"cache_limit_bytes,omitempty"`   // if not 0, a cache must shrink to this size, because other data needs the space
 	RewriteIndex    bool     `protobuf:"varint,8,opt,name=rewrite_index,json=rewriteIndex,proto3" json:"rewrite_index,omitempty"`              // the stored index has lost a segment, and the one in memory should replace it
+	TakesHeld       bool     `protobuf:"varint,9,opt,name=takes_held,json=takesHeld,proto3" json:"takes_held,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReportFileSystemReply) Reset() {
 	*x = ReportFileSystemReply{}
-	mi := &file_filesystems_proto_msgTypes[8]
+	mi := &file_filesystems_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -657,7 +728,7 @@ func (x *ReportFileSystemReply) String() string {
 func (*ReportFileSystemReply) ProtoMessage() {}
 
 func (x *ReportFileSystemReply) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[8]
+	mi := &file_filesystems_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -670,7 +741,7 @@ func (x *ReportFileSystemReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFileSystemReply.ProtoReflect.Descriptor instead.
 func (*ReportFileSystemReply) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{8}
+	return file_filesystems_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportFileSystemReply) GetSizeBytes() uint64 {
@@ -729,6 +800,13 @@ func (x *ReportFileSystemReply) GetRewriteIndex() bool {
 	return false
 }
 
+func (x *ReportFileSystemReply) GetTakesHeld() bool {
+	if x != nil {
+		return x.TakesHeld
+	}
+	return false
+}
+
 type IndexSnapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -740,7 +818,7 @@ type IndexSnapshot struct {
 
 func (x *IndexSnapshot) Reset() {
 	*x = IndexSnapshot{}
-	mi := &file_filesystems_proto_msgTypes[9]
+	mi := &file_filesystems_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +830,7 @@ func (x *IndexSnapshot) String() string {
 func (*IndexSnapshot) ProtoMessage() {}
 
 func (x *IndexSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[9]
+	mi := &file_filesystems_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +843,7 @@ func (x *IndexSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexSnapshot.ProtoReflect.Descriptor instead.
 func (*IndexSnapshot) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{9}
+	return file_filesystems_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *IndexSnapshot) GetId() uint64 {
@@ -800,7 +878,7 @@ type SetDataVolumeRequest struct {
 
 func (x *SetDataVolumeRequest) Reset() {
 	*x = SetDataVolumeRequest{}
-	mi := &file_filesystems_proto_msgTypes[10]
+	mi := &file_filesystems_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +890,7 @@ func (x *SetDataVolumeRequest) String() string {
 func (*SetDataVolumeRequest) ProtoMessage() {}
 
 func (x *SetDataVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[10]
+	mi := &file_filesystems_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +903,7 @@ func (x *SetDataVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetDataVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{10}
+	return file_filesystems_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetDataVolumeRequest) GetId() uint64 {
@@ -857,7 +935,7 @@ type SetDataVolumeReply struct {
 
 func (x *SetDataVolumeReply) Reset() {
 	*x = SetDataVolumeReply{}
-	mi := &file_filesystems_proto_msgTypes[11]
+	mi := &file_filesystems_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +947,7 @@ func (x *SetDataVolumeReply) String() string {
 func (*SetDataVolumeReply) ProtoMessage() {}
 
 func (x *SetDataVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[11]
+	mi := &file_filesystems_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,14 +960,14 @@ func (x *SetDataVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetDataVolumeReply) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{11}
+	return file_filesystems_proto_rawDescGZIP(), []int{12}
 }
 
 var File_filesystems_proto protoreflect.FileDescriptor
 
 const file_filesystems_proto_rawDesc = "" +
 	"\n" +
-	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\xf0\x03\n" +
+	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\x98\x04\n" +
 	"\n" +
 	"FileSystem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -910,7 +988,8 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06server\x18\x0e \x01(\v2\x1b.strake.files.v1.NameServerR\x06server\x12\x1c\n" +
 	"\trestoring\x18\x0f \x01(\bR\trestoring\x12!\n" +
 	"\findex_damage\x18\x10 \x01(\tR\vindexDamage\x12'\n" +
-	"\rbacked_up_seq\x18\x11 \x01(\x04H\x00R\vbackedUpSeq\x88\x01\x01B\x10\n" +
+	"\rbacked_up_seq\x18\x11 \x01(\x04H\x00R\vbackedUpSeq\x88\x01\x01\x12&\n" +
+	"\x0fdata_volume_ids\x18\x12 \x03(\x04R\rdataVolumeIdsB\x10\n" +
 	"\x0e_backed_up_seq\"\xf2\x01\n" +
 	"\n" +
 	"NameServer\x12\x16\n" +
@@ -938,12 +1017,20 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05force\"\x17\n" +
-	"\x15RemoveFileSystemReply\"\x8a\x01\n" +
+	"\x15RemoveFileSystemReply\"\xc0\x01\n" +
 	"\x17ReportFileSystemRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
 	"\x06server\x18\x03 \x01(\v2\x1b.strake.files.v1.NameServerR\x06server\x12\x14\n" +
-	"\x05floor\x18\x04 \x01(\x04R\x05floor\"\xc1\x02\n" +
+	"\x05floor\x18\x04 \x01(\x04R\x05floor\x124\n" +
+	"\x04held\x18\x05 \x01(\v2 .strake.files.v1.HeldBySnapshotsR\x04held\"\xa4\x01\n" +
+	"\x0fHeldBySnapshots\x12\x14\n" +
+	"\x05total\x18\x01 \x01(\x04R\x05total\x12A\n" +
+	"\x05alone\x18\x02 \x03(\v2+.strake.files.v1.HeldBySnapshots.AloneEntryR\x05alone\x1a8\n" +
+	"\n" +
+	"AloneEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe0\x02\n" +
 	"\x15ReportFileSystemReply\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x04R\tsizeBytes\x12\x14\n" +
@@ -953,7 +1040,9 @@ const file_filesystems_proto_rawDesc = "" +
 	"\runfit_volumes\x18\x05 \x03(\x04R\funfitVolumes\x12'\n" +
 	"\x0fblocked_volumes\x18\x06 \x03(\x04R\x0eblockedVolumes\x12*\n" +
 	"\x11cache_limit_bytes\x18\a \x01(\x04R\x0fcacheLimitBytes\x12#\n" +
-	"\rrewrite_index\x18\b \x01(\bR\frewriteIndex\"E\n" +
+	"\rrewrite_index\x18\b \x01(\bR\frewriteIndex\x12\x1d\n" +
+	"\n" +
+	"takes_held\x18\t \x01(\bR\ttakesHeld\"E\n" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
@@ -982,7 +1071,7 @@ func file_filesystems_proto_rawDescGZIP() []byte {
 	return file_filesystems_proto_rawDescData
 }
 
-var file_filesystems_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_filesystems_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_filesystems_proto_goTypes = []any{
 	(*FileSystem)(nil),              // 0: strake.files.v1.FileSystem
 	(*NameServer)(nil),              // 1: strake.files.v1.NameServer
@@ -992,31 +1081,35 @@ var file_filesystems_proto_goTypes = []any{
 	(*RemoveFileSystemRequest)(nil), // 5: strake.files.v1.RemoveFileSystemRequest
 	(*RemoveFileSystemReply)(nil),   // 6: strake.files.v1.RemoveFileSystemReply
 	(*ReportFileSystemRequest)(nil), // 7: strake.files.v1.ReportFileSystemRequest
-	(*ReportFileSystemReply)(nil),   // 8: strake.files.v1.ReportFileSystemReply
-	(*IndexSnapshot)(nil),           // 9: strake.files.v1.IndexSnapshot
-	(*SetDataVolumeRequest)(nil),    // 10: strake.files.v1.SetDataVolumeRequest
-	(*SetDataVolumeReply)(nil),      // 11: strake.files.v1.SetDataVolumeReply
+	(*HeldBySnapshots)(nil),         // 8: strake.files.v1.HeldBySnapshots
+	(*ReportFileSystemReply)(nil),   // 9: strake.files.v1.ReportFileSystemReply
+	(*IndexSnapshot)(nil),           // 10: strake.files.v1.IndexSnapshot
+	(*SetDataVolumeRequest)(nil),    // 11: strake.files.v1.SetDataVolumeRequest
+	(*SetDataVolumeReply)(nil),      // 12: strake.files.v1.SetDataVolumeReply
+	nil,                             // 13: strake.files.v1.HeldBySnapshots.AloneEntry
 }
 var file_filesystems_proto_depIdxs = []int32{
 	1,  // 0: strake.files.v1.FileSystem.server:type_name -> strake.files.v1.NameServer
 	0,  // 1: strake.files.v1.ListFileSystemsReply.file_systems:type_name -> strake.files.v1.FileSystem
 	1,  // 2: strake.files.v1.ReportFileSystemRequest.server:type_name -> strake.files.v1.NameServer
-	9,  // 3: strake.files.v1.ReportFileSystemReply.snapshots:type_name -> strake.files.v1.IndexSnapshot
-	2,  // 4: strake.files.v1.FileSystems.GetFileSystem:input_type -> strake.files.v1.GetFileSystemRequest
-	3,  // 5: strake.files.v1.FileSystems.ListFileSystems:input_type -> strake.files.v1.ListFileSystemsRequest
-	5,  // 6: strake.files.v1.FileSystems.RemoveFileSystem:input_type -> strake.files.v1.RemoveFileSystemRequest
-	7,  // 7: strake.files.v1.FileSystems.ReportFileSystem:input_type -> strake.files.v1.ReportFileSystemRequest
-	10, // 8: strake.files.v1.FileSystems.SetDataVolume:input_type -> strake.files.v1.SetDataVolumeRequest
-	0,  // 9: strake.files.v1.FileSystems.GetFileSystem:output_type -> strake.files.v1.FileSystem
-	4,  // 10: strake.files.v1.FileSystems.ListFileSystems:output_type -> strake.files.v1.ListFileSystemsReply
-	6,  // 11: strake.files.v1.FileSystems.RemoveFileSystem:output_type -> strake.files.v1.RemoveFileSystemReply
-	8,  // 12: strake.files.v1.FileSystems.ReportFileSystem:output_type -> strake.files.v1.ReportFileSystemReply
-	11, // 13: strake.files.v1.FileSystems.SetDataVolume:output_type -> strake.files.v1.SetDataVolumeReply
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	8,  // 3: strake.files.v1.ReportFileSystemRequest.held:type_name -> strake.files.v1.HeldBySnapshots
+	13, // 4: strake.files.v1.HeldBySnapshots.alone:type_name -> strake.files.v1.HeldBySnapshots.AloneEntry
+	10, // 5: strake.files.v1.ReportFileSystemReply.snapshots:type_name -> strake.files.v1.IndexSnapshot
+	2,  // 6: strake.files.v1.FileSystems.GetFileSystem:input_type -> strake.files.v1.GetFileSystemRequest
+	3,  // 7: strake.files.v1.FileSystems.ListFileSystems:input_type -> strake.files.v1.ListFileSystemsRequest
+	5,  // 8: strake.files.v1.FileSystems.RemoveFileSystem:input_type -> strake.files.v1.RemoveFileSystemRequest
+	7,  // 9: strake.files.v1.FileSystems.ReportFileSystem:input_type -> strake.files.v1.ReportFileSystemRequest
+	11, // 10: strake.files.v1.FileSystems.SetDataVolume:input_type -> strake.files.v1.SetDataVolumeRequest
+	0,  // 11: strake.files.v1.FileSystems.GetFileSystem:output_type -> strake.files.v1.FileSystem
+	4,  // 12: strake.files.v1.FileSystems.ListFileSystems:output_type -> strake.files.v1.ListFileSystemsReply
+	6,  // 13: strake.files.v1.FileSystems.RemoveFileSystem:output_type -> strake.files.v1.RemoveFileSystemReply
+	9,  // 14: strake.files.v1.FileSystems.ReportFileSystem:output_type -> strake.files.v1.ReportFileSystemReply
+	12, // 15: strake.files.v1.FileSystems.SetDataVolume:output_type -> strake.files.v1.SetDataVolumeReply
+	11, // [11:16] is the sub-list for method output_type
+	6,  // [6:11] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_filesystems_proto_init() }
@@ -1031,7 +1124,7 @@ func file_filesystems_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_filesystems_proto_rawDesc), len(file_filesystems_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

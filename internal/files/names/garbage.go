@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sort"
 
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/planted"
 )
@@ -39,6 +40,25 @@ func (v *View) HasGarbage(h *Holders) bool {
 
 // HasHeld reports whether snapshots hold any garbage.
 func (v *View) HasHeld() bool { return len(v.rows(held, "", 1)) > 0 }
+
+// Held returns how much garbage the snapshots hold, and how much each holds alone.
+func (v *View) Held(snapshots []Snapshot) *filespb.HeldBySnapshots {
+	before := map[uint64]uint64{} // the clock of the snapshot before each
+	for i := 1; i < len(snapshots); i++ {
+		before[snapshots[i].ID] = snapshots[i-1].Clock
+	}
+	out := &filespb.HeldBySnapshots{Alone: map[uint64]uint64{}}
+	for key, value := range v.tree.From(held, "") {
+		var id, count, born uint64
+		unpack(key[1:], &id) // the newest snapshot that has it
+		unpack(value, &count, &born)
+		out.Total += count * files.BlockSize
+		if before[id] < born {
+			out.Alone[id] += count * files.BlockSize
+		}
+	}
+	return out
+}
 
 // SortGarbage gives some garbage to the snapshots that need it, or has it discarded. It begins at a key, and
 // returns the key to go on with, or "" at the end.

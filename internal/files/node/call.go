@@ -185,7 +185,7 @@ func (fs *FS) attempt(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	return fs.cfg.Cell.Call(ctx, server.Address, &filespb.Request{FileSystem: fs.id, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Op: r.Op})
 }
 
-// locate asks the leader for the name server. Without an answer, the last one stays. It fails if none can start.
+// locate asks the leader for the name server. Without an answer, the last one stays. It fails if the node is new, and none can start.
 func (fs *FS) locate(ctx context.Context) error {
 	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -196,7 +196,7 @@ func (fs *FS) locate(ctx context.Context) error {
 	case kind == errs.NotFound || kind == errs.PermissionDenied:
 		fs.gone = errs.Wrap(err, "file system %s is gone", fs.cfg.Name)
 		fs.loseSession(fs.gone)
-	case err == nil && info.IndexDamage != "":
+	case err == nil && info.IndexDamage != "" && fs.clock == 0: // a node that has been served waits for a recovery
 		return files.IndexDamaged(fs.cfg.Name.String(), errors.New(info.IndexDamage))
 	case err == nil && info.Server != nil:
 		fs.server = info.Server

@@ -30,11 +30,16 @@ type sorter struct {
 	*Server
 	clocks map[uint64]uint64 // of the snapshots, by ID
 	idle   int               // ticks since the last round
+	stale  int               // ticks since it measured what the snapshots hold
 }
 
 func (s *sorter) run() {
 	end, view := s.journal.End(), s.durable.Load()
 	h := s.holders(end.Clock)
+	s.stale++
+	if !view.HasHeld() {
+		s.held.Store(nil)
+	}
 	if s.idle++; !view.HasGarbage(h) && (s.idle < heldTicks || !view.HasHeld()) {
 		return
 	}
@@ -48,6 +53,10 @@ func (s *sorter) run() {
 	s.sortAll(h, (*names.State).SortGarbage)
 	if before == nil || !maps.Equal(before, s.clocks) {
 		s.sortAll(h, (*names.State).SortHeld)
+	}
+	if s.stale >= heldTicks {
+		s.stale = 0
+		s.held.Store(s.durable.Load().Held(h.Snapshots))
 	}
 }
 

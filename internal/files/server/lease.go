@@ -69,7 +69,15 @@ func (s *Server) reportIfDue() func() {
 // report tells the leader how the server is, and learns the settings. It ends a server that has lost its volume.
 func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileSystemReply, error) {
 	began := s.cfg.RT.Now()
-	reply, err := s.cfg.Cell.Meta().ReportFileSystem(ctx, &filespb.ReportFileSystemRequest{Id: s.cfg.ID, Epoch: s.epoch, Server: s.status(), Floor: floor})
+	request := &filespb.ReportFileSystemRequest{Id: s.cfg.ID, Epoch: s.epoch, Server: s.status(), Floor: floor}
+	if s.lastReply().GetTakesHeld() {
+		request.Held = s.held.Load()
+	}
+	reply, err := s.cfg.Cell.Meta().ReportFileSystem(ctx, request)
+	if errs.KindOf(err) == errs.Version && request.Held != nil { // a leader of an earlier release has taken over
+		request.Held = nil
+		reply, err = s.cfg.Cell.Meta().ReportFileSystem(ctx, request)
+	}
 	if kind := errs.KindOf(err); kind == errs.LeaseLost || kind == errs.NotFound {
 		s.stop(err)
 	}

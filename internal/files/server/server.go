@@ -54,6 +54,7 @@ type Server struct {
 	tasks   task.Scope
 
 	durable    atomic.Pointer[names.View]
+	held       atomic.Pointer[filespb.HeldBySnapshots] // nil: nothing
 	wakeLog    chan struct{}
 	confirming *task.Semaphore
 

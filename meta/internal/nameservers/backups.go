@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
@@ -20,12 +22,13 @@ import (
 // every name. The leader therefore keeps them: state.View counts a segment with a row in backedUpSegments as needed. A
 // restore then finds each index as a crash at the time of the backup, or a little later, would have left it.
 const (
-	backedUpSegments table.Table[backedUpSegment] = "backed-up-segments" // by segment ID
+	backedUpSegments table.Table[backedUpSegment] = "backed-up-segments" // by rowKey
 	backedUpIndexes  table.Table[backedUpIndex]   = "backed-up-indexes"  // by volume ID
 )
 
 type backedUpSegment struct {
 	Backup uint64 `cbor:"1,keyasint,omitempty"` // the newest backup that names it, by the log index at its start
+	Bytes  uint64 `cbor:"2,keyasint,omitempty"` // that it stores, if it was sealed
 }
 
 type backedUpIndex struct {
@@ -45,6 +48,16 @@ const (
 
 func keyOf[ID ~uint64](id ID) string { return strconv.FormatUint(uint64(id), 10) }
 
+// openSuffix ends the key of a segment that a backup knows as unsealed.
+const openSuffix = "-open"
+
+func rowKey(s *state.Segment) string {
+	if s.Unsealed() {
+		return keyOf(s.ID) + openSuffix
+	}
+	return keyOf(s.ID)
+}
+
 // ViewForBackup returns a state that includes everything acknowledged before the call, and whose indexes the cell keeps.
 func (c *Controller) ViewForBackup(ctx context.Context) (*state.View, error) {
 	view, err := c.store.Read(ctx)
@@ -63,8 +76,8 @@ func (c *Controller) ViewForBackup(ctx context.Context) (*state.View, error) {
 			return view, errs.Wrap(c.releaseOldBackups(ctx), "release the indexes of old backups")
 		}
 		err := c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
-			for _, id := range unprotected(tx.View, backup) {
-				backedUpSegments.Put(tx, keyOf(id), backedUpSegment{Backup: backup})
+			for _, s := range unprotected(tx.View, backup) {
+				backedUpSegments.Put(tx, rowKey(s), backedUpSegment{Backup: backup, Bytes: s.Seal.StoredBytes()})
 			}
 			return nil
 		})
@@ -76,16 +89,17 @@ func (c *Controller) ViewForBackup(ctx context.Context) (*state.View, error) {
 }
 
 // unprotected returns a page of the segments of index volumes that are in use, and are not yet kept for a backup.
-func unprotected(view *state.View, backup uint64) (list []layout.SegmentID) {
+func unprotected(view *state.View, backup uint64) (list []*state.Segment) {
 	for _, index := range view.FileSystems() {
 		snapshots := slices.Collect(view.NewestFirst(index.ID))
 		for s := range view.AllOfVolume(index.ID) {
 			inUse := s.Retired == 0 || slices.ContainsFunc(snapshots, func(f *state.Frozen) bool { return f.Needs(s) })
-			row, _ := backedUpSegments.Get(view, keyOf(s.ID))
+			row, _ := backedUpSegments.Get(view, rowKey(s))
 			if s.State == state.Dropped || !inUse || row.Backup >= backup {
 				continue
 			}
-			if list = append(list, s.ID); len(list) == state.MaxPage {
+			list = append(list, s)
+			if len(list) == state.MaxPage {
 				return list
 			}
 		}
@@ -173,14 +187,14 @@ func (c *Controller) ToSeal(view *state.View, session layout.SessionID) (list []
 }
 
 // backedUpSeq returns a seq that an index's log had reached at the last backup. It returns nil unless that backup
-// knows all segments that an earlier writer has left unsealed.
+// knows all segments that were unsealed at the restore.
 func backedUpSeq(view *state.View, index *state.Volume) *uint64 {
 	row, ok := backedUpIndexes.Get(view, keyOf(index.ID))
 	if !ok || index.Closed {
 		return nil
 	}
 	for s := range view.AllOfVolume(index.ID) {
-		if _, known := backedUpSegments.Get(view, keyOf(s.ID)); !known && s.Unsealed() && s.Epoch < index.Epoch {
+		if _, known := backedUpSegments.Get(view, rowKey(s)); !known && s.Unsealed() && index.Epoch-s.Epoch >= files.RestoreEpochs {
 			return nil
 		}
 	}
@@ -208,9 +222,9 @@ func (c *Controller) releaseOldBackups(ctx context.Context) error {
 	})
 }
 
-// idOf undoes keyOf.
+// idOf undoes keyOf and rowKey.
 func idOf[ID ~uint64](key string) ID {
-	id, _ := strconv.ParseUint(key, 10, 64) // no record has ID 0
+	id, _ := strconv.ParseUint(strings.TrimSuffix(key, openSuffix), 10, 64) // no record has ID 0
 	return ID(id)
 }
 
@@ -223,8 +237,8 @@ func oldestKept(view *state.View) (oldest uint64) {
 	costs := map[uint64]uint64{} // the bytes that each backup adds to those of the newer ones
 	for key, row := range backedUpSegments.All(view, "") {
 		var cost uint64
-		if s, ok := view.Segment(idOf[layout.SegmentID](key)); ok && s.Retired != 0 {
-			cost = s.Seal.StoredBytes()
+		if s, ok := view.Segment(idOf[layout.SegmentID](key)); ok && (s.Retired != 0 || s.State == state.Dropped) {
+			cost = max(row.Bytes, s.Seal.StoredBytes())
 		}
 		costs[row.Backup] += cost
 	}

@@ -44,14 +44,16 @@ type Controller struct {
 
 // fileSystem is what this term knows of one.
 type fileSystem struct {
-	report *filespb.NameServer // never changed in place
-	epoch  layout.Epoch        // of the report
+	report *filespb.NameServer      // never changed in place
+	epoch  layout.Epoch             // of the report
+	held   *filespb.HeldBySnapshots // from the report; may be nil
 
 	server    layout.ServerID // that was asked last, or has reported
 	starts    int             // in a row
 	startedAt time.Time
 	removals  int       // in progress
 	servedAt  time.Time // or when this term first saw it
+	damagedAt time.Time // since when its index has seemed damaged; zero if it does not
 
 	squeeze  squeeze          // of a cache
 	sealUpTo layout.SegmentID // the last segment that a backup wants sealed

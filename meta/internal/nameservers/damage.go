@@ -1,6 +1,8 @@
 package nameservers
 
 import (
+	"time"
+
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/meta/state"
@@ -19,6 +21,31 @@ func rewind(view *state.View, index *state.Volume) (n uint64) {
 		n = max(n, rewindBase+(loss.AtUnix+1)*rewindPerSecond)
 	}
 	return n
+}
+
+// damagedAfter is how long an index must seem damaged before that is reported. After an outage, it seems so until the next
+// name server has recovered it.
+const damagedAfter = 30 * time.Second
+
+// indexDamage says why no name server can load an index, or returns "" if one may yet.
+func (c *Controller) indexDamage(view *state.View, index *state.Volume) (damage string) {
+	report, now := c.Server(index), c.rt.Now()
+	failed := report.GetProblem() != "" && !report.GetReady()
+	if report == nil || failed {
+		damage = c.status.IndexDamage(view, index)
+	}
+	c.with(index.ID, func(fs *fileSystem) {
+		switch {
+		case damage == "" && report == nil:
+			fs.damagedAt = time.Time{}
+		case damage != "" && fs.damagedAt.IsZero():
+			fs.damagedAt = now
+		}
+		if !failed && now.Sub(fs.damagedAt) < damagedAfter {
+			damage = ""
+		}
+	})
+	return damage
 }
 
 // addDamage tells a name server what has happened to its volumes.

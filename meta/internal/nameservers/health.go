@@ -25,7 +25,7 @@ func (c *Controller) noteHealth(v *state.Volume) {
 	serving := c.Server(v).GetReady()
 	c.with(v.ID, func(fs *fileSystem) {
 		if serving || v.Removed || fs.servedAt.IsZero() {
-			fs.servedAt = c.rt.Now()
+			fs.servedAt, fs.damagedAt = c.rt.Now(), time.Time{}
 		}
 	})
 }
@@ -39,12 +39,8 @@ func (c *Controller) Health(view *state.View) (list []status.FileSystemHealth) {
 		report, h := c.Server(v), status.FileSystemHealth{Tenant: v.Tenant, Name: v.FullName()}
 		var down bool
 		c.with(v.ID, func(fs *fileSystem) { down = !fs.servedAt.IsZero() && c.rt.Now().Sub(fs.servedAt) > downAfter })
-		damage := ""
-		if !report.GetReady() {
-			damage = c.status.IndexDamage(view, v)
-		}
 		switch used := report.GetUsedBytes(); {
-		case damage != "":
+		case c.indexDamage(view, v) != "":
 			h.Problem = fmt.Sprintf("file system %s is not served, because its index is damaged\n"+
 				"read the files that are left: strake mount %[1]s DIR --salvage", v.FullName())
 		case down || report.GetProblem() != "":
@@ -60,6 +56,29 @@ func (c *Controller) Health(view *state.View) (list []status.FileSystemHealth) {
 		list = append(list, h)
 	}
 	return list
+}
+
+// HeldBySnapshots implements status.NameServers.
+func (c *Controller) HeldBySnapshots(index *state.Volume, snapshot layout.SnapshotID) (total, alone uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fs := c.known[index.ID]
+	if fs == nil {
+		return 0, 0
+	}
+	withParity := func(bytes uint64) uint64 { return bytes / uint64(index.Geometry.K) * uint64(index.Geometry.Shards()) }
+	return withParity(fs.held.GetTotal()), withParity(fs.held.GetAlone()[uint64(snapshot)])
+}
+
+// HeldOfTenant returns the sum of HeldBySnapshots over a tenant's file systems.
+func (c *Controller) HeldOfTenant(tenant string) (sum uint64) {
+	for _, v := range c.store.View().FileSystems() {
+		if v.Tenant == tenant && !v.Removed {
+			held, _ := c.HeldBySnapshots(v, 0)
+			sum += held
+		}
+	}
+	return sum
 }
 
 // metrics exports the name servers' reports, on the leader.

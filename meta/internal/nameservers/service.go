@@ -49,10 +49,10 @@ func (c *Controller) describe(view *state.View, v *state.Volume) *filespb.FileSy
 		fs.Server = proto.CloneOf(report)
 		fs.Server.Address = server.ControlAddress
 	}
-	if !fs.Server.GetReady() {
-		fs.IndexDamage = c.status.IndexDamage(view, v)
+	for _, data := range view.DataVolumes(v.ID) {
+		fs.DataVolumeIds = append(fs.DataVolumeIds, uint64(data.ID))
 	}
-	fs.BackedUpSeq = backedUpSeq(view, v)
+	fs.IndexDamage, fs.BackedUpSeq = c.indexDamage(view, v), backedUpSeq(view, v)
 	return fs
 }
 
@@ -146,9 +146,10 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 	c.with(v.ID, func(fs *fileSystem) {
 		if v.Epoch >= fs.epoch {
 			fs.report, fs.epoch, fs.server = r.GetServer(), v.Epoch, layout.ServerID(r.GetServer().GetServer())
+			fs.held = r.GetHeld()
 		}
 	})
-	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache}
+	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache, TakesHeld: true}
 	c.addDamage(view, v, reply)
 	if v.FileSystem.Cache && r.GetServer().GetReady() {
 		reply.CacheLimitBytes = c.cacheLimit(view, v, r.GetServer().GetUsedBytes())

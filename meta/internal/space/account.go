@@ -56,10 +56,11 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 		if restored[v.Tenant] == nil {
 			restored[v.Tenant] = copies{}
 		}
+		index, _ := view.Volume(v.FileSystem.Of)
 		switch {
 		case restored[v.Tenant].add(view, v) || v.Purged:
 			a.Snapshots += total
-		case v.Removed:
+		case v.Removed || index.Removed:
 			a.Removed += total
 		case strings.HasPrefix(v.Name, layout.CheckpointPrefix):
 			a.Checkpoints += total

@@ -49,6 +49,7 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 			exclusive += freed.Now + freed.Later
 		}
 		out.SnapshotBytes = max(out.SnapshotBytes, exclusive)
+		rp.addFiles(view, v, out)
 		rp.addHealth(view, rp.damage(view), v, out)
 		g, inherited := weakest(view, v)
 		out.Weakest, out.WeakestInherited = &pb.Geometry{K: uint32(g.K), M: uint32(g.M)}, inherited

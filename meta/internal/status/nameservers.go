@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"strake/internal/layout"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -14,6 +15,9 @@ import (
 // NameServers is the controller of the file systems.
 type NameServers interface {
 	Health(view *state.View) []FileSystemHealth
+	// HeldBySnapshots returns the data of files that only a file system's snapshots have, and the part of it that one
+	// has alone. Both are as its name server last reported, in bytes with parity.
+	HeldBySnapshots(index *state.Volume, snapshot layout.SnapshotID) (total, alone uint64)
 }
 
 // FileSystemHealth says what is wrong with a file system. Either text may be empty.
@@ -33,6 +37,18 @@ func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 			}
 		})
 	}
+}
+
+// addFiles adds the garbage of a file system's data volumes to its description, and the files that its snapshots hold.
+func (rp *Reporter) addFiles(view *state.View, v *state.Volume, out *pb.Volume) {
+	if !v.IsIndex() || rp.NameServers == nil {
+		return
+	}
+	for _, data := range view.DataVolumes(v.ID) {
+		out.GarbageBytes += rp.Space.Garbage(data)
+	}
+	held, _ := rp.NameServers.HeldBySnapshots(v, 0)
+	out.SnapshotBytes += held
 }
 
 // fileSnapshotSteps is what to do when only snapshots of file systems have lost part of their index.

@@ -53,8 +53,12 @@ func (m tenantMetrics) collect(view *state.View, garbage space.Garbage, gauge fu
 		if series >= maxVolumeInfo {
 			return
 		}
+		name := v.Name
+		if index, ok := view.Volume(v.FileSystem.Of); ok {
+			name = index.Name
+		}
 		for _, id := range append(view.FormerIDs(v), v.ID) { // chunk servers know older data by the IDs before rollbacks
-			gauge(m.volumeInfo, 1, fmt.Sprint(uint64(id)), v.Name, number(v.Tenant), v.Tenant)
+			gauge(m.volumeInfo, 1, fmt.Sprint(uint64(id)), name, number(v.Tenant), v.Tenant)
 			series++
 		}
 	})

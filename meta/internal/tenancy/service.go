@@ -25,6 +25,10 @@ type Service struct {
 	traffic Traffic
 
 	cancelTokens Sweeper
+
+	// FilesHeld returns the data of a tenant's files that only snapshots have, which the metadata alone counts as live.
+	// It may be nil, and is set before the first call.
+	FilesHeld func(tenant string) uint64
 }
 
 // Traffic returns the rate that each tenant gets now.
@@ -74,6 +78,10 @@ func (s *Service) withTraffic(list ...*pb.Tenant) []*pb.Tenant {
 	rates := s.traffic()
 	for _, t := range list {
 		t.Served = wire.RateOut(rates[layout.TenantOf(t.Name)])
+		if s.FilesHeld != nil {
+			held := min(s.FilesHeld(t.Name), t.StoredLive)
+			t.StoredLive, t.StoredSnapshots = t.StoredLive-held, t.StoredSnapshots+held
+		}
 	}
 	return list
 }

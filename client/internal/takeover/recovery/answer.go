@@ -71,6 +71,9 @@ type Input struct {
 	Sealed   []Sealed   // data segments that hold seqs above Covers, any order
 	Flushed  layout.Seq // highest flushed seq known from elsewhere (sealed segments' headers), else 0
 	Segments []Segment  // every unsealed data segment of older epochs, empty ones too
+	// Restored says that segments may be missing which a metadata restore has forgotten. A header may call their stripes
+	// flushed, so only Flushed and the decided part must stand, and R7 does not apply.
+	Restored bool
 	// Accept is set when people give up whatever can't be decided above this seq.
 	Accept *layout.Seq
 	// Below must be there with Accept where the input is Blind.

@@ -42,7 +42,7 @@ func (l *log) read(s *Segment) error {
 	}
 	before := &copyOf{verdict: stands}
 	for _, c := range copies {
-		if c.header != nil {
+		if c.header != nil && !l.in.Restored {
 			l.flushed = max(l.flushed, c.header.Flushed)
 		}
 		c.judge()

@@ -120,7 +120,16 @@ func (a *app) listSnapshots(ctx context.Context, cell *client.Cell, volume strin
 			break
 		}
 	}
-	return a.Print(map[string]any{"snapshots": cli.OrEmpty(all), "next": next}, func(w io.Writer) { snapshotTable(w, volume, all, tags) })
+	return a.Print(map[string]any{"snapshots": cli.OrEmpty(all), "next": next}, func(w io.Writer) {
+		snapshotTable(w, volume, all, tags)
+		if tags || len(all) == 0 {
+			return
+		}
+		// The cell knows which segments are lost, but only a snapshot's index says whether its files need them.
+		if fs, err := cell.FileSystem(ctx, volume); err == nil && fs.Health == "lost" {
+			fmt.Fprintf(w, "\n! the file system has lost data; list a snapshot's lost files: strake fs check %s@NAME\n", volume)
+		}
+	})
 }
 
 func snapshotTable(w io.Writer, volume string, list []client.SnapshotInfo, tags bool) {

@@ -44,7 +44,7 @@ keep working, and the space they need is freed when they are gone. The command s
 // RemoveSnapshot is the command `NOUN rm` for the snapshot or tag that client.Cell.Snapshot has described.
 func RemoveSnapshot(ctx context.Context, a *cli.App, cell *client.Cell, noun string, s client.SnapshotInfo, yes bool) error {
 	if !yes {
-		lost := fmt.Sprintf("the volume's content as of %s would be lost; removal frees %s", s.CreatedAt.Format("2006-01-02 15:04:05 UTC"), freesText(&s))
+		lost := fmt.Sprintf("the content as of %s would be lost; removal frees %s", s.CreatedAt.Format("2006-01-02 15:04:05 UTC"), freesText(&s))
 		if s.Open {
 			lost = "it is being read: " + readersText + "; " + lost
 		}

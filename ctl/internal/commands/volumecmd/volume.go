@@ -202,8 +202,12 @@ func (a *app) volumeShow() *cobra.Command {
 }
 
 func volumePairs(w io.Writer, v client.VolumeInfo) {
+	kind := ""
+	if v.FileSystem {
+		kind = "file system (strake fs show " + v.Name + "); the writer, epoch, segments and map are those of its index"
+	}
 	cli.Pairs(w, [][2]string{
-		{"name", v.Name}, {"id", strconv.FormatUint(v.ID, 10)},
+		{"name", v.Name}, {"kind", kind}, {"id", strconv.FormatUint(v.ID, 10)},
 		{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(v.Size)), v.Size)},
 		{"geometry", geometryText(v)},
 		{"rewriting", reshapeText(v)}, {"waits", waitText(v)},

@@ -6,15 +6,15 @@ import (
 )
 
 // backedUpRows begins the keys of the table in which the leader lists the segments of index volumes that metadata
-// backups name. Package nameservers writes it.
-const backedUpRows = "backed-up-segments/"
+// backups name. Package nameservers writes it. The key of a segment that was unsealed then ends in openSuffix.
+const backedUpRows, openSuffix = "backed-up-segments/", "-open"
 
 // keptForBackup reports whether the leader must keep a segment that nothing else needs. No command looks at this, so
 // a leader of an earlier release just deletes the segment.
 //
 // A segment is not kept if it is of no use, or if a drain or a change of geometry would wait for it for ever.
 func (v *View) keptForBackup(s *Segment, of *Volume) bool {
-	if !of.IsIndex() || of.Purged || s.State == Dropped || of.HasFormerGeometry(s) || s.Lost.Count() > int(s.Geometry.M) {
+	if !of.IsIndex() || of.Purged || of.HasFormerGeometry(s) || s.Lost.Count() > int(s.Geometry.M) {
 		return false
 	}
 	leaving := func(p Placement) bool {
@@ -24,8 +24,11 @@ func (v *View) keptForBackup(s *Segment, of *Volume) bool {
 	if s.State != Finalized && slices.ContainsFunc(s.Placements, leaving) { // only finalized segments can move
 		return false
 	}
-	_, named := v.Row(backedUpRows + strconv.FormatUint(uint64(s.ID), 10))
-	return named
+	key := backedUpRows + strconv.FormatUint(uint64(s.ID), 10)
+	_, wasSealed := v.Row(key)
+	_, wasOpen := v.Row(key + openSuffix)
+	// A compaction drops sealed segments. An open one is dropped if it stays empty, and then only holds a reservation.
+	return wasSealed || wasOpen && s.State != Dropped
 }
 
 // inUse is Needed without the segments that are kept only for a backup.

@@ -175,7 +175,7 @@ func (v *View) LastSegment() layout.SegmentID { return v.t.Last.Segment }
 // Needed reports whether the head, a snapshot, a branch or a recent metadata backup refers to the segment.
 func (v *View) Needed(s *Segment) bool {
 	vol, ok := v.t.Volumes.Get(s.Volume)
-	return ok && (v.t.Needed(s, vol) || v.keptForBackup(s, vol))
+	return ok && (v.t.Needed(s, vol) || s.State != Dropped && v.keptForBackup(s, vol))
 }
 
 // Freeing lists the volumes that need a FreeSegments command.
