@@ -49,10 +49,16 @@ func (a *app) openNode(ctx context.Context, cell *client.Cell, name string, cfg 
 
 // report checks a file system. If its index is damaged, it checks what is left.
 func (a *app) report(ctx context.Context, cell *client.Cell, name string, data bool) (report node.Report, err error) {
-	cfg := node.Config{Owner: "strake fs check", Frozen: true, NoWait: true}
+	fileSystem, _, _ := strings.Cut(name, "@")
+	info, _ := cell.FileSystem(ctx, fileSystem) // opening it gives the error
+	lost := info.Health == "lost"
+	// A name server may wait for ever for the servers that hold its index.
+	cfg := node.Config{Owner: "strake fs check", Frozen: true, NoWait: true, Salvage: lost && info.State == "starting"}
 	fs, err := a.openNode(ctx, cell, name, cfg)
-	cfg.Salvage = errs.KindOf(err) == errs.Corrupt
-	if cfg.Salvage {
+	kind := errs.KindOf(err)
+	damaged := !cfg.Salvage && (kind == errs.Corrupt || kind == errs.Unavailable && lost)
+	if damaged {
+		cfg.Salvage = true
 		fs, err = a.openNode(ctx, cell, name, cfg)
 	}
 	if err != nil {
@@ -66,9 +72,9 @@ func (a *app) report(ctx context.Context, cell *client.Cell, name string, data b
 	bar := a.NewProgress("checking", int64(usage.Used*layout.BlockSize))
 	defer bar.Finish()
 	report, err = fs.Check(ctx, data, bar.Add)
-	if cfg.Salvage {
-		damaged := fmt.Sprintf("its index is damaged; read the files that are left: strake mount %s DIR --salvage", name)
-		report.Problems = slices.Insert(report.Problems, 0, damaged)
+	if damaged || fs.IndexDamage() != "" {
+		advice := fmt.Sprintf("its index is damaged; read the files that are left: strake mount %s DIR --salvage", name)
+		report.Problems = slices.Insert(report.Problems, 0, advice)
 	}
 	return report, err
 }
