@@ -19,27 +19,35 @@ const (
 	leastShare  = 100
 	// freedWithin is how long writers wait after a cache's last step.
 	freedWithin = 20 * time.Second
+	// reportedWithin is how long they wait for a name server to say what its cache holds.
+	reportedWithin = 10 * time.Second
 	// calmAfter is how long a limit outlasts the need for it.
 	calmAfter = 10 * time.Second
 )
 
-// squeeze limits a cache below its size. The zero value is no limit.
+// squeeze is a time in which other data needs a cache's space. The zero value is none.
 type squeeze struct {
-	active    bool
-	first     uint64 // the bytes that the cache had when it began
-	limit     uint64
-	neededAt  time.Time
-	steppedAt time.Time
+	began, neededAt time.Time
+	steppedAt       time.Time // zero until the first step, which sets the fields below
+	first           uint64    // the bytes that the cache had then
+	limit           uint64
 }
 
-// step lowers the limit by so many bytes, but not below least, unless the last step was less than an interval ago.
+func (s *squeeze) limited() bool { return !s.steppedAt.IsZero() }
+
+// step lowers the limit by so many bytes, but not below least, unless the last step was less than an interval ago. used is 0
+// while the name server has not reported, and then sets no limit.
 func (s *squeeze) step(now time.Time, interval time.Duration, used, by, least uint64) {
-	if !s.active {
-		*s = squeeze{active: true, first: used, limit: max(used, least)}
+	if s.began.IsZero() {
+		s.began = now
 	}
 	s.neededAt = now
-	from := min(s.limit, used)
+	from := used
+	if s.limited() {
+		from = min(s.limit, used)
+	}
 	if from > least && now.Sub(s.steppedAt) >= interval {
+		s.first = max(s.first, used)
 		s.limit, s.steppedAt = from-min(by, from-least), now
 	}
 }
@@ -57,7 +65,8 @@ func (c *Controller) GiveWay(view *state.View, tier layout.Tier, tenant string) 
 		c.with(v.ID, func(fs *fileSystem) {
 			s := &fs.squeeze
 			s.step(now, refusedStep, used, max(s.first, used)/refusedSteps+layout.BlockSize, 0)
-			wait = wait || now.Sub(s.steppedAt) < freedWithin
+			unreported := !s.limited() && now.Sub(s.began) < reportedWithin && len(view.DataVolumes(v.ID)) > 0
+			wait = wait || unreported || now.Sub(s.steppedAt) < freedWithin
 		})
 	}
 	return wait
@@ -77,7 +86,7 @@ func (c *Controller) cacheLimit(view *state.View, v *state.Volume, used uint64) 
 		if now.Sub(s.neededAt) > calmAfter {
 			*s = squeeze{}
 		}
-		if s.active {
+		if s.limited() {
 			limit = max(s.limit, 1)
 		}
 	})
