@@ -122,7 +122,7 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 	for _, s := range c.Chunkds {
 		check(t, s.Restart())
 	}
-	shell(1, "strake mount runs DIR --salvage", "strake mount runs /mnt/runs")
+	shell(1, "runs DIR --salvage", "strake mount runs /mnt/runs")
 	shell(1, "the index has lost 1 block", "strake fs check runs")
 	salvage := manualBlocks(t, "Salvage a file system", 1)[0]
 	// A mount ends its session just after umount returns, which a person who types does not notice.
