@@ -80,6 +80,7 @@ func ruleFilesAreShort(t *tree) (bad []string) {
 
 // largePackages may exceed the limits of a package, for the given reason.
 var largePackages = map[string]string{
+	"e2e/sim":                     "its faults and disasters all work on the private state of one simulated cell",
 	"meta/state":                  "one state machine: each command may touch any record",
 	"meta/state/internal/catalog": "its records and their indexes, which change together; separate because codec, table and tenant import them",
 }
