@@ -1,10 +1,13 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -208,5 +211,30 @@ func TestARemovedMemberEnds(t *testing.T) {
 		if err := <-leader.fatal; errs.KindOf(err) != errs.Closed {
 			t.Fatalf("got %v", err)
 		}
+	})
+}
+
+// The bubble fails if a goroutine still waits for raft when the test ends.
+func TestALeaderThatRemovesItselfLeavesNoReadWaiting(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		leader := leaderOf(t, group(t, 3)...)
+		eventually(t, "all members known", func() bool { return len(leader.Members()) == 3 })
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for range 4 {
+			readers.Go(func() {
+				for n := 1; leader.Read(ctx) == nil; n++ {
+					if n%20 == 0 {
+						time.Sleep(time.Millisecond) // fake time advances only while all goroutines wait
+					}
+				}
+			})
+		}
+		if err := leader.RemoveMember(t.Context(), leader.addr); err != nil {
+			t.Fatal(err)
+		}
+		<-leader.fatal
 	})
 }

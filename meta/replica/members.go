@@ -108,11 +108,27 @@ func (r *Replica) RemoveMember(_ context.Context, addr string) error {
 	if err := r.spared(addr, term); err != nil {
 		return err
 	}
-	if err := r.await(func() raft.Future { return r.raft.RemoveServer(raft.ServerID(addr), 0, 0) }); err != nil {
+	if err := r.removeServer(raft.ServerID(addr)); err != nil {
 		return r.typed(err, "remove member "+addr)
 	}
 	r.log.Info("member removed", "peer", addr)
 	return nil
+}
+
+// removeServer commits a removal. A leader that has removed itself keeps the place in r.verifying for good.
+func (r *Replica) removeServer(id raft.ServerID) error {
+	remove := func() raft.Future { return r.raft.RemoveServer(id, 0, 0) }
+	if id != r.id {
+		return r.await(remove)
+	}
+	if err := r.beginVerifying(); err != nil {
+		return err
+	}
+	err := r.await(remove)
+	if err != nil {
+		r.endVerifying()
+	}
+	return err
 }
 
 // spared waits until a majority of the other voters answers. A removal counts from the moment

@@ -39,7 +39,7 @@ func (r *Replica) confirmRound() error {
 	}
 	round := r.peers.begin()
 	for range confirmTries {
-		if err := r.await(func() raft.Future { return r.raft.VerifyLeader() }); err != nil {
+		if err := r.verifyLeader(); err != nil {
 			return r.typed(err, "confirm the leader")
 		}
 		members := r.raft.GetConfiguration().Configuration()
@@ -50,6 +50,31 @@ func (r *Replica) confirmRound() error {
 	}
 	return errs.New(errs.Unavailable, "confirm the leader", "the other metadata servers are responding slowly")
 }
+
+func (r *Replica) verifyLeader() error {
+	if err := r.beginVerifying(); err != nil {
+		return err
+	}
+	defer r.endVerifying()
+	if r.raft.State() == raft.Shutdown {
+		return raft.ErrRaftShutdown
+	}
+	return r.await(func() raft.Future { return r.raft.VerifyLeader() })
+}
+
+// beginVerifying takes the place in r.verifying, unless the replica stops first.
+func (r *Replica) beginVerifying() error {
+	select {
+	case r.verifying <- struct{}{}:
+		return nil
+	case <-r.closed:
+		return raft.ErrRaftShutdown
+	case <-r.disk.guard.broken:
+		return raft.ErrRaftShutdown
+	}
+}
+
+func (r *Replica) endVerifying() { <-r.verifying }
 
 // rounds gathers callers into rounds that run one after another.
 type rounds struct {

@@ -46,6 +46,9 @@ type Replica struct {
 	peers     *peers
 	reads     rounds
 	proposals chan struct{} // a place for each proposal under way
+	// verifying has one place, which a check of leadership or the leader's own removal takes. raft stops by itself
+	// after that removal, and never answers a check that is still queued.
+	verifying chan struct{}
 	readyTerm atomic.Uint64 // the term in which this server leads and has caught up; else 0
 
 	mu      sync.Mutex
@@ -66,7 +69,7 @@ func Open(opts Options) (*Replica, error) {
 	opts.Logger = loggerOr(opts.Logger)
 	r := &Replica{
 		id: raft.ServerID(opts.ID), log: opts.Logger, peers: newPeers(),
-		proposals: make(chan struct{}, maxProposals), closed: make(chan struct{}),
+		proposals: make(chan struct{}, maxProposals), verifying: make(chan struct{}, 1), closed: make(chan struct{}),
 	}
 	fatal := opts.Fatal
 	opts.Fatal = func(err error) {
