@@ -81,7 +81,8 @@ var (
 		live_blocks own_blocks map_blocks flat server shard generation device kind offset detail took_ns others_ns sound ms reason
 		bytes ops ttl_ms left_ms stall_ns bound dry_run unshare failed revocations certificate secret public_keys public_key replaces user ca_key
 		reserve_space reserve space copies needed garbage reclaimable write_limit waiting shortage snapshots_stamp volume_stamp
-		unmeasured data_shards rebased hidden checkpoint_bytes limit_bytes limit_ops files cache file_system any_geometry since_unix_ms until_unix_ms`)
+		unmeasured data_shards rebased hidden checkpoint_bytes limit_bytes limit_ops files cache file_system any_geometry since_unix_ms until_unix_ms
+		follows_compaction`)
 )
 
 // fill sets the naming fields of a request, each from the objects that pick returns for it. It
