@@ -31,7 +31,9 @@ common_tools=(qemu-img:qemu-utils nbdcopy:libnbd-bin fio:fio mkfs.ext4:e2fsprogs
 
 install_tools() { # install_tools PART
   case $1 in
-    lint | generate | demo | seeds | sim | simfiles | tester | crash | racebuild | fuzzbuild | fuzz) ;;
+    # This fetches the modules that only the dependencies' tests use. At lint's low priority, that download can time out.
+    lint) go mod tidy -diff >/dev/null || echo "lint will report what go mod tidy has found" ;;
+    generate | demo | seeds | sim | simfiles | tester | crash | racebuild | fuzzbuild | fuzz) ;;
     shell) need shellcheck:shellcheck ;;
     manifests) go -C deploy/kubernetes/check mod download ;;
     rdma) need_verbs ;;
