@@ -139,8 +139,16 @@ func (s *Server) start(index files.Volume) error {
 	s.every(tick, (&sorter{Server: s}).run)
 	s.every(cleanInterval, s.cleanVolumes())
 	s.every(cleanInterval, s.evictDirectories())
+	s.announce()
 	close(s.ready)
 	return nil
+}
+
+// announce reports that the index is loaded, so that no command calls a file system "starting" that nodes already use.
+func (s *Server) announce() {
+	ctx, cancel := s.cfg.RT.WithTimeout(s.ctx, tick)
+	defer cancel()
+	_, _ = s.report(ctx, 0) // the periodic report follows
 }
 
 // failToLoad ends the server. If another would fail too, it first tells the nodes for a while.
