@@ -230,13 +230,11 @@ func TestOtherNodesNeverSeeARewrittenFileEmpty(t *testing.T) {
 // appendAsynchronously submits one write by Linux AIO, and waits for it.
 func appendAsynchronously(fd uintptr, data []byte) error {
 	type controlBlock struct {
-		data                uint64
-		key, rwFlags        uint32
-		opcode, priority    uint16
-		fd                  uint32
-		buffer, bytes       uint64
-		offset, reserved    int64
-		flags, notification uint32
+		_             [2]uint64 // data, key and flags
+		opcode, _     uint16
+		fd            uint32
+		buffer, bytes uint64
+		_             [3]uint64 // the offset, which an append ignores, and more flags
 	}
 	const opcodeWrite = 1
 	var queue uintptr
