@@ -68,6 +68,14 @@ func TestAPinThatOutlivesItsHandleIsReleased(t *testing.T) {
 	}
 }
 
+func TestAMapThatWasBuiltFromHeadersFollowsGarbageCollection(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 82, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

@@ -26,6 +26,7 @@ type fallback struct {
 	// The rest is guarded by follower.updating.
 	builtAt  time.Time
 	builtFor layout.Seq // follower.flushed at that time
+	builtOn  uint64     // the number of the root at that time; a later one may have freed segments that the tree names
 	unlisted error      // if not nil, the tree may lack blocks of segments whose servers did not answer
 }
 
@@ -46,10 +47,12 @@ func (m *Map) notePageError(err error) {
 // followOrFallBack is Follow for a volume whose blocks are written once.
 func (m *Map) followOrFallBack(ctx context.Context, view *pb.OpenVolumeReply) error {
 	f, state, rt := &m.follower, &m.follower.fallback, m.cfg.Log.Session.RT
-	if m.FromHeaders() && state.unlisted == nil && state.builtFor == f.flushed && rt.Now().Sub(state.builtAt) < headersLast {
+	root := view.GetRoot().GetNumber()
+	unchanged := state.builtFor == f.flushed && state.builtOn == root
+	if m.FromHeaders() && state.unlisted == nil && unchanged && rt.Now().Sub(state.builtAt) < headersLast {
 		return nil
 	}
-	if view.GetRoot().GetNumber() != f.root { // the page that failed may just have been replaced
+	if root != f.root { // the page that failed may just have been replaced
 		state.pageLost.Store(false)
 	}
 	if !state.pageLost.Load() {
@@ -68,7 +71,7 @@ func (m *Map) followOrFallBack(ctx context.Context, view *pb.OpenVolumeReply) er
 	}
 	m.install(remains.tree)
 	state.active.Store(true)
-	state.builtAt, state.builtFor, state.unlisted = rt.Now(), f.flushed, nil
+	state.builtAt, state.builtFor, state.builtOn, state.unlisted = rt.Now(), f.flushed, root, nil
 	if remains.unlisted > 0 && !m.cfg.Salvage {
 		state.unlisted = errs.New(errs.Unavailable, "", "the servers of %s do not answer", layout.CountText(remains.unlisted, "segment", "segments"))
 	}
