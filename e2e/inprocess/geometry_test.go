@@ -12,7 +12,8 @@ func TestAGeometryChangeThatDoesNotFitIsRefused(t *testing.T) {
 	long(t)
 	bubble(t, func(t *testing.T) {
 		cell := start(t, Options{Chunkds: 4, DiskBytes: 96 * mib}).Dial()
-		for name, size := range map[string]int{"big": 48 * mib, "other": 64 * mib, "small": mib} {
+		// A segment at 1+3 needs room on every device. "small" has that even if one device gets a shard of every segment.
+		for name, size := range map[string]int{"big": 48 * mib, "other": 32 * mib, "small": mib} {
 			succeeds(t, errOf(cell.CreateVolume(t.Context(), name, client.VolumeOptions{Size: int64(size), K: 2, M: 1})))
 			v := open(t, cell, name, writing)
 			write(t, v, pattern(1, size), 0)
