@@ -36,7 +36,8 @@ func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error
 		return nil, err
 	}
 	s.v = v
-	if s.source, s.Cut, err = v.h.SalvageSource(ctx, s.Cut); err != nil {
+	s.source, s.Cut, err = v.h.SalvageSource(ctx, s.Cut)
+	if err != nil {
 		_ = v.Close() // the first error is the cause
 		return nil, errs.Wrap(err, "salvage %s", v.Name())
 	}

@@ -54,7 +54,8 @@ func (v *View) pathOf(dir uint64, known map[uint64]string) string {
 	prefix := pack(entries, in.parent)
 	for key, value := range v.tree.From(prefix, "") {
 		var number, kind uint64
-		if unpack(value, &number, &kind); number == dir && kind<<12 == syscall.S_IFDIR {
+		unpack(value, &number, &kind)
+		if number == dir && kind<<12 == syscall.S_IFDIR {
 			known[dir] = v.pathOf(in.parent, known) + "/" + key[len(prefix):]
 			break
 		}

@@ -154,7 +154,8 @@ func (s *salvager) mendFile(in *inode) {
 	for _, e := range list {
 		s.unset(pack(extents, in.number, e.end()))
 	}
-	if blocks = files.Blocks(in.size); blocks > 0 {
+	blocks = files.Blocks(in.size)
+	if blocks > 0 {
 		s.set(pack(extents, in.number, blocks), pack("", blocks)) // in volume 0, which never exists
 	}
 }

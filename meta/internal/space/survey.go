@@ -164,7 +164,8 @@ func freeing(view *state.View, of govern.Scope) bool {
 			continue
 		}
 		for s := range view.AllOfVolume(volumes[i].ID) {
-			if scanned++; scanned > maxPurgedScan || !view.Needed(s) {
+			scanned++
+			if scanned > maxPurgedScan || !view.Needed(s) {
 				return scanned <= maxPurgedScan
 			}
 		}

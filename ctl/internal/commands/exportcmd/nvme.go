@@ -95,7 +95,8 @@ func (o *nvmeOptions) complete(ctx context.Context) (err error) {
 		return cli.Usage(err)
 	}
 	if o.hostsFile != "" {
-		if o.Hosts, err = readHostsFile(o.hostsFile, o.Logger); err != nil {
+		o.Hosts, err = readHostsFile(o.hostsFile, o.Logger)
+		if err != nil {
 			return err
 		}
 	}

@@ -41,7 +41,8 @@ changes nothing. The exit code is 1 if it finds a problem.`,
 // openNode opens a file system or its snapshot as a node of its own.
 func (a *app) openNode(ctx context.Context, cell *client.Cell, name string, cfg node.Config) (_ *node.FS, err error) {
 	cfg.RT, cfg.Log, cfg.Cell = task.Real, a.Logger(), files.CellOf(cell)
-	if cfg.Name, err = layout.ParseVolumeNameIn(cell.Tenant(), name); err != nil {
+	cfg.Name, err = layout.ParseVolumeNameIn(cell.Tenant(), name)
+	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "open file system")
 	}
 	return node.Open(ctx, cfg)
@@ -52,7 +53,7 @@ func (a *app) report(ctx context.Context, cell *client.Cell, name string, data b
 	fileSystem, _, _ := strings.Cut(name, "@")
 	info, _ := cell.FileSystem(ctx, fileSystem) // opening it gives the error
 	lost := info.Health == "lost"
-	// A name server may wait for ever for the servers that hold its index.
+	// A name server may wait forever for the servers that hold its index.
 	cfg := node.Config{Owner: "strake fs check", Frozen: true, NoWait: true, Salvage: lost && info.State == "starting"}
 	fs, err := a.openNode(ctx, cell, name, cfg)
 	kind := errs.KindOf(err)
