@@ -68,26 +68,37 @@ func (c *cell) remember(query string, volatile ...string) (check func()) {
 	}
 	want := output(c.old)
 	return func() {
-		if got := output(c.current); !includes(got, want, volatile) {
-			c.t.Errorf("`%s -o json` changed with the upgrade\n got: %v\nwant: %v", query, got, want)
+		for _, change := range changes("", output(c.current), want, volatile) {
+			c.t.Errorf("`%s -o json` changed with the upgrade: %s", query, change)
 		}
 	}
 }
 
-// includes reports whether two JSON values are equal, except that got may have more keys.
-func includes(got, want any, volatile []string) bool {
+// changes describes each place where two JSON values differ. The value got may have more keys.
+func changes(path string, got, want any, volatile []string) (list []string) {
 	switch want := want.(type) {
 	case map[string]any:
-		got, ok := got.(map[string]any)
-		for key, value := range want {
-			ok = ok && (slices.Contains(volatile, key) || includes(got[key], value, volatile))
+		if got, ok := got.(map[string]any); ok {
+			for key, value := range want {
+				if !slices.Contains(volatile, key) {
+					list = append(list, changes(path+"."+key, got[key], value, volatile)...)
+				}
+			}
+			return list
 		}
-		return ok
 	case []any:
-		got, ok := got.([]any)
-		return ok && slices.EqualFunc(got, want, func(g, w any) bool { return includes(g, w, volatile) })
+		if got, ok := got.([]any); ok && len(got) == len(want) {
+			for i := range want {
+				list = append(list, changes(fmt.Sprintf("%s[%d]", path, i), got[i], want[i], volatile)...)
+			}
+			return list
+		}
+	default:
+		if got == want {
+			return nil
+		}
 	}
-	return got == want
+	return []string{fmt.Sprintf("%s is %v, and was %v", path, got, want)}
 }
 
 // transient are JSON values that appear only while a server has a measurement or a remark.

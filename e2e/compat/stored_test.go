@@ -243,7 +243,11 @@ func storeTenants(c *cell) func() {
 	c.digest(c.old, "vision/data@shared")
 	c.run(c.old, "tag share vision/data@shared speech")
 	vision, speech := c.issue("ann", "vision"), c.issue("ben", "speech")
-	same := []func(){c.remember("tenant show vision", "stored_bytes"), c.remember("tag shares"), c.remember("audit --after 0 --most 3")}
+	same := []func(){
+		c.remember("tenant show vision", "stored_bytes", "served"), // served is the rate of the last seconds
+		c.remember("tag shares"),
+		c.remember("audit --after 0 --most 3"),
+	}
 	return func() {
 		for _, check := range same {
 			check()
