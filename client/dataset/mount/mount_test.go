@@ -151,7 +151,8 @@ func TestMount(t *testing.T) {
 	}
 }
 
-// fetchedByAPageFault reads 8 KiB of the mapped file "tokens", unmounts, and returns the bytes that this fetched.
+// fetchedByAPageFault reads one page of the mapped file "tokens", unmounts, and returns the bytes that this fetched.
+// A second page could be the last of a small window, at which older kernels fetch the next window.
 func fetchedByAPageFault(t *testing.T, m *Mount, src *source) int64 {
 	if _, err := exec.LookPath("python3"); err != nil {
 		skiptest.Missing(t, "%v", err)
@@ -159,7 +160,7 @@ func fetchedByAPageFault(t *testing.T, m *Mount, src *source) int64 {
 	_, err := os.Stat(m.Dir() + "/tokens") // loads the index
 	must(t, err)
 	src.bytes.Store(0)
-	const script = "import mmap, sys; f = open(sys.argv[1]); mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ)[4 << 20:(4 << 20) + 8192]"
+	const script = "import mmap, sys; f = open(sys.argv[1]); mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ)[4 << 20]"
 	must(t, exec.Command("python3", "-c", script, m.Dir()+"/tokens").Run())
 	must(t, m.Unmount())
 	<-m.Done()
@@ -169,7 +170,7 @@ func fetchedByAPageFault(t *testing.T, m *Mount, src *source) int64 {
 func TestAPageFaultFetchesLittle(t *testing.T) {
 	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "tokens", random(8<<20)) })
 	if got := fetchedByAPageFault(t, start(t, d), src); got > 256<<10 {
-		t.Errorf("a read of 8 KiB fetched %d KiB", got>>10)
+		t.Errorf("a read of one page fetched %d KiB", got>>10)
 	}
 }
 
@@ -222,7 +223,7 @@ func TestADirectoryShowsTheTargetsOfLinksThatLeaveIt(t *testing.T) {
 		}
 	})
 	dir := startWith(t, d, Options{Root: "splits/train"}).Dir()
-	got, err := exec.Command("sh", "-ec", `cd "$0"; find . -mindepth 1 -printf '%P:%y\n' | LC_ALL=C sort; cat cat/* dog/* again/*`, dir).CombinedOutput()
+	got, err := exec.Command("bash", "-ec", `cd "$0"; find . -mindepth 1 -printf '%P:%y\n' | LC_ALL=C sort; cat cat/* dog/* again/*`, dir).CombinedOutput()
 	const want = "again/1:f again/2:f again:d cat/1:f cat/2:f cat/3:l cat/4:f cat:d dog/1:f dog/2:f dog:d gone:l up:l meowwoofmeowmeowwoofmeowwoofmeow"
 	if err != nil || strings.Join(strings.Fields(string(got)), " ") != want {
 		t.Errorf("got %s, want %s: %v", got, want, err)
