@@ -195,11 +195,7 @@ func (s *Server) serve() {
 	if jobs, ok := s.cfg.Recoverer.(pb.ArchiveJobsServer); ok {
 		pb.RegisterArchiveJobsServer(s.grpc, jobs)
 	}
-	if host, ok := s.cfg.Recoverer.(interface {
-		ServeNames(grpc.ServiceRegistrar) func()
-	}); ok {
-		s.stopNames = host.ServeNames(s.grpc)
-	}
+	s.stopNames = s.cfg.serveNames(s.grpc)
 	rpc.RegisterHealth(s.grpc, s.ready)
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"google.golang.org/grpc"
+
 	"strake/chunkd/readcache"
 	"strake/chunkd/server"
 	"strake/internal/errs"
@@ -34,6 +36,22 @@ type Recoverer interface {
 	server.Recoverer
 	// Follow sets the cell's ID and its current metadata addresses, in the format of Config.Cell.
 	Follow(cell layout.CellID, addresses string)
+}
+
+// nameServerHost is a Recoverer of a program that was written for release 0.3.0, which had no Config.ServeNames.
+type nameServerHost interface {
+	ServeNames(grpc.ServiceRegistrar) (stop func())
+}
+
+// serveNames starts the service of name servers if the configuration has one. It returns what stops that, or nil.
+func (c *Config) serveNames(on grpc.ServiceRegistrar) (stop func()) {
+	if c.ServeNames != nil {
+		return c.ServeNames(on)
+	}
+	if host, ok := c.Recoverer.(nameServerHost); ok {
+		return host.ServeNames(on)
+	}
+	return nil
 }
 
 // Config configures a chunk server.
@@ -66,12 +84,16 @@ type Config struct {
 
 	Policy    network.Policy
 	Recoverer Recoverer // nil: RecoverVolume is refused
-	Limits    server.Limits
-	Upkeep    Upkeep
-	Tuning    Tuning
-	Drain     time.Duration // timeout for requests in flight at shutdown; default 10 s
-	Version   string        // program version, for display
-	Logger    *slog.Logger  // nil: no log lines
+	// ServeNames registers the service that runs the name servers of file systems, and returns what stops them.
+	// If it is nil, the Recoverer's method of that name is used. Without either, this server runs none.
+	ServeNames func(grpc.ServiceRegistrar) (stop func())
+
+	Limits  server.Limits
+	Upkeep  Upkeep
+	Tuning  Tuning
+	Drain   time.Duration // timeout for requests in flight at shutdown; default 10 s
+	Version string        // program version, for display
+	Logger  *slog.Logger  // nil: no log lines
 
 	// FS opens a device's directory; nil: the real file system. Tests put another
 	// in its place. Calls overlap only if one blocks for a second.

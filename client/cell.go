@@ -147,6 +147,7 @@ func (c Config) withDefaults() Config {
 // `go doc strake/client/admin.Client`.
 type Cell struct {
 	*admin.Client // the administrative methods, such as CreateVolume and Status
+	fileLink
 
 	cfg     Config
 	session *session.Session
@@ -170,6 +171,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		cfg.yield = yield.New()
 	}
 	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
+	c.linkFiles()
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
 		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {

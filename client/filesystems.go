@@ -27,10 +27,24 @@ type (
 // nameServerHeaders is how many stripes make a map checkpoint of an index volume due. A failover replays them.
 const nameServerHeaders = 16 << 10
 
-// FileBackend is for strake's own programs. Applications use package strake/client/filesys.
+// fileLink has an unexported name, so that embedding it adds no field to the API.
+type fileLink = files.Link[*Volume]
+
+// linkFiles lets files.CellOf reach c. A copy of a Cell needs a link of its own.
+func (c *Cell) linkFiles() {
+	backend := fileBackend{c}
+	c.fileLink = files.NewLink(backend, backend.openPlain)
+}
+
+// FileBackend returns a value that only strake's own programs can use.
+//
+// Deprecated: Use package strake/client/filesys.
 func (c *Cell) FileBackend() any { return fileBackend{c} }
 
-// ServeNames lets a chunk server run name servers, until it calls stop.
+// ServeNames lets a chunk server run name servers, until it calls stop. It is the value for chunkd.Config.ServeNames.
+//
+// This released method is why the package imports the name server. The linker leaves that code out of a program
+// that has no Janitor.
 func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
 	host := server.NewHost(func(ctx context.Context) (files.Cell, func(), error) {
 		cfg := j.config()
@@ -47,10 +61,15 @@ func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
 	return host.Close
 }
 
+// fileBackend implements files.Cell.
 type fileBackend struct{ cell *Cell }
 
+func (b fileBackend) openPlain(ctx context.Context, name string, o files.OpenOptions) (*Volume, error) {
+	return b.cell.Open(ctx, name, OpenOptions{Write: o.Write, dense: o.Data, noWait: o.Salvage, index: true})
+}
+
 func (b fileBackend) Open(ctx context.Context, name string, o files.OpenOptions) (files.Volume, error) {
-	v, err := b.cell.Open(ctx, name, OpenOptions{Write: o.Write, dense: o.Data, noWait: o.Salvage, index: true})
+	v, err := b.openPlain(ctx, name, o)
 	if err != nil {
 		return nil, err
 	}
@@ -83,10 +102,8 @@ func (b fileBackend) Call(ctx context.Context, address string, r *filespb.Reques
 	return reply, pb.FromStatus(err)
 }
 
+// fileVolume implements files.Volume.
 type fileVolume struct{ *Volume }
-
-// Plain is for archives.
-func (v fileVolume) Plain() *Volume { return v.Volume }
 
 func (v fileVolume) ReadAt(ctx context.Context, p []byte, off int64) error {
 	_, err := v.ReadAtContext(ctx, p, off)

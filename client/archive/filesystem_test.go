@@ -102,7 +102,7 @@ func (w *world) runs() map[string]string {
 			w.save(b, "sparse", writes{6 << 20: make([]byte, 4096), 100: random(4, 10)})
 			w.must(b.Remove(ctx, "gone"))
 			link, err := b.FS.Symlink(ctx, 1, "last", "d/model", 7, 8)
-			w.must(cmp.Or(err, second(b.FS.SetAttr(ctx, &filespb.SetAttr{Inode: link.Inode, Mtime: new(int64(5))}))))
+			w.must(cmp.Or(err, second(b.FS.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(link.Inode), Mtime: new(int64(5))}))))
 		})
 	})
 	w.must(second(w.cell.CreateSnapshots(ctx, "runs@1")))

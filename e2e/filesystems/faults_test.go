@@ -154,12 +154,12 @@ type call struct {
 }
 
 type outcome struct {
-	inode uint64
+	inode files.Inode
 	err   error
 }
 
 func step(state, input, output any) (bool, any) {
-	names, c, got := state.([4]uint64), input.(call), output.(outcome)
+	names, c, got := state.([4]files.Inode), input.(call), output.(outcome)
 	old := names[c.name]
 	switch {
 	case c.op == "mkdir" && old != 0:
@@ -219,7 +219,7 @@ func TestNamesAreLinearizableThroughCrashesAndLostReplies(t *testing.T) {
 		for _, h := range histories {
 			all = append(all, h...)
 		}
-		if !porcupine.CheckOperations(porcupine.Model{Init: func() any { return [4]uint64{} }, Step: step}, all) {
+		if !porcupine.CheckOperations(porcupine.Model{Init: func() any { return [4]files.Inode{} }, Step: step}, all) {
 			w.t.Fatalf("the history is not linearizable: %v", all)
 		}
 		w.check()

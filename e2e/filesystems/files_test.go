@@ -113,7 +113,7 @@ func TestATimeThatWasSetOutlastsTheClose(t *testing.T) {
 		h := a.open("f", create)
 		a.write(h, []byte("data"), 0)
 		attr, _ := h.Attr()
-		_, err := a.FS.SetAttr(w.ctx, &filespb.SetAttr{Inode: attr.Inode, Mtime: new(int64(-5))})
+		_, err := a.FS.SetAttr(w.ctx, &filespb.SetAttr{Inode: uint64(attr.Inode), Mtime: new(int64(-5))})
 		must(w.t, errors.Join(err, h.Close(w.ctx)))
 		if attr, err = w.node().Stat(w.ctx, "f", true); err != nil || attr.Mtime != -5 || attr.Size != 4 {
 			w.t.Fatalf("%+v, %v", attr, err)

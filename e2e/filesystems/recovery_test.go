@@ -79,7 +79,7 @@ func (w *world) report() node.Report {
 }
 
 // segments returns the data segments with stripes of the index volume, or else of a data volume.
-func (w *world) segments(dataVolume uint64) (list []*pb.Segment) {
+func (w *world) segments(dataVolume files.VolumeNumber) (list []*pb.Segment) {
 	w.t.Helper()
 	name := "fs"
 	if dataVolume != 0 {
@@ -163,7 +163,7 @@ func TestARestoreHandsOutNothingTwiceWhileOldNodesRun(t *testing.T) {
 		restore := w.backUp()
 		w.backUp() // what follows is in segments that the first backup does not know
 		w.crashNameServer()
-		forgotten := map[uint64]bool{}
+		forgotten := map[files.Inode]bool{}
 		for i := range 20 {
 			writer.save(fmt.Sprint("forgotten", i), pattern(uint64(10+i), 100*kib))
 			a, err := reader.Stat(w.ctx, fmt.Sprint("forgotten", i), true)

@@ -9,7 +9,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Cell is a session with a cell.
+// Cell is a session with a cell. Package client has the real one (see Link), and package simclient the simulator's.
 type Cell interface {
 	// Open opens TENANT/VOLUME[@SNAPSHOT]. It never takes a lease by force.
 	Open(ctx context.Context, name string, o OpenOptions) (Volume, error)
@@ -20,9 +20,6 @@ type Cell interface {
 	// Call sends a request to the chunk server with a control address, once.
 	Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error)
 }
-
-// CellOf returns the Cell of a *client.Cell, whose API must not name the types of this package.
-func CellOf(cell interface{ FileBackend() any }) Cell { return cell.FileBackend().(Cell) }
 
 // OpenOptions configure Cell.Open.
 type OpenOptions struct {
@@ -79,7 +76,7 @@ type Remains interface {
 }
 
 // Gap is a part of an index's log that is lost. All its transactions have clocks above After and below Before.
-type Gap struct{ After, Before uint64 }
+type Gap struct{ After, Before Clock }
 
 // IndexDamaged returns the error for a file system or snapshot whose index cannot be loaded.
 func IndexDamaged(name string, cause error) error {

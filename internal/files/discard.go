@@ -12,25 +12,38 @@ const discardsAtOnce = 128
 
 // Discard discards sorted ranges of a data volume, and flushes it.
 func Discard(ctx context.Context, rt task.Runtime, v Volume, ranges []*filespb.Range) error {
-	var runs [][2]uint64
-	for _, r := range ranges {
-		if n := len(runs); n > 0 && runs[n-1][1] == r.Address {
-			runs[n-1][1] += r.Count
-		} else {
-			runs = append(runs, [2]uint64{r.Address, r.Address + r.Count})
-		}
-	}
+	runs := joinAdjacent(ranges)
 	group, working := task.WithGroup(ctx, rt)
 	for first := range min(len(runs), discardsAtOnce) {
-		group.Go(func() (err error) {
-			for i := first; i < len(runs) && err == nil; i += discardsAtOnce {
-				err = v.Discard(working, int64(runs[i][0]*BlockSize), int64((runs[i][1]-runs[i][0])*BlockSize))
+		group.Go(func() error {
+			for i := first; i < len(runs); i += discardsAtOnce {
+				if err := v.Discard(working, runs[i].start.Offset(), int64(runs[i].count*BlockSize)); err != nil {
+					return err
+				}
 			}
-			return err
+			return nil
 		})
 	}
 	if err := group.Wait(); err != nil {
 		return err
 	}
 	return v.Flush(ctx)
+}
+
+// run is consecutive blocks of a data volume.
+type run struct {
+	start Address
+	count uint64
+}
+
+func joinAdjacent(ranges []*filespb.Range) (runs []run) {
+	for _, r := range ranges {
+		last := len(runs) - 1
+		if last >= 0 && runs[last].start.Plus(runs[last].count) == Address(r.Address) {
+			runs[last].count += r.Count
+		} else {
+			runs = append(runs, run{Address(r.Address), r.Count})
+		}
+	}
+	return runs
 }

@@ -1,13 +1,19 @@
-// Package files holds what the parts of a file system share: its limits, and what they need of a cell.
-// docs/architecture.md has the design.
+// Package files holds what the parts of a file system share: its limits, its identifiers, and what they need of a cell.
+// docs/architecture.md has the design. Each part imports only those that are listed before it.
 //
-//	filespb  the messages
-//	kv       an ordered map in packed, copy-on-write pages
-//	journal  stores that map on the index volume
-//	names    directories, files, sessions and garbage, as rows of the map; it does no I/O
-//	server   the name server
-//	node     its client, which reads and writes the data
-//	mount    shows a node's file system through FUSE
+//	filespb    the messages
+//	kv         an ordered map in packed, copy-on-write pages
+//	journal    stores that map on the index volume
+//	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
+//	server     the name server
+//	node       its client, which reads and writes the data
+//	paths      finds a node's files by path, for programs that have no mount
+//	mount      shows a node's file system through FUSE
+//	filestest  a cell in memory, for the tests of server and node
+//
+// The file system stands on the client's volumes, but does not import the client. It asks for a [Cell], which the client
+// provides through a [Link], and the simulator in its own way. The metadata service and the client's internals use only
+// this package and filespb.
 //
 // All but mount and server.Host follow the rules of package task.
 //

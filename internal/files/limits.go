@@ -39,17 +39,16 @@ const Slots = 64
 // DirectoryLease is how long a node may use the directories that it knows, from the start of a call that renews it.
 const DirectoryLease = 50 * time.Millisecond
 
-// RootInode is the inode of the top directory. Inode numbers are never reused.
-const RootInode = 1
-
 // RestoreAnnotation identifies the archive that a file system came from. Its value begins with Restoring until all files are there.
 const RestoreAnnotation, Restoring = "restore", "incomplete:"
 
 // DataVolume returns the name of a file system's nth data volume, without the tenant.
-func DataVolume(fileSystem, n uint64) string { return fmt.Sprintf("fs-data.%d.%d", fileSystem, n) }
+func DataVolume(fileSystem uint64, n VolumeNumber) string {
+	return fmt.Sprintf("fs-data.%d.%d", fileSystem, n)
+}
 
 // DataVolumeNumber returns the n of a name that DataVolume has returned.
-func DataVolumeNumber(name string) (n uint64, ok bool) {
+func DataVolumeNumber(name string) (n VolumeNumber, ok bool) {
 	var fileSystem uint64
 	_, err := fmt.Sscanf(name, "fs-data.%d.%d", &fileSystem, &n)
 	return n, err == nil

@@ -93,7 +93,8 @@ func (d *Cell) startChunkds(ctx context.Context, devices []string, o Options, lo
 	progress("starting %d chunk servers", len(devices))
 	for i, dir := range devices {
 		s, err := chunkd.Start(ctx, chunkd.Config{ReserveBytes: o.ReserveBytes, Calibrate: o.Calibrate, Cell: d.Address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
-			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: jobs.Server{Janitor: d.janitor}, Logger: log, Version: o.Version,
+			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true,
+			Recoverer: jobs.Server{Janitor: d.janitor}, ServeNames: d.janitor.ServeNames, Logger: log, Version: o.Version,
 			Policy: network.Policy{Network: o.Network, RDMA: o.RDMA}, FS: sharedBy(len(devices))})
 		if err != nil {
 			return errs.Wrap(err, "chunk server %d", i+1)

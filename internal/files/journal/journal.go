@@ -13,20 +13,23 @@ import (
 // leastPayload is the size of the entries in the log below which replaying them is fast enough, in bytes.
 const leastPayload = 4 << 20
 
+// maxLogBytes leaves a quarter of the ring unused, because the last checkpoint may still be discarding it.
+const maxLogBytes = areaBytes / 4 * 3
+
 // Journal writes an index volume. One Append and one Checkpoint may run at a time.
 type Journal struct {
 	volume files.Volume
 
 	mu      sync.Mutex // guards all below
-	super   superblock
-	end     Point
-	covered uint64 // the payload before the checkpoint's Point
+	super   superblock // as it is stored
+	end     Point      // of the last batch
+	covered uint64     // the payload of the Point at which the checkpoint was taken
 }
 
 // Point is the end of a batch.
 type Point struct {
 	Position uint64 // in the log
-	Clock    uint64
+	Clock    files.Clock
 	Seq      uint64 // of the volume: a snapshot from this seq on has the batch
 	payload  uint64 // bytes in the batches up to here, since the Journal's first checkpoint
 }
@@ -37,7 +40,9 @@ func Open(ctx context.Context, v files.Volume) (*Journal, *kv.Tree, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	j.volume, j.end.Clock, j.end.Seq = v, max(j.end.Clock, j.super.clock), v.Position().Seq
+	j.volume = v
+	j.end.Clock = max(j.end.Clock, j.super.clock)
+	j.end.Seq = v.Position().Seq
 	return j, tree, j.discardUnused(ctx, j.end.Position, j.super.logFrom+areaBytes)
 }
 
@@ -49,19 +54,23 @@ func (j *Journal) End() Point {
 }
 
 // Append makes a batch of entries durable. After an error, only the same batch may follow.
-func (j *Journal) Append(ctx context.Context, clock uint64, entries []byte) error {
+func (j *Journal) Append(ctx context.Context, clock files.Clock, entries []byte) error {
 	j.mu.Lock()
 	end, from := j.end, j.super.logFrom
 	j.mu.Unlock()
 	b := record{end.Position, clock, entries}.encode()
-	if len(entries) > MaxBatch || end.Position+uint64(len(b))-from > areaBytes/4*3 { // the rest may still be being discarded
+	logBytes := end.Position + uint64(len(b)) - from
+	if len(entries) > MaxBatch || logBytes > maxLogBytes {
 		return errs.New(errs.NoSpace, "", "the index's log is full")
 	}
 	err := inRing(end.Position, uint64(len(b)), func(off int64, skip, n uint64) error { return j.volume.WriteDurable(ctx, b[skip:][:n], off) })
 	if err != nil {
 		return err
 	}
-	end = Point{end.Position + uint64(len(b)), clock, j.volume.Position().Seq, end.payload + uint64(len(entries))}
+	end.Position += uint64(len(b))
+	end.Clock = clock
+	end.Seq = j.volume.Position().Seq
+	end.payload += uint64(len(entries))
 	if err := j.volume.Flush(ctx); err != nil { // Seq may also cover writes of a checkpoint
 		return err
 	}
@@ -77,7 +86,9 @@ func (j *Journal) Due(tree *kv.Tree, leastLog uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	size := uint64(tree.Bytes())
-	return j.end.Position-j.super.logFrom > max(leastLog, min(size, areaBytes/8)) || j.end.payload-j.covered > max(leastPayload, size/16)
+	wastesSpace := j.end.Position-j.super.logFrom > max(leastLog, min(size, areaBytes/8))
+	slowToReplay := j.end.payload-j.covered > max(leastPayload, size/16)
+	return wastesSpace || slowToReplay
 }
 
 // Checkpoint stores the tree as of a Point, and discards the log before it.
@@ -104,14 +115,17 @@ func (j *Journal) Checkpoint(ctx context.Context, tree *kv.Tree, at Point) error
 func (j *Journal) writeTree(ctx context.Context, tree *kv.Tree, off int64) error {
 	var buf []byte
 	for page := range tree.Pages() {
-		if buf = append(buf, page...); len(buf) >= piece {
+		buf = append(buf, page...)
+		if len(buf) >= piece {
 			if err := j.volume.WriteAt(ctx, buf[:piece], off); err != nil {
 				return err
 			}
-			buf, off = append(buf[:0], buf[piece:]...), off+piece
+			buf = append(buf[:0], buf[piece:]...)
+			off += piece
 		}
 	}
-	return j.volume.WriteAt(ctx, append(buf, make([]byte, -len(buf)&(files.BlockSize-1))...), off)
+	padding := make([]byte, int(files.Blocks(uint64(len(buf))))*files.BlockSize-len(buf))
+	return j.volume.WriteAt(ctx, append(buf, padding...), off)
 }
 
 // discardUnused discards the other checkpoint area, and a range of the log.

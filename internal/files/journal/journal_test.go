@@ -78,7 +78,7 @@ func add(t testing.TB, j *Journal, tree *kv.Tree, clock int) {
 		tree.Apply(e)
 		batch = e.Append(batch)
 	}
-	if err := j.Append(t.Context(), uint64(clock), batch); err != nil {
+	if err := j.Append(t.Context(), files.Clock(clock), batch); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -6,11 +6,15 @@ import (
 	"slices"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/kv"
 )
 
 // maxEntry is more than any entry takes, in bytes.
 const maxEntry = 64 << 10
+
+// leastReadAhead is the size of the first read of the log, in bytes.
+const leastReadAhead = 64 << 10
 
 // Reader is the part of a files.Volume that loading needs.
 type Reader interface {
@@ -33,7 +37,7 @@ func Read(ctx context.Context, v Reader) (*kv.Tree, error) {
 }
 
 // Clock returns the clock of the last batch on an index volume or its snapshot. It reads only the log.
-func Clock(ctx context.Context, v Reader) (uint64, error) {
+func Clock(ctx context.Context, v Reader) (files.Clock, error) {
 	super, err := readSuperblock(ctx, v)
 	if err != nil {
 		return 0, err
@@ -55,7 +59,8 @@ func load(ctx context.Context, v Reader) (j *Journal, tree *kv.Tree, err error) 
 		return nil, nil, errs.Wrap(err, "read the index's checkpoint")
 	}
 	j.end.Position, err = scan(ctx, v, j.super.logFrom, func(r record) error {
-		j.end.Clock, j.end.payload = r.clock, j.end.payload+uint64(len(r.payload))
+		j.end.Clock = r.clock
+		j.end.payload += uint64(len(r.payload))
 		for s := string(r.payload); s != ""; {
 			e, n := kv.Next(s)
 			if n == 0 || n > maxEntry || tree.Bytes() > areaBytes {
@@ -70,13 +75,17 @@ func load(ctx context.Context, v Reader) (j *Journal, tree *kv.Tree, err error) 
 }
 
 func readCheckpoint(ctx context.Context, v Reader, super superblock) (*kv.Tree, error) {
-	tree, buf, rest := &kv.Tree{}, make([]byte, min(piece, super.length)), ""
-	for at, ok := uint64(0), true; at < super.length; at += piece {
+	tree, buf := &kv.Tree{}, make([]byte, min(piece, super.length))
+	partial := "" // the start of an entry that continues in the next piece
+	for at := uint64(0); at < super.length; at += piece {
 		buf = buf[:min(piece, super.length-at)]
 		if err := v.ReadAt(ctx, buf, areaStart(super.area)+int64(at)); err != nil {
 			return nil, err
 		}
-		if rest, ok = tree.Load(rest + string(buf)); !ok || len(rest) > maxEntry || rest != "" && at+piece >= super.length {
+		var ordered bool
+		partial, ordered = tree.Load(partial + string(buf))
+		cutOff := partial != "" && at+piece >= super.length
+		if !ordered || cutOff || len(partial) > maxEntry {
 			return nil, errs.New(errs.Corrupt, "", "it is malformed after %d bytes", tree.Bytes())
 		}
 	}
@@ -91,7 +100,8 @@ func scan(ctx context.Context, v Reader, from uint64, visit func(record) error) 
 		if have >= n {
 			return buf, nil
 		}
-		more := max(n-have, min(end-from+64<<10, piece))
+		// It reads ahead by as much as it has scanned, so a short log takes one small read, and a long one few.
+		more := max(n-have, min(end-from+leastReadAhead, piece))
 		buf = slices.Grow(buf, int(more))[:have+more]
 		return buf, inRing(end+have, more, func(off int64, skip, n uint64) error { return v.ReadAt(ctx, buf[have+skip:][:n], off) })
 	}
@@ -104,6 +114,7 @@ func scan(ctx context.Context, v Reader, from uint64, visit func(record) error) 
 			return end, err
 		}
 		n := padded(uint64(len(r.payload)))
-		buf, end = buf[n:], end+n
+		buf = buf[n:]
+		end += n
 	}
 }

@@ -22,11 +22,14 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// record is the superblock or a batch. The package comment has its layout.
 type record struct {
-	position, clock uint64
-	payload         []byte
+	position uint64
+	clock    files.Clock
+	payload  []byte
 }
 
+// padded returns the stored size of a record with a payload of so many bytes.
 func padded(payload uint64) uint64 { return files.Blocks(headerLen+payload) * files.BlockSize }
 
 func (r record) encode() []byte {
@@ -34,7 +37,7 @@ func (r record) encode() []byte {
 	copy(b, magic)
 	le.PutUint32(b[8:], files.FormatVersion)
 	le.PutUint64(b[16:], r.position)
-	le.PutUint64(b[24:], r.clock)
+	le.PutUint64(b[24:], uint64(r.clock))
 	le.PutUint64(b[32:], uint64(len(r.payload)))
 	end := headerLen + copy(b[headerLen:], r.payload)
 	le.PutUint32(b[12:], crc32.Checksum(b[16:end], castagnoli))
@@ -59,14 +62,16 @@ func readRecord(peek func(n uint64) ([]byte, error)) (r record, ok bool, err err
 	if b, err = peek(padded(length)); err != nil {
 		return r, false, err
 	}
-	r = record{le.Uint64(b[16:]), le.Uint64(b[24:]), b[headerLen:][:length]}
+	r = record{le.Uint64(b[16:]), files.Clock(le.Uint64(b[24:])), b[headerLen:][:length]}
 	return r, le.Uint32(b[12:]) == crc32.Checksum(b[16:headerLen+length], castagnoli), nil
 }
 
 // superblock says where the checkpoint and the log are.
 type superblock struct {
-	logFrom, clock uint64
-	area, length   uint64
+	logFrom uint64      // the position of the first batch after the checkpoint
+	clock   files.Clock // of the checkpoint
+	area    uint64      // 0 or 1
+	length  uint64      // of the checkpoint, in bytes
 }
 
 func areaStart(area uint64) int64 { return int64(1+area) * areaBytes }

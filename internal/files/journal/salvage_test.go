@@ -54,7 +54,7 @@ func TestALostBlockCostsOnlyItsOwnRows(t *testing.T) {
 			tree.Apply(e)
 			batch = e.Append(batch)
 		}
-		if err = j.Append(t.Context(), clock, batch); err == nil && clock == batches-10 {
+		if err = j.Append(t.Context(), files.Clock(clock), batch); err == nil && clock == batches-10 {
 			err = j.Checkpoint(t.Context(), tree, j.End())
 		}
 		if err != nil {

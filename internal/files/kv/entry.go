@@ -24,7 +24,8 @@ func Next(s string) (e Entry, n int) {
 		return Entry{}, 0
 	}
 	e.Key = s[at : at+length]
-	if length, at = uvarint(s, at+length); at == 0 || length-1 > len(s)-at {
+	length, at = uvarint(s, at+length)
+	if at == 0 || length-1 > len(s)-at {
 		return Entry{}, 0
 	}
 	if length == 0 {
@@ -38,7 +39,8 @@ func Next(s string) (e Entry, n int) {
 // uvarint reads a number below 2^21 at an offset. It returns the offset after it, or 0.
 func uvarint(s string, at int) (n, end int) {
 	for shift := 0; at < len(s) && shift <= 14; at, shift = at+1, shift+7 {
-		if n |= int(s[at]&0x7f) << shift; s[at] < 0x80 {
+		n |= int(s[at]&0x7f) << shift
+		if s[at] < 0x80 {
 			return n, at + 1
 		}
 	}

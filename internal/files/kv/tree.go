@@ -66,9 +66,12 @@ func (t *Tree) From(prefix, first string) iter.Seq2[string, string] {
 		bound, page := t.pageOf(first)
 		skip, _, _ := seek(page, first)
 		t.pages.Ascend(bound, func(_, page string) bool {
-			for page, skip = page[skip:], 0; page != ""; {
+			page = page[skip:]
+			skip = 0 // Only the first page has entries below first.
+			for page != "" {
 				e, n := Next(page)
-				if page = page[n:]; !strings.HasPrefix(e.Key, prefix) || !yield(e.Key, e.Value) {
+				page = page[n:]
+				if !strings.HasPrefix(e.Key, prefix) || !yield(e.Key, e.Value) {
 					return false
 				}
 			}
@@ -90,13 +93,14 @@ func (t *Tree) Apply(e Entry) (undo Entry) {
 		encoded = e.Append(encoded)
 	}
 	if page == "" {
-		bound = strings.Clone(bound)
+		bound = strings.Clone(bound) // The key may be part of a large batch, which the tree must not keep alive.
 	}
 	t.bytes += int64(len(encoded) - n)
 	t.store(bound, page[:at]+string(encoded)+page[at+n:])
 	return undo
 }
 
+// store replaces a page. It splits one that is too long in two.
 func (t *Tree) store(bound, page string) {
 	if page == "" {
 		t.pages.Delete(bound)
@@ -127,7 +131,8 @@ func (t *Tree) Load(s string) (rest string, ok bool) {
 			if e.Deleted || some && e.Key <= last {
 				return s, false
 			}
-			if last, some = e.Key, true; size == 0 {
+			last, some = e.Key, true
+			if size == 0 {
 				first = e.Key
 			}
 			size += n
@@ -136,7 +141,8 @@ func (t *Tree) Load(s string) (rest string, ok bool) {
 			return s, true
 		}
 		t.pages.Load(strings.Clone(first), strings.Clone(s[:size]))
-		s, t.bytes = s[size:], t.bytes+int64(size)
+		t.bytes += int64(size)
+		s = s[size:]
 	}
 }
 

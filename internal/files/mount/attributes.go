@@ -13,8 +13,12 @@ import (
 	"strake/internal/files/node"
 )
 
-// ioSize is the size of reads and writes that stat recommends.
-const ioSize = 128 << 10
+const (
+	// ioSize is the size of reads and writes that stat recommends.
+	ioSize = 128 << 10
+	// sectorSize is the unit in which stat counts a file's space.
+	sectorSize = 512
+)
 
 func split(ns int64) (seconds uint64, nanoseconds uint32) {
 	t := time.Unix(0, ns)
@@ -23,12 +27,21 @@ func split(ns int64) (seconds uint64, nanoseconds uint32) {
 
 // attributes converts attributes for a reply. A link count of 1 tells find(1) that a directory's number of subdirectories is unknown.
 func (f *fileSystem) attributes(a node.Attr) (out fuse.Attr) {
-	out = fuse.Attr{Ino: a.Inode, Mode: a.Mode, Nlink: 1, Owner: fuse.Owner{Uid: a.UID, Gid: a.GID}, Size: a.Size, Blocks: a.Blocks * (files.BlockSize / 512), Blksize: ioSize}
+	out = fuse.Attr{
+		Ino:     uint64(a.Inode),
+		Mode:    a.Mode,
+		Nlink:   1,
+		Owner:   fuse.Owner{Uid: a.UID, Gid: a.GID},
+		Size:    a.Size,
+		Blocks:  a.Blocks * (files.BlockSize / sectorSize),
+		Blksize: ioSize,
+	}
 	out.Atime, out.Atimensec = split(a.Atime)
 	out.Mtime, out.Mtimensec = split(a.Mtime)
 	out.Ctime, out.Ctimensec = split(a.Ctime)
 	if a.Inode == files.RootInode && f.onlyUser != nil {
-		out.Uid, out.Mode = *f.onlyUser, syscall.S_IFDIR|ownerBits(a, *f.onlyUser)
+		out.Uid = *f.onlyUser
+		out.Mode = syscall.S_IFDIR | ownerBits(a, *f.onlyUser)
 	}
 	return out
 }
@@ -42,18 +55,19 @@ func ownerBits(a node.Attr, uid uint32) uint32 {
 }
 
 func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
-	if f.inodes.unverified(in.NodeId) {
+	if f.inodes.unverified(files.Inode(in.NodeId)) {
 		return fuse.EIO
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		a, linked, err := f.getAttr(ctx, in.NodeId)
+		a, linked, err := f.getAttr(ctx, files.Inode(in.NodeId))
 		if err != nil && err != syscall.ESTALE {
 			return err
 		}
 		// Of a removed file, the node may have nothing, or the older version that its open files read.
-		_, last := f.inodes.last(in.NodeId)
+		_, last := f.inodes.last(files.Inode(in.NodeId))
 		ofOpenFile := in.Flags()&fuse.FUSE_GETATTR_FH != 0
-		if err == syscall.ESTALE || !linked && a.Version < last.Version && !ofOpenFile {
+		olderThanShown := !linked && a.Version < last.Version
+		if err == syscall.ESTALE || olderThanShown && !ofOpenFile {
 			a = last
 		}
 		out.Attr = f.attributes(a)
@@ -65,16 +79,19 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 	})
 }
 
-func (f *fileSystem) getAttr(ctx context.Context, inode uint64) (node.Attr, bool, error) {
+// getAttr answers for the top directory from memory if the cell takes longer than statTimeout.
+func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Attr, linked bool, err error) {
+	if inode != files.RootInode {
+		return f.fs.GetAttr(ctx, inode)
+	}
 	last := f.root.Load()
-	if inode == files.RootInode && last != nil {
+	if last != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, statTimeout)
 		defer cancel()
 	}
-	a, linked, err := f.fs.GetAttr(ctx, inode)
+	a, linked, err = f.fs.GetAttr(ctx, inode)
 	switch {
-	case inode != files.RootInode:
 	case err == nil:
 		f.root.Store(&a)
 	case last != nil:
@@ -95,7 +112,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 			a, err = f.fs.SetAttr(ctx, r)
 		}
 		if err == syscall.ESTALE { // the change came just before the removal
-			_, last := f.inodes.last(in.NodeId)
+			_, last := f.inodes.last(files.Inode(in.NodeId))
 			a, err = last.With(r), nil
 		}
 		if err == nil {
@@ -113,10 +130,10 @@ func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, siz
 	if !hasHandle && size == 0 {
 		// For O_TRUNC, the kernel truncates by path right after the open. Through that handle, the truncation is
 		// committed together with the new content, so that other nodes never see the file empty.
-		h = f.inodes.opening(in.NodeId, in.Pid)
+		h = f.inodes.opening(files.Inode(in.NodeId), in.Pid)
 	}
 	if h == nil {
-		return f.truncateByPath(ctx, in.NodeId, size)
+		return f.truncateByPath(ctx, files.Inode(in.NodeId), size)
 	}
 	err := f.ready(ctx, h)
 	if err == nil {
@@ -126,7 +143,7 @@ func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, siz
 	return a, err
 }
 
-func (f *fileSystem) truncateByPath(ctx context.Context, number, size uint64) (node.Attr, error) {
+func (f *fileSystem) truncateByPath(ctx context.Context, number files.Inode, size uint64) (node.Attr, error) {
 	_, last := f.inodes.last(number)
 	h, err := f.fs.OpenFound(ctx, last, true)
 	if err != nil {

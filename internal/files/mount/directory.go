@@ -6,6 +6,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
 
@@ -13,15 +14,16 @@ import (
 // kernel sends one request for it at a time.
 type directory struct {
 	entries []*filespb.Entry
-	after   string
-	more    bool
+	after   string // the last name that was listed
+	more    bool   // the name server has more
 }
 
 func (f *fileSystem) OpenDir(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last++
-	out.Fh, f.dirs[f.last] = f.last, &directory{}
+	f.dirs[f.last] = &directory{}
+	out.Fh = f.last
 	return fuse.OK
 }
 
@@ -43,16 +45,20 @@ func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		for d.more && uint64(len(d.entries)) <= in.Offset+1 {
-			page, more, err := f.fs.List(ctx, in.NodeId, d.after)
+			page, more, err := f.fs.List(ctx, files.Inode(in.NodeId), d.after)
 			if err != nil {
 				return err
 			}
-			if d.entries, d.more = append(d.entries, page...), more; more {
+			d.entries = append(d.entries, page...)
+			d.more = more
+			if more {
 				d.after = string(page[len(page)-1].Name)
 			}
 		}
 		for i := in.Offset; i < uint64(len(d.entries)); i++ {
-			if e := d.entries[i]; !out.AddDirEntry(fuse.DirEntry{Name: string(e.Name), Ino: e.Inode, Mode: e.Mode, Off: i + 1}) {
+			e := d.entries[i]
+			fitted := out.AddDirEntry(fuse.DirEntry{Name: string(e.Name), Ino: e.Inode, Mode: e.Mode, Off: i + 1})
+			if !fitted {
 				break
 			}
 		}

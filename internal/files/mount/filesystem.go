@@ -62,8 +62,9 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 		dirs:          map[uint64]*directory{},
 	}
 	const onlyAttributes = -1 // as an offset
-	f.inodes = newInodes(func(number uint64) { f.server.InodeNotify(number, onlyAttributes, 0) })
-	o.Mutable, o.Writable = true, o.Writable && !fs.ReadOnly()
+	f.inodes = newInodes(func(number files.Inode) { f.server.InodeNotify(uint64(number), onlyAttributes, 0) })
+	o.Mutable = true
+	o.Writable = o.Writable && !fs.ReadOnly()
 	return fusemount.Start(f, dir, o.Options, f.ended)
 }
 
@@ -84,8 +85,16 @@ func (f *fileSystem) StatFs(_ <-chan struct{}, in *fuse.InHeader, out *fuse.Stat
 			u = f.fs.LastUsage()
 		}
 		free := u.Blocks - min(u.Blocks, u.Used)
-		*out = fuse.StatfsOut{Bsize: files.BlockSize, Frsize: files.BlockSize, NameLen: files.MaxName,
-			Blocks: u.Blocks, Bfree: free, Bavail: free, Files: files.MaxNames, Ffree: files.MaxNames - min(files.MaxNames, u.Names)}
+		*out = fuse.StatfsOut{
+			Bsize:   files.BlockSize,
+			Frsize:  files.BlockSize,
+			NameLen: files.MaxName,
+			Blocks:  u.Blocks,
+			Bfree:   free,
+			Bavail:  free,
+			Files:   files.MaxNames,
+			Ffree:   files.MaxNames - min(files.MaxNames, u.Names),
+		}
 		return nil
 	})
 }

@@ -3,7 +3,6 @@ package mount
 import (
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"strake/internal/files"
@@ -24,16 +23,16 @@ const (
 type inodes struct {
 	// invalidate makes the kernel drop an inode's attributes, and the replies that are in flight for it. It takes
 	// no lock that a request could hold, so it runs under mu, and no reply can overtake it.
-	invalidate func(number uint64)
+	invalidate func(number files.Inode)
 
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
-	byNumber map[uint64]*inode
+	byNumber map[files.Inode]*inode
 	byName   map[entryName]*inode
 }
 
 // entryName is a name in a directory.
 type entryName struct {
-	dir  uint64
+	dir  files.Inode
 	name string
 }
 
@@ -61,14 +60,14 @@ type inode struct {
 	writtenBack chan struct{}
 }
 
-func newInodes(invalidate func(number uint64)) *inodes {
+func newInodes(invalidate func(number files.Inode)) *inodes {
 	root := &inode{lookups: 1, attr: node.Attr{Inode: files.RootInode}} // the kernel never looks it up
-	return &inodes{invalidate: invalidate, byNumber: map[uint64]*inode{files.RootInode: root}, byName: map[entryName]*inode{}}
+	return &inodes{invalidate: invalidate, byNumber: map[files.Inode]*inode{files.RootInode: root}, byName: map[entryName]*inode{}}
 }
 
 // held returns an inode that a request names. The kernel names only those that it holds, but a mistake in that
 // count must not end the mount. The caller holds mu.
-func (c *inodes) held(number uint64) *inode {
+func (c *inodes) held(number files.Inode) *inode {
 	if in := c.byNumber[number]; in != nil {
 		return in
 	}
@@ -125,7 +124,8 @@ func (in *inode) observe(a node.Attr) (newest bool) {
 // differ reports whether the kernel must stop using the first attributes. A directory's times may lag.
 func differ(a, b node.Attr) bool {
 	content := a.Version != b.Version || a.Size != b.Size || a.Mtime != b.Mtime
-	return content && a.Mode&syscall.S_IFMT == syscall.S_IFREG || a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID
+	rights := a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID
+	return content && isRegular(a) || rights
 }
 
 func (in *inode) noteChange() {
@@ -167,7 +167,8 @@ func (in *inode) lifetime(newest bool) time.Duration {
 // revoke invalidates the attributes. The caller holds mu.
 func (c *inodes) revoke(in *inode) {
 	c.invalidate(in.attr.Inode)
-	in.staleLease, in.invalidatedAt = false, in.changes
+	in.staleLease = false
+	in.invalidatedAt = in.changes
 }
 
 // lockedForWriting takes the attributes of a handle that has just got the file's lock. It reports whether the kernel
@@ -188,7 +189,7 @@ func (c *inodes) lockedForWriting(a node.Attr) (exact bool, changes uint64) {
 }
 
 // confirmSize records that the kernel has asked for the size since lockedForWriting.
-func (c *inodes) confirmSize(number, changes uint64) {
+func (c *inodes) confirmSize(number files.Inode, changes uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(number)
@@ -239,7 +240,7 @@ func (c *inodes) closed(h *handle, exclusive bool) {
 }
 
 // opening returns the handle for writing that a thread has just opened and not used yet, or nil.
-func (c *inodes) opening(number uint64, thread uint32) *handle {
+func (c *inodes) opening(number files.Inode, thread uint32) *handle {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, h := range slices.Backward(c.held(number).writers) {
@@ -251,7 +252,7 @@ func (c *inodes) opening(number uint64, thread uint32) *handle {
 }
 
 // last returns the name, the attributes and the link's target that the kernel was last given for an inode that it holds.
-func (c *inodes) last(number uint64) (entryName, node.Attr) {
+func (c *inodes) last(number files.Inode) (entryName, node.Attr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(number)
@@ -282,7 +283,7 @@ func (c *inodes) recall(name entryName) (a node.Attr, ok bool) {
 }
 
 // unverified reports whether an inode's lookup has just been answered by recall.
-func (c *inodes) unverified(number uint64) bool {
+func (c *inodes) unverified(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Since(c.held(number).unverifiedAt) < outageWindow
@@ -310,11 +311,12 @@ func (c *inodes) setName(in *inode, name entryName) {
 	if c.byName[in.name] == in {
 		delete(c.byName, in.name)
 	}
-	in.name, c.byName[name] = name, in
+	in.name = name
+	c.byName[name] = in
 }
 
 // forget takes the kernel's word that it has dropped an inode, which so many replies gave it.
-func (c *inodes) forget(number, lookups uint64) {
+func (c *inodes) forget(number files.Inode, lookups uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.byNumber[number]

@@ -6,12 +6,13 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/files"
 	"strake/internal/files/node"
 )
 
 // describe fills the reply to a request that finds or creates a name. The name itself gets no lifetime.
 func (f *fileSystem) describe(name entryName, a node.Attr, out *fuse.EntryOut) {
-	out.NodeId, out.Attr = a.Inode, f.attributes(a)
+	out.NodeId, out.Attr = uint64(a.Inode), f.attributes(a)
 	out.SetAttrTimeout(f.inodes.found(name, a))
 }
 
@@ -20,7 +21,7 @@ func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, g
 	return f.requests.Run(in, func(ctx context.Context) error {
 		a, err := get(ctx)
 		if err == nil {
-			f.describe(entryName{in.NodeId, name}, a, out)
+			f.describe(entryName{files.Inode(in.NodeId), name}, a, out)
 		}
 		return err
 	})
@@ -30,36 +31,36 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
 		r, ahead := f.restarts.beginLookup(in.Pid, name)
 		if r == nil {
-			return f.fs.Lookup(ctx, in.NodeId, name)
+			return f.fs.Lookup(ctx, files.Inode(in.NodeId), name)
 		}
 		defer f.restarts.endLookup(in.Pid, r)
 		return f.lookUpAgain(ctx, in, r, ahead)
 	})
 	switch status {
 	case fuse.OK:
-		f.lastLookups.record(in.Pid, entryName{in.NodeId, name}, out.NodeId)
+		f.lastLookups.record(in.Pid, entryName{files.Inode(in.NodeId), name}, files.Inode(out.NodeId))
 	case fuse.ENOENT:
-		f.inodes.removed(entryName{in.NodeId, name})
+		f.inodes.removed(entryName{files.Inode(in.NodeId), name})
 	case fuse.EIO, fuse.EINTR: // the cell has not answered, which says nothing about the name
-		if a, ok := f.inodes.recall(entryName{in.NodeId, name}); ok {
-			out.NodeId, out.Attr = a.Inode, f.attributes(a)
+		if a, ok := f.inodes.recall(entryName{files.Inode(in.NodeId), name}); ok {
+			out.NodeId, out.Attr = uint64(a.Inode), f.attributes(a)
 			return fuse.OK
 		}
 	}
 	return status
 }
 
-func (f *fileSystem) Forget(inode, lookups uint64) { f.inodes.forget(inode, lookups) }
+func (f *fileSystem) Forget(inode, lookups uint64) { f.inodes.forget(files.Inode(inode), lookups) }
 
 func (f *fileSystem) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
-		return f.fs.Mkdir(ctx, in.NodeId, name, in.Mode, in.Uid, in.Gid)
+		return f.fs.Mkdir(ctx, files.Inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
 	})
 }
 
 func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
-		a, err := f.fs.Symlink(ctx, in.NodeId, name, target, in.Uid, in.Gid)
+		a, err := f.fs.Symlink(ctx, files.Inode(in.NodeId), name, target, in.Uid, in.Gid)
 		a.Target = target
 		return a, err
 	})
@@ -70,7 +71,7 @@ func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out
 		return fuse.EPERM
 	}
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
-		h, err := f.walker(&in.InHeader).Create(ctx, in.NodeId, name, syscall.O_EXCL, in.Mode)
+		h, err := f.walker(&in.InHeader).Create(ctx, files.Inode(in.NodeId), name, syscall.O_EXCL, in.Mode)
 		if err != nil {
 			return node.Attr{}, err
 		}
@@ -86,12 +87,12 @@ func (f *fileSystem) Link(<-chan struct{}, *fuse.LinkIn, string, *fuse.EntryOut)
 }
 
 func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fuse.Status) {
-	_, a := f.inodes.last(in.NodeId)
+	_, a := f.inodes.last(files.Inode(in.NodeId))
 	if a.Target != "" {
 		return []byte(a.Target), fuse.OK
 	}
 	status := f.requests.Run(in, func(ctx context.Context) (err error) { // a name server of release 0.3.0 has to be asked
-		a.Target, err = f.fs.Readlink(ctx, in.NodeId)
+		a.Target, err = f.fs.Readlink(ctx, files.Inode(in.NodeId))
 		if err == syscall.ESTALE {
 			return syscall.ENOENT
 		}
@@ -109,9 +110,9 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 }
 
 func (f *fileSystem) remove(in *fuse.InHeader, name string, directory bool) fuse.Status {
-	status := f.requests.Run(in, func(ctx context.Context) error { return f.fs.Remove(ctx, in.NodeId, name, directory) })
+	status := f.requests.Run(in, func(ctx context.Context) error { return f.fs.Remove(ctx, files.Inode(in.NodeId), name, directory) })
 	if status == fuse.OK {
-		f.inodes.removed(entryName{in.NodeId, name})
+		f.inodes.removed(entryName{files.Inode(in.NodeId), name})
 	}
 	return status
 }
@@ -122,10 +123,10 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, toName s
 		return fuse.EINVAL
 	}
 	status := f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		return f.fs.Rename(ctx, in.NodeId, name, in.Newdir, toName, in.Flags == noReplace)
+		return f.fs.Rename(ctx, files.Inode(in.NodeId), name, files.Inode(in.Newdir), toName, in.Flags == noReplace)
 	})
 	if status == fuse.OK {
-		f.inodes.renamed(entryName{in.NodeId, name}, entryName{in.Newdir, toName})
+		f.inodes.renamed(entryName{files.Inode(in.NodeId), name}, entryName{files.Inode(in.Newdir), toName})
 	}
 	return status
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"strake/internal/files"
 	"strake/internal/files/node"
 )
 
@@ -44,12 +45,12 @@ type restart struct {
 
 // openedAhead is the outcome of opening a file before the kernel asks for that. Its zero value is none.
 type openedAhead struct {
-	inode   uint64
+	inode   files.Inode
 	handle  *node.Handle
 	err     error  // if there is no handle
 	changes uint64 // for inodes.confirmSize
 	// dir is the directory in which the first attempt found the file, or 0 if a later lookup has opened it.
-	dir uint64
+	dir files.Inode
 }
 
 func (a openedAhead) close() {
@@ -130,7 +131,7 @@ func (rs *restarts) prepare(thread uint32, r *restart, ahead openedAhead) {
 
 // take ends the restart that an open with these flags belongs to, and returns it. It returns nil for a first attempt.
 // The inode may have been renamed since its lookup, so either its number or its name identifies the restart.
-func (rs *restarts) take(thread uint32, inode uint64, name string, flags int) *restart {
+func (rs *restarts) take(thread uint32, inode files.Inode, name string, flags int) *restart {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, r := range rs.pending[thread] {

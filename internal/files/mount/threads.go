@@ -1,6 +1,10 @@
 package mount
 
-import "sync"
+import (
+	"sync"
+
+	"strake/internal/files"
+)
 
 // threadsKept is how many threads may make a lookup before the last one of another thread can be forgotten.
 const threadsKept = 8192
@@ -17,10 +21,10 @@ type lastLookups struct {
 // lookup is a name and the inode that it led to.
 type lookup struct {
 	name  entryName
-	inode uint64
+	inode files.Inode
 }
 
-func (l *lastLookups) record(thread uint32, name entryName, inode uint64) {
+func (l *lastLookups) record(thread uint32, name entryName, inode files.Inode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.newer == nil || len(l.newer) == threadsKept {
@@ -30,7 +34,7 @@ func (l *lastLookups) record(thread uint32, name entryName, inode uint64) {
 }
 
 // nameOf returns the name under which a thread has found an inode, if that was its last lookup.
-func (l *lastLookups) nameOf(thread uint32, inode uint64) (entryName, bool) {
+func (l *lastLookups) nameOf(thread uint32, inode files.Inode) (entryName, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	last, ok := l.newer[thread]

@@ -3,6 +3,8 @@ package mount
 import (
 	"context"
 	"slices"
+
+	"strake/internal/files"
 )
 
 // maxWriteBack bounds the bytes of mapped pages that the mount has accepted and not written yet. Beyond it, the
@@ -33,12 +35,13 @@ func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 func (c *inodes) queue(h *handle, done chan struct{}) (earlier <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	earlier, h.inode.writtenBack = h.inode.writtenBack, done
+	earlier = h.inode.writtenBack
+	h.inode.writtenBack = done
 	return earlier
 }
 
 // writtenBack returns what a request without a handle must wait for before it uses a file's content, or nil.
-func (c *inodes) writtenBack(number uint64) <-chan struct{} {
+func (c *inodes) writtenBack(number files.Inode) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.held(number).writtenBack

@@ -1,7 +1,6 @@
 package names
 
 import (
-	"cmp"
 	"slices"
 	"syscall"
 
@@ -12,12 +11,12 @@ import (
 // maxEvictions bounds the files that one transaction evicts.
 const maxEvictions = 16384
 
-// renew makes a file that was just committed the newest, and sets its stage.
-func (s *State) renew(in *inode, oldVersion uint64, stage filespb.Commit_Stage) {
-	key := pack(ages, oldVersion, in.number)
-	where, _ := s.tree.Get(key)
-	s.delete(key)
-	s.put(pack(ages, in.version, in.number), where)
+// renew makes a file that was just committed the newest, and sets its stage. The caller stores the inode.
+func (s *State) renew(in *inode, oldVersion files.Clock, stage filespb.Commit_Stage) {
+	oldKey := ageKey(oldVersion, in.number)
+	place, _ := s.tree.Get(oldKey)
+	s.delete(oldKey)
+	s.put(ageKey(in.version, in.number), place)
 	switch stage {
 	case filespb.Commit_RELEASED:
 		in.stage = visible
@@ -28,10 +27,10 @@ func (s *State) renew(in *inode, oldVersion uint64, stage filespb.Commit_Stage) 
 	}
 }
 
-// unlinkCached removes a file of a cache, which alone knows the names of its files.
-func (s *State) unlinkCached(in *inode) (dir uint64, name []byte) {
-	where, _ := s.tree.Get(pack(ages, in.version, in.number))
-	name = []byte(unpack(where, &dir))
+// unlinkCached removes a file by its inode, and returns where it was. Only a cache stores that.
+func (s *State) unlinkCached(in *inode) (dir files.Inode, name string) {
+	place, _ := s.tree.Get(ageKey(in.version, in.number))
+	dir, name = placeOf(place)
 	s.unlink(dir, name, in)
 	return dir, name
 }
@@ -39,19 +38,18 @@ func (s *State) unlinkCached(in *inode) (dir uint64, name []byte) {
 // renumber gives a complete file that is about to change a new inode, because its readers must never see a mix
 // of two versions. The caller stores the inode.
 func (s *State) renumber(in *inode, truncate bool) {
-	var kept []extent
-	if !truncate {
-		kept = slices.Collect(s.extentsFrom(in.number, 0))
-	}
 	old := *in
 	s.lastInode++
-	in.number, in.version, in.extents = s.lastInode, s.clock, 0
-	for _, e := range kept {
-		s.delete(pack(extents, old.number, e.end()))
-		s.putExtent(in, e)
-	}
+	in.number = s.lastInode
+	in.version = s.clock
+	in.extents = 0
 	if truncate {
 		in.size, in.blocks = 0, 0
+	} else {
+		for _, e := range slices.Collect(s.extentsFrom(old.number, 0)) {
+			s.delete(extentKey(old.number, e.end()))
+			s.putExtent(in, e)
+		}
 	}
 	dir, name := s.unlinkCached(&old)
 	s.names++
@@ -59,35 +57,55 @@ func (s *State) renumber(in *inode, truncate bool) {
 }
 
 // evict removes the oldest files until so many blocks are left and the index has room. It reports whether it removed any.
-func (s *State) evict(blocks uint64) (some bool) {
-	first := ""
+func (s *State) evict(blocksLeft uint64) (some bool) {
+	from := ""
 	for range maxEvictions {
-		if s.used <= blocks && !s.full() {
+		if s.used <= blocksLeft && !s.full() {
 			break
 		}
-		var oldest inode
-		for key := range s.tree.From(ages, first) {
-			var version, number uint64
-			unpack(key[1:], &version, &number)
-			if in, errno := s.inode(number); errno == 0 && in.stage == visible && in.version < s.clock {
-				first, oldest = key, in
-				break
-			}
-		}
-		if oldest.number == 0 {
+		oldest, found := s.oldestComplete(from)
+		if !found {
 			break
 		}
+		from = ageKey(oldest.version, oldest.number)
 		s.unlinkCached(&oldest)
 		some = true
 	}
 	return some
 }
 
-func (s *State) evictToSize() { s.evict(min(s.Bytes, cmp.Or(s.CacheLimit, s.Bytes)) / files.BlockSize) }
+// oldestComplete returns the first file that may be evicted, from a key in the order of eviction on.
+// The file that the current transaction commits may not.
+func (s *State) oldestComplete(from string) (_ inode, found bool) {
+	for key := range s.tree.From(ages, from) {
+		in, errno := s.inode(fileOfAge(key))
+		if errno == 0 && in.stage == visible && in.version < s.clock {
+			return in, true
+		}
+	}
+	return inode{}, false
+}
 
-// Evict brings a cache that is over its size nearer to that. A commit can leave it so, or a smaller size.
+func (s *State) evictToSize() {
+	size := s.Bytes
+	if s.CacheLimit != 0 {
+		size = min(size, s.CacheLimit)
+	}
+	s.evict(size / files.BlockSize)
+}
+
+// evictBlocks serves a node that has found the cell full. It fails if there is nothing to evict.
+func (s *State) evictBlocks(blocks uint64) syscall.Errno {
+	if s.Cache && s.evict(s.used-min(s.used, blocks)) {
+		return 0
+	}
+	return syscall.ENOSPC
+}
+
+// Evict brings a cache that is over its size nearer to that. A commit can leave it so, and so can a change of its size.
 func (s *State) Evict(now int64) {
-	if s.now = uint64(now); s.Cache {
+	s.now = now
+	if s.Cache {
 		s.do(s.evictToSize)
 	}
 }
@@ -99,16 +117,15 @@ const leastEvictedDepth = 3
 // been empty since a time. next is the key to go on with, or "" at the end.
 func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remove, next string) {
 	for _, row := range v.rows(entries, first, maxEvictions) {
-		var dir, number, kind uint64
-		name := unpack(row.Key[1:], &dir)
-		next = row.Key + "\x00"
-		if unpack(row.Value, &number, &kind); kind<<12 != syscall.S_IFDIR {
+		next = after(row.Key)
+		e := entryOf(row.Key, row.Value)
+		if e.kind != syscall.S_IFDIR {
 			continue
 		}
-		if in, _ := v.inode(number); int64(in.ctime) < since && v.removable(&in, true) == 0 {
-			if depth, _ := v.depth(number, 0); depth >= leastEvictedDepth {
-				list = append(list, &filespb.Remove{Dir: dir, Name: []byte(name), Directory: true})
-			}
+		in, _ := v.inode(e.inode)
+		longEmpty := in.ctime < since && v.removable(&in, true) == 0
+		if longEmpty && v.depth(e.inode) >= leastEvictedDepth {
+			list = append(list, &filespb.Remove{Dir: uint64(e.dir), Name: []byte(e.name), Directory: true})
 		}
 	}
 	return list, next
@@ -116,8 +133,8 @@ func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remo
 
 // EvictDirectories removes those of a list that are still empty.
 func (s *State) EvictDirectories(list []*filespb.Remove, now int64) {
-	s.now = uint64(now)
+	s.now = now
 	for _, r := range list {
-		_ = s.transact(func() syscall.Errno { return s.remove(r) })
+		_ = s.transact(func() syscall.Errno { return s.remove(r) }) // One that has been filled meanwhile stays.
 	}
 }

@@ -7,38 +7,42 @@ import (
 	"strake/internal/files/filespb"
 )
 
+// maxFileBlocks is past the last block of any file.
+const maxFileBlocks = files.MaxFileBytes / files.BlockSize
+
 // lock gives a session a file's lock. The caller stores the inode.
-func (s *State) lock(session uint64, in *inode) {
-	if in.writer = session; s.Cache {
+func (s *State) lock(session files.Session, in *inode) {
+	in.writer = session
+	if s.Cache {
 		in.stage = hiddenWriting
 	}
-	s.put(pack(locks, session, in.number), pack("", s.clock))
+	s.put(lockKey(session, in.number), encodeClock(s.clock))
 }
 
-// unlock releases a lock. A file that is still hidden will never be complete, and is removed.
-func (s *State) unlock(session, number uint64) {
-	s.delete(pack(locks, session, number))
-	switch in, errno := s.inode(number); {
-	case errno != 0:
-	case in.stage != visible:
-		s.unlinkCached(&in)
-	default:
-		in.writer = 0
-		s.putInode(&in)
+// unlock releases a file's lock. A file that is still hidden will never be complete, and is removed.
+func (s *State) unlock(session files.Session, file files.Inode) {
+	s.delete(lockKey(session, file))
+	in, errno := s.inode(file)
+	if errno != 0 {
+		return
 	}
+	if in.stage != visible {
+		s.unlinkCached(&in)
+		return
+	}
+	in.writer = 0
+	s.putInode(&in)
 }
 
 // holderOf describes the session that has a file's lock.
 func (v *View) holderOf(in *inode) *filespb.LockHolder {
-	holder := &filespb.LockHolder{Session: in.writer}
-	holder.Owner, _ = v.tree.Get(pack(sessions, in.writer))
-	since, _ := v.tree.Get(pack(locks, in.writer, in.number))
-	unpack(since, &holder.Since)
-	return holder
+	owner, _ := v.Owner(in.writer)
+	since, _ := v.tree.Get(lockKey(in.writer, in.number))
+	return &filespb.LockHolder{Session: uint64(in.writer), Owner: owner, Since: uint64(clockOf(since))}
 }
 
-func (s *State) openForWriting(session uint64, r *filespb.Open, reply *filespb.Reply) syscall.Errno {
-	in, errno := s.regular(r.GetInode())
+func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *filespb.Reply) syscall.Errno {
+	in, errno := s.regular(files.Inode(r.GetInode()))
 	if errno != 0 {
 		return errno
 	}
@@ -56,8 +60,9 @@ func (s *State) openForWriting(session uint64, r *filespb.Open, reply *filespb.R
 	return 0
 }
 
-func (s *State) commit(session uint64, r *filespb.Commit, reply *filespb.Reply) syscall.Errno {
-	in, errno := s.regular(r.GetInode())
+// commit records a file's changes, and gives it a new version.
+func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.Reply) syscall.Errno {
+	in, errno := s.regular(files.Inode(r.GetInode()))
 	switch {
 	case errno != 0:
 		return errno
@@ -67,53 +72,73 @@ func (s *State) commit(session uint64, r *filespb.Commit, reply *filespb.Reply) 
 		return syscall.EFBIG
 	}
 	before := in
-	s.drop(&in, min(r.Keep, files.Blocks(r.Size)), files.MaxFileBytes/files.BlockSize)
+	s.drop(&in, min(r.Keep, files.Blocks(r.Size)), maxFileBlocks)
 	if errno := s.addAll(session, &in, r); errno != 0 {
 		return errno
 	}
-	in.size, in.version, in.ctime = r.Size, s.clock, s.now
+	in.size = r.Size
+	in.version = s.clock
+	in.ctime = s.now
 	if r.Mtime != nil {
-		in.mtime = uint64(*r.Mtime)
+		in.mtime = *r.Mtime
 	}
 	if s.Cache {
 		s.renew(&in, before.version, r.Stage)
 	}
 	s.putInode(&in)
-	switch {
-	case in.extents > files.MaxExtents:
+	reply.Attr = in.attr()
+	return s.enforceLimits(&before, &in)
+}
+
+// enforceLimits refuses a commit that has grown a file past a limit. One that frees space always succeeds, so that a
+// full file system can be emptied. A cache makes room instead.
+func (s *State) enforceLimits(before, after *inode) syscall.Errno {
+	if after.extents > files.MaxExtents {
 		return syscall.EFBIG
-	case s.Cache:
+	}
+	if s.Cache {
 		s.evictToSize()
-	case in.blocks > before.blocks && s.used > s.Bytes/files.BlockSize, in.extents > before.extents && s.tree.Bytes() >= files.MaxIndexBytes:
+		return 0
+	}
+	overSize := after.blocks > before.blocks && s.used > s.Bytes/files.BlockSize
+	overIndex := after.extents > before.extents && s.tree.Bytes() >= files.MaxIndexBytes
+	if overSize || overIndex {
 		return syscall.ENOSPC
 	}
-	reply.Attr = in.attr()
 	return 0
 }
 
-// addAll claims a commit's extents, and maps them.
-func (s *State) addAll(session uint64, in *inode, r *filespb.Commit) syscall.Errno {
-	claimed, end := map[uint64]uint64{}, files.Blocks(r.Size)
+// addAll claims a commit's extents, and maps them. The caller stores the inode.
+func (s *State) addAll(session files.Session, in *inode, r *filespb.Commit) syscall.Errno {
+	claimed := map[files.VolumeNumber]uint64{} // blocks
+	end := files.Blocks(r.Size)
 	for _, x := range r.Extents {
-		e := extent{x.GetBlock(), x.GetCount(), x.GetVolume(), x.GetAddress(), s.clock}
+		e := extent{x.GetBlock(), span{files.VolumeNumber(x.GetVolume()), files.Address(x.GetAddress()), x.GetCount()}, s.clock}
 		if e.count == 0 || e.block > end || e.count > end-e.block {
 			return syscall.EINVAL
 		}
-		if s.takeUnclaimed(e.volume, e.address, e.count, nil) != e.count {
+		if !s.claim(e.span) {
 			return syscall.EIO
 		}
 		claimed[e.volume] += e.count
 		s.drop(in, e.block, e.end())
 		s.putExtent(in, e)
-		in.blocks, s.used = in.blocks+e.count, s.used+e.count
+		in.blocks += e.count
+		s.used += e.count
 	}
-	for _, p := range r.Positions {
-		v, _ := s.volume(p.GetVolume())
+	return s.addToVolumes(session, claimed, r.Positions)
+}
+
+// addToVolumes counts the blocks that a commit has claimed. The commit must say how far each of their volumes is flushed.
+func (s *State) addToVolumes(session files.Session, claimed map[files.VolumeNumber]uint64, positions []*filespb.VolumePosition) syscall.Errno {
+	for _, p := range positions {
+		v, _ := s.volume(files.VolumeNumber(p.GetVolume()))
 		if v.owner != session {
 			return syscall.EIO
 		}
-		if v.blocks += claimed[v.number]; p.Seq > v.seq {
-			v.epoch, v.seq = p.Epoch, p.Seq
+		v.blocks += claimed[v.number]
+		if flushed := (files.Position{Epoch: p.Epoch, Seq: p.Seq}); v.flushed.Before(flushed) {
+			v.flushed = flushed
 		}
 		delete(claimed, v.number)
 		s.putVolume(v)
@@ -124,9 +149,10 @@ func (s *State) addAll(session uint64, in *inode, r *filespb.Commit) syscall.Err
 	return 0
 }
 
+// putExtent adds an extent to a file, unless it is empty. The caller stores the inode.
 func (s *State) putExtent(in *inode, e extent) {
 	if e.count > 0 {
-		s.put(pack(extents, in.number, e.end()), pack("", e.count, e.volume, e.address, e.born))
+		s.put(extentKey(in.number, e.end()), e.encode())
 		in.extents++
 	}
 }
@@ -136,20 +162,22 @@ func (s *State) drop(in *inode, from, to uint64) {
 	if in.extents == 0 {
 		return
 	}
-	var hit []extent
+	var overlapping []extent
 	for e := range s.extentsFrom(in.number, from) {
 		if e.block >= to {
 			break
 		}
-		hit = append(hit, e)
+		overlapping = append(overlapping, e)
 	}
-	for _, e := range hit {
-		s.delete(pack(extents, in.number, e.end()))
+	for _, e := range overlapping {
+		s.delete(extentKey(in.number, e.end()))
 		in.extents--
 		s.putExtent(in, e.clip(0, from))
 		s.putExtent(in, e.clip(to, e.end()))
-		e = e.clip(from, to)
-		s.put(pack(garbage, s.clock, e.volume, e.address), pack("", e.count, e.born, in.number))
-		in.blocks, s.used = in.blocks-e.count, s.used-e.count
+
+		d := dropped{span: e.clip(from, to).span, born: e.born, dead: s.clock}
+		s.put(d.garbageKey(), d.encodeGarbage(in.number))
+		in.blocks -= d.count
+		s.used -= d.count
 	}
 }

@@ -10,13 +10,29 @@ import (
 // maxWalk bounds a walk towards the root. Renames can make a tree deeper than files.MaxDepth.
 const maxWalk = 64 * files.MaxDepth
 
-// depth returns how far a directory is below the root, and whether it is another one or below that.
-func (v *View) depth(dir, other uint64) (n int, below bool) {
-	for ; dir != other && dir != files.RootInode && n < maxWalk; n++ {
+// permissionBits is the part of a mode that is not the kind.
+const permissionBits = 0o7777
+
+// walkUp follows the parents of a directory until it reaches the root or stop, or has taken maxWalk steps.
+func (v *View) walkUp(dir, stop files.Inode) (reached files.Inode, steps int) {
+	for dir != stop && dir != files.RootInode && steps < maxWalk {
 		in, _ := v.inode(dir)
 		dir = in.parent
+		steps++
 	}
-	return n, dir == other || n == maxWalk
+	return dir, steps
+}
+
+// depth returns how far a directory is below the root.
+func (v *View) depth(dir files.Inode) int {
+	_, steps := v.walkUp(dir, 0)
+	return steps
+}
+
+// mayBeWithin reports whether a directory is another one or lies below it. It also does so if the tree is too deep to tell.
+func (v *View) mayBeWithin(dir, other files.Inode) bool {
+	reached, steps := v.walkUp(dir, other)
+	return reached == other || steps == maxWalk
 }
 
 // full reports whether the index has no room for another name or extent.
@@ -24,51 +40,67 @@ func (v *View) full() bool { return v.names >= files.MaxNames || v.tree.Bytes() 
 
 // ChangesDirectory reports whether a request may move or remove a directory, or change who may use one.
 func (v *View) ChangesDirectory(r *filespb.Request) bool {
-	var in inode
 	switch op := r.Op.(type) {
 	case *filespb.Request_Remove:
 		return op.Remove.GetDirectory()
 	case *filespb.Request_Rename:
-		_, in, _ = v.child(op.Rename.GetDir(), op.Rename.GetName())
+		_, moved, _ := v.child(files.Inode(op.Rename.GetDir()), string(op.Rename.GetName()))
+		return moved.is(syscall.S_IFDIR)
 	case *filespb.Request_SetAttr:
-		if a := op.SetAttr; a != nil && (a.Mode != nil || a.Uid != nil || a.Gid != nil) {
-			in, _ = v.inode(a.Inode)
+		a := op.SetAttr
+		if a == nil || a.Mode == nil && a.Uid == nil && a.Gid == nil {
+			return false
 		}
+		in, _ := v.inode(files.Inode(a.Inode))
+		return in.is(syscall.S_IFDIR)
 	}
-	return in.is(syscall.S_IFDIR)
+	return false
 }
 
-func (s *State) touch(dir uint64) {
+// touch records that the entries of a directory have changed.
+func (s *State) touch(dir files.Inode) {
 	in, _ := s.inode(dir)
 	in.mtime, in.ctime = s.now, s.now
 	s.putInode(&in)
 }
 
-func (s *State) link(dir uint64, name []byte, in *inode) {
-	s.put(entryKey(dir, name), pack("", in.number, in.mode>>12))
+// link gives an inode a name. The caller counts the name.
+func (s *State) link(dir files.Inode, name string, in *inode) {
+	e := entry{dir, name, in.number, in.kind()}
+	s.put(e.key(), e.encode())
 	if s.Cache && in.is(syscall.S_IFREG) {
-		s.put(pack(ages, in.version, in.number), pack("", dir)+string(name))
+		s.put(ageKey(in.version, in.number), encodePlace(dir, name))
 	}
 	s.touch(dir)
 }
 
-func (s *State) create(session uint64, r *filespb.Create, reply *filespb.Reply) syscall.Errno {
-	dir, old, errno := s.child(r.GetDir(), r.GetName())
+func (s *State) create(session files.Session, r *filespb.Create, reply *filespb.Reply) syscall.Errno {
+	name := string(r.GetName())
+	dir, old, errno := s.child(files.Inode(r.GetDir()), name)
 	switch {
 	case errno != 0:
 		return errno
-	case old.stage != visible && old.writer != session:
+	case old.hiddenFrom(session):
 		reply.Holder = s.holderOf(&old)
 		return syscall.EBUSY
 	case old.number != 0:
 		return syscall.EEXIST
-	case s.full() && (!s.Cache || !s.evict(s.used)):
+	}
+	if !s.makeRoomForName() {
 		return syscall.ENOSPC
 	}
 	s.lastInode++
 	s.names++
-	in := inode{number: s.lastInode, mode: uint64(r.Mode) & (syscall.S_IFMT | 0o7777), uid: uint64(r.Uid), gid: uint64(r.Gid),
-		version: s.clock, mtime: s.now, ctime: s.now, accessTime: s.now}
+	in := inode{
+		number:  s.lastInode,
+		mode:    r.Mode & (syscall.S_IFMT | permissionBits),
+		uid:     r.Uid,
+		gid:     r.Gid,
+		version: s.clock,
+		mtime:   s.now,
+		ctime:   s.now,
+		atime:   s.now,
+	}
 	if dir.mode&syscall.S_ISGID != 0 {
 		in.gid = dir.gid
 	}
@@ -76,27 +108,34 @@ func (s *State) create(session uint64, r *filespb.Create, reply *filespb.Reply) 
 		return errno
 	}
 	s.putInode(&in)
-	s.link(dir.number, r.Name, &in)
-	reply.Attr, reply.HasExtents = in.attr(), in.is(syscall.S_IFREG)
+	s.link(dir.number, name, &in)
+	reply.Attr = in.attr()
+	reply.HasExtents = in.is(syscall.S_IFREG)
 	return 0
 }
 
-// initialize does what depends on the type of a new inode.
-func (s *State) initialize(session uint64, in, dir *inode, target []byte) syscall.Errno {
-	switch in.mode & syscall.S_IFMT {
+// makeRoomForName reports whether the index can take another name. A cache evicts files for it.
+func (s *State) makeRoomForName() bool {
+	return !s.full() || s.Cache && s.evict(s.used)
+}
+
+// initialize does what depends on the kind of a new inode.
+func (s *State) initialize(session files.Session, in, dir *inode, target []byte) syscall.Errno {
+	switch in.kind() {
 	case syscall.S_IFREG:
 		s.lock(session, in)
 	case syscall.S_IFDIR:
-		if depth, _ := s.depth(dir.number, 0); depth >= files.MaxDepth {
+		if s.depth(dir.number) >= files.MaxDepth {
 			return syscall.ENAMETOOLONG
 		}
-		in.parent, in.mode = dir.number, in.mode|dir.mode&syscall.S_ISGID
+		in.parent = dir.number
+		in.mode |= dir.mode & syscall.S_ISGID
 	case syscall.S_IFLNK:
 		if len(target) > files.MaxTarget {
 			return syscall.ENAMETOOLONG
 		}
 		in.size = uint64(len(target))
-		s.put(pack(targets, in.number), string(target))
+		s.put(targetKey(in.number), string(target))
 	default:
 		return syscall.EPERM
 	}
@@ -105,52 +144,57 @@ func (s *State) initialize(session uint64, in, dir *inode, target []byte) syscal
 
 // removable returns why an inode cannot be removed as, or replaced by, a directory or something else.
 func (v *View) removable(in *inode, asDirectory bool) syscall.Errno {
-	switch isDirectory := in.is(syscall.S_IFDIR); {
+	isDirectory := in.is(syscall.S_IFDIR)
+	switch {
 	case asDirectory && !isDirectory:
 		return syscall.ENOTDIR
 	case isDirectory && !asDirectory:
 		return syscall.EISDIR
-	case isDirectory && len(v.rows(pack(entries, in.number), "", 1)) > 0:
+	case isDirectory && v.hasRows(entryPrefix(in.number)):
 		return syscall.ENOTEMPTY
 	}
 	return 0
 }
 
 func (s *State) remove(r *filespb.Remove) syscall.Errno {
-	dir, in, errno := s.child(r.GetDir(), r.GetName())
-	if errno == 0 && in.number == 0 {
-		errno = syscall.ENOENT
+	name := string(r.GetName())
+	dir, in, errno := s.child(files.Inode(r.GetDir()), name)
+	if errno != 0 {
+		return errno
 	}
-	if errno == 0 {
-		errno = s.removable(&in, r.Directory)
+	if in.number == 0 {
+		return syscall.ENOENT
 	}
-	if errno == 0 {
-		s.unlink(dir.number, r.Name, &in)
+	if errno := s.removable(&in, r.Directory); errno != 0 {
+		return errno
 	}
-	return errno
+	s.unlink(dir.number, name, &in)
+	return 0
 }
 
-// unlink removes a name with its inode.
-func (s *State) unlink(dir uint64, name []byte, in *inode) {
-	s.drop(in, 0, files.MaxFileBytes/files.BlockSize)
+// unlink removes a name with its inode. A node that has the file open keeps its extents, which are garbage from now on.
+func (s *State) unlink(dir files.Inode, name string, in *inode) {
+	s.drop(in, 0, maxFileBlocks)
 	s.delete(entryKey(dir, name))
-	s.delete(pack(inodes, in.number))
+	s.delete(inodeKey(in.number))
 	if in.writer != 0 {
-		s.delete(pack(locks, in.writer, in.number))
+		s.delete(lockKey(in.writer, in.number))
 	}
 	if in.is(syscall.S_IFLNK) {
-		s.delete(pack(targets, in.number))
+		s.delete(targetKey(in.number))
 	}
 	if s.Cache {
-		s.delete(pack(ages, in.version, in.number))
+		s.delete(ageKey(in.version, in.number))
 	}
 	s.names--
 	s.touch(dir)
 }
 
-func (s *State) rename(session uint64, r *filespb.Rename) syscall.Errno {
-	_, in, errno := s.child(r.GetDir(), r.GetName())
-	_, old, toErrno := s.child(r.GetToDir(), r.GetToName())
+func (s *State) rename(session files.Session, r *filespb.Rename) syscall.Errno {
+	dir, name := files.Inode(r.GetDir()), string(r.GetName())
+	toDir, toName := files.Inode(r.GetToDir()), string(r.GetToName())
+	_, in, errno := s.child(dir, name)
+	_, replaced, toErrno := s.child(toDir, toName)
 	switch {
 	case errno != 0:
 		return errno
@@ -158,55 +202,56 @@ func (s *State) rename(session uint64, r *filespb.Rename) syscall.Errno {
 		return syscall.ENOENT
 	case toErrno != 0:
 		return toErrno
-	case old.number != 0 && r.NoReplace:
+	case replaced.number != 0 && r.NoReplace:
 		return syscall.EEXIST
-	case old.number == in.number:
+	case replaced.number == in.number:
 		return 0
 	}
 	if in.is(syscall.S_IFDIR) {
-		if _, below := s.depth(r.ToDir, in.number); below {
+		if s.mayBeWithin(toDir, in.number) {
 			return syscall.EINVAL
 		}
-		in.parent = r.ToDir
+		in.parent = toDir
 	}
-	if old.number != 0 {
-		if errno := s.removable(&old, in.is(syscall.S_IFDIR)); errno != 0 {
+	if replaced.number != 0 {
+		if errno := s.removable(&replaced, in.is(syscall.S_IFDIR)); errno != 0 {
 			return errno
 		}
-		s.unlink(r.ToDir, r.ToName, &old)
+		s.unlink(toDir, toName, &replaced)
 	}
-	if in.stage == hiddenClosed && in.writer == session { // its release may come later
+	// A rename after a close says that the file is complete. The kernel may send the release later.
+	if in.stage == hiddenClosed && in.writer == session {
 		in.stage = visible
 	}
 	in.ctime = s.now
 	s.putInode(&in)
-	s.delete(entryKey(r.Dir, r.Name))
-	s.link(r.ToDir, r.ToName, &in)
-	if r.Dir != r.ToDir {
-		s.touch(r.Dir)
+	s.delete(entryKey(dir, name))
+	s.link(toDir, toName, &in)
+	if dir != toDir {
+		s.touch(dir)
 	}
 	return 0
 }
 
 func (s *State) setAttr(r *filespb.SetAttr, reply *filespb.Reply) syscall.Errno {
-	in, errno := s.inode(r.GetInode())
+	in, errno := s.inode(files.Inode(r.GetInode()))
 	if errno != 0 {
 		return errno
 	}
 	if r.Mode != nil {
-		in.mode = in.mode&syscall.S_IFMT | uint64(*r.Mode)&0o7777
+		in.mode = in.kind() | *r.Mode&permissionBits
 	}
 	if r.Uid != nil {
-		in.uid = uint64(*r.Uid)
+		in.uid = *r.Uid
 	}
 	if r.Gid != nil {
-		in.gid = uint64(*r.Gid)
+		in.gid = *r.Gid
 	}
 	if r.Atime != nil {
-		in.accessTime = uint64(*r.Atime)
+		in.atime = *r.Atime
 	}
 	if r.Mtime != nil {
-		in.mtime = uint64(*r.Mtime)
+		in.mtime = *r.Mtime
 	}
 	in.ctime = s.now
 	s.putInode(&in)

@@ -9,52 +9,74 @@ import (
 	"strake/internal/planted"
 )
 
-// sortRows bounds the rows that one step of sorting looks at.
-const sortRows = 512
+const (
+	// sortRows bounds the rows that one step of sorting looks at.
+	sortRows = 512
+	// maxDiscards bounds the ranges that are handed out at once.
+	maxDiscards = 8192
+)
 
 // Snapshot is a snapshot of the index volume, with the clock of its last batch.
-type Snapshot struct{ ID, Clock uint64 }
+type Snapshot struct {
+	ID    uint64
+	Clock files.Clock
+}
 
 // Holders is what may still need the garbage that was dropped up to a clock.
 type Holders struct {
-	Clock     uint64
-	Open      map[uint64][]uint64 // the versions of each inode that nodes have open
-	Snapshots []Snapshot          // by Clock
+	Clock     files.Clock
+	Open      map[files.Inode][]files.Clock // the versions of each file that nodes have open
+	Snapshots []Snapshot                    // in the order of their clocks
 }
 
-func (h *Holders) open(inode, born, dead uint64) bool {
-	return !planted.Is(planted.OpenFileFreed) && slices.ContainsFunc(h.Open[inode], func(version uint64) bool { return born <= version && version < dead })
+// isOpen reports whether a node has a version of the file open that had the dropped blocks.
+func (h *Holders) isOpen(file files.Inode, d dropped) bool {
+	if planted.Is(planted.OpenFileFreed) {
+		return false
+	}
+	return slices.ContainsFunc(h.Open[file], func(version files.Clock) bool { return d.born <= version && version < d.dead })
+}
+
+// newestSnapshotWith returns the ID of the newest snapshot that has the dropped blocks.
+func (h *Holders) newestSnapshotWith(d dropped) (id uint64, found bool) {
+	earlier := sort.Search(len(h.Snapshots), func(i int) bool { return h.Snapshots[i].Clock >= d.dead })
+	if earlier == 0 || planted.Is(planted.SnapshotFileFreed) {
+		return 0, false
+	}
+	newest := h.Snapshots[earlier-1]
+	return newest.ID, newest.Clock >= d.born
 }
 
 // HasGarbage reports whether anything that was dropped up to the holders' clock is neither sorted nor open.
 func (v *View) HasGarbage(h *Holders) bool {
 	for key, value := range v.tree.From(garbage, "") {
-		var dead, count, born, inode uint64
-		unpack(key[1:], &dead)
-		if unpack(value, &count, &born, &inode); dead > h.Clock || !h.open(inode, born, dead) {
-			return dead <= h.Clock
+		d, file := garbageOf(key, value)
+		if d.dead > h.Clock {
+			return false
+		}
+		if !h.isOpen(file, d) {
+			return true
 		}
 	}
 	return false
 }
 
 // HasHeld reports whether snapshots hold any garbage.
-func (v *View) HasHeld() bool { return len(v.rows(held, "", 1)) > 0 }
+func (v *View) HasHeld() bool { return v.hasRows(held) }
 
 // Held returns how much garbage the snapshots hold, and how much each holds alone.
 func (v *View) Held(snapshots []Snapshot) *filespb.HeldBySnapshots {
-	before := map[uint64]uint64{} // the clock of the snapshot before each
+	previous := map[uint64]files.Clock{} // the clock of the snapshot before each, by ID
 	for i := 1; i < len(snapshots); i++ {
-		before[snapshots[i].ID] = snapshots[i-1].Clock
+		previous[snapshots[i].ID] = snapshots[i-1].Clock
 	}
 	out := &filespb.HeldBySnapshots{Alone: map[uint64]uint64{}}
 	for key, value := range v.tree.From(held, "") {
-		var id, count, born uint64
-		unpack(key[1:], &id) // the newest snapshot that has it
-		unpack(value, &count, &born)
-		out.Total += count * files.BlockSize
-		if before[id] < born {
-			out.Alone[id] += count * files.BlockSize
+		d, newest := heldOf(key, value)
+		bytes := d.count * files.BlockSize
+		out.Total += bytes
+		if previous[newest] < d.born {
+			out.Alone[newest] += bytes
 		}
 	}
 	return out
@@ -65,16 +87,15 @@ func (v *View) Held(snapshots []Snapshot) *filespb.HeldBySnapshots {
 func (s *State) SortGarbage(h *Holders, first string) (next string) {
 	s.do(func() {
 		for _, row := range s.rows(garbage, first, sortRows) {
-			var dead, inode uint64
-			var e extent
-			unpack(row.Key[1:], &dead, &e.volume, &e.address)
-			if unpack(row.Value, &e.count, &e.born, &inode); dead > h.Clock {
+			d, file := garbageOf(row.Key, row.Value)
+			if d.dead > h.Clock {
 				next = ""
 				return
 			}
-			if next = row.Key + "\x00"; !h.open(inode, e.born, dead) {
+			next = after(row.Key)
+			if !h.isOpen(file, d) {
 				s.delete(row.Key)
-				s.place(h, e, dead)
+				s.place(h, d)
 			}
 		}
 	})
@@ -85,42 +106,36 @@ func (s *State) SortGarbage(h *Holders, first string) (next string) {
 func (s *State) SortHeld(h *Holders, first string) (next string) {
 	s.do(func() {
 		for _, row := range s.rows(held, first, sortRows) {
-			var id, dead uint64
-			var e extent
-			unpack(row.Key[1:], &id, &e.volume, &e.address)
-			if slices.ContainsFunc(h.Snapshots, func(f Snapshot) bool { return f.ID == id }) {
-				next = pack(held, id+1)
+			d, id := heldOf(row.Key, row.Value)
+			exists := slices.ContainsFunc(h.Snapshots, func(snapshot Snapshot) bool { return snapshot.ID == id })
+			if exists {
+				next = heldPrefix(id + 1) // All its rows stay.
 				return
 			}
-			unpack(row.Value, &e.count, &e.born, &dead)
+			next = after(row.Key)
 			s.delete(row.Key)
-			s.place(h, e, dead)
-			next = row.Key + "\x00"
+			s.place(h, d)
 		}
 	})
 	return next
 }
 
-// place gives a dropped extent to the newest snapshot that has it, or else has it discarded.
-func (s *State) place(h *Holders, e extent, dead uint64) {
-	n := sort.Search(len(h.Snapshots), func(i int) bool { return h.Snapshots[i].Clock >= dead })
-	if n > 0 && h.Snapshots[n-1].Clock >= e.born && !planted.Is(planted.SnapshotFileFreed) {
-		s.put(pack(held, h.Snapshots[n-1].ID, e.volume, e.address), pack("", e.count, e.born, dead))
+// place gives dropped blocks to the newest snapshot that has them, or else has them discarded.
+func (s *State) place(h *Holders, d dropped) {
+	if id, found := h.newestSnapshotWith(d); found {
+		s.put(d.heldKey(id), d.encodeHeld())
 		return
 	}
-	s.put(pack(discards, e.volume, e.address), pack("", e.count))
-	v, _ := s.volume(e.volume)
-	v.blocks -= e.count
+	s.discard(d.span)
+	v, _ := s.volume(d.volume)
+	v.blocks -= d.count
 	s.putVolume(v)
 }
 
 // Discards returns the first ranges of a volume that are to be discarded.
-func (v *View) Discards(volume uint64) (list []*filespb.Range) {
-	for _, row := range v.rows(pack(discards, volume), "", maxDiscards) {
-		r := &filespb.Range{}
-		unpack(row.Key[1:], &r.Volume, &r.Address)
-		unpack(row.Value, &r.Count)
-		list = append(list, r)
+func (v *View) Discards(number files.VolumeNumber) (list []*filespb.Range) {
+	for _, row := range v.rows(discardPrefix(number), "", maxDiscards) {
+		list = append(list, discardOf(row.Key, row.Value).message())
 	}
 	return list
 }
@@ -129,40 +144,44 @@ func (v *View) Discards(volume uint64) (list []*filespb.Range) {
 func (s *State) Discarded(list []*filespb.Range) {
 	s.do(func() {
 		for _, r := range list {
-			s.delete(pack(discards, r.Volume, r.Address))
+			s.delete(spanIn(r).discardKey())
 		}
 	})
 }
 
 // Unowned returns the volumes without an owner that are empty or have something to discard.
-func (v *View) Unowned() (list []uint64) {
+func (v *View) Unowned() (list []files.VolumeNumber) {
 	for key, value := range v.tree.From(volumes, "") {
-		if vol := volumeOf(key, value); vol.owner == 0 && (vol.blocks == 0 || len(v.rows(pack(discards, vol.number), "", 1)) > 0) {
+		vol := volumeOf(key, value)
+		if vol.owner == 0 && (vol.blocks == 0 || v.hasRows(discardPrefix(vol.number))) {
 			list = append(list, vol.number)
 		}
 	}
 	return list
 }
 
-// BeginCleaning marks a volume as being cleaned, unless it has an owner. If it is empty, it is never granted again.
-func (s *State) BeginCleaning(number uint64) (empty, ok bool) {
+// BeginCleaning marks a volume as being cleaned, unless it has an owner. If it is empty, it is never granted again,
+// because the caller is about to purge it.
+func (s *State) BeginCleaning(number files.VolumeNumber) (empty, ok bool) {
 	v, exists := s.volume(number)
 	if !exists || v.owner != 0 {
 		return false, false
 	}
-	if s.Cleaning[number] = true; v.blocks == 0 && v.retired == 0 {
-		v.retired = 1
+	s.Cleaning[number] = true
+	empty = v.blocks == 0
+	if empty && !v.retired {
+		v.retired = true
 		s.do(func() { s.putVolume(v) })
 	}
-	return v.blocks == 0, true
+	return empty, true
 }
 
 // Removed forgets a volume that was purged. It reports false if it must be called again.
-func (s *State) Removed(number uint64) (done bool) {
+func (s *State) Removed(number files.VolumeNumber) (done bool) {
 	if list := s.Discards(number); len(list) > 0 {
 		s.Discarded(list)
 		return false
 	}
-	s.do(func() { s.delete(pack(volumes, number)) })
+	s.do(func() { s.delete(volumeKey(number)) })
 	return true
 }

@@ -10,53 +10,51 @@ import (
 // maxPathBytes bounds the paths in a list of nodes, so that it fits into a reply.
 const maxPathBytes = 1 << 20
 
-// Nodes returns the sessions, each with the paths of up to most files whose locks it has. A file does not know its name, so
-// this reads all names if there is any lock.
+// Nodes returns the sessions, each with the paths of up to most files whose locks it has.
 func (v *View) Nodes(most int) (list []*filespb.Node) {
-	writers := map[uint64]*filespb.Node{} // by inode
+	writers := map[files.Inode]*filespb.Node{}
 	for session, owner := range v.Sessions() {
-		node, prefix := &filespb.Node{Session: session, Owner: owner}, pack(locks, session)
+		node := &filespb.Node{Session: uint64(session), Owner: owner}
 		list = append(list, node)
-		for key := range v.tree.From(prefix, "") {
+		for key := range v.tree.From(lockPrefix(session), "") {
 			node.Locks++
 			if node.Locks <= uint64(most) {
-				var number uint64
-				unpack(key[len(prefix):], &number)
-				writers[number] = node
+				writers[holdingOf[files.Inode](key)] = node
 			}
 		}
 	}
-	bytes, paths := 0, map[uint64]string{files.RootInode: ""}
-	for key, value := range v.tree.From(entries, "") {
-		if len(writers) == 0 || bytes > maxPathBytes {
-			break
-		}
-		var dir, number uint64
-		unpack(value, &number)
-		if node := writers[number]; node != nil {
-			name := unpack(key[1:], &dir)
-			path := v.pathOf(dir, paths) + "/" + name
-			node.Writing = append(node.Writing, []byte(path))
-			bytes += len(path)
-			delete(writers, number)
-		}
-	}
+	findPaths(v, writers, func(node *filespb.Node, path string) { node.Writing = append(node.Writing, []byte(path)) })
 	return list
 }
 
+// findPaths passes found the value and the path of each inode in wanted, and deletes it from that map. It stops after
+// maxPathBytes. A file does not know its name, so this may read all names.
+func findPaths[T any](v *View, wanted map[files.Inode]T, found func(value T, path string)) {
+	bytes := 0
+	directories := map[files.Inode]string{files.RootInode: ""}
+	for e := range v.entriesFrom(entries, "") {
+		if len(wanted) == 0 || bytes > maxPathBytes {
+			return
+		}
+		if value, ok := wanted[e.inode]; ok {
+			path := v.pathOf(e.dir, directories) + "/" + e.name
+			found(value, path)
+			bytes += len(path)
+			delete(wanted, e.inode)
+		}
+	}
+}
+
 // pathOf returns the path of a directory. known has the paths that were found so far, and gets the new ones.
-func (v *View) pathOf(dir uint64, known map[uint64]string) string {
+func (v *View) pathOf(dir files.Inode, known map[files.Inode]string) string {
 	if path, ok := known[dir]; ok {
 		return path
 	}
-	known[dir] = "?" // if the rows contradict each other
+	known[dir] = "?" // It stays if the rows contradict each other, and ends a cycle.
 	in, _ := v.inode(dir)
-	prefix := pack(entries, in.parent)
-	for key, value := range v.tree.From(prefix, "") {
-		var number, kind uint64
-		unpack(value, &number, &kind)
-		if number == dir && kind<<12 == syscall.S_IFDIR {
-			known[dir] = v.pathOf(in.parent, known) + "/" + key[len(prefix):]
+	for e := range v.entriesFrom(entryPrefix(in.parent), "") {
+		if e.inode == dir && e.kind == syscall.S_IFDIR {
+			known[dir] = v.pathOf(in.parent, known) + "/" + e.name
 			break
 		}
 	}

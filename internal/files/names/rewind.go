@@ -3,6 +3,8 @@ package names
 import (
 	"maps"
 	"slices"
+
+	"strake/internal/files"
 )
 
 // Rewound makes a state safe to continue from after it was set back, by a metadata restore or an accepted loss. Nodes and
@@ -14,16 +16,14 @@ import (
 //
 // It reports false and does nothing if the state is past floor already. Unfit must hold all volumes that the cell has restored.
 func (s *State) Rewound(floor uint64, now int64) bool {
-	if s.clock >= floor {
+	if s.clock >= files.Clock(floor) {
 		return false
 	}
-	s.now = uint64(now)
+	s.now = now
 	s.do(func() {
-		s.clock = floor + 1
+		s.clock = files.Clock(floor) + 1
 		for _, row := range s.rows(sessions, "", all) {
-			var session uint64
-			unpack(row.Key[1:], &session)
-			s.endSession(session)
+			s.endSession(sessionOf(row.Key))
 		}
 		for _, number := range slices.Sorted(maps.Keys(s.Unfit)) {
 			if v, known := s.volume(number); !known && number <= s.lastVolume {
@@ -32,10 +32,11 @@ func (s *State) Rewound(floor uint64, now int64) bool {
 		}
 		for _, row := range s.rows(volumes, "", all) {
 			v := volumeOf(row.Key, row.Value)
-			v.retired = 1
+			v.retired = true
 			s.putVolume(v)
 		}
-		s.lastInode, s.lastVolume = max(s.lastInode, floor), max(s.lastVolume, floor)
+		s.lastInode = max(s.lastInode, files.Inode(floor))
+		s.lastVolume = max(s.lastVolume, files.VolumeNumber(floor))
 		s.put(headerRow, s.header.encode()) // a transaction that writes nothing would be undone
 	})
 	return true

@@ -17,10 +17,10 @@ const lostAndFound = "lost+found"
 type Salvaged struct {
 	*View
 	// Damaged holds the files whose extents are incomplete. Reading one fails.
-	Damaged map[uint64]bool
+	Damaged map[files.Inode]bool
 	// Uncertain holds the files that were written both before and after a gap. If the gap overwrote some of their blocks in
 	// place and the old ones are still stored, they read as those.
-	Uncertain map[uint64]bool
+	Uncertain map[files.Inode]bool
 	// Problems names what is left out.
 	Problems []string
 }
@@ -29,16 +29,22 @@ type salvager struct {
 	*State
 	out      *Salvaged
 	gaps     []files.Gap
-	uid, gid uint64
-	reached  map[uint64]bool
-	found    uint64 // the inode of lostAndFound, or 0
+	uid, gid uint32
+	reached  map[files.Inode]bool
+	found    files.Inode // the inode of lostAndFound, or 0
 }
 
 // Salvage makes a directory tree of the rows that are left. A directory whose attributes are lost belongs to uid and gid.
 func Salvage(tree *kv.Tree, settings Settings, gaps []files.Gap, uid, gid uint32) *Salvaged {
-	s := &salvager{State: NewState(NewView(tree, settings)), gaps: gaps, uid: uint64(uid), gid: uint64(gid),
-		out: &Salvaged{Damaged: map[uint64]bool{}, Uncertain: map[uint64]bool{}}, reached: map[uint64]bool{files.RootInode: true}}
-	s.names, s.used = 0, 0
+	s := &salvager{
+		State:   NewState(NewView(tree, settings)),
+		out:     &Salvaged{Damaged: map[files.Inode]bool{}, Uncertain: map[files.Inode]bool{}},
+		gaps:    gaps,
+		uid:     uid,
+		gid:     gid,
+		reached: map[files.Inode]bool{files.RootInode: true},
+	}
+	s.names, s.used = 0, 0 // The walk counts them again.
 	orphans := s.candidates()
 	s.walk(files.RootInode, "")
 	for _, number := range orphans {
@@ -50,62 +56,53 @@ func Salvage(tree *kv.Tree, settings Settings, gaps []files.Gap, uid, gid uint32
 	return s.out
 }
 
-// set and unset change a row without logging it.
+// These methods change a row without logging it.
 func (s *salvager) set(key, value string) { s.tree.Apply(kv.Entry{Key: key, Value: value}) }
 func (s *salvager) unset(key string)      { s.tree.Apply(kv.Entry{Key: key, Deleted: true}) }
+func (s *salvager) setEntry(e entry)      { s.set(e.key(), e.encode()) }
 
 // candidates returns all inodes that may turn out to have no path. Those without any name come first, so that what
 // lies below them keeps its name. It also raises lastInode, whose row may be lost.
-func (s *salvager) candidates() []uint64 {
-	named := map[uint64]bool{}
-	var list []uint64
-	for key, value := range s.tree.From(entries, "") {
-		var dir, number uint64
-		unpack(key[1:], &dir)
-		unpack(value, &number)
-		named[number] = true
-		if len(list) == 0 || list[len(list)-1] != dir {
-			list = append(list, dir)
+func (s *salvager) candidates() []files.Inode {
+	named := map[files.Inode]bool{}
+	var list []files.Inode
+	for e := range s.entriesFrom(entries, "") {
+		named[e.inode] = true
+		if len(list) == 0 || list[len(list)-1] != e.dir {
+			list = append(list, e.dir)
 		}
-		s.lastInode = max(s.lastInode, dir, number)
+		s.lastInode = max(s.lastInode, e.dir, e.inode)
 	}
-	for key := range s.tree.From(inodes, "") {
-		var number uint64
-		unpack(key[1:], &number)
+	for key, value := range s.tree.From(inodes, "") {
+		number := inodeOf(key, value).number
 		list = append(list, number)
 		s.lastInode = max(s.lastInode, number)
 	}
-	nameless := slices.DeleteFunc(slices.Clone(list), func(number uint64) bool { return named[number] })
+	nameless := slices.DeleteFunc(slices.Clone(list), func(number files.Inode) bool { return named[number] })
 	return append(nameless, list...)
 }
 
 // walk mends all that lies below a directory.
-func (s *salvager) walk(top uint64, topPath string) {
-	type directory struct {
-		number uint64
-		path   string
-	}
-	for queue := []directory{{top, topPath}}; len(queue) > 0; queue = queue[1:] {
+func (s *salvager) walk(top files.Inode, topPath string) {
+	for queue := []directoryAt{{top, topPath}}; len(queue) > 0; queue = queue[1:] {
 		dir := queue[0]
-		prefix := pack(entries, dir.number)
-		for _, row := range s.rows(prefix, "", all) {
-			var number, kind uint64
-			unpack(row.Value, &number, &kind)
-			path := dir.path + "/" + row.Key[len(prefix):]
-			switch {
-			case !s.mend(dir.number, number, kind<<12, path):
+		for _, row := range s.rows(entryPrefix(dir.number), "", all) {
+			e := entryOf(row.Key, row.Value)
+			path := dir.path + "/" + e.name
+			shown := s.mend(dir.number, e.inode, e.kind, path)
+			if !shown {
 				s.unset(row.Key)
-			case kind<<12 == syscall.S_IFDIR:
-				queue = append(queue, directory{number, path})
+			} else if e.kind == syscall.S_IFDIR {
+				queue = append(queue, directoryAt{e.inode, path})
 			}
 		}
 	}
 }
 
 // mend makes an inode of some kind fit to be shown in a directory, or reports false.
-func (s *salvager) mend(dir, number, kind uint64, path string) bool {
+func (s *salvager) mend(dir, number files.Inode, kind uint32, path string) bool {
 	in, errno := s.inode(number)
-	_, hasTarget := s.tree.Get(pack(targets, number))
+	_, hasTarget := s.tree.Get(targetKey(number))
 	switch {
 	case kind == syscall.S_IFDIR && s.reached[number]: // the log has lost a rename
 		return false
@@ -114,7 +111,7 @@ func (s *salvager) mend(dir, number, kind uint64, path string) bool {
 			in = inode{number: number, mode: syscall.S_IFDIR | 0o700, uid: s.uid, gid: s.gid}
 		}
 		in.parent = dir
-		s.set(pack(inodes, number), in.encode())
+		s.set(inodeKey(number), in.encode())
 	case errno != 0 || !in.is(kind) || kind == syscall.S_IFLNK && !hasTarget:
 		if len(s.out.Problems) < maxProblems {
 			s.out.Problems = append(s.out.Problems, fmt.Sprintf("%q: the index has lost all but its name", path))
@@ -132,10 +129,12 @@ func (s *salvager) mend(dir, number, kind uint64, path string) bool {
 func (s *salvager) mendFile(in *inode) {
 	list := slices.Collect(s.extentsFrom(in.number, 0))
 	var blocks, end uint64
-	whole, oldest, newest := uint64(len(list)) == in.extents, in.version, uint64(0)
+	whole := uint64(len(list)) == in.extents
+	oldest, newest := in.version, files.Clock(0)
 	for _, e := range list {
 		whole = whole && e.block >= end && e.end() <= files.Blocks(in.size) && e.born <= in.version
-		blocks, end = blocks+e.count, e.end()
+		blocks += e.count
+		end = e.end()
 		oldest, newest = min(oldest, e.born), max(newest, e.born)
 	}
 	for _, gap := range s.gaps {
@@ -152,29 +151,30 @@ func (s *salvager) mendFile(in *inode) {
 	delete(s.out.Uncertain, in.number)
 	s.out.Damaged[in.number] = true
 	for _, e := range list {
-		s.unset(pack(extents, in.number, e.end()))
+		s.unset(extentKey(in.number, e.end()))
 	}
 	blocks = files.Blocks(in.size)
 	if blocks > 0 {
-		s.set(pack(extents, in.number, blocks), pack("", blocks)) // in volume 0, which never exists
+		unreadable := extent{span: span{volume: 0, count: blocks}} // Volume 0 never exists.
+		s.set(extentKey(in.number, blocks), unreadable.encode())
 	}
 }
 
 // adopt shows an inode that has no path in lostAndFound, under its number.
-func (s *salvager) adopt(number uint64) {
-	kind := uint64(syscall.S_IFDIR) // only a directory is known without its inode
+func (s *salvager) adopt(number files.Inode) {
+	kind := uint32(syscall.S_IFDIR) // only a directory is known without its inode
 	if in, errno := s.inode(number); errno == 0 {
-		kind = in.mode & syscall.S_IFMT
+		kind = in.kind()
 	}
 	if s.found == 0 {
 		s.found = s.makeLostAndFound()
 	}
-	name := "#" + strconv.FormatUint(number, 10)
+	name := "#" + strconv.FormatUint(uint64(number), 10)
 	path := "/" + lostAndFound + "/" + name
 	if !s.mend(s.found, number, kind, path) {
 		return
 	}
-	s.set(entryKey(s.found, []byte(name)), pack("", number, kind>>12))
+	s.setEntry(entry{s.found, name, number, kind})
 	if kind == syscall.S_IFDIR {
 		s.walk(number, path)
 	}
@@ -182,16 +182,16 @@ func (s *salvager) adopt(number uint64) {
 
 // makeLostAndFound returns a new directory at the top. Only the salvaging user may enter it, because the modes of the
 // directories that its files were in are unknown.
-func (s *salvager) makeLostAndFound() uint64 {
+func (s *salvager) makeLostAndFound() files.Inode {
 	name := lostAndFound
 	for {
-		if _, taken := s.tree.Get(entryKey(files.RootInode, []byte(name))); !taken {
+		if _, taken := s.tree.Get(entryKey(files.RootInode, name)); !taken {
 			break
 		}
 		name += "+"
 	}
 	s.lastInode++
 	s.mend(files.RootInode, s.lastInode, syscall.S_IFDIR, "")
-	s.set(entryKey(files.RootInode, []byte(name)), pack("", s.lastInode, syscall.S_IFDIR>>12))
+	s.setEntry(entry{files.RootInode, name, s.lastInode, syscall.S_IFDIR})
 	return s.lastInode
 }

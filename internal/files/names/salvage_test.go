@@ -14,7 +14,7 @@ import (
 )
 
 // twoLevels returns a state with the files /d/0 to /d/2 of two extents each, and the batches that made it.
-func twoLevels(t *testing.T) (s *State, batches [][]byte, clocks []uint64) {
+func twoLevels(t *testing.T) (s *State, batches [][]byte, clocks []files.Clock) {
 	s = NewState(NewView(&kv.Tree{}, Settings{Bytes: 1 << 30}))
 	var session uint64
 	do := func(r *filespb.Request) *filespb.Reply {
@@ -49,11 +49,12 @@ func twoLevels(t *testing.T) (s *State, batches [][]byte, clocks []uint64) {
 func wholeFiles(t *testing.T, what string, got *Salvaged, want *View) (whole int) {
 	t.Helper()
 	for path, attr := range got.Files() {
-		extents := got.Extents(attr.Inode).Extents
+		file := files.Inode(attr.Inode)
+		extents := got.Extents(file).Extents
 		switch {
-		case slices.EqualFunc(extents, want.Extents(attr.Inode).Extents, func(a, b *filespb.Extent) bool { return proto.Equal(a, b) }):
+		case slices.EqualFunc(extents, want.Extents(file).Extents, func(a, b *filespb.Extent) bool { return proto.Equal(a, b) }):
 			whole++
-		case !got.Damaged[attr.Inode] || len(extents) != 1 || extents[0].Volume != 0:
+		case !got.Damaged[file] || len(extents) != 1 || extents[0].Volume != 0:
 			t.Errorf("without %s, %s would read as other bytes: %v", what, path, extents)
 		}
 	}
@@ -66,7 +67,7 @@ func TestALostRowCostsOneFileAtMost(t *testing.T) {
 		tree := s.tree.Copy()
 		tree.Apply(kv.Entry{Key: row.Key, Deleted: true})
 		least := 3 // a file or a directory that has lost its name is in lost+found
-		if row.Key[:1] == extents || row.Key[:1] == inodes && inodeOf(0, row.Value).blocks > 0 {
+		if row.Key[:1] == extents || row.Key[:1] == inodes && inodeOf(row.Key, row.Value).blocks > 0 {
 			least = 2
 		}
 		what := strconv.Quote(row.Key)

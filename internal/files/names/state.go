@@ -12,28 +12,27 @@ import (
 	"strake/internal/planted"
 )
 
-// all is the limit of View.rows for none.
-const all = -1
-
 // State is the newest state. It is not safe for concurrent use.
 type State struct {
 	View
-	// Cleaning holds the volumes that must not be granted now.
-	Cleaning map[uint64]bool
+	// Cleaning holds the volumes that must not be granted now, because the name server is writing them itself.
+	Cleaning map[files.VolumeNumber]bool
 	// Unfit holds the volumes that the cell has found damaged, or that need a recovery. They are not granted either.
-	Unfit map[uint64]bool
+	Unfit map[files.VolumeNumber]bool
 	// CacheLimit, if not 0, is a size in bytes to which a cache shrinks, because other data needs the space.
 	CacheLimit uint64
 
-	now  uint64     // of the request
-	log  []byte     // entries since Take
-	undo []kv.Entry // of the transaction
+	now  int64      // the time of the current request, in Unix nanoseconds
+	log  []byte     // the encoded entries of all transactions since Take
+	undo []kv.Entry // the entries that reverse the current transaction, in the order of its changes
 }
 
 // NewState returns a State that continues from a View.
 func NewState(v *View) *State {
-	return &State{View: View{v.Settings, v.header, v.tree.Copy()}, Cleaning: map[uint64]bool{}}
+	return &State{View: v.clone(), Cleaning: map[files.VolumeNumber]bool{}}
 }
+
+func (v *View) clone() View { return View{v.Settings, v.header, v.tree.Copy()} }
 
 // Pending returns the size of the entries that Take would return.
 func (s *State) Pending() int { return len(s.log) }
@@ -43,20 +42,22 @@ func (s *State) Take() (entries []byte, after *View) {
 	if len(s.log) > 0 {
 		s.put(headerRow, s.header.encode())
 	}
-	entries, s.log, s.undo = s.log, nil, nil
-	return entries, &View{s.Settings, s.header, s.tree.Copy()}
+	entries = s.log
+	s.log, s.undo = nil, nil
+	return entries, new(s.clone())
 }
 
 func (s *State) put(key, value string) { s.apply(kv.Entry{Key: key, Value: value}) }
 func (s *State) delete(key string)     { s.apply(kv.Entry{Key: key, Deleted: true}) }
-func (s *State) putInode(in *inode)    { s.put(pack(inodes, in.number), in.encode()) }
-func (s *State) putVolume(v volume)    { s.put(pack(volumes, v.number), v.encode()) }
+func (s *State) putInode(in *inode)    { s.put(inodeKey(in.number), in.encode()) }
+func (s *State) putVolume(v volume)    { s.put(volumeKey(v.number), v.encode()) }
 
 func (s *State) apply(e kv.Entry) {
-	s.undo, s.log = append(s.undo, s.tree.Apply(e)), e.Append(s.log)
+	s.undo = append(s.undo, s.tree.Apply(e))
+	s.log = e.Append(s.log)
 }
 
-// transact runs change as a transaction. If that fails or writes nothing, the state stays as it was.
+// transact runs change as a transaction. If that fails or writes nothing, the state stays as it was, and so does its clock.
 func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 	before, logged := s.header, len(s.log)
 	s.undo = s.undo[:0]
@@ -82,34 +83,6 @@ func (s *State) do(change func()) {
 	})
 }
 
-// Change carries out a request that is not one for Read, at a time in Unix nanoseconds. The reply may be sent
-// once the state is durable.
-func (s *State) Change(r *filespb.Request, now int64) *filespb.Reply {
-	s.now = uint64(now)
-	if _, ok := s.tree.Get(pack(sessions, r.Session)); !ok && r.GetOpenSession() == nil {
-		return &filespb.Reply{Expired: true}
-	}
-	if r.Number == 0 || planted.Is(planted.RetryDoneTwice) {
-		return s.execute(r)
-	}
-	if !Numbered(r) || r.Slot >= files.Slots {
-		return &filespb.Reply{Errno: uint32(syscall.EINVAL)}
-	}
-	key, last := pack(replies, r.Session, uint64(r.Slot)), uint64(0)
-	value, _ := s.tree.Get(key)
-	if value = unpack(value, &last); r.Number <= last { // the node no longer waits for an older one
-		reply := &filespb.Reply{}
-		if r.Number < last || proto.Unmarshal([]byte(value), reply) != nil {
-			return &filespb.Reply{Errno: uint32(syscall.EIO)}
-		}
-		return reply
-	}
-	reply := s.execute(r)
-	encoded, _ := proto.Marshal(reply) // it has no text that could be invalid
-	s.do(func() { s.put(key, pack("", r.Number)+string(encoded)) })
-	return reply
-}
-
 // Numbered reports whether a request needs a slot and a number, because repeating it would change its result.
 func Numbered(r *filespb.Request) bool {
 	switch r.Op.(type) {
@@ -120,42 +93,83 @@ func Numbered(r *filespb.Request) bool {
 	return false
 }
 
+// Change carries out a request that is not one for Read, at a time in Unix nanoseconds. The reply may be sent
+// once the state is durable.
+func (s *State) Change(r *filespb.Request, now int64) *filespb.Reply {
+	s.now = now
+	_, open := s.Owner(files.Session(r.Session))
+	switch {
+	case !open && r.GetOpenSession() == nil:
+		return &filespb.Reply{Expired: true}
+	case r.Number == 0 || planted.Is(planted.RetryDoneTwice):
+		return s.execute(r)
+	case !Numbered(r) || r.Slot >= files.Slots:
+		return refusal(syscall.EINVAL)
+	}
+	return s.executeOnce(r)
+}
+
+func refusal(errno syscall.Errno) *filespb.Reply { return &filespb.Reply{Errno: uint32(errno)} }
+
+// executeOnce stores the reply to a numbered request, and returns the stored reply if the node repeats the request.
+// The reply is a row like any other, so it survives a move of the name server.
+func (s *State) executeOnce(r *filespb.Request) *filespb.Reply {
+	key := replyKey(files.Session(r.Session), r.Slot)
+	value, _ := s.tree.Get(key)
+	stored := decoder{value}
+	last := stored.number()
+	if r.Number < last { // It is a delayed copy, for which the node no longer waits.
+		return refusal(syscall.EIO)
+	}
+	if r.Number == last {
+		reply := &filespb.Reply{}
+		if proto.Unmarshal([]byte(stored.text()), reply) != nil {
+			return refusal(syscall.EIO)
+		}
+		return reply
+	}
+	reply := s.execute(r)
+	encoded, _ := proto.Marshal(reply) // It has no text that could be invalid.
+	s.do(func() { s.put(key, pack("", r.Number)+string(encoded)) })
+	return reply
+}
+
 func (s *State) execute(r *filespb.Request) *filespb.Reply {
 	reply := &filespb.Reply{}
-	if errno := s.transact(func() syscall.Errno { return s.dispatch(r, reply) }); errno != 0 {
+	errno := s.transact(func() syscall.Errno { return s.dispatch(r, reply) })
+	if errno != 0 {
 		return &filespb.Reply{Errno: uint32(errno), Holder: reply.Holder}
 	}
 	return reply
 }
 
 func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno {
+	session := files.Session(r.Session)
 	switch op := r.Op.(type) {
 	case *filespb.Request_OpenSession:
 		return s.openSession(op.OpenSession, reply)
 	case *filespb.Request_CloseSession:
-		s.endSession(r.Session)
+		s.endSession(session)
+		return 0
 	case *filespb.Request_Heartbeat:
-		s.heartbeat(r.Session, op.Heartbeat, reply)
+		s.heartbeat(session, op.Heartbeat, reply)
+		return 0
 	case *filespb.Request_Open:
-		return s.openForWriting(r.Session, op.Open, reply)
+		return s.openForWriting(session, op.Open, reply)
 	case *filespb.Request_Create:
-		return s.create(r.Session, op.Create, reply)
+		return s.create(session, op.Create, reply)
 	case *filespb.Request_Remove:
 		return s.remove(op.Remove)
 	case *filespb.Request_Rename:
-		return s.rename(r.Session, op.Rename)
+		return s.rename(session, op.Rename)
 	case *filespb.Request_SetAttr:
 		return s.setAttr(op.SetAttr, reply)
 	case *filespb.Request_Commit:
-		return s.commit(r.Session, op.Commit, reply)
+		return s.commit(session, op.Commit, reply)
 	case *filespb.Request_Grant:
-		return s.grant(r.Session, op.Grant.GetVolume(), reply)
+		return s.grant(session, files.VolumeNumber(op.Grant.GetVolume()), reply)
 	case *filespb.Request_Evict:
-		if !s.Cache || !s.evict(s.used-min(s.used, op.Evict.GetBlocks())) {
-			return syscall.ENOSPC
-		}
-	default:
-		return syscall.EINVAL
+		return s.evictBlocks(op.Evict.GetBlocks())
 	}
-	return 0
+	return syscall.EINVAL
 }

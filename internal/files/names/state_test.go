@@ -29,13 +29,13 @@ type driver struct {
 }
 
 // some returns the root, or the last number in a random key with a prefix.
-func (d *driver) some(prefix string) (number uint64) {
+func (d *driver) some(prefix string) uint64 {
 	rows := d.rows(prefix, "", all)
 	if len(rows) == 0 || d.r.IntN(3) == 0 {
 		return files.RootInode
 	}
-	unpack(rows[d.r.IntN(len(rows))].Key[len(prefix):], &number)
-	return number
+	key := decoder{rows[d.r.IntN(len(rows))].Key[len(prefix):]}
+	return key.number()
 }
 
 func (d *driver) request(node int) *filespb.Request {
@@ -53,12 +53,12 @@ func (d *driver) request(node int) *filespb.Request {
 	case 5:
 		r.Op = &filespb.Request_Grant{Grant: &filespb.Grant{Volume: grant.GetVolume()}}
 	case 6:
-		r.Op = &filespb.Request_Heartbeat{Heartbeat: &filespb.NodeHeartbeat{Seen: d.r.Uint64N(d.clock + 1), Volumes: []uint64{grant.GetVolume()},
+		r.Op = &filespb.Request_Heartbeat{Heartbeat: &filespb.NodeHeartbeat{Seen: d.r.Uint64N(uint64(d.clock) + 1), Volumes: []uint64{grant.GetVolume()},
 			Abandoned: []*filespb.Range{{Volume: grant.GetVolume(), Address: grant.GetAddress() + d.r.Uint64N(300), Count: 9}}}}
 	default:
 		e := &filespb.Extent{Block: d.r.Uint64N(20), Count: d.r.Uint64N(9), Volume: grant.GetVolume(), Address: grant.GetAddress() + d.r.Uint64N(300)}
 		r.Op = &filespb.Request_Commit{Commit: &filespb.Commit{Inode: d.some(pack(locks, r.Session)), Keep: d.r.Uint64N(99), Size: d.r.Uint64N(60 * files.BlockSize),
-			Extents: []*filespb.Extent{e}, Positions: []*filespb.VolumePosition{{Volume: e.Volume, Seq: d.clock}}, Stage: filespb.Commit_Stage(d.r.IntN(3))}}
+			Extents: []*filespb.Extent{e}, Positions: []*filespb.VolumePosition{{Volume: e.Volume, Seq: uint64(d.clock)}}, Stage: filespb.Commit_Stage(d.r.IntN(3))}}
 	}
 	if d.number++; Numbered(r) {
 		r.Number = d.number
@@ -70,7 +70,7 @@ func (d *driver) request(node int) *filespb.Request {
 func (d *driver) step(t testing.TB) bool {
 	node := d.r.IntN(3)
 	if d.sessions[node] == 0 || d.r.IntN(200) == 0 {
-		d.Expire(d.sessions[node], 1)
+		d.Expire(files.Session(d.sessions[node]), 1)
 		d.sessions[node] = d.Change(&filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{}}}, 1).Session
 	}
 	r := d.request(node)
@@ -82,7 +82,7 @@ func (d *driver) step(t testing.TB) bool {
 		d.grants[node] = reply.Ranges[0]
 	}
 	if d.r.IntN(30) == 0 {
-		h := &Holders{Clock: d.clock - min(d.clock, 9), Snapshots: []Snapshot{{ID: d.clock / 500, Clock: d.clock / 500 * 500}}}
+		h := &Holders{Clock: d.clock - min(d.clock, 9), Snapshots: []Snapshot{{ID: uint64(d.clock / 500), Clock: d.clock / 500 * 500}}}
 		d.SortGarbage(h, "")
 		d.SortHeld(h, "")
 	}
@@ -168,7 +168,6 @@ func FuzzRows(f *testing.F) {
 	})
 }
 
-// BenchmarkTenMillionNames reports the memory of an index, and the time to load its checkpoint.
 func TestACacheEvictsOnlyDeepDirectoriesThatHaveLongBeenEmpty(t *testing.T) {
 	s := newDriver(&kv.Tree{}, true)
 	session := s.Change(&filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{}}}, 1).Session
@@ -185,11 +184,12 @@ func TestACacheEvictsOnlyDeepDirectoriesThatHaveLongBeenEmpty(t *testing.T) {
 	list, _ := s.EmptyDirectories("", 5)
 	mkdir(filled, "new", 9)
 	s.EvictDirectories(list, 10)
-	if _, old, _ := s.child(model, []byte("old")); old.number != 0 || s.names != 7 || len(s.Check()) > 0 {
+	if _, old, _ := s.child(files.Inode(model), "old"); old.number != 0 || s.names != 7 || len(s.Check()) > 0 {
 		t.Fatalf("%d names are left after %v: %v", s.names, list, s.Check())
 	}
 }
 
+// BenchmarkTenMillionNames reports the memory of an index, and the time to load its checkpoint.
 func BenchmarkTenMillionNames(b *testing.B) {
 	const count = 10_000_000
 	s := NewState(NewView(&kv.Tree{}, Settings{Bytes: 1 << 50}))
@@ -202,7 +202,7 @@ func BenchmarkTenMillionNames(b *testing.B) {
 	for i := range count {
 		if i%1000 == 0 {
 			dir = do(&filespb.Request{Op: &filespb.Request_Create{Create: &filespb.Create{Dir: 1, Name: fmt.Append(nil, i), Mode: syscall.S_IFDIR}}}).Attr.Inode
-			do(&filespb.Request{Op: &filespb.Request_Heartbeat{Heartbeat: &filespb.NodeHeartbeat{Seen: s.clock, Volumes: []uint64{1}}}})
+			do(&filespb.Request{Op: &filespb.Request_Heartbeat{Heartbeat: &filespb.NodeHeartbeat{Seen: uint64(s.clock), Volumes: []uint64{1}}}})
 			s.Take()
 		}
 		if address%grantBlocks == 0 {

@@ -19,15 +19,32 @@ const (
 	attemptTimeout = 2 * time.Second
 	quickAttempts  = 6
 	longAttempt    = 20 * time.Second
-	// noticeAfter is how long a call waits before it is logged, and then again.
-	noticeAfter, noticeEvery = 10 * time.Second, time.Minute
+	// noticeAfter is how long a call waits before it is logged, and noticeEvery how often it is logged from then on.
+	noticeAfter = 10 * time.Second
+	noticeEvery = time.Minute
 )
 
 var retryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 
-func errExpired() error {
-	return errs.New(errs.LeaseLost, "", "the node's session with the name server has expired").
-		WithHint("the node was paused or cut off for 20 s; open the file again")
+// connection is the part of an FS that talks to the name server. It is guarded by FS.mu.
+type connection struct {
+	server  *filespb.NameServer // as the leader last named it; nil until there is one
+	session files.Session       // 0 while the node has none
+	gone    error               // is set for good once the file system has been removed
+
+	lastNumber uint64   // of a numbered request
+	freeSlots  []uint32 // those without a request in flight
+
+	clock files.Clock         // the highest in any reply
+	marks map[files.Clock]int // counts the calls in flight by the clock at their start; see mark
+}
+
+func newConnection(server *filespb.NameServer) connection {
+	c := connection{server: server, marks: map[files.Clock]int{}}
+	for slot := range uint32(files.Slots) {
+		c.freeSlots = append(c.freeSlots, slot)
+	}
+	return c
 }
 
 // call runs an operation. If it succeeds, install gets the reply under mu, before any heartbeat can say that the node
@@ -40,69 +57,98 @@ func (fs *FS) call(ctx context.Context, r *filespb.Request, install func(*filesp
 		return fs.finish(r, fs.snapshot.Read(r), install)
 	}
 	if names.Numbered(r) {
-		if err := fs.slots.Acquire(ctx); err != nil {
+		if err := fs.takeSlot(ctx, r); err != nil {
 			return nil, err
 		}
-		fs.locked(func() {
-			fs.numbered++
-			r.Number, r.Slot, fs.free = fs.numbered, fs.free[len(fs.free)-1], fs.free[:len(fs.free)-1]
-		})
-		defer fs.slots.Release()
-		defer fs.locked(func() { fs.free = append(fs.free, r.Slot) })
+		defer fs.returnSlot(r.Slot)
 	}
-	defer fs.mark()()
+	marked := fs.mark()
+	defer fs.unmark(marked)
 	for {
-		var err error
-		if r.Session, err = fs.connect(ctx); err != nil {
+		session, err := fs.connect(ctx)
+		if err != nil {
 			return nil, err
 		}
+		r.Session = uint64(session)
 		began := fs.cfg.RT.Now()
 		reply, repeated, err := fs.send(ctx, r)
-		switch {
-		case err != nil:
+		if err != nil {
 			return nil, err
-		case !reply.Expired:
-			fs.locked(func() { fs.directories.learn(r, reply, began) })
+		}
+		if !reply.Expired {
+			fs.learnDirectories(r, reply, began)
 			return fs.finish(r, reply, install)
 		}
-		if fs.expire(r.Session); repeated && r.Number != 0 || r.GetCommit() != nil { // it may have been done, or needs what is lost
+		fs.expire(session)
+		// Most requests can be made again in a new session. But an earlier attempt of a change may have
+		// succeeded before the session ended, and a commit needs the lock and the addresses that are now lost.
+		mayBeDone := repeated && r.Number != 0
+		if mayBeDone || r.GetCommit() != nil {
 			return nil, errExpired()
 		}
 	}
 }
 
-// mark keeps heartbeats at the current clock until end is called.
-func (fs *FS) mark() (end func()) {
+// takeSlot gives a request a slot and a number, by which the name server recognizes it if it is repeated.
+func (fs *FS) takeSlot(ctx context.Context, r *filespb.Request) error {
+	if err := fs.slots.Acquire(ctx); err != nil {
+		return err
+	}
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	clock := fs.clock
-	fs.marks[clock]++
-	return func() {
-		fs.mu.Lock()
-		defer fs.mu.Unlock()
-		if fs.marks[clock]--; fs.marks[clock] == 0 {
-			delete(fs.marks, clock)
-		}
+	fs.lastNumber++
+	r.Number = fs.lastNumber
+	last := len(fs.freeSlots) - 1
+	r.Slot = fs.freeSlots[last]
+	fs.freeSlots = fs.freeSlots[:last]
+	return nil
+}
+
+func (fs *FS) returnSlot(slot uint32) {
+	fs.mu.Lock()
+	fs.freeSlots = append(fs.freeSlots, slot)
+	fs.mu.Unlock()
+	fs.slots.Release()
+}
+
+// mark keeps heartbeats at the current clock until unmark. A reply that is on its way may grant a lock or name extents,
+// and a heartbeat with a later clock that lacks them would let the name server take them back.
+func (fs *FS) mark() files.Clock {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.marks[fs.clock]++
+	return fs.clock
+}
+
+func (fs *FS) unmark(clock files.Clock) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.marks[clock]--
+	if fs.marks[clock] == 0 {
+		delete(fs.marks, clock)
 	}
 }
 
+// finish takes a reply: it returns the name server's refusal as an error, or passes the reply to install.
 func (fs *FS) finish(r *filespb.Request, reply *filespb.Reply, install func(*filespb.Reply)) (*filespb.Reply, error) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if reply.Clock >= fs.clock {
-		fs.clock, fs.usage = reply.Clock, usageOf(reply)
+	if clock := files.Clock(reply.Clock); clock >= fs.clock {
+		fs.clock = clock
+		fs.usage = usageOf(reply)
 	}
+	errno := syscall.Errno(reply.Errno)
 	switch {
-	case syscall.Errno(reply.Errno) == syscall.ESTALE && inDirectory(r):
+	case errno == syscall.ESTALE && inDirectory(r):
 		return reply, syscall.ENOENT
-	case reply.Errno != 0:
-		return reply, syscall.Errno(reply.Errno)
+	case errno != 0:
+		return reply, errno
 	case install == nil:
-	case r.Session != fs.session && !names.Reads(r):
+		return reply, nil
+	case files.Session(r.Session) != fs.session && !names.Reads(r): // What it grants was lost with that session.
 		return nil, errExpired()
-	default:
-		install(reply)
 	}
+	install(reply)
 	return reply, nil
 }
 
@@ -116,47 +162,25 @@ func inDirectory(r *filespb.Request) bool {
 	return false
 }
 
-// connect returns the session, and opens one if there is none.
-func (fs *FS) connect(ctx context.Context) (session uint64, _ error) {
-	if fs.locked(func() { session = fs.session }); session != 0 {
-		return session, nil
-	}
-	if err := fs.connecting.Acquire(ctx); err != nil {
-		return 0, err
-	}
-	defer fs.connecting.Release()
-	if fs.locked(func() { session = fs.session }); session != 0 {
-		return session, nil
-	}
-	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: fs.cfg.Owner}}}
-	reply, _, err := fs.send(ctx, r)
-	if err == nil {
-		_, err = fs.finish(r, reply, func(reply *filespb.Reply) { fs.session = reply.Session })
-	}
-	if err == syscall.EUSERS {
-		err = errs.New(errs.TooLarge, "", "the file system has its most nodes already")
-	}
-	return reply.GetSession(), err
-}
-
 // send delivers a request to the current name server, and reports whether that took several attempts.
 func (fs *FS) send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
-	rt, timeouts := fs.cfg.RT, 0
+	rt := fs.cfg.RT
 	began, notice := rt.Now(), noticeAfter
+	timeouts := 0
 	for try := 1; ; try++ {
 		timeout := attemptTimeout
 		if timeouts >= quickAttempts {
 			timeout = longAttempt
 		}
-		attempt, cancel := rt.WithTimeout(ctx, timeout)
-		reply, err = fs.attempt(attempt, r)
-		cancel()
-		switch kind := errs.KindOf(err); {
-		case err == nil:
+		reply, err = fs.attempt(ctx, r, timeout)
+		if err == nil {
 			return reply, try > 1, nil
-		case kind == errs.Deadline:
+		}
+		switch errs.KindOf(err) {
+		case errs.Deadline:
 			timeouts++
-		case kind != errs.Unavailable && kind != errs.Overloaded && kind != errs.Canceled:
+		case errs.Unavailable, errs.Overloaded, errs.Canceled:
+		default:
 			return nil, false, err
 		}
 		if waited := rt.Now().Sub(began); waited > notice && r.GetHeartbeat() == nil {
@@ -172,17 +196,21 @@ func (fs *FS) send(ctx context.Context, r *filespb.Request) (reply *filespb.Repl
 	}
 }
 
-func (fs *FS) attempt(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
+// attempt sends a request once, to the name server that the node knows.
+func (fs *FS) attempt(ctx context.Context, r *filespb.Request, timeout time.Duration) (*filespb.Reply, error) {
+	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, timeout)
+	defer cancel()
 	fs.mu.Lock()
 	server, gone := fs.server, fs.gone
 	fs.mu.Unlock()
-	switch {
-	case gone != nil:
+	if gone != nil {
 		return nil, gone
-	case server == nil:
+	}
+	if server == nil {
 		return nil, errs.New(errs.Unavailable, "", "the file system has no name server yet")
 	}
-	return fs.cfg.Cell.Call(ctx, server.Address, &filespb.Request{FileSystem: fs.id, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Op: r.Op})
+	addressed := &filespb.Request{FileSystem: fs.id, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Op: r.Op}
+	return fs.cfg.Cell.Call(ctx, server.Address, addressed)
 }
 
 // locate asks the leader for the name server. Without an answer, the last one stays. It fails if the node is new, and none can start.
@@ -192,39 +220,19 @@ func (fs *FS) locate(ctx context.Context) error {
 	info, err := fs.cfg.Cell.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.id})
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	switch kind := errs.KindOf(err); {
-	case kind == errs.NotFound || kind == errs.PermissionDenied:
+	if kind := errs.KindOf(err); kind == errs.NotFound || kind == errs.PermissionDenied {
 		fs.gone = errs.Wrap(err, "file system %s is gone", fs.cfg.Name)
 		fs.loseSession(fs.gone)
-	case err == nil && info.IndexDamage != "" && fs.clock == 0: // a node that has been served waits for a recovery
+	}
+	if err != nil {
+		return nil
+	}
+	neverServed := fs.clock == 0 // A node that has been served waits for a recovery instead.
+	if info.IndexDamage != "" && neverServed {
 		return files.IndexDamaged(fs.cfg.Name.String(), errors.New(info.IndexDamage))
-	case err == nil && info.Server != nil:
+	}
+	if info.Server != nil {
 		fs.server = info.Server
 	}
 	return nil
-}
-
-// expire handles the end of a session.
-func (fs *FS) expire(session uint64) {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	if fs.session == session {
-		fs.cfg.Log.Warn("the session with the name server has expired")
-		fs.loseSession(errExpired())
-	}
-}
-
-// loseSession gives up the locks and the volumes. The caller holds mu.
-func (fs *FS) loseSession(why error) {
-	fs.session, fs.abandoned, fs.discarded = 0, nil, nil
-	clear(fs.recent)
-	for _, f := range fs.files {
-		if f.changed || f.locked && fs.cache {
-			f.fail(why)
-		}
-		f.locked = false
-	}
-	for _, v := range fs.own {
-		v.lost = true
-	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 )
 
 // Report is the result of Check.
@@ -24,9 +23,9 @@ type Report struct {
 
 // StrandedFile is a file that Evacuate should move.
 type StrandedFile struct {
-	Path  string `json:"path"`
-	Inode uint64 `json:"inode"`
-	Bytes int64  `json:"bytes"` // in such volumes
+	Path  string      `json:"path"`
+	Inode files.Inode `json:"inode"`
+	Bytes int64       `json:"bytes"` // in such volumes
 }
 
 // maxProblems bounds the problems that a Report describes.
@@ -58,7 +57,7 @@ func (fs *FS) Check(ctx context.Context, data bool, progress func(bytes int64)) 
 	for path, attr := range fs.snapshot.Files() {
 		c.report.Files++
 		c.report.Bytes += attr.Size
-		if err := c.checkFile(ctx, path, attr.Inode); err != nil {
+		if err := c.checkFile(ctx, path, files.Inode(attr.Inode)); err != nil {
 			return c.report, errs.Wrap(err, "check %q", path)
 		}
 	}
@@ -74,7 +73,7 @@ type checker struct {
 }
 
 // checkFile adds what is wrong with a file to the report.
-func (c *checker) checkFile(ctx context.Context, path string, inode uint64) error {
+func (c *checker) checkFile(ctx context.Context, path string, inode files.Inode) error {
 	fs, r := c.fs, &c.report
 	if fs.salvaged != nil && fs.salvaged.Damaged[inode] {
 		r.Lost = append(r.Lost, path)
@@ -85,17 +84,20 @@ func (c *checker) checkFile(ctx context.Context, path string, inode uint64) erro
 		r.problem("%q: it was written before and after a lost part of the index, so some of its blocks may be out of date", path)
 	}
 	reply := fs.snapshot.Extents(inode)
-	fs.locked(func() { fs.learn(reply.Positions) })
+	fs.mu.Lock()
+	fs.learn(reply.Positions)
+	fs.mu.Unlock()
 	var stranded int64
-	for _, e := range reply.Extents {
-		err := fs.withVolume(ctx, e.Volume, func(v files.Volume) error {
+	for _, listed := range reply.Extents {
+		e := extentOf(listed)
+		err := fs.withVolume(ctx, e.volume, func(v files.Volume) error {
 			err := c.checkExtent(ctx, v, e)
 			if err == nil && v.Stranded() {
-				stranded += int64(e.Count * files.BlockSize)
+				stranded += e.bytes()
 			}
 			return err
 		})
-		c.progress(int64(e.Count * files.BlockSize))
+		c.progress(e.bytes())
 		if err == nil {
 			continue
 		}
@@ -105,7 +107,7 @@ func (c *checker) checkFile(ctx context.Context, path string, inode uint64) erro
 		}
 		fs.cfg.Log.Debug("a file cannot be read", "path", path, "err", err)
 		r.Lost = append(r.Lost, path)
-		r.problem("%q, from byte %d: %s", path, e.Block*files.BlockSize, why)
+		r.problem("%q, from byte %d: %s", path, e.block*files.BlockSize, why)
 		return nil
 	}
 	if stranded > 0 {
@@ -114,8 +116,8 @@ func (c *checker) checkFile(ctx context.Context, path string, inode uint64) erro
 	return nil
 }
 
-func (c *checker) checkExtent(ctx context.Context, v files.Volume, e *filespb.Extent) error {
-	off, n := int64(e.Address*files.BlockSize), int64(e.Count*files.BlockSize)
+func (c *checker) checkExtent(ctx context.Context, v files.Volume, e extent) error {
+	off, n := e.address.Offset(), e.bytes()
 	stored, err := v.Holds(ctx, off, n)
 	if err == nil && !stored {
 		return files.ErrHole

@@ -20,24 +20,26 @@ const (
 // directories holds the directories that the node has looked up. They are valid while the replies of the name
 // server keep renewing one lease. It is guarded by FS.mu.
 type directories struct {
-	token  uint64
-	until  time.Time
-	inodes map[entryName]uint64
-	attrs  map[uint64]cachedAttr
+	token  uint64    // identifies the lease; 0 until there is one
+	until  time.Time // when the lease ends, unless a reply renews it
+	inodes map[entryName]files.Inode
+	attrs  map[files.Inode]cachedAttr
 }
 
+// entryName is a name in a directory.
 type entryName struct {
-	dir  uint64
+	dir  files.Inode
 	name string
 }
 
 type cachedAttr struct {
 	Attr
-	at time.Time
+	at time.Time // when the request for them began
 }
 
 func (d *directories) reset() {
-	d.inodes, d.attrs = map[entryName]uint64{{}: files.RootInode}, map[uint64]cachedAttr{}
+	d.inodes = map[entryName]files.Inode{{}: files.RootInode}
+	d.attrs = map[files.Inode]cachedAttr{}
 }
 
 // find returns the attributes of a directory, if the node knows them. The zero name is the top directory's.
@@ -46,40 +48,56 @@ func (d *directories) find(name entryName, now time.Time) (Attr, bool) {
 	return c.Attr, ok && now.Before(d.until) && now.Sub(c.at) < directoryAge
 }
 
-// learn takes the reply to a request that began at a time.
-func (d *directories) learn(r *filespb.Request, reply *filespb.Reply, began time.Time) {
-	if reply.DirectoryLease > d.token || len(d.inodes) > maxDirectories {
-		d.token = max(d.token, reply.DirectoryLease)
+// renew takes what a reply says about the lease, and reports whether the reply is covered by it. The lease counts from the
+// start of the request, because the name server may have granted it at any time since.
+func (d *directories) renew(token uint64, began time.Time) (leased bool) {
+	directoryChanged := token > d.token
+	if directoryChanged || len(d.inodes) > maxDirectories {
+		d.token = max(d.token, token)
 		d.reset()
 	}
-	leased := reply.DirectoryLease == d.token && d.token != 0
+	leased = token == d.token && token != 0
 	if until := began.Add(directoryLease); leased && until.After(d.until) {
 		d.until = until
 	}
+	return leased
+}
+
+// learn takes the reply to a request that began at a time. The node's own changes of a directory show at once.
+func (d *directories) learn(r *filespb.Request, reply *filespb.Reply, began time.Time) {
+	leased := d.renew(reply.DirectoryLease, began)
 	keep := leased && reply.Attr.GetMode()&syscall.S_IFMT == syscall.S_IFDIR
 	switch op := r.Op.(type) {
 	case *filespb.Request_Lookup:
 		if keep {
-			d.inodes[entryName{op.Lookup.Dir, string(op.Lookup.Name)}] = reply.Attr.Inode
-			d.attrs[reply.Attr.Inode] = cachedAttr{attrOf(reply.Attr), began}
+			a := attrOf(reply.Attr)
+			d.inodes[entryName{files.Inode(op.Lookup.Dir), string(op.Lookup.Name)}] = a.Inode
+			d.attrs[a.Inode] = cachedAttr{a, began}
 		}
 	case *filespb.Request_GetAttr:
 		if keep && op.GetAttr.Inode == files.RootInode {
 			d.attrs[files.RootInode] = cachedAttr{attrOf(reply.Attr), began}
 		}
-	case *filespb.Request_Create: // the node's own changes show at once
-		if c, ok := d.attrs[op.Create.Dir]; ok && reply.Attr != nil {
+	case *filespb.Request_Create:
+		dir := files.Inode(op.Create.Dir)
+		if c, ok := d.attrs[dir]; ok && reply.Attr != nil {
 			c.Mtime, c.Ctime = reply.Attr.Ctime, reply.Attr.Ctime
-			d.attrs[op.Create.Dir] = c
+			d.attrs[dir] = c
 		}
 	case *filespb.Request_Remove:
-		delete(d.attrs, op.Remove.Dir)
+		delete(d.attrs, files.Inode(op.Remove.Dir))
 	case *filespb.Request_Rename:
-		delete(d.attrs, op.Rename.Dir)
-		delete(d.attrs, op.Rename.ToDir)
+		delete(d.attrs, files.Inode(op.Rename.Dir))
+		delete(d.attrs, files.Inode(op.Rename.ToDir))
 	case *filespb.Request_SetAttr:
-		delete(d.attrs, op.SetAttr.Inode)
+		delete(d.attrs, files.Inode(op.SetAttr.Inode))
 	}
+}
+
+func (fs *FS) learnDirectories(r *filespb.Request, reply *filespb.Reply, began time.Time) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.directories.learn(r, reply, began)
 }
 
 func (fs *FS) knownDirectory(name entryName) (Attr, bool) {

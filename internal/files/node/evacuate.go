@@ -13,7 +13,7 @@ import (
 // modification time. progress gets the bytes that are done. A file that has been removed is no error.
 //
 // Errors: EBUSY if another node has the file open for writing, and those of reads and writes.
-func (fs *FS) Evacuate(ctx context.Context, inode uint64, progress func(bytes int64)) error {
+func (fs *FS) Evacuate(ctx context.Context, inode files.Inode, progress func(bytes int64)) error {
 	h, err := fs.Open(ctx, inode, true)
 	if err == syscall.ESTALE || err == syscall.ENOENT {
 		return nil
@@ -22,32 +22,44 @@ func (fs *FS) Evacuate(ctx context.Context, inode uint64, progress func(bytes in
 		return err
 	}
 	before, _ := h.Attr()
-	reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: before.Inode, Write: true}}}, nil)
+	copyErr := fs.rewriteStranded(ctx, h, before, progress)
+	syncErr := h.Sync(ctx)
+	// The time is set back before the close, while no other node can write the file.
+	_, timeErr := fs.call(ctx, setAttrRequest(&filespb.SetAttr{Inode: uint64(before.Inode), Mtime: &before.Mtime}), nil)
+	return cmp.Or(copyErr, syncErr, timeErr, h.Close(ctx))
+}
+
+func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress func(bytes int64)) error {
+	reply, err := fs.call(ctx, lockRequest(a.Inode, false), nil) // A plain open would not find a file of a cache now.
+	if err != nil {
+		return err
+	}
 	buf := make([]byte, bigBuffer)
-	for _, e := range reply.GetExtents() {
-		var stranded bool
-		if err == nil {
-			stranded, err = fs.stranded(ctx, e)
+	for _, listed := range reply.Extents {
+		e := extentOf(listed)
+		stranded, err := fs.stranded(ctx, e)
+		if err != nil {
+			return err
 		}
-		end := min((e.Block+e.Count)*files.BlockSize, before.Size)
-		for off := e.Block * files.BlockSize; err == nil && stranded && off < end; off += bigBuffer {
+		end := min(e.end()*files.BlockSize, a.Size)
+		for off := e.block * files.BlockSize; stranded && off < end; off += bigBuffer {
 			p := buf[:min(bigBuffer, end-off)]
-			if _, err = h.ReadAt(ctx, p, off); err == nil {
-				_, err = h.WriteAt(ctx, p, off)
+			if _, err := h.ReadAt(ctx, p, off); err != nil {
+				return err
+			}
+			if _, err := h.WriteAt(ctx, p, off); err != nil {
+				return err
 			}
 			progress(int64(len(p)))
 		}
 	}
-	err = cmp.Or(err, h.Sync(ctx))
-	restore := &filespb.SetAttr{Inode: before.Inode, Mtime: &before.Mtime} // while no other node can write the file
-	_, timeErr := fs.call(ctx, &filespb.Request{Op: &filespb.Request_SetAttr{SetAttr: restore}}, nil)
-	return cmp.Or(err, timeErr, h.Close(ctx))
+	return nil
 }
 
-// stranded reports whether an extent's volume is. Some damage shows only when the extent is looked up.
-func (fs *FS) stranded(ctx context.Context, e *filespb.Extent) (stranded bool, err error) {
-	err = fs.withVolume(ctx, e.Volume, func(v files.Volume) error {
-		_, err := v.Holds(ctx, int64(e.Address*files.BlockSize), int64(e.Count*files.BlockSize))
+// stranded reports whether an extent's volume is stranded. Some damage shows only when the extent is looked up.
+func (fs *FS) stranded(ctx context.Context, e extent) (stranded bool, err error) {
+	err = fs.withVolume(ctx, e.volume, func(v files.Volume) error {
+		_, err := v.Holds(ctx, e.address.Offset(), e.bytes())
 		stranded = v.Stranded()
 		return err
 	})

@@ -3,20 +3,37 @@ package node
 import (
 	"slices"
 	"sort"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
 )
 
 // extent maps blocks of a file to a data volume.
 type extent struct {
-	block, count, volume, address uint64
-	dirty                         bool // it is not committed
+	block   uint64 // the first in the file
+	count   uint64
+	volume  files.VolumeNumber
+	address files.Address
+	dirty   bool // it is not committed
 }
 
+func extentOf(e *filespb.Extent) extent {
+	return extent{block: e.Block, count: e.Count, volume: files.VolumeNumber(e.Volume), address: files.Address(e.Address)}
+}
+
+func (e extent) message() *filespb.Extent {
+	return &filespb.Extent{Block: e.block, Count: e.count, Volume: uint64(e.volume), Address: uint64(e.address)}
+}
+
+// end returns the block of the file after the extent.
 func (e extent) end() uint64 { return e.block + e.count }
+
+func (e extent) bytes() int64 { return int64(e.count * files.BlockSize) }
 
 // clip returns the part of e within a range of the file that it overlaps.
 func (e extent) clip(from, to uint64) extent {
 	from, to = max(from, e.block), min(to, e.end())
-	return extent{from, to - from, e.volume, e.address + from - e.block, e.dirty}
+	return extent{from, to - from, e.volume, e.address.Plus(from - e.block), e.dirty}
 }
 
 // extents is sorted, and has no overlaps.
@@ -43,13 +60,15 @@ func (x *extents) replace(from, to uint64, e extent) (old extents) {
 	list := *x
 	old = list.within(from, to)
 	first, end := list.overlapping(from, to)
+	// The overlapping extents give way to at most three: what is left of the first, e, and what is left of the last.
 	var room [3]extent
 	with := room[:0]
 	if first < end && list[first].block < from {
 		with = append(with, list[first].clip(0, from))
 	} else if first > 0 && e.count > 0 && continues(list[first-1], e) {
 		first--
-		e.block, e.address, e.count = list[first].block, list[first].address, list[first].count+e.count
+		e.block, e.address = list[first].block, list[first].address
+		e.count += list[first].count
 	}
 	if e.count > 0 {
 		with = append(with, e)
@@ -61,6 +80,7 @@ func (x *extents) replace(from, to uint64, e extent) (old extents) {
 	return old
 }
 
+// continues reports whether two extents can be committed as one. That keeps a file that is written in order in few.
 func continues(a, b extent) bool {
-	return a.dirty && b.dirty && a.end() == b.block && a.volume == b.volume && a.address+a.count == b.address
+	return a.dirty && b.dirty && a.end() == b.block && a.volume == b.volume && a.address.Plus(a.count) == b.address
 }

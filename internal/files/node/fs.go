@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -38,9 +39,9 @@ type Config struct {
 // FS is an open file system. It is safe for concurrent use.
 type FS struct {
 	cfg      Config
-	id       uint64
+	id       uint64 // of the index volume
 	cache    bool
-	snapshot *names.View  // nil for a live file system
+	snapshot *names.View  // the index in the node's own memory; nil for a live file system
 	pinned   files.Volume // the snapshot's handle, which keeps its data
 	salvaged *salvaged    // nil without Config.Salvage
 
@@ -49,27 +50,27 @@ type FS struct {
 	tasks task.Scope
 	wake  chan struct{} // asks for an early heartbeat
 
-	connecting, slots, granting, flights, following *task.Semaphore
+	connecting *task.Semaphore // is held while a session is opened
+	slots      *task.Semaphore // counts the numbered requests in flight
+	granting   *task.Semaphore // is held while the grant is renewed
+	flights    *task.Semaphore // counts the writes in flight
+	following  *task.Semaphore // counts the volumes that are being opened for reading
 
-	mu       sync.Mutex // guards all below
-	server   *filespb.NameServer
-	session  uint64 // 0: none
-	gone     error  // the file system was removed
-	numbered uint64 // the last number of a request
-	free     []uint32
-	clock    uint64         // the highest in any reply
-	marks    map[uint64]int // the calls in flight, by the clock at their start
-	usage    Usage
-	growth   int64 // blocks by which files have grown since their commits
-	files    map[uint64]*file
-	recent   map[uint64]lookedUp
+	mu sync.Mutex // guards all below
+	connection
+	volumes
+	directories directories
+	files       map[files.Inode]*file
+	recent      map[files.Inode]lookedUp // the lookups that may serve an open; see recentAge
 	// committed holds the results of the node's own commits, for as long as a call that began before one is in flight.
 	// The reply to such a call may be older than the commit, and arrive after the file is closed.
-	committed   map[uint64]Attr
-	directories directories
-	volumes
-	bigBuffers int // that files hold
-	evicted    time.Time
+	committed map[files.Inode]Attr
+
+	usage       Usage     // as of the newest reply
+	growth      int64     // the blocks by which open files have grown since their commits
+	generations uint64    // the last generation that a file was given
+	bigBuffers  int       // how many the files hold
+	evictedAt   time.Time // when the node last asked a cache to evict
 }
 
 // Usage describes the space of a file system.
@@ -78,7 +79,7 @@ type Usage struct{ Blocks, Used, Names uint64 }
 func usageOf(r *filespb.Reply) Usage { return Usage{r.Size, r.Used, r.Names} }
 
 // Open opens a file system or its snapshot. Errors: NotFound, Busy, Version, and those of ctx.
-func Open(ctx context.Context, cfg Config) (_ *FS, err error) {
+func Open(ctx context.Context, cfg Config) (*FS, error) {
 	info, err := cfg.Cell.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Tenant: cfg.Name.Tenant, Volume: cfg.Name.Volume})
 	if err != nil {
 		return nil, errs.Wrap(err, "open file system %s", cfg.Name)
@@ -87,59 +88,88 @@ func Open(ctx context.Context, cfg Config) (_ *FS, err error) {
 		return nil, errs.New(errs.Busy, "open file system "+cfg.Name.String(), "its restore has not finished").
 			WithHint("wait for `strake archive restore`, or run it again if it was interrupted")
 	}
-	semaphore := func(n int) *task.Semaphore { return task.NewSemaphore(cfg.RT, n) }
-	fs := &FS{cfg: cfg, id: info.Id, cache: info.Cache, server: info.Server, tasks: task.Scope{RT: cfg.RT}, wake: make(chan struct{}, 1),
-		connecting: semaphore(1), slots: semaphore(files.Slots), granting: semaphore(1), flights: semaphore(maxFlights), following: semaphore(maxOpening),
-		marks: map[uint64]int{}, files: map[uint64]*file{}, recent: map[uint64]lookedUp{},
-		committed: map[uint64]Attr{}, volumes: newVolumes()}
-	fs.cfg.Name.Tenant = info.Tenant
-	for slot := range uint32(files.Slots) {
-		fs.free = append(fs.free, slot)
-	}
-	fs.ctx, fs.stop = context.WithCancel(context.Background())
-	switch {
-	case cfg.Salvage:
-		err = fs.salvageIndex(ctx, info)
-	case cfg.Name.Snapshot == "":
-		if _, err = fs.connect(ctx); err == nil {
-			fs.tasks.Go(fs.heartbeats)
-		}
-	}
-	if err == nil && !cfg.Salvage && (cfg.Name.Snapshot != "" || cfg.Frozen) {
-		err = fs.explainLoad(fs.loadIndex(ctx, info))
-	}
-	if err != nil {
+	fs := newFS(cfg, info)
+	if err := fs.start(ctx, info); err != nil {
 		return nil, errs.Wrap(errors.Join(err, fs.Close(ctx)), "open file system %s", cfg.Name)
 	}
 	fs.tasks.Go(fs.maintain)
 	return fs, nil
 }
 
-// loadIndex reads the index into the node's own memory.
-func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) (err error) {
+func newFS(cfg Config, info *filespb.FileSystem) *FS {
+	cfg.Name.Tenant = info.Tenant
+	fs := &FS{
+		cfg:        cfg,
+		id:         info.Id,
+		cache:      info.Cache,
+		tasks:      task.Scope{RT: cfg.RT},
+		wake:       make(chan struct{}, 1),
+		connecting: task.NewSemaphore(cfg.RT, 1),
+		slots:      task.NewSemaphore(cfg.RT, files.Slots),
+		granting:   task.NewSemaphore(cfg.RT, 1),
+		flights:    task.NewSemaphore(cfg.RT, maxFlights),
+		following:  task.NewSemaphore(cfg.RT, maxOpening),
+		connection: newConnection(info.Server),
+		volumes:    newVolumes(),
+		files:      map[files.Inode]*file{},
+		recent:     map[files.Inode]lookedUp{},
+		committed:  map[files.Inode]Attr{},
+	}
+	fs.ctx, fs.stop = context.WithCancel(context.Background())
+	return fs
+}
+
+// start opens a session with the name server, loads the index, or both, as the configuration asks.
+func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
+	if fs.cfg.Salvage {
+		return fs.salvageIndex(ctx, info)
+	}
+	if fs.cfg.Name.Snapshot != "" {
+		return fs.explainLoad(fs.loadIndex(ctx, info))
+	}
+	if _, err := fs.connect(ctx); err != nil {
+		return err
+	}
+	fs.tasks.Go(fs.heartbeats)
+	if !fs.cfg.Frozen {
+		return nil
+	}
+	fs.mark() // The mark is never removed, so no garbage from now on is freed while the session lasts.
+	return fs.explainLoad(fs.loadIndex(ctx, info))
+}
+
+// indexName returns the name under which the cell opens the index volume, or its snapshot.
+func (fs *FS) indexName(info *filespb.FileSystem) string {
 	name := info.Tenant + "/" + info.Name
 	if fs.cfg.Name.Snapshot != "" {
 		name += "@" + fs.cfg.Name.Snapshot
-	} else {
-		fs.mark() // for good
 	}
-	if fs.pinned, err = fs.cfg.Cell.Open(ctx, name, files.OpenOptions{}); err != nil {
+	return name
+}
+
+// loadIndex reads the index into the node's own memory.
+func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
+	index, err := fs.cfg.Cell.Open(ctx, fs.indexName(info), files.OpenOptions{})
+	if err != nil {
 		return err
 	}
-	tree, err := journal.Read(ctx, fs.pinned)
-	if err == nil {
-		fs.snapshot = names.NewView(tree, names.Settings{Bytes: info.SizeBytes, Cache: info.Cache})
+	fs.pinned = index
+	tree, err := journal.Read(ctx, index)
+	if err != nil {
+		return err
 	}
-	return err
+	fs.snapshot = names.NewView(tree, names.Settings{Bytes: info.SizeBytes, Cache: info.Cache})
+	return nil
 }
 
 // ID returns that of the index volume.
 func (fs *FS) ID() uint64 { return fs.id }
 
 // Removed reports whether the FS has learned that the file system is gone.
-func (fs *FS) Removed() (gone bool) {
-	fs.locked(func() { gone = fs.gone != nil })
-	return gone
+func (fs *FS) Removed() bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.gone != nil
 }
 
 // Cache reports whether the file system is a cache.
@@ -151,8 +181,8 @@ func (fs *FS) ReadOnly() bool { return fs.snapshot != nil }
 // Close commits the files that are still open, releases the node's volumes and ends its session. If ctx
 // ends first, those expire. No other call may be in progress or follow.
 func (fs *FS) Close(ctx context.Context) (err error) {
-	for _, f := range fs.openFiles() {
-		if !fs.cache { // where an open file is not complete
+	if !fs.cache { // In a cache, a file that is still open is not complete.
+		for _, f := range fs.openFiles() {
 			err = errors.Join(err, f.commitAndWait(ctx, filespb.Commit_WRITING))
 		}
 	}
@@ -160,36 +190,26 @@ func (fs *FS) Close(ctx context.Context) (err error) {
 	fs.tasks.Close()
 	fs.closeVolumes(ctx)
 	if fs.pinned != nil {
-		_ = fs.pinned.Close(ctx) // it was only read
+		_ = fs.pinned.Close(ctx) // It was only read.
 	}
 	if fs.salvaged != nil {
-		_ = fs.salvaged.index.Close(ctx) // it was only read
+		_ = fs.salvaged.index.Close(ctx) // It was only read.
 	}
-	if fs.session != 0 && fs.gone == nil {
-		ctx, cancel := fs.cfg.RT.WithTimeout(ctx, 2*attemptTimeout)
-		defer cancel()
-		_, _, _ = fs.send(ctx, &filespb.Request{Session: fs.session, Op: &filespb.Request_CloseSession{CloseSession: &filespb.CloseNodeSession{}}}) // or else it expires
-	}
+	fs.closeSession(ctx)
 	return err
 }
 
-func (fs *FS) openFiles() (list []*file) {
+func (fs *FS) openFiles() []*file {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	return sortedValues(fs.files)
 }
 
-func sortedValues[T any](m map[uint64]T) []T {
-	list := make([]T, 0, len(m))
+// sortedValues keeps the order of a map from reaching the simulator's history.
+func sortedValues[K cmp.Ordered, V any](m map[K]V) []V {
+	list := make([]V, 0, len(m))
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		list = append(list, m[key])
 	}
 	return list
-}
-
-// locked runs f under mu.
-func (fs *FS) locked(f func()) {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	f()
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"syscall"
@@ -13,12 +12,14 @@ import (
 
 // Handle is an open file. It is safe for concurrent use, and must be closed once.
 type Handle struct {
-	f        *file
-	write    bool
-	failures int // the file's, when it was opened
+	f     *file
+	write bool
+	// losses is the file's count when the handle was opened. Once they differ, its changes have been lost.
+	losses int
 }
 
-// Attr returns the attributes as the node knows them, and a number that changes with the content.
+// Attr returns the attributes as the node knows them, and a number that changes with the content. That number is 0
+// while the node knows that it has an old version.
 func (h *Handle) Attr() (attr Attr, generation uint64) {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
@@ -32,7 +33,7 @@ func (h *Handle) Attr() (attr Attr, generation uint64) {
 // while the node had no session.
 func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) {
 	n, err := h.f.read(ctx, p, off)
-	if lost := h.lost(); lost != nil {
+	if lost := h.Err(); lost != nil { // The bytes may lack the handle's own writes.
 		return 0, lost
 	}
 	return n, err
@@ -53,37 +54,37 @@ func (h *Handle) ReadRanges(ctx context.Context, n int, at func(i int) (p []byte
 	})
 }
 
-// lost returns the error by which changes were lost since the handle was opened for writing.
-func (h *Handle) lost() error {
+// Writable reports whether the handle was opened for writing.
+func (h *Handle) Writable() bool { return h.write }
+
+// Err returns the error by which changes were lost since the handle was opened for writing, or nil.
+func (h *Handle) Err() error {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
 	switch {
 	case !h.write:
 		return nil
-	case h.failures != h.f.failures:
-		return h.f.lastErr
+	case h.failed():
+		return h.f.lastLoss
 	}
-	return h.f.failure
+	return h.f.unsettled
 }
 
-// Writable reports whether the handle was opened for writing.
-func (h *Handle) Writable() bool { return h.write }
-
-// Err returns the error by which the handle's changes were lost, if they were.
-func (h *Handle) Err() error { return h.lost() }
+// failed reports whether a loss has been settled since the handle was opened. The caller holds mu.
+func (h *Handle) failed() bool { return h.losses != h.f.losses }
 
 // Exclusive reports whether no other node can change the file now, because this handle writes it.
 func (h *Handle) Exclusive() bool {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
-	return h.write && h.failures == h.f.failures && (h.f.locked || h.f.removed)
+	return h.write && !h.failed() && (h.f.locked || h.f.removed)
 }
 
 // Fail records that a write has failed which no program waited for. The file returns to its last commit, and its
 // writers get the error.
-func (h *Handle) Fail(err error) { h.f.fs.locked(func() { h.f.fail(err) }) }
+func (h *Handle) Fail(err error) { h.f.lose(err) }
 
-// change runs a change of the content.
+// change runs a change of the content, with busy and the file's lock held.
 func (h *Handle) change(ctx context.Context, change func() error) error {
 	f := h.f
 	if !h.write {
@@ -93,15 +94,19 @@ func (h *Handle) change(ctx context.Context, change func() error) error {
 		return err
 	}
 	defer f.busy.Release()
-	if err := h.lost(); err != nil {
+	if err := h.Err(); err != nil {
 		return err
 	}
-	if err := cmp.Or(f.lock(ctx, false, nil), h.lost()); err != nil { // it is lost with a session
+	// The node has had the lock since the open, unless it has lost its session.
+	if err := f.lock(ctx, false, nil); err != nil {
+		return err
+	}
+	if err := h.Err(); err != nil { // Another node has written the file in between.
 		return err
 	}
 	err := change()
-	if err != nil && f.fs.cache { // the close must not publish a part of the file
-		f.fs.locked(func() { f.fail(err) })
+	if err != nil && f.fs.cache { // The close must not publish a part of the file.
+		f.lose(err)
 	}
 	return err
 }
@@ -116,14 +121,14 @@ func (h *Handle) DropPrivileges(ctx context.Context) error {
 	if mode == a.Mode {
 		return nil
 	}
-	_, err := h.f.fs.SetAttr(ctx, &filespb.SetAttr{Inode: a.Inode, Mode: &mode})
+	_, err := h.f.fs.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(a.Inode), Mode: &mode})
 	return err
 }
 
 // WriteAt writes p. The data is durable, and other nodes see it, after Sync, Flush or Close.
 func (h *Handle) WriteAt(ctx context.Context, p []byte, off uint64) (n int, err error) {
 	err = h.change(ctx, func() (err error) {
-		n, err = h.f.write(ctx, p, off, false)
+		n, err = h.f.write(ctx, p, off)
 		return err
 	})
 	return n, err
@@ -132,7 +137,7 @@ func (h *Handle) WriteAt(ctx context.Context, p []byte, off uint64) (n int, err 
 // Append is WriteAt at the end of the file.
 func (h *Handle) Append(ctx context.Context, p []byte) (n int, err error) {
 	err = h.change(ctx, func() (err error) {
-		n, err = h.f.write(ctx, p, 0, true)
+		n, err = h.f.write(ctx, p, h.f.size())
 		return err
 	})
 	return n, err
@@ -150,54 +155,70 @@ func (h *Handle) Sync(ctx context.Context) error { return h.commit(ctx, filespb.
 func (h *Handle) Flush(ctx context.Context) error { return h.commit(ctx, filespb.Commit_CLOSED) }
 
 func (h *Handle) commit(ctx context.Context, stage filespb.Commit_Stage) error {
-	var needed bool
-	h.f.fs.locked(func() { needed = h.f.needsCommit(stage) })
-	if err := h.lost(); err != nil || !needed {
+	h.f.fs.mu.Lock()
+	needed := h.f.needsCommit(stage)
+	h.f.fs.mu.Unlock()
+	if err := h.Err(); err != nil || !needed {
 		return err
 	}
 	if err := h.f.commitAndWait(ctx, stage); err != nil {
 		return err
 	}
-	return h.lost()
+	return h.Err()
 }
 
 // Close commits a file that was opened for writing, and releases the handle even if that fails.
-func (h *Handle) Close(ctx context.Context) error { return h.end(ctx, true) }
+func (h *Handle) Close(ctx context.Context) error { return h.end(ctx, h.commitAtClose) }
 
 // Abandon is Close for a program that was killed. A cache removes the file, because it may be incomplete.
-func (h *Handle) Abandon(ctx context.Context) error { return h.end(ctx, !h.f.fs.cache) }
+func (h *Handle) Abandon(ctx context.Context) error {
+	if h.f.fs.cache {
+		return h.end(ctx, h.dropChanges)
+	}
+	return h.Close(ctx)
+}
 
-func (h *Handle) end(ctx context.Context, commit bool) error {
-	f, fs := h.f, h.f.fs
+// end releases the handle. One that can write first runs last, with busy held.
+func (h *Handle) end(ctx context.Context, last func() error) error {
 	if !h.write {
-		fs.locked(f.drop)
+		h.f.unhold()
 		return nil
 	}
-	return f.detached(ctx, func() (err error) {
-		stage := filespb.Commit_CLOSED
-		fs.locked(func() {
-			if f.writers == 1 {
-				stage = filespb.Commit_RELEASED
-			}
-		})
-		if commit {
-			_ = f.commit(stage) // lost has the error
-			err = h.lost()
-		} else {
-			fs.locked(func() { f.fail(errs.New(errs.Canceled, "", "its writer was killed")) })
-			_ = f.settle(fs.ctx) // it fails only when the FS is closed
-		}
-		fs.locked(func() {
-			if h.failures != f.failures {
-				f.failedWriters--
-			}
-			f.writers--
-			if f.writers == 0 {
-				f.locked = false
-				task.Notify(fs.wake)
-			}
-			f.drop()
-		})
-		return err
+	return h.f.detached(ctx, func() error {
+		defer h.removeWriter()
+		return last()
 	})
+}
+
+func (h *Handle) commitAtClose() error {
+	h.f.fs.mu.Lock()
+	stage := filespb.Commit_CLOSED
+	if h.f.writers == 1 {
+		stage = filespb.Commit_RELEASED
+	}
+	h.f.fs.mu.Unlock()
+	_ = h.f.commit(stage) // Err has its error, or that of an earlier loss.
+	return h.Err()
+}
+
+func (h *Handle) dropChanges() error {
+	h.f.lose(errs.New(errs.Canceled, "", "its writer was killed"))
+	_ = h.f.settle(h.f.fs.ctx) // It fails only when the FS is closed.
+	return nil
+}
+
+// removeWriter undoes addWriter. After the last writer, the next heartbeat releases the file's lock.
+func (h *Handle) removeWriter() {
+	f := h.f
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	if h.failed() {
+		f.failedWriters--
+	}
+	f.writers--
+	if f.writers == 0 {
+		f.locked = false
+		task.Notify(f.fs.wake)
+	}
+	f.drop()
 }

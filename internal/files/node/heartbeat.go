@@ -22,6 +22,8 @@ const (
 	maintainInterval = time.Second
 )
 
+// heartbeats is the task that keeps the session alive. Each heartbeat lists all that the node still needs, so the
+// name server takes back the rest, and a lost heartbeat costs only time.
 func (fs *FS) heartbeats() {
 	for fs.cfg.RT.Sleep(fs.ctx, heartbeatGap) == nil {
 		task.WaitFor(fs.ctx, fs.cfg.RT, fs.wake, heartbeatInterval-heartbeatGap)
@@ -36,18 +38,19 @@ func (fs *FS) heartbeat() error {
 	if _, err := fs.connect(fs.ctx); err != nil {
 		return err
 	}
-	r := fs.needs()
+	session, beat := fs.needs()
+	r := &filespb.Request{Session: uint64(session), Op: &filespb.Request_Heartbeat{Heartbeat: beat}}
 	reply, _, err := fs.send(fs.ctx, r)
-	if err != nil || r.Session == 0 {
+	if err != nil || session == 0 { // Another call has found the session expired since connect.
 		return err
 	}
 	if reply.Expired {
-		fs.expire(r.Session)
+		fs.expire(session)
 		return nil
 	}
 	_, err = fs.finish(r, reply, func(reply *filespb.Reply) {
-		beat := r.GetHeartbeat()
-		fs.abandoned, fs.discarded = fs.abandoned[len(beat.Abandoned):], fs.discarded[len(beat.Discarded):]
+		fs.abandoned = fs.abandoned[len(beat.Abandoned):]
+		fs.discarded = fs.discarded[len(beat.Discarded):]
 		if len(reply.Ranges) > 0 {
 			fs.startDiscarding(reply.Ranges)
 		}
@@ -55,32 +58,47 @@ func (fs *FS) heartbeat() error {
 	return err
 }
 
-// needs returns a heartbeat.
-func (fs *FS) needs() *filespb.Request {
+// needs returns a heartbeat, and the session that it belongs to.
+func (fs *FS) needs() (files.Session, *filespb.NodeHeartbeat) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	beat := &filespb.NodeHeartbeat{Seen: fs.clock, Volumes: slices.Sorted(maps.Keys(fs.own)), WantsGarbage: !fs.discarding,
-		Abandoned: slices.Clone(fs.abandoned[:min(len(fs.abandoned), maxReported)]), Discarded: slices.Clone(fs.discarded)}
+	seen := fs.clock
 	for clock := range fs.marks {
-		beat.Seen = min(beat.Seen, clock)
+		seen = min(seen, clock)
 	}
-	maps.DeleteFunc(fs.committed, func(_ uint64, a Attr) bool { return a.Version <= beat.Seen })
+	fs.forgetOldReplies(seen)
+	beat := &filespb.NodeHeartbeat{
+		Seen:         uint64(seen),
+		Abandoned:    slices.Clone(fs.abandoned[:min(len(fs.abandoned), maxReported)]),
+		Discarded:    slices.Clone(fs.discarded),
+		WantsGarbage: !fs.discarding,
+	}
+	for _, v := range sortedValues(fs.own) {
+		beat.Volumes = append(beat.Volumes, uint64(v.number))
+	}
 	for inode, f := range fs.files {
-		if beat.Open = append(beat.Open, inode, f.attr.Version); f.locked {
-			beat.Locks = append(beat.Locks, inode)
+		beat.Open = append(beat.Open, uint64(inode), uint64(f.attr.Version))
+		if f.locked {
+			beat.Locks = append(beat.Locks, uint64(inode))
 		}
 	}
-	now := fs.cfg.RT.Now()
-	maps.DeleteFunc(fs.recent, func(_ uint64, l lookedUp) bool { return now.Sub(l.at) > recentAge })
-	for inode, l := range fs.recent {
-		beat.Open = append(beat.Open, inode, l.reply.Attr.Version)
+	for inode, lookup := range fs.recent { // An open may still use these extents.
+		beat.Open = append(beat.Open, uint64(inode), lookup.reply.Attr.Version)
 	}
-	return &filespb.Request{Session: fs.session, Op: &filespb.Request_Heartbeat{Heartbeat: beat}}
+	return fs.session, beat
+}
+
+// forgetOldReplies drops the lookups that are too old for an open, and the commits that every call in flight has seen.
+// The caller holds mu.
+func (fs *FS) forgetOldReplies(seen files.Clock) {
+	now := fs.cfg.RT.Now()
+	maps.DeleteFunc(fs.recent, func(_ files.Inode, l lookedUp) bool { return now.Sub(l.at) > recentAge })
+	maps.DeleteFunc(fs.committed, func(_ files.Inode, a Attr) bool { return a.Version <= seen })
 }
 
 // startDiscarding discards garbage of one volume in the background. The caller holds mu.
 func (fs *FS) startDiscarding(ranges []*filespb.Range) {
-	v, session := fs.own[ranges[0].Volume], fs.session
+	v, session := fs.own[files.VolumeNumber(ranges[0].Volume)], fs.session
 	if v == nil || !v.usable() {
 		return
 	}
@@ -90,25 +108,26 @@ func (fs *FS) startDiscarding(ranges []*filespb.Range) {
 		err := files.Discard(fs.ctx, fs.cfg.RT, v.handle, ranges)
 		fs.mu.Lock()
 		defer fs.mu.Unlock()
-		v.users--
-		if fs.discarding = false; err == nil && fs.session == session { // after an error, the name server sends them again
+		v.users-- // This is no use that keeps the volume from being idle.
+		fs.discarding = false
+		if err == nil && fs.session == session { // Otherwise the name server hands the ranges out again.
 			fs.discarded = append(fs.discarded, ranges...)
 			task.Notify(fs.wake)
 		}
 	})
 }
 
-// maintain commits old changes, and closes idle volumes.
+// maintain is the task that commits old changes, and closes idle volumes.
 func (fs *FS) maintain() {
 	for fs.cfg.RT.Sleep(fs.ctx, maintainInterval) == nil {
-		fs.locked(func() {
-			now := fs.cfg.RT.Now()
-			for _, f := range sortedValues(fs.files) {
-				if f.changed && !f.maintaining && now.Sub(f.since) >= commitAge {
-					f.maintaining = fs.tasks.Go(f.maintain)
-				}
+		fs.mu.Lock()
+		now := fs.cfg.RT.Now()
+		for _, f := range sortedValues(fs.files) {
+			if f.changed && !f.maintaining && now.Sub(f.since) >= commitAge {
+				f.maintaining = fs.tasks.Go(f.maintain)
 			}
-			fs.closeIdleVolumes(now)
-		})
+		}
+		fs.closeIdleVolumes(now)
+		fs.mu.Unlock()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
 
@@ -26,7 +27,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 		return nil
 	}
 	install := func(reply *filespb.Reply) {
-		if reply.Attr.Inode == f.inode {
+		if files.Inode(reply.Attr.Inode) == f.inode {
 			f.tookLock(reply)
 			return
 		}
@@ -37,9 +38,8 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 	}
 	wait := lockWaiter{fs: fs}
 	for {
-		r := &filespb.Open{Inode: f.inode, Write: true, Truncate: truncate}
-		reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Open{Open: r}}, install)
-		if err == nil && reply.Attr.Inode != f.inode {
+		reply, err := fs.call(ctx, lockRequest(f.inode, truncate), install)
+		if err == nil && files.Inode(reply.Attr.Inode) != f.inode {
 			return syscall.ESTALE
 		}
 		if err != syscall.EBUSY {
@@ -53,10 +53,13 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 
 // tookLock takes the reply that grants the file's lock. The caller holds mu.
 func (f *file) tookLock(reply *filespb.Reply) {
-	if f.writers > 0 && f.owned != reply.Attr.Version {
+	version := files.Clock(reply.Attr.Version)
+	if f.writers > 0 && f.owned != version {
 		f.failWriters(errs.New(errs.LeaseLost, "", "another node has written the file while this one had no session").WithHint("open the file again"))
 	}
-	f.locked, f.owned, f.stage = true, reply.Attr.Version, filespb.Commit_WRITING
+	f.locked = true
+	f.owned = version
+	f.stage = filespb.Commit_WRITING
 	f.newest = 0 // no version is newer than the one that comes with the lock
 	f.load(reply)
 }
@@ -65,8 +68,8 @@ func (f *file) tookLock(reply *filespb.Reply) {
 type lockWaiter struct {
 	fs    *FS
 	tries int
-	since uint64    // the clock at which the holder took the lock
-	until time.Time // when to give up on that holder
+	since files.Clock // the clock at which the holder took the lock
+	until time.Time   // when to give up on that holder
 }
 
 // pause waits before the next attempt. It fails with EBUSY once one holder has kept the lock for lockWait, and
@@ -75,9 +78,11 @@ func (w *lockWaiter) pause(ctx context.Context, holder *filespb.LockHolder, logg
 	rt := w.fs.cfg.RT
 	now := rt.Now()
 	w.tries++
+	since := files.Clock(holder.GetSince())
+	newHolder := w.tries == 1 || since != w.since
 	switch {
-	case w.tries == 1 || holder.GetSince() != w.since || holder.GetSilent():
-		w.since, w.until = holder.GetSince(), now.Add(lockWait)
+	case newHolder || holder.GetSilent():
+		w.since, w.until = since, now.Add(lockWait)
 	case now.After(w.until):
 		w.fs.cfg.Log.Warn("a file is open for writing on another node", append(logged, "node", holder.GetOwner())...)
 		return syscall.EBUSY

@@ -11,9 +11,9 @@ import (
 
 // opening describes an open of a file that exists.
 type opening struct {
-	inode uint64
+	inode files.Inode
 	// least is the oldest version that the caller may get.
-	least           uint64
+	least           files.Clock
 	write, truncate bool
 	// reopen accepts a file that has been removed, if the node has it open.
 	reopen bool
@@ -24,7 +24,7 @@ type opening struct {
 //
 // If another node has just removed the file, Open fails with ESTALE. For reading, it still succeeds if this node has
 // the file's extents, as if it had come a moment earlier.
-func (fs *FS) Open(ctx context.Context, inode uint64, write bool) (*Handle, error) {
+func (fs *FS) Open(ctx context.Context, inode files.Inode, write bool) (*Handle, error) {
 	return fs.open(ctx, opening{inode: inode, write: write})
 }
 
@@ -34,12 +34,12 @@ func (fs *FS) OpenFound(ctx context.Context, found Attr, write bool) (*Handle, e
 }
 
 // Reopen is Open that can also write a removed file, if the node has that open.
-func (fs *FS) Reopen(ctx context.Context, inode uint64, write bool) (*Handle, error) {
+func (fs *FS) Reopen(ctx context.Context, inode files.Inode, write bool) (*Handle, error) {
 	return fs.open(ctx, opening{inode: inode, write: write, reopen: true})
 }
 
 // OpenTruncated opens a file for writing, and empties it.
-func (fs *FS) OpenTruncated(ctx context.Context, inode uint64) (*Handle, error) {
+func (fs *FS) OpenTruncated(ctx context.Context, inode files.Inode) (*Handle, error) {
 	h, err := fs.open(ctx, opening{inode: inode, write: true, truncate: true})
 	if err != nil {
 		return nil, err
@@ -62,9 +62,10 @@ func (fs *FS) open(ctx context.Context, o opening) (h *Handle, err error) {
 	if recent {
 		f.load(lookup.reply)
 	}
+	// The holder of the lock has the newest version. But a cache lets no reader open a file that is being written.
 	current := recent && !f.stale || f.locked && !fs.cache
 	fs.mu.Unlock()
-	defer fs.locked(f.drop) // a handle has a reference of its own
+	defer f.unhold() // a handle has a reference of its own
 
 	if o.write {
 		return f.openForWriting(ctx, o)
@@ -97,8 +98,10 @@ func (f *file) openForWriting(ctx context.Context, o opening) (h *Handle, err er
 		return nil, err
 	}
 	defer f.busy.Release()
-	if err := f.settleIfFailed(ctx); err != nil {
-		return nil, err
+	if f.hasUnsettledLoss() { // The new handle must not count as one that was open at the loss.
+		if err := f.settle(ctx); err != nil {
+			return nil, err
+		}
 	}
 	err = f.lock(ctx, o.truncate, func(renumbered *filespb.Reply) { h = fs.adopt(renumbered) })
 	if h != nil {
@@ -108,7 +111,9 @@ func (f *file) openForWriting(ctx context.Context, o opening) (h *Handle, err er
 	defer fs.mu.Unlock()
 	// A removed file needs no lock, because it is this node's alone. The readers of a cache keep their version, though.
 	if err == syscall.ESTALE && o.reopen && f.loaded() && !fs.cache {
-		f.removed, f.stale, err = true, false, nil
+		f.removed = true
+		f.stale = false
+		err = nil
 	}
 	if err != nil {
 		return nil, err
@@ -116,39 +121,30 @@ func (f *file) openForWriting(ctx context.Context, o opening) (h *Handle, err er
 	return fs.hold(f.inode).addWriter(), nil
 }
 
-func (f *file) settleIfFailed(ctx context.Context) error {
-	f.fs.mu.Lock()
-	failed := f.failure != nil
-	f.fs.mu.Unlock()
-	if failed {
-		return f.settle(ctx)
-	}
-	return nil
-}
-
 // addWriter returns a handle that takes over one reference. The caller holds mu.
 func (f *file) addWriter() *Handle {
 	f.writers++
-	return &Handle{f: f, write: true, failures: f.failures}
+	return &Handle{f: f, write: true, losses: f.losses}
 }
 
 // adopt opens the new inode in a reply, whose lock the name server has given to the node. The caller holds mu.
 func (fs *FS) adopt(reply *filespb.Reply) *Handle {
-	f := fs.hold(reply.Attr.Inode)
+	f := fs.hold(files.Inode(reply.Attr.Inode))
 	f.load(reply)
-	f.locked, f.owned = true, reply.Attr.Version
+	f.locked = true
+	f.owned = files.Clock(reply.Attr.Version)
 	return f.addWriter()
 }
 
 // CreateFile creates a regular file and opens it for writing. In a cache it fails with EBUSY if the name belongs
 // to a file that is hidden because another node is writing it.
-func (fs *FS) CreateFile(ctx context.Context, dir uint64, name string, mode, uid, gid uint32) (*Handle, error) {
+func (fs *FS) CreateFile(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error) {
 	h, _, err := fs.createFile(ctx, dir, name, mode, uid, gid)
 	return h, err
 }
 
 // CreateFileWhenFree is CreateFile that waits for the writer of a hidden file, as long as Open would.
-func (fs *FS) CreateFileWhenFree(ctx context.Context, dir uint64, name string, mode, uid, gid uint32) (*Handle, error) {
+func (fs *FS) CreateFileWhenFree(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error) {
 	wait := lockWaiter{fs: fs}
 	for {
 		h, holder, err := fs.createFile(ctx, dir, name, mode, uid, gid)
@@ -161,11 +157,11 @@ func (fs *FS) CreateFileWhenFree(ctx context.Context, dir uint64, name string, m
 	}
 }
 
-func (fs *FS) createFile(ctx context.Context, dir uint64, name string, mode, uid, gid uint32) (h *Handle, holder *filespb.LockHolder, err error) {
+func (fs *FS) createFile(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (h *Handle, holder *filespb.LockHolder, err error) {
 	if err := fs.checkOpenFiles(); err != nil {
 		return nil, nil, err
 	}
-	r := &filespb.Create{Dir: dir, Name: []byte(name), Mode: syscall.S_IFREG | mode&0o7777, Uid: uid, Gid: gid}
-	reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_Create{Create: r}}, func(reply *filespb.Reply) { h = fs.adopt(reply) })
+	r := createRequest(dir, name, syscall.S_IFREG, mode, uid, gid)
+	reply, err := fs.call(ctx, r, func(reply *filespb.Reply) { h = fs.adopt(reply) })
 	return h, reply.GetHolder(), err
 }

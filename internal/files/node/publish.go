@@ -3,13 +3,14 @@ package node
 import (
 	"context"
 
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
 
 // publish commits what the node has written to the file that has a name, because the name is about to move.
 // Programs write a temporary file and rename it so that readers never see a part of it, and many close it only
 // afterwards. A cache takes the file as closed, so that the rename makes it visible.
-func (fs *FS) publish(ctx context.Context, dir uint64, name string) error {
+func (fs *FS) publish(ctx context.Context, dir files.Inode, name string) error {
 	if !fs.hasUnpublished() {
 		return nil
 	}
@@ -30,7 +31,7 @@ func (fs *FS) publish(ctx context.Context, dir uint64, name string) error {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	if err == nil && f.failedWriters > 0 { // the program has yet to learn from its close that the content is lost
-		err = f.lastErr
+		err = f.lastLoss
 	}
 	f.drop()
 	return err
@@ -49,5 +50,5 @@ func (fs *FS) hasUnpublished() bool {
 
 // unpublished reports whether other nodes would not see what the file's writers have written. The caller holds mu.
 func (f *file) unpublished() bool {
-	return f.needsCommit(filespb.Commit_CLOSED) || f.failure != nil || f.failedWriters > 0
+	return f.needsCommit(filespb.Commit_CLOSED) || f.unsettled != nil || f.failedWriters > 0
 }

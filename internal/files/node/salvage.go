@@ -30,11 +30,7 @@ func (fs *FS) explainLoad(err error) error {
 
 // salvageIndex reads what is left of the index into the node's own memory.
 func (fs *FS) salvageIndex(ctx context.Context, info *filespb.FileSystem) error {
-	name := info.Tenant + "/" + info.Name
-	if fs.cfg.Name.Snapshot != "" {
-		name += "@" + fs.cfg.Name.Snapshot
-	}
-	index, err := fs.cfg.Cell.OpenRemains(ctx, name)
+	index, err := fs.cfg.Cell.OpenRemains(ctx, fs.indexName(info))
 	if err != nil {
 		return errs.Wrap(err, "salvage the index")
 	}

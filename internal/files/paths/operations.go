@@ -6,6 +6,7 @@ import (
 	"os"
 	"syscall"
 
+	"strake/internal/files"
 	"strake/internal/files/node"
 )
 
@@ -21,12 +22,15 @@ func (w Walker) Stat(ctx context.Context, path string, follow bool) (attr node.A
 // List returns a page of a directory's entries after a name, without "." and "..".
 func (w Walker) List(ctx context.Context, path, after string) (page []node.Entry, more bool, err error) {
 	err = w.at(ctx, path, true, func(p place) (err error) {
-		if err = p.exists(); err == nil && is(p.attr, syscall.S_IFDIR) {
-			err = w.User.may(p.attr, read|search)
+		if err := p.exists(); err != nil {
+			return err
 		}
-		if err == nil {
-			page, more, err = w.FS.ListAttributes(ctx, p.attr.Inode, after)
+		if is(p.attr, syscall.S_IFDIR) { // The name server refuses anything else.
+			if err := w.User.may(p.attr, read|search); err != nil {
+				return err
+			}
 		}
+		page, more, err = w.FS.ListAttributes(ctx, p.attr.Inode, after)
 		return err
 	})
 	return page, more, err
@@ -34,7 +38,8 @@ func (w Walker) List(ctx context.Context, path, after string) (page []node.Entry
 
 // Open opens a regular file with the flags of os.OpenFile, except that the caller handles O_APPEND.
 func (w Walker) Open(ctx context.Context, path string, flag int, mode uint32) (h *node.Handle, err error) {
-	create, exclusive := flag&os.O_CREATE != 0, flag&(os.O_CREATE|os.O_EXCL) == os.O_CREATE|os.O_EXCL
+	create := flag&os.O_CREATE != 0
+	exclusive := create && flag&os.O_EXCL != 0
 	err = w.at(ctx, path, !exclusive, func(p place) (err error) {
 		switch {
 		case p.attr.Inode != 0 && exclusive:
@@ -45,10 +50,11 @@ func (w Walker) Open(ctx context.Context, path string, flag int, mode uint32) (h
 		case !create:
 			return syscall.ENOENT
 		}
-		if err = w.mayChange(p); err == nil {
-			h, err = w.Create(ctx, p.dir.Inode, p.name, flag, mode)
+		if err := w.mayChange(p); err != nil {
+			return err
 		}
-		if err == syscall.EEXIST && !exclusive {
+		h, err = w.Create(ctx, p.dir.Inode, p.name, flag, mode)
+		if err == syscall.EEXIST && !exclusive { // Another node was faster, so the path is looked up again.
 			return syscall.ESTALE
 		}
 		return err
@@ -58,7 +64,7 @@ func (w Walker) Open(ctx context.Context, path string, flag int, mode uint32) (h
 
 // Create creates a regular file and opens it for writing, or fails with EEXIST. It checks no permissions.
 // In a cache, a name may belong to a hidden file that another node is writing. Without O_EXCL, Create waits for that.
-func (w Walker) Create(ctx context.Context, dir uint64, name string, flag int, mode uint32) (*node.Handle, error) {
+func (w Walker) Create(ctx context.Context, dir files.Inode, name string, flag int, mode uint32) (*node.Handle, error) {
 	if flag&os.O_EXCL == 0 {
 		return w.FS.CreateFileWhenFree(ctx, dir, name, mode, w.User.UID, w.User.GID)
 	}
@@ -104,13 +110,14 @@ func (w Walker) OpenExisting(ctx context.Context, a node.Attr, flag int) (h *nod
 
 // Mkdir creates a directory.
 func (w Walker) Mkdir(ctx context.Context, path string, mode uint32) error {
-	return w.at(ctx, path, false, func(p place) (err error) {
+	return w.at(ctx, path, false, func(p place) error {
 		if p.attr.Inode != 0 {
 			return syscall.EEXIST
 		}
-		if err = w.mayChange(p); err == nil {
-			_, err = w.FS.Mkdir(ctx, p.dir.Inode, p.name, mode, w.User.UID, w.User.GID)
+		if err := w.mayChange(p); err != nil {
+			return err
 		}
+		_, err := w.FS.Mkdir(ctx, p.dir.Inode, p.name, mode, w.User.UID, w.User.GID)
 		return err
 	})
 }

@@ -14,10 +14,14 @@ import (
 	"strake/internal/files/node"
 )
 
-const (
-	maxLinks = 40
+// maxLinks bounds the symbolic links in one path, as in Linux.
+const maxLinks = 40
 
-	read, write, search = 4, 2, 1
+// The rights that a mode gives to each kind of user.
+const (
+	read   = 4
+	write  = 2
+	search = 1
 )
 
 // User is whose rights apply.
@@ -32,6 +36,7 @@ type Walker struct {
 	User User
 }
 
+// may checks that the user has some rights to an inode.
 func (u User) may(a node.Attr, want uint32) error {
 	mode := a.Mode
 	switch {
@@ -60,34 +65,51 @@ func is(a node.Attr, kind uint32) bool { return a.Mode&syscall.S_IFMT == kind }
 // find resolves a path. With follow, it also follows a link at its end.
 func (w Walker) find(ctx context.Context, path string, follow bool) (place, error) {
 	root, err := w.FS.Top(ctx)
-	stack, links := []node.Attr{root}, 0
-	for parts := split(path); err == nil && len(parts) > 0; {
-		p := place{dir: stack[len(stack)-1], name: parts[0]}
-		if parts = parts[1:]; p.name == ".." {
-			if stack = stack[:len(stack)-1]; len(stack) == 0 {
-				return p, syscall.EXDEV
+	if err != nil {
+		return place{}, err
+	}
+	dirs := []node.Attr{root} // from the top down to where the walk is
+	parts := split(path)      // what is left of the path
+	links := 0
+	for len(parts) > 0 {
+		p := place{dir: dirs[len(dirs)-1], name: parts[0]}
+		parts = parts[1:]
+		last := len(parts) == 0
+		if p.name == ".." {
+			if len(dirs) == 1 {
+				return place{}, syscall.EXDEV
 			}
+			dirs = dirs[:len(dirs)-1]
 			continue
 		}
-		if err = w.User.may(p.dir, search); err == nil {
-			p.attr, err = w.FS.Lookup(ctx, p.dir.Inode, p.name)
-		}
-		switch last := len(parts) == 0; {
+		p.attr, err = w.lookup(ctx, p.dir, p.name)
+		switch {
 		case err == syscall.ENOENT && last:
 			return p, nil
 		case err != nil:
+			return place{}, err
 		case is(p.attr, syscall.S_IFLNK) && (follow || !last):
 			links++
 			parts, err = w.follow(ctx, p.attr, parts, links)
+			if err != nil {
+				return place{}, err
+			}
 		case last:
 			return p, nil
 		case !is(p.attr, syscall.S_IFDIR):
-			err = syscall.ENOTDIR
+			return place{}, syscall.ENOTDIR
 		default:
-			stack = append(stack, p.attr)
+			dirs = append(dirs, p.attr)
 		}
 	}
-	return place{attr: stack[len(stack)-1]}, err
+	return place{attr: dirs[len(dirs)-1]}, nil
+}
+
+func (w Walker) lookup(ctx context.Context, dir node.Attr, name string) (node.Attr, error) {
+	if err := w.User.may(dir, search); err != nil {
+		return node.Attr{}, err
+	}
+	return w.FS.Lookup(ctx, dir.Inode, name)
 }
 
 func split(path string) []string {
@@ -140,7 +162,9 @@ func (w Walker) mayChange(p place) error {
 	if p.name == "" {
 		return syscall.EBUSY
 	}
-	if u := w.User.UID; p.dir.Mode&syscall.S_ISVTX != 0 && p.attr.Inode != 0 && u != 0 && u != p.dir.UID && u != p.attr.UID {
+	uid := w.User.UID
+	protected := p.dir.Mode&syscall.S_ISVTX != 0 && p.attr.Inode != 0 // Only owners remove names from a sticky directory.
+	if protected && uid != 0 && uid != p.dir.UID && uid != p.attr.UID {
 		return syscall.EPERM
 	}
 	return w.User.may(p.dir, write|search)

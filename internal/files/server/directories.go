@@ -18,9 +18,9 @@ const emptyFor = time.Hour
 // directoryLeases lets nodes resolve the directories of a path without a call. A request that moves or removes a
 // directory, or changes who may use it, waits until all leases have ended. It is guarded by Server.mu.
 type directoryLeases struct {
-	changed    uint64    // the clock after the last such request
-	until      time.Time // when the last lease ends
-	quietUntil time.Time
+	changed    files.Clock // the clock after the last such request
+	until      time.Time   // when the last lease ends
+	quietUntil time.Time   // no lease is granted before this time
 }
 
 // leaseDirectories returns what a reply says about the lease. It must precede the request's reading of the state.
@@ -28,16 +28,18 @@ func (s *Server) leaseDirectories() (token uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, l := s.cfg.RT.Now(), &s.directories
-	if now.Before(l.quietUntil) || s.durable.Load().Clock() < l.changed {
+	changeInFlight := s.durable.Load().Clock() < l.changed
+	if now.Before(l.quietUntil) || changeInFlight {
 		return 0
 	}
 	l.until = now.Add(files.DirectoryLease)
-	return l.changed + 1
+	return uint64(l.changed) + 1
 }
 
 // changeDirectories runs a change of directories once no node has a lease. The caller holds mu, which it releases while it waits.
 func (s *Server) changeDirectories(ctx context.Context, change func()) error {
-	for l := &s.directories; ; {
+	l := &s.directories
+	for {
 		now := s.cfg.RT.Now()
 		l.quietUntil = now.Add(unleasedFor)
 		wait := l.until.Sub(now)
@@ -48,7 +50,8 @@ func (s *Server) changeDirectories(ctx context.Context, change func()) error {
 		}
 		s.mu.Unlock()
 		err := s.cfg.RT.Sleep(ctx, wait)
-		if s.mu.Lock(); err != nil {
+		s.mu.Lock()
+		if err != nil {
 			return err
 		}
 	}
@@ -59,11 +62,12 @@ func (s *Server) evictDirectories() func() {
 	var next string
 	return func() {
 		view, now := s.durable.Load(), s.cfg.RT.Now()
-		if !view.Cache || view.Describe(&filespb.Reply{}).Names < files.MaxNames/2 {
+		if !view.Cache || view.Names() < files.MaxNames/2 {
 			return
 		}
 		var list []*filespb.Remove
-		if list, next = view.EmptyDirectories(next, now.Add(-emptyFor).UnixNano()); len(list) > 0 {
+		list, next = view.EmptyDirectories(next, now.Add(-emptyFor).UnixNano())
+		if len(list) > 0 {
 			s.update(func(state *names.State) {
 				_ = s.changeDirectories(s.ctx, func() { state.EvictDirectories(list, now.UnixNano()) }) // it fails only when the server ends
 			})

@@ -27,9 +27,10 @@ type Host struct {
 	running task.Scope
 
 	mu      sync.RWMutex
-	servers map[uint64]*hosted // guarded by mu
+	servers map[uint64]*hosted // by the ID of the file system; guarded by mu
 }
 
+// hosted is a name server from its start until it has released its lease.
 type hosted struct {
 	*Server               // nil while it connects
 	done    chan struct{} // closed when it has released its lease
@@ -56,7 +57,8 @@ func (h *Host) StartNameServer(_ context.Context, r *filespb.StartNameServerRequ
 		return nil, errs.New(errs.Busy, "", "a name server of this file system is starting or stopping here")
 	}
 	one := &hosted{done: make(chan struct{})}
-	if !h.running.Go(func() { h.run(r, one) }) {
+	started := h.running.Go(func() { h.run(r, one) })
+	if !started {
 		return nil, errs.New(errs.Unavailable, "", "the chunk server is stopping")
 	}
 	h.servers[r.GetId()] = one
@@ -65,16 +67,7 @@ func (h *Host) StartNameServer(_ context.Context, r *filespb.StartNameServerRequ
 
 func (h *Host) run(r *filespb.StartNameServerRequest, one *hosted) {
 	log := h.log.With("file_system", r.GetTenant()+"/"+r.GetName())
-	cell, end, err := h.dial(h.ctx)
-	if err == nil {
-		s := New(h.ctx, Config{RT: task.Real, Log: log, Cell: cell, ID: r.GetId(), Tenant: r.GetTenant(), Name: r.GetName(),
-			ChunkServer: r.GetServer(), Secret: []byte(rand.Text())})
-		h.mu.Lock()
-		one.Server = s
-		h.mu.Unlock()
-		err = s.Run()
-		end()
-	}
+	err := h.serve(r, one, log)
 	if kind := errs.KindOf(err); kind == errs.Canceled || kind == errs.LeaseHeld {
 		log.Info("name server stopped", "reason", err)
 	} else {
@@ -84,6 +77,29 @@ func (h *Host) run(r *filespb.StartNameServerRequest, one *hosted) {
 	defer h.mu.Unlock()
 	delete(h.servers, r.GetId())
 	close(one.done)
+}
+
+// serve runs a name server on a session of its own, and returns why it has ended.
+func (h *Host) serve(r *filespb.StartNameServerRequest, one *hosted, log *slog.Logger) error {
+	cell, end, err := h.dial(h.ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	s := New(h.ctx, Config{
+		RT:          task.Real,
+		Log:         log,
+		Cell:        cell,
+		ID:          r.GetId(),
+		Tenant:      r.GetTenant(),
+		Name:        r.GetName(),
+		ChunkServer: r.GetServer(),
+		Secret:      []byte(rand.Text()),
+	})
+	h.mu.Lock()
+	one.Server = s
+	h.mu.Unlock()
+	return s.Run()
 }
 
 func (h *Host) find(id uint64) (hosted, error) {
@@ -112,8 +128,12 @@ func (h *Host) StopNameServer(ctx context.Context, r *filespb.StopNameServerRequ
 // Call implements filespb.NameServersServer. The secret shows that the leader has let the caller see the file system.
 func (h *Host) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
 	one, err := h.find(r.GetFileSystem())
-	if err != nil || subtle.ConstantTimeCompare(r.GetSecret(), one.cfg.Secret) != 1 || !identity.FromContext(ctx).ActsFor(one.cfg.Tenant) {
-		return nil, errElsewhere()
+	if err != nil {
+		return nil, err
+	}
+	knowsSecret := subtle.ConstantTimeCompare(r.GetSecret(), one.cfg.Secret) == 1
+	if !knowsSecret || !identity.FromContext(ctx).ActsFor(one.cfg.Tenant) {
+		return nil, errElsewhere() // The caller asks the leader again, and learns nothing about other tenants.
 	}
 	return one.Call(ctx, r)
 }

@@ -23,6 +23,7 @@ const (
 	idleReportTicks = 4
 )
 
+// extendLease records that the server still had the index volume at a time.
 func (s *Server) extendLease(from time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,10 +56,12 @@ func (s *Server) confirm(ctx context.Context) error {
 	return nil
 }
 
+// reportIfDue returns the task that reports to the leader, and so renews the lease.
 func (s *Server) reportIfDue() func() {
 	idle := 0
 	return func() {
-		if idle++; idle < idleReportTicks && s.status().Nodes == 0 {
+		idle++
+		if idle < idleReportTicks && s.status().Nodes == 0 {
 			return
 		}
 		idle = 0
@@ -66,7 +69,8 @@ func (s *Server) reportIfDue() func() {
 	}
 }
 
-// report tells the leader how the server is, and learns the settings. It ends a server that has lost its volume.
+// report sends the server's state to the leader, and learns the settings. It ends a server that has lost its volume.
+// filespb.ReportFileSystemRequest explains floor.
 func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileSystemReply, error) {
 	began := s.cfg.RT.Now()
 	request := &filespb.ReportFileSystemRequest{Id: s.cfg.ID, Epoch: s.epoch, Server: s.status(), Floor: floor}
@@ -87,7 +91,8 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 	s.extendLease(began)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fromCell, s.settings = reply, names.Settings{Bytes: reply.SizeBytes, Cache: reply.Cache}
+	s.fromCell = reply
+	s.settings = names.Settings{Bytes: reply.SizeBytes, Cache: reply.Cache}
 	if s.state != nil {
 		s.applyReport()
 	}
@@ -101,9 +106,9 @@ func (s *Server) applyReport() {
 		task.Notify(s.wakeLog) // which publishes the settings, and writes checkpoints
 	}
 	s.state.CacheLimit = s.fromCell.CacheLimitBytes
-	s.state.Unfit = make(map[uint64]bool, len(s.fromCell.UnfitVolumes))
+	s.state.Unfit = make(map[files.VolumeNumber]bool, len(s.fromCell.UnfitVolumes))
 	for _, number := range s.fromCell.UnfitVolumes {
-		s.state.Unfit[number] = true
+		s.state.Unfit[files.VolumeNumber(number)] = true
 	}
 }
 
@@ -119,8 +124,10 @@ func (s *Server) status() *filespb.NameServer {
 	defer s.mu.Unlock()
 	out := &filespb.NameServer{Server: s.cfg.ChunkServer, Secret: s.cfg.Secret, Nodes: uint64(len(s.sessions)), Problem: s.problem}
 	if view := s.durable.Load(); view != nil {
-		usage := view.Describe(&filespb.Reply{})
-		out.Ready, out.UsedBytes, out.Names, out.IndexBytes = true, usage.Used*files.BlockSize, usage.Names, uint64(view.Tree().Bytes())
+		out.Ready = true
+		out.UsedBytes = view.UsedBytes()
+		out.Names = view.Names()
+		out.IndexBytes = uint64(view.Tree().Bytes())
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/names"
 )
 
@@ -17,51 +18,78 @@ const rewriteDelay = time.Minute
 
 const defaultCheckpointBytes = 32 << 20
 
+// logWriter is the task that makes changes durable.
+type logWriter struct {
+	*Server
+	checkpointing atomic.Bool // a checkpoint is being written in the background
+	rewrittenAt   time.Time   // when the last checkpoint began that the leader had asked for
+}
+
 // writeLog writes the changes in batches: each has those that arrived while the last was written.
 func (s *Server) writeLog() {
-	var checkpointing atomic.Bool
-	var rewrittenAt time.Time
-	checkpoint := func(leastLog uint64) {
-		view, at, now := s.durable.Load(), s.journal.End(), s.cfg.RT.Now()
-		rewrite := s.lastReply().RewriteIndex && now.Sub(rewrittenAt) >= rewriteDelay
-		if (rewrite || s.journal.Due(view.Tree(), leastLog)) && checkpointing.CompareAndSwap(false, true) {
-			if rewrite {
-				rewrittenAt = now
-			}
-			s.tasks.Go(func() {
-				defer checkpointing.Store(false)
-				s.mayRetry(s.journal.Checkpoint(s.ctx, view.Tree(), at))
-			})
-		}
-	}
+	w := &logWriter{Server: s}
 	for s.cfg.RT.Wait(s.ctx, s.wakeLog) == nil {
 		entries, view, done := s.takeBatch()
-		for len(entries) > 0 {
-			began := s.cfg.RT.Now()
-			err := s.journal.Append(s.ctx, view.Clock(), entries)
-			if err == nil {
-				s.extendLease(began)
-				break
-			}
-			if checkpoint(0); !s.mayRetry(err) {
-				return
-			}
+		if len(entries) > 0 && !w.append(view.Clock(), entries) {
+			return
 		}
-		s.durable.Store(view)
-		s.mu.Lock()
-		s.flushing, s.problem = nil, ""
-		s.mu.Unlock()
-		close(done)
-		checkpoint(cmp.Or(s.cfg.CheckpointBytes, defaultCheckpointBytes))
+		s.publish(view, done)
+		w.checkpointIfDue(cmp.Or(s.cfg.CheckpointBytes, defaultCheckpointBytes))
 	}
 }
 
+// takeBatch returns the changes since the last batch, the state after them, and the channel that their requests wait for.
 func (s *Server) takeBatch() (entries []byte, after *names.View, done chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entries, after = s.state.Take()
-	s.flushing, s.next = s.next, make(chan struct{})
+	s.flushing = s.next
+	s.next = make(chan struct{})
 	return entries, after, s.flushing
+}
+
+// append writes a batch, and waits for space if there is none. It reports false if the server has ended.
+func (w *logWriter) append(clock files.Clock, entries []byte) bool {
+	for {
+		began := w.cfg.RT.Now()
+		err := w.journal.Append(w.ctx, clock, entries)
+		if err == nil {
+			w.extendLease(began) // A successor would have fenced the write.
+			return true
+		}
+		w.checkpointIfDue(0) // It may make room, because it lets the log be discarded.
+		if !w.mayRetry(err) {
+			return false
+		}
+	}
+}
+
+// publish lets reads see a batch that is durable, and only then lets its requests return.
+func (s *Server) publish(after *names.View, done chan struct{}) {
+	s.durable.Store(after)
+	s.mu.Lock()
+	s.flushing = nil
+	s.problem = ""
+	s.mu.Unlock()
+	close(done)
+}
+
+// checkpointIfDue starts a checkpoint if one is worth its cost, or if the leader wants a damaged index replaced.
+func (w *logWriter) checkpointIfDue(leastLog uint64) {
+	view, at, now := w.durable.Load(), w.journal.End(), w.cfg.RT.Now()
+	rewrite := w.lastReply().RewriteIndex && now.Sub(w.rewrittenAt) >= rewriteDelay
+	due := rewrite || w.journal.Due(view.Tree(), leastLog)
+	if !due || w.checkpointing.Load() {
+		return
+	}
+	w.checkpointing.Store(true)
+	if rewrite {
+		w.rewrittenAt = now
+	}
+	w.tasks.Go(func() {
+		defer w.checkpointing.Store(false)
+		w.mayRetry(w.journal.Checkpoint(w.ctx, view.Tree(), at)) // The next batch starts another.
+	})
 }
 
 // mayRetry handles the result of a write to the index volume. It waits after a lack of space, and ends the

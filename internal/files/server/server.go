@@ -1,27 +1,22 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
+	"strake/internal/files/kv"
 	"strake/internal/files/names"
-	"strake/internal/identity"
-	"strake/internal/planted"
 	"strake/internal/task"
 )
 
 const (
-	// maxPending is how many bytes may wait for the log before changes are refused.
-	maxPending = 64 << 20
 	// closeTimeout bounds the release of a lease. After it, the lease expires instead.
 	closeTimeout = 2 * time.Second
 	// reloadDelay is how long a server that cannot read its index refuses calls before it makes way for another.
@@ -43,37 +38,50 @@ type Config struct {
 
 // Server is a name server. It is safe for concurrent use.
 type Server struct {
-	cfg     Config
-	ctx     context.Context // its cause says why the server has ended
-	stop    context.CancelCauseFunc
-	ready   chan struct{} // closed when it serves, or loadErr is set
-	loadErr error
-	epoch   uint64
-	rewind  uint64 // see filespb.ReportFileSystemReply; it is set before ready is closed
-	journal *journal.Journal
-	tasks   task.Scope
+	cfg   Config
+	ctx   context.Context // its cause says why the server has ended
+	stop  context.CancelCauseFunc
+	tasks task.Scope
+	epoch uint64 // of its lease on the index volume; Run sets it first
 
-	durable    atomic.Pointer[names.View]
-	held       atomic.Pointer[filespb.HeldBySnapshots] // nil: nothing
-	wakeLog    chan struct{}
+	// ready is closed when the server serves, or has failed to load the index. The three fields below do not change after that.
+	ready   chan struct{}
+	loadErr error
+	journal *journal.Journal
+	rewind  uint64 // see filespb.ReportFileSystemReply
+
+	// durable is the state as of the last flushed batch, from which reads are answered. It is nil until the index is loaded.
+	durable atomic.Pointer[names.View]
+	// held is what snapshots hold as of the last measurement, for the reports. It is nil if they hold nothing.
+	held atomic.Pointer[filespb.HeldBySnapshots]
+	// wakeLog tells writeLog that there are changes.
+	wakeLog chan struct{}
+	// confirming lets one call at a time ask the leader whether the server still has its lease.
 	confirming *task.Semaphore
 
-	mu          sync.Mutex // guards all below
-	state       *names.State
-	settings    names.Settings
-	next        chan struct{} // closed when the next batch is durable
-	flushing    chan struct{} // the same for the batch in flight, or nil
-	sessions    map[uint64]*session
-	validUntil  time.Time // no other name server serves before
-	problem     string
+	mu          sync.Mutex    // guards all below
+	state       *names.State  // the newest state, which may be ahead of the log
+	next        chan struct{} // closed when the changes that no batch has taken yet are durable
+	flushing    chan struct{} // closed when the batch in flight is durable; nil if there is none
+	sessions    map[files.Session]*session
 	directories directoryLeases
-	fromCell    *filespb.ReportFileSystemReply // the last one
+	validUntil  time.Time                      // no other name server serves before this time
+	problem     string                         // why the server cannot load or write the index, for the reports
+	fromCell    *filespb.ReportFileSystemReply // the leader's reply to the last report
+	settings    names.Settings                 // from that reply
 }
 
 // New returns a Server that ends with ctx. The caller must call Run.
 func New(ctx context.Context, cfg Config) *Server {
-	s := &Server{cfg: cfg, ready: make(chan struct{}), tasks: task.Scope{RT: cfg.RT}, wakeLog: make(chan struct{}, 1),
-		confirming: task.NewSemaphore(cfg.RT, 1), next: make(chan struct{}), sessions: map[uint64]*session{}}
+	s := &Server{
+		cfg:        cfg,
+		tasks:      task.Scope{RT: cfg.RT},
+		ready:      make(chan struct{}),
+		wakeLog:    make(chan struct{}, 1),
+		confirming: task.NewSemaphore(cfg.RT, 1),
+		next:       make(chan struct{}),
+		sessions:   map[files.Session]*session{},
+	}
 	s.ctx, s.stop = context.WithCancelCause(ctx)
 	return s
 }
@@ -91,7 +99,7 @@ func (s *Server) Run() error {
 	if err = s.start(index); err != nil {
 		s.failToLoad(err)
 	}
-	_ = s.cfg.RT.Wait(s.ctx, nil)
+	_ = s.cfg.RT.Wait(s.ctx, nil) // until the server ends
 	return context.Cause(s.ctx)
 }
 
@@ -103,9 +111,11 @@ func (s *Server) close(v files.Volume) {
 	_ = v.Close(ctx) // what matters is flushed, and the cell recovers the rest
 }
 
+// start loads the index, and starts the server's tasks.
 func (s *Server) start(index files.Volume) error {
 	fenced := s.cfg.RT.Now()
-	if _, err := s.report(s.ctx, 0); err != nil { // it also shows that the name means the same volume
+	// The first report also shows that the name still means the volume with this ID.
+	if _, err := s.report(s.ctx, 0); err != nil {
 		return err
 	}
 	s.every(tick, s.reportIfDue())
@@ -113,14 +123,29 @@ func (s *Server) start(index files.Volume) error {
 	if err != nil {
 		return err
 	}
-	if s.epoch > 1 {
+	if hasPredecessor := s.epoch > 1; hasPredecessor { // It may answer reads until its lease ends.
 		if err := s.cfg.RT.Sleep(s.ctx, fenced.Add(leaseWait).Sub(s.cfg.RT.Now())); err != nil {
 			return err
 		}
 	}
+	s.install(j, tree)
+	s.tasks.Go(s.writeLog)
+	s.every(tick, s.expireSessions)
+	s.every(tick, (&sorter{Server: s}).run)
+	s.every(cleanInterval, s.cleanVolumes())
+	s.every(cleanInterval, s.evictDirectories())
+	s.announce()
+	close(s.ready)
+	return nil
+}
+
+// install makes a loaded index the server's state. Each session in it gets its full time to find the new server.
+func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	view := names.NewView(tree, s.settings)
-	s.journal, s.state = j, names.NewState(view)
+	s.journal = j
+	s.state = names.NewState(view)
 	s.applyReport()
 	s.rewind = s.fromCell.Rewind
 	if s.state.Rewound(s.rewind, s.cfg.RT.Now().UnixNano()) {
@@ -133,15 +158,6 @@ func (s *Server) start(index files.Volume) error {
 	}
 	s.cfg.Log.Info("name server started", "clock", view.Clock(), "sessions", len(s.sessions))
 	s.durable.Store(view)
-	s.mu.Unlock()
-	s.tasks.Go(s.writeLog)
-	s.every(tick, s.expireSessions)
-	s.every(tick, (&sorter{Server: s}).run)
-	s.every(cleanInterval, s.cleanVolumes())
-	s.every(cleanInterval, s.evictDirectories())
-	s.announce()
-	close(s.ready)
-	return nil
 }
 
 // announce reports that the index is loaded, so that no command calls a file system "starting" that nodes already use.
@@ -153,11 +169,13 @@ func (s *Server) announce() {
 
 // failToLoad ends the server. If another would fail too, it first tells the nodes for a while.
 func (s *Server) failToLoad(err error) {
-	if damaged := errs.KindOf(err) == errs.Corrupt; damaged || errs.KindOf(err) == errs.Version {
+	switch errs.KindOf(err) {
+	case errs.Corrupt:
+		s.loadErr = files.IndexDamaged(s.volumeName(), err)
+	case errs.Version:
 		s.loadErr = errs.Wrap(err, "load file system %s", s.volumeName())
-		if damaged {
-			s.loadErr = files.IndexDamaged(s.volumeName(), err)
-		}
+	}
+	if s.loadErr != nil {
 		s.setProblem(err)
 		close(s.ready)
 		_ = s.cfg.RT.Sleep(s.ctx, reloadDelay)
@@ -177,9 +195,7 @@ func (s *Server) every(interval time.Duration, f func()) {
 func (s *Server) setProblem(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.problem = ""; err != nil {
-		s.problem = err.Error()
-	}
+	s.problem = err.Error()
 }
 
 // Stop ends the server. Unless force is set, it fails with Busy while nodes use the file system.
@@ -211,118 +227,4 @@ func (s *Server) ended(ctx context.Context) error {
 		return errs.New(errs.Unavailable, "", "the name server has ended: %v", context.Cause(s.ctx))
 	}
 	return ctx.Err()
-}
-
-// Call answers a node's request.
-func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
-	if s.durable.Load() == nil {
-		if err := s.wait(ctx, s.ready); err != nil || s.loadErr != nil {
-			return nil, cmp.Or(err, s.loadErr)
-		}
-	}
-	if err := s.ended(ctx); err != nil {
-		return nil, err
-	}
-	if r.GetListNodes() != nil {
-		return s.listNodes(ctx)
-	}
-	if identity.FromContext(ctx).ReadOnly && !s.admitReadOnly(r) {
-		return &filespb.Reply{Errno: uint32(syscall.EROFS)}, nil
-	}
-	var lease uint64
-	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {
-		lease = s.leaseDirectories()
-	}
-	reply, err := s.answer(ctx, r)
-	if err == nil {
-		reply.DirectoryLease = lease
-		s.raiseVersions(reply)
-	}
-	return reply, err
-}
-
-// raiseVersions hides the versions from before the index was set back. A node may have a file open at a version that the
-// index has forgotten, and would ignore a lower one.
-func (s *Server) raiseVersions(reply *filespb.Reply) {
-	if s.rewind == 0 {
-		return
-	}
-	raise := func(a *filespb.Attr) {
-		if a != nil {
-			a.Version = max(a.Version, s.rewind)
-		}
-	}
-	raise(reply.Attr)
-	for _, e := range reply.Entries {
-		raise(e.Attr)
-	}
-}
-
-func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
-	if names.Reads(r) {
-		if err := s.confirm(ctx); err != nil {
-			return nil, err
-		}
-		if s.knows(r.Session) {
-			return s.durable.Load().Read(r), nil
-		}
-	}
-	reply, flushed, err := s.change(ctx, r)
-	if err == nil && flushed != nil && !planted.Is(planted.ReplyBeforeLog) {
-		err = s.wait(ctx, flushed)
-	}
-	if err == nil {
-		err = s.confirm(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if r.GetGrant() != nil && len(reply.Ranges) > 0 {
-		err = s.setDataVolume(ctx, reply.Ranges[0].Volume, true)
-	}
-	return s.durable.Load().Describe(reply), err
-}
-
-// change applies a request, and returns what to wait for before the reply.
-func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, flushed <-chan struct{}, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if beat, node := r.GetHeartbeat(), s.sessions[r.Session]; beat != nil && node != nil {
-		node.heard(beat)
-	}
-	if s.state.Pending() > maxPending {
-		return nil, nil, errs.New(errs.Overloaded, "", "too many changes wait for the index's log")
-	}
-	apply := func() { reply = s.state.Change(r, s.cfg.RT.Now().UnixNano()) }
-	if !s.state.ChangesDirectory(r) {
-		apply()
-	} else if err := s.changeDirectories(ctx, apply); err != nil {
-		return nil, nil, err
-	}
-	switch {
-	case reply.Session != 0:
-		s.sessions[reply.Session] = &session{seen: reply.Session}
-	case r.GetCloseSession() != nil:
-		delete(s.sessions, r.Session)
-	case reply.Holder != nil && s.sessions[reply.Holder.Session] != nil:
-		reply.Holder.Silent = s.sessions[reply.Holder.Session].silent()
-	}
-	return reply, s.barrier(), nil
-}
-
-// update changes the state for the server's own tasks, and returns what to wait for until that is durable.
-func (s *Server) update(change func(*names.State)) (flushed <-chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	change(s.state)
-	return s.barrier()
-}
-
-// barrier returns a channel that is closed when the state is durable, or nil if it is. The caller holds mu.
-func (s *Server) barrier() <-chan struct{} {
-	if s.state.Pending() == 0 {
-		return s.flushing
-	}
-	task.Notify(s.wakeLog)
-	return s.next
 }

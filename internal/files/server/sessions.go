@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/layout"
@@ -20,30 +21,42 @@ const (
 
 // session is what the server knows of a node from its last heartbeat.
 type session struct {
-	ticks int      // since then
-	seen  uint64   // 0 before the first that this server has had
-	open  []uint64 // pairs of an inode and a version
+	ticks int // since that heartbeat
+	// The node has listed all that it needs of what it learned up to the clock seen. That is 0 until this
+	// server gets a heartbeat, so no garbage is freed before then.
+	seen files.Clock
+	open []uint64 // the files that it has open, as pairs of an inode and a version
 }
 
 func (n *session) heard(beat *filespb.NodeHeartbeat) {
-	if n.ticks = 0; beat.Seen >= n.seen {
-		n.seen, n.open = beat.Seen, beat.Open
+	n.ticks = 0
+	if seen := files.Clock(beat.Seen); seen >= n.seen { // An older one was delayed on its way.
+		n.seen, n.open = seen, beat.Open
 	}
 }
 
 func (n *session) silent() bool { return n.ticks >= silentTicks }
 
-func (s *Server) knows(id uint64) bool {
+// isSilent reports whether a session's heartbeats have stopped. The caller holds mu.
+func (s *Server) isSilent(id files.Session) bool {
+	node := s.sessions[id]
+	return node != nil && node.silent()
+}
+
+func (s *Server) knows(id files.Session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sessions[id] != nil
 }
 
+// expireSessions is one tick of the sessions. It also lets a cache catch up with its size.
 func (s *Server) expireSessions() {
 	s.update(func(state *names.State) {
 		now := s.cfg.RT.Now().UnixNano()
 		for _, id := range slices.Sorted(maps.Keys(s.sessions)) {
-			if s.sessions[id].ticks++; s.sessions[id].ticks >= expiryTicks {
+			node := s.sessions[id]
+			node.ticks++
+			if node.ticks >= expiryTicks {
 				s.cfg.Log.Warn("a node's session has expired", "session", id)
 				state.Expire(id, now)
 				delete(s.sessions, id)
@@ -55,16 +68,17 @@ func (s *Server) expireSessions() {
 
 // holders returns what the nodes may need of the garbage that was dropped up to a clock. A cache cannot wait
 // for silent nodes, whose reads may then fail.
-func (s *Server) holders(clock uint64) *names.Holders {
+func (s *Server) holders(clock files.Clock) *names.Holders {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h := &names.Holders{Clock: clock, Open: map[uint64][]uint64{}}
+	h := &names.Holders{Clock: clock, Open: map[files.Inode][]files.Clock{}}
 	for _, n := range s.sessions {
 		if !s.settings.Cache || !n.silent() {
 			h.Clock = min(h.Clock, n.seen)
 		}
 		for i := 0; i+1 < len(n.open); i += 2 {
-			h.Open[n.open[i]] = append(h.Open[n.open[i]], n.open[i+1])
+			file, version := files.Inode(n.open[i]), files.Clock(n.open[i+1])
+			h.Open[file] = append(h.Open[file], version)
 		}
 	}
 	return h
@@ -81,8 +95,7 @@ func (s *Server) listNodes(ctx context.Context) (*filespb.Reply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, node := range reply.Nodes {
-		known := s.sessions[node.Session]
-		node.Silent = known != nil && known.silent()
+		node.Silent = s.isSilent(files.Session(node.Session))
 	}
 	return reply, nil
 }
@@ -115,7 +128,9 @@ func (s *Server) admitReadOnly(r *filespb.Request) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	owner, open := s.state.Owner(r.Session)
-	own := !open || strings.HasPrefix(owner, readOnlyMark)
-	return names.Reads(r) || own && (r.GetCloseSession() != nil || r.GetHeartbeat() != nil && len(r.GetHeartbeat().Discarded) == 0)
+	owner, open := s.state.Owner(files.Session(r.Session))
+	ofReader := !open || strings.HasPrefix(owner, readOnlyMark)
+	beat := r.GetHeartbeat()
+	onlySession := r.GetCloseSession() != nil || beat != nil && len(beat.Discarded) == 0
+	return names.Reads(r) || ofReader && onlySession
 }

@@ -56,13 +56,13 @@ func (c *Controller) addDamage(view *state.View, index *state.Volume, reply *fil
 	for _, v := range view.DataVolumes(index.ID) {
 		number, _ := files.DataVolumeNumber(v.Name)
 		if v.Undecided != "" {
-			reply.BlockedVolumes = append(reply.BlockedVolumes, number)
+			reply.BlockedVolumes = append(reply.BlockedVolumes, uint64(number))
 		}
 		// A volume that was set back would use its seqs again, and readers that have seen them could not follow it.
 		setBack := v.Epoch >= files.RestoreEpochs || len(v.Losses) > 0
 		unrecovered := !v.Closed || v.Holder == 0 && v.Unsealed > 0
 		if setBack || unrecovered || len(lost.InHead(v)) > 0 {
-			reply.UnfitVolumes = append(reply.UnfitVolumes, number)
+			reply.UnfitVolumes = append(reply.UnfitVolumes, uint64(number))
 		}
 	}
 }

@@ -175,7 +175,7 @@ func (c *Controller) SetDataVolume(ctx context.Context, r *filespb.SetDataVolume
 	if err != nil {
 		return nil, err
 	}
-	name, command := files.DataVolume(r.GetId(), r.GetNumber()), state.CommandID(c.rt.Uint64()|1)
+	name, command := files.DataVolume(r.GetId(), files.VolumeNumber(r.GetNumber())), state.CommandID(c.rt.Uint64()|1)
 	v, _ := view.VolumeByName(index.Tenant, name)
 	switch exists := v.FileSystem.Of == index.ID; {
 	case exists == r.GetExists():

@@ -34,7 +34,7 @@ type Entry struct {
 }
 
 func entryOf(name []byte, a node.Attr) Entry {
-	return Entry{name, a.Inode, a.Mode, a.UID, a.GID, a.Size, a.Mtime, a.Ctime, a.Version}
+	return Entry{name, uint64(a.Inode), a.Mode, a.UID, a.GID, a.Size, a.Mtime, a.Ctime, uint64(a.Version)}
 }
 
 // walk runs an operation on a path. If the file system turns out to be removed, it tries the one that now has its name.

@@ -40,7 +40,7 @@ type Restorer struct {
 
 // item is a name to restore.
 type item struct {
-	dir        uint64 // in the new file system
+	dir        files.Inode // in the new file system
 	name, path string
 	attr       *filespb.Attr
 }
@@ -109,12 +109,12 @@ func (r *Restorer) entries(dir uint64) (list []*filespb.Entry) {
 	return list
 }
 
-func (r *Restorer) setAttributes(ctx context.Context, inode uint64, a *filespb.Attr) error {
-	_, err := r.To.SetAttr(ctx, &filespb.SetAttr{Inode: inode, Mode: &a.Mode, Uid: &a.Uid, Gid: &a.Gid, Atime: &a.Atime, Mtime: &a.Mtime})
+func (r *Restorer) setAttributes(ctx context.Context, inode files.Inode, a *filespb.Attr) error {
+	_, err := r.To.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(inode), Mode: &a.Mode, Uid: &a.Uid, Gid: &a.Gid, Atime: &a.Atime, Mtime: &a.Mtime})
 	return err
 }
 
-func (r *Restorer) directory(ctx context.Context, it item) (inode uint64, _ error) {
+func (r *Restorer) directory(ctx context.Context, it item) (files.Inode, error) {
 	a, err := r.To.Lookup(ctx, it.dir, it.name)
 	if err == syscall.ENOENT {
 		a, err = r.To.Mkdir(ctx, it.dir, it.name, it.attr.Mode, it.attr.Uid, it.attr.Gid)
@@ -140,7 +140,7 @@ type piece struct {
 }
 
 func (r *Restorer) pieces(a *filespb.Attr) (list []piece) {
-	for _, e := range r.From.Extents(a.Inode).Extents {
+	for _, e := range r.From.Extents(files.Inode(a.Inode)).Extents {
 		start, end := e.Block*files.BlockSize, min((e.Block+e.Count)*files.BlockSize, a.Size)
 		for at := start; at < end; at += pieceBytes {
 			list = append(list, piece{e.Volume, at, e.Address*files.BlockSize + at - start, min(pieceBytes, end-at)})

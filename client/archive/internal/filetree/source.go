@@ -24,29 +24,30 @@ type Volume interface {
 
 // Source is an open snapshot of a file system. While it is open, the cell keeps its data.
 type Source struct {
-	cell   files.Cell
+	cell   *client.Cell
 	tenant string
 	id     uint64
-	index  files.Volume
+	index  *client.Volume
 	used   map[uint64][]client.Extent // by data volume; sorted, and merged
 	ends   map[uint64]files.Position
 }
 
 // Open opens a snapshot of the file system with an ID.
 func Open(ctx context.Context, cell *client.Cell, id uint64, snapshot layout.VolumeName) (*Source, error) {
-	s := &Source{cell: files.CellOf(cell), tenant: snapshot.Tenant, id: id, used: map[uint64][]client.Extent{}, ends: map[uint64]files.Position{}}
+	s := &Source{cell: cell, tenant: snapshot.Tenant, id: id, used: map[uint64][]client.Extent{}, ends: map[uint64]files.Position{}}
 	var err error
-	if s.index, err = s.cell.Open(ctx, snapshot.Tenant+"/"+snapshot.Volume+"@"+snapshot.Snapshot, files.OpenOptions{}); err != nil {
+	s.index, err = files.OpenPlain(ctx, cell, snapshot.Tenant+"/"+snapshot.Volume+"@"+snapshot.Snapshot, files.OpenOptions{})
+	if err != nil {
 		return nil, err
 	}
-	tree, err := journal.Read(ctx, s.index)
+	tree, err := journal.Read(ctx, indexReader{s.index})
 	if err != nil {
 		s.Close(ctx)
 		return nil, err
 	}
 	view := names.NewView(tree, names.Settings{})
 	for _, attr := range view.Files() {
-		file := view.Extents(attr.Inode)
+		file := view.Extents(files.Inode(attr.Inode))
 		for _, e := range file.Extents {
 			s.used[e.Volume] = append(s.used[e.Volume], client.Extent{Offset: int64(e.Address * files.BlockSize), Length: int64(e.Count * files.BlockSize)})
 		}
@@ -58,6 +59,14 @@ func Open(ctx context.Context, cell *client.Cell, id uint64, snapshot layout.Vol
 		s.used[number] = merge(list)
 	}
 	return s, nil
+}
+
+// indexReader implements journal.Reader.
+type indexReader struct{ volume *client.Volume }
+
+func (r indexReader) ReadAt(ctx context.Context, p []byte, off int64) error {
+	_, err := r.volume.ReadAtContext(ctx, p, off)
+	return err
 }
 
 func merge(list []client.Extent) (merged []client.Extent) {
@@ -73,12 +82,10 @@ func merge(list []client.Extent) (merged []client.Extent) {
 }
 
 // Close releases the snapshot.
-func (s *Source) Close(ctx context.Context) { _ = s.index.Close(ctx) } // it was only read
+func (s *Source) Close(ctx context.Context) { _ = s.index.CloseContext(ctx) } // it was only read
 
 // Index returns the index volume.
-func (s *Source) Index() *client.Volume { return plain(s.index) }
-
-func plain(v files.Volume) *client.Volume { return v.(interface{ Plain() *client.Volume }).Plain() }
+func (s *Source) Index() *client.Volume { return s.index }
 
 // DataVolumes returns the numbers of the data volumes that the snapshot needs, in order, and the bytes of its files.
 func (s *Source) DataVolumes() (numbers []uint64, bytes int64) {
@@ -98,15 +105,17 @@ type Data struct {
 
 // Data opens a data volume, which the caller must close.
 func (s *Source) Data(ctx context.Context, number uint64) (*Data, error) {
-	v, err := s.cell.Open(ctx, s.tenant+"/"+files.DataVolume(s.id, number), files.OpenOptions{Data: true})
+	v, err := files.OpenPlain(ctx, s.cell, s.tenant+"/"+files.DataVolume(s.id, files.VolumeNumber(number)), files.OpenOptions{Data: true})
 	if err != nil {
 		return nil, err
 	}
-	if err := v.CatchUp(ctx, s.ends[number]); err != nil {
-		_ = v.Close(ctx) // it was only read
+	end := v.Position() // for the ID of the volume
+	end.Epoch, end.Seq = s.ends[number].Epoch, s.ends[number].Seq
+	if err := v.CatchUp(ctx, end); err != nil {
+		_ = v.CloseContext(ctx) // it was only read
 		return nil, err
 	}
-	return &Data{plain(v), s.used[number]}, nil
+	return &Data{v, s.used[number]}, nil
 }
 
 // within returns the used parts of a range.

@@ -59,6 +59,7 @@ func (a *app) chunkdServe() *cobra.Command {
 			recoverer := client.NewJanitor(asClient)
 			defer recoverer.Close()
 			cfg.Recoverer = jobs.Server{Janitor: recoverer}
+			cfg.ServeNames = recoverer.ServeNames
 			return chunkd.Run(cmd.Context(), cfg)
 		},
 	}

@@ -28,14 +28,14 @@ const (
 // file system in a healed cell. Each of its files is written once, under a name of its own.
 type Disaster struct {
 	*program
-	content map[string][]byte // by name, also of files that were removed or never closed
-	inodes  map[uint64]string // every inode that was handed out
+	content map[string][]byte      // by name, also of files that were removed or never closed
+	inodes  map[files.Inode]string // every inode that was handed out
 	open    map[string]*node.Handle
 }
 
 // BeginDisaster writes the files that must outlive a disaster, and takes a snapshot of them. Its node keeps running.
 func (m *Model) BeginDisaster(cell *simclient.Client) *Disaster {
-	d := &Disaster{program: m.start(cell), content: map[string][]byte{}, inodes: map[uint64]string{}, open: map[string]*node.Handle{}}
+	d := &Disaster{program: m.start(cell), content: map[string][]byte{}, inodes: map[files.Inode]string{}, open: map[string]*node.Handle{}}
 	for i := range keptFiles {
 		d.mustSave(d.fs, kept(i))
 	}

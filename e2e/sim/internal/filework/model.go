@@ -10,6 +10,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"strake/e2e/sim/des"
+	"strake/internal/files"
 )
 
 const (
@@ -31,14 +32,14 @@ type Model struct {
 
 	clock     int64
 	seed      maphash.Seed
-	files     map[uint64]*history
+	files     map[files.Inode]*history
 	calls     []porcupine.Operation
 	snapshots []*snapshot
 }
 
 // NewModel returns the Model of an empty file system.
 func NewModel(l *des.Loop, cache bool) *Model {
-	return &Model{Loop: l, Cache: cache, seed: maphash.MakeSeed(), files: map[uint64]*history{}}
+	return &Model{Loop: l, Cache: cache, seed: maphash.MakeSeed(), files: map[files.Inode]*history{}}
 }
 
 func (m *Model) tick() int64 {
@@ -58,7 +59,7 @@ type ack struct {
 	version int
 }
 
-func (m *Model) file(inode uint64) *history {
+func (m *Model) file(inode files.Inode) *history {
 	if m.files[inode] == nil {
 		if m.files[inode] = (&history{}); !m.Cache {
 			m.wrote(inode, nil)
@@ -68,19 +69,19 @@ func (m *Model) file(inode uint64) *history {
 }
 
 // wrote records a new version, and returns its number.
-func (m *Model) wrote(inode uint64, content []byte) int {
+func (m *Model) wrote(inode files.Inode, content []byte) int {
 	h := m.file(inode)
 	h.versions = append(h.versions, maphash.Bytes(m.seed, content))
 	return len(h.versions) - 1
 }
 
-func (m *Model) acknowledged(inode uint64, version int) {
+func (m *Model) acknowledged(inode files.Inode, version int) {
 	h := m.file(inode)
 	h.acks = append(h.acks, ack{m.tick(), version})
 }
 
 // checkContent checks a read of a whole file that began at a time.
-func (m *Model) checkContent(property string, inode uint64, since int64, content []byte) {
+func (m *Model) checkContent(property string, inode files.Inode, since int64, content []byte) {
 	h, oldest := m.file(inode), 0
 	for _, a := range h.acks {
 		if a.at < since {
@@ -105,17 +106,17 @@ type call struct{ op, name, to int }
 
 type outcome struct {
 	known bool
-	inode uint64
+	inode files.Inode
 	errno syscall.Errno
 }
 
 // begin records a call. Until end is called, it may take effect at any later time, or never.
-func (m *Model) begin(c call) (end func(inode uint64, err error)) {
+func (m *Model) begin(c call) (end func(inode files.Inode, err error)) {
 	i := len(m.calls)
 	m.calls = append(m.calls, porcupine.Operation{Input: c, Call: m.tick(), Output: outcome{}, Return: math.MaxInt64})
-	return func(inode uint64, err error) {
+	return func(inode files.Inode, err error) {
 		errno, refused := err.(syscall.Errno)
-		m.Note("name", uint64(c.op), uint64(c.name), inode, uint64(errno))
+		m.Note("name", uint64(c.op), uint64(c.name), uint64(inode), uint64(errno))
 		if err == nil || refused {
 			m.calls[i].Output, m.calls[i].Return = outcome{true, inode, errno}, m.tick()
 		}
@@ -123,7 +124,7 @@ func (m *Model) begin(c call) (end func(inode uint64, err error)) {
 }
 
 func step(state, input, output any) (bool, any) {
-	names, c, got := state.([nameCount]uint64), input.(call), output.(outcome)
+	names, c, got := state.([nameCount]files.Inode), input.(call), output.(outcome)
 	old, want := names[c.name], syscall.Errno(0)
 	switch {
 	case c.op == create && old != 0:
@@ -150,7 +151,7 @@ func step(state, input, output any) (bool, any) {
 // CheckNames checks the history of the names. A cache changes them by itself.
 func (m *Model) CheckNames() {
 	calls := slices.DeleteFunc(m.calls, func(o porcupine.Operation) bool { return o.Input.(call).op == lookup && !o.Output.(outcome).known })
-	model := porcupine.Model{Init: func() any { return [nameCount]uint64{} }, Step: step}
+	model := porcupine.Model{Init: func() any { return [nameCount]files.Inode{} }, Step: step}
 	if !m.Cache && m.Err == nil && porcupine.CheckOperationsTimeout(model, calls, checkTimeout) == porcupine.Illegal {
 		m.Fail("F-names: the history of %d operations is not linearizable", len(calls))
 	}

@@ -31,7 +31,7 @@ type program struct {
 	*Model
 	cell     *simclient.Client
 	fs       *node.FS
-	writing  map[uint64]bool // the inodes that one of its tasks writes
+	writing  map[files.Inode]bool // the inodes that one of its tasks writes
 	drafts   []*draft
 	renaming int // calls in flight
 }
@@ -42,7 +42,7 @@ func (m *Model) open(cell *simclient.Client, snapshot string, frozen bool) (*nod
 }
 
 func (m *Model) start(cell *simclient.Client) *program {
-	p := &program{Model: m, cell: cell, writing: map[uint64]bool{}}
+	p := &program{Model: m, cell: cell, writing: map[files.Inode]bool{}}
 	for p.fs == nil {
 		p.pause(200 * time.Millisecond)
 		p.fs, _ = m.open(cell, "", false) // the cell may be down
@@ -90,7 +90,7 @@ func (p *program) rename(name, to int) {
 
 // draft is a file that a task is writing.
 type draft struct {
-	inode   uint64
+	inode   files.Inode
 	content []byte
 	// exposed says that the node has renamed a file meanwhile. If it was this one, a cache shows it before its close.
 	exposed bool
@@ -109,7 +109,7 @@ func (p *program) remove(name int) {
 	end(0, p.fs.Remove(background, files.RootInode, strconv.Itoa(name), false))
 }
 
-func (p *program) lookup(name int) (uint64, error) {
+func (p *program) lookup(name int) (files.Inode, error) {
 	end := p.begin(call{op: lookup, name: name})
 	a, err := p.fs.Lookup(background, files.RootInode, strconv.Itoa(name))
 	end(a.Inode, err)
@@ -131,7 +131,7 @@ func (p *program) read(name int) {
 		p.pause(4 * time.Second)
 	}
 	content, err := readAll(h)
-	p.Note("read", inode, uint64(len(content)), uint64(errs.KindOf(err)))
+	p.Note("read", uint64(inode), uint64(len(content)), uint64(errs.KindOf(err)))
 	switch expired := p.Expired != 0 && p.Expired > began-expiryMargin; {
 	case err == nil:
 		p.checkContent("F-content", inode, since, content)
@@ -150,7 +150,7 @@ func readAll(h *node.Handle) ([]byte, error) {
 }
 
 // openForWriting creates a file or opens the one that has the name, and returns its content.
-func (p *program) openForWriting(name int) (h *node.Handle, inode uint64, content []byte, err error) {
+func (p *program) openForWriting(name int) (h *node.Handle, inode files.Inode, content []byte, err error) {
 	end := p.begin(call{op: create, name: name})
 	if h, err = p.fs.CreateFile(background, files.RootInode, strconv.Itoa(name), 0o644, 0, 0); err == nil {
 		a, _ := h.Attr()
@@ -218,7 +218,7 @@ func (p *program) write(name int) error {
 	if err = h.Close(background); err == nil {
 		p.acknowledged(inode, version)
 	}
-	p.Note("closed", inode, uint64(version), uint64(errs.KindOf(err)))
+	p.Note("closed", uint64(inode), uint64(version), uint64(errs.KindOf(err)))
 	return err
 }
 

@@ -1,0 +1,170 @@
+package names
+
+import (
+	"iter"
+	"slices"
+	"syscall"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+const (
+	// pageEntries is the most entries that one List returns.
+	pageEntries = 1024
+	// fewExtents is the most extents that a Lookup returns. With them, the node needs no Open.
+	fewExtents = 16
+)
+
+// Reads reports whether a request is one for Read.
+func Reads(r *filespb.Request) bool {
+	switch op := r.Op.(type) {
+	case *filespb.Request_Lookup, *filespb.Request_GetAttr, *filespb.Request_List:
+		return true
+	case *filespb.Request_Open:
+		return !op.Open.GetWrite()
+	}
+	return false
+}
+
+// Read answers a request that changes nothing. It does not check the session.
+func (v *View) Read(r *filespb.Request) *filespb.Reply {
+	session := files.Session(r.Session)
+	reply, errno := &filespb.Reply{}, syscall.EINVAL
+	switch op := r.Op.(type) {
+	case *filespb.Request_Lookup:
+		errno = v.lookup(session, op.Lookup, reply)
+	case *filespb.Request_GetAttr:
+		errno = v.getAttr(files.Inode(op.GetAttr.GetInode()), reply)
+	case *filespb.Request_List:
+		errno = v.list(session, op.List, reply)
+	case *filespb.Request_Open:
+		errno = v.openForReading(files.Inode(op.Open.GetInode()), reply)
+	}
+	reply.Errno = uint32(errno)
+	return v.Describe(reply)
+}
+
+func (v *View) lookup(session files.Session, r *filespb.Lookup, reply *filespb.Reply) syscall.Errno {
+	_, in, errno := v.child(files.Inode(r.GetDir()), string(r.GetName()))
+	switch {
+	case errno != 0:
+		return errno
+	case in.number == 0:
+		return syscall.ENOENT
+	case in.hiddenFrom(session):
+		return in.hidden()
+	}
+	if in.is(syscall.S_IFREG) && in.stage == visible && in.extents <= fewExtents {
+		v.addExtents(in.number, reply)
+	}
+	v.addAttributes(&in, reply)
+	return 0
+}
+
+func (v *View) getAttr(number files.Inode, reply *filespb.Reply) syscall.Errno {
+	in, errno := v.inode(number)
+	if errno != 0 {
+		return errno
+	}
+	v.addAttributes(&in, reply)
+	return 0
+}
+
+// addAttributes also adds the target of a symbolic link, so that the node can follow one that is removed a moment later.
+func (v *View) addAttributes(in *inode, reply *filespb.Reply) {
+	reply.Attr = in.attr()
+	if in.is(syscall.S_IFLNK) {
+		target, _ := v.tree.Get(targetKey(in.number))
+		reply.Target = []byte(target)
+	}
+}
+
+// list returns a page of entries. The first page begins with "..".
+func (v *View) list(session files.Session, r *filespb.List, reply *filespb.Reply) syscall.Errno {
+	dir, errno := v.directory(files.Inode(r.GetDir()))
+	if errno != 0 {
+		return errno
+	}
+	if len(r.After) == 0 {
+		reply.Entries = append(reply.Entries, &filespb.Entry{Name: []byte(".."), Inode: uint64(dir.parent), Mode: syscall.S_IFDIR})
+	}
+	first := after(entryKey(dir.number, string(r.After)))
+	for e := range v.entriesFrom(entryPrefix(dir.number), first) {
+		if len(reply.Entries) == pageEntries {
+			reply.More = true
+			break
+		}
+		listed := &filespb.Entry{Name: []byte(e.name), Inode: uint64(e.inode), Mode: e.kind}
+		if v.Cache || r.Attributes {
+			in, _ := v.inode(e.inode)
+			if in.stage == hiddenWriting && in.writer != session {
+				continue
+			}
+			if r.Attributes {
+				listed.Attr = in.attr()
+			}
+		}
+		reply.Entries = append(reply.Entries, listed)
+	}
+	return 0
+}
+
+func (v *View) openForReading(number files.Inode, reply *filespb.Reply) syscall.Errno {
+	in, errno := v.regular(number)
+	if errno == 0 {
+		errno = in.hidden()
+	}
+	if errno != 0 {
+		return errno
+	}
+	reply.Attr = in.attr()
+	v.addExtents(number, reply)
+	return 0
+}
+
+// Extents returns a file's extents and the positions of their volumes, even if it is hidden.
+func (v *View) Extents(file files.Inode) *filespb.Reply {
+	reply := &filespb.Reply{}
+	v.addExtents(file, reply)
+	return reply
+}
+
+// addExtents adds a file's extents, and for each of their volumes the position up to which a reader must know its log.
+func (v *View) addExtents(file files.Inode, reply *filespb.Reply) {
+	reply.HasExtents = true
+	for e := range v.extentsFrom(file, 0) {
+		number := uint64(e.volume)
+		reply.Extents = append(reply.Extents, &filespb.Extent{Block: e.block, Count: e.count, Volume: number, Address: uint64(e.address)})
+		listed := slices.ContainsFunc(reply.Positions, func(p *filespb.VolumePosition) bool { return p.Volume == number })
+		if !listed {
+			vol, _ := v.volume(e.volume)
+			reply.Positions = append(reply.Positions, &filespb.VolumePosition{Volume: number, Epoch: vol.flushed.Epoch, Seq: vol.flushed.Seq})
+		}
+	}
+}
+
+// directoryAt is a directory that a walk of the tree has yet to visit.
+type directoryAt struct {
+	number files.Inode
+	path   string
+}
+
+// Files returns the path and the attributes of each regular file, breadth first.
+func (v *View) Files() iter.Seq2[string, *filespb.Attr] {
+	return func(yield func(string, *filespb.Attr) bool) {
+		for queue := []directoryAt{{files.RootInode, ""}}; len(queue) > 0; queue = queue[1:] {
+			dir := queue[0]
+			for e := range v.entriesFrom(entryPrefix(dir.number), "") {
+				in, _ := v.inode(e.inode)
+				path := dir.path + "/" + e.name
+				// Entering a directory only from its parent ends the walk even if the rows form a cycle.
+				if in.is(syscall.S_IFDIR) && in.parent == dir.number && in.number != files.RootInode {
+					queue = append(queue, directoryAt{in.number, path})
+				} else if in.is(syscall.S_IFREG) && !yield(path, in.attr()) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"syscall"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/task"
+)
+
+const (
+	// readTries bounds the attempts of a read whose file changes meanwhile.
+	readTries = 4
+	// piecesAtOnce bounds the extents that one read has in flight.
+	piecesAtOnce = 16
+)
+
+// read returns len(p) bytes, or fewer at the end of the file. If it finds blocks discarded, the file has probably been
+// overwritten since the node fetched its extents, and it fetches them again.
+func (f *file) read(ctx context.Context, p []byte, off uint64) (int, error) {
+	for try := 1; ; try++ {
+		n, generation, err := f.readOnce(ctx, p, off)
+		if !errors.Is(err, files.ErrHole) {
+			return n, err
+		}
+		if try >= readTries {
+			return 0, f.missing(ctx)
+		}
+		f.distrust(generation)
+	}
+}
+
+// readOnce also returns the generation that the file had before it was read.
+func (f *file) readOnce(ctx context.Context, p []byte, off uint64) (n int, generation uint64, err error) {
+	f.fs.mu.Lock()
+	stale, written := f.stale, f.writers > 0
+	f.fs.mu.Unlock()
+	if stale { // One fetch is enough: a version that appears after it is newer than this read.
+		if err := f.fetch(ctx); err != nil {
+			return 0, 0, err
+		}
+	}
+	f.fs.mu.Lock()
+	generation = f.generation
+	f.fs.mu.Unlock()
+	if written {
+		n, err = f.readWritten(ctx, p, off)
+	} else {
+		n, err = f.readMapped(ctx, p, off)
+	}
+	return n, generation, err
+}
+
+// distrust has the extents of a generation fetched again, unless they have been replaced or changed since.
+func (f *file) distrust(generation uint64) {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	if f.generation == generation && !f.changed {
+		f.stale = true
+	}
+}
+
+// missing returns the error for blocks that are not stored. Only a version that was dropped can have been freed.
+func (f *file) missing(ctx context.Context) error {
+	var current bool // It stays false if the call fails.
+	_, _ = f.fs.call(ctx, getAttrRequest(f.inode), func(reply *filespb.Reply) {
+		current = files.Clock(reply.Attr.Version) == f.attr.Version && !f.changed
+	})
+	if !current {
+		return syscall.ESTALE
+	}
+	return errs.New(errs.Corrupt, "", "inode %d has blocks that are not stored", f.inode).WithHint("run `strake fs check %s`", f.fs.cfg.Name)
+}
+
+// readWritten reads a file that is open for writing. It first has the bytes stored that it needs.
+func (f *file) readWritten(ctx context.Context, p []byte, off uint64) (int, error) {
+	if err := f.busy.Acquire(ctx); err != nil {
+		return 0, err
+	}
+	defer f.busy.Release()
+	if f.buffer.overlaps(off, uint64(len(p))) {
+		if err := f.spill(ctx); err != nil {
+			return 0, err
+		}
+	}
+	if err := f.settle(ctx); err != nil {
+		return 0, err
+	}
+	return f.readMapped(ctx, p, off)
+}
+
+// readMapped reads the extents, and zeros between them. It knows nothing of the buffer, nor of writes in flight.
+func (f *file) readMapped(ctx context.Context, p []byte, off uint64) (int, error) {
+	f.fs.mu.Lock()
+	untilEnd := f.attr.Size - min(f.attr.Size, off)
+	p = p[:min(uint64(len(p)), untilEnd)]
+	parts := f.extents.within(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
+	f.fs.mu.Unlock()
+	if len(p) == 0 {
+		return 0, nil
+	}
+	// bounds returns the part of p that an extent fills.
+	bounds := func(e extent) (from, to uint64) {
+		return max(e.block*files.BlockSize, off) - off, min(e.end()*files.BlockSize-off, uint64(len(p)))
+	}
+	var filled uint64
+	for _, e := range parts {
+		from, to := bounds(e)
+		clear(p[filled:from])
+		filled = to
+	}
+	clear(p[filled:])
+	err := forEach(ctx, f.fs.cfg.RT, len(parts), func(ctx context.Context, i int) error {
+		e := parts[i]
+		from, to := bounds(e)
+		intoExtent := off + from - e.block*files.BlockSize
+		return f.fs.readVolume(ctx, e.volume, p[from:to], e.address.Offset()+int64(intoExtent))
+	})
+	if err != nil {
+		return 0, errs.Wrap(err, "read inode %d", f.inode)
+	}
+	return len(p), nil
+}
+
+// forEach calls f for 0 to n-1, some at a time, and returns the first error.
+func forEach(ctx context.Context, rt task.Runtime, n int, f func(ctx context.Context, i int) error) error {
+	if n == 1 {
+		return f(ctx, 0)
+	}
+	group, ctx := task.WithGroup(ctx, rt)
+	for first := range min(n, piecesAtOnce) {
+		group.Go(func() error {
+			for i := first; i < n; i += piecesAtOnce {
+				if err := f(ctx, i); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}

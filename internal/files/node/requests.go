@@ -1,0 +1,36 @@
+package node
+
+import (
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// These functions build the requests that several operations send.
+
+func getAttrRequest(inode files.Inode) *filespb.Request {
+	return &filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: uint64(inode)}}}
+}
+
+func setAttrRequest(r *filespb.SetAttr) *filespb.Request {
+	return &filespb.Request{Op: &filespb.Request_SetAttr{SetAttr: r}}
+}
+
+func listRequest(dir files.Inode, after string, attributes bool) *filespb.Request {
+	return &filespb.Request{Op: &filespb.Request_List{List: &filespb.List{Dir: uint64(dir), After: []byte(after), Attributes: attributes}}}
+}
+
+// openRequest asks for a file's extents.
+func openRequest(inode files.Inode) *filespb.Request {
+	return &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: uint64(inode)}}}
+}
+
+// lockRequest asks for a file's extents and its lock.
+func lockRequest(inode files.Inode, truncate bool) *filespb.Request {
+	return &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: uint64(inode), Write: true, Truncate: truncate}}}
+}
+
+// createRequest asks for a new inode of a kind, with the permissions in mode.
+func createRequest(dir files.Inode, name string, kind, mode, uid, gid uint32) *filespb.Request {
+	create := &filespb.Create{Dir: uint64(dir), Name: []byte(name), Mode: kind | mode&permissionBits, Uid: uid, Gid: gid}
+	return &filespb.Request{Op: &filespb.Request_Create{Create: create}}
+}

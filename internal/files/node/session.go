@@ -1,0 +1,83 @@
+package node
+
+import (
+	"context"
+	"syscall"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+func errExpired() error {
+	return errs.New(errs.LeaseLost, "", "the node's session with the name server has expired").
+		WithHint("the node was paused or cut off for 20 s; open the file again")
+}
+
+func (fs *FS) currentSession() files.Session {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.session
+}
+
+// connect returns the session, and opens one if there is none.
+func (fs *FS) connect(ctx context.Context) (files.Session, error) {
+	if session := fs.currentSession(); session != 0 {
+		return session, nil
+	}
+	if err := fs.connecting.Acquire(ctx); err != nil {
+		return 0, err
+	}
+	defer fs.connecting.Release()
+	if session := fs.currentSession(); session != 0 { // Another call has opened it meanwhile.
+		return session, nil
+	}
+	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: fs.cfg.Owner}}}
+	reply, _, err := fs.send(ctx, r)
+	if err != nil {
+		return 0, err
+	}
+	_, err = fs.finish(r, reply, func(reply *filespb.Reply) { fs.session = files.Session(reply.Session) })
+	if err == syscall.EUSERS {
+		err = errs.New(errs.TooLarge, "", "the file system has its most nodes already")
+	}
+	return files.Session(reply.Session), err
+}
+
+// expire handles the name server's answer that a session has ended.
+func (fs *FS) expire(session files.Session) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.session == session {
+		fs.cfg.Log.Warn("the session with the name server has expired")
+		fs.loseSession(errExpired())
+	}
+}
+
+// loseSession gives up the locks and the volumes, which the name server has taken back. The caller holds mu.
+func (fs *FS) loseSession(why error) {
+	fs.session = 0
+	fs.abandoned, fs.discarded = nil, nil
+	clear(fs.recent)
+	for _, f := range fs.files {
+		removedByCache := f.locked && fs.cache // A cache removes the files that a session was writing.
+		if f.changed || removedByCache {
+			f.fail(why)
+		}
+		f.locked = false
+	}
+	for _, v := range fs.own {
+		v.lost = true
+	}
+}
+
+// closeSession ends the session, after all tasks have ended. If that fails, the session expires instead.
+func (fs *FS) closeSession(ctx context.Context) {
+	if fs.session == 0 || fs.gone != nil {
+		return
+	}
+	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, 2*attemptTimeout)
+	defer cancel()
+	r := &filespb.Request{Session: uint64(fs.session), Op: &filespb.Request_CloseSession{CloseSession: &filespb.CloseNodeSession{}}}
+	_, _, _ = fs.send(ctx, r)
+}

@@ -1,0 +1,144 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/task"
+)
+
+const (
+	// maxFlights bounds the node's writes in flight.
+	maxFlights = 16
+	// A cache in a full cell evicts one part in evictShare of its data, and gives the space evictDelay to come back.
+	evictShare = 16
+	evictDelay = 5 * time.Second
+	// maxEmptyEvictions is how often a write may find nothing to evict before it fails.
+	maxEmptyEvictions = 3
+)
+
+// spill gives the buffer addresses, and starts to write it. If it fails, the buffer stays. The caller holds busy.
+func (f *file) spill(ctx context.Context) error { return f.spillAs(ctx, false) }
+
+// spillAs is spill. A durable write saves a flush that follows it a round trip.
+func (f *file) spillAs(ctx context.Context, durable bool) error {
+	if len(f.data) == 0 {
+		f.discardBuffer()
+		return nil
+	}
+	fs := f.fs
+	blocks := files.Blocks(uint64(len(f.data)))
+	tail := make([]byte, blocks*files.BlockSize-uint64(len(f.data))) // the rest of the last block
+	if err := f.readStored(ctx, tail, f.buffer.end()); err != nil {
+		return err
+	}
+	if err := fs.flights.Acquire(ctx); err != nil {
+		return err
+	}
+	v, address, err := fs.allocate(ctx, blocks)
+	if err != nil {
+		fs.flights.Release()
+		return err
+	}
+	data, free := f.takeBuffer()
+	f.takeOff(v, extent{block: f.start / files.BlockSize, count: blocks, volume: v.number, address: address, dirty: true})
+	write := func() {
+		err := fs.writeVolume(v, append(data, tail...), address, durable)
+		free()
+		fs.flights.Release()
+		f.land(err)
+	}
+	started := fs.tasks.Go(write)
+	if !started {
+		write() // It fails, because the FS is closed.
+	}
+	return nil
+}
+
+// takeOff maps an extent whose write is about to start. It takes over the caller's use of the volume.
+func (f *file) takeOff(v *volume, e extent) {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	f.remap(e.block, e.end(), e)
+	f.spills++
+	f.flying++
+	if slices.Contains(f.wrote, v) { // The file counts as one user.
+		f.fs.release(v)
+	} else {
+		f.wrote = append(f.wrote, v)
+	}
+}
+
+// land records the end of a write.
+func (f *file) land(err error) {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	if err != nil {
+		f.fail(errs.Wrap(err, "write inode %d", f.inode))
+	}
+	f.flying--
+	if f.flying == 0 {
+		task.Notify(f.landed)
+	}
+}
+
+// remap unmaps a range of blocks, maps it to e unless that is empty, and returns how many blocks were mapped before.
+// The caller holds mu.
+func (f *file) remap(from, to uint64, e extent) (unmapped int64) {
+	if !f.committed.forked {
+		f.extents = slices.Clone(f.extents)
+		f.committed.forked = true
+	}
+	for _, old := range f.extents.replace(from, to, e) {
+		unmapped += int64(old.count)
+		if old.dirty {
+			f.dropped = append(f.dropped, old)
+		}
+	}
+	return unmapped
+}
+
+// writeVolume writes blocks. In a full cell, a cache evicts until they fit or it is empty.
+func (fs *FS) writeVolume(v *volume, data []byte, address files.Address, durable bool) error {
+	write := v.handle.WriteAt
+	if durable {
+		write = v.handle.WriteDurable
+	}
+	emptyEvictions := 0
+	for {
+		err := write(fs.ctx, data, address.Offset())
+		mayEvict := fs.cache && errs.KindOf(err) == errs.NoSpace && emptyEvictions < maxEmptyEvictions
+		if !mayEvict {
+			return err
+		}
+		if fs.evictIfDue() != nil {
+			emptyEvictions++
+		}
+		if fs.cfg.RT.Sleep(fs.ctx, time.Second) != nil {
+			return err
+		}
+	}
+}
+
+// evictIfDue has a cache evict a part of its data, unless another write has just done so.
+func (fs *FS) evictIfDue() error {
+	fs.mu.Lock()
+	now := fs.cfg.RT.Now()
+	due := now.Sub(fs.evictedAt) >= evictDelay
+	if due {
+		fs.evictedAt = now
+	}
+	used := fs.usage.Used
+	fs.mu.Unlock()
+	if !due {
+		return nil
+	}
+	const inFlight = maxFlights * bigBuffer / files.BlockSize
+	evict := &filespb.Evict{Blocks: max(used/evictShare, inFlight)}
+	_, err := fs.call(fs.ctx, &filespb.Request{Op: &filespb.Request_Evict{Evict: evict}}, nil)
+	return err
+}

@@ -1,0 +1,162 @@
+package server
+
+import (
+	"context"
+	"syscall"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/names"
+	"strake/internal/identity"
+	"strake/internal/planted"
+	"strake/internal/task"
+)
+
+// maxPending is how many bytes may wait for the log before changes are refused.
+const maxPending = 64 << 20
+
+// Call answers a node's request.
+func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
+	if err := s.serving(ctx); err != nil {
+		return nil, err
+	}
+	if r.GetListNodes() != nil {
+		return s.listNodes(ctx)
+	}
+	if identity.FromContext(ctx).ReadOnly && !s.admitReadOnly(r) {
+		return &filespb.Reply{Errno: uint32(syscall.EROFS)}, nil
+	}
+	var lease uint64
+	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {
+		lease = s.leaseDirectories()
+	}
+	reply, err := s.answer(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	reply.DirectoryLease = lease
+	s.raiseVersions(reply)
+	return reply, nil
+}
+
+// serving waits until the index is loaded. It fails if that has failed, or if the server has ended.
+func (s *Server) serving(ctx context.Context) error {
+	if s.durable.Load() == nil {
+		if err := s.wait(ctx, s.ready); err != nil {
+			return err
+		}
+		if s.loadErr != nil {
+			return s.loadErr
+		}
+	}
+	return s.ended(ctx)
+}
+
+// raiseVersions hides the versions from before the index was set back. A node may have a file open at a version that the
+// index has forgotten, and would ignore a lower one.
+func (s *Server) raiseVersions(reply *filespb.Reply) {
+	if s.rewind == 0 {
+		return
+	}
+	raise := func(a *filespb.Attr) {
+		if a != nil {
+			a.Version = max(a.Version, s.rewind)
+		}
+	}
+	raise(reply.Attr)
+	for _, e := range reply.Entries {
+		raise(e.Attr)
+	}
+}
+
+// answer serves a read from the durable state. A read of an unknown session takes the path of a change, which answers
+// that the session has expired once that is durable.
+func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
+	if names.Reads(r) {
+		if err := s.confirm(ctx); err != nil {
+			return nil, err
+		}
+		if s.knows(files.Session(r.Session)) {
+			return s.durable.Load().Read(r), nil
+		}
+	}
+	return s.answerChange(ctx, r)
+}
+
+// answerChange applies a request, and replies once all that the reply could reveal is durable (F4).
+func (s *Server) answerChange(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
+	reply, flushed, err := s.change(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if !planted.Is(planted.ReplyBeforeLog) {
+		if err := s.waitUntilDurable(ctx, flushed); err != nil {
+			return nil, err
+		}
+	}
+	// A request that has written nothing has not proved the lease.
+	if err := s.confirm(ctx); err != nil {
+		return nil, err
+	}
+	if r.GetGrant() != nil && len(reply.Ranges) > 0 {
+		if err := s.setDataVolume(ctx, files.VolumeNumber(reply.Ranges[0].Volume), true); err != nil {
+			return nil, err
+		}
+	}
+	return s.durable.Load().Describe(reply), nil
+}
+
+// change applies a request, and returns what to wait for before the reply.
+func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, flushed <-chan struct{}, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id := files.Session(r.Session)
+	// A heartbeat keeps its session alive even if it is refused below.
+	if beat, node := r.GetHeartbeat(), s.sessions[id]; beat != nil && node != nil {
+		node.heard(beat)
+	}
+	if s.state.Pending() > maxPending {
+		return nil, nil, errs.New(errs.Overloaded, "", "too many changes wait for the index's log")
+	}
+	apply := func() { reply = s.state.Change(r, s.cfg.RT.Now().UnixNano()) }
+	if !s.state.ChangesDirectory(r) {
+		apply()
+	} else if err := s.changeDirectories(ctx, apply); err != nil {
+		return nil, nil, err
+	}
+	switch {
+	case reply.Session != 0: // The node has seen nothing older than its session.
+		s.sessions[files.Session(reply.Session)] = &session{seen: files.Clock(reply.Session)}
+	case r.GetCloseSession() != nil:
+		delete(s.sessions, id)
+	case reply.Holder != nil:
+		reply.Holder.Silent = s.isSilent(files.Session(reply.Holder.Session))
+	}
+	return reply, s.barrier(), nil
+}
+
+// update changes the state for the server's own tasks, and returns what to wait for until that is durable.
+func (s *Server) update(change func(*names.State)) (flushed <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(s.state)
+	return s.barrier()
+}
+
+// barrier returns a channel that is closed when the state is durable, or nil if it is. The caller holds mu.
+func (s *Server) barrier() <-chan struct{} {
+	if s.state.Pending() == 0 {
+		return s.flushing
+	}
+	task.Notify(s.wakeLog)
+	return s.next
+}
+
+// waitUntilDurable waits for what barrier has returned.
+func (s *Server) waitUntilDurable(ctx context.Context, flushed <-chan struct{}) error {
+	if flushed == nil {
+		return nil
+	}
+	return s.wait(ctx, flushed)
+}
