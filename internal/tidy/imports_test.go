@@ -102,6 +102,8 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 				bad = append(bad, t.at(s, "%s has no line in the table of imports", f.dir))
 			case strings.HasPrefix(to, commands) && f.dir != "ctl" && !strings.HasPrefix(f.dir, commands):
 				bad = append(bad, t.at(s, "the library %s imports the command package %s: move what they share out of ctl/internal/commands", f.dir, to))
+			case isFileSystemPart(to) && !standsOnFileSystem(f.dir):
+				bad = append(bad, t.at(s, "%s lies below the file system, and may import only internal/files and its messages, not %s", f.dir, to))
 			case to == "internal/tidy":
 				bad = append(bad, t.at(s, "%s imports %s, which nothing may", f.dir, to))
 			case !slices.ContainsFunc(allowed, func(a string) bool { return a == to || strings.HasPrefix(to+"/", a) && strings.HasSuffix(a, "/") }):
@@ -110,6 +112,19 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		})
 	}
 	return bad
+}
+
+// isFileSystemPart reports whether a package belongs to the file system itself, and not to the vocabulary that it shares with
+// the metadata service and the client's internals. The file system stands on those. It is under internal all the same, because
+// that is the only place that the client, the commands and the simulator can all import without making its names public.
+func isFileSystemPart(dir string) bool {
+	return strings.HasPrefix(dir, "internal/files/") && dir != "internal/files/filespb"
+}
+
+func standsOnFileSystem(dir string) bool {
+	top, _, _ := strings.Cut(dir, "/")
+	aboveInternals := top == "client" && !strings.HasPrefix(dir, "client/internal/")
+	return isFileSystemPart(dir) || aboveInternals || top == "ctl" || top == "e2e"
 }
 
 // allowedFor finds the longest entry that holds a folder.
