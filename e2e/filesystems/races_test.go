@@ -102,3 +102,70 @@ func TestALookupThatIsOvertakenByTheCloseStillShowsTheNodesOwnWrite(t *testing.T
 		a.sees("f", []byte("written"))
 	})
 }
+
+func TestTheRenameOfADirectoryPublishesTheOpenFilesInIt(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
+		a, b := w.node(), w.node()
+		must(w.t, a.Mkdir(w.ctx, "step.tmp", 0o755))
+		a.write(a.open("step.tmp/model", create), []byte("weights"), 0)
+		must(w.t, a.Rename(w.ctx, "step.tmp", "step"))
+		b.sees("step/model", []byte("weights"))
+	})
+}
+
+// A shell that redirects output to a descriptor closes a duplicate of it after each command.
+func TestACacheDoesNotListAFileThatStaysOpenAfterAClose(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Cache: true}, func(w *world) {
+		a, b := w.node(), w.node()
+		listed := func() int {
+			page, _, err := b.List(w.ctx, "/", "")
+			must(w.t, err)
+			return len(page)
+		}
+		h := a.open("f", create)
+		a.write(h, []byte("part"), 0)
+		must(w.t, h.Flush(w.ctx))
+		if listed() != 1 {
+			w.t.Error("a file is not listed between its close and its release")
+		}
+		time.Sleep(2 * time.Second)
+		if listed() != 0 {
+			w.t.Error("a file is listed that cannot be looked up")
+		}
+		must(w.t, h.Close(w.ctx))
+		if listed() != 1 {
+			w.t.Error("the complete file is not listed")
+		}
+	})
+}
+
+// Nodes claim a job by moving its directory. Each kernel still has the directory where it last saw it.
+func TestADirectoryThatAnotherNodeHasMovedCanBeMovedAndEntered(t *testing.T) {
+	dir := mounts(t)
+	a, b := dir+"/a", dir+"/b"
+	must(t, os.MkdirAll(a+"/todo/job/part", 0o755))
+	must(t, os.Mkdir(a+"/run", 0o755))
+	held, err := os.OpenRoot(a + "/todo/job/part")
+	must(t, err)
+	defer held.Close()
+	before, err := os.Stat(a + "/todo/job")
+	must(t, err)
+
+	for range 3 {
+		must(t, syscall.Rename(b+"/todo/job", b+"/run/job"))
+		must(t, syscall.Rename(a+"/run/job", a+"/todo/job"))
+	}
+	if after, err := os.Stat(a + "/todo/job"); err != nil || !os.SameFile(before, after) {
+		t.Errorf("the directory has another inode number after the moves: %v", err)
+	}
+
+	// The directory that is held becomes the parent of its former parent.
+	must(t, syscall.Rename(b+"/todo/job/part", b+"/part"))
+	must(t, syscall.Rename(b+"/todo/job", b+"/part/job"))
+	must(t, held.WriteFile("job/result", []byte("done"), 0o644))
+	for _, mount := range []string{a, b} {
+		if got, err := os.ReadFile(mount + "/part/job/result"); string(got) != "done" {
+			t.Errorf("%s has %q: %v", mount, got, err)
+		}
+	}
+}

@@ -55,16 +55,16 @@ func ownerBits(a node.Attr, uid uint32) uint32 {
 }
 
 func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
-	if f.inodes.unverified(files.Inode(in.NodeId)) {
+	if f.inodes.unverified(f.ids.inode(in.NodeId)) {
 		return fuse.EIO
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		a, linked, err := f.getAttr(ctx, files.Inode(in.NodeId))
+		a, linked, err := f.getAttr(ctx, f.ids.inode(in.NodeId))
 		if err != nil && err != syscall.ESTALE {
 			return err
 		}
 		// Of a removed file, the node may have nothing, or the older version that its open files read.
-		_, last := f.inodes.last(files.Inode(in.NodeId))
+		_, last := f.inodes.last(f.ids.inode(in.NodeId))
 		ofOpenFile := in.Flags()&fuse.FUSE_GETATTR_FH != 0
 		olderThanShown := !linked && a.Version < last.Version
 		if err == syscall.ESTALE || olderThanShown && !ofOpenFile {
@@ -103,7 +103,7 @@ func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Att
 func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
 		var a node.Attr
-		r, some := changesOf(in)
+		r, some := changesOf(f.ids.inode(in.NodeId), in)
 		size, resize := in.GetSize()
 		if resize {
 			a, err = f.truncate(ctx, &in.SetAttrInCommon, size)
@@ -112,7 +112,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 			a, err = f.fs.SetAttr(ctx, r)
 		}
 		if err == syscall.ESTALE { // the change came just before the removal
-			_, last := f.inodes.last(files.Inode(in.NodeId))
+			_, last := f.inodes.last(f.ids.inode(in.NodeId))
 			a, err = last.With(r), nil
 		}
 		if err == nil {
@@ -130,10 +130,10 @@ func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, siz
 	if !hasHandle && size == 0 {
 		// For O_TRUNC, the kernel truncates by path right after the open. Through that handle, the truncation is
 		// committed together with the new content, so that other nodes never see the file empty.
-		h = f.inodes.opening(files.Inode(in.NodeId), in.Pid)
+		h = f.inodes.opening(f.ids.inode(in.NodeId), in.Pid)
 	}
 	if h == nil {
-		return f.truncateByPath(ctx, files.Inode(in.NodeId), size)
+		return f.truncateByPath(ctx, f.ids.inode(in.NodeId), size)
 	}
 	err := f.ready(ctx, h)
 	if err == nil {
@@ -161,8 +161,8 @@ func (f *fileSystem) truncateByPath(ctx context.Context, number files.Inode, siz
 }
 
 // changesOf returns what a request sets besides the size.
-func changesOf(in *fuse.SetAttrIn) (r *filespb.SetAttr, some bool) {
-	r = &filespb.SetAttr{Inode: in.NodeId}
+func changesOf(inode files.Inode, in *fuse.SetAttrIn) (r *filespb.SetAttr, some bool) {
+	r = &filespb.SetAttr{Inode: uint64(inode)}
 	if mode, ok := in.GetMode(); ok {
 		r.Mode = &mode
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
 
@@ -40,12 +39,13 @@ func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 	f.mu.Lock()
 	d := f.dirs[in.Fh]
 	f.mu.Unlock()
+	inode := f.ids.inode(in.NodeId)
 	if in.Offset == 0 || d.entries == nil {
-		*d = directory{entries: []*filespb.Entry{{Name: []byte("."), Inode: in.NodeId, Mode: syscall.S_IFDIR}}, more: true}
+		*d = directory{entries: []*filespb.Entry{{Name: []byte("."), Inode: uint64(inode), Mode: syscall.S_IFDIR}}, more: true}
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		for d.more && uint64(len(d.entries)) <= in.Offset+1 {
-			page, more, err := f.fs.List(ctx, files.Inode(in.NodeId), d.after)
+			page, more, err := f.fs.List(ctx, inode, d.after)
 			if err != nil {
 				return err
 			}

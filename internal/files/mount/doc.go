@@ -1,4 +1,4 @@
-// Package mount shows a node.FS through FUSE. A FUSE node ID is an inode number.
+// Package mount shows a node.FS through FUSE.
 //
 // The kernel is a cache between the programs and the node, and not a passive one: it seeks, appends and ends
 // reads by the size that it holds, and it does not apply every reply. So its behavior is part of the protocol.
@@ -18,6 +18,8 @@
 //	    back on behalf of no process, and waits for that where no signal can end the wait.
 //	K5  After ESTALE it restarts a system call from the path, but only once.
 //	K6  It takes a failed lookup to mean that the name is gone, and detaches the mounts below it.
+//	K7  It keeps a directory in one place, and resolves ".." by itself. If a lookup finds the directory under another parent,
+//	    it tries to move it. That fails with ESTALE during any rename between directories, and with ELOOP if it would make a cycle.
 //
 // No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
 // extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.
@@ -39,7 +41,8 @@
 //	    a removed inode is answered as if it had come just before the removal.
 //	M7  The write-back of mapped pages is answered at once. It stays ahead of all later requests for the file's content.
 //	M8  A lookup that cannot reach the cell repeats its last answer, and the request for attributes that follows fails.
+//	M9  A directory that is found under another parent than the kernel has it in gets another node ID.
 //
-// inodes.go has M3 and M5, open.go and restarts.go M4 and M6, and writeback.go M7. The kernel checks permissions, and keeps locks
-// by itself, so they hold on one node only.
+// inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, and nodeids.go M9. The kernel checks
+// permissions, and keeps locks by itself, so they hold on one node only.
 package mount

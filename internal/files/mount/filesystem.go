@@ -36,6 +36,7 @@ type fileSystem struct {
 	onlyUser *uint32
 	root     atomic.Pointer[node.Attr] // as last seen
 
+	ids           *nodeIDs
 	inodes        *inodes
 	restarts      restarts
 	lastLookups   lastLookups
@@ -55,20 +56,27 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 		fs:            fs,
 		requests:      fusemount.NewRequests(context.Background(), o.Timeout, o.Stalls, o.Logger),
 		onlyUser:      o.OnlyUser,
+		ids:           newNodeIDs(),
 		restarts:      restarts{pending: map[uint32][]*restart{}},
 		writeBackRoom: semaphore.NewWeighted(maxWriteBack),
 		handles:       map[uint64]*handle{},
 		killed:        map[uint64]bool{},
 		dirs:          map[uint64]*directory{},
 	}
-	const onlyAttributes = -1 // as an offset
-	f.inodes = newInodes(func(number files.Inode) { f.server.InodeNotify(uint64(number), onlyAttributes, 0) })
+	f.inodes = newInodes(f.invalidateAttributes)
 	o.Mutable = true
 	o.Writable = o.Writable && !fs.ReadOnly()
 	return fusemount.Start(f, dir, o.Options, f.ended)
 }
 
 func (f *fileSystem) Init(s *fuse.Server) { f.server = s }
+
+func (f *fileSystem) invalidateAttributes(inode files.Inode) {
+	const onlyAttributes = -1 // as an offset
+	for _, id := range f.ids.all(inode) {
+		f.server.InodeNotify(id, onlyAttributes, 0)
+	}
+}
 
 // ended runs after the last request.
 func (f *fileSystem) ended() {

@@ -11,17 +11,19 @@ import (
 )
 
 // describe fills the reply to a request that finds or creates a name. The name itself gets no lifetime.
-func (f *fileSystem) describe(name entryName, a node.Attr, out *fuse.EntryOut) {
-	out.NodeId, out.Attr = uint64(a.Inode), f.attributes(a)
-	out.SetAttrTimeout(f.inodes.found(name, a))
+func (f *fileSystem) describe(at place, a node.Attr, out *fuse.EntryOut) {
+	out.NodeId, out.Attr = f.ids.found(at, a), f.attributes(a)
+	out.SetAttrTimeout(f.inodes.found(f.nameAt(at), a))
 }
+
+func (f *fileSystem) nameAt(at place) entryName { return entryName{f.ids.inode(at.parent), at.name} }
 
 // entry serves a request that finds or creates a name.
 func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, get func(context.Context) (node.Attr, error)) fuse.Status {
 	return f.requests.Run(in, func(ctx context.Context) error {
 		a, err := get(ctx)
 		if err == nil {
-			f.describe(entryName{files.Inode(in.NodeId), name}, a, out)
+			f.describe(place{in.NodeId, name}, a, out)
 		}
 		return err
 	})
@@ -31,36 +33,40 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
 		r, ahead := f.restarts.beginLookup(in.Pid, name)
 		if r == nil {
-			return f.fs.Lookup(ctx, files.Inode(in.NodeId), name)
+			return f.fs.Lookup(ctx, f.ids.inode(in.NodeId), name)
 		}
 		defer f.restarts.endLookup(in.Pid, r)
 		return f.lookUpAgain(ctx, in, r, ahead)
 	})
+	at := place{in.NodeId, name}
 	switch status {
 	case fuse.OK:
-		f.lastLookups.record(in.Pid, entryName{files.Inode(in.NodeId), name}, files.Inode(out.NodeId))
+		f.lastLookups.record(in.Pid, f.nameAt(at), files.Inode(out.Ino))
 	case fuse.ENOENT:
-		f.inodes.removed(entryName{files.Inode(in.NodeId), name})
+		f.inodes.removed(f.nameAt(at))
 	case fuse.EIO, fuse.EINTR: // the cell has not answered, which says nothing about the name
-		if a, ok := f.inodes.recall(entryName{files.Inode(in.NodeId), name}); ok {
-			out.NodeId, out.Attr = uint64(a.Inode), f.attributes(a)
+		if a, ok := f.inodes.recall(f.nameAt(at)); ok {
+			out.NodeId, out.Attr = f.ids.found(at, a), f.attributes(a)
 			return fuse.OK
 		}
 	}
 	return status
 }
 
-func (f *fileSystem) Forget(inode, lookups uint64) { f.inodes.forget(files.Inode(inode), lookups) }
+func (f *fileSystem) Forget(id, lookups uint64) {
+	f.inodes.forget(f.ids.inode(id), lookups)
+	f.ids.forget(id, lookups)
+}
 
 func (f *fileSystem) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
-		return f.fs.Mkdir(ctx, files.Inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
+		return f.fs.Mkdir(ctx, f.ids.inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
 	})
 }
 
 func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
-		a, err := f.fs.Symlink(ctx, files.Inode(in.NodeId), name, target, in.Uid, in.Gid)
+		a, err := f.fs.Symlink(ctx, f.ids.inode(in.NodeId), name, target, in.Uid, in.Gid)
 		a.Target = target
 		return a, err
 	})
@@ -71,7 +77,7 @@ func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out
 		return fuse.EPERM
 	}
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
-		h, err := f.walker(&in.InHeader).Create(ctx, files.Inode(in.NodeId), name, syscall.O_EXCL, in.Mode)
+		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.inode(in.NodeId), name, syscall.O_EXCL, in.Mode)
 		if err != nil {
 			return node.Attr{}, err
 		}
@@ -87,12 +93,12 @@ func (f *fileSystem) Link(<-chan struct{}, *fuse.LinkIn, string, *fuse.EntryOut)
 }
 
 func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fuse.Status) {
-	_, a := f.inodes.last(files.Inode(in.NodeId))
+	_, a := f.inodes.last(f.ids.inode(in.NodeId))
 	if a.Target != "" {
 		return []byte(a.Target), fuse.OK
 	}
 	status := f.requests.Run(in, func(ctx context.Context) (err error) { // a name server of release 0.3.0 has to be asked
-		a.Target, err = f.fs.Readlink(ctx, files.Inode(in.NodeId))
+		a.Target, err = f.fs.Readlink(ctx, f.ids.inode(in.NodeId))
 		if err == syscall.ESTALE {
 			return syscall.ENOENT
 		}
@@ -110,9 +116,9 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 }
 
 func (f *fileSystem) remove(in *fuse.InHeader, name string, directory bool) fuse.Status {
-	status := f.requests.Run(in, func(ctx context.Context) error { return f.fs.Remove(ctx, files.Inode(in.NodeId), name, directory) })
+	status := f.requests.Run(in, func(ctx context.Context) error { return f.fs.Remove(ctx, f.ids.inode(in.NodeId), name, directory) })
 	if status == fuse.OK {
-		f.inodes.removed(entryName{files.Inode(in.NodeId), name})
+		f.inodes.removed(f.nameAt(place{in.NodeId, name}))
 	}
 	return status
 }
@@ -123,10 +129,12 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, toName s
 		return fuse.EINVAL
 	}
 	status := f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		return f.fs.Rename(ctx, files.Inode(in.NodeId), name, files.Inode(in.Newdir), toName, in.Flags == noReplace)
+		return f.fs.Rename(ctx, f.ids.inode(in.NodeId), name, f.ids.inode(in.Newdir), toName, in.Flags == noReplace)
 	})
 	if status == fuse.OK {
-		f.inodes.renamed(entryName{files.Inode(in.NodeId), name}, entryName{files.Inode(in.Newdir), toName})
+		from, to := place{in.NodeId, name}, place{in.Newdir, toName}
+		f.ids.renamed(from, to)
+		f.inodes.renamed(f.nameAt(from), f.nameAt(to))
 	}
 	return status
 }

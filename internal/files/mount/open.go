@@ -7,7 +7,6 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/fusemount"
@@ -53,12 +52,12 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 
 // open returns the file, or fails with ESTALE to restart the open if this is its first attempt.
 func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn) (*node.Handle, error) {
-	name, seen := f.inodes.last(files.Inode(in.NodeId))
-	if used, ok := f.lastLookups.nameOf(in.Pid, files.Inode(in.NodeId)); ok {
+	name, seen := f.inodes.last(f.ids.inode(in.NodeId))
+	if used, ok := f.lastLookups.nameOf(in.Pid, f.ids.inode(in.NodeId)); ok {
 		name = used
 	}
 	access := accessOf(in.Flags)
-	if r := f.restarts.take(in.Pid, files.Inode(in.NodeId), name.name, access); r != nil {
+	if r := f.restarts.take(in.Pid, f.ids.inode(in.NodeId), name.name, access); r != nil {
 		return f.finishRestart(ctx, r, seen)
 	}
 	ahead, exact := f.openAhead(ctx, seen, access)
@@ -68,7 +67,7 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn) (*node.Handle, e
 		ahead = openedAhead{}
 	case ahead.err != nil:
 		return nil, ahead.err
-	case exact && ahead.inode == files.Inode(in.NodeId):
+	case exact && ahead.inode == f.ids.inode(in.NodeId):
 		return ahead.handle, nil
 	}
 	f.restarts.add(in.Pid, &restart{name: name.name, flags: access, ahead: ahead})
@@ -94,12 +93,12 @@ func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int)
 func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, r *restart, ahead openedAhead) (node.Attr, error) {
 	// What the same system call has found a moment ago is as valid as a new answer. But the mount cannot tell the
 	// calls of the threads that it cannot see apart.
-	if ahead.handle != nil && ahead.dir == files.Inode(in.NodeId) && in.Pid != 0 {
+	if ahead.handle != nil && ahead.dir == f.ids.inode(in.NodeId) && in.Pid != 0 {
 		a, _ := ahead.handle.Attr()
 		return a, nil
 	}
 	for {
-		a, err := f.fs.Lookup(ctx, files.Inode(in.NodeId), r.name)
+		a, err := f.fs.Lookup(ctx, f.ids.inode(in.NodeId), r.name)
 		if err != nil || !isRegular(a) || f.walkerWithGroups(in).User.MayOpen(a, r.flags) != nil {
 			return a, err
 		}
@@ -148,7 +147,7 @@ func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, o
 			return err
 		}
 		a, _ := h.Attr()
-		f.describe(entryName{files.Inode(in.NodeId), name}, a, &out.EntryOut)
+		f.describe(place{in.NodeId, name}, a, &out.EntryOut)
 		f.register(h, &in.InHeader, in.Flags, &out.OpenOut)
 		return nil
 	})
@@ -162,7 +161,7 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 		r.ahead.close()
 	}
 	for {
-		h, err := f.walker(&in.InHeader).Create(ctx, files.Inode(in.NodeId), name, int(in.Flags), in.Mode)
+		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.inode(in.NodeId), name, int(in.Flags), in.Mode)
 		if err != syscall.EEXIST || in.Flags&syscall.O_EXCL != 0 {
 			return h, err
 		}
@@ -179,8 +178,8 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 
 // openInsteadOfCreating makes the kernel's checks for O_CREAT and a name that exists. It fails with ESTALE if the name is gone again.
 func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
-	a, err := f.fs.Lookup(ctx, files.Inode(in.NodeId), name)
-	_, dir := f.inodes.last(files.Inode(in.NodeId))
+	a, err := f.fs.Lookup(ctx, f.ids.inode(in.NodeId), name)
+	_, dir := f.inodes.last(f.ids.inode(in.NodeId))
 	foreign := dir.Mode&syscall.S_ISVTX != 0 && a.UID != in.Uid && a.UID != dir.UID
 	switch {
 	case err == syscall.ENOENT:

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 	"syscall"
+	"time"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -14,6 +15,9 @@ const (
 	pageEntries = 1024
 	// fewExtents is the most extents that a Lookup returns. With them, the node needs no Open.
 	fewExtents = 16
+	// releaseDelay is how long after a close a cache lists a file that is not complete yet. The last close is followed by its
+	// release at once, and a lookup waits for that. A file that stays hidden for longer has other descriptors.
+	releaseDelay = time.Second
 )
 
 // Reads reports whether a request is one for Read.
@@ -28,7 +32,10 @@ func Reads(r *filespb.Request) bool {
 }
 
 // Read answers a request that changes nothing. It does not check the session.
-func (v *View) Read(r *filespb.Request) *filespb.Reply {
+func (v *View) Read(r *filespb.Request) *filespb.Reply { return v.ReadAt(r, 0) }
+
+// ReadAt is Read for a live file system, at a time in Unix nanoseconds.
+func (v *View) ReadAt(r *filespb.Request, now int64) *filespb.Reply {
 	session := files.Session(r.Session)
 	reply, errno := &filespb.Reply{}, syscall.EINVAL
 	switch op := r.Op.(type) {
@@ -37,7 +44,7 @@ func (v *View) Read(r *filespb.Request) *filespb.Reply {
 	case *filespb.Request_GetAttr:
 		errno = v.getAttr(files.Inode(op.GetAttr.GetInode()), reply)
 	case *filespb.Request_List:
-		errno = v.list(session, op.List, reply)
+		errno = v.list(session, op.List, now, reply)
 	case *filespb.Request_Open:
 		errno = v.openForReading(files.Inode(op.Open.GetInode()), reply)
 	}
@@ -81,7 +88,7 @@ func (v *View) addAttributes(in *inode, reply *filespb.Reply) {
 }
 
 // list returns a page of entries. The first page begins with "..".
-func (v *View) list(session files.Session, r *filespb.List, reply *filespb.Reply) syscall.Errno {
+func (v *View) list(session files.Session, r *filespb.List, now int64, reply *filespb.Reply) syscall.Errno {
 	dir, errno := v.directory(files.Inode(r.GetDir()))
 	if errno != 0 {
 		return errno
@@ -98,7 +105,8 @@ func (v *View) list(session files.Session, r *filespb.List, reply *filespb.Reply
 		listed := &filespb.Entry{Name: []byte(e.name), Inode: uint64(e.inode), Mode: e.kind}
 		if v.Cache || r.Attributes {
 			in, _ := v.inode(e.inode)
-			if in.stage == hiddenWriting && in.writer != session {
+			justClosed := in.stage == hiddenClosed && now-in.ctime < int64(releaseDelay)
+			if in.hiddenFrom(session) && !justClosed {
 				continue
 			}
 			if r.Attributes {

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"slices"
+	"syscall"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -17,6 +19,9 @@ func (fs *FS) publish(ctx context.Context, dir files.Inode, name string) error {
 	a, err := fs.Lookup(ctx, dir, name) // the node does not know the names of its open files
 	if err != nil {
 		return err
+	}
+	if a.Mode&syscall.S_IFMT == syscall.S_IFDIR {
+		return fs.publishAll(ctx)
 	}
 	fs.mu.Lock()
 	f := fs.files[a.Inode]
@@ -35,6 +40,21 @@ func (fs *FS) publish(ctx context.Context, dir files.Inode, name string) error {
 	}
 	f.drop()
 	return err
+}
+
+// publishAll commits every changed file, because the node does not know which of them lie below a directory that is about
+// to move. For the same reason, a loss is left for the file's writers to report. A cache shows no part of a file anyway.
+func (fs *FS) publishAll(ctx context.Context) error {
+	if fs.cache {
+		return nil
+	}
+	fs.mu.Lock()
+	changed := slices.DeleteFunc(sortedValues(fs.files), func(f *file) bool { return !f.changed })
+	fs.mu.Unlock()
+	return forEach(ctx, fs.cfg.RT, len(changed), func(ctx context.Context, i int) error {
+		_ = changed[i].commitAndWait(ctx, filespb.Commit_WRITING)
+		return ctx.Err()
+	})
 }
 
 func (fs *FS) hasUnpublished() bool {

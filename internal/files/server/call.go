@@ -78,7 +78,7 @@ func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply
 			return nil, err
 		}
 		if s.knows(files.Session(r.Session)) {
-			return s.durable.Load().Read(r), nil
+			return s.durable.Load().ReadAt(r, s.cfg.RT.Now().UnixNano()), nil
 		}
 	}
 	return s.answerChange(ctx, r)

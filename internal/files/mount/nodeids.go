@@ -1,0 +1,159 @@
+package mount
+
+import (
+	"slices"
+	"sync"
+	"syscall"
+
+	"strake/internal/files"
+	"strake/internal/files/node"
+)
+
+// firstAlias is above every inode number.
+const firstAlias = 1 << 63
+
+// nodeIDs chooses the numbers by which the kernel names inodes. It is safe for concurrent use.
+//
+// A node ID is the inode number, with one exception. If another node has moved a directory that the kernel holds to
+// another parent, the directory gets an alias there. The kernel then has two directories, and never has to move
+// one during a lookup, which can fail (K7). Both reach the same inode, and stat shows its number for both.
+type nodeIDs struct {
+	mu      sync.Mutex // guards all below
+	aliases uint64     // how many have been handed out
+	byID    map[uint64]*heldDirectory
+	byInode map[files.Inode][]*heldDirectory
+	byPlace map[place]*heldDirectory
+}
+
+// place is a name in the directory with a node ID.
+type place struct {
+	parent uint64
+	name   string
+}
+
+// heldDirectory is a directory that the kernel holds.
+type heldDirectory struct {
+	id      uint64
+	inode   files.Inode
+	place   place  // where the kernel has it
+	lookups uint64 // the replies that gave the kernel this ID, less those that it has forgotten
+}
+
+func newNodeIDs() *nodeIDs {
+	return &nodeIDs{
+		byID:    map[uint64]*heldDirectory{},
+		byInode: map[files.Inode][]*heldDirectory{},
+		byPlace: map[place]*heldDirectory{},
+	}
+}
+
+// inode returns the inode that a request names.
+func (n *nodeIDs) inode(id uint64) files.Inode {
+	if id < firstAlias {
+		return files.Inode(id)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if d := n.byID[id]; d != nil {
+		return d.inode
+	}
+	return 0
+}
+
+// all returns the node IDs under which the kernel may hold an inode.
+func (n *nodeIDs) all(inode files.Inode) []uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	ids := []uint64{uint64(inode)}
+	for _, d := range n.byInode[inode] {
+		if d.id >= firstAlias {
+			ids = append(ids, d.id)
+		}
+	}
+	return ids
+}
+
+// found returns the node ID for a reply that finds or creates a name.
+func (n *nodeIDs) found(at place, a node.Attr) uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if a.Mode&syscall.S_IFMT != syscall.S_IFDIR {
+		delete(n.byPlace, at) // A rename of this name moves no directory.
+		return uint64(a.Inode)
+	}
+	d := n.heldIn(at, a.Inode)
+	if d == nil {
+		d = n.add(a.Inode)
+	}
+	d.lookups++
+	n.move(d, at)
+	return d.id
+}
+
+// heldIn returns a directory that the kernel has under the parent of a place, or nil. It prefers the one with that
+// name, because the kernel drops a name whose node ID changes. The caller holds mu.
+func (n *nodeIDs) heldIn(at place, inode files.Inode) *heldDirectory {
+	if d := n.byPlace[at]; d != nil && d.inode == inode {
+		return d
+	}
+	for _, d := range n.byInode[inode] {
+		if d.place.parent == at.parent {
+			return d
+		}
+	}
+	return nil
+}
+
+// add gives a directory a node ID that the kernel does not hold. The caller holds mu.
+func (n *nodeIDs) add(inode files.Inode) *heldDirectory {
+	d := &heldDirectory{id: uint64(inode), inode: inode}
+	if n.byID[d.id] != nil {
+		d.id = firstAlias + n.aliases
+		n.aliases++
+	}
+	n.byID[d.id] = d
+	n.byInode[inode] = append(n.byInode[inode], d)
+	return d
+}
+
+// move records where the kernel has a directory. The caller holds mu.
+func (n *nodeIDs) move(d *heldDirectory, to place) {
+	n.leave(d)
+	d.place = to
+	n.byPlace[to] = d
+}
+
+func (n *nodeIDs) leave(d *heldDirectory) {
+	if n.byPlace[d.place] == d {
+		delete(n.byPlace, d.place)
+	}
+}
+
+// renamed records a rename by this mount, after which the kernel moves what it has.
+func (n *nodeIDs) renamed(from, to place) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if d := n.byPlace[from]; d != nil {
+		n.move(d, to)
+	}
+}
+
+// forget takes the kernel's word that it has dropped a node ID, which so many replies gave it.
+func (n *nodeIDs) forget(id, lookups uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	d := n.byID[id]
+	if d == nil {
+		return
+	}
+	d.lookups -= min(d.lookups, lookups)
+	if d.lookups > 0 {
+		return
+	}
+	n.leave(d)
+	delete(n.byID, id)
+	n.byInode[d.inode] = slices.DeleteFunc(n.byInode[d.inode], func(other *heldDirectory) bool { return other == d })
+	if len(n.byInode[d.inode]) == 0 {
+		delete(n.byInode, d.inode)
+	}
+}
