@@ -66,7 +66,7 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 	}
 	c, dir := start(t, cluster.Options{Chunkds: 2}), t.TempDir()
 	t.Cleanup(func() {
-		for _, name := range []string{"runs", "old", "rescued"} {
+		for _, name := range []string{"runs", "kv", "old", "rescued"} {
 			_ = exec.Command("umount", "-l", filepath.Join(dir, name)).Run() // most are not mounted
 		}
 	})
@@ -86,13 +86,15 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 	shell(0, "/llama/log", `strake fs create runs --size 64MiB --k 1 --m 1; strake mount runs /mnt/runs; mkdir /mnt/runs/llama
 		cp checkpoint /mnt/runs/llama/step-100.pt; seq 100000 > kept; cp kept /mnt/runs/llama/kept
 		strake fs show runs 3> /mnt/runs/llama/log; umount /mnt/runs`)
-	unmounted := func() {
+	shell(0, "", "strake fs create kv --cache --size 64MiB --k 1 --m 1; strake mount kv /mnt/kv; cp checkpoint /mnt/kv/object; umount /mnt/kv")
+	unmounted := func(name string) {
 		eventually(t, "the mounts have ended", time.Minute, func() bool {
-			r, err := c.Run(t.Context(), "fs", "show", "runs", "-o", "json")
+			r, err := c.Run(t.Context(), "fs", "show", name, "-o", "json")
 			return err == nil && strings.Contains(r.Stdout, `"node_list": []`)
 		})
 	}
-	unmounted()
+	unmounted("runs")
+	unmounted("kv")
 
 	m := c.Metas[0]
 	shell(0, "wrote", "strake meta backup cell.meta")
@@ -108,13 +110,31 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 		r, err := c.Run(t.Context(), "status")
 		return err == nil && strings.Contains(r.Stdout, "strake fs check runs")
 	})
+	const unchecked = "file system runs may have lost files, and has passed no check"
 	shell(1, `"/llama/step-100.pt"`, steps[0])
+	shell(0, unchecked, "strake status || true")
+	shell(0, unchecked, "strake explain volume runs || true")
 	shell(0, "", steps[1])
 	shell(0, "0 problems", steps[2])
+	shell(1, "", "strake status | grep '"+unchecked+"'")
+
+	shell(1, `"/object"`, "strake fs check kv --data")
+	eventually(t, "a repair evicts the cache's lost file", time.Minute, func() bool {
+		r, err := c.Run(t.Context(), "fs", "repair", "kv")
+		return err == nil && strings.Contains(r.Stdout, "evicted 1 lost file")
+	})
+	shell(0, "0 problems", "strake fs check kv --data")
+	shell(0, "a cache has no snapshots", "strake snapshot ls kv")
+	shell(0, "a file system has no tags", "strake tag ls runs")
+	shell(1, "the name belongs to a file system", "strake volume create runs --size 1MiB")
+	shell(1, "no recovery of its index is blocked", "strake volume recover runs --accept-loss-after 0")
+	shell(1, "it is a file system", "strake volume export runs copy.img --salvage")
+	shell(0, "(data of runs)", "strake events")
+	shell(0, "", "strake fs rm kv --now --force --yes")
 
 	shell(0, "wrote", `ln -s the-lost-target /mnt/runs/link; cp kept /mnt/runs/later; umount /mnt/runs
 		strake meta backup cell.meta --force # which moves the index's blocks into the shards' files`)
-	unmounted()
+	unmounted("runs")
 	for _, s := range c.Chunkds {
 		check(t, s.Kill())
 	}

@@ -418,3 +418,60 @@ func TestTheNameServerListsItsNodesAndWhatTheyWrite(t *testing.T) {
 		}
 	})
 }
+
+func TestACacheEvictsAFileThatCannotBeRead(t *testing.T) {
+	inWorld(t, smallCell, client.FileSystemOptions{Cache: true}, func(w *world) {
+		a := w.node()
+		a.save("hit", pattern(1, 2*mib))
+		a.save("beside", pattern(2, 2*mib))
+		a.close()
+		time.Sleep(2 * time.Second) // the segment is finalized
+		w.corrupt(w.segments(1)[0], 100)
+		b := w.node()
+		if _, err := b.load("hit"); err == nil {
+			w.t.Fatal("the file is not damaged")
+		}
+		_, err := b.load("hit")
+		fails(w.t, err, os.ErrNotExist)
+		b.sees("beside", pattern(2, 2*mib))
+	})
+}
+
+func TestTheCellCountsAFileSystemAsOneVolume(t *testing.T) {
+	inWorld(t, smallCell, client.FileSystemOptions{}, func(w *world) {
+		for i := range 3 { // Each node gets a data volume.
+			w.node().save(fmt.Sprint(i), pattern(1, (1+i)*mib))
+		}
+		if status, err := w.admin.Status(w.ctx); err != nil || status.Volumes != 1 {
+			w.t.Errorf("the status counts %d volumes: %v", status.Volumes, err)
+		}
+		w.Chunkds[0].Kill()
+		w.problems("no redundancy left")
+		explained, err := w.admin.ExplainVolume(w.ctx, "fs")
+		if text := fmt.Sprintf("%+v", explained); err != nil || strings.Count(text, "no redundancy left") != 1 {
+			w.t.Errorf("the explanation is %s, %v", text, err)
+		}
+	})
+}
+
+func TestServersThatAreDownLoseNoFile(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true, Chunkds: 3}, client.FileSystemOptions{}, func(w *world) {
+		a := w.node()
+		a.save("f", pattern(1, 2*mib))
+		a.close()
+		time.Sleep(2 * time.Second) // the segment is finalized
+		checker, err := w.frozen("", false)
+		must(w.t, err)
+		w.Chunkds[0].Kill()
+		w.Chunkds[1].Kill()
+		w.crashNameServer()
+		w.problems("file system fs is not served, because its index needs chunk servers")
+		if report, err := checker.FS.Check(w.ctx, false, func(int64) {}); err != nil || len(report.Lost) > 0 || !slices.Equal(report.Unavailable, []string{"/f"}) {
+			w.t.Errorf("the check finds %+v, %v", report, err)
+		}
+		w.Chunkds[0].Restart()
+		w.Chunkds[1].Restart()
+		w.problems()
+		w.node().sees("f", pattern(1, 2*mib))
+	})
+}

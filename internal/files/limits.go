@@ -42,6 +42,9 @@ const DirectoryLease = 50 * time.Millisecond
 // RestoreAnnotation identifies the archive that a file system came from. Its value begins with Restoring until all files are there.
 const RestoreAnnotation, Restoring = "restore", "incomplete:"
 
+// CheckedAnnotation records that a file system has passed a check since its index was last set back.
+const CheckedAnnotation = "checked"
+
 // DataVolume returns the name of a file system's nth data volume, without the tenant.
 func DataVolume(fileSystem uint64, n VolumeNumber) string {
 	return fmt.Sprintf("fs-data.%d.%d", fileSystem, n)

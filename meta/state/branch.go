@@ -48,7 +48,7 @@ func (c CloneVolume) apply(t *machine, r *Result) error {
 	}
 	c.Tenant = cmp.Or(c.Tenant, layout.DefaultTenant)
 	if id, taken := t.Names.Get(catalog.NameKey(c.Tenant, c.Name)); taken {
-		return errs.New(errs.AlreadyExists, "clone volume to "+catalog.PathOf(c.Tenant, c.Name), "the name belongs to volume %d", id).WithHint("choose another name")
+		return t.nameTaken("clone volume to "+catalog.PathOf(c.Tenant, c.Name), id)
 	}
 	if err := tenant.Admit(t.View(), "clone volume to "+catalog.PathOf(c.Tenant, c.Name), c.Tenant, 1, f.SizeBytes); err != nil {
 		return err

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -34,13 +35,22 @@ func (c CreateVolume) check() error {
 		WithHint("k is 1 to %d, m is 1 to %d", layout.MaxData, layout.MaxParity)
 }
 
+// nameTaken is the error for a name that a volume or a file system has.
+func (t *machine) nameTaken(op string, id layout.VolumeID) error {
+	owner := fmt.Sprint("volume ", id)
+	if t.Volume(id).IsIndex() {
+		owner = "a file system"
+	}
+	return errs.New(errs.AlreadyExists, op, "the name belongs to %s", owner).WithHint("choose another name")
+}
+
 func (c CreateVolume) apply(t *machine, r *Result) error {
 	if c.Tenant == "" {
 		c.Tenant = layout.DefaultTenant
 	}
 	op := "create volume " + catalog.PathOf(c.Tenant, c.Name)
 	if id, taken := t.Names.Get(catalog.NameKey(c.Tenant, c.Name)); taken {
-		return errs.New(errs.AlreadyExists, op, "the name belongs to volume %d", id).WithHint("choose another name")
+		return t.nameTaken(op, id)
 	}
 	if c.FileSystem.Of != 0 {
 		return c.createDataVolume(t, op, r)

@@ -88,6 +88,9 @@ func backupsView(p *page) any {
 			rows = append(rows, b)
 		}
 	}
+	for _, fs := range p.FileSystems.Value {
+		covered[fs.Name] = covered[fs.Name] || fs.Cache // A cache can have no policy.
+	}
 	slices.SortStableFunc(rows, func(a, b backup) int {
 		return cmp.Or(trueFirst(a.Tone == "bad", b.Tone == "bad"), trueFirst(a.Tone == "warn", b.Tone == "warn"))
 	})

@@ -45,6 +45,10 @@ type FileSystem struct {
 	// If the last metadata backup has protected the index, this is a seq that its log had reached by then.
 	BackedUpSeq   *uint64  `protobuf:"varint,17,opt,name=backed_up_seq,json=backedUpSeq,proto3,oneof" json:"backed_up_seq,omitempty"`
 	DataVolumeIds []uint64 `protobuf:"varint,18,rep,packed,name=data_volume_ids,json=dataVolumeIds,proto3" json:"data_volume_ids,omitempty"`
+	// If not empty, it names the servers and devices that are down, and without which the index cannot be loaded.
+	IndexWaitsFor string `protobuf:"bytes,19,opt,name=index_waits_for,json=indexWaitsFor,proto3" json:"index_waits_for,omitempty"`
+	// If not 0, the index was set back and has passed no check since. A check that passes stores this in files.CheckedAnnotation.
+	Unchecked     uint64 `protobuf:"varint,20,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -203,6 +207,20 @@ func (x *FileSystem) GetDataVolumeIds() []uint64 {
 		return x.DataVolumeIds
 	}
 	return nil
+}
+
+func (x *FileSystem) GetIndexWaitsFor() string {
+	if x != nil {
+		return x.IndexWaitsFor
+	}
+	return ""
+}
+
+func (x *FileSystem) GetUnchecked() uint64 {
+	if x != nil {
+		return x.Unchecked
+	}
+	return 0
 }
 
 // NameServer is what a name server last reported.
@@ -967,7 +985,7 @@ var File_filesystems_proto protoreflect.FileDescriptor
 
 const file_filesystems_proto_rawDesc = "" +
 	"\n" +
-	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\x98\x04\n" +
+	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\xde\x04\n" +
 	"\n" +
 	"FileSystem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -989,7 +1007,9 @@ const file_filesystems_proto_rawDesc = "" +
 	"\trestoring\x18\x0f \x01(\bR\trestoring\x12!\n" +
 	"\findex_damage\x18\x10 \x01(\tR\vindexDamage\x12'\n" +
 	"\rbacked_up_seq\x18\x11 \x01(\x04H\x00R\vbackedUpSeq\x88\x01\x01\x12&\n" +
-	"\x0fdata_volume_ids\x18\x12 \x03(\x04R\rdataVolumeIdsB\x10\n" +
+	"\x0fdata_volume_ids\x18\x12 \x03(\x04R\rdataVolumeIds\x12&\n" +
+	"\x0findex_waits_for\x18\x13 \x01(\tR\rindexWaitsFor\x12\x1c\n" +
+	"\tunchecked\x18\x14 \x01(\x04R\tuncheckedB\x10\n" +
 	"\x0e_backed_up_seq\"\xf2\x01\n" +
 	"\n" +
 	"NameServer\x12\x16\n" +

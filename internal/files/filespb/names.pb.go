@@ -2054,6 +2054,7 @@ func (x *Grant) GetVolume() uint64 {
 type Evict struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Blocks        uint64                 `protobuf:"varint,1,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	Inode         uint64                 `protobuf:"varint,2,opt,name=inode,proto3" json:"inode,omitempty"` // if not 0, it removes this file instead, because its data is lost
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2091,6 +2092,13 @@ func (*Evict) Descriptor() ([]byte, []int) {
 func (x *Evict) GetBlocks() uint64 {
 	if x != nil {
 		return x.Blocks
+	}
+	return 0
+}
+
+func (x *Evict) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
 	}
 	return 0
 }
@@ -2376,9 +2384,10 @@ const file_names_proto_rawDesc = "" +
 	"\bRELEASED\x10\x02B\b\n" +
 	"\x06_mtime\"\x1f\n" +
 	"\x05Grant\x12\x16\n" +
-	"\x06volume\x18\x01 \x01(\x04R\x06volume\"\x1f\n" +
+	"\x06volume\x18\x01 \x01(\x04R\x06volume\"5\n" +
 	"\x05Evict\x12\x16\n" +
-	"\x06blocks\x18\x01 \x01(\x04R\x06blocks\"\v\n" +
+	"\x06blocks\x18\x01 \x01(\x04R\x06blocks\x12\x14\n" +
+	"\x05inode\x18\x02 \x01(\x04R\x05inode\"\v\n" +
 	"\tListNodes\"~\n" +
 	"\x04Node\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +

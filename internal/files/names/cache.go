@@ -94,12 +94,31 @@ func (s *State) evictToSize() {
 	s.evict(size / files.BlockSize)
 }
 
-// evictBlocks serves a node that has found the cell full. It fails if there is nothing to evict.
-func (s *State) evictBlocks(blocks uint64) syscall.Errno {
-	if s.Cache && s.evict(s.used-min(s.used, blocks)) {
-		return 0
+// evictOnRequest serves a node that has found the cell full, or a file's data lost. It fails if there is nothing to evict.
+func (s *State) evictOnRequest(r *filespb.Evict) syscall.Errno {
+	if !s.Cache {
+		return syscall.ENOSPC
 	}
-	return syscall.ENOSPC
+	if r.GetInode() != 0 {
+		return s.evictFile(files.Inode(r.Inode))
+	}
+	evicted := s.evict(s.used - min(s.used, r.GetBlocks()))
+	if !evicted {
+		return syscall.ENOSPC
+	}
+	return 0
+}
+
+func (s *State) evictFile(file files.Inode) syscall.Errno {
+	in, errno := s.regular(file)
+	if errno != 0 {
+		return errno
+	}
+	if in.stage != visible { // It is up to its writer.
+		return syscall.EBUSY
+	}
+	s.unlinkCached(&in)
+	return 0
 }
 
 // Evict brings a cache that is over its size nearer to that. A commit can leave it so, and so can a change of its size.

@@ -169,7 +169,7 @@ func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno
 	case *filespb.Request_Grant:
 		return s.grant(session, files.VolumeNumber(op.Grant.GetVolume()), reply)
 	case *filespb.Request_Evict:
-		return s.evictBlocks(op.Evict.GetBlocks())
+		return s.evictOnRequest(op.Evict)
 	}
 	return syscall.EINVAL
 }

@@ -17,6 +17,8 @@ type Report struct {
 	Problems []string `json:"problems"`
 	// Lost has the paths of all files that cannot be read whole. Problems describes the first of them.
 	Lost []string `json:"lost_files"`
+	// Unavailable has the files that cannot be read while some servers are down. They are intact if those return.
+	Unavailable []string `json:"unavailable_files"`
 	// Stranded has the other files with blocks in a data volume that is too damaged to be maintained.
 	Stranded []StrandedFile `json:"stranded_files"`
 }
@@ -45,7 +47,7 @@ func (fs *FS) Check(ctx context.Context, data bool, progress func(bytes int64)) 
 		return Report{}, err
 	}
 	c := &checker{fs: fs, data: data, progress: progress, buf: make([]byte, bigBuffer),
-		report: Report{Names: usage.Names, Problems: []string{}, Lost: []string{}, Stranded: []StrandedFile{}}}
+		report: Report{Names: usage.Names, Problems: []string{}, Lost: []string{}, Unavailable: []string{}, Stranded: []StrandedFile{}}}
 	if fs.salvaged == nil {
 		c.report.Problems = append(c.report.Problems, fs.snapshot.Check()...)
 	} else {
@@ -106,7 +108,11 @@ func (c *checker) checkFile(ctx context.Context, path string, inode files.Inode)
 			return err
 		}
 		fs.cfg.Log.Debug("a file cannot be read", "path", path, "err", err)
-		r.Lost = append(r.Lost, path)
+		if errors.Is(err, files.ErrUnreachable) {
+			r.Unavailable = append(r.Unavailable, path)
+		} else {
+			r.Lost = append(r.Lost, path)
+		}
 		r.problem("%q, from byte %d: %s", path, e.block*files.BlockSize, why)
 		return nil
 	}

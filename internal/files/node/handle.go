@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/task"
 )
@@ -33,6 +34,9 @@ func (h *Handle) Attr() (attr Attr, generation uint64) {
 // while the node had no session.
 func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) {
 	n, err := h.f.read(ctx, p, off)
+	if h.f.fs.cache && files.Damaged(err) {
+		h.f.evict(ctx)
+	}
 	if lost := h.Err(); lost != nil { // The bytes may lack the handle's own writes.
 		return 0, lost
 	}

@@ -75,6 +75,12 @@ func (f *file) missing(ctx context.Context) error {
 	return errs.New(errs.Corrupt, "", "inode %d has blocks that are not stored", f.inode).WithHint("run `strake fs check %s`", f.fs.cfg.Name)
 }
 
+// evict has a cache remove a file that cannot be read. Its users would otherwise find it again and again, and never replace it.
+func (f *file) evict(ctx context.Context) {
+	r := &filespb.Request{Op: &filespb.Request_Evict{Evict: &filespb.Evict{Inode: uint64(f.inode)}}}
+	_, _ = f.fs.call(ctx, r, nil) // The reader gets the error of its read, and the next one tries again.
+}
+
 // readWritten reads a file that is open for writing. It first has the bytes stored that it needs.
 func (f *file) readWritten(ctx context.Context, p []byte, off uint64) (int, error) {
 	if err := f.busy.Acquire(ctx); err != nil {

@@ -145,11 +145,13 @@ func Rename(tx *consensus.Tx, v *state.Volume, name string) error {
 		if r.Family != v.FamilyID() {
 			continue
 		}
-		if key[len(prefix):] != files.RestoreAnnotation || strings.HasPrefix(r.Value, files.Restoring) {
+		annotation := key[len(prefix):]
+		restored := annotation == files.RestoreAnnotation && !strings.HasPrefix(r.Value, files.Restoring)
+		if !restored && annotation != files.CheckedAnnotation {
 			return errs.New(errs.Busy, "", "Kubernetes, a restore or another program knows it by its name").WithHint("clone a snapshot of it under the new name")
 		}
 		rows.Delete(tx, key)
-		rows.Put(tx, v.Tenant+"/"+name+"/"+files.RestoreAnnotation, r)
+		rows.Put(tx, v.Tenant+"/"+name+"/"+annotation, r)
 	}
 	return nil
 }

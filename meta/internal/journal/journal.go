@@ -99,7 +99,10 @@ func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
 			}
 			out.Tenant = v.Tenant // the volumes of one event belong to one tenant
 			out.Volume = v.Tenant + "/" + path.Base(wire.UserName(view, &v))
-			return wire.UserName(view, &v)
+			if v.IsData() {
+				return "data of " + wire.UserName(view, &v)
+			}
+			return v.FullName()
 		})
 		out.Sentence = sentence(cmp.Or(sentences{view}.of(e), out.Name+": "+out.Text))
 		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, out)

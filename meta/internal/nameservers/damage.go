@@ -1,10 +1,12 @@
 package nameservers
 
 import (
+	"strconv"
 	"time"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/meta/internal/annotation"
 	"strake/meta/state"
 )
 
@@ -21,6 +23,24 @@ func rewind(view *state.View, index *state.Volume) (n uint64) {
 		n = max(n, rewindBase+(loss.AtUnix+1)*rewindPerSecond)
 	}
 	return n
+}
+
+// unchecked returns the rewind of an index that has passed no check since it was set back, or 0. Such an index can name
+// data that the cell has forgotten, and so does not count as lost.
+func unchecked(view *state.View, index *state.Volume) uint64 {
+	n := rewind(view, index)
+	if n == 0 || annotation.Value(view, index, files.CheckedAnnotation) == strconv.FormatUint(n, 10) {
+		return 0
+	}
+	return n
+}
+
+// indexWaitsFor names what is down and keeps a file system from being served, or returns "".
+func (c *Controller) indexWaitsFor(view *state.View, index *state.Volume) string {
+	if c.Server(index).GetReady() {
+		return ""
+	}
+	return c.status.IndexWaitsFor(view, index)
 }
 
 // damagedAfter is how long an index must seem damaged before that is reported. After an outage, it seems so until the next

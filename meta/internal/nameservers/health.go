@@ -39,10 +39,18 @@ func (c *Controller) Health(view *state.View) (list []status.FileSystemHealth) {
 		report, h := c.Server(v), status.FileSystemHealth{Tenant: v.Tenant, Name: v.FullName()}
 		var down bool
 		c.with(v.ID, func(fs *fileSystem) { down = !fs.servedAt.IsZero() && c.rt.Now().Sub(fs.servedAt) > downAfter })
-		switch used := report.GetUsedBytes(); {
+		if unchecked(view, v) != 0 {
+			h.Unchecked = fmt.Sprintf("file system %s may have lost files, and has passed no check since it was set back by a restore or an accepted loss\n"+
+				"list them: strake fs check %[1]s", v.FullName())
+		}
+		used, away := report.GetUsedBytes(), c.indexWaitsFor(view, v)
+		switch {
 		case c.indexDamage(view, v) != "":
 			h.Problem = fmt.Sprintf("file system %s is not served, because its index is damaged\n"+
 				"read the files that are left: strake mount %[1]s DIR --salvage", v.FullName())
+		case down && away != "":
+			h.Problem = fmt.Sprintf("file system %s is not served, because its index needs %s\n"+
+				"bring that back; if it is gone for good, read the files that are left: strake mount %[1]s DIR --salvage", v.FullName(), away)
 		case down || report.GetProblem() != "":
 			h.Problem = fmt.Sprintf("file system %s is not served: %s", v.FullName(),
 				cmp.Or(report.GetProblem(), "no chunk server has started its name server\nsee the chunk servers' logs, and check that all run this release"))

@@ -53,6 +53,8 @@ func (c *Controller) describe(view *state.View, v *state.Volume) *filespb.FileSy
 		fs.DataVolumeIds = append(fs.DataVolumeIds, uint64(data.ID))
 	}
 	fs.IndexDamage, fs.BackedUpSeq = c.indexDamage(view, v), backedUpSeq(view, v)
+	fs.IndexWaitsFor = c.indexWaitsFor(view, v)
+	fs.Unchecked = unchecked(view, v)
 	return fs
 }
 

@@ -35,6 +35,7 @@ const (
 	kindServerReplaced     = "server_replaced"
 	kindPolicyIncomplete   = "policy_incomplete"
 	kindFilesNearlyFull    = "files_nearly_full"
+	kindFilesUnchecked     = "files_unchecked"
 	kindNoServers          = "no_servers"
 	kindNoRDMA             = "no_rdma"
 	kindRDMAFallback       = "rdma_fallback"
@@ -49,7 +50,7 @@ var (
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites}
+		kindFilesNearlyFull, kindFilesUnchecked, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -23,10 +23,11 @@ const noRecoveryNeeded, allShardsPresent = "it needs no recovery", "all its segm
 
 // Explain lists what is wrong with a volume, and what is not.
 func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeReply {
-	return rp.explain(view, v, rp.damage(view))
+	return rp.explain(view, v, rp.damage(view), append(view.DataVolumes(v.ID), &v))
 }
 
-func (rp *Reporter) explain(view *state.View, v state.Volume, d damage) *pb.ExplainVolumeReply {
+// explain reports the missing shards of the volumes in counted as one sum.
+func (rp *Reporter) explain(view *state.View, v state.Volume, d damage, counted []*state.Volume) *pb.ExplainVolumeReply {
 	e := &explanation{view: view, up: rp.Alive.Up, v: &v, name: v.FullName()}
 	reply := &pb.ExplainVolumeReply{Volume: wire.VolumeOut(view, &v)}
 	rp.addHealth(view, d, &v, reply.Volume)
@@ -37,7 +38,7 @@ func (rp *Reporter) explain(view *state.View, v state.Volume, d damage) *pb.Expl
 		e.wrong(errs.HintOf(err), "writes that need more space are refused: %v", err)
 	}
 	e.recovery()
-	e.segments(reply.Volume, d)
+	e.segments(reply.Volume, d, counted)
 	own, o := &conditions{}, rp.overview(view)
 	rp.checkSlowed(view, &v, own)
 	rp.checkHostsOf(view, o, &v, own)
@@ -106,43 +107,58 @@ func (e *explanation) recovery() {
 	}
 }
 
-// segments counts the segments with missing shards, and the missing shards by server. described
-// and d include what a clone has inherited.
-func (e *explanation) segments(described *pb.Volume, d damage) {
-	var degraded, risk, lost, looked int
-	missing := map[layout.ServerID]int{}
-	for seg := range e.view.AllOfVolume(e.v.ID) {
-		if looked++; looked > maxExplained {
+// shortfall counts the segments that lack shards.
+type shortfall struct {
+	degraded, risk, lost int
+	missing              map[layout.ServerID]int // shards, by their server
+	looked               int                     // at so many segments
+}
+
+// countShortfall adds the segments of a volume. d includes what a clone has inherited.
+func (e *explanation) countShortfall(v *state.Volume, d damage, sum *shortfall) {
+	var degraded, risk int
+	for seg := range e.view.AllOfVolume(v.ID) {
+		sum.looked++
+		if sum.looked > maxExplained {
 			break
 		}
 		if !e.view.Needed(seg) {
 			continue
 		}
-		n := e.missing(seg, missing)
+		n := e.missing(seg, sum.missing)
 		switch m := int(seg.Geometry.M); {
 		case n > m:
-			lost++
+			sum.lost++
 		case n == m && n > 0:
 			risk++
 		case n > 0:
 			degraded++
 		}
 	}
-	risk, degraded = max(risk, len(d.atRisk.Of(e.v))), max(degraded, len(d.degraded.Of(e.v)))
+	sum.risk += max(risk, len(d.atRisk.Of(v)))
+	sum.degraded += max(degraded, len(d.degraded.Of(v)))
+}
+
+// segments reports the segments of some volumes that lack shards, and the missing shards by server.
+func (e *explanation) segments(described *pb.Volume, d damage, volumes []*state.Volume) {
+	sum := &shortfall{missing: map[layout.ServerID]int{}}
+	for _, v := range volumes {
+		e.countShortfall(v, d, sum)
+	}
 	if described.Lost != "" && len(d.lost.InHead(e.v)) > 0 { // else explainData names the loss
 		e.wrong(described.LostHint, "%s", described.Lost)
 	}
-	if risk > 0 {
-		e.wrong("strake rebuild status", "%s", atRiskText(risk))
+	if sum.risk > 0 {
+		e.wrong("strake rebuild status", "%s", atRiskText(sum.risk))
 	}
-	if degraded > 0 {
-		e.wrong("strake rebuild status", "%s", degradedText(degraded))
+	if sum.degraded > 0 {
+		e.wrong("strake rebuild status", "%s", degradedText(sum.degraded))
 	}
-	if lost+risk+degraded == 0 && described.Lost == "" {
+	if sum.lost+sum.risk+sum.degraded == 0 && described.Lost == "" {
 		e.well(allShardsPresent)
 	}
 	for _, srv := range e.view.Servers() {
-		if n := missing[srv.ID]; n > 0 {
+		if n := sum.missing[srv.ID]; n > 0 {
 			e.wrong("", "%s missing on chunk server %d at %s, which is %s", layout.CountText(n, "of its shards is", "of its shards are"), srv.ID, srv.DataAddress, e.stateOf(&srv))
 		}
 	}

@@ -85,7 +85,11 @@ func (rp *Reporter) tiers(view *state.View) (list []*pb.TierStatus) {
 			list[d.Tier].Devices++
 		}
 	}
-	view.EachVolume(func(v *state.Volume) { list[v.Tier].Volumes++ })
+	view.EachVolume(func(v *state.Volume) {
+		if !v.IsData() {
+			list[v.Tier].Volumes++
+		}
+	})
 	return list
 }
 

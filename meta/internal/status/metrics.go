@@ -69,7 +69,7 @@ func (f *metrics) Collect(ch chan<- prometheus.Metric) {
 	view := f.s.Store.View()
 	counts := view.Counts()
 	gauge(f.applied, float64(view.Applied()))
-	gauge(f.volumes, float64(counts.Volumes))
+	gauge(f.volumes, float64(userVolumes(view)))
 	gauge(f.segments, float64(counts.Segments))
 	gauge(f.servers, float64(counts.ServersUp), "up")
 	gauge(f.servers, float64(counts.Servers-counts.ServersUp), "down")

@@ -20,8 +20,8 @@ type NameServers interface {
 	HeldBySnapshots(index *state.Volume, snapshot layout.SnapshotID) (total, alone uint64)
 }
 
-// FileSystemHealth says what is wrong with a file system. Either text may be empty.
-type FileSystemHealth struct{ Tenant, Name, Problem, Warning string }
+// FileSystemHealth says what is wrong with a file system. Any text may be empty.
+type FileSystemHealth struct{ Tenant, Name, Problem, Warning, Unchecked string }
 
 func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 	if rp.NameServers == nil {
@@ -34,6 +34,9 @@ func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 			}
 			if h.Warning != "" {
 				c.warning(kindFilesNearlyFull, "%s", h.Warning)
+			}
+			if h.Unchecked != "" {
+				c.warning(kindFilesUnchecked, "%s", h.Unchecked)
 			}
 		})
 	}
@@ -85,8 +88,23 @@ func blockedRecovery(view *state.View, v *state.Volume) (text, hint string) {
 
 // IndexDamage says why no name server can load an index, or returns "" if that may end when a server returns.
 func (rp *Reporter) IndexDamage(view *state.View, index *state.Volume) string {
-	segments := view.Lost(rp.Alive.Present).InHead(index)
-	damage := lossText(len(segments))
+	segments, damage := rp.unreadableIndex(view, index)
+	if len(segments) == 0 || rp.awayWith(view, segments) != "" {
+		return ""
+	}
+	return damage
+}
+
+// IndexWaitsFor names the servers and devices whose return could make an index readable, or returns "".
+func (rp *Reporter) IndexWaitsFor(view *state.View, index *state.Volume) string {
+	segments, _ := rp.unreadableIndex(view, index)
+	return rp.awayWith(view, segments)
+}
+
+// unreadableIndex returns the segments that keep an index from being loaded, and describes them.
+func (rp *Reporter) unreadableIndex(view *state.View, index *state.Volume) (segments []*state.Segment, damage string) {
+	segments = view.Lost(rp.Alive.Present).InHead(index)
+	damage = lossText(len(segments))
 	if index.Undecided != "" {
 		damage = "its log can't be recovered: " + index.Undecided
 		for s := range view.AllOfVolume(index.ID) {
@@ -95,14 +113,36 @@ func (rp *Reporter) IndexDamage(view *state.View, index *state.Volume) string {
 			}
 		}
 	}
-	if len(segments) == 0 || rp.awayWith(view, segments) != "" {
-		return ""
+	return segments, damage
+}
+
+// userVolumes counts the volumes that users see. A file system is one, however many data volumes it has.
+func userVolumes(view *state.View) (count uint64) {
+	count = uint64(view.Counts().Volumes)
+	for _, index := range view.FileSystems() {
+		for _, data := range view.DataVolumes(index.ID) {
+			if !data.Removed {
+				count--
+			}
+		}
 	}
-	return damage
+	return count
 }
 
 // maxDataExplained bounds the data volumes whose findings an explanation lists.
 const maxDataExplained = 3
+
+// fileSystem adds what the controller of the file systems has found.
+func (e *explanation) fileSystem(h FileSystemHealth) {
+	if text, hint, _ := strings.Cut(h.Problem, "\n"); text != "" {
+		e.wrong(hint, "%s", text)
+	}
+	for _, warning := range []string{h.Unchecked, h.Warning} {
+		if text, hint, _ := strings.Cut(warning, "\n"); text != "" {
+			e.warn(hint, "%s", text)
+		}
+	}
+}
 
 // explainData adds what is wrong with the name server and the data volumes of a file system.
 func (rp *Reporter) explainData(e *explanation, d damage) {
@@ -111,8 +151,8 @@ func (rp *Reporter) explainData(e *explanation, d damage) {
 	}
 	if rp.NameServers != nil {
 		for _, h := range rp.NameServers.Health(e.view) {
-			if text, hint, _ := strings.Cut(h.Problem, "\n"); h.Name == e.v.FullName() && text != "" {
-				e.wrong(hint, "%s", text)
+			if h.Name == e.v.FullName() {
+				e.fileSystem(h)
 			}
 		}
 	}
@@ -125,7 +165,7 @@ func (rp *Reporter) explainData(e *explanation, d damage) {
 		if out.Health == "healthy" && data.Undecided == "" && !blocked && refused == nil {
 			continue
 		}
-		for _, f := range rp.explain(e.view, *data, d).Findings {
+		for _, f := range rp.explain(e.view, *data, d, nil).Findings {
 			text := "in the data of its files: " + f.Text
 			repeated := slices.ContainsFunc(e.bad, func(old *pb.Finding) bool { return old.Text == text })
 			if f.Bad && !repeated {

@@ -44,7 +44,7 @@ func (rp *Reporter) status(view *state.View) (*pb.StatusReply, *conditions) {
 	space, _ := rp.space(view, layout.Tiers[:]...)
 	r := &pb.StatusReply{
 		Cell: uint64(view.Cell().ID), ShardLength: uint64(view.Cell().ShardLength), AppliedIndex: view.Applied(),
-		Volumes: uint64(counts.Volumes), Segments: uint64(counts.Segments),
+		Volumes: userVolumes(view), Segments: uint64(counts.Segments),
 		SegmentsDegraded: uint64(health.Degraded), SegmentsAtRisk: uint64(health.AtRisk), SegmentsLost: uint64(health.Lost),
 		UnsealedWithoutWriter: uint64(counts.UnsealedWithoutWriter),
 		TotalBytes:            space.total, UsedBytes: space.used, ReservedBytes: space.reserved, OtherBytes: space.other,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -26,7 +28,8 @@ func (a *app) checkCommand() *cobra.Command {
 		Long: `Check that the index is consistent, and that the blocks of every file are stored. It reads the
 blocks that lie in damaged segments, and names each file that is lost. If the index is damaged, it
 checks what "strake mount --salvage" would show. It works while the file system is in use, and
-changes nothing. The exit code is 1 if it finds a problem.`,
+changes no file. After a restore, "strake status" warns until a check has passed. The
+exit code is 1 if it finds a problem.`,
 		Example: "  strake fs check runs\n  strake fs check runs@monday --data",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithVolume(cmd.Context(), "check file system", args[0], func(ctx context.Context, cell *client.Cell) error {
@@ -50,11 +53,11 @@ func (a *app) openNode(ctx context.Context, cell *client.Cell, name string, cfg 
 
 // report checks a file system. If its index is damaged, it checks what is left.
 func (a *app) report(ctx context.Context, cell *client.Cell, name string, data bool) (report node.Report, err error) {
-	fileSystem, _, _ := strings.Cut(name, "@")
-	info, _ := cell.FileSystem(ctx, fileSystem) // opening it gives the error
-	lost := info.Health == "lost"
+	info := describe(ctx, cell, name)
+	lost := info.GetHealth() == "lost"
+	starting := !info.GetServer().GetReady() && info.GetServer().GetProblem() == "" && info.GetIndexDamage() == ""
 	// A name server may wait forever for the servers that hold its index.
-	cfg := node.Config{Owner: "strake fs check", Frozen: true, NoWait: true, Salvage: lost && info.State == "starting"}
+	cfg := node.Config{Owner: "strake fs check", Frozen: true, NoWait: true, Salvage: lost && starting}
 	fs, err := a.openNode(ctx, cell, name, cfg)
 	kind := errs.KindOf(err)
 	damaged := !cfg.Salvage && (kind == errs.Corrupt || kind == errs.Unavailable && lost)
@@ -74,10 +77,46 @@ func (a *app) report(ctx context.Context, cell *client.Cell, name string, data b
 	defer bar.Finish()
 	report, err = fs.Check(ctx, data, bar.Add)
 	if damaged || fs.IndexDamage() != "" {
-		advice := fmt.Sprintf("its index is damaged; read the files that are left: strake mount %s DIR --salvage", name)
-		report.Problems = slices.Insert(report.Problems, 0, advice)
+		noteUnreadableIndex(&report, name, info.GetIndexWaitsFor())
+	}
+	if err == nil && len(report.Problems) == 0 && info.GetUnchecked() != 0 && !strings.Contains(name, "@") {
+		a.recordPass(ctx, cell, name, info.Unchecked)
 	}
 	return report, err
+}
+
+// describe returns what the leader knows of a file system, or of the one that a snapshot belongs to. After an error it
+// returns nil, and opening the file system then gives the error.
+func describe(ctx context.Context, cell *client.Cell, name string) *filespb.FileSystem {
+	n, err := layout.ParseVolumeNameIn(cell.Tenant(), name)
+	if err != nil {
+		return nil
+	}
+	info, _ := files.CellOf(cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Tenant: n.Tenant, Volume: n.Volume})
+	return info
+}
+
+// noteUnreadableIndex says first why only a part of the index was checked. While that is because of servers that may
+// return, no file is known to be lost, and a script must not remove any.
+func noteUnreadableIndex(report *node.Report, name, waitsFor string) {
+	advice := fmt.Sprintf("its index is damaged; read the files that are left: strake mount %s DIR --salvage", name)
+	if waitsFor != "" {
+		advice = fmt.Sprintf("its index needs %s; bring that back and check again, or read the files that are left: strake mount %s DIR --salvage", waitsFor, name)
+		report.Unavailable = append(report.Unavailable, report.Lost...)
+		report.Lost = []string{}
+	}
+	report.Problems = slices.Insert(report.Problems, 0, advice)
+}
+
+// recordPass ends the warning about a file system that was set back. A user with read-only access cannot do that.
+func (a *app) recordPass(ctx context.Context, cell *client.Cell, name string, unchecked uint64) {
+	old, err := cell.Annotation(ctx, name, files.CheckedAnnotation)
+	if err == nil {
+		err = cell.SetAnnotation(ctx, name, files.CheckedAnnotation, old, strconv.FormatUint(unchecked, 10))
+	}
+	if err != nil {
+		a.Logger().Warn("the check has passed, but the cell has not recorded that and keeps asking for one", "err", err)
+	}
 }
 
 func (a *app) check(ctx context.Context, cell *client.Cell, name string, data bool) error {
@@ -105,6 +144,9 @@ func (a *app) check(ctx context.Context, cell *client.Cell, name string, data bo
 			layout.CountText(report.Files, "file", "files"), layout.CountText(len(report.Problems), "problem", "problems"))
 		if n := len(report.Lost); n > 0 {
 			fmt.Fprintf(w, "%s lost; -o json lists every path under lost_files\n", layout.CountText(n, "file is", "files are"))
+		}
+		if n := len(report.Unavailable); n > 0 {
+			fmt.Fprintf(w, "%s unavailable while servers are down; -o json lists every path under unavailable_files\n", layout.CountText(n, "file is", "files are"))
 		}
 	})
 }

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/files/node"
+	"strake/internal/files/paths"
 	"strake/internal/layout"
 )
 
@@ -21,8 +23,9 @@ func (a *app) repairCommand() *cobra.Command {
 		Long: `After a loss or a metadata restore, intact files may lie in storage that is too damaged for the cell
 to rebuild or to collect. This command writes their data again, with the same names, content and
 modification times. It works while the file system is in use, and never changes a file that is
-lost. The damaged storage is freed once those files, and the snapshots that have any of the
-files, are removed. The exit code is 1 if a file is lost or could not be moved.`,
+lost, except that it removes those of a cache. The damaged storage is freed once the lost files,
+and the snapshots that have any of the files, are removed. The exit code is 1 if a file is lost,
+is unavailable, or could not be moved.`,
 		Example: "  strake fs repair runs",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.Contains(args[0], "@") {
@@ -38,8 +41,23 @@ files, are removed. The exit code is 1 if a file is lost or could not be moved.`
 // repaired is the result of strake fs repair.
 type repaired struct {
 	Moved    int      `json:"moved_files"`
+	Evicted  int      `json:"evicted_files"` // the lost files of a cache
 	Lost     []string `json:"lost_files"`
 	Problems []string `json:"problems"`
+}
+
+// evictLost removes the lost files of a cache, whose users write them again. Those that it cannot remove stay lost.
+func (r *repaired) evictLost(ctx context.Context, fs *node.FS) {
+	asRoot := paths.Walker{FS: fs}
+	left := []string{}
+	for _, path := range r.Lost {
+		if err := asRoot.Remove(ctx, path); err == nil || err == syscall.ENOENT {
+			r.Evicted++
+		} else {
+			left = append(left, path)
+		}
+	}
+	r.Lost = left
 }
 
 func (a *app) repair(ctx context.Context, cell *client.Cell, name string) (err error) {
@@ -53,6 +71,12 @@ func (a *app) repair(ctx context.Context, cell *client.Cell, name string) (err e
 		return err
 	}
 	out := repaired{Lost: report.Lost, Problems: []string{}}
+	if n := len(report.Unavailable); n > 0 {
+		out.Problems = append(out.Problems, layout.CountText(n, "file is", "files are")+" unavailable while servers are down; bring those back, and repair again")
+	}
+	if fs.Cache() {
+		out.evictLost(ctx, fs)
+	}
 	var total int64
 	for _, file := range report.Stranded {
 		total += file.Bytes
@@ -80,6 +104,9 @@ func (a *app) repair(ctx context.Context, cell *client.Cell, name string) (err e
 		}
 		if n := len(out.Lost); n > 0 {
 			fmt.Fprintf(w, "! %s lost; list them: strake fs check %s\n", layout.CountText(n, "file is", "files are"), name)
+		}
+		if out.Evicted > 0 {
+			fmt.Fprintf(w, "%s: evicted %s\n", name, layout.CountText(out.Evicted, "lost file", "lost files"))
 		}
 		fmt.Fprintf(w, "%s: moved %s\n", name, layout.CountText(out.Moved, "file", "files"))
 	})

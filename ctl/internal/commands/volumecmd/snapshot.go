@@ -121,12 +121,18 @@ func (a *app) listSnapshots(ctx context.Context, cell *client.Cell, volume strin
 		}
 	}
 	return a.Print(map[string]any{"snapshots": cli.OrEmpty(all), "next": next}, func(w io.Writer) {
-		snapshotTable(w, volume, all, tags)
-		if tags || len(all) == 0 {
-			return
+		fs, err := cell.FileSystem(ctx, volume)
+		isFileSystem := err == nil
+		switch {
+		case isFileSystem && fs.Cache:
+			fmt.Fprintln(w, "a cache has no snapshots or tags")
+		case isFileSystem && tags:
+			fmt.Fprintf(w, "a file system has no tags; list its snapshots: strake snapshot ls %s\n", volume)
+		default:
+			snapshotTable(w, volume, all, tags)
 		}
 		// The cell knows which segments are lost, but only a snapshot's index says whether its files need them.
-		if fs, err := cell.FileSystem(ctx, volume); err == nil && fs.Health == "lost" {
+		if isFileSystem && fs.Health == "lost" && len(all) > 0 {
 			fmt.Fprintf(w, "\n! the file system has lost data; list a snapshot's lost files: strake fs check %s@NAME\n", volume)
 		}
 	})

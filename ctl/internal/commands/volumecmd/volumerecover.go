@@ -50,6 +50,10 @@ func (a *app) recoverVolume(ctx context.Context, cell *client.Cell, name string,
 	if err != nil && r.Done {
 		return err // nothing is left to accept
 	}
+	if errs.KindOf(err) == errs.InvalidArgument && isFileSystem(ctx, cell, name) {
+		return errs.New(errs.InvalidArgument, "recover volume "+name, "it is a file system, and no recovery of its index is blocked").
+			WithHint("its name server recovers it; to look for lost files: strake fs check %s", name)
+	}
 	if err != nil {
 		return recoverHint(err, name, o)
 	}
@@ -65,6 +69,11 @@ func (a *app) recoverVolume(ctx context.Context, cell *client.Cell, name string,
 		fmt.Fprintf(w, "%s ends at seq %d now; lost: %s\n", r.Volume, r.Cut, lossText(r))
 		lostLines(w, r.Lost, r.LostHint)
 	})
+}
+
+func isFileSystem(ctx context.Context, cell *client.Cell, name string) bool {
+	_, err := cell.FileSystem(ctx, name)
+	return err == nil
 }
 
 // recoverHint tells that a loss can be accepted, where it was not.
