@@ -28,6 +28,7 @@ func TestMounts(t *testing.T) {
 	withTests, err := image.With(t.Context(), dir,
 		build("filestress", "build", "strake/e2e/internal/filestress/run"),
 		build("filesystems.test", "test", "-c", "strake/e2e/filesystems"),
+		build("mount.test", "test", "-c", "strake/internal/files/mount"),
 		build("dataset.test", "test", "-c", "strake/client/dataset/mount"))
 	must(t, err)
 	strake(t, cell, "fs", "create", "files", "--size", "1GiB")
@@ -44,7 +45,8 @@ func TestMounts(t *testing.T) {
 		seq 800 | mdb_load -T /mnt/a/db
 		for node in a b; do expect "entries on $node" "$(mdb_stat /mnt/$node/db | sed -n 's/ *Entries: //p')" 400; done`))
 	t.Run("maps, appends and restarted opens", m.script(`
-		filesystems.test -test.run 'TestAMapOf|AsynchronousAppend|AWriterThatWaited|RewrittenFile|MountedCache'`))
+		filesystems.test -test.run 'TestAMapOf|AsynchronousAppend|AWriterThatWaited|RewrittenFile|MountedCache|AnotherNodeHasMoved'
+		mount.test`))
 	t.Run("signals and outages", m.script(`
 		filesystems.test -test.run 'CanBeTerminated|ThreadedProgram|NestedMount'`))
 	t.Run("the mount of a dataset", m.script(`dataset.test`))

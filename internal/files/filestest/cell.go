@@ -1,7 +1,7 @@
 // Package filestest is a cell in memory, on which the tests of nodes and name servers run the real code of both.
 //
 // It has one file system, and no chunk servers or metadata service. Its volumes can lose what was not flushed, and a test
-// can intercept every write and every call. It is meant for a testing/synctest bubble.
+// can intercept every write and every call. It also works in a testing/synctest bubble.
 package filestest
 
 import (

@@ -20,6 +20,8 @@
 //	K6  It takes a failed lookup to mean that the name is gone, and detaches the mounts below it.
 //	K7  It keeps a directory in one place, and resolves ".." by itself. If a lookup finds the directory under another parent,
 //	    it tries to move it. That fails with ESTALE during any rename between directories, and with ELOOP if it would make a cycle.
+//	K8  It unlocks the pages of a write before the reply, except a last page of which it has only a part. It can drop them and
+//	    read them again meanwhile, and keeps what that read returns.
 //
 // No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
 // extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.
@@ -28,7 +30,8 @@
 //
 //	M1  No name is cached, so each step of a path is a lookup. The node answers most of those for directories itself.
 //	M2  Every write goes through the kernel's pages, or with O_DIRECT under its own rules for that, and it makes every
-//	    truncation under the inode's lock. So the kernel keeps a node's descriptors and maps coherent by itself.
+//	    truncation under the inode's lock. So the kernel keeps a node's descriptors and maps coherent, with
+//	    the help of M10.
 //	M3  An open finds attributes that are no older than its own start. When the mount sees that a file has changed behind
 //	    the kernel, it invalidates the attributes once, and gives them no lifetime until the file has settled. The open then
 //	    asks twice in a row, and by K2 the second reply can only yield to one that is as new. Invalidating more often
@@ -42,7 +45,8 @@
 //	M7  The write-back of mapped pages is answered at once. It stays ahead of all later requests for the file's content.
 //	M8  A lookup that cannot reach the cell repeats its last answer, and the request for attributes that follows fails.
 //	M9  A directory that is found under another parent than the kernel has it in gets another node ID.
+//	M10 Before a write returns, the kernel has dropped those of its pages that a read may have filled with older bytes.
 //
-// inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, and nodeids.go M9. The kernel checks
-// permissions, and keeps locks by itself, so they hold on one node only.
+// inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, and overtaking.go M10.
+// The kernel checks permissions, and keeps locks by itself, so they hold on one node only.
 package mount

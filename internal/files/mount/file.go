@@ -46,6 +46,7 @@ func (c content) Prefetch(ctx context.Context, p []byte, offset int64) error {
 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result fuse.ReadResult, _ fuse.Status) {
 	status := f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) (err error) {
+		f.inodes.noteRead(h, pageRead{byteRange{in.Offset, in.Offset + uint64(in.Size)}, in.Unique})
 		a, generation := h.Attr()
 		read := f.requests.Read
 		if generation == 0 || in.Flags&(syscall.O_DIRECT|syscall.O_ACCMODE) != 0 {
@@ -66,8 +67,8 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		return uint32(len(data)), fuse.OK
 	}
 	var n int
-	status := f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) (err error) {
-		n, err = f.write(ctx, h, in, data)
+	status := f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
+		n, err = f.write(ctx, f.handle(in.Fh), in, data)
 		return err
 	})
 	if status != fuse.OK && n > 0 && n < len(data) { // the kernel must learn how far the file has grown
@@ -77,26 +78,43 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 }
 
 func (f *fileSystem) write(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
-	direct := in.Flags&syscall.O_DIRECT != 0
-	// The pieces of a direct write may come in any order, so their offsets count even when they append.
-	if in.Flags&syscall.O_APPEND != 0 && !direct {
-		return f.appendTo(ctx, h, in, data)
+	writtenBack := f.inodes.used(h)
+	if err := await(ctx, writtenBack); err != nil {
+		return 0, err
 	}
+	if in.Flags&syscall.O_DIRECT != 0 {
+		return writeDirect(ctx, h, in, data)
+	}
+	n, misplaced, err := writeBuffered(ctx, h, in, data)
+	switch {
+	case err != nil:
+		return n, err
+	case misplaced: // The kernel has the data in the wrong pages, one of which it locks until the reply.
+		go f.server.InodeNotify(in.NodeId, 0, 0)
+		return n, nil
+	}
+	return n, f.finishWrite(ctx, h, in, data, writtenBack)
+}
+
+// writeDirect uses the offset even for an append, because the pieces of a direct write may come in any order.
+func writeDirect(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
 	n, err := h.WriteAt(ctx, data, in.Offset)
-	if err == nil && direct && in.Flags&syscall.O_DSYNC != 0 { // no fsync follows an asynchronous write
+	if err == nil && in.Flags&syscall.O_DSYNC != 0 { // No fsync follows an asynchronous write.
 		err = h.Sync(ctx)
 	}
 	return n, err
 }
 
-// appendTo writes at the end that the node knows, so that an append overwrites nothing even if the kernel's size is
-// wrong. That happens when the program that holds the mount also writes the file through the Go API.
-func (f *fileSystem) appendTo(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
-	n, err := h.Append(ctx, data)
-	if a, _ := h.Attr(); err == nil && a.Size != in.Offset+uint64(n) {
-		go f.server.InodeNotify(in.NodeId, 0, 0) // it has the data in the wrong pages, one of which it locks until the reply
+// writeBuffered appends at the end that the node knows, so that an append overwrites nothing even if the kernel's size is
+// wrong. That happens when the program that holds the mount also writes the file through the Go API, and misplaced reports it.
+func writeBuffered(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (n int, misplaced bool, err error) {
+	if in.Flags&syscall.O_APPEND == 0 {
+		n, err = h.WriteAt(ctx, data, in.Offset)
+		return n, false, err
 	}
-	return n, err
+	n, err = h.Append(ctx, data)
+	a, _ := h.Attr()
+	return n, a.Size != in.Offset+uint64(n), err
 }
 
 // Fallocate only extends a file. No space can be reserved, because every write takes new blocks.

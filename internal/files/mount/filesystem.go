@@ -51,6 +51,13 @@ type fileSystem struct {
 
 // Start mounts fs, which must stay open until the mount is done.
 func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
+	o.Mutable = true
+	o.Writable = o.Writable && !fs.ReadOnly()
+	f := newFileSystem(fs, o)
+	return fusemount.Start(f, dir, o.Options, f.ended)
+}
+
+func newFileSystem(fs *node.FS, o Options) *fileSystem {
 	f := &fileSystem{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
 		fs:            fs,
@@ -64,9 +71,7 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 		dirs:          map[uint64]*directory{},
 	}
 	f.inodes = newInodes(f.invalidateAttributes)
-	o.Mutable = true
-	o.Writable = o.Writable && !fs.ReadOnly()
-	return fusemount.Start(f, dir, o.Options, f.ended)
+	return f
 }
 
 func (f *fileSystem) Init(s *fuse.Server) { f.server = s }

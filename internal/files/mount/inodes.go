@@ -56,6 +56,7 @@ type inode struct {
 	leased, staleLease bool
 
 	writers []*handle
+	reads   []pageRead // since the last write, while there are writers
 	// writtenBack is closed when all mapped pages that were accepted so far are written. It may be nil.
 	writtenBack chan struct{}
 }
@@ -232,6 +233,9 @@ func (c *inodes) closed(h *handle, exclusive bool) {
 	in := h.inode
 	in.noteLostWrites()
 	in.writers = slices.DeleteFunc(in.writers, func(other *handle) bool { return other == h })
+	if len(in.writers) == 0 {
+		in.reads = nil
+	}
 	if !exclusive { // the node has lost its session, so the attributes may be another node's
 		in.observe(a)
 	} else if a.Version >= in.attr.Version {
