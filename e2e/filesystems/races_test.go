@@ -169,3 +169,20 @@ func TestADirectoryThatAnotherNodeHasMovedCanBeMovedAndEntered(t *testing.T) {
 		}
 	}
 }
+
+func TestACacheRemovesADirectoryInWhichAnotherNodeIsStillWriting(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Cache: true}, func(w *world) {
+		a, b := w.node(), w.node()
+		must(w.t, a.Mkdir(w.ctx, "d", 0o755))
+		a.save("d/complete", nil)
+		h := a.open("d/f", create)
+		a.write(h, []byte("part"), 0)
+		fails(w.t, a.Remove(w.ctx, "d"), syscall.ENOTEMPTY)
+		fails(w.t, b.Remove(w.ctx, "d"), syscall.ENOTEMPTY)
+		must(w.t, b.Remove(w.ctx, "d/complete"))
+		fails(w.t, a.Remove(w.ctx, "d"), syscall.ENOTEMPTY)
+		must(w.t, b.Remove(w.ctx, "d"))
+		must(w.t, h.Close(w.ctx))
+		w.check()
+	})
+}

@@ -121,6 +121,26 @@ func (s *State) evictFile(file files.Inode) syscall.Errno {
 	return 0
 }
 
+// evictUnlisted prepares the removal of a directory that a session sees as empty. It removes the files that other nodes
+// are still writing there, as rm -rf would on a local disk. If the removal fails, so does the transaction.
+func (s *State) evictUnlisted(session files.Session, r *filespb.Remove) {
+	if !s.Cache || !r.GetDirectory() {
+		return
+	}
+	_, dir, _ := s.child(files.Inode(r.Dir), string(r.Name))
+	var unlisted []inode
+	for e := range s.entriesFrom(entryPrefix(dir.number), "") {
+		in, _ := s.inode(e.inode)
+		if in.listedFor(session, s.now) {
+			return
+		}
+		unlisted = append(unlisted, in)
+	}
+	for _, in := range unlisted {
+		s.unlinkCached(&in)
+	}
+}
+
 // Evict brings a cache that is over its size nearer to that. A commit can leave it so, and so can a change of its size.
 func (s *State) Evict(now int64) {
 	s.now = now

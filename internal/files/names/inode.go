@@ -2,6 +2,7 @@ package names
 
 import (
 	"syscall"
+	"time"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -94,4 +95,14 @@ func (in *inode) hidden() syscall.Errno {
 // hiddenFrom reports whether the file is incomplete, and another session is writing it.
 func (in *inode) hiddenFrom(session files.Session) bool {
 	return in.stage != visible && in.writer != session
+}
+
+// releaseDelay is how long after a close a cache lists a file that is not complete yet. The last close is followed by its
+// release at once, and a lookup waits for that. A file that stays hidden for longer has other descriptors.
+const releaseDelay = time.Second
+
+// listedFor reports whether a session sees the inode in its directory, at a time in Unix nanoseconds.
+func (in *inode) listedFor(session files.Session, now int64) bool {
+	justClosed := in.stage == hiddenClosed && now-in.ctime < int64(releaseDelay)
+	return !in.hiddenFrom(session) || justClosed
 }

@@ -4,7 +4,6 @@ import (
 	"iter"
 	"slices"
 	"syscall"
-	"time"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -15,9 +14,6 @@ const (
 	pageEntries = 1024
 	// fewExtents is the most extents that a Lookup returns. With them, the node needs no Open.
 	fewExtents = 16
-	// releaseDelay is how long after a close a cache lists a file that is not complete yet. The last close is followed by its
-	// release at once, and a lookup waits for that. A file that stays hidden for longer has other descriptors.
-	releaseDelay = time.Second
 )
 
 // Reads reports whether a request is one for Read.
@@ -105,8 +101,7 @@ func (v *View) list(session files.Session, r *filespb.List, now int64, reply *fi
 		listed := &filespb.Entry{Name: []byte(e.name), Inode: uint64(e.inode), Mode: e.kind}
 		if v.Cache || r.Attributes {
 			in, _ := v.inode(e.inode)
-			justClosed := in.stage == hiddenClosed && now-in.ctime < int64(releaseDelay)
-			if in.hiddenFrom(session) && !justClosed {
+			if !in.listedFor(session, now) {
 				continue
 			}
 			if r.Attributes {

@@ -159,6 +159,7 @@ func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno
 	case *filespb.Request_Create:
 		return s.create(session, op.Create, reply)
 	case *filespb.Request_Remove:
+		s.evictUnlisted(session, op.Remove)
 		return s.remove(op.Remove)
 	case *filespb.Request_Rename:
 		return s.rename(session, op.Rename)
