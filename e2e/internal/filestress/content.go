@@ -92,7 +92,7 @@ func (f *file) check() string {
 	slices.SortFunc(f.sessions, func(a, b *session) int { return int(a.Open.Start - b.Open.Start) })
 	for i := range f.changes {
 		c := &f.changes[i]
-		c.optional = c.Kind == storeMapped && (c.Faulted || f.truncatedDuring(c.Time, c.Cell))
+		c.optional = c.Kind == storeMapped && (c.Faulted || f.mayBePastTheEnd(c))
 	}
 	for _, s := range f.sessions {
 		for _, a := range s.Accesses {
@@ -102,6 +102,12 @@ func (f *file) check() string {
 		}
 	}
 	return ""
+}
+
+// mayBePastTheEnd reports whether a store can have missed the file, although its process had seen the cell exist. A truncation
+// can have removed it since. And on a mount, fstat shows a part of an extending write before the kernel has raised its own size.
+func (f *file) mayBePastTheEnd(store *change) bool {
+	return f.truncatedDuring(store.Time, store.Cell) || view{f, store.by, store.access}.checkPresence(store.Cell, absent) == ""
 }
 
 // truncatedDuring reports whether a truncation can have removed a cell within a time.
