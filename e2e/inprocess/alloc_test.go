@@ -34,9 +34,11 @@ func TestASmallReadAllocatesNothing(t *testing.T) {
 	for range 500 { // pools and connections fill up
 		read()
 	}
-	least := testing.AllocsPerRun(100, read)
-	for range 30 {
-		least = min(least, testing.AllocsPerRun(100, read))
+	// The counts are short, because on a busy machine a long one always includes some of the servers' periodic work.
+	const counts, readsPerCount = 500, 4
+	least := testing.AllocsPerRun(readsPerCount, read)
+	for range counts {
+		least = min(least, testing.AllocsPerRun(readsPerCount, read))
 	}
 	if least > 0 {
 		t.Errorf("%v allocations per read", least)

@@ -143,6 +143,7 @@ func TestPagesShowWhatTheCellHoldsAndDoes(t *testing.T) {
 		_, err = admin.CreateFileSystem(t.Context(), "kv", client.FileSystemOptions{Size: 8 << 20, Cache: true})
 		must(t, err)
 		v.sees("/volumes", "2 volumes", "1 file system ", `kv \(cache\) healthy serving training 8 MiB 0 B`)
+		v.sees("/backups", "2 volumes that no policy archives") // A cache can have none.
 		v.sees("/topology", "4 servers", "leader reachable")
 		v.sees("/topology/1", "Server 1", "hot up")
 		v.sees("/repair", "Rebuild idle", "of 4 devices")
