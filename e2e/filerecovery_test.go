@@ -58,6 +58,34 @@ func corruptAll(t *testing.T, c *cluster.Cluster, what []byte) {
 	}
 }
 
+// An administrator types the manual's commands. Its directory stands in for /mnt.
+type administrator struct {
+	t    *testing.T
+	cell *cluster.Cluster
+	dir  string
+}
+
+// shell runs a script, and checks its exit code and that its output has some words and names no hidden volume.
+func (admin administrator) shell(code int, says, script string) {
+	t, dir := admin.t, admin.dir
+	t.Helper()
+	script = strings.NewReplacer("/mnt/", dir+"/", "50TiB", "64MiB").Replace(script)
+	cmd := exec.CommandContext(t.Context(), "bash", "-euc", `strake() { "$0" "$@"; }`+"\n"+script, binary(t))
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "STRAKE_CELL="+admin.cell.Cell, "XDG_CACHE_HOME="+dir)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), says) || strings.Contains(string(out), "fs-data") {
+		t.Fatalf("%s\n%v, want exit %d and %q:\n%s", script, err, code, says, out)
+	}
+}
+
+// awaitUnmounted waits until no node has a file system mounted.
+func (admin administrator) awaitUnmounted(name string) {
+	eventually(admin.t, "the mounts have ended", time.Minute, func() bool {
+		r, err := admin.cell.Run(admin.t.Context(), "fs", "show", name, "-o", "json")
+		return err == nil && strings.Contains(r.Stdout, `"node_list": []`)
+	})
+}
+
 // TestTheManualRecoversAFileSystem runs the commands of docs/disaster-recovery.md after a metadata restore and a lost file,
 // and then after the loss of a block of the index.
 func TestTheManualRecoversAFileSystem(t *testing.T) {
@@ -70,71 +98,62 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 			_ = exec.Command("umount", "-l", filepath.Join(dir, name)).Run() // most are not mounted
 		}
 	})
-	shell := func(code int, says, script string) {
-		t.Helper()
-		script = strings.NewReplacer("/mnt/", dir+"/", "50TiB", "64MiB").Replace(script)
-		cmd := exec.CommandContext(t.Context(), "bash", "-euc", `strake() { "$0" "$@"; }`+"\n"+script, binary(t))
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "STRAKE_CELL="+c.Cell, "XDG_CACHE_HOME="+dir)
-		out, err := cmd.CombinedOutput()
-		if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), says) || strings.Contains(string(out), "fs-data") {
-			t.Fatalf("%s\n%v, want exit %d and %q:\n%s", script, err, code, says, out)
-		}
-	}
+	admin := administrator{t, c, dir}
 	checkpoint := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{1}).Read(checkpoint)
 	check(t, os.WriteFile(filepath.Join(dir, "checkpoint"), checkpoint, 0o644))
-	shell(0, "/llama/log", `strake fs create runs --size 64MiB --k 1 --m 1; strake mount runs /mnt/runs; mkdir /mnt/runs/llama
+	admin.shell(0, "/llama/log", `strake fs create runs --size 64MiB --k 1 --m 1; strake mount runs /mnt/runs; mkdir /mnt/runs/llama
 		cp checkpoint /mnt/runs/llama/step-100.pt; seq 100000 > kept; cp kept /mnt/runs/llama/kept
 		strake fs show runs 3> /mnt/runs/llama/log; umount /mnt/runs`)
-	shell(0, "", "strake fs create kv --cache --size 64MiB --k 1 --m 1; strake mount kv /mnt/kv; cp checkpoint /mnt/kv/object; umount /mnt/kv")
-	unmounted := func(name string) {
-		eventually(t, "the mounts have ended", time.Minute, func() bool {
-			r, err := c.Run(t.Context(), "fs", "show", name, "-o", "json")
-			return err == nil && strings.Contains(r.Stdout, `"node_list": []`)
-		})
-	}
-	unmounted("runs")
-	unmounted("kv")
+	admin.shell(0, "", "strake fs create kv --cache --size 64MiB --k 1 --m 1; strake mount kv /mnt/kv; cp checkpoint /mnt/kv/object; umount /mnt/kv")
+	admin.awaitUnmounted("runs")
+	admin.awaitUnmounted("kv")
 
 	m := c.Metas[0]
-	shell(0, "wrote", "strake meta backup cell.meta")
+	admin.shell(0, "wrote", "strake meta backup cell.meta")
 	check(t, m.Kill())
 	check(t, os.RemoveAll(filepath.Join(c.Dir(), m.Name)))
-	shell(0, "restored cell", "strake meta restore cell.meta --yes --advertise "+m.Addr+" --dir "+filepath.Join(c.Dir(), m.Name))
+	admin.shell(0, "restored cell", "strake meta restore cell.meta --yes --advertise "+m.Addr+" --dir "+filepath.Join(c.Dir(), m.Name))
 	corruptAll(t, c, checkpoint[500_000:500_032])
 	check(t, m.Restart())
 	check(t, c.WaitStatus(t.Context(), "joined by all", func(s client.CellStatus) bool { return s.ServersUp == 2 }))
 	steps := manualBlocks(t, "Check a file system", 3)
-	shell(1, `"/llama/step-100.pt"`, "strake fs check runs --data")
+	admin.shell(1, `"/llama/step-100.pt"`, "strake fs check runs --data")
 	eventually(t, "the status names the file system", time.Minute, func() bool {
 		r, err := c.Run(t.Context(), "status")
 		return err == nil && strings.Contains(r.Stdout, "strake fs check runs")
 	})
 	const unchecked = "file system runs may have lost files, and has passed no check"
-	shell(1, `"/llama/step-100.pt"`, steps[0])
-	shell(0, unchecked, "strake status || true")
-	shell(0, unchecked, "strake explain volume runs || true")
-	shell(0, "", steps[1])
-	shell(0, "0 problems", steps[2])
-	shell(1, "", "strake status | grep '"+unchecked+"'")
+	admin.shell(1, `"/llama/step-100.pt"`, steps[0])
+	admin.shell(0, unchecked, "strake status || true")
+	admin.shell(0, unchecked, "strake explain volume runs || true")
+	admin.shell(0, "", steps[1])
+	admin.shell(0, "0 problems", steps[2])
+	admin.shell(1, "", "strake status | grep '"+unchecked+"'")
 
-	shell(1, `"/object"`, "strake fs check kv --data")
+	admin.shell(1, `"/object"`, "strake fs check kv --data")
 	eventually(t, "a repair evicts the cache's lost file", time.Minute, func() bool {
 		r, err := c.Run(t.Context(), "fs", "repair", "kv")
 		return err == nil && strings.Contains(r.Stdout, "evicted 1 lost file")
 	})
-	shell(0, "0 problems", "strake fs check kv --data")
-	shell(0, "a cache has no snapshots", "strake snapshot ls kv")
-	shell(0, "a file system has no tags", "strake tag ls runs")
-	shell(1, "the name belongs to a file system", "strake volume create runs --size 1MiB")
-	shell(1, "no recovery of its index is blocked", "strake volume recover runs --accept-loss-after 0")
-	shell(1, "it is a file system", "strake volume export runs copy.img --salvage")
-	shell(0, "(data of runs)", "strake events")
-	shell(0, "", "strake fs rm kv --now --force --yes")
+	admin.shell(0, "0 problems", "strake fs check kv --data")
+	admin.shell(0, "a cache has no snapshots", "strake snapshot ls kv")
+	admin.shell(0, "a file system has no tags", "strake tag ls runs")
+	admin.shell(1, "the name belongs to a file system", "strake volume create runs --size 1MiB")
+	admin.shell(1, "no recovery of its index is blocked", "strake volume recover runs --accept-loss-after 0")
+	admin.shell(1, "it is a file system", "strake volume export runs copy.img --salvage")
+	admin.shell(0, "(data of runs)", "strake events")
+	admin.shell(0, "", "strake fs rm kv --now --force --yes")
 
-	shell(0, "wrote", `ln -s the-lost-target /mnt/runs/link; cp kept /mnt/runs/later; umount /mnt/runs
+	admin.loseAnIndexBlockAndSalvage()
+}
+
+// loseAnIndexBlockAndSalvage damages the index of the mounted file system "runs", and runs the manual's steps for that.
+func (admin administrator) loseAnIndexBlockAndSalvage() {
+	t, c := admin.t, admin.cell
+	admin.shell(0, "wrote", `ln -s the-lost-target /mnt/runs/link; cp kept /mnt/runs/later; umount /mnt/runs
 		strake meta backup cell.meta --force # which moves the index's blocks into the shards' files`)
-	unmounted("runs")
+	admin.awaitUnmounted("runs")
 	for _, s := range c.Chunkds {
 		check(t, s.Kill())
 	}
@@ -142,10 +161,10 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 	for _, s := range c.Chunkds {
 		check(t, s.Restart())
 	}
-	shell(1, "runs DIR --salvage", "strake mount runs /mnt/runs")
-	shell(1, "the index has lost 1 block", "strake fs check runs")
+	admin.shell(1, "runs DIR --salvage", "strake mount runs /mnt/runs")
+	admin.shell(1, "the index has lost 1 block", "strake fs check runs")
 	salvage := manualBlocks(t, "Salvage a file system", 1)[0]
 	// A mount ends its session just after umount returns, which a person who types does not notice.
-	shell(0, "", strings.Replace(salvage, "strake volume rename", `until strake fs show rescued -o json | grep -q 'node_list": \[\]'; do sleep 0.1; done; strake volume rename`, 1))
-	shell(0, "", "strake mount runs /mnt/runs; cmp kept /mnt/runs/llama/kept; cmp kept /mnt/runs/later; umount /mnt/runs")
+	admin.shell(0, "", strings.Replace(salvage, "strake volume rename", `until strake fs show rescued -o json | grep -q 'node_list": \[\]'; do sleep 0.1; done; strake volume rename`, 1))
+	admin.shell(0, "", "strake mount runs /mnt/runs; cmp kept /mnt/runs/llama/kept; cmp kept /mnt/runs/later; umount /mnt/runs")
 }
