@@ -53,7 +53,7 @@ var mayImport = map[string][]string{
 	"client/internal/reader/read":       {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/export":                     {"client", "client/export/", "internal/iotimeout", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
+	"client/export":                     {"client", "client/export/", "internal/iotimeout", "internal/predecessor", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
@@ -82,7 +82,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		if f.test && f.dir == "ctl/internal/console" {
 			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell
 		}
-		if f.test && f.dir == "client/export/nvmet" {
+		if f.test && (f.dir == "client/export/nvmet" || f.dir == "ctl/internal/commands/exportcmd") {
 			allowed = append(allowed, "e2e/inprocess") // the start of a gateway is tested against a real cell
 		}
 		if f.test && f.dir == "internal/network/rdma" {

@@ -139,6 +139,17 @@ func (h *handshake) lookUp(name string) export.Disk {
 	return nil
 }
 
+// admit refreshes a disk for a new client, and logs the remedy if it takes none. The disk does not return by
+// itself: a client that reconnects looks like a new one, and would go on with caches that are out of date.
+func (h *handshake) admit(ctx context.Context, d export.Disk) error {
+	err := refresh(ctx, d)
+	if err != nil {
+		h.server.log.Warn("client refused", "volume", d.Name(), "err", err, "hint", "stop its clients, then export it again: "+
+			"remove its line from --exports until the export is closed and add it back, or restart the server")
+	}
+	return err
+}
+
 // refresh updates a disk's size if the cell answers; otherwise the known size still works, since
 // volumes only grow. It returns an error if the disk must not get new clients: it is fenced, or
 // it is a snapshot whose name now refers to other data.
@@ -167,7 +178,7 @@ func (h *handshake) exportName(ctx context.Context, name string) error {
 	if h.disk == nil {
 		return fmt.Errorf("no export is named %.64q", name)
 	}
-	if err := refresh(ctx, h.disk); err != nil {
+	if err := h.admit(ctx, h.disk); err != nil {
 		return err
 	}
 	h.out = h.appendExport(h.out, h.disk)
@@ -193,9 +204,8 @@ func (h *handshake) info(ctx context.Context, f fields) {
 		return
 	}
 	d := h.lookUp(name)
-	if err := refresh(ctx, d); err != nil {
-		h.server.log.Warn("client refused; restart the server to export the current data", "volume", d.Name(), "err", err)
-		h.refuse(repUnknown, "%v; restart the NBD server", err)
+	if err := h.admit(ctx, d); err != nil {
+		h.refuse(repUnknown, "%v; it must be exported again", err)
 		return
 	}
 	h.reply(repInfo, h.appendExport(wire.AppendUint16(nil, infoExport), d))

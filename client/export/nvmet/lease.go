@@ -8,6 +8,7 @@ import (
 
 	"strake/client"
 	"strake/client/export"
+	"strake/internal/predecessor"
 	"strake/internal/task"
 )
 
@@ -15,30 +16,24 @@ const (
 	pollEvery = time.Second
 	// handover is leaseWindow with a margin for clocks that run at different rates.
 	handover = leaseWindow + leaseWindow/8
-	// heldRetries is how many polls a volume's only gateway waits for the lease. That
-	// outlasts the session of a predecessor that has crashed.
-	heldRetries = 10
 	// closeTimeout bounds the release of a lease. No write depends on it (N1).
 	closeTimeout = 10 * time.Second
 )
 
 // start opens the volume, or leaves a multipath gateway as a standby.
 func (p *path) start(ctx context.Context) error {
-	for try := 0; ; try++ {
+	err := predecessor.Outlast(ctx, p.log, func() error {
 		err := p.acquire(ctx, p.cfg.Force)
-		switch {
-		case !errors.Is(err, client.ErrLeaseHeld):
-			return err
-		case p.shared():
+		if p.shared() && errors.Is(err, client.ErrLeaseHeld) {
 			return nil
-		case try == 0:
-			p.log.Info("waiting for the volume's lease", "err", err)
 		}
-		if try == heldRetries || task.Real.Sleep(ctx, pollEvery) != nil {
-			return &client.Error{Kind: client.ErrLeaseHeld, Cause: err,
-				Hint: "stop that writer, or take the volume over with --force; for a standby, give each gateway its own --multipath-id"}
-		}
+		return err
+	})
+	if errors.Is(err, client.ErrLeaseHeld) {
+		return &client.Error{Kind: client.ErrLeaseHeld, Cause: err,
+			Hint: "stop that writer, or take the volume over with --force; for a standby, give each gateway its own --multipath-id"}
 	}
+	return err
 }
 
 // acquire opens the volume and activates the path.

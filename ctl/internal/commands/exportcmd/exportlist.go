@@ -22,12 +22,13 @@ type exportList struct {
 	file  string // may be empty
 	log   *slog.Logger
 
-	invalid []error // the words of the file that were no names at the last read
+	invalid []error // the lines of the file that were skipped at the last read
 }
 
-// read returns the names. It skips an invalid one in the file, and logs that once.
+// read returns the names. It skips a line of the file that has an invalid one, and logs that once. The other
+// words of such a line may be names by accident.
 func (l *exportList) read() ([]string, error) {
-	words, err := l.words()
+	lines, err := l.lines()
 	if err != nil {
 		return nil, err
 	}
@@ -36,23 +37,23 @@ func (l *exportList) read() ([]string, error) {
 		known[err.Error()] = true
 	}
 	l.invalid = nil
-	for _, word := range words {
-		name, err := exportNames([]string{word})
+	for _, words := range lines {
+		listed, err := exportNames(words)
 		if err == nil {
-			names = append(names, name...)
+			names = append(names, listed...)
 			continue
 		}
 		err = errs.Wrap(err, "read %s", l.file)
 		if !known[err.Error()] {
-			l.log.Warn("skipping an invalid export", "err", err)
+			l.log.Warn("skipping a line with an invalid export", "err", err)
 		}
 		l.invalid = append(l.invalid, err)
 	}
 	return shortNames(l.cell, names), nil
 }
 
-// words returns what the file lists: one or more names on each line, and # begins a comment.
-func (l *exportList) words() (words []string, _ error) {
+// lines returns the words on each line of the file. # begins a comment.
+func (l *exportList) lines() (lines [][]string, _ error) {
 	if l.file == "" {
 		return nil, nil
 	}
@@ -67,7 +68,7 @@ func (l *exportList) words() (words []string, _ error) {
 	}
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(line, "#")
-		words = append(words, strings.Fields(line)...)
+		lines = append(lines, strings.Fields(line))
 	}
-	return words, nil
+	return lines, nil
 }

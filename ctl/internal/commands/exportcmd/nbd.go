@@ -42,7 +42,8 @@ A dropped export takes no new clients, and is closed when its last one has gone.
 default export.
 
 An export that cannot be opened is logged and tried again, and the others are served. The server
-exits only if it can open none at its start.
+exits only if it can open none at its start. If they have another writer, it first waits 10 s,
+in which the leases of a server that has crashed expire.
 
 With credentials, TCP clients must use TLS and a certificate of the cell, and each gets only
 its own tenant's exports. On a Unix socket, its file permissions control access.`

@@ -16,6 +16,7 @@ import (
 	"strake/client/export/nbd"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/predecessor"
 )
 
 const (
@@ -59,8 +60,14 @@ func newExports(ctx context.Context, cell *client.Cell, o export.Options) *expor
 	return e
 }
 
-// start opens the first exports. It fails only if none can be opened, with the error of the first.
+// start opens the first exports. It fails only if none can be opened, even once the leases of a
+// predecessor have expired.
 func (e *exports) start(names []string) error {
+	return predecessor.Outlast(e.ctx, e.log, func() error { return e.openFirst(names) })
+}
+
+// openFirst fails if it can open no export: with the error of one that has another writer, or else of the first.
+func (e *exports) openFirst(names []string) error {
 	timeout := openTimeout
 	if len(names) == 1 { // there is nothing else to serve
 		timeout = 0
@@ -77,7 +84,8 @@ func (e *exports) start(names []string) error {
 		}
 	}
 	if len(names) > 0 && len(e.open) == 0 {
-		return failed[names[0]]
+		held := slices.IndexFunc(names, func(name string) bool { return errs.KindOf(failed[name]) == errs.LeaseHeld })
+		return failed[names[max(held, 0)]]
 	}
 	for _, name := range names {
 		if e.open[name] == nil {
@@ -176,7 +184,6 @@ func (e *exports) follow(ctx context.Context, server *nbd.Server, served []strin
 			e.begin(served, openTimeout)
 			retryAt = time.Now().Add(openRetry)
 		}
-		e.reportFenced(served)
 		e.closeUnused(ctx, server, served)
 	}
 }
@@ -185,19 +192,6 @@ func (e *exports) offer(server *nbd.Server, names []string) {
 	disks := e.disks(names)
 	server.SetDisks(disks)
 	e.log.Info("exports changed", "listed", len(names), "served", len(disks))
-}
-
-// reportFenced says how to bring a fenced export back. The server does not do that by itself: a client
-// that reconnects would go on with its caches, although another writer may have changed the volume.
-func (e *exports) reportFenced(served []string) {
-	const fenced = "fenced"
-	for _, name := range served {
-		if v := e.open[name]; v != nil && v.Err() != nil && e.failures[name] != fenced {
-			e.failures[name] = fenced
-			e.log.Warn("a fenced export takes no clients", "volume", name,
-				"hint", "stop its clients, remove its line from --exports until the export is closed, and add it again")
-		}
-	}
 }
 
 // closeUnused closes the volumes that are no longer served, and have no clients.
