@@ -24,3 +24,15 @@ func TestALongReasonForAnUndecidedVolumeIsShownInPart(t *testing.T) {
 		}
 	})
 }
+
+func TestAReportOfBlockedWritesEndsWithItsWriter(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, c, _ := chunks(t, 3)
+		w := write(c, "v", 2, 1)
+		must(c, pb.MetaClient.ReportBlocked, &pb.ReportBlockedRequest{Session: w.session, Volume: w.volume, Epoch: w.epoch, Ms: 5000, Reason: "full"})
+		must(c, pb.MetaClient.ReleaseLease, &pb.ReleaseLeaseRequest{Command: w.command(), Session: w.session, Volume: w.volume, Epoch: w.epoch, Abandon: true})
+		if r := must(c, pb.MetaClient.ExplainVolume, &pb.ExplainVolumeRequest{Name: "v"}); r.Blocked != nil {
+			t.Errorf("a volume without a writer is blocked: %v", r.Blocked)
+		}
+	})
+}

@@ -171,7 +171,7 @@ func (s *Server) ReportBlocked(_ context.Context, r *pb.ReportBlockedRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	s.leader.Blocked.Report(volume, session.Blocked{At: time.Now(), Server: layout.ServerID(r.GetServer()),
+	s.leader.Blocked.Report(volume, session.Blocked{At: time.Now(), Epoch: layout.Epoch(r.GetEpoch()), Server: layout.ServerID(r.GetServer()),
 		Wait: time.Duration(r.GetMs()) * time.Millisecond, Reason: wire.Clip(r.GetReason(), maxBlockedText)})
 	return &pb.ReportBlockedReply{}, nil
 }

@@ -88,6 +88,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Slow = fleet.NewSlowDevices(t.LimpingHold, l.Planner.Now)
 	l.Prober = fleet.NewProber(l.Alive, l.Chunks)
 	l.Sessions = session.NewTable(rt, t.SessionTTL, l.Planner.Renewed)
+	l.Blocked.View = store.View
 	l.Barriers = session.NewBarriers(store, l.Sessions)
 	l.Space = space.New(store, l.Alive, l.Sessions, l.Planner.WillClean)
 	l.OldReaders = oldreaders.New(store)

@@ -15,8 +15,11 @@ const (
 )
 
 // BlockedWriters holds the recent reports of writers whose acknowledgements are delayed. Writers repeat
-// them every second. The zero value is ready, and safe for concurrent use.
+// them every second. It is safe for concurrent use.
 type BlockedWriters struct {
+	// View returns the current state. It is set before the first call.
+	View func() *state.View
+
 	mu sync.Mutex
 	by map[layout.VolumeID]Blocked // guarded by mu
 }
@@ -24,6 +27,7 @@ type BlockedWriters struct {
 // Blocked is one writer's report.
 type Blocked struct {
 	At     time.Time
+	Epoch  layout.Epoch    // of the writer
 	Server layout.ServerID // 0: it waits for a new segment
 	Wait   time.Duration
 	Reason string
@@ -56,7 +60,13 @@ func (b *BlockedWriters) Of(id layout.VolumeID, now time.Time) (Blocked, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w, ok := b.by[id]
-	return w, ok && now.Sub(w.At) < blockedStale
+	return w, ok && b.holds(id, &w, now)
+}
+
+// holds reports whether a report is recent, and its writer still has the volume.
+func (b *BlockedWriters) holds(id layout.VolumeID, w *Blocked, now time.Time) bool {
+	v, _ := b.View().Volume(id)
+	return now.Sub(w.At) < blockedStale && v.Holder != 0 && v.Epoch == w.Epoch
 }
 
 // Text says how long the writer has waited, for what, and why.
@@ -73,8 +83,8 @@ func (b *BlockedWriters) ByServer(now time.Time) map[layout.ServerID]time.Durati
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	longest := map[layout.ServerID]time.Duration{}
-	for _, w := range b.by {
-		if now.Sub(w.At) < blockedStale {
+	for id, w := range b.by {
+		if b.holds(id, &w, now) {
 			longest[w.Server] = max(longest[w.Server], w.Wait)
 		}
 	}
