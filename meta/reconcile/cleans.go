@@ -21,12 +21,17 @@ const shortFactor = 8
 // What stopped it, such as an unreachable server, may end without changing the clone's state.
 const catchUpRetry = time.Minute
 
+// rewriteRetry replaces catchUpRetry after a cleaning that rewrote some segments of a former geometry. In a
+// nearly full cell a janitor stops when it has outrun the heartbeats, which report the room that it has freed.
+const rewriteRetry = 3 * time.Second
+
 // cleaning is what is known of volumes that janitors clean.
 type cleaning struct {
-	idle  sightings[layout.VolumeID]       // that want it and have no writer
-	ended map[layout.VolumeID]bool         // cleaned since the last plan
-	left  map[layout.VolumeID]cleanState   // as their last cleaning left them: nothing more is to be had
-	began map[layout.VolumeID]compactState // when their cleaning was first planned
+	idle   sightings[layout.VolumeID]       // that want it and have no writer
+	ended  map[layout.VolumeID]bool         // cleaned since the last plan
+	left   map[layout.VolumeID]cleanState   // as their last cleaning left them: nothing more is to be had
+	began  map[layout.VolumeID]compactState // when their cleaning was first planned
+	former map[layout.VolumeID]uint64       // their FormerBytes at that time
 	// Where the next plan goes on, and which of the three lists have ended since idle.passed.
 	after  [3]state.Volume
 	passed [3]bool
@@ -49,6 +54,7 @@ type cleanState struct {
 	short      bool // it was collected as far as a shortage of space requires
 	compact    compactState
 	at         time.Duration
+	former     uint64 // FormerBytes when the cleaning was first planned
 }
 
 // compactState is what the compaction of a branch depends on. Other branches and readers change it
@@ -66,9 +72,18 @@ func (c cleanState) stands(now cleanState) bool {
 		c.evacuate >= now.evacuate && (c.short || !now.short) && (c.compact == now.compact || firstSnapshot)
 }
 
+// retry returns how long after a cleaning an unfinished rewrite or catch-up is tried again.
+func (c cleanState) retry(v *state.Volume) time.Duration {
+	if v.FormerBytes < c.former {
+		return rewriteRetry
+	}
+	return catchUpRetry
+}
+
 func newCleaning() cleaning {
 	return cleaning{idle: newSightings[layout.VolumeID](), ended: map[layout.VolumeID]bool{}, left: map[layout.VolumeID]cleanState{},
-		began: map[layout.VolumeID]compactState{}, outlived: map[layout.VolumeID]state.Outlived{}, weighed: map[layout.VolumeID]stand{}}
+		began: map[layout.VolumeID]compactState{}, former: map[layout.VolumeID]uint64{},
+		outlived: map[layout.VolumeID]state.Outlived{}, weighed: map[layout.VolumeID]stand{}}
 }
 
 // SnapshotRemoved notes that a snapshot was removed, which hides one that something
@@ -123,10 +138,11 @@ func (pl *plan) cleans() {
 	for id := range c.ended {
 		if v, ok := pl.view.Volume(id); ok {
 			left := pl.cleanState(&v)
-			left.compact = c.began[id]
+			left.compact, left.former = c.began[id], c.former[id]
 			c.left[id] = left
 		}
 		delete(c.began, id)
+		delete(c.former, id)
 		delete(c.ended, id)
 	}
 	page := pl.nextToClean()
@@ -144,7 +160,7 @@ func (pl *plan) cleans() {
 		t.Server = up[(uint64(v.ID)+uint64(pl.failures(t)))%uint64(len(up))] // another one after a failure
 		pl.add(t)
 		if _, ok := c.began[v.ID]; !ok {
-			c.began[v.ID] = pl.compactState(v)
+			c.began[v.ID], c.former[v.ID] = pl.compactState(v), v.FormerBytes
 		}
 	}
 	if c.passed == [3]bool{true, true, true} {
@@ -152,6 +168,7 @@ func (pl *plan) cleans() {
 		c.idle.passed()
 		forgetGone(pl.view, c.outlived)
 		forgetGone(pl.view, c.began)
+		forgetGone(pl.view, c.former)
 		forgetGone(pl.view, c.left)
 	}
 }
@@ -273,7 +290,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	case !dirty && !flattening && !lost && !v.Behind && !scattered && !reshaping:
 		delete(pl.p.cleaning.left, v.ID)
 		return ""
-	case cleaned && left.stands(pl.cleanState(v)) && !(pl.now-left.at >= catchUpRetry && (reshaping || pl.canCatchUp(v))):
+	case cleaned && left.stands(pl.cleanState(v)) && !(pl.now-left.at >= left.retry(v) && (reshaping || pl.canCatchUp(v))):
 		return ""
 	case v.Behind:
 		return "its origin was compacted"

@@ -291,3 +291,25 @@ func TestAScatteredVolumeWithoutGarbageIsCleanedOnce(t *testing.T) {
 		t.Fatalf("cleaned: %+v", w.cleaned)
 	}
 }
+
+func TestARewriteThatMadeProgressIsContinuedSoon(t *testing.T) {
+	w := newWorld(t, DefaultLimits(), 3)
+	id := w.halfEmpty("v", 3*1024)
+	w.plans(5)
+	w.must(state.SetGeometry{Volume: state.VolumeRef{ID: id}, K: 1, M: 2})
+	w.hearAll()
+	for _, task := range w.planner.Plan(w.state.View(), w.now) {
+		if _, ok := task.(Clean); ok { // The janitor empties one of the three segments.
+			w.must(state.AcquireLease{ID: w.next(), Session: w.session, Volume: state.VolumeRef{ID: id}})
+			v, _ := w.state.View().Volume(id)
+			v.Root.Number++
+			w.must(state.RecordRoot{Volume: id, Epoch: v.Epoch, Root: v.Root, Retired: []layout.SegmentID{1}})
+			w.released(id)
+		}
+		w.planner.Done(task, true, w.now)
+	}
+	w.plans(30)
+	if len(w.cleaned) != 1 {
+		t.Errorf("cleaned %+v in 30 s; want one more attempt, and none after that has achieved nothing", w.cleaned)
+	}
+}

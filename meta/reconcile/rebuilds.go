@@ -155,7 +155,10 @@ func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok b
 func (b *builder) task(s *state.Segment, j *judgement) bool {
 	t := Rebuild{Segment: s.ID, Spare: j.spare, Urgent: j.urgent(s)}
 	if !b.choose(&t, s, j) {
-		b.pl.p.rebuilds.pass.Homeless++
+		v, _ := b.pl.view.Volume(s.Volume)
+		if j.lost != 0 || !v.HasFormerGeometry(s) { // Otherwise its rewrite empties the draining device.
+			b.pl.p.rebuilds.pass.Homeless++
+		}
 		return true
 	}
 	t.Move = !j.lost.Has(t.Shard)

@@ -13,7 +13,7 @@ const MinGarbage = 4 << 20
 // Least gain of a victim, as a share of what it stores. One that is held comes back
 // only later, and what is moved is stored twice until then.
 const (
-	leastGain = 20 // one twentieth
+	LeastGain = 20 // one twentieth
 	heldGain  = 2  // half
 )
 
@@ -97,7 +97,7 @@ func Choose(list []Segment, g layout.Geometry, head layout.Seq, excess int64, mo
 	var victims []Segment
 	for _, s := range list {
 		oldest = min(oldest, s.Last)
-		if gain := s.Gain(g); gain > 0 && gain >= s.Stored/leastGain {
+		if gain := s.Gain(g); gain > 0 && gain >= s.Stored/LeastGain {
 			victims = append(victims, s)
 		}
 	}
@@ -123,7 +123,7 @@ func Choose(list []Segment, g layout.Geometry, head layout.Seq, excess int64, mo
 // Reclaimable returns what emptying all segments that are worth it would free.
 func Reclaimable(list []Segment, g layout.Geometry) (bytes int64) {
 	for i := range list {
-		if gain := list[i].Gain(g); gain >= list[i].Stored/leastGain {
+		if gain := list[i].Gain(g); gain >= list[i].Stored/LeastGain {
 			bytes += gain
 		}
 	}

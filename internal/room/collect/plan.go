@@ -205,7 +205,8 @@ func (c *Core) planReshaping(now time.Time, u *Usage) Round {
 }
 
 // addFormer adds as many segments to a round as it may move, and as there is room for. A geometry
-// that takes more space than the old one leaves the headroom alone.
+// that takes more space than the old one leaves the headroom alone. Several segments take at most
+// half of the room, because a compaction that runs out of it loses all that it has copied.
 func (c *Core) addFormer(r *Round, u *Usage, list []Segment) {
 	var stored int64
 	for _, s := range list {
@@ -218,7 +219,8 @@ func (c *Core) addFormer(r *Round, u *Usage, list []Segment) {
 		if lacksRoom || !c.untried(r, s.ID) || slices.Contains(u.Lost, s.ID) {
 			continue
 		}
-		if len(r.Victims) > 0 && (live > c.roundBytes() || r.Compact && len(r.Victims) == c.run.compacted) {
+		tooLarge := live > c.roundBytes() || c.answer.Headroom > 0 && needs > available/2
+		if len(r.Victims) > 0 && (tooLarge || r.Compact && len(r.Victims) == c.run.compacted) {
 			return
 		}
 		r.add(s)
