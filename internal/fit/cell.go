@@ -2,6 +2,7 @@ package fit
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"strake/internal/layout"
@@ -85,7 +86,21 @@ func (c Cell) Fits(loads ...Load) bool {
 		}
 	}
 	c.Promised = slices.Concat(c.Promised, loads)
-	return newFill(c).placeAll(c.promises()) == 0
+	return c.Lacking() == 0
+}
+
+// Lacking returns how much of what is promised is not sure to find room.
+func (c Cell) Lacking() uint64 { return uint64(newFill(c).placeAll(c.promises())) }
+
+// MayFit reports whether what is promised fits without a margin, so if placement chooses well.
+func (c Cell) MayFit() bool {
+	f := newFill(c)
+	for _, l := range slices.Backward(c.promises()) {
+		if float64(l.Bytes)-f.place(l.Geometry, float64(l.Bytes)) > rounding {
+			return false
+		}
+	}
+	return true
 }
 
 // promises adds up the promises by the geometry that they would get. The narrowest come first,
@@ -147,3 +162,6 @@ func (c Cell) Reclaimed(bytes uint64) Cell {
 	}
 	return c
 }
+
+// Emptied returns the cell without its shards. Other files and the reserve still take their part.
+func (c Cell) Emptied() Cell { return c.Reclaimed(math.MaxUint64) }

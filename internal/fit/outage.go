@@ -9,6 +9,14 @@ import (
 // Headroom returns the part of a device or a tier that garbage collection keeps free to work in.
 func Headroom(total uint64) uint64 { return total / 25 }
 
+// Headroom returns that of all devices.
+func (c Cell) Headroom() (bytes uint64) {
+	for _, d := range c.Devices {
+		bytes += Headroom(d.Total)
+	}
+	return bytes
+}
+
 // Without returns the cell without the devices of some servers.
 func (c Cell) Without(servers ...layout.ServerID) Cell {
 	c.Devices = slices.DeleteFunc(slices.Clone(c.Devices), func(d Device) bool { return slices.Contains(servers, d.Server) })
@@ -29,14 +37,12 @@ func (c Cell) Largest() (largest layout.ServerID) {
 
 // OverwriteLimit returns how much live data of a geometry the cell can go on overwriting. It is
 // meant for a cell [Cell.Without] the servers that are down. All of the data ends up on the
-// servers that are left, beside their headroom. If they are fewer than k+m, its segments get
-// narrower and so larger; the result is what the data takes at its full width.
+// servers that are left, beside their headroom and what is promised. If they are fewer than k+m,
+// its segments get narrower and so larger; the result is what the data takes at its full width.
 func (c Cell) OverwriteLimit(g layout.Geometry) uint64 {
-	empty := Cell{Devices: slices.Clone(c.Devices), Single: c.Single}
+	empty := c.Emptied()
 	for i := range empty.Devices {
-		d := &empty.Devices[i]
-		d.Free += int64(d.Used) - int64(Headroom(d.Total))
-		d.Used = 0
+		empty.Devices[i].Free -= int64(Headroom(empty.Devices[i].Total))
 	}
-	return Load{c.Geometry(g), uint64(empty.Room(g))}.As(g).Bytes
+	return Load{c.Geometry(g), uint64(max(empty.Room(g), 0))}.As(g).Bytes
 }

@@ -74,7 +74,7 @@ func (o operations) SetGeometry(ctx context.Context, r *opspb.SetGeometryRequest
 func (s *Server) setGeometry(ctx context.Context, ref state.VolumeRef, g layout.Geometry, overcommit bool) error {
 	_, err := s.proposeIfItFits(ctx, state.SetGeometry{Volume: ref, K: g.K, M: g.M, Overcommit: overcommit}, func(view *state.View) error {
 		v, err := view.Resolve(ref)
-		if err != nil || !g.Valid() || v.Removed {
+		if err != nil || v.Removed || !placeable(view, g, v.Tier) {
 			return nil
 		}
 		grows := space.Grows(v.Geometry, g)
@@ -90,7 +90,16 @@ func (s *Server) setGeometry(ctx context.Context, ref state.VolumeRef, g layout.
 		v.Geometry = g
 		return s.checkReserved(view, &v)
 	})
+	if err == nil {
+		s.leader.Space.Foresee()
+	}
 	return err
+}
+
+// placeable reports whether a geometry is valid, and a tier has the servers for it. If not, the command says
+// so, and a check of space would only hide that. CheckSize refuses a size beyond the tier in just that case.
+func placeable(view *state.View, g layout.Geometry, tier layout.Tier) bool {
+	return g.Valid() && view.CheckSize("", layout.MaxVolumeBytes, g, tier, 1) != nil
 }
 
 // narrow lowers k of the volumes that are too wide for the cell without some devices, and names them.

@@ -78,6 +78,7 @@ func (s *Server) ChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) 
 	if err := s.store.Do(ctx, cmd); err != nil {
 		return nil, err
 	}
+	s.leader.Space.Foresee()
 	for _, id := range ids {
 		reply.Devices = append(reply.Devices, uint64(id))
 	}

@@ -30,6 +30,7 @@ func (t tiers) MoveVolume(ctx context.Context, r *pb.MoveVolumeRequest) (*pb.Mov
 	if err != nil {
 		return nil, err
 	}
+	t.s.leader.Space.Foresee()
 	t.s.leader.Planner.With(func(p *reconcile.Planner, _ time.Duration) { p.TierChanged() })
 	view := t.s.store.View()
 	v, err := view.Resolve(state.VolumeRef{ID: result.Volume})
@@ -45,7 +46,7 @@ func (s *Server) checkMove(view *state.View, ref state.VolumeRef, to layout.Tier
 	if err != nil || v.Tier == to {
 		return nil
 	}
-	if !overcommit {
+	if !overcommit && placeable(view, v.Geometry, to) {
 		op := "move volume " + v.FullName()
 		if err := s.status.CheckSize(view, op, v.QuotaBytes(), v.Geometry, to); err != nil {
 			return err

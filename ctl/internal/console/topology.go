@@ -36,7 +36,7 @@ func (s space) Fill() float64 { return ratio(float64(s.Taken()), float64(s.Total
 // Level returns the fill in fifths, from 0 to 4.
 func (s space) Level() int { return min(4, int(5*s.Fill())) }
 
-// Tight reports whether it is so full that `strake status` would say so of a device.
+// Tight reports whether it is so full that `strake status` would say so of a device without garbage.
 func (s space) Tight() bool {
 	return s.Total > 0 && layout.Warn(s.Total-min(s.Total, s.Other), s.Used+s.Reserved)
 }

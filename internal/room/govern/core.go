@@ -21,6 +21,7 @@ const (
 type Core struct {
 	reports map[layout.VolumeID]Reported
 	scopes  map[Scope]*scopeState
+	work    [len(layout.Tiers)]workState
 }
 
 // Reported is the last report of a volume's collector.

@@ -7,6 +7,9 @@
 // the room of either is less than its headroom. The volumes with the most garbage then pay: they
 // collect it, slow their writes, and are refused segments before their neighbours are.
 //
+// A tier keeps room for reservations, and for the [Work] that was accepted: drains, changes of
+// geometry and moves. Writes get only what is left beside both.
+//
 // A write that is refused waits. If its own collector cannot help, a shortage begins, in which
 // every writer returns its unused space and measures again. The write fails only when that has
 // brought nothing.

@@ -107,3 +107,19 @@ func TestAShortageWaitsOnlyForALimitedTimeForAWriterThatSendsNoReports(t *testin
 		t.Errorf("the write waited for %v", waited)
 	}
 }
+
+func TestAWriteWaitsForAcceptedWorkOnlyWhileThatProceeds(t *testing.T) {
+	c, tier := New(), tierOf(100, 100, 100)
+	tier.Work = &Work{Takes: []int64{100 * mib, 100 * mib, 100 * mib}}
+	for _, step := range []struct {
+		seconds time.Duration
+		left    uint64
+		waits   bool
+	}{{0, 300, true}, {15, 300, false}, {20, 200, true}, {70, 250, true}, {85, 200, false}} {
+		now := start.Add(step.seconds * time.Second)
+		c.SawWork(now, volume.Tier, Progress{Left: step.left})
+		if a, _ := answer(c, now, tier, room.Report{Waiting: true}); a.Reclaiming != step.waits {
+			t.Errorf("%+v: got %+v", step, a)
+		}
+	}
+}

@@ -44,6 +44,8 @@ type Volume struct {
 	Tenant   string
 	Geometry layout.Geometry
 	Release  Release
+	// Rewriting says that it has segments of a former geometry.
+	Rewriting bool
 	// Slack is the room for garbage that comes with its reservation, or 0 if it has none.
 	Slack int64
 	// Unused and UnusedQuota are what the reservation still holds of the tier and of the tenant's quota.
@@ -77,6 +79,10 @@ type Limit struct {
 	Free     int64 // may be allocated now; negative if it is overdrawn
 	Room     int64 // may be allocated once the pending deletions are done
 	Headroom int64
+	// Reserved is what a tier keeps for the reservations of other volumes.
+	Reserved int64
+	// ForWork says that a tier would leave more if it kept no room for its [Work].
+	ForWork bool
 
 	soon      int64 // what Free becomes once the pending deletions are done
 	collected int64 // of a quota: what Free becomes once all garbage is collected

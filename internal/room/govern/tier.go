@@ -1,6 +1,8 @@
 package govern
 
 import (
+	"slices"
+
 	"strake/internal/fit"
 	"strake/internal/layout"
 	"strake/internal/room"
@@ -14,6 +16,8 @@ type Tier struct {
 	// Coming is what each device of Cell gets back from the deletions that need no server which is
 	// down. It is nil if there are none.
 	Coming []int64
+	// Work is nil if no room is kept for any.
+	Work *Work
 	// Down is the size of the devices that are down and have not been given up.
 	Down int64
 	// Servers counts the servers of Cell and those that are down.
@@ -27,6 +31,7 @@ type question struct {
 	geometry layout.Geometry
 	release  Release
 	promises bool // the promises must be kept
+	work     bool // so must the room for the tier's Work
 }
 
 // rooms is what a tier has for the segments of a question: when it is empty, now, and after Coming.
@@ -37,19 +42,39 @@ type rooms struct {
 
 // limit returns what the tier leaves to a volume.
 func (t *Tier) limit(v *Volume) Limit {
-	othersReserved := t.Pool.Reserved > v.Unused
-	r := t.roomsFor(question{v.Geometry, v.Release, othersReserved})
-	l := Limit{Scope: Scope{Tier: v.Tier}, Pool: t.Pool, Free: r.now, Room: r.soon, Headroom: r.capacity / headroomShare,
-		reserve: emergencyReserve(r.capacity), binding: othersReserved || v.Release != Unreleased, outgrown: r.outgrown}
-	if othersReserved { // The volume's own promise is among those that were kept.
+	reserved := t.Pool.Reserved - v.Unused
+	q := question{geometry: v.Geometry, release: v.Release, promises: reserved > 0}
+	r := t.roomsFor(q)
+	l := Limit{Scope: Scope{Tier: v.Tier}, Pool: t.Pool, Free: r.now, Room: r.soon, Headroom: r.capacity / headroomShare, Reserved: reserved,
+		reserve: emergencyReserve(r.capacity), binding: q.promises || v.Release != Unreleased, outgrown: r.outgrown}
+	if q.promises { // The volume's own promise is among those that were kept.
 		l.Free += v.Unused
 		l.Room += v.Unused
 	}
 	l.soon = l.Room
+	if t.Work != nil {
+		t.keepForWork(&l, v, q)
+	}
 	if v.Slack > 0 { // Its slack may be all the room there is.
 		l.Headroom = min(l.Headroom, v.Slack/2)
 	}
 	return l
+}
+
+// keepForWork lowers a limit by the room that the tier's work needs. A reservation was counted when the
+// work was accepted, and stays as it is. The collector of a volume that is being rewritten may use that
+// room, but its writes may not.
+func (t *Tier) keepForWork(l *Limit, v *Volume, q question) {
+	q.work = true
+	if after := t.roomsFor(q); v.Slack == 0 && after.now < l.Free {
+		l.Free, l.soon = after.now, min(l.soon, after.soon)
+		l.ForWork, l.binding = true, true
+	}
+	if !v.Rewriting {
+		l.Room = l.soon
+	} else if t.Work.Grows {
+		l.Headroom = int64(float64(l.Headroom) * LeftByRewrites)
+	}
 }
 
 // usable returns how much live data a capacity holds without being short of space.
@@ -67,11 +92,23 @@ func (t *Tier) roomsFor(q question) rooms {
 		return r
 	}
 	g, capacity, outgrown := t.usableGeometry(q.geometry)
-	free := func(i int, d fit.Device) int64 { return d.Free + q.release.of(emergencyReserve(int64(d.Total))) }
-	r = rooms{capacity: capacity, outgrown: outgrown, now: t.with(free, q.promises).Room(g)}
+	var promised []fit.Load
+	if q.promises {
+		promised = t.Cell.Promised
+	}
+	if q.work {
+		promised = slices.Concat(promised, t.Work.Loads)
+	}
+	free := func(i int, d fit.Device) int64 {
+		if q.work {
+			d.Free -= t.Work.Takes[i]
+		}
+		return d.Free + q.release.of(emergencyReserve(int64(d.Total)))
+	}
+	r = rooms{capacity: capacity, outgrown: outgrown, now: t.with(free, promised).Room(g)}
 	r.soon = r.now
 	if t.Coming != nil {
-		r.soon = t.with(func(i int, d fit.Device) int64 { return free(i, d) + t.Coming[i] }, q.promises).Room(g)
+		r.soon = t.with(func(i int, d fit.Device) int64 { return free(i, d) + t.Coming[i] }, promised).Room(g)
 	}
 	if t.rooms == nil {
 		t.rooms = map[question]rooms{}
@@ -84,7 +121,7 @@ func (t *Tier) roomsFor(q question) rooms {
 // hold. That is the volume's own, unless the live data has outgrown some small servers: collecting
 // garbage would then never bring room at the full width, and placement narrows the segments.
 func (t *Tier) usableGeometry(want layout.Geometry) (g layout.Geometry, capacity int64, outgrown bool) {
-	empty := t.with(func(_ int, d fit.Device) int64 { return int64(d.Total) }, false)
+	empty := t.with(func(_ int, d fit.Device) int64 { return int64(d.Total) }, nil)
 	live := -t.Pool.Garbage - t.Pool.Coming
 	for _, d := range t.Cell.Devices {
 		live += int64(d.Used)
@@ -102,17 +139,15 @@ func (t *Tier) usableGeometry(want layout.Geometry) (g layout.Geometry, capacity
 	return g, capacity, outgrown
 }
 
-// with returns the tier's cell with other figures of free space.
-func (t *Tier) with(free func(i int, d fit.Device) int64, promises bool) fit.Cell {
+// with returns the tier's cell with other figures of free space, and other promises.
+func (t *Tier) with(free func(i int, d fit.Device) int64, promised []fit.Load) fit.Cell {
 	cell := fit.Cell{Single: t.Cell.Single, Devices: make([]fit.Device, len(t.Cell.Devices))}
 	for i, d := range t.Cell.Devices {
 		cell.Devices[i] = d
 		cell.Devices[i].Free = free(i, d)
 	}
-	if promises {
-		for _, p := range t.Cell.Promised {
-			cell.Promised = append(cell.Promised, fit.Load{Geometry: t.counted(p.Geometry), Bytes: p.Bytes})
-		}
+	for _, p := range promised {
+		cell.Promised = append(cell.Promised, fit.Load{Geometry: t.counted(p.Geometry), Bytes: p.Bytes})
 	}
 	return cell
 }

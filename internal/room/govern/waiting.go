@@ -28,7 +28,7 @@ func (c *Core) expectsRoom(now time.Time, all *Limits) bool {
 	v, l := &all.Volume, all.Refusing()
 	sweeping := all.Tier.Down == 0 && now.Sub(c.scope(l.Scope).downAt) < sweptWithin
 	measuredOtherWidth := c.reports[v.ID].DataShards != all.Tier.Cell.Geometry(v.Geometry).K
-	return sweeping || measuredOtherWidth || l.freesSegment(v.Geometry)
+	return sweeping || measuredOtherWidth || l.freesSegment(v.Geometry) || c.workProceeds(now, l)
 }
 
 // Writer is a client that holds the lease of a volume.

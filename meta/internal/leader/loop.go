@@ -40,6 +40,9 @@ func (l *Leader) run(ctx context.Context) {
 		l.notifyWriters()
 		if now := l.rt.Now(); !now.Before(nextSpace) {
 			l.Space.Tick(l.Store.View())
+			if l.Space.ForecastDue(l.Store.View()) {
+				spawn(l.Space.Foresee)
+			}
 			if err := l.Space.Sweep(ctx); err != nil && ctx.Err() == nil {
 				l.log.Warn("cannot delete the settings of purged volumes", "err", err)
 			}

@@ -7,6 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/room/govern"
 	"strake/meta/state"
 )
 
@@ -33,8 +34,7 @@ func (g *Governor) CheckMove(view *state.View, v *state.Volume, to layout.Tier) 
 	want := *v
 	want.Tier = to
 	f := g.forecast(view, change{volumes: []state.Volume{want}, waits: true})
-	tooFew := TierOf(f.cluster, to).Servers() < v.Geometry.Shards() // the command says so
-	if tooFew || f.storedBy(v) == 0 {
+	if f.storedBy(v) == 0 {
 		return nil
 	}
 	if err := f.checkRewrite(&want, false); err != nil {
@@ -61,13 +61,25 @@ func (g *Governor) CheckDrain(view *state.View, ids []layout.DeviceID, narrowed 
 		}
 	}
 	for _, tier := range layout.Tiers {
-		// A promise that is already broken does not keep a failing device in service.
-		if cell := f.tier(tier, 0); !cell.Fits() && g.forecast(view, change{}).tier(tier, 0).Fits() {
+		if cell := f.tier(tier, 0); !cell.Fits() && g.harms(view, ids, tier, cell.Lacking()) {
 			return errs.New(errs.NoSpace, "", "the rest of the %v tier could not hold the %s that are reserved for volumes or being rewritten", tier, layout.SizeText(promised(cell))).
 				WithHint("add devices first, delete data, or end a reservation: strake volume set NAME --reserve-space=false")
 		}
 	}
 	return f.checkGrowth(narrowed)
+}
+
+// harms reports whether a drain is to blame that the promises of a tier would lack so many bytes. In a full cell
+// they often lack a little already, so it is enough that they would lack more. A promise that is already broken
+// does not keep a failing device in service, though.
+func (g *Governor) harms(view *state.View, ids []layout.DeviceID, tier layout.Tier, lacking uint64) bool {
+	now := g.forecast(view, change{})
+	healthy := slices.ContainsFunc(ids, func(id layout.DeviceID) bool {
+		d := deviceIn(now.cluster, id)
+		return d != nil && d.Up && d.State == state.DeviceUp
+	})
+	before := now.tier(tier, 0).Lacking()
+	return before == 0 || healthy && lacking > before
 }
 
 // Shortage says what a volume's change of geometry or tier lacks to finish, or returns "".
@@ -76,7 +88,7 @@ func (g *Governor) Shortage(view *state.View, v *state.Volume) string {
 	if servers := TierOf(f.cluster, v.Tier).Servers(); servers < v.Geometry.Shards() {
 		return fmt.Sprintf("%v needs %d servers, and %d of the %v tier take shards\nstart the servers that are down, or add some", v.Geometry, v.Geometry.Shards(), servers, v.Tier)
 	}
-	if err := f.checkRewrite(v, f.growthOf(v) > 0); err != nil {
+	if err := f.checkRewrite(v, f.growthOf(v) > 0); err != nil && !f.mayFinish(v.Tier, govern.LastRound) {
 		return err.Message + "\ndelete data or add devices"
 	}
 	if err := f.checkGrowth([]state.Volume{*v}); err != nil {
@@ -94,9 +106,7 @@ func (f *forecast) checkRewrite(v *state.Volume, grows bool) *errs.Error {
 	cell := f.tier(v.Tier, 0)
 	var headroom uint64
 	if grows {
-		for _, d := range cell.Devices {
-			headroom += fit.Headroom(d.Total)
-		}
+		headroom = cell.Headroom()
 	}
 	if cell.Servers() >= v.Geometry.Shards() && cell.Fits(fit.Load{Geometry: v.Geometry, Bytes: headroom}) {
 		return nil
@@ -104,7 +114,7 @@ func (f *forecast) checkRewrite(v *state.Volume, grows bool) *errs.Error {
 	need := uint64(int64(f.storedBy(v)) + f.growthOf(v))
 	others := less(promised(cell), need)
 	cell.Promised = []fit.Load{{Geometry: v.Geometry, Bytes: others}}
-	return errs.New(errs.NoSpace, "", "its data needs %s as %v, with room for garbage collection; %s", layout.SizeText(need+headroom), v.Geometry, roomText(cell, v.Tier, v.Geometry))
+	return errs.New(errs.NoSpace, "", "its data needs %s as %v, with room for garbage collection; %s", layout.SizeText(need+headroom), v.Geometry, roomText(cell, v.Tier, fit.Load{Geometry: v.Geometry, Bytes: need + headroom}))
 }
 
 // checkGrowth refuses if the new geometries of some volumes take their tenants past their stored limits.
@@ -137,7 +147,7 @@ func Parts(view *state.View, v *state.Volume) []*state.Volume {
 // storedBy returns what the parts of a volume store now, without garbage.
 func (f *forecast) storedBy(v *state.Volume) (bytes uint64) {
 	for _, part := range Parts(f.view, v) {
-		bytes += less(part.StoredBytes, f.g.Garbage(part))
+		bytes += less(part.StoredBytes, f.g.freeable(f.view, part))
 	}
 	return bytes
 }
@@ -145,7 +155,7 @@ func (f *forecast) storedBy(v *state.Volume) (bytes uint64) {
 // growthOf returns by how much that changes with the new geometry.
 func (f *forecast) growthOf(v *state.Volume) (bytes int64) {
 	for _, part := range Parts(f.view, v) {
-		live := less(part.StoredBytes, f.g.Garbage(part))
+		live := less(part.StoredBytes, f.g.freeable(f.view, part))
 		bytes += int64(f.rewritten(part.ID, live)) - int64(live)
 	}
 	return bytes
@@ -158,16 +168,21 @@ func promised(cell fit.Cell) (bytes uint64) {
 	return bytes
 }
 
-// roomText says what a tier has for a geometry, and what is promised of that.
-func roomText(cell fit.Cell, tier layout.Tier, g layout.Geometry) string {
+// roomText says why a tier cannot promise a load: what it has for that geometry, and what is promised of that.
+func roomText(cell fit.Cell, tier layout.Tier, need fit.Load) string {
+	g := need.Geometry
 	if servers := cell.Servers(); servers < g.Shards() {
 		return fmt.Sprintf("the %v tier has no room for %v segments, because only %d of its servers take shards", tier, g, servers)
 	}
 	others := promised(cell)
 	cell.Promised = nil
-	text := fmt.Sprintf("the %v tier has %s free for %v segments", tier, layout.SizeText(uint64(cell.Room(g))), g)
+	free := uint64(cell.Room(g))
+	text := fmt.Sprintf("the %v tier has %s free for %v segments", tier, layout.SizeText(free), g)
 	if others >= layout.BlockSize*uint64(g.Shards()) { // less is rounding
 		text += fmt.Sprintf(", and %s reserved for other volumes", layout.SizeText(others))
+	}
+	if need.Bytes+others <= free {
+		text += "; that is not enough, because a promise needs a margin of up to a quarter for the choices of placement"
 	}
 	return text
 }

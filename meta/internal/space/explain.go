@@ -59,9 +59,12 @@ func (g *Governor) ErrLimit(view *state.View, l *govern.Limit) error {
 	switch {
 	case l.Scope.Tenant != "":
 		return g.errQuota(view, l.Scope.Tenant)
-	case l.Pool.Reserved > 0:
-		return errs.New(errs.NoSpace, "place segment", "the space that is left is needed for the %s that are reserved for volumes",
-			layout.SizeText(uint64(l.Pool.Reserved))).
+	case l.ForWork:
+		return errs.New(errs.NoSpace, "place segment", "the space that is left is needed to finish a drain, or a change of a volume's geometry or tier").
+			WithHint("delete data, add devices, or cancel that work; strake server ls and strake volume show NAME say what it waits for")
+	case l.Reserved > 0:
+		return errs.New(errs.NoSpace, "place segment", "the space that is left is needed for the %s that are reserved for other volumes",
+			layout.SizeText(uint64(l.Reserved))).
 			WithHint("delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false")
 	case l.Pool.Reclaimable+l.Pool.Coming == 0:
 		return errs.New(errs.NoSpace, "place segment", "the cell is full").WithHint("delete data, or add devices")

@@ -27,10 +27,15 @@ type forecast struct {
 	view    *state.View
 	change  change
 	cluster placement.Cluster
+	usedNow []uint64 // by device of the cluster
 
 	garbage [len(layout.Tiers)]uint64
 	// moving is the data that will be written again. The cluster no longer holds its shards.
 	moving [len(layout.Tiers)][]fit.Load
+	// added is the part of moving by which changes of geometry make data larger.
+	added [len(layout.Tiers)][]fit.Load
+	// left is what the segments that will be written again, and the draining devices, hold now.
+	left uint64
 	// growth is the factor by which the stored bytes of a branch change. It lacks those that stay.
 	growth map[layout.VolumeID]float64
 	// stranded is the bytes on draining devices for which no other device has room.
@@ -38,21 +43,25 @@ type forecast struct {
 }
 
 func (g *Governor) forecast(view *state.View, c change) *forecast {
-	f := &forecast{g: g, view: view, change: c, cluster: placement.Of(view, g.alive.Present, g.alive.Usage), growth: map[layout.VolumeID]float64{}}
+	f := &forecast{g: g, view: view, change: c, cluster: g.cluster(view), growth: map[layout.VolumeID]float64{}}
 	for i := range f.cluster.Devices {
 		d := &f.cluster.Devices[i]
 		d.Up = d.Up || c.waits
 		if slices.Contains(c.leaving, d.ID) {
 			d.State = state.DeviceDraining
 		}
+		if d.State == state.DeviceDraining {
+			f.left += d.Used
+		}
+		f.usedNow = append(f.usedNow, d.Used)
 	}
-	receiving := f.receivingTiers()
+	receiving := receivingTiers(view, f.cluster)
 	for was := range branches(view, "") {
 		v := f.planned(was)
 		if v.FormerSegments > 0 || v.Geometry != was.Geometry || v.Tier != was.Tier || receiving[v.Tier] {
 			f.rewrite(was, &v)
 		} else {
-			f.garbage[v.Tier] += g.Garbage(was)
+			f.garbage[v.Tier] += g.freeable(view, was)
 		}
 	}
 	f.cluster, f.stranded = evacuate(f.cluster, f.leavingShards())
@@ -80,15 +89,15 @@ func (f *forecast) planned(was *state.Volume) state.Volume {
 
 // receivingTiers marks the tiers whose volumes store more than their devices hold, because data is on
 // its way there. That spares the other tiers a scan of all segments.
-func (f *forecast) receivingTiers() (receiving [len(layout.Tiers)]bool) {
-	if !f.view.Tiered() {
+func receivingTiers(view *state.View, cluster placement.Cluster) (receiving [len(layout.Tiers)]bool) {
+	if !view.Tiered() {
 		return receiving
 	}
 	var missing [len(layout.Tiers)]int64
-	for v := range branches(f.view, "") {
+	for v := range branches(view, "") {
 		missing[v.Tier] += int64(v.StoredBytes)
 	}
-	for _, d := range f.cluster.Devices {
+	for _, d := range cluster.Devices {
 		missing[d.Tier] -= int64(d.Used)
 	}
 	for tier, bytes := range missing {
@@ -101,7 +110,7 @@ func (f *forecast) receivingTiers() (receiving [len(layout.Tiers)]bool) {
 // and counts their live data as moving.
 func (f *forecast) rewrite(was, v *state.Volume) {
 	stored := float64(max(was.StoredBytes, 1))
-	live := 1 - min(1, float64(f.g.Garbage(was))/stored)
+	live := 1 - min(1, float64(f.g.freeable(f.view, was))/stored)
 	moving := map[layout.Geometry]uint64{}
 	var before, after uint64
 	for s := range f.view.AllOfVolume(v.ID) {
@@ -120,6 +129,10 @@ func (f *forecast) rewrite(was, v *state.Volume) {
 	for geometry, bytes := range moving { // the order does not matter
 		f.moving[v.Tier] = append(f.moving[v.Tier], fit.Load{Geometry: geometry, Bytes: bytes})
 	}
+	if after > before {
+		f.added[v.Tier] = append(f.added[v.Tier], fit.Load{Geometry: v.Geometry, Bytes: uint64(live * float64(after-before))})
+	}
+	f.left += before
 	f.garbage[was.Tier] += uint64((1 - live) * float64(less(was.StoredBytes, before)))
 	f.growth[v.ID] = 1 + (float64(after)-float64(before))/stored
 }

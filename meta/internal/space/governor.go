@@ -12,6 +12,7 @@ import (
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/session"
+	"strake/meta/placement"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -30,10 +31,12 @@ type Governor struct {
 	willClean func(*state.View, *state.Volume) bool
 	summary   fleet.Summary[*survey]
 
-	mu        sync.Mutex
-	core      *govern.Core                 // guarded by mu
-	exclusive map[layout.VolumeID]measured // guarded by mu
-	unheld    map[layout.VolumeID]unheld   // guarded by mu
+	mu          sync.Mutex
+	core        *govern.Core                 // guarded by mu
+	exclusive   map[layout.VolumeID]measured // guarded by mu
+	work        work                         // guarded by mu
+	tallies     map[layout.VolumeID]tally    // guarded by mu
+	keptTallies int                          // guarded by mu: how many forgetTallies last left
 }
 
 // New returns a Governor. It never calls willClean with its lock held.
@@ -47,10 +50,16 @@ func New(store *consensus.Store, alive *fleet.Liveness, sessions *session.Table,
 func (g *Governor) Begin() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.core, g.exclusive, g.unheld = govern.New(), map[layout.VolumeID]measured{}, map[layout.VolumeID]unheld{}
+	g.core, g.work = govern.New(), work{}
+	g.exclusive, g.tallies = map[layout.VolumeID]measured{}, map[layout.VolumeID]tally{}
 }
 
 func (g *Governor) now() time.Time { return g.store.Runtime.Now() }
+
+// cluster returns the devices with their latest figures.
+func (g *Governor) cluster(view *state.View) placement.Cluster {
+	return placement.Of(view, g.alive.Present, g.alive.Usage)
+}
 
 // Report takes the report of a volume's writer, and returns how urgent its garbage is.
 func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRequest) *pb.ReportSpaceReply {
@@ -166,6 +175,7 @@ func (g *Governor) Tick(view *state.View) {
 	g.mu.Lock()
 	anyShort := g.core.Tick(g.now())
 	g.forgetExclusive(view)
+	g.forgetTallies(view)
 	g.mu.Unlock()
 	if anyShort {
 		g.wakeWriters(view, govern.ReportAge, g.Short)
@@ -199,14 +209,6 @@ func (g *Governor) Short(v *state.Volume) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.core.Short(g.now(), scopesOf(v))
-}
-
-// Garbage returns a volume's garbage by its writer's report, or else by its last map root.
-func (g *Governor) Garbage(v *state.Volume) uint64 {
-	if r, ok := g.reportOf(v); ok {
-		return uint64(r.Garbage)
-	}
-	return v.Garbage()
 }
 
 // writerEpoch returns the epoch of a volume's writer, or 0 if it has none.

@@ -110,7 +110,6 @@ func (g *Governor) noteExclusive(v *state.Volume, r *pb.ReportSpaceRequest) {
 
 // forgetExclusive drops what was measured of branches without snapshots. The caller holds g.mu.
 func (g *Governor) forgetExclusive(view *state.View) {
-	maps.DeleteFunc(g.unheld, func(id layout.VolumeID, _ unheld) bool { return view.FrozenSeq(id) == 0 })
 	maps.DeleteFunc(g.exclusive, func(id layout.VolumeID, _ measured) bool { return view.FrozenSeq(id) == 0 })
 }
 

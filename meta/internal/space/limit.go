@@ -15,7 +15,8 @@ func (g *Governor) limits(view *state.View, v *state.Volume) *govern.Limits {
 // limitsWith is limits as if so much of the emergency reserve were released.
 func (g *Governor) limitsWith(view *state.View, v *state.Volume, release govern.Release) *govern.Limits {
 	s := g.survey(view)
-	volume := govern.Volume{ID: v.ID, Epoch: writerEpoch(v), Tier: v.Tier, Tenant: v.Tenant, Geometry: v.Geometry, Release: release}
+	volume := govern.Volume{ID: v.ID, Epoch: writerEpoch(v), Tier: v.Tier, Tenant: v.Tenant, Geometry: v.Geometry, Release: release,
+		Rewriting: v.FormerSegments > 0}
 	if unused, reserved := s.unused[v.ID]; reserved {
 		volume.Slack, volume.Unused, volume.UnusedQuota = int64(slack(v.SizeBytes)), unused.tier, unused.quota
 	}
@@ -53,41 +54,10 @@ func (g *Governor) uncharged(s *survey, view *state.View, name string) uncharged
 		isCopy := restored.add(view, v)
 		_, reported := g.core.Last(v.ID, writerEpoch(v))
 		if !isCopy && !reported && !v.Purged && view.FrozenSeq(v.ID) == 0 {
-			u.garbage += int64(v.Garbage())
+			u.garbage += int64(g.garbage(view, v))
 		}
 	}
 	u.copies = int64(restored.uncharged(view, name))
 	s.uncharged[name] = u
 	return u
-}
-
-// needed returns how much of its reservation a volume uses: what its live blocks take, without those
-// that snapshots hold, since overwriting them frees nothing. The caller holds g.mu.
-func (g *Governor) needed(view *state.View, v *state.Volume) int64 {
-	bytes := int64(v.StoredBytes - v.RetiredBytes - v.Garbage())
-	if r, ok := g.core.Last(v.ID, writerEpoch(v)); ok {
-		bytes = r.Needed
-	}
-	now := unheld{frozen: view.FrozenSeq(v.ID), stored: v.StoredBytes, root: v.Root.Number}
-	if now.frozen == 0 {
-		return bytes
-	}
-	if last := g.unheld[v.ID]; last.frozen == now.frozen && last.stored == now.stored && last.root == now.root {
-		now = last
-	} else {
-		for s := range view.AllOfVolume(v.ID) {
-			if sealed(s) && !s.Map && s.Retired == 0 && s.Seal.First > now.frozen {
-				now.bytes += s.Seal.StoredBytes()
-			}
-		}
-		g.unheld[v.ID] = now
-	}
-	return min(bytes, int64(now.bytes+v.ReservedBytes))
-}
-
-// unheld caches what a volume stores in sealed segments that no snapshot holds.
-type unheld struct {
-	frozen        layout.Seq
-	root          layout.RootNumber
-	stored, bytes uint64
 }

@@ -70,8 +70,22 @@ func (g *Governor) checkReservation(view *state.View, want *state.Volume, used u
 	if need.Bytes == 0 || tier.Fits(need) {
 		return nil
 	}
-	return errs.CannotReserve.Mark(errs.New(errs.NoSpace, "reserve space", "it needs %s more with parity and room for garbage collection; %s", layout.SizeText(need.Bytes), roomText(tier, want.Tier, want.Geometry)).
-		WithHint("choose a smaller size, delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false"))
+	hint := "choose a smaller size, delete data, or add devices"
+	if othersReserve(view, want) {
+		hint = "choose a smaller size, delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false"
+	}
+	return errs.CannotReserve.Mark(errs.New(errs.NoSpace, "reserve space", "it needs %s more with parity and room for garbage collection; %s",
+		layout.SizeText(need.Bytes), roomText(tier, want.Tier, need)).WithHint("%s", hint))
+}
+
+// othersReserve reports whether another volume in the tier of a volume has reserved space.
+func othersReserve(view *state.View, than *state.Volume) bool {
+	for v, settings := range Settled(view) {
+		if settings.Reserved && v.ID != than.ID && v.Tier == than.Tier {
+			return true
+		}
+	}
+	return false
 }
 
 // unusedOfTenant returns what the reservations of a volume's tenant have not used yet, without the volume's own.

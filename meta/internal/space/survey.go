@@ -37,7 +37,7 @@ func (g *Governor) survey(view *state.View) *survey {
 			v, _ := view.Volume(id)
 			return writerEpoch(&v)
 		})
-		cluster := placement.Of(view, g.alive.Present, g.alive.Usage)
+		cluster := g.cluster(view)
 		coming := s.countPending(view, cluster)
 		g.countReservations(s, view)
 		for _, tier := range layout.Tiers {
@@ -64,6 +64,9 @@ func (g *Governor) countDevices(t *govern.Tier, cluster placement.Cluster, tier 
 	cell := TierOf(cluster, tier)
 	t.Cell.Devices, t.Cell.Single = cell.Devices, cell.Single
 	withDown := fit.Cell{Devices: slices.Clone(cell.Devices), Single: cell.Single}
+	if w := &g.work.tiers[tier]; w.finishes {
+		t.Work = &govern.Work{Loads: w.loads, Grows: len(w.growth) > 0}
+	}
 	i := 0 // in cell.Devices, which has the order of the cluster
 	for _, d := range cluster.Devices {
 		switch {
@@ -79,6 +82,9 @@ func (g *Governor) countDevices(t *govern.Tier, cluster placement.Cluster, tier 
 			}
 			if len(coming) > 0 {
 				t.Coming = append(t.Coming, coming[d.ID])
+			}
+			if t.Work != nil {
+				t.Work.Takes = append(t.Work.Takes, g.work.takes[d.ID])
 			}
 			i++
 		}

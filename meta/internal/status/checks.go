@@ -22,7 +22,7 @@ func (rp *Reporter) Warnings(id layout.VolumeID) []string {
 	o := rp.overview(view)
 	if v, ok := view.Volume(id); ok {
 		rp.checkHostsOf(view, o, &v, c)
-		o.checkRoom(v.Tier, []layout.Geometry{v.Geometry}, c)
+		rp.checkRoom(view, o, v.Tier, []layout.Geometry{v.Geometry}, c)
 		rp.checkBesideReservations(view, &v, c)
 	}
 	return summarize(slices.Concat(c.problems, o.placement.problems, c.warnings, o.placement.warnings))
@@ -116,35 +116,50 @@ func (rp *Reporter) checkCrowded(c *conditions) {
 	}
 }
 
-// checkRoom names the geometries for which no new segment can be placed.
-func (o *overview) checkRoom(tier layout.Tier, geometries []layout.Geometry, c *conditions) {
+// checkRoom names the geometries for which no new segment can be placed, even once garbage is collected.
+func (rp *Reporter) checkRoom(view *state.View, o *overview, tier layout.Tier, geometries []layout.Geometry, c *conditions) {
 	t, where := &o.tiers[tier], ""
 	if tier != layout.Hot || o.tiered {
 		where = " in the " + tier.String() + " tier"
 	}
+	room := t.room
+	if slices.ContainsFunc(geometries, func(g layout.Geometry) bool { return room <= int(g.M) }) {
+		collected := rp.Space.Collected(view, placement.Of(view, rp.Alive.Present, rp.Alive.Usage))
+		room = placement.New(collected.In(tier)).Room(layout.ForData)
+	}
 	for _, g := range geometries {
-		if need := int(g.M) + 1; t.room < need {
+		if need := int(g.M) + 1; room < need {
 			c.problem(kindNoSpace, "no room for a new %v segment%s: %d of %s can take a shard, %d are needed; writes are refused unless garbage can be collected\n"+
-				"start servers that are down, delete data or add devices", g, where, t.room, layout.CountText(t.servers, "server", "servers"), need)
+				"start servers that are down, delete data or add devices", g, where, room, layout.CountText(t.servers, "server", "servers"), need)
 		}
 	}
 }
 
-// checkFill names the devices that are full or nearly full.
+// checkFill names the devices that are full or nearly full, and that garbage collection will not relieve.
 func (rp *Reporter) checkFill(view *state.View, c *conditions) {
 	cluster := placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
-	for i := range cluster.Devices {
-		d := &cluster.Devices[i]
-		if d.State == state.DeviceDown || !d.Up {
-			continue
-		}
-		switch free := d.Free(); {
-		case free < layout.ForData.Kept(d.Total)+layout.FirstShardLength:
-			c.problem(kindDeviceFull, "device %d of server %d is %d %% full and takes no new data", d.ID, d.Server, percent(d.Total-free, d.Total))
-		case layout.Warn(d.Total-min(d.Total, d.Other), d.Used+d.Reserved):
-			c.problem(kindDeviceFull, "device %d of server %d is %d %% full", d.ID, d.Server, percent(d.Total-free, d.Total))
+	if !slices.ContainsFunc(cluster.Devices, nearlyFull) {
+		return
+	}
+	for i, collected := range rp.Space.Collected(view, cluster).Devices {
+		d := cluster.Devices[i]
+		switch fill := percent(d.Total-d.Free(), d.Total); {
+		case !nearlyFull(collected):
+		case full(d):
+			c.problem(kindDeviceFull, "device %d of server %d is %d %% full and takes no new data", d.ID, d.Server, fill)
+		default:
+			c.problem(kindDeviceFull, "device %d of server %d is %d %% full", d.ID, d.Server, fill)
 		}
 	}
+}
+
+func full(d placement.Device) bool {
+	return d.Free() < layout.ForData.Kept(d.Total)+layout.FirstShardLength
+}
+
+// nearlyFull reports whether a device is up, and so full that it deserves an alarm.
+func nearlyFull(d placement.Device) bool {
+	return d.Up && d.State != state.DeviceDown && (full(d) || layout.Warn(d.Total-min(d.Total, d.Other), d.Used+d.Reserved))
 }
 
 func percent(part, of uint64) uint64 { return part * 100 / max(1, of) }

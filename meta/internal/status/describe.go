@@ -15,9 +15,10 @@ import (
 	"strake/proto/pb"
 )
 
-// Brief describes a volume by its records alone.
+// Brief describes a volume by its records and its garbage alone.
 func (rp *Reporter) Brief(view *state.View, v *state.Volume) *pb.Volume {
 	out := wire.VolumeOut(view, v)
+	out.GarbageBytes = rp.Space.Garbage(v)
 	settings, _ := space.VolumeSettings.Get(view, space.Key(v))
 	if settings.Reserved && !v.Removed {
 		out.GuaranteedBytes = space.Reservation(v.SizeBytes, v.Geometry)
@@ -43,8 +44,7 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 	})
 	if full {
 		out.SnapshotBytes, out.OffTierBytes = view.HeldBySnapshots(v), view.BytesOffTier(v)
-		out.GarbageBytes = rp.Space.Garbage(v) // a root does not count what was written after it
-		var exclusive uint64                   // measured, where HeldBySnapshots estimates
+		var exclusive uint64 // measured, where HeldBySnapshots estimates
 		for _, freed := range rp.Space.FreesEach(view, v.ID) {
 			exclusive += freed.Now + freed.Later
 		}
@@ -133,8 +133,8 @@ func (rp *Reporter) drainOut(view *state.View, id layout.DeviceID, out *pb.Devic
 	switch {
 	case len(left) == 0:
 		out.State = "drained"
-	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !hasFormerGeometry(view, &s) }):
-		out.Note = rp.rewriteNote(view, id, left)
+	case out.Note == "" && awaitRewrite(view, left):
+		out.Note = fmt.Sprintf("the drain of device %d waits for %s", id, rp.rewriteNote(view, id, left))
 	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !s.Unsealed() }):
 		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once their writers or a recovery have sealed them",
 			id, names(view, volumesOn(view, []layout.DeviceID{id}, (*state.Segment).Unsealed)))

@@ -10,7 +10,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/meta/internal/session"
-	"strake/meta/internal/wire"
 	"strake/meta/placement"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -29,7 +28,7 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 // explain reports the missing shards of the volumes in counted as one sum.
 func (rp *Reporter) explain(view *state.View, v state.Volume, d damage, counted []*state.Volume) *pb.ExplainVolumeReply {
 	e := &explanation{view: view, up: rp.Alive.Up, v: &v, name: v.FullName()}
-	reply := &pb.ExplainVolumeReply{Volume: wire.VolumeOut(view, &v)}
+	reply := &pb.ExplainVolumeReply{Volume: rp.Brief(view, &v)}
 	rp.addHealth(view, d, &v, reply.Volume)
 	if w, ok := rp.Blocked.Of(v.ID, time.Now()); ok {
 		reply.Blocked = e.blocked(w)
@@ -44,7 +43,7 @@ func (rp *Reporter) explain(view *state.View, v state.Volume, d damage, counted 
 	rp.checkHostsOf(view, o, &v, own)
 	accepting := placement.New(placement.Of(view, rp.Alive.Up, nil).In(v.Tier)).Accepting(rp.Prober.RefusingDevices(view))
 	if e.servers(accepting) {
-		o.checkRoom(v.Tier, []layout.Geometry{v.Geometry}, own)
+		rp.checkRoom(view, o, v.Tier, []layout.Geometry{v.Geometry}, own)
 	}
 	e.conditions(own, &o.placement)
 	e.damage(d.lost)

@@ -99,7 +99,7 @@ func (f *metrics) leader(view *state.View, gauge func(d *prometheus.Desc, v floa
 	space := view.Space()
 	gauge(f.space, float64(space.Live), "live")
 	gauge(f.space, float64(space.Stored), "stored")
-	gauge(f.space, float64(space.Garbage), "garbage")
+	gauge(f.space, float64(f.s.garbage(view)), "garbage")
 	gauge(f.space, float64(space.Uncounted), "uncounted")
 	gauge(f.space, float64(space.Removed), "removed")
 	gauge(f.cleaned, float64(f.s.Relocated.Load()))

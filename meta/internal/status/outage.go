@@ -17,16 +17,22 @@ import (
 // outage says whether the volumes of a tier can be overwritten while some servers are down.
 // Sizes are in bytes with parity.
 type outage struct {
-	total   uint64            // of the tier's devices, with those that are down
-	live    uint64            // what its volumes store, without garbage
-	limit   uint64            // the most live data with which overwrites continue
-	stopped []layout.Geometry // that have too few servers left to take any write
+	total    uint64            // of the tier's devices, with those that are down
+	live     uint64            // what its volumes store, without garbage
+	limit    uint64            // the most live data with which overwrites continue
+	stopped  []layout.Geometry // that have too few servers left to take any write
+	limited  bool              // some geometry is not stopped, so limit applies
+	promised uint64            // beyond live; it lowers the limit
 }
 
 // outageOf returns the outage of a tier of which only some devices are left.
 func (rp *Reporter) outageOf(view *state.View, tier layout.Tier, whole, left fit.Cell) (o outage) {
 	for _, d := range whole.Devices {
 		o.total += d.Total
+	}
+	left.Promised = rp.Space.Promised(view, tier)
+	for _, load := range left.Promised {
+		o.promised += load.Bytes
 	}
 	// Each geometry takes its share of the data divided by its limit, and the shares may add up to one.
 	var weights, taken float64
@@ -41,7 +47,7 @@ func (rp *Reporter) outageOf(view *state.View, tier layout.Tier, whole, left fit
 		taken += weight / float64(max(left.OverwriteLimit(load.Geometry), 1))
 	}
 	if taken > 0 {
-		o.limit = uint64(weights / taken)
+		o.limit, o.limited = uint64(weights/taken), true
 	}
 	return o
 }
@@ -66,14 +72,22 @@ func (rp *Reporter) liveData(view *state.View, tier layout.Tier, cell fit.Cell) 
 	return list
 }
 
-func (o outage) past() bool { return o.limit > 0 && o.live > o.limit }
+func (o outage) past() bool { return o.limited && o.live > o.limit }
+
+// beside completes a limit with the promises that lower it.
+func (o outage) beside() string {
+	if o.promised == 0 {
+		return ""
+	}
+	return " beside the " + layout.SizeText(o.promised) + " that are reserved and unused"
+}
 
 // text completes "with a server down, ".
 func (o outage) text() string {
 	var parts []string
-	if o.limit > 0 {
-		parts = append(parts, fmt.Sprintf("overwrites continue up to %d %% full (%s of live data with parity; now %d %%)",
-			percent(o.limit, o.total), layout.SizeText(o.limit), percent(o.live, o.total)))
+	if o.limited {
+		parts = append(parts, fmt.Sprintf("overwrites continue up to %d %% full (%s of live data with parity%s; now %d %%)",
+			percent(o.limit, o.total), layout.SizeText(o.limit), o.beside(), percent(o.live, o.total)))
 	}
 	for _, g := range o.stopped {
 		parts = append(parts, fmt.Sprintf("writes to %v volumes wait for it", g))
@@ -109,8 +123,8 @@ func (rp *Reporter) checkOutage(view *state.View, r *pb.StatusReply, c *conditio
 			texts = append(texts, o.text())
 		}
 		if o.past() {
-			c.warning(kindOutageBlocksWrites, "%s is %d %% full, and with one server down overwrites continue only up to %d %%: writes may then wait until it returns\n"+
-				"add a server, or delete data", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total))
+			c.warning(kindOutageBlocksWrites, "%s is %d %% full, and with one server down overwrites continue only up to %d %%%s: writes may then wait until it returns\n"+
+				"add a server, or delete data", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total), o.beside())
 		}
 	}
 	r.Overwrites = strings.Join(texts, "; ")
@@ -136,8 +150,8 @@ func (rp *Reporter) MaintenanceWarnings(view *state.View, server layout.ServerID
 			list = append(list, fmt.Sprintf("writes to %v volumes will wait until the server returns: they need %d servers\nadd a server first", g, g.M+1))
 		}
 		if o.past() {
-			list = append(list, fmt.Sprintf("writes may run out of space and wait until the server returns: %s is %d %% full, and without the server overwrites continue only up to %d %%\n"+
-				"keep the maintenance short, pause the writers, or add a server first", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total)))
+			list = append(list, fmt.Sprintf("writes may run out of space and wait until the server returns: %s is %d %% full, and without the server overwrites continue only up to %d %%%s\n"+
+				"keep the maintenance short, pause the writers, or add a server first", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total), o.beside()))
 		} else if len(o.stopped) == 0 && !rp.Space.Tier(view, tier).Without(away...).Fits() {
 			list = append(list, "volumes with reserved space may wait for room until the server returns\nkeep the maintenance short, or add a server first")
 		}

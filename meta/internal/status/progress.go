@@ -21,6 +21,8 @@ func (rp *Reporter) Rebuilds(view *state.View) *pb.RebuildStatusReply {
 	r.Waiting = rp.downDevices(view)
 	if r.LostShards+r.MovingShards == 0 {
 		r.HeldUpBy = cmp.Or(heldUpBy(view), notBegun(health))
+	} else if r.LostShards+r.Running == 0 {
+		r.HeldUpBy = rp.awaitedRewrite(view)
 	}
 	return r
 }
@@ -89,6 +91,19 @@ func heldUpBy(view *state.View) string {
 	}
 	if open := volumesOn(view, leaving, (*state.Segment).Unsealed); len(open) > 0 {
 		return "open segments of " + names(view, open) + ", which move once they are sealed"
+	}
+	return ""
+}
+
+// awaitedRewrite names the change of geometry that a drain waits for, if any does.
+func (rp *Reporter) awaitedRewrite(view *state.View) string {
+	for d := range view.AllDevices() {
+		if d.State != state.DeviceDraining {
+			continue
+		}
+		if left, _ := view.SegmentsOnDevice(d.ID, 0, state.MaxPage); awaitRewrite(view, left) {
+			return rp.rewriteNote(view, d.ID, left)
+		}
 	}
 	return ""
 }

@@ -88,11 +88,11 @@ func (rp *Reporter) checkBesideReservations(view *state.View, v *state.Volume, c
 		reserved = append(reserved, load)
 		bytes += load.Bytes
 	}
-	cell := rp.overview(view).tiers[v.Tier].empty
-	cell.Promised = reserved
 	if bytes == 0 {
 		return
 	}
+	cell := space.TierOf(rp.allUp(view), v.Tier).Emptied()
+	cell.Promised = reserved
 	if most := uint64(max(cell.Room(v.Geometry), 0)) / uint64(v.Geometry.Shards()) * uint64(v.Geometry.K); most < v.QuotaBytes() {
 		c.warning(kindNoSpace, "at most %s of it can be written, because %s are reserved for other volumes\nadd devices before it fills up", layout.SizeText(most), layout.SizeText(bytes))
 	}
@@ -105,5 +105,15 @@ func guaranteed(view *state.View, tenant string) (bytes uint64) {
 			bytes += space.Reservation(v.SizeBytes, v.Geometry)
 		}
 	}
+	return bytes
+}
+
+// garbage returns the known garbage of the volumes that have recorded a root, and are not removed.
+func (rp *Reporter) garbage(view *state.View) (bytes uint64) {
+	view.EachVolume(func(v *state.Volume) {
+		if v.Counted() {
+			bytes += rp.Space.Garbage(v)
+		}
+	})
 	return bytes
 }

@@ -78,7 +78,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; add servers or devices", layout.CountText(n, "segment", "segments"))
 	}
 	for _, tier := range layout.Tiers {
-		o.checkRoom(tier, geometries(view, tier), c)
+		rp.checkRoom(view, o, tier, geometries(view, tier), c)
 	}
 	rp.checkFill(view, c)
 	rp.checkOutage(view, r, c)

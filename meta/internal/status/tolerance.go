@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"strake/internal/layout"
 	"strake/meta/internal/space"
@@ -77,9 +78,13 @@ func (rp *Reporter) GeometryWarnings(was *state.Volume, to layout.Geometry) []st
 	if to.M < was.Geometry.M {
 		list = append(list, fmt.Sprintf("it now survives the loss of %s, not %d", survives, was.Geometry.M))
 	}
-	if clones := weakened(view, was, to); len(clones) > 0 {
-		list = append(list, fmt.Sprintf("the data that it shares with %s is rewritten too, and then survives the loss of only %s\n"+
-			"to give a clone a copy in its own geometry: strake volume flatten %s", listed("clone", clones), survives, clones[0]))
+	if clones, removed := weakened(view, was, to); len(clones)+len(removed) > 0 {
+		hint := "to give a removed clone a copy in its own geometry, undelete and flatten it"
+		if len(clones) > 0 {
+			hint = "to give a clone a copy in its own geometry: strake volume flatten " + clones[0]
+		}
+		list = append(list, fmt.Sprintf("the data that it shares with %s is rewritten too, and then survives the loss of only %s\n%s",
+			listed("clone", slices.Concat(clones, removed)), survives, hint))
 	}
 	for _, branch := range origins(view, was) {
 		if branch.FamilyID() != was.FamilyID() { // after a rollback the origin is a former branch, which is rewritten too
@@ -89,22 +94,32 @@ func (rp *Reporter) GeometryWarnings(was *state.Volume, to layout.Geometry) []st
 	return list
 }
 
-// weakened names the volumes that read data of v, and have more parity shards than a new geometry
-// of v. The data of another tenant's clone is never rewritten.
-func weakened(view *state.View, v *state.Volume, to layout.Geometry) (clones []string) {
+// weakened names the volumes that read data of v, and have more parity shards than a new geometry of v.
+// removed are those that can still be undeleted. The data of another tenant's clone is never rewritten.
+func weakened(view *state.View, v *state.Volume, to layout.Geometry) (clones, removed []string) {
 	if to.M >= v.Geometry.M {
-		return nil
+		return nil, nil
 	}
-	view.EachVolume(func(clone *state.Volume) {
-		if clone.FamilyID() == v.FamilyID() || clone.Tenant != v.Tenant || clone.Geometry.M <= to.M {
-			return
+	for _, id := range view.VolumeIDs() {
+		clone, _ := view.Volume(id)
+		other := !clone.Purged && clone.FamilyID() != v.FamilyID() && clone.Tenant == v.Tenant
+		switch {
+		case !other || clone.Geometry.M <= to.M || !descends(view, &clone, v):
+		case clone.Removed:
+			removed = append(removed, clone.FullName()+" (removed)")
+		default:
+			clones = append(clones, clone.FullName())
 		}
-		for _, branch := range origins(view, clone) {
-			if branch.FamilyID() == v.FamilyID() {
-				clones = append(clones, clone.FullName())
-				return
-			}
+	}
+	return clones, removed
+}
+
+// descends reports whether a clone may read data of a volume.
+func descends(view *state.View, clone, from *state.Volume) bool {
+	for _, branch := range origins(view, clone) {
+		if branch.FamilyID() == from.FamilyID() {
+			return true
 		}
-	})
-	return clones
+	}
+	return false
 }

@@ -71,13 +71,28 @@ func userOf(view *state.View, f *state.Frozen) string {
 				return userOf(view, own)
 			}
 		}
-		if writer, ok := view.Session(clone.Holder); clone.Behind && ok {
-			return fmt.Sprintf("clone %s of %s has not caught up with an earlier rewrite, and is open by %s\nif that lasts, close the clone there", clone.FullName(), name, writer.Owner)
-		} else if clone.Behind {
-			return fmt.Sprintf("clone %s of %s has not caught up with an earlier rewrite\nif that lasts: strake explain volume %[1]s", clone.FullName(), name)
+		if clone.Behind {
+			return behind(view, clone, f, name)
 		}
 	}
 	return fmt.Sprintf("too many clones and their snapshots depend on %s\nflatten or remove some", name)
+}
+
+// behind says that a branch has not caught up with a rewrite of its origin, which has the given name. It
+// returns "" for a volume that was rolled back to it and has no writer: a chunk server does that as a step
+// of the volume's own change.
+func behind(view *state.View, branch *state.Volume, origin *state.Frozen, name string) string {
+	writer, open := view.Session(branch.Holder)
+	open = open && !writer.Janitor
+	switch rolledBack := branch.FamilyID() == origin.Family; {
+	case rolledBack && open:
+		return fmt.Sprintf("its writer, %s, has not caught up with the rewrite of %s, to which it was rolled back\nif that lasts, close the volume there", writer.Owner, name)
+	case rolledBack:
+		return ""
+	case open:
+		return fmt.Sprintf("clone %s of %s has not caught up with an earlier rewrite, and is open by %s\nif that lasts, close the clone there", branch.FullName(), name, writer.Owner)
+	}
+	return fmt.Sprintf("clone %s of %s has not caught up with an earlier rewrite\nif that lasts: strake explain volume %[1]s", branch.FullName(), name)
 }
 
 // readersOf names the sessions that have a snapshot of a tenant open.
@@ -117,10 +132,14 @@ func (rp *Reporter) explainChange(e *explanation) {
 	e.warn(hint, "%s cannot finish: %s", left, why)
 }
 
-// rewriteNote says why a draining device still has segments of a former geometry.
+// awaitRewrite reports whether only a change of geometry will take some segments off their device.
+func awaitRewrite(view *state.View, left []state.Segment) bool {
+	return len(left) > 0 && !slices.ContainsFunc(left, func(s state.Segment) bool { return !hasFormerGeometry(view, &s) })
+}
+
+// rewriteNote names the rewrite that the segments on a device wait for, and says what holds it up.
 func (rp *Reporter) rewriteNote(view *state.View, id layout.DeviceID, left []state.Segment) string {
-	volumes := names(view, volumesOn(view, []layout.DeviceID{id}, func(s *state.Segment) bool { return hasFormerGeometry(view, s) }))
-	note := fmt.Sprintf("the drain of device %d waits until %s has its new geometry", id, volumes)
+	note := "the new geometry of " + names(view, volumesOn(view, []layout.DeviceID{id}, func(s *state.Segment) bool { return hasFormerGeometry(view, s) }))
 	v, _ := view.Volume(left[0].Volume) // the rest may have other reasons, which show once this one is gone
 	head := headOf(view, &v)
 	if why := rp.waitsFor(view, &head, 0); why != "" {
