@@ -271,8 +271,12 @@ func TestARefusalNamesItsMargin(t *testing.T) {
 		time.Sleep(5 * time.Second) // fake time, for heartbeats to report the devices' use
 		err := createReserved(t, cell, "db", 208*mib, 2, 1)
 		failsSaying(t, "reserve", err, client.ErrNoSpace, "margin")
-		if hint := client.HintOf(err); strings.Contains(hint, "end a reservation") {
+		hint := client.HintOf(err)
+		if strings.Contains(hint, "end a reservation") {
 			t.Errorf("the hint is %q, but the cell has no reservation", hint)
+		}
+		if !strings.Contains(hint, "--reserve-space") {
+			t.Errorf("after the hint %q, the commands of 0.3.0 would advise --overcommit", hint)
 		}
 	})
 }

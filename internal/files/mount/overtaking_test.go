@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -85,7 +86,10 @@ for line in sys.stdin:
 		must(t, cmd.Wait())
 	})
 	lines := bufio.NewScanner(out)
+	var mu sync.Mutex // The test and the mount take turns, but the race detector cannot see an order that the kernel keeps.
 	return func(statement string) string {
+		mu.Lock()
+		defer mu.Unlock()
 		fmt.Fprintln(in, statement)
 		lines.Scan()
 		return lines.Text()

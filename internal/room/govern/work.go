@@ -42,8 +42,8 @@ type workState struct {
 	until time.Time
 }
 
-// SawWork notes how far the work in a tier is. Only a new low counts as progress, so that no writer
-// waits for it for ever.
+// SawWork notes how far the work in a tier is. Only a new low counts as progress, so that a writer's
+// wait always ends.
 func (c *Core) SawWork(now time.Time, tier layout.Tier, p Progress) {
 	switch w := &c.work[tier]; {
 	case w.left == 0: // The work is new, and may be held up from the start.

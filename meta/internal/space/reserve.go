@@ -70,18 +70,19 @@ func (g *Governor) checkReservation(view *state.View, want *state.Volume, used u
 	if need.Bytes == 0 || tier.Fits(need) {
 		return nil
 	}
-	hint := "choose a smaller size, delete data, or add devices"
-	if othersReserve(view, want) {
+	// Both hints name the flag, by which the commands of 0.3.0 know that --overcommit would not help.
+	hint := "choose a smaller size, delete data, add devices, or keep the volume thin with --reserve-space=false"
+	if hasReservations(view, want.Tier) {
 		hint = "choose a smaller size, delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false"
 	}
 	return errs.CannotReserve.Mark(errs.New(errs.NoSpace, "reserve space", "it needs %s more with parity and room for garbage collection; %s",
 		layout.SizeText(need.Bytes), roomText(tier, want.Tier, need)).WithHint("%s", hint))
 }
 
-// othersReserve reports whether another volume in the tier of a volume has reserved space.
-func othersReserve(view *state.View, than *state.Volume) bool {
+// hasReservations reports whether a volume in a tier has reserved space.
+func hasReservations(view *state.View, tier layout.Tier) bool {
 	for v, settings := range Settled(view) {
-		if settings.Reserved && v.ID != than.ID && v.Tier == than.Tier {
+		if settings.Reserved && v.Tier == tier {
 			return true
 		}
 	}
