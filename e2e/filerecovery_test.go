@@ -108,6 +108,7 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 	admin.shell(0, "", "strake fs create kv --cache --size 64MiB --k 1 --m 1; strake mount kv /mnt/kv; cp checkpoint /mnt/kv/object; umount /mnt/kv")
 	admin.awaitUnmounted("runs")
 	admin.awaitUnmounted("kv")
+	admin.shell(0, "(data of runs)", "strake events") // A restore forgets these events.
 
 	m := c.Metas[0]
 	admin.shell(0, "wrote", "strake meta backup cell.meta")
@@ -142,7 +143,7 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 	admin.shell(1, "the name belongs to a file system", "strake volume create runs --size 1MiB")
 	admin.shell(1, "no recovery of its index is blocked", "strake volume recover runs --accept-loss-after 0")
 	admin.shell(1, "it is a file system", "strake volume export runs copy.img --salvage")
-	admin.shell(0, "(data of runs)", "strake events")
+	admin.shell(0, "shard-lost", "strake events")
 	admin.shell(0, "", "strake fs rm kv --now --force --yes")
 
 	admin.loseAnIndexBlockAndSalvage()
