@@ -22,7 +22,7 @@ import (
 // leader proposes a command above the state's version only if all members can read it.
 //
 // Versioning began at 2. Commands of versions 1 and 2 are both encoded as version 1.
-const Version = 10
+const Version = 11
 
 // newer is implemented by commands whose type, or one of whose values, was added in a later version.
 type newer interface{ since() uint32 }
