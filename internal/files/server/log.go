@@ -16,7 +16,9 @@ const spaceDelay = time.Second
 // rewriteDelay is the time between checkpoints that replace a damaged index. The cell needs some of it to drop the old one.
 const rewriteDelay = time.Minute
 
-const defaultCheckpointBytes = 32 << 20
+// defaultCheckpointBytes is small because only a checkpoint makes the log garbage. In a full cell, the index has little
+// room, and must not fill that with its log: removing a file would then be impossible too.
+const defaultCheckpointBytes = 512 << 10
 
 // logWriter is the task that makes changes durable.
 type logWriter struct {
