@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -35,6 +36,8 @@ type FileSystemInfo struct {
 	Snapshots   uint64 `json:"snapshots"`
 	StoredBytes uint64 `json:"stored_bytes"` // in sealed segments, with parity, snapshots and garbage
 	Health      string `json:"health"`       // as in VolumeInfo
+	// Format is 2 if it can hold hard links, pipes, sockets and extended attributes, and otherwise 1.
+	Format int `json:"format"`
 	// State is serving, starting, restoring or failing. The fields below are those of the name server's last report.
 	State     string `json:"state"`
 	Problem   string `json:"problem,omitempty"`
@@ -48,7 +51,8 @@ func (c *Client) fileSystemInfo(fs *filespb.FileSystem) FileSystemInfo {
 	s := fs.GetServer()
 	info := FileSystemInfo{ID: fs.Id, Name: layout.VolumeName{Tenant: fs.Tenant, Volume: fs.Name}.In(c.session.Tenant), Size: int64(fs.SizeBytes), Cache: fs.Cache,
 		K: int(fs.K), M: int(fs.M), Class: fs.Class, Tier: fs.Tier, Snapshots: fs.Snapshots, StoredBytes: fs.StoredBytes, Health: fs.Health,
-		State: "starting", Problem: s.GetProblem(), Server: s.GetServer(), UsedBytes: s.GetUsedBytes(), Names: s.GetNames(), Nodes: s.GetNodes()}
+		Format: max(files.FirstFormat, int(fs.Format)),
+		State:  "starting", Problem: s.GetProblem(), Server: s.GetServer(), UsedBytes: s.GetUsedBytes(), Names: s.GetNames(), Nodes: s.GetNodes()}
 	if fs.IndexDamage != "" {
 		info.Problem = "its index is damaged: " + fs.IndexDamage
 	}
@@ -67,13 +71,32 @@ func (c *Client) fileSystems() filespb.FileSystemsClient {
 }
 
 // CreateFileSystem creates a file system. It shares the name space of volumes, and the methods for volumes resize it, set
-// its class and tier, take its snapshots, and undelete or purge it. Errors: those of CreateVolume.
+// its class and tier, take its snapshots, and undelete or purge it. It gets the newest format that all servers know.
+// Errors: those of CreateVolume.
 func (c *Client) CreateFileSystem(ctx context.Context, name string, o FileSystemOptions) (FileSystemInfo, error) {
 	options := VolumeOptions{Size: o.Size, K: o.K, M: o.M, Class: o.Class, Tier: o.Tier, Overcommit: o.Overcommit}
-	if _, err := c.createVolume(ctx, "create file system "+name, name, options, &pb.CreateVolumeRequest{FileSystem: true, Cache: o.Cache}); err != nil {
+	op := "create file system " + name
+	if _, err := c.createVolume(ctx, op, name, options, &pb.CreateVolumeRequest{FileSystem: true, Cache: o.Cache}); err != nil {
 		return FileSystemInfo{}, err
 	}
+	if err := c.UpgradeFileSystem(ctx, name, false); err != nil && errs.KindOf(err) != errs.Version {
+		return FileSystemInfo{}, errs.Wrap(err, "%s", op)
+	}
 	return c.FileSystem(ctx, name)
+}
+
+// UpgradeFileSystem lets a file system hold hard links, pipes, sockets and extended attributes. Once it holds any, release
+// 0.3.0 can still mount it, but not read its new snapshots or archives. With dryRun it only checks that the servers allow that.
+// Errors: ErrNotFound, and ErrVersion while a server runs that release.
+func (c *Client) UpgradeFileSystem(ctx context.Context, name string, dryRun bool) error {
+	op := "upgrade file system " + name
+	n, err := c.session.ParseVolume(op, name)
+	if err != nil {
+		return err
+	}
+	request := &filespb.UpgradeFileSystemRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume, DryRun: dryRun}
+	_, err = c.fileSystems().UpgradeFileSystem(ctx, request)
+	return errs.Wrap(err, "%s", op)
 }
 
 // FileSystem describes a file system. Error: ErrNotFound, also for a plain volume.

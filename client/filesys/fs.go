@@ -118,8 +118,8 @@ func (f *FS) Rename(ctx context.Context, name, to string) error {
 	return pathError("rename", name, f.walker.Rename(ctx, name, to))
 }
 
-// OpenFile opens a regular file as os.OpenFile does. For writing, it fails with EBUSY while another node
-// has the file open for writing.
+// OpenFile opens a regular file as os.OpenFile does. Nodes that have it open for writing take turns. In a cache, and
+// with servers or nodes of release 0.3.0, the open or a write instead fails with EBUSY while another node writes the file.
 func (f *FS) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMode) (*File, error) {
 	h, err := f.walker.Open(ctx, name, flag, uint32(perm.Perm()))
 	if err != nil {

@@ -24,7 +24,7 @@ func TestAJobSeesNoErrorWhenTheNameServerOrItsHostFails(t *testing.T) {
 	o := inprocess.Options{Chunkds: 7}
 	o.Timing.SessionTTL = 6 * time.Second // the product's timing, with or without the race detector
 	inWorld(t, o, client.FileSystemOptions{}, func(w *world) {
-		a, b := w.node(), w.node()
+		a, b := w.unsharedNode(), w.node()
 		log, model := a.open("log", create), []byte{}
 		host := func() *inprocess.Chunkd {
 			for _, s := range w.Chunkds {
@@ -64,8 +64,8 @@ func TestACrashedWriterLeavesItsLastCommitAndItsSpaceComesBack(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		a.crash()
 		b.sees("f", data)
-		h = b.open("f", os.O_WRONLY) // it waits for the session to end
-		_, err := h.Append(w.ctx, data)
+		h = b.open("f", os.O_WRONLY)
+		_, err := h.Append(w.ctx, data) // it waits for the session to end
 		must(w.t, errors.Join(err, h.Close(w.ctx)))
 		w.stores(10 * mib)
 		b.sees("f", append(data, data...))
@@ -100,7 +100,7 @@ func TestANodeThatWasCutOffReportsWhatItLostAndGoesOn(t *testing.T) {
 
 func TestAWriterThatLostItsLockDoesNotWriteIntoAnothersFile(t *testing.T) {
 	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
-		a, b := w.node(), w.node()
+		a, b := w.unsharedNode(), w.node()
 		h := a.open("f", create)
 		must(w.t, h.Sync(w.ctx))
 		a.cut.Store(true)
@@ -135,7 +135,7 @@ func TestFilesCanBeRemovedFromAFullCell(t *testing.T) {
 		if fails(w.t, err, client.ErrNoSpace); n < 8 {
 			w.t.Fatalf("only %d files fit", n)
 		}
-		for i := range 400 { // the index needs new segments
+		for i := range 1200 { // the index needs new segments, and more than the cell has left
 			must(w.t, a.Mkdir(w.ctx, fmt.Sprint("d", i), 0))
 		}
 		for i := range n - 2 {

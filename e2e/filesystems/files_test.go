@@ -61,11 +61,12 @@ func TestNodesTakeTurnsToChangeAFileAtRandom(t *testing.T) {
 	})
 }
 
-func TestAFileHasOneWriter(t *testing.T) {
+func TestANodeThatDoesNotShareItsLocksIsAFilesOnlyWriter(t *testing.T) {
 	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
-		a, b := w.node(), w.node()
+		a, b := w.unsharedNode(), w.node()
 		h := a.open("f", create)
 		fails(w.t, b.trySave("f", nil), syscall.EBUSY)
+		fails(w.t, w.unsharedNode().trySave("f", nil), syscall.EBUSY)
 		_, err := b.Walker.Open(w.ctx, "f", create|os.O_EXCL, 0o644)
 		fails(w.t, err, syscall.EEXIST)
 		a.write(h, []byte("a log"), 0)

@@ -36,7 +36,7 @@ type rig struct {
 	t     *testing.T
 	dir   string
 	other paths.Walker
-	// before runs before each of the mount's calls but heartbeats. An error fails the attempt.
+	// before runs before each of the mount's calls but the routine ones. An error fails the attempt.
 	before atomic.Pointer[func(*filespb.Request) error]
 }
 
@@ -47,7 +47,7 @@ type watched struct {
 }
 
 func (w watched) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
-	if before := w.before.Load(); before != nil && r.GetHeartbeat() == nil {
+	if before := w.before.Load(); before != nil && !routine(r) {
 		if err := (*before)(r); err != nil {
 			return nil, err
 		}
@@ -55,7 +55,10 @@ func (w watched) Call(ctx context.Context, address string, r *filespb.Request) (
 	return w.Cell.Call(ctx, address, r)
 }
 
-func newRig(t *testing.T, timeout time.Duration) *rig {
+func newRig(t *testing.T, timeout time.Duration) *rig { return rigOf(t, timeout, true) }
+
+// rigOf is newRig for a mount that may not share its locks.
+func rigOf(t *testing.T, timeout time.Duration, shared bool) *rig {
 	needFUSE(t)
 	c := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true})
 	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", client.FileSystemOptions{Size: 1 << 30})
@@ -68,7 +71,11 @@ func newRig(t *testing.T, timeout time.Duration) *rig {
 	}
 	r := &rig{t: t, dir: filepath.Join(t.TempDir(), "mount")}
 	r.other = paths.Walker{FS: open(files.CellOf(c.Dial())), User: paths.User{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}}
-	m, err := mount.Start(open(watched{files.CellOf(c.Dial()), r}), r.dir,
+	cell := files.CellOf(c.Dial())
+	if !shared {
+		cell = unshared{cell}
+	}
+	m, err := mount.Start(open(watched{cell, r}), r.dir,
 		mount.Options{Timeout: timeout, Options: fusemount.Options{Name: "fs", Logger: quiet, Writable: true}})
 	must(t, err)
 	t.Cleanup(func() {
@@ -108,7 +115,7 @@ func (r *rig) scatter(name string) error {
 }
 
 func TestAWriterThatWaitedForAnotherNodeAppendsAfterIt(t *testing.T) {
-	r, ctx := newRig(t, 0), t.Context()
+	r, ctx := rigOf(t, 0, false), t.Context()
 	first, err := r.other.Open(ctx, "log", create, 0o644)
 	must(t, err)
 	finish := sync.OnceValue(func() error {
@@ -150,15 +157,16 @@ func TestNoOrderOfAnotherNodesCreationsAndRemovalsGivesESTALE(t *testing.T) {
 		do      func(path string) error
 		allowed error
 	}{
-		"create":   {open(os.O_RDWR | os.O_CREATE), nil},
-		"read":     {open(os.O_RDONLY), syscall.ENOENT},
-		"chmod":    {func(path string) error { return os.Chmod(path, 0o600) }, syscall.ENOENT},
-		"truncate": {func(path string) error { return os.Truncate(path, 1) }, syscall.ENOENT},
+		"create":          {open(os.O_RDWR | os.O_CREATE), nil},
+		"create unshared": {open(os.O_RDWR | os.O_CREATE), nil},
+		"read":            {open(os.O_RDONLY), syscall.ENOENT},
+		"chmod":           {func(path string) error { return os.Chmod(path, 0o600) }, syscall.ENOENT},
+		"truncate":        {func(path string) error { return os.Truncate(path, 1) }, syscall.ENOENT},
 	}
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t, 0)
+			r := rigOf(t, 0, name != "create unshared")
 			// Bit n of a schedule says that the other node creates or removes the file before the mount's nth call.
 			for schedule := range 1 << 5 {
 				name, remaining := fmt.Sprint(schedule), atomic.Int64{}
@@ -179,7 +187,7 @@ func TestNoOrderOfAnotherNodesCreationsAndRemovalsGivesESTALE(t *testing.T) {
 }
 
 func TestAnOpenRestartsUnderItsOwnNameAfterTheFileWasSeenUnderAnother(t *testing.T) {
-	r, ctx := newRig(t, 0), t.Context()
+	r, ctx := rigOf(t, 0, false), t.Context()
 	var mode atomic.Uint32
 	change := func(inode uint64) error {
 		_, err := r.other.FS.SetAttr(ctx, &filespb.SetAttr{Inode: inode, Mode: new(0o600 | mode.Add(1)%0o100)})

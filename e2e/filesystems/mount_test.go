@@ -53,7 +53,6 @@ func mountsOf(t *testing.T, o client.FileSystemOptions) string {
 
 // notOffered lists the tests of go-fuse that need what a file system does not have.
 var notOffered = map[string]string{
-	"Link": "hard links", "LinkUnlinkRename": "hard links", "XAttr": "extended attributes", "XAttrLarge": "extended attributes",
 	"Tmpfile":             "O_TMPFILE",
 	"FcntlFlockLocksFile": "a process that conflicts with its own POSIX lock, which it does not on ext4 either",
 }
@@ -91,7 +90,7 @@ m = mmap.mmap(os.open("b/map", os.O_RDONLY), 0, access=mmap.ACCESS_COPY); assert
 		"two removals of one tree":    `mkdir -p a/tree/{1..20}/d; rm -rf a/tree & rm -rf b/tree; wait $!; test ! -e a/tree`,
 		"a removed working directory": `mkdir a/cwd; cd b/cwd; rmdir "$0/a/cwd"; test $(stat --cached=never -c %h .) = 0; test -z "$(ls)"`,
 		"no inherited device":         `ls -l /proc/$$/fd > fds; if grep /dev/fuse fds; then exit 1; fi`,
-		"not offered":                 `touch a/x; if ln a/x a/y || mkfifo a/p; then exit 1; fi`,
+		"not offered":                 `if mknod a/null c 1 3; then exit 1; fi`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := exec.LookPath("rsync"); err != nil && name == "rsync" {

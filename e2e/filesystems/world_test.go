@@ -165,10 +165,11 @@ type through struct {
 }
 
 func (p through) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
-	if r.GetHeartbeat() == nil {
+	if !routine(r) {
 		p.calls.Add(1)
-	} else if p.forgetsLocks.Load() {
-		r.GetHeartbeat().Locks = nil
+	}
+	if beat := r.GetHeartbeat(); beat != nil && p.forgetsLocks.Load() {
+		beat.Locks = nil
 	}
 	if p.cut.Load() {
 		return nil, errs.New(errs.Unavailable, "", "cut off")
@@ -189,14 +190,38 @@ func (p through) Call(ctx context.Context, address string, r *filespb.Request) (
 	return reply, err
 }
 
+// routine reports whether a node makes a request whatever its programs do.
+func routine(r *filespb.Request) bool { return r.GetHeartbeat() != nil || r.GetWatch() != nil }
+
+// unshared is a files.Cell whose node does not share its locks, like one that was mounted before the servers' upgrade.
+type unshared struct{ files.Cell }
+
+func (u unshared) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
+	if open := r.GetOpenSession(); open != nil {
+		open.SharesLocks = false
+	}
+	return u.Cell.Call(ctx, address, r)
+}
+
 func (w *world) node(snapshot ...string) *peer {
 	w.t.Helper()
-	p, name := &peer{link: &link{}, w: w, session: w.Dial()}, layout.VolumeName{Volume: "fs"}
+	name := layout.VolumeName{Volume: "fs"}
 	if len(snapshot) > 0 {
 		name.Snapshot = snapshot[0]
 	}
+	return w.nodeOf(name, func(cell files.Cell) files.Cell { return cell })
+}
+
+func (w *world) unsharedNode() *peer {
+	w.t.Helper()
+	return w.nodeOf(layout.VolumeName{Volume: "fs"}, func(cell files.Cell) files.Cell { return unshared{cell} })
+}
+
+func (w *world) nodeOf(name layout.VolumeName, wrap func(files.Cell) files.Cell) *peer {
+	w.t.Helper()
+	p := &peer{link: &link{}, w: w, session: w.Dial()}
 	var err error
-	p.FS, err = node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: through{files.CellOf(p.session), p.link}, Name: name, Owner: "a test"})
+	p.FS, err = node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: through{wrap(files.CellOf(p.session)), p.link}, Name: name, Owner: "a test"})
 	must(w.t, err)
 	p.close = sync.OnceFunc(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

@@ -4,6 +4,7 @@
 //	filespb    the messages
 //	kv         an ordered map in packed, copy-on-write pages
 //	journal    stores that map on the index volume
+//	locks      the rules of advisory locks
 //	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
 //	server     the name server
 //	node       its client, which reads and writes the data
@@ -26,4 +27,7 @@
 //	F5  A read of a block that was discarded fails.
 //	F6  No clock, inode number or address is handed out twice, even after the index was set back.
 //	F7  Only an index that was loaded whole is written, or decides what is discarded.
+//	F8  Only the session that has a file's write lock commits the file, and only changes that it made while it had that lock.
+//	F9  No two advisory locks that programs hold conflict. A node grants a lock only once the index has it, or under a claim.
+//	F10 A program that has lost an exclusive lock with its node's session changes nothing until it has released that lock.
 package files

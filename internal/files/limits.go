@@ -7,8 +7,13 @@ import (
 	"strake/internal/layout"
 )
 
-// FormatVersion is the version of the stored format: see packages journal and names.
-const FormatVersion = 1
+// The versions of the stored format: see packages journal and names. An index has the first until it holds a hard link, a
+// pipe, a socket or an extended attribute, which FormatAnnotation must allow.
+const (
+	FirstFormat   = 1
+	LinksFormat   = 2
+	FormatVersion = LinksFormat
+)
 
 // BlockSize is the unit of extents and addresses, in bytes.
 const BlockSize = layout.BlockSize
@@ -24,7 +29,10 @@ const (
 	MaxIndexBytes = 2 << 30
 	MaxNodes      = 4096
 	MaxVolumes    = 2 * MaxNodes
-	MaxOpen       = 1 << 16 // files on one node
+	MaxOpen       = 1 << 16  // files on one node
+	MaxLinks      = 65000    // names of one inode
+	MaxXattrBytes = 32 << 10 // the names and values of one inode's extended attributes
+	MaxLocks      = 1024     // the advisory locks of one node on one file
 )
 
 // The sizes of the volumes, which are thin and count towards no quota.
@@ -45,6 +53,9 @@ const RestoreAnnotation, Restoring = "restore", "incomplete:"
 // CheckedAnnotation records that a file system has passed a check since its index was last set back.
 const CheckedAnnotation = "checked"
 
+// FormatAnnotation holds the highest format version that the index may use, in decimal. Without it, that is FirstFormat.
+const FormatAnnotation = "format"
+
 // DataVolume returns the name of a file system's nth data volume, without the tenant.
 func DataVolume(fileSystem uint64, n VolumeNumber) string {
 	return fmt.Sprintf("fs-data.%d.%d", fileSystem, n)
@@ -63,3 +74,6 @@ const RestoreEpochs = 1 << 32
 
 // Blocks returns how many blocks hold so many bytes.
 func Blocks(bytes uint64) uint64 { return (bytes + BlockSize - 1) / BlockSize }
+
+// XattrPrefix begins the names of the only extended attributes that a file system stores.
+const XattrPrefix = "user."

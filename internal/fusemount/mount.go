@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	maxRead = 1 << 20
+	// MaxRequest is the most bytes that the kernel reads or writes with one request.
+	MaxRequest = 1 << 20
 	// maxBackground is how many read-ahead requests the kernel keeps in flight.
 	maxBackground = 64
 	// maxInflightBytes bounds the buffers of all requests.
@@ -39,11 +40,13 @@ type Options struct {
 	// Mutable is for files that can change, so that the kernel must drop what it has cached of them.
 	Mutable  bool
 	Writable bool
+	// Locks makes the kernel pass flock and fcntl locks on, instead of keeping them itself.
+	Locks bool
 }
 
 // Check refuses options that Start would.
 func (o Options) Check() error {
-	if o.ReadAhead < 0 || o.ReadAhead > maxRead || o.ReadAhead%layout.BlockSize != 0 {
+	if o.ReadAhead < 0 || o.ReadAhead > MaxRequest || o.ReadAhead%layout.BlockSize != 0 {
 		return errs.New(errs.InvalidArgument, "", "the read-ahead is %d bytes", o.ReadAhead).WithHint("use a multiple of 4KiB, up to 1MiB")
 	}
 	return nil
@@ -105,10 +108,13 @@ func closeDeviceOnExec() {
 func mountOptions(o Options) *fuse.MountOptions {
 	m := &fuse.MountOptions{
 		Name: "strake", FsName: o.Name, AllowOther: o.AllowOther, DirectMount: true, DirectMountFlags: unix.MS_NOSUID | unix.MS_NODEV,
-		MaxWrite: maxRead, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
+		MaxWrite: MaxRequest, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
 		DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: !o.Mutable, DisableReadDirPlus: o.Mutable,
 		ExtraCapabilities: fuse.CAP_ASYNC_DIO, DisabledCapabilities: fuse.CAP_PASSTHROUGH | fuse.CAP_ATOMIC_O_TRUNC,
-		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn),
+		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn), EnableLocks: o.Locks,
+	}
+	if o.Mutable { // Otherwise the kernel asks for the file's capabilities before each write.
+		m.ExtraCapabilities |= fuse.CAP_HANDLE_KILLPRIV_V2
 	}
 	if !o.Writable {
 		m.Options, m.DirectMountFlags = append(m.Options, "ro"), m.DirectMountFlags|unix.MS_RDONLY

@@ -70,7 +70,7 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 	if r.timeout > 0 && r.timedOut.recently(in.NodeId) {
 		return fuse.EIO
 	}
-	ctx, cancel := WithTimeout(r.ctx, r.timeout)
+	ctx, cancel := WithTimeout(WithThread(r.ctx, in.Pid), r.timeout)
 	defer cancel()
 	defer r.stalls.Begin().End()
 	thread, patience := in.Pid, exitPatience
@@ -82,7 +82,26 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 		cancel()
 	})
 	defer watcher.Stop()
-	err := serve(ctx)
+	return r.status(ctx, in, serve(ctx))
+}
+
+// RunUntil is Run for a request that waits for other programs, and not for the cell. It has no timeout, and ends when a
+// signal closes interrupt.
+func (r *Requests) RunUntil(interrupt <-chan struct{}, in *fuse.InHeader, serve func(context.Context) error) fuse.Status {
+	ctx, cancel := context.WithCancel(WithThread(r.ctx, in.Pid))
+	defer cancel()
+	go func() {
+		select {
+		case <-interrupt:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return r.status(ctx, in, serve(ctx))
+}
+
+// status returns the answer to a request that has ended with an error, or with none.
+func (r *Requests) status(ctx context.Context, in *fuse.InHeader, err error) fuse.Status {
 	switch errno, bare := err.(syscall.Errno); {
 	case err == nil || bare:
 		return fuse.Status(errno)

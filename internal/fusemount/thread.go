@@ -2,6 +2,7 @@ package fusemount
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"strconv"
@@ -64,8 +65,7 @@ func endedBySignal(thread uint32, st threadStat) bool {
 		return st.exitStatus&signalBits != 0
 	}
 	// Without the exit status, the best evidence is the main thread, which is the one that most programs exit from.
-	process, _ := strconv.ParseUint(statusOf(thread)["Tgid"], 10, 32)
-	return statOf(uint32(process)).flags&flagSignaled != 0
+	return statOf(ProcessOf(thread)).flags&flagSignaled != 0
 }
 
 // killPending reports whether SIGKILL is pending, which is how the kernel delivers any fatal signal.
@@ -83,6 +83,44 @@ func Groups(thread uint32) (groups []uint32) {
 		}
 	}
 	return groups
+}
+
+type threadKey struct{}
+
+// WithThread returns a context that names the thread on whose behalf the mount works.
+func WithThread(ctx context.Context, thread uint32) context.Context {
+	return context.WithValue(ctx, threadKey{}, thread)
+}
+
+// ThreadOf is the inverse of WithThread.
+func ThreadOf(ctx context.Context) (thread uint32, ok bool) {
+	thread, ok = ctx.Value(threadKey{}).(uint32)
+	return thread, ok
+}
+
+// ProcessOf returns the process of a thread, or 0 if that is gone.
+func ProcessOf(thread uint32) uint32 { return numberIn(statusOf(thread), "Tgid") }
+
+func numberIn(status map[string]string, label string) uint32 {
+	n, _ := strconv.ParseUint(status[label], 10, 32)
+	return uint32(n)
+}
+
+// Descends reports whether a thread belongs to the process of another, or to one of its descendants. The threads that the mount
+// cannot see all count as one.
+func Descends(thread, ancestor uint32) bool {
+	if thread == ancestor {
+		return true
+	}
+	wanted := ProcessOf(ancestor)
+	for thread != 0 && wanted != 0 {
+		status := statusOf(thread)
+		if numberIn(status, "Tgid") == wanted {
+			return true
+		}
+		thread = numberIn(status, "PPid")
+	}
+	return false
 }
 
 // threadStat holds some fields of proc_pid_stat(5). It is zero for a thread that is gone.

@@ -37,6 +37,10 @@ const (
 	OpenFileFreed               // garbage is discarded though a node has the file open
 	SnapshotFileFreed           // garbage is discarded though a snapshot has it
 	ReplacedServerAnswers       // a name server answers lookups without its lease
+	LockGrantedTwice            // a name server stores a lock without looking at the other nodes'
+	LostLockIgnored             // a program goes on changing files after its lock has ended with the session
+	UnlockBeforeCommit          // a lock is released before what was written under it is committed
+	TurnOnOldContent            // a node that gets its turn keeps the content that it had
 	last
 )
 
@@ -47,7 +51,7 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"sync covers later appends", "log freed before the data file is synced", "half-covered segment not replayed", "only the first rot is decoded",
 	"refused while space is reclaimed", "snapshots keep garbage", "freed under a clone",
 	"file committed before its flush", "name change answered before its log", "name change done twice", "open file freed", "file of a snapshot freed",
-	"replaced name server answers"}
+	"replaced name server answers", "lock granted twice", "lost lock ignored", "unlock before commit", "turn on old content"}
 
 // String names it.
 func (b Bug) String() string { return names[b] }

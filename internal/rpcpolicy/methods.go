@@ -44,6 +44,8 @@ var methods = map[string]Policy{
 	"FileSystems/ReportFileSystem": {meta, chunk, Refused, routine},
 	"FileSystems/SetDataVolume":    {meta, chunk, Refused, routine},
 
+	"FileSystems/UpgradeFileSystem": {meta, users, OwnVolume, audited},
+
 	"Issuer/CreateJoinToken":  {meta, admins, Refused, audited},
 	"Issuer/InstallCA":        {meta, meta, Refused, audited},
 	"Issuer/Join":             {meta, Anyone, Refused, audited}, // its token authenticates it

@@ -48,7 +48,11 @@ type FileSystem struct {
 	// If not empty, it names the servers and devices that are down, and without which the index cannot be loaded.
 	IndexWaitsFor string `protobuf:"bytes,19,opt,name=index_waits_for,json=indexWaitsFor,proto3" json:"index_waits_for,omitempty"`
 	// If not 0, the index was set back and has passed no check since. A check that passes stores this in files.CheckedAnnotation.
-	Unchecked     uint64 `protobuf:"varint,20,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	Unchecked uint64 `protobuf:"varint,20,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	// The highest format version that the index may use. Leaders of release 0.3.0 send 0.
+	Format uint32 `protobuf:"varint,21,opt,name=format,proto3" json:"format,omitempty"`
+	// The chunk servers whose release knows neither shared locks nor format version 2.
+	OldServers    []uint64 `protobuf:"varint,22,rep,packed,name=old_servers,json=oldServers,proto3" json:"old_servers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -223,18 +227,35 @@ func (x *FileSystem) GetUnchecked() uint64 {
 	return 0
 }
 
+func (x *FileSystem) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *FileSystem) GetOldServers() []uint64 {
+	if x != nil {
+		return x.OldServers
+	}
+	return nil
+}
+
 // NameServer is what a name server last reported.
 type NameServer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Server        uint64                 `protobuf:"varint,1,opt,name=server,proto3" json:"server,omitempty"`  // the chunk server
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // its control address
-	Secret        []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`   // for Request; each start of a name server has another
-	UsedBytes     uint64                 `protobuf:"varint,4,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
-	Names         uint64                 `protobuf:"varint,5,opt,name=names,proto3" json:"names,omitempty"`
-	Nodes         uint64                 `protobuf:"varint,6,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	IndexBytes    uint64                 `protobuf:"varint,7,opt,name=index_bytes,json=indexBytes,proto3" json:"index_bytes,omitempty"`
-	Ready         bool                   `protobuf:"varint,8,opt,name=ready,proto3" json:"ready,omitempty"`    // it has loaded the index
-	Problem       string                 `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"` // why it cannot load or write the index
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Server     uint64                 `protobuf:"varint,1,opt,name=server,proto3" json:"server,omitempty"`  // the chunk server
+	Address    string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // its control address
+	Secret     []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`   // for Request; each start of a name server has another
+	UsedBytes  uint64                 `protobuf:"varint,4,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	Names      uint64                 `protobuf:"varint,5,opt,name=names,proto3" json:"names,omitempty"`
+	Nodes      uint64                 `protobuf:"varint,6,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	IndexBytes uint64                 `protobuf:"varint,7,opt,name=index_bytes,json=indexBytes,proto3" json:"index_bytes,omitempty"`
+	Ready      bool                   `protobuf:"varint,8,opt,name=ready,proto3" json:"ready,omitempty"`    // it has loaded the index
+	Problem    string                 `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"` // why it cannot load or write the index
+	// Like ReportFileSystemRequest.held, these are sent only after a reply with takes_held.
+	Format        uint32 `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`                                    // the version that the index has
+	UnsharedNodes uint64 `protobuf:"varint,11,opt,name=unshared_nodes,json=unsharedNodes,proto3" json:"unshared_nodes,omitempty"` // those that may write, and whose locks other nodes do not see
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -330,6 +351,20 @@ func (x *NameServer) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *NameServer) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *NameServer) GetUnsharedNodes() uint64 {
+	if x != nil {
+		return x.UnsharedNodes
+	}
+	return 0
 }
 
 type GetFileSystemRequest struct {
@@ -584,6 +619,110 @@ func (*RemoveFileSystemReply) Descriptor() ([]byte, []int) {
 	return file_filesystems_proto_rawDescGZIP(), []int{6}
 }
 
+type UpgradeFileSystemRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
+	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	DryRun        bool                   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpgradeFileSystemRequest) Reset() {
+	*x = UpgradeFileSystemRequest{}
+	mi := &file_filesystems_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpgradeFileSystemRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpgradeFileSystemRequest) ProtoMessage() {}
+
+func (x *UpgradeFileSystemRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpgradeFileSystemRequest.ProtoReflect.Descriptor instead.
+func (*UpgradeFileSystemRequest) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *UpgradeFileSystemRequest) GetCommand() uint64 {
+	if x != nil {
+		return x.Command
+	}
+	return 0
+}
+
+func (x *UpgradeFileSystemRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *UpgradeFileSystemRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *UpgradeFileSystemRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type UpgradeFileSystemReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpgradeFileSystemReply) Reset() {
+	*x = UpgradeFileSystemReply{}
+	mi := &file_filesystems_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpgradeFileSystemReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpgradeFileSystemReply) ProtoMessage() {}
+
+func (x *UpgradeFileSystemReply) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpgradeFileSystemReply.ProtoReflect.Descriptor instead.
+func (*UpgradeFileSystemReply) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{8}
+}
+
 type ReportFileSystemRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -599,7 +738,7 @@ type ReportFileSystemRequest struct {
 
 func (x *ReportFileSystemRequest) Reset() {
 	*x = ReportFileSystemRequest{}
-	mi := &file_filesystems_proto_msgTypes[7]
+	mi := &file_filesystems_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -611,7 +750,7 @@ func (x *ReportFileSystemRequest) String() string {
 func (*ReportFileSystemRequest) ProtoMessage() {}
 
 func (x *ReportFileSystemRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[7]
+	mi := &file_filesystems_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -624,7 +763,7 @@ func (x *ReportFileSystemRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFileSystemRequest.ProtoReflect.Descriptor instead.
 func (*ReportFileSystemRequest) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{7}
+	return file_filesystems_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportFileSystemRequest) GetId() uint64 {
@@ -673,7 +812,7 @@ type HeldBySnapshots struct {
 
 func (x *HeldBySnapshots) Reset() {
 	*x = HeldBySnapshots{}
-	mi := &file_filesystems_proto_msgTypes[8]
+	mi := &file_filesystems_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -685,7 +824,7 @@ func (x *HeldBySnapshots) String() string {
 func (*HeldBySnapshots) ProtoMessage() {}
 
 func (x *HeldBySnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[8]
+	mi := &file_filesystems_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -698,7 +837,7 @@ func (x *HeldBySnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldBySnapshots.ProtoReflect.Descriptor instead.
 func (*HeldBySnapshots) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{8}
+	return file_filesystems_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HeldBySnapshots) GetTotal() uint64 {
@@ -728,13 +867,14 @@ type ReportFileSystemReply struct {
 	CacheLimitBytes uint64   `protobuf:"varint,7,opt,name=cache_limit_bytes,json=cacheLimitBytes,proto3" json:"cache_limit_bytes,omitempty"`   // if not 0, a cache must shrink to this size, because other data needs the space
 	RewriteIndex    bool     `protobuf:"varint,8,opt,name=rewrite_index,json=rewriteIndex,proto3" json:"rewrite_index,omitempty"`              // the stored index has lost a segment, and the one in memory should replace it
 	TakesHeld       bool     `protobuf:"varint,9,opt,name=takes_held,json=takesHeld,proto3" json:"takes_held,omitempty"`
+	Format          uint32   `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"` // as in FileSystem
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReportFileSystemReply) Reset() {
 	*x = ReportFileSystemReply{}
-	mi := &file_filesystems_proto_msgTypes[9]
+	mi := &file_filesystems_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +886,7 @@ func (x *ReportFileSystemReply) String() string {
 func (*ReportFileSystemReply) ProtoMessage() {}
 
 func (x *ReportFileSystemReply) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[9]
+	mi := &file_filesystems_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +899,7 @@ func (x *ReportFileSystemReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFileSystemReply.ProtoReflect.Descriptor instead.
 func (*ReportFileSystemReply) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{9}
+	return file_filesystems_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReportFileSystemReply) GetSizeBytes() uint64 {
@@ -825,6 +965,13 @@ func (x *ReportFileSystemReply) GetTakesHeld() bool {
 	return false
 }
 
+func (x *ReportFileSystemReply) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
 type IndexSnapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -836,7 +983,7 @@ type IndexSnapshot struct {
 
 func (x *IndexSnapshot) Reset() {
 	*x = IndexSnapshot{}
-	mi := &file_filesystems_proto_msgTypes[10]
+	mi := &file_filesystems_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -848,7 +995,7 @@ func (x *IndexSnapshot) String() string {
 func (*IndexSnapshot) ProtoMessage() {}
 
 func (x *IndexSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[10]
+	mi := &file_filesystems_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -861,7 +1008,7 @@ func (x *IndexSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexSnapshot.ProtoReflect.Descriptor instead.
 func (*IndexSnapshot) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{10}
+	return file_filesystems_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *IndexSnapshot) GetId() uint64 {
@@ -896,7 +1043,7 @@ type SetDataVolumeRequest struct {
 
 func (x *SetDataVolumeRequest) Reset() {
 	*x = SetDataVolumeRequest{}
-	mi := &file_filesystems_proto_msgTypes[11]
+	mi := &file_filesystems_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +1055,7 @@ func (x *SetDataVolumeRequest) String() string {
 func (*SetDataVolumeRequest) ProtoMessage() {}
 
 func (x *SetDataVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[11]
+	mi := &file_filesystems_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1068,7 @@ func (x *SetDataVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetDataVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{11}
+	return file_filesystems_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetDataVolumeRequest) GetId() uint64 {
@@ -953,7 +1100,7 @@ type SetDataVolumeReply struct {
 
 func (x *SetDataVolumeReply) Reset() {
 	*x = SetDataVolumeReply{}
-	mi := &file_filesystems_proto_msgTypes[12]
+	mi := &file_filesystems_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1112,7 @@ func (x *SetDataVolumeReply) String() string {
 func (*SetDataVolumeReply) ProtoMessage() {}
 
 func (x *SetDataVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[12]
+	mi := &file_filesystems_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,14 +1125,14 @@ func (x *SetDataVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetDataVolumeReply) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{12}
+	return file_filesystems_proto_rawDescGZIP(), []int{14}
 }
 
 var File_filesystems_proto protoreflect.FileDescriptor
 
 const file_filesystems_proto_rawDesc = "" +
 	"\n" +
-	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\xde\x04\n" +
+	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\x97\x05\n" +
 	"\n" +
 	"FileSystem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -1009,8 +1156,11 @@ const file_filesystems_proto_rawDesc = "" +
 	"\rbacked_up_seq\x18\x11 \x01(\x04H\x00R\vbackedUpSeq\x88\x01\x01\x12&\n" +
 	"\x0fdata_volume_ids\x18\x12 \x03(\x04R\rdataVolumeIds\x12&\n" +
 	"\x0findex_waits_for\x18\x13 \x01(\tR\rindexWaitsFor\x12\x1c\n" +
-	"\tunchecked\x18\x14 \x01(\x04R\tuncheckedB\x10\n" +
-	"\x0e_backed_up_seq\"\xf2\x01\n" +
+	"\tunchecked\x18\x14 \x01(\x04R\tunchecked\x12\x16\n" +
+	"\x06format\x18\x15 \x01(\rR\x06format\x12\x1f\n" +
+	"\vold_servers\x18\x16 \x03(\x04R\n" +
+	"oldServersB\x10\n" +
+	"\x0e_backed_up_seq\"\xb1\x02\n" +
 	"\n" +
 	"NameServer\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12\x18\n" +
@@ -1023,7 +1173,10 @@ const file_filesystems_proto_rawDesc = "" +
 	"\vindex_bytes\x18\a \x01(\x04R\n" +
 	"indexBytes\x12\x14\n" +
 	"\x05ready\x18\b \x01(\bR\x05ready\x12\x18\n" +
-	"\aproblem\x18\t \x01(\tR\aproblem\"V\n" +
+	"\aproblem\x18\t \x01(\tR\aproblem\x12\x16\n" +
+	"\x06format\x18\n" +
+	" \x01(\rR\x06format\x12%\n" +
+	"\x0eunshared_nodes\x18\v \x01(\x04R\runsharedNodes\"V\n" +
 	"\x14GetFileSystemRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x0e\n" +
@@ -1037,7 +1190,13 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05force\"\x17\n" +
-	"\x15RemoveFileSystemReply\"\xc0\x01\n" +
+	"\x15RemoveFileSystemReply\"}\n" +
+	"\x18UpgradeFileSystemRequest\x12\x18\n" +
+	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\x18\n" +
+	"\x16UpgradeFileSystemReply\"\xc0\x01\n" +
 	"\x17ReportFileSystemRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
@@ -1050,7 +1209,7 @@ const file_filesystems_proto_rawDesc = "" +
 	"\n" +
 	"AloneEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe0\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xf8\x02\n" +
 	"\x15ReportFileSystemReply\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x04R\tsizeBytes\x12\x14\n" +
@@ -1062,7 +1221,9 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x11cache_limit_bytes\x18\a \x01(\x04R\x0fcacheLimitBytes\x12#\n" +
 	"\rrewrite_index\x18\b \x01(\bR\frewriteIndex\x12\x1d\n" +
 	"\n" +
-	"takes_held\x18\t \x01(\bR\ttakesHeld\"E\n" +
+	"takes_held\x18\t \x01(\bR\ttakesHeld\x12\x16\n" +
+	"\x06format\x18\n" +
+	" \x01(\rR\x06format\"E\n" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
@@ -1071,11 +1232,12 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06exists\x18\x03 \x01(\bR\x06exists\"\x14\n" +
-	"\x12SetDataVolumeReply2\xee\x03\n" +
+	"\x12SetDataVolumeReply2\xd7\x04\n" +
 	"\vFileSystems\x12S\n" +
 	"\rGetFileSystem\x12%.strake.files.v1.GetFileSystemRequest\x1a\x1b.strake.files.v1.FileSystem\x12a\n" +
 	"\x0fListFileSystems\x12'.strake.files.v1.ListFileSystemsRequest\x1a%.strake.files.v1.ListFileSystemsReply\x12d\n" +
-	"\x10RemoveFileSystem\x12(.strake.files.v1.RemoveFileSystemRequest\x1a&.strake.files.v1.RemoveFileSystemReply\x12d\n" +
+	"\x10RemoveFileSystem\x12(.strake.files.v1.RemoveFileSystemRequest\x1a&.strake.files.v1.RemoveFileSystemReply\x12g\n" +
+	"\x11UpgradeFileSystem\x12).strake.files.v1.UpgradeFileSystemRequest\x1a'.strake.files.v1.UpgradeFileSystemReply\x12d\n" +
 	"\x10ReportFileSystem\x12(.strake.files.v1.ReportFileSystemRequest\x1a&.strake.files.v1.ReportFileSystemReply\x12[\n" +
 	"\rSetDataVolume\x12%.strake.files.v1.SetDataVolumeRequest\x1a#.strake.files.v1.SetDataVolumeReplyB\x1fZ\x1dstrake/internal/files/filespbb\x06proto3"
 
@@ -1091,42 +1253,46 @@ func file_filesystems_proto_rawDescGZIP() []byte {
 	return file_filesystems_proto_rawDescData
 }
 
-var file_filesystems_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_filesystems_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_filesystems_proto_goTypes = []any{
-	(*FileSystem)(nil),              // 0: strake.files.v1.FileSystem
-	(*NameServer)(nil),              // 1: strake.files.v1.NameServer
-	(*GetFileSystemRequest)(nil),    // 2: strake.files.v1.GetFileSystemRequest
-	(*ListFileSystemsRequest)(nil),  // 3: strake.files.v1.ListFileSystemsRequest
-	(*ListFileSystemsReply)(nil),    // 4: strake.files.v1.ListFileSystemsReply
-	(*RemoveFileSystemRequest)(nil), // 5: strake.files.v1.RemoveFileSystemRequest
-	(*RemoveFileSystemReply)(nil),   // 6: strake.files.v1.RemoveFileSystemReply
-	(*ReportFileSystemRequest)(nil), // 7: strake.files.v1.ReportFileSystemRequest
-	(*HeldBySnapshots)(nil),         // 8: strake.files.v1.HeldBySnapshots
-	(*ReportFileSystemReply)(nil),   // 9: strake.files.v1.ReportFileSystemReply
-	(*IndexSnapshot)(nil),           // 10: strake.files.v1.IndexSnapshot
-	(*SetDataVolumeRequest)(nil),    // 11: strake.files.v1.SetDataVolumeRequest
-	(*SetDataVolumeReply)(nil),      // 12: strake.files.v1.SetDataVolumeReply
-	nil,                             // 13: strake.files.v1.HeldBySnapshots.AloneEntry
+	(*FileSystem)(nil),               // 0: strake.files.v1.FileSystem
+	(*NameServer)(nil),               // 1: strake.files.v1.NameServer
+	(*GetFileSystemRequest)(nil),     // 2: strake.files.v1.GetFileSystemRequest
+	(*ListFileSystemsRequest)(nil),   // 3: strake.files.v1.ListFileSystemsRequest
+	(*ListFileSystemsReply)(nil),     // 4: strake.files.v1.ListFileSystemsReply
+	(*RemoveFileSystemRequest)(nil),  // 5: strake.files.v1.RemoveFileSystemRequest
+	(*RemoveFileSystemReply)(nil),    // 6: strake.files.v1.RemoveFileSystemReply
+	(*UpgradeFileSystemRequest)(nil), // 7: strake.files.v1.UpgradeFileSystemRequest
+	(*UpgradeFileSystemReply)(nil),   // 8: strake.files.v1.UpgradeFileSystemReply
+	(*ReportFileSystemRequest)(nil),  // 9: strake.files.v1.ReportFileSystemRequest
+	(*HeldBySnapshots)(nil),          // 10: strake.files.v1.HeldBySnapshots
+	(*ReportFileSystemReply)(nil),    // 11: strake.files.v1.ReportFileSystemReply
+	(*IndexSnapshot)(nil),            // 12: strake.files.v1.IndexSnapshot
+	(*SetDataVolumeRequest)(nil),     // 13: strake.files.v1.SetDataVolumeRequest
+	(*SetDataVolumeReply)(nil),       // 14: strake.files.v1.SetDataVolumeReply
+	nil,                              // 15: strake.files.v1.HeldBySnapshots.AloneEntry
 }
 var file_filesystems_proto_depIdxs = []int32{
 	1,  // 0: strake.files.v1.FileSystem.server:type_name -> strake.files.v1.NameServer
 	0,  // 1: strake.files.v1.ListFileSystemsReply.file_systems:type_name -> strake.files.v1.FileSystem
 	1,  // 2: strake.files.v1.ReportFileSystemRequest.server:type_name -> strake.files.v1.NameServer
-	8,  // 3: strake.files.v1.ReportFileSystemRequest.held:type_name -> strake.files.v1.HeldBySnapshots
-	13, // 4: strake.files.v1.HeldBySnapshots.alone:type_name -> strake.files.v1.HeldBySnapshots.AloneEntry
-	10, // 5: strake.files.v1.ReportFileSystemReply.snapshots:type_name -> strake.files.v1.IndexSnapshot
+	10, // 3: strake.files.v1.ReportFileSystemRequest.held:type_name -> strake.files.v1.HeldBySnapshots
+	15, // 4: strake.files.v1.HeldBySnapshots.alone:type_name -> strake.files.v1.HeldBySnapshots.AloneEntry
+	12, // 5: strake.files.v1.ReportFileSystemReply.snapshots:type_name -> strake.files.v1.IndexSnapshot
 	2,  // 6: strake.files.v1.FileSystems.GetFileSystem:input_type -> strake.files.v1.GetFileSystemRequest
 	3,  // 7: strake.files.v1.FileSystems.ListFileSystems:input_type -> strake.files.v1.ListFileSystemsRequest
 	5,  // 8: strake.files.v1.FileSystems.RemoveFileSystem:input_type -> strake.files.v1.RemoveFileSystemRequest
-	7,  // 9: strake.files.v1.FileSystems.ReportFileSystem:input_type -> strake.files.v1.ReportFileSystemRequest
-	11, // 10: strake.files.v1.FileSystems.SetDataVolume:input_type -> strake.files.v1.SetDataVolumeRequest
-	0,  // 11: strake.files.v1.FileSystems.GetFileSystem:output_type -> strake.files.v1.FileSystem
-	4,  // 12: strake.files.v1.FileSystems.ListFileSystems:output_type -> strake.files.v1.ListFileSystemsReply
-	6,  // 13: strake.files.v1.FileSystems.RemoveFileSystem:output_type -> strake.files.v1.RemoveFileSystemReply
-	9,  // 14: strake.files.v1.FileSystems.ReportFileSystem:output_type -> strake.files.v1.ReportFileSystemReply
-	12, // 15: strake.files.v1.FileSystems.SetDataVolume:output_type -> strake.files.v1.SetDataVolumeReply
-	11, // [11:16] is the sub-list for method output_type
-	6,  // [6:11] is the sub-list for method input_type
+	7,  // 9: strake.files.v1.FileSystems.UpgradeFileSystem:input_type -> strake.files.v1.UpgradeFileSystemRequest
+	9,  // 10: strake.files.v1.FileSystems.ReportFileSystem:input_type -> strake.files.v1.ReportFileSystemRequest
+	13, // 11: strake.files.v1.FileSystems.SetDataVolume:input_type -> strake.files.v1.SetDataVolumeRequest
+	0,  // 12: strake.files.v1.FileSystems.GetFileSystem:output_type -> strake.files.v1.FileSystem
+	4,  // 13: strake.files.v1.FileSystems.ListFileSystems:output_type -> strake.files.v1.ListFileSystemsReply
+	6,  // 14: strake.files.v1.FileSystems.RemoveFileSystem:output_type -> strake.files.v1.RemoveFileSystemReply
+	8,  // 15: strake.files.v1.FileSystems.UpgradeFileSystem:output_type -> strake.files.v1.UpgradeFileSystemReply
+	11, // 16: strake.files.v1.FileSystems.ReportFileSystem:output_type -> strake.files.v1.ReportFileSystemReply
+	14, // 17: strake.files.v1.FileSystems.SetDataVolume:output_type -> strake.files.v1.SetDataVolumeReply
+	12, // [12:18] is the sub-list for method output_type
+	6,  // [6:12] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -1144,7 +1310,7 @@ func file_filesystems_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_filesystems_proto_rawDesc), len(file_filesystems_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

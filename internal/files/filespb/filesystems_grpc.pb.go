@@ -21,11 +21,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	FileSystems_GetFileSystem_FullMethodName    = "/strake.files.v1.FileSystems/GetFileSystem"
-	FileSystems_ListFileSystems_FullMethodName  = "/strake.files.v1.FileSystems/ListFileSystems"
-	FileSystems_RemoveFileSystem_FullMethodName = "/strake.files.v1.FileSystems/RemoveFileSystem"
-	FileSystems_ReportFileSystem_FullMethodName = "/strake.files.v1.FileSystems/ReportFileSystem"
-	FileSystems_SetDataVolume_FullMethodName    = "/strake.files.v1.FileSystems/SetDataVolume"
+	FileSystems_GetFileSystem_FullMethodName     = "/strake.files.v1.FileSystems/GetFileSystem"
+	FileSystems_ListFileSystems_FullMethodName   = "/strake.files.v1.FileSystems/ListFileSystems"
+	FileSystems_RemoveFileSystem_FullMethodName  = "/strake.files.v1.FileSystems/RemoveFileSystem"
+	FileSystems_UpgradeFileSystem_FullMethodName = "/strake.files.v1.FileSystems/UpgradeFileSystem"
+	FileSystems_ReportFileSystem_FullMethodName  = "/strake.files.v1.FileSystems/ReportFileSystem"
+	FileSystems_SetDataVolume_FullMethodName     = "/strake.files.v1.FileSystems/SetDataVolume"
 )
 
 // FileSystemsClient is the client API for FileSystems service.
@@ -36,6 +37,8 @@ type FileSystemsClient interface {
 	ListFileSystems(ctx context.Context, in *ListFileSystemsRequest, opts ...grpc.CallOption) (*ListFileSystemsReply, error)
 	// RemoveFileSystem stops the name server, and removes the index volume. Purging that purges the data volumes.
 	RemoveFileSystem(ctx context.Context, in *RemoveFileSystemRequest, opts ...grpc.CallOption) (*RemoveFileSystemReply, error)
+	// UpgradeFileSystem allows the newest format, unless that is done already. It fails while there are old chunk servers.
+	UpgradeFileSystem(ctx context.Context, in *UpgradeFileSystemRequest, opts ...grpc.CallOption) (*UpgradeFileSystemReply, error)
 	// ReportFileSystem is for a name server. It succeeds only while that holds the index volume's lease.
 	ReportFileSystem(ctx context.Context, in *ReportFileSystemRequest, opts ...grpc.CallOption) (*ReportFileSystemReply, error)
 	// SetDataVolume is for a name server. It creates or purges a data volume, unless that is done already.
@@ -80,6 +83,16 @@ func (c *fileSystemsClient) RemoveFileSystem(ctx context.Context, in *RemoveFile
 	return out, nil
 }
 
+func (c *fileSystemsClient) UpgradeFileSystem(ctx context.Context, in *UpgradeFileSystemRequest, opts ...grpc.CallOption) (*UpgradeFileSystemReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpgradeFileSystemReply)
+	err := c.cc.Invoke(ctx, FileSystems_UpgradeFileSystem_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *fileSystemsClient) ReportFileSystem(ctx context.Context, in *ReportFileSystemRequest, opts ...grpc.CallOption) (*ReportFileSystemReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportFileSystemReply)
@@ -108,6 +121,8 @@ type FileSystemsServer interface {
 	ListFileSystems(context.Context, *ListFileSystemsRequest) (*ListFileSystemsReply, error)
 	// RemoveFileSystem stops the name server, and removes the index volume. Purging that purges the data volumes.
 	RemoveFileSystem(context.Context, *RemoveFileSystemRequest) (*RemoveFileSystemReply, error)
+	// UpgradeFileSystem allows the newest format, unless that is done already. It fails while there are old chunk servers.
+	UpgradeFileSystem(context.Context, *UpgradeFileSystemRequest) (*UpgradeFileSystemReply, error)
 	// ReportFileSystem is for a name server. It succeeds only while that holds the index volume's lease.
 	ReportFileSystem(context.Context, *ReportFileSystemRequest) (*ReportFileSystemReply, error)
 	// SetDataVolume is for a name server. It creates or purges a data volume, unless that is done already.
@@ -130,6 +145,9 @@ func (UnimplementedFileSystemsServer) ListFileSystems(context.Context, *ListFile
 }
 func (UnimplementedFileSystemsServer) RemoveFileSystem(context.Context, *RemoveFileSystemRequest) (*RemoveFileSystemReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveFileSystem not implemented")
+}
+func (UnimplementedFileSystemsServer) UpgradeFileSystem(context.Context, *UpgradeFileSystemRequest) (*UpgradeFileSystemReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpgradeFileSystem not implemented")
 }
 func (UnimplementedFileSystemsServer) ReportFileSystem(context.Context, *ReportFileSystemRequest) (*ReportFileSystemReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportFileSystem not implemented")
@@ -212,6 +230,24 @@ func _FileSystems_RemoveFileSystem_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _FileSystems_UpgradeFileSystem_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpgradeFileSystemRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FileSystemsServer).UpgradeFileSystem(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: FileSystems_UpgradeFileSystem_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FileSystemsServer).UpgradeFileSystem(ctx, req.(*UpgradeFileSystemRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _FileSystems_ReportFileSystem_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReportFileSystemRequest)
 	if err := dec(in); err != nil {
@@ -266,6 +302,10 @@ var FileSystems_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveFileSystem",
 			Handler:    _FileSystems_RemoveFileSystem_Handler,
+		},
+		{
+			MethodName: "UpgradeFileSystem",
+			Handler:    _FileSystems_UpgradeFileSystem_Handler,
 		},
 		{
 			MethodName: "ReportFileSystem",

@@ -70,7 +70,56 @@ func (x Commit_Stage) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Commit_Stage.Descriptor instead.
 func (Commit_Stage) EnumDescriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{23, 0}
+	return file_names_proto_rawDescGZIP(), []int{27, 0}
+}
+
+type AwaitLock_Mode int32
+
+const (
+	AwaitLock_TRY  AwaitLock_Mode = 0
+	AwaitLock_WAIT AwaitLock_Mode = 1 // it joins the file's queue, and fails with EDEADLK instead of EAGAIN
+	AwaitLock_TEST AwaitLock_Mode = 2 // it ignores the queue
+)
+
+// Enum value maps for AwaitLock_Mode.
+var (
+	AwaitLock_Mode_name = map[int32]string{
+		0: "TRY",
+		1: "WAIT",
+		2: "TEST",
+	}
+	AwaitLock_Mode_value = map[string]int32{
+		"TRY":  0,
+		"WAIT": 1,
+		"TEST": 2,
+	}
+)
+
+func (x AwaitLock_Mode) Enum() *AwaitLock_Mode {
+	p := new(AwaitLock_Mode)
+	*p = x
+	return p
+}
+
+func (x AwaitLock_Mode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (AwaitLock_Mode) Descriptor() protoreflect.EnumDescriptor {
+	return file_names_proto_enumTypes[1].Descriptor()
+}
+
+func (AwaitLock_Mode) Type() protoreflect.EnumType {
+	return &file_names_proto_enumTypes[1]
+}
+
+func (x AwaitLock_Mode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use AwaitLock_Mode.Descriptor instead.
+func (AwaitLock_Mode) EnumDescriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{32, 0}
 }
 
 type StartNameServerRequest struct {
@@ -290,6 +339,14 @@ type Request struct {
 	//	*Request_Grant
 	//	*Request_Evict
 	//	*Request_ListNodes
+	//	*Request_Watch
+	//	*Request_Release
+	//	*Request_AwaitLock
+	//	*Request_SetLocks
+	//	*Request_ListLocks
+	//	*Request_Link
+	//	*Request_GetXattrs
+	//	*Request_SetXattr
 	Op            isRequest_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -502,6 +559,78 @@ func (x *Request) GetListNodes() *ListNodes {
 	return nil
 }
 
+func (x *Request) GetWatch() *Watch {
+	if x != nil {
+		if x, ok := x.Op.(*Request_Watch); ok {
+			return x.Watch
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetRelease() *Release {
+	if x != nil {
+		if x, ok := x.Op.(*Request_Release); ok {
+			return x.Release
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetAwaitLock() *AwaitLock {
+	if x != nil {
+		if x, ok := x.Op.(*Request_AwaitLock); ok {
+			return x.AwaitLock
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetSetLocks() *SetLocks {
+	if x != nil {
+		if x, ok := x.Op.(*Request_SetLocks); ok {
+			return x.SetLocks
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetListLocks() *ListLocks {
+	if x != nil {
+		if x, ok := x.Op.(*Request_ListLocks); ok {
+			return x.ListLocks
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetLink() *Link {
+	if x != nil {
+		if x, ok := x.Op.(*Request_Link); ok {
+			return x.Link
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetGetXattrs() *GetXattrs {
+	if x != nil {
+		if x, ok := x.Op.(*Request_GetXattrs); ok {
+			return x.GetXattrs
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetSetXattr() *SetXattr {
+	if x != nil {
+		if x, ok := x.Op.(*Request_SetXattr); ok {
+			return x.SetXattr
+		}
+	}
+	return nil
+}
+
 type isRequest_Op interface {
 	isRequest_Op()
 }
@@ -566,6 +695,39 @@ type Request_ListNodes struct {
 	ListNodes *ListNodes `protobuf:"bytes,24,opt,name=list_nodes,json=listNodes,proto3,oneof"`
 }
 
+type Request_Watch struct {
+	// Name servers of release 0.3.0 refuse the rest, and all fields that are marked as new.
+	Watch *Watch `protobuf:"bytes,25,opt,name=watch,proto3,oneof"`
+}
+
+type Request_Release struct {
+	Release *Release `protobuf:"bytes,26,opt,name=release,proto3,oneof"`
+}
+
+type Request_AwaitLock struct {
+	AwaitLock *AwaitLock `protobuf:"bytes,27,opt,name=await_lock,json=awaitLock,proto3,oneof"`
+}
+
+type Request_SetLocks struct {
+	SetLocks *SetLocks `protobuf:"bytes,28,opt,name=set_locks,json=setLocks,proto3,oneof"`
+}
+
+type Request_ListLocks struct {
+	ListLocks *ListLocks `protobuf:"bytes,29,opt,name=list_locks,json=listLocks,proto3,oneof"`
+}
+
+type Request_Link struct {
+	Link *Link `protobuf:"bytes,30,opt,name=link,proto3,oneof"`
+}
+
+type Request_GetXattrs struct {
+	GetXattrs *GetXattrs `protobuf:"bytes,31,opt,name=get_xattrs,json=getXattrs,proto3,oneof"`
+}
+
+type Request_SetXattr struct {
+	SetXattr *SetXattr `protobuf:"bytes,32,opt,name=set_xattr,json=setXattr,proto3,oneof"`
+}
+
 func (*Request_OpenSession) isRequest_Op() {}
 
 func (*Request_CloseSession) isRequest_Op() {}
@@ -596,6 +758,22 @@ func (*Request_Evict) isRequest_Op() {}
 
 func (*Request_ListNodes) isRequest_Op() {}
 
+func (*Request_Watch) isRequest_Op() {}
+
+func (*Request_Release) isRequest_Op() {}
+
+func (*Request_AwaitLock) isRequest_Op() {}
+
+func (*Request_SetLocks) isRequest_Op() {}
+
+func (*Request_ListLocks) isRequest_Op() {}
+
+func (*Request_Link) isRequest_Op() {}
+
+func (*Request_GetXattrs) isRequest_Op() {}
+
+func (*Request_SetXattr) isRequest_Op() {}
+
 type Reply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Errno   uint32                 `protobuf:"varint,1,opt,name=errno,proto3" json:"errno,omitempty"`     // Linux's generic number
@@ -615,8 +793,15 @@ type Reply struct {
 	More           bool              `protobuf:"varint,16,opt,name=more,proto3" json:"more,omitempty"`
 	Session        uint64            `protobuf:"varint,17,opt,name=session,proto3" json:"session,omitempty"`
 	Ranges         []*Range          `protobuf:"bytes,18,rep,name=ranges,proto3" json:"ranges,omitempty"` // a grant, or the garbage that a node must discard
-	Holder         *LockHolder       `protobuf:"bytes,19,opt,name=holder,proto3" json:"holder,omitempty"` // with EBUSY
+	Holder         *LockHolder       `protobuf:"bytes,19,opt,name=holder,proto3" json:"holder,omitempty"` // with EBUSY, and with conflict
 	Nodes          []*Node           `protobuf:"bytes,20,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	SharesLocks    bool              `protobuf:"varint,21,opt,name=shares_locks,json=sharesLocks,proto3" json:"shares_locks,omitempty"` // the new session does
+	OnlyChanges    bool              `protobuf:"varint,22,opt,name=only_changes,json=onlyChanges,proto3" json:"only_changes,omitempty"` // extents has only those that are newer than Open.since
+	Wanted         []*Wanted         `protobuf:"bytes,23,rep,name=wanted,proto3" json:"wanted,omitempty"`
+	Conflict       *Lock             `protobuf:"bytes,24,opt,name=conflict,proto3" json:"conflict,omitempty"` // with EAGAIN: a lock that is held, or that another program has waited for longer
+	Claimed        bool              `protobuf:"varint,25,opt,name=claimed,proto3" json:"claimed,omitempty"`  // see SetLocks.claim
+	LockedFiles    []*LockedFile     `protobuf:"bytes,26,rep,name=locked_files,json=lockedFiles,proto3" json:"locked_files,omitempty"`
+	Xattrs         []*Xattr          `protobuf:"bytes,27,rep,name=xattrs,proto3" json:"xattrs,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -777,6 +962,55 @@ func (x *Reply) GetNodes() []*Node {
 	return nil
 }
 
+func (x *Reply) GetSharesLocks() bool {
+	if x != nil {
+		return x.SharesLocks
+	}
+	return false
+}
+
+func (x *Reply) GetOnlyChanges() bool {
+	if x != nil {
+		return x.OnlyChanges
+	}
+	return false
+}
+
+func (x *Reply) GetWanted() []*Wanted {
+	if x != nil {
+		return x.Wanted
+	}
+	return nil
+}
+
+func (x *Reply) GetConflict() *Lock {
+	if x != nil {
+		return x.Conflict
+	}
+	return nil
+}
+
+func (x *Reply) GetClaimed() bool {
+	if x != nil {
+		return x.Claimed
+	}
+	return false
+}
+
+func (x *Reply) GetLockedFiles() []*LockedFile {
+	if x != nil {
+		return x.LockedFiles
+	}
+	return nil
+}
+
+func (x *Reply) GetXattrs() []*Xattr {
+	if x != nil {
+		return x.Xattrs
+	}
+	return nil
+}
+
 type Attr struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
@@ -788,7 +1022,9 @@ type Attr struct {
 	Atime         int64                  `protobuf:"varint,7,opt,name=atime,proto3" json:"atime,omitempty"`
 	Mtime         int64                  `protobuf:"varint,8,opt,name=mtime,proto3" json:"mtime,omitempty"`
 	Ctime         int64                  `protobuf:"varint,9,opt,name=ctime,proto3" json:"ctime,omitempty"`
-	Version       uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"` // the clock of the last commit
+	Version       uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`                         // the clock of the last commit
+	ExtraLinks    uint32                 `protobuf:"varint,11,opt,name=extra_links,json=extraLinks,proto3" json:"extra_links,omitempty"` // its names, less one
+	HasXattrs     bool                   `protobuf:"varint,12,opt,name=has_xattrs,json=hasXattrs,proto3" json:"has_xattrs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -891,6 +1127,20 @@ func (x *Attr) GetVersion() uint64 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *Attr) GetExtraLinks() uint32 {
+	if x != nil {
+		return x.ExtraLinks
+	}
+	return 0
+}
+
+func (x *Attr) GetHasXattrs() bool {
+	if x != nil {
+		return x.HasXattrs
+	}
+	return false
 }
 
 type Extent struct {
@@ -1153,8 +1403,9 @@ type LockHolder struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	Since         uint64                 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`   // a clock
-	Silent        bool                   `protobuf:"varint,4,opt,name=silent,proto3" json:"silent,omitempty"` // its heartbeats have stopped
+	Since         uint64                 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`                             // a clock
+	Silent        bool                   `protobuf:"varint,4,opt,name=silent,proto3" json:"silent,omitempty"`                           // its heartbeats have stopped
+	TakesTurns    bool                   `protobuf:"varint,5,opt,name=takes_turns,json=takesTurns,proto3" json:"takes_turns,omitempty"` // it hands the file over when it is asked to
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1217,9 +1468,18 @@ func (x *LockHolder) GetSilent() bool {
 	return false
 }
 
+func (x *LockHolder) GetTakesTurns() bool {
+	if x != nil {
+		return x.TakesTurns
+	}
+	return false
+}
+
 type OpenNodeSession struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Owner string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	// New. The node keeps its programs' advisory locks at the name server. Except in a cache, it also takes turns at writing.
+	SharesLocks   bool `protobuf:"varint,2,opt,name=shares_locks,json=sharesLocks,proto3" json:"shares_locks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1259,6 +1519,13 @@ func (x *OpenNodeSession) GetOwner() string {
 		return x.Owner
 	}
 	return ""
+}
+
+func (x *OpenNodeSession) GetSharesLocks() bool {
+	if x != nil {
+		return x.SharesLocks
+	}
+	return false
 }
 
 type CloseNodeSession struct {
@@ -1546,12 +1813,14 @@ func (x *List) GetAttributes() bool {
 	return false
 }
 
-// Open returns a file's extents. With write it also takes its lock.
+// Open returns a file's extents. With write it also takes its write lock. A node that takes turns waits for that in a
+// queue, and gets EBUSY if it has to ask again.
 type Open struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
 	Write         bool                   `protobuf:"varint,2,opt,name=write,proto3" json:"write,omitempty"`
 	Truncate      bool                   `protobuf:"varint,3,opt,name=truncate,proto3" json:"truncate,omitempty"` // the node is about to empty the file
+	Since         uint64                 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`       // new: the node has the extents of this version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1607,7 +1876,14 @@ func (x *Open) GetTruncate() bool {
 	return false
 }
 
-// Create makes a directory, a symbolic link, or a file whose lock it takes.
+func (x *Open) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+// Create makes a directory, a symbolic link, a pipe, a socket, or a file whose write lock it takes.
 type Create struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Dir           uint64                 `protobuf:"varint,1,opt,name=dir,proto3" json:"dir,omitempty"`
@@ -1692,6 +1968,67 @@ func (x *Create) GetTarget() []byte {
 	return nil
 }
 
+// Link gives an inode another name.
+type Link struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Dir           uint64                 `protobuf:"varint,2,opt,name=dir,proto3" json:"dir,omitempty"`
+	Name          []byte                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Link) Reset() {
+	*x = Link{}
+	mi := &file_names_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Link) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Link) ProtoMessage() {}
+
+func (x *Link) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Link.ProtoReflect.Descriptor instead.
+func (*Link) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Link) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *Link) GetDir() uint64 {
+	if x != nil {
+		return x.Dir
+	}
+	return 0
+}
+
+func (x *Link) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
 type Remove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Dir           uint64                 `protobuf:"varint,1,opt,name=dir,proto3" json:"dir,omitempty"`
@@ -1703,7 +2040,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_names_proto_msgTypes[20]
+	mi := &file_names_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +2052,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[20]
+	mi := &file_names_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +2065,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{20}
+	return file_names_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Remove) GetDir() uint64 {
@@ -1765,7 +2102,7 @@ type Rename struct {
 
 func (x *Rename) Reset() {
 	*x = Rename{}
-	mi := &file_names_proto_msgTypes[21]
+	mi := &file_names_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +2114,7 @@ func (x *Rename) String() string {
 func (*Rename) ProtoMessage() {}
 
 func (x *Rename) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[21]
+	mi := &file_names_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +2127,7 @@ func (x *Rename) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rename.ProtoReflect.Descriptor instead.
 func (*Rename) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{21}
+	return file_names_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Rename) GetDir() uint64 {
@@ -1842,7 +2179,7 @@ type SetAttr struct {
 
 func (x *SetAttr) Reset() {
 	*x = SetAttr{}
-	mi := &file_names_proto_msgTypes[22]
+	mi := &file_names_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +2191,7 @@ func (x *SetAttr) String() string {
 func (*SetAttr) ProtoMessage() {}
 
 func (x *SetAttr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[22]
+	mi := &file_names_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +2204,7 @@ func (x *SetAttr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAttr.ProtoReflect.Descriptor instead.
 func (*SetAttr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{22}
+	return file_names_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetAttr) GetInode() uint64 {
@@ -1912,7 +2249,180 @@ func (x *SetAttr) GetMtime() int64 {
 	return 0
 }
 
-// Commit drops a file's blocks from keep on, and then adds extents. It needs the lock.
+type Xattr struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Xattr) Reset() {
+	*x = Xattr{}
+	mi := &file_names_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Xattr) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Xattr) ProtoMessage() {}
+
+func (x *Xattr) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Xattr.ProtoReflect.Descriptor instead.
+func (*Xattr) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Xattr) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *Xattr) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+// GetXattrs returns all extended attributes of an inode.
+type GetXattrs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetXattrs) Reset() {
+	*x = GetXattrs{}
+	mi := &file_names_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetXattrs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetXattrs) ProtoMessage() {}
+
+func (x *GetXattrs) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetXattrs.ProtoReflect.Descriptor instead.
+func (*GetXattrs) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *GetXattrs) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+type SetXattr struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Xattr         *Xattr                 `protobuf:"bytes,2,opt,name=xattr,proto3" json:"xattr,omitempty"`
+	Remove        bool                   `protobuf:"varint,3,opt,name=remove,proto3" json:"remove,omitempty"`
+	MustBeNew     bool                   `protobuf:"varint,4,opt,name=must_be_new,json=mustBeNew,proto3" json:"must_be_new,omitempty"`
+	MustExist     bool                   `protobuf:"varint,5,opt,name=must_exist,json=mustExist,proto3" json:"must_exist,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetXattr) Reset() {
+	*x = SetXattr{}
+	mi := &file_names_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetXattr) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetXattr) ProtoMessage() {}
+
+func (x *SetXattr) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetXattr.ProtoReflect.Descriptor instead.
+func (*SetXattr) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *SetXattr) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *SetXattr) GetXattr() *Xattr {
+	if x != nil {
+		return x.Xattr
+	}
+	return nil
+}
+
+func (x *SetXattr) GetRemove() bool {
+	if x != nil {
+		return x.Remove
+	}
+	return false
+}
+
+func (x *SetXattr) GetMustBeNew() bool {
+	if x != nil {
+		return x.MustBeNew
+	}
+	return false
+}
+
+func (x *SetXattr) GetMustExist() bool {
+	if x != nil {
+		return x.MustExist
+	}
+	return false
+}
+
+// Commit drops a file's blocks from keep on, and then adds extents. It needs the write lock.
 type Commit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
@@ -1922,13 +2432,14 @@ type Commit struct {
 	Size          uint64                 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
 	Mtime         *int64                 `protobuf:"varint,6,opt,name=mtime,proto3,oneof" json:"mtime,omitempty"`
 	Stage         Commit_Stage           `protobuf:"varint,7,opt,name=stage,proto3,enum=strake.files.v1.Commit_Stage" json:"stage,omitempty"`
+	Release       bool                   `protobuf:"varint,8,opt,name=release,proto3" json:"release,omitempty"` // new: it also gives up the write lock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_names_proto_msgTypes[23]
+	mi := &file_names_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2451,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[23]
+	mi := &file_names_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2464,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{23}
+	return file_names_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Commit) GetInode() uint64 {
@@ -2005,6 +2516,502 @@ func (x *Commit) GetStage() Commit_Stage {
 	return Commit_WRITING
 }
 
+func (x *Commit) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
+// Release gives up a file's write lock, unless the node has taken it again after the clock since.
+type Release struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Since         uint64                 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Release) Reset() {
+	*x = Release{}
+	mi := &file_names_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Release) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Release) ProtoMessage() {}
+
+func (x *Release) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Release.ProtoReflect.Descriptor instead.
+func (*Release) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Release) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *Release) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+// Watch waits, for a second at most, until other nodes want something that this one has.
+type Watch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Watch) Reset() {
+	*x = Watch{}
+	mi := &file_names_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Watch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Watch) ProtoMessage() {}
+
+func (x *Watch) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Watch.ProtoReflect.Descriptor instead.
+func (*Watch) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{29}
+}
+
+// Wanted names a file's write lock, or the claim on its advisory locks. It is repeated for as long as it is wanted.
+type Wanted struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Claim         bool                   `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	Since         uint64                 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"` // the clock at which the node took the write lock
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Wanted) Reset() {
+	*x = Wanted{}
+	mi := &file_names_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Wanted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Wanted) ProtoMessage() {}
+
+func (x *Wanted) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Wanted.ProtoReflect.Descriptor instead.
+func (*Wanted) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *Wanted) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *Wanted) GetClaim() bool {
+	if x != nil {
+		return x.Claim
+	}
+	return false
+}
+
+func (x *Wanted) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+// Lock is a locks.Lock.
+type Lock struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Owner         uint64                 `protobuf:"varint,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Kind          uint32                 `protobuf:"varint,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	Exclusive     bool                   `protobuf:"varint,4,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	First         uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`
+	Last          uint64                 `protobuf:"varint,6,opt,name=last,proto3" json:"last,omitempty"`
+	Pid           uint32                 `protobuf:"varint,7,opt,name=pid,proto3" json:"pid,omitempty"`
+	Closing       bool                   `protobuf:"varint,8,opt,name=closing,proto3" json:"closing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lock) Reset() {
+	*x = Lock{}
+	mi := &file_names_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lock) ProtoMessage() {}
+
+func (x *Lock) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lock.ProtoReflect.Descriptor instead.
+func (*Lock) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *Lock) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *Lock) GetOwner() uint64 {
+	if x != nil {
+		return x.Owner
+	}
+	return 0
+}
+
+func (x *Lock) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *Lock) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
+	}
+	return false
+}
+
+func (x *Lock) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Lock) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *Lock) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *Lock) GetClosing() bool {
+	if x != nil {
+		return x.Closing
+	}
+	return false
+}
+
+// AwaitLock succeeds if the node may now try to add a lock with SetLocks. Otherwise it fails with EAGAIN, or with EBUSY if the
+// node has to ask again. It changes no row.
+type AwaitLock struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Lock          *Lock                  `protobuf:"bytes,2,opt,name=lock,proto3" json:"lock,omitempty"`
+	Mode          AwaitLock_Mode         `protobuf:"varint,3,opt,name=mode,proto3,enum=strake.files.v1.AwaitLock_Mode" json:"mode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitLock) Reset() {
+	*x = AwaitLock{}
+	mi := &file_names_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitLock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitLock) ProtoMessage() {}
+
+func (x *AwaitLock) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitLock.ProtoReflect.Descriptor instead.
+func (*AwaitLock) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *AwaitLock) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *AwaitLock) GetLock() *Lock {
+	if x != nil {
+		return x.Lock
+	}
+	return nil
+}
+
+func (x *AwaitLock) GetMode() AwaitLock_Mode {
+	if x != nil {
+		return x.Mode
+	}
+	return AwaitLock_TRY
+}
+
+// SetLocks replaces all advisory locks that the node has on a file.
+type SetLocks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Inode uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Locks []*Lock                `protobuf:"bytes,2,rep,name=locks,proto3" json:"locks,omitempty"`
+	Added *Lock                  `protobuf:"bytes,3,opt,name=added,proto3" json:"added,omitempty"` // what is new among them; the request fails with EAGAIN if another node's lock conflicts with it
+	// The node would rather have a claim, with which it grants the file's locks itself until it is asked to stop.
+	Claim         bool `protobuf:"varint,4,opt,name=claim,proto3" json:"claim,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLocks) Reset() {
+	*x = SetLocks{}
+	mi := &file_names_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLocks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLocks) ProtoMessage() {}
+
+func (x *SetLocks) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLocks.ProtoReflect.Descriptor instead.
+func (*SetLocks) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *SetLocks) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *SetLocks) GetLocks() []*Lock {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
+func (x *SetLocks) GetAdded() *Lock {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *SetLocks) GetClaim() bool {
+	if x != nil {
+		return x.Claim
+	}
+	return false
+}
+
+// ListLocks asks for the advisory locks, and for the write locks that nodes wait for. It needs no session.
+type ListLocks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLocks) Reset() {
+	*x = ListLocks{}
+	mi := &file_names_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLocks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLocks) ProtoMessage() {}
+
+func (x *ListLocks) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
+func (*ListLocks) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{34}
+}
+
+type LockedFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Path          []byte                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"` // empty if it has been removed
+	Holders       []*Lock                `protobuf:"bytes,3,rep,name=holders,proto3" json:"holders,omitempty"`
+	Waiters       []*Lock                `protobuf:"bytes,4,rep,name=waiters,proto3" json:"waiters,omitempty"` // in the order of their arrival
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockedFile) Reset() {
+	*x = LockedFile{}
+	mi := &file_names_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockedFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockedFile) ProtoMessage() {}
+
+func (x *LockedFile) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockedFile.ProtoReflect.Descriptor instead.
+func (*LockedFile) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *LockedFile) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *LockedFile) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *LockedFile) GetHolders() []*Lock {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+func (x *LockedFile) GetWaiters() []*Lock {
+	if x != nil {
+		return x.Waiters
+	}
+	return nil
+}
+
 // Grant asks for addresses, in the given volume if the session has that and it has room.
 type Grant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2015,7 +3022,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_names_proto_msgTypes[24]
+	mi := &file_names_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +3034,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[24]
+	mi := &file_names_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +3047,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{24}
+	return file_names_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Grant) GetVolume() uint64 {
@@ -2061,7 +3068,7 @@ type Evict struct {
 
 func (x *Evict) Reset() {
 	*x = Evict{}
-	mi := &file_names_proto_msgTypes[25]
+	mi := &file_names_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2073,7 +3080,7 @@ func (x *Evict) String() string {
 func (*Evict) ProtoMessage() {}
 
 func (x *Evict) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[25]
+	mi := &file_names_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2086,7 +3093,7 @@ func (x *Evict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evict.ProtoReflect.Descriptor instead.
 func (*Evict) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{25}
+	return file_names_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Evict) GetBlocks() uint64 {
@@ -2112,7 +3119,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_names_proto_msgTypes[26]
+	mi := &file_names_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +3131,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[26]
+	mi := &file_names_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +3144,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{26}
+	return file_names_proto_rawDescGZIP(), []int{38}
 }
 
 type Node struct {
@@ -2147,13 +3154,14 @@ type Node struct {
 	Silent        bool                   `protobuf:"varint,3,opt,name=silent,proto3" json:"silent,omitempty"`  // its heartbeats have stopped
 	Writing       [][]byte               `protobuf:"bytes,4,rep,name=writing,proto3" json:"writing,omitempty"` // the paths of the first files whose locks it has
 	Locks         uint64                 `protobuf:"varint,5,opt,name=locks,proto3" json:"locks,omitempty"`    // how many it has in all
+	SharesLocks   bool                   `protobuf:"varint,6,opt,name=shares_locks,json=sharesLocks,proto3" json:"shares_locks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_names_proto_msgTypes[27]
+	mi := &file_names_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2165,7 +3173,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[27]
+	mi := &file_names_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +3186,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{27}
+	return file_names_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Node) GetSession() uint64 {
@@ -2216,6 +3224,13 @@ func (x *Node) GetLocks() uint64 {
 	return 0
 }
 
+func (x *Node) GetSharesLocks() bool {
+	if x != nil {
+		return x.SharesLocks
+	}
+	return false
+}
+
 var File_names_proto protoreflect.FileDescriptor
 
 const file_names_proto_rawDesc = "" +
@@ -2230,7 +3245,7 @@ const file_names_proto_rawDesc = "" +
 	"\x15StopNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13StopNameServerReply\"\xc3\a\n" +
+	"\x13StopNameServerReply\"\x81\v\n" +
 	"\aRequest\x12\x1f\n" +
 	"\vfile_system\x18\x01 \x01(\x04R\n" +
 	"fileSystem\x12\x16\n" +
@@ -2254,8 +3269,19 @@ const file_names_proto_rawDesc = "" +
 	"\x05grant\x18\x16 \x01(\v2\x16.strake.files.v1.GrantH\x00R\x05grant\x12.\n" +
 	"\x05evict\x18\x17 \x01(\v2\x16.strake.files.v1.EvictH\x00R\x05evict\x12;\n" +
 	"\n" +
-	"list_nodes\x18\x18 \x01(\v2\x1a.strake.files.v1.ListNodesH\x00R\tlistNodesB\x04\n" +
-	"\x02op\"\xfc\x04\n" +
+	"list_nodes\x18\x18 \x01(\v2\x1a.strake.files.v1.ListNodesH\x00R\tlistNodes\x12.\n" +
+	"\x05watch\x18\x19 \x01(\v2\x16.strake.files.v1.WatchH\x00R\x05watch\x124\n" +
+	"\arelease\x18\x1a \x01(\v2\x18.strake.files.v1.ReleaseH\x00R\arelease\x12;\n" +
+	"\n" +
+	"await_lock\x18\x1b \x01(\v2\x1a.strake.files.v1.AwaitLockH\x00R\tawaitLock\x128\n" +
+	"\tset_locks\x18\x1c \x01(\v2\x19.strake.files.v1.SetLocksH\x00R\bsetLocks\x12;\n" +
+	"\n" +
+	"list_locks\x18\x1d \x01(\v2\x1a.strake.files.v1.ListLocksH\x00R\tlistLocks\x12+\n" +
+	"\x04link\x18\x1e \x01(\v2\x15.strake.files.v1.LinkH\x00R\x04link\x12;\n" +
+	"\n" +
+	"get_xattrs\x18\x1f \x01(\v2\x1a.strake.files.v1.GetXattrsH\x00R\tgetXattrs\x128\n" +
+	"\tset_xattr\x18  \x01(\v2\x19.strake.files.v1.SetXattrH\x00R\bsetXattrB\x04\n" +
+	"\x02op\"\xb0\a\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
@@ -2276,7 +3302,14 @@ const file_names_proto_rawDesc = "" +
 	"\asession\x18\x11 \x01(\x04R\asession\x12.\n" +
 	"\x06ranges\x18\x12 \x03(\v2\x16.strake.files.v1.RangeR\x06ranges\x123\n" +
 	"\x06holder\x18\x13 \x01(\v2\x1b.strake.files.v1.LockHolderR\x06holder\x12+\n" +
-	"\x05nodes\x18\x14 \x03(\v2\x15.strake.files.v1.NodeR\x05nodes\"\xdc\x01\n" +
+	"\x05nodes\x18\x14 \x03(\v2\x15.strake.files.v1.NodeR\x05nodes\x12!\n" +
+	"\fshares_locks\x18\x15 \x01(\bR\vsharesLocks\x12!\n" +
+	"\fonly_changes\x18\x16 \x01(\bR\vonlyChanges\x12/\n" +
+	"\x06wanted\x18\x17 \x03(\v2\x17.strake.files.v1.WantedR\x06wanted\x121\n" +
+	"\bconflict\x18\x18 \x01(\v2\x15.strake.files.v1.LockR\bconflict\x12\x18\n" +
+	"\aclaimed\x18\x19 \x01(\bR\aclaimed\x12>\n" +
+	"\flocked_files\x18\x1a \x03(\v2\x1b.strake.files.v1.LockedFileR\vlockedFiles\x12.\n" +
+	"\x06xattrs\x18\x1b \x03(\v2\x16.strake.files.v1.XattrR\x06xattrs\"\x9c\x02\n" +
 	"\x04Attr\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x10\n" +
@@ -2288,7 +3321,11 @@ const file_names_proto_rawDesc = "" +
 	"\x05mtime\x18\b \x01(\x03R\x05mtime\x12\x14\n" +
 	"\x05ctime\x18\t \x01(\x03R\x05ctime\x12\x18\n" +
 	"\aversion\x18\n" +
-	" \x01(\x04R\aversion\"f\n" +
+	" \x01(\x04R\aversion\x12\x1f\n" +
+	"\vextra_links\x18\v \x01(\rR\n" +
+	"extraLinks\x12\x1d\n" +
+	"\n" +
+	"has_xattrs\x18\f \x01(\bR\thasXattrs\"f\n" +
 	"\x06Extent\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\x04R\x05block\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x16\n" +
@@ -2306,15 +3343,18 @@ const file_names_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05inode\x18\x02 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\rR\x04mode\x12)\n" +
-	"\x04attr\x18\x04 \x01(\v2\x15.strake.files.v1.AttrR\x04attr\"j\n" +
+	"\x04attr\x18\x04 \x01(\v2\x15.strake.files.v1.AttrR\x04attr\"\x8b\x01\n" +
 	"\n" +
 	"LockHolder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x16\n" +
-	"\x06silent\x18\x04 \x01(\bR\x06silent\"'\n" +
+	"\x06silent\x18\x04 \x01(\bR\x06silent\x12\x1f\n" +
+	"\vtakes_turns\x18\x05 \x01(\bR\n" +
+	"takesTurns\"J\n" +
 	"\x0fOpenNodeSession\x12\x14\n" +
-	"\x05owner\x18\x01 \x01(\tR\x05owner\"\x12\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12!\n" +
+	"\fshares_locks\x18\x02 \x01(\bR\vsharesLocks\"\x12\n" +
 	"\x10CloseNodeSession\"\xf8\x01\n" +
 	"\rNodeHeartbeat\x12\x12\n" +
 	"\x04seen\x18\x01 \x01(\x04R\x04seen\x12\x12\n" +
@@ -2334,18 +3374,23 @@ const file_names_proto_rawDesc = "" +
 	"\x05after\x18\x02 \x01(\fR\x05after\x12\x1e\n" +
 	"\n" +
 	"attributes\x18\x03 \x01(\bR\n" +
-	"attributes\"N\n" +
+	"attributes\"d\n" +
 	"\x04Open\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x14\n" +
 	"\x05write\x18\x02 \x01(\bR\x05write\x12\x1a\n" +
-	"\btruncate\x18\x03 \x01(\bR\btruncate\"~\n" +
+	"\btruncate\x18\x03 \x01(\bR\btruncate\x12\x14\n" +
+	"\x05since\x18\x04 \x01(\x04R\x05since\"~\n" +
 	"\x06Create\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\rR\x04mode\x12\x10\n" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x16\n" +
-	"\x06target\x18\x06 \x01(\fR\x06target\"L\n" +
+	"\x06target\x18\x06 \x01(\fR\x06target\"B\n" +
+	"\x04Link\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x10\n" +
+	"\x03dir\x18\x02 \x01(\x04R\x03dir\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\fR\x04name\"L\n" +
 	"\x06Remove\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x1c\n" +
@@ -2368,7 +3413,19 @@ const file_names_proto_rawDesc = "" +
 	"\x04_uidB\x06\n" +
 	"\x04_gidB\b\n" +
 	"\x06_atimeB\b\n" +
-	"\x06_mtime\"\xc2\x02\n" +
+	"\x06_mtime\"1\n" +
+	"\x05Xattr\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"!\n" +
+	"\tGetXattrs\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\"\xa5\x01\n" +
+	"\bSetXattr\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12,\n" +
+	"\x05xattr\x18\x02 \x01(\v2\x16.strake.files.v1.XattrR\x05xattr\x12\x16\n" +
+	"\x06remove\x18\x03 \x01(\bR\x06remove\x12\x1e\n" +
+	"\vmust_be_new\x18\x04 \x01(\bR\tmustBeNew\x12\x1d\n" +
+	"\n" +
+	"must_exist\x18\x05 \x01(\bR\tmustExist\"\xdc\x02\n" +
 	"\x06Commit\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04keep\x18\x02 \x01(\x04R\x04keep\x121\n" +
@@ -2376,25 +3433,64 @@ const file_names_proto_rawDesc = "" +
 	"\tpositions\x18\x04 \x03(\v2\x1f.strake.files.v1.VolumePositionR\tpositions\x12\x12\n" +
 	"\x04size\x18\x05 \x01(\x04R\x04size\x12\x19\n" +
 	"\x05mtime\x18\x06 \x01(\x03H\x00R\x05mtime\x88\x01\x01\x123\n" +
-	"\x05stage\x18\a \x01(\x0e2\x1d.strake.files.v1.Commit.StageR\x05stage\".\n" +
+	"\x05stage\x18\a \x01(\x0e2\x1d.strake.files.v1.Commit.StageR\x05stage\x12\x18\n" +
+	"\arelease\x18\b \x01(\bR\arelease\".\n" +
 	"\x05Stage\x12\v\n" +
 	"\aWRITING\x10\x00\x12\n" +
 	"\n" +
 	"\x06CLOSED\x10\x01\x12\f\n" +
 	"\bRELEASED\x10\x02B\b\n" +
-	"\x06_mtime\"\x1f\n" +
+	"\x06_mtime\"5\n" +
+	"\aRelease\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x04R\x05since\"\a\n" +
+	"\x05Watch\"J\n" +
+	"\x06Wanted\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\bR\x05claim\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x04R\x05since\"\xbe\x01\n" +
+	"\x04Lock\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\rR\x04kind\x12\x1c\n" +
+	"\texclusive\x18\x04 \x01(\bR\texclusive\x12\x14\n" +
+	"\x05first\x18\x05 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04last\x18\x06 \x01(\x04R\x04last\x12\x10\n" +
+	"\x03pid\x18\a \x01(\rR\x03pid\x12\x18\n" +
+	"\aclosing\x18\b \x01(\bR\aclosing\"\xa6\x01\n" +
+	"\tAwaitLock\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12)\n" +
+	"\x04lock\x18\x02 \x01(\v2\x15.strake.files.v1.LockR\x04lock\x123\n" +
+	"\x04mode\x18\x03 \x01(\x0e2\x1f.strake.files.v1.AwaitLock.ModeR\x04mode\"#\n" +
+	"\x04Mode\x12\a\n" +
+	"\x03TRY\x10\x00\x12\b\n" +
+	"\x04WAIT\x10\x01\x12\b\n" +
+	"\x04TEST\x10\x02\"\x90\x01\n" +
+	"\bSetLocks\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12+\n" +
+	"\x05locks\x18\x02 \x03(\v2\x15.strake.files.v1.LockR\x05locks\x12+\n" +
+	"\x05added\x18\x03 \x01(\v2\x15.strake.files.v1.LockR\x05added\x12\x14\n" +
+	"\x05claim\x18\x04 \x01(\bR\x05claim\"\v\n" +
+	"\tListLocks\"\x98\x01\n" +
+	"\n" +
+	"LockedFile\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\fR\x04path\x12/\n" +
+	"\aholders\x18\x03 \x03(\v2\x15.strake.files.v1.LockR\aholders\x12/\n" +
+	"\awaiters\x18\x04 \x03(\v2\x15.strake.files.v1.LockR\awaiters\"\x1f\n" +
 	"\x05Grant\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\"5\n" +
 	"\x05Evict\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x04R\x06blocks\x12\x14\n" +
 	"\x05inode\x18\x02 \x01(\x04R\x05inode\"\v\n" +
-	"\tListNodes\"~\n" +
+	"\tListNodes\"\xa1\x01\n" +
 	"\x04Node\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06silent\x18\x03 \x01(\bR\x06silent\x12\x18\n" +
 	"\awriting\x18\x04 \x03(\fR\awriting\x12\x14\n" +
-	"\x05locks\x18\x05 \x01(\x04R\x05locks2\x8a\x02\n" +
+	"\x05locks\x18\x05 \x01(\x04R\x05locks\x12!\n" +
+	"\fshares_locks\x18\x06 \x01(\bR\vsharesLocks2\x8a\x02\n" +
 	"\vNameServers\x12a\n" +
 	"\x0fStartNameServer\x12'.strake.files.v1.StartNameServerRequest\x1a%.strake.files.v1.StartNameServerReply\x12^\n" +
 	"\x0eStopNameServer\x12&.strake.files.v1.StopNameServerRequest\x1a$.strake.files.v1.StopNameServerReply\x128\n" +
@@ -2412,79 +3508,111 @@ func file_names_proto_rawDescGZIP() []byte {
 	return file_names_proto_rawDescData
 }
 
-var file_names_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_names_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_names_proto_goTypes = []any{
 	(Commit_Stage)(0),              // 0: strake.files.v1.Commit.Stage
-	(*StartNameServerRequest)(nil), // 1: strake.files.v1.StartNameServerRequest
-	(*StartNameServerReply)(nil),   // 2: strake.files.v1.StartNameServerReply
-	(*StopNameServerRequest)(nil),  // 3: strake.files.v1.StopNameServerRequest
-	(*StopNameServerReply)(nil),    // 4: strake.files.v1.StopNameServerReply
-	(*Request)(nil),                // 5: strake.files.v1.Request
-	(*Reply)(nil),                  // 6: strake.files.v1.Reply
-	(*Attr)(nil),                   // 7: strake.files.v1.Attr
-	(*Extent)(nil),                 // 8: strake.files.v1.Extent
-	(*Range)(nil),                  // 9: strake.files.v1.Range
-	(*VolumePosition)(nil),         // 10: strake.files.v1.VolumePosition
-	(*Entry)(nil),                  // 11: strake.files.v1.Entry
-	(*LockHolder)(nil),             // 12: strake.files.v1.LockHolder
-	(*OpenNodeSession)(nil),        // 13: strake.files.v1.OpenNodeSession
-	(*CloseNodeSession)(nil),       // 14: strake.files.v1.CloseNodeSession
-	(*NodeHeartbeat)(nil),          // 15: strake.files.v1.NodeHeartbeat
-	(*Lookup)(nil),                 // 16: strake.files.v1.Lookup
-	(*GetAttr)(nil),                // 17: strake.files.v1.GetAttr
-	(*List)(nil),                   // 18: strake.files.v1.List
-	(*Open)(nil),                   // 19: strake.files.v1.Open
-	(*Create)(nil),                 // 20: strake.files.v1.Create
-	(*Remove)(nil),                 // 21: strake.files.v1.Remove
-	(*Rename)(nil),                 // 22: strake.files.v1.Rename
-	(*SetAttr)(nil),                // 23: strake.files.v1.SetAttr
-	(*Commit)(nil),                 // 24: strake.files.v1.Commit
-	(*Grant)(nil),                  // 25: strake.files.v1.Grant
-	(*Evict)(nil),                  // 26: strake.files.v1.Evict
-	(*ListNodes)(nil),              // 27: strake.files.v1.ListNodes
-	(*Node)(nil),                   // 28: strake.files.v1.Node
+	(AwaitLock_Mode)(0),            // 1: strake.files.v1.AwaitLock.Mode
+	(*StartNameServerRequest)(nil), // 2: strake.files.v1.StartNameServerRequest
+	(*StartNameServerReply)(nil),   // 3: strake.files.v1.StartNameServerReply
+	(*StopNameServerRequest)(nil),  // 4: strake.files.v1.StopNameServerRequest
+	(*StopNameServerReply)(nil),    // 5: strake.files.v1.StopNameServerReply
+	(*Request)(nil),                // 6: strake.files.v1.Request
+	(*Reply)(nil),                  // 7: strake.files.v1.Reply
+	(*Attr)(nil),                   // 8: strake.files.v1.Attr
+	(*Extent)(nil),                 // 9: strake.files.v1.Extent
+	(*Range)(nil),                  // 10: strake.files.v1.Range
+	(*VolumePosition)(nil),         // 11: strake.files.v1.VolumePosition
+	(*Entry)(nil),                  // 12: strake.files.v1.Entry
+	(*LockHolder)(nil),             // 13: strake.files.v1.LockHolder
+	(*OpenNodeSession)(nil),        // 14: strake.files.v1.OpenNodeSession
+	(*CloseNodeSession)(nil),       // 15: strake.files.v1.CloseNodeSession
+	(*NodeHeartbeat)(nil),          // 16: strake.files.v1.NodeHeartbeat
+	(*Lookup)(nil),                 // 17: strake.files.v1.Lookup
+	(*GetAttr)(nil),                // 18: strake.files.v1.GetAttr
+	(*List)(nil),                   // 19: strake.files.v1.List
+	(*Open)(nil),                   // 20: strake.files.v1.Open
+	(*Create)(nil),                 // 21: strake.files.v1.Create
+	(*Link)(nil),                   // 22: strake.files.v1.Link
+	(*Remove)(nil),                 // 23: strake.files.v1.Remove
+	(*Rename)(nil),                 // 24: strake.files.v1.Rename
+	(*SetAttr)(nil),                // 25: strake.files.v1.SetAttr
+	(*Xattr)(nil),                  // 26: strake.files.v1.Xattr
+	(*GetXattrs)(nil),              // 27: strake.files.v1.GetXattrs
+	(*SetXattr)(nil),               // 28: strake.files.v1.SetXattr
+	(*Commit)(nil),                 // 29: strake.files.v1.Commit
+	(*Release)(nil),                // 30: strake.files.v1.Release
+	(*Watch)(nil),                  // 31: strake.files.v1.Watch
+	(*Wanted)(nil),                 // 32: strake.files.v1.Wanted
+	(*Lock)(nil),                   // 33: strake.files.v1.Lock
+	(*AwaitLock)(nil),              // 34: strake.files.v1.AwaitLock
+	(*SetLocks)(nil),               // 35: strake.files.v1.SetLocks
+	(*ListLocks)(nil),              // 36: strake.files.v1.ListLocks
+	(*LockedFile)(nil),             // 37: strake.files.v1.LockedFile
+	(*Grant)(nil),                  // 38: strake.files.v1.Grant
+	(*Evict)(nil),                  // 39: strake.files.v1.Evict
+	(*ListNodes)(nil),              // 40: strake.files.v1.ListNodes
+	(*Node)(nil),                   // 41: strake.files.v1.Node
 }
 var file_names_proto_depIdxs = []int32{
-	13, // 0: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
-	14, // 1: strake.files.v1.Request.close_session:type_name -> strake.files.v1.CloseNodeSession
-	15, // 2: strake.files.v1.Request.heartbeat:type_name -> strake.files.v1.NodeHeartbeat
-	16, // 3: strake.files.v1.Request.lookup:type_name -> strake.files.v1.Lookup
-	17, // 4: strake.files.v1.Request.get_attr:type_name -> strake.files.v1.GetAttr
-	18, // 5: strake.files.v1.Request.list:type_name -> strake.files.v1.List
-	19, // 6: strake.files.v1.Request.open:type_name -> strake.files.v1.Open
-	20, // 7: strake.files.v1.Request.create:type_name -> strake.files.v1.Create
-	21, // 8: strake.files.v1.Request.remove:type_name -> strake.files.v1.Remove
-	22, // 9: strake.files.v1.Request.rename:type_name -> strake.files.v1.Rename
-	23, // 10: strake.files.v1.Request.set_attr:type_name -> strake.files.v1.SetAttr
-	24, // 11: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
-	25, // 12: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
-	26, // 13: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
-	27, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
-	7,  // 15: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
-	8,  // 16: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
-	10, // 17: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
-	11, // 18: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
-	9,  // 19: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
-	12, // 20: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
-	28, // 21: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
-	7,  // 22: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	9,  // 23: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	9,  // 24: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	8,  // 25: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	10, // 26: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 27: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	1,  // 28: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	3,  // 29: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	5,  // 30: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	2,  // 31: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	4,  // 32: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	6,  // 33: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	31, // [31:34] is the sub-list for method output_type
-	28, // [28:31] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	14, // 0: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
+	15, // 1: strake.files.v1.Request.close_session:type_name -> strake.files.v1.CloseNodeSession
+	16, // 2: strake.files.v1.Request.heartbeat:type_name -> strake.files.v1.NodeHeartbeat
+	17, // 3: strake.files.v1.Request.lookup:type_name -> strake.files.v1.Lookup
+	18, // 4: strake.files.v1.Request.get_attr:type_name -> strake.files.v1.GetAttr
+	19, // 5: strake.files.v1.Request.list:type_name -> strake.files.v1.List
+	20, // 6: strake.files.v1.Request.open:type_name -> strake.files.v1.Open
+	21, // 7: strake.files.v1.Request.create:type_name -> strake.files.v1.Create
+	23, // 8: strake.files.v1.Request.remove:type_name -> strake.files.v1.Remove
+	24, // 9: strake.files.v1.Request.rename:type_name -> strake.files.v1.Rename
+	25, // 10: strake.files.v1.Request.set_attr:type_name -> strake.files.v1.SetAttr
+	29, // 11: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
+	38, // 12: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
+	39, // 13: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
+	40, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
+	31, // 15: strake.files.v1.Request.watch:type_name -> strake.files.v1.Watch
+	30, // 16: strake.files.v1.Request.release:type_name -> strake.files.v1.Release
+	34, // 17: strake.files.v1.Request.await_lock:type_name -> strake.files.v1.AwaitLock
+	35, // 18: strake.files.v1.Request.set_locks:type_name -> strake.files.v1.SetLocks
+	36, // 19: strake.files.v1.Request.list_locks:type_name -> strake.files.v1.ListLocks
+	22, // 20: strake.files.v1.Request.link:type_name -> strake.files.v1.Link
+	27, // 21: strake.files.v1.Request.get_xattrs:type_name -> strake.files.v1.GetXattrs
+	28, // 22: strake.files.v1.Request.set_xattr:type_name -> strake.files.v1.SetXattr
+	8,  // 23: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
+	9,  // 24: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
+	11, // 25: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
+	12, // 26: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
+	10, // 27: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
+	13, // 28: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
+	41, // 29: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
+	32, // 30: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
+	33, // 31: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
+	37, // 32: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
+	26, // 33: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
+	8,  // 34: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	10, // 35: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	10, // 36: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	26, // 37: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
+	9,  // 38: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	11, // 39: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 40: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	33, // 41: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 42: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	33, // 43: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	33, // 44: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	33, // 45: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	33, // 46: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	2,  // 47: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 48: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 49: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 50: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 51: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 52: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	50, // [50:53] is the sub-list for method output_type
+	47, // [47:50] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }
@@ -2508,16 +3636,24 @@ func file_names_proto_init() {
 		(*Request_Grant)(nil),
 		(*Request_Evict)(nil),
 		(*Request_ListNodes)(nil),
+		(*Request_Watch)(nil),
+		(*Request_Release)(nil),
+		(*Request_AwaitLock)(nil),
+		(*Request_SetLocks)(nil),
+		(*Request_ListLocks)(nil),
+		(*Request_Link)(nil),
+		(*Request_GetXattrs)(nil),
+		(*Request_SetXattr)(nil),
 	}
-	file_names_proto_msgTypes[22].OneofWrappers = []any{}
 	file_names_proto_msgTypes[23].OneofWrappers = []any{}
+	file_names_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_names_proto_rawDesc), len(file_names_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   28,
+			NumEnums:      2,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -119,7 +119,7 @@ type leader struct {
 }
 
 func (l leader) GetFileSystem(context.Context, *filespb.GetFileSystemRequest, ...grpc.CallOption) (*filespb.FileSystem, error) {
-	return &filespb.FileSystem{Id: ID, Tenant: Tenant, Name: Name, SizeBytes: l.cell.bytes, Server: &filespb.NameServer{}}, nil
+	return &filespb.FileSystem{Id: ID, Tenant: Tenant, Name: Name, SizeBytes: l.cell.bytes, Server: &filespb.NameServer{}, Format: files.FormatVersion}, nil
 }
 
 func (l leader) ReportFileSystem(_ context.Context, r *filespb.ReportFileSystemRequest, _ ...grpc.CallOption) (*filespb.ReportFileSystemReply, error) {
@@ -134,7 +134,7 @@ func (l leader) ReportFileSystem(_ context.Context, r *filespb.ReportFileSystemR
 	if r.Epoch != c.volumes[Index].epoch {
 		return nil, errFenced()
 	}
-	return &filespb.ReportFileSystemReply{SizeBytes: c.bytes}, nil
+	return &filespb.ReportFileSystemReply{SizeBytes: c.bytes, Format: files.FormatVersion}, nil
 }
 
 func (l leader) SetDataVolume(_ context.Context, r *filespb.SetDataVolumeRequest, _ ...grpc.CallOption) (*filespb.SetDataVolumeReply, error) {

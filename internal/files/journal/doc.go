@@ -1,6 +1,6 @@
 // Package journal stores a kv.Tree on an index volume, as a checkpoint and a log of batches.
 //
-// # Format, version 1
+// # Format, versions 1 and 2
 //
 //	0       the superblock; zeros in a new volume
 //	4 GiB   checkpoint area 0
@@ -11,7 +11,7 @@
 // The header is little-endian:
 //
 //	0   "STRAKEFS"
-//	8   the format version, 32 bits
+//	8   the format version of the rows after the batch, or of the checkpoint; 32 bits
 //	12  the CRC32C of the rest of the header and the payload
 //	16  a log position in bytes: a batch's own, or in the superblock where the log begins
 //	24  the clock after the batch, or of the checkpoint

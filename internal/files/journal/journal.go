@@ -21,6 +21,7 @@ type Journal struct {
 	volume files.Volume
 
 	mu      sync.Mutex // guards all below
+	version uint32     // of the format, for the records that it writes
 	super   superblock // as it is stored
 	end     Point      // of the last batch
 	covered uint64     // the payload of the Point at which the checkpoint was taken
@@ -41,9 +42,17 @@ func Open(ctx context.Context, v files.Volume) (*Journal, *kv.Tree, error) {
 		return nil, nil, err
 	}
 	j.volume = v
+	j.version = files.FirstFormat
 	j.end.Clock = max(j.end.Clock, j.super.clock)
 	j.end.Seq = v.Position().Seq
 	return j, tree, j.discardUnused(ctx, j.end.Position, j.super.logFrom+areaBytes)
+}
+
+// RequireVersion marks all later records with a format version, so that programs which cannot read their rows refuse them.
+func (j *Journal) RequireVersion(version uint32) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.version = max(j.version, version)
 }
 
 // End returns the end of the last batch.
@@ -56,9 +65,9 @@ func (j *Journal) End() Point {
 // Append makes a batch of entries durable. After an error, only the same batch may follow.
 func (j *Journal) Append(ctx context.Context, clock files.Clock, entries []byte) error {
 	j.mu.Lock()
-	end, from := j.end, j.super.logFrom
+	end, from, version := j.end, j.super.logFrom, j.version
 	j.mu.Unlock()
-	b := record{end.Position, clock, entries}.encode()
+	b := record{version, end.Position, clock, entries}.encode()
 	logBytes := end.Position + uint64(len(b)) - from
 	if len(entries) > MaxBatch || logBytes > maxLogBytes {
 		return errs.New(errs.NoSpace, "", "the index's log is full")
@@ -94,7 +103,7 @@ func (j *Journal) Due(tree *kv.Tree, leastLog uint64) bool {
 // Checkpoint stores the tree as of a Point, and discards the log before it.
 func (j *Journal) Checkpoint(ctx context.Context, tree *kv.Tree, at Point) error {
 	j.mu.Lock()
-	old := j.super
+	old, version := j.super, j.version
 	j.mu.Unlock()
 	next := superblock{logFrom: at.Position, clock: at.Clock, area: 1 - old.area, length: uint64(tree.Bytes())}
 	if next.length > areaBytes {
@@ -103,7 +112,7 @@ func (j *Journal) Checkpoint(ctx context.Context, tree *kv.Tree, at Point) error
 	if err := j.writeTree(ctx, tree, areaStart(next.area)); err != nil {
 		return err
 	}
-	if err := j.volume.WriteAt(ctx, next.encode(), 0); err != nil {
+	if err := j.volume.WriteAt(ctx, next.encode(version), 0); err != nil {
 		return err
 	}
 	j.mu.Lock()

@@ -85,7 +85,7 @@ func add(t testing.TB, j *Journal, tree *kv.Tree, clock int) {
 
 func TestACrashAfterAnyBlockKeepsEveryFlushedBatch(t *testing.T) {
 	v := &memory{blocks: map[int64][]byte{}}
-	v.WriteAt(t.Context(), superblock{logFrom: areaBytes - 5*files.BlockSize}.encode(), 0) // the log will wrap
+	v.WriteAt(t.Context(), superblock{logFrom: areaBytes - 5*files.BlockSize}.encode(files.FirstFormat), 0) // the log will wrap
 	j, tree, err := Open(t.Context(), v)
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func TestVersion1IsReadAndALaterOneRefused(t *testing.T) {
 	if tree, err := Read(t.Context(), v); err != nil || content(tree) != "\x01b\x022\x01c\x023" {
 		t.Fatal(err)
 	}
-	v.blocks[0][8] = 2
+	v.blocks[0][8] = files.FormatVersion + 1
 	if _, err := Read(t.Context(), v); !errors.Is(err, errs.Version) {
 		t.Fatal(err)
 	}
@@ -152,7 +152,7 @@ func FuzzRead(f *testing.F) {
 	f.Add(v.blocks[0], v.blocks[areaStart(1)], v.blocks[logStart+files.BlockSize], []byte("\x01a\x00"))
 	f.Fuzz(func(t *testing.T, super, checkpoint, log, batch []byte) {
 		v := &memory{blocks: map[int64][]byte{0: super, areaStart(1): checkpoint, logStart + files.BlockSize: log}}
-		v.WriteAt(t.Context(), record{2 * files.BlockSize, 9, batch}.encode(), logStart+2*files.BlockSize)
+		v.WriteAt(t.Context(), record{files.FirstFormat, 2 * files.BlockSize, 9, batch}.encode(), logStart+2*files.BlockSize)
 		if _, err := Read(t.Context(), v); err != nil && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.Version) {
 			t.Fatal(err)
 		}

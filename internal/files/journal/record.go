@@ -24,6 +24,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // record is the superblock or a batch. The package comment has its layout.
 type record struct {
+	version  uint32 // of the format
 	position uint64
 	clock    files.Clock
 	payload  []byte
@@ -35,7 +36,7 @@ func padded(payload uint64) uint64 { return files.Blocks(headerLen+payload) * fi
 func (r record) encode() []byte {
 	b, le := make([]byte, padded(uint64(len(r.payload)))), binary.LittleEndian
 	copy(b, magic)
-	le.PutUint32(b[8:], files.FormatVersion)
+	le.PutUint32(b[8:], r.version)
 	le.PutUint64(b[16:], r.position)
 	le.PutUint64(b[24:], uint64(r.clock))
 	le.PutUint64(b[32:], uint64(len(r.payload)))
@@ -51,8 +52,9 @@ func readRecord(peek func(n uint64) ([]byte, error)) (r record, ok bool, err err
 		return r, false, err
 	}
 	le := binary.LittleEndian
-	if v := le.Uint32(b[8:]); v != files.FormatVersion {
-		return r, false, errs.New(errs.Version, "", "the file system has format version %d, and this program reads version %d", v, files.FormatVersion).
+	version := le.Uint32(b[8:])
+	if version < files.FirstFormat || version > files.FormatVersion {
+		return r, false, errs.New(errs.Version, "", "the file system has format version %d, and this program reads up to version %d", version, files.FormatVersion).
 			WithHint("upgrade strake")
 	}
 	length := le.Uint64(b[32:])
@@ -62,7 +64,7 @@ func readRecord(peek func(n uint64) ([]byte, error)) (r record, ok bool, err err
 	if b, err = peek(padded(length)); err != nil {
 		return r, false, err
 	}
-	r = record{le.Uint64(b[16:]), files.Clock(le.Uint64(b[24:])), b[headerLen:][:length]}
+	r = record{version, le.Uint64(b[16:]), files.Clock(le.Uint64(b[24:])), b[headerLen:][:length]}
 	return r, le.Uint32(b[12:]) == crc32.Checksum(b[16:headerLen+length], castagnoli), nil
 }
 
@@ -76,9 +78,9 @@ type superblock struct {
 
 func areaStart(area uint64) int64 { return int64(1+area) * areaBytes }
 
-func (s superblock) encode() []byte {
+func (s superblock) encode(version uint32) []byte {
 	le := binary.LittleEndian
-	return record{s.logFrom, s.clock, le.AppendUint64(le.AppendUint64(nil, s.area), s.length)}.encode()
+	return record{version, s.logFrom, s.clock, le.AppendUint64(le.AppendUint64(nil, s.area), s.length)}.encode()
 }
 
 func readSuperblock(ctx context.Context, v Reader) (s superblock, err error) {

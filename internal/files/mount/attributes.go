@@ -30,7 +30,7 @@ func (f *fileSystem) attributes(a node.Attr) (out fuse.Attr) {
 	out = fuse.Attr{
 		Ino:     uint64(a.Inode),
 		Mode:    a.Mode,
-		Nlink:   1,
+		Nlink:   1 + a.ExtraLinks,
 		Owner:   fuse.Owner{Uid: a.UID, Gid: a.GID},
 		Size:    a.Size,
 		Blocks:  a.Blocks * (files.BlockSize / sectorSize),
@@ -105,6 +105,10 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		var a node.Attr
 		r, some := changesOf(f.ids.inode(in.NodeId), in)
 		size, resize := in.GetSize()
+		// The kernel leaves it to the mount to clear the set-user-ID bit. Before a write, it sends a request that sets nothing.
+		if in.Valid&fuse.FATTR_KILL_SUIDGID != 0 || !some && !resize {
+			some = f.addUnprivileged(r) || some
+		}
 		if resize {
 			a, err = f.truncate(ctx, &in.SetAttrInCommon, size)
 		}
@@ -123,8 +127,24 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 	})
 }
 
+// addUnprivileged makes a request also clear the bits that give a program another's rights, and reports whether there are any.
+func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
+	_, last := f.inodes.last(files.Inode(r.Inode))
+	mode := node.Unprivileged(last.Mode)
+	if r.Mode != nil || mode == last.Mode || last.Mode&syscall.S_IFMT == syscall.S_IFDIR {
+		return false
+	}
+	r.Mode = &mode
+	return true
+}
+
 // truncate sets the size through the request's handle, or through one of its own.
 func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, size uint64) (node.Attr, error) {
+	raised, end := f.inodes.beginTruncation(f.ids.inode(in.NodeId))
+	defer end()
+	if err := await(ctx, raised); err != nil {
+		return node.Attr{}, err
+	}
 	number, hasHandle := in.GetFh()
 	h := f.handle(number)
 	if !hasHandle && size == 0 {

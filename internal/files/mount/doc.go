@@ -22,6 +22,8 @@
 //	    it tries to move it. That fails with ESTALE during any rename between directories, and with ELOOP if it would make a cycle.
 //	K8  It unlocks the pages of a write before the reply, except a last page of which it has only a part. It can drop them and
 //	    read them again meanwhile, and keeps what that read returns.
+//	K9  When the mount stores bytes in its pages, it first raises the file's size to their end, even during a write. Only then
+//	    does it lock the page and copy them.
 //
 // No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
 // extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.
@@ -31,13 +33,14 @@
 //	M1  No name is cached, so each step of a path is a lookup. The node answers most of those for directories itself.
 //	M2  Every write goes through the kernel's pages, or with O_DIRECT under its own rules for that, and it makes every
 //	    truncation under the inode's lock. So the kernel keeps a node's descriptors and maps coherent, with
-//	    the help of M10.
+//	    the help of M10. The exception is a descriptor that can only append, for which the mount drops the pages itself.
 //	M3  An open finds attributes that are no older than its own start. When the mount sees that a file has changed behind
 //	    the kernel, it invalidates the attributes once, and gives them no lifetime until the file has settled. The open then
 //	    asks twice in a row, and by K2 the second reply can only yield to one that is as new. Invalidating more often
 //	    would not be safer, because each invalidation discards the replies in flight.
-//	M4  While a descriptor can write, the kernel has the exact size. If the file has changed, an open for writing takes
-//	    the lock, invalidates the attributes and restarts. The size cannot change during the second attempt.
+//	M4  On a node that does not take turns, the kernel has the exact size while a descriptor can write. If the file has
+//	    changed, an open for writing takes the write lock, invalidates the attributes and restarts. The size cannot change
+//	    during the second attempt.
 //	M5  An open keeps the pages only if an earlier open has finished dropping those of older versions.
 //	M6  A restarted open succeeds, or fails as on a local disk. Its lookup opens the file in advance, and its CREATE
 //	    opens a file that exists. No other request fails with ESTALE, except a read after a lost session. One that names
@@ -46,7 +49,14 @@
 //	M8  A lookup that cannot reach the cell repeats its last answer, and the request for attributes that follows fails.
 //	M9  A directory that is found under another parent than the kernel has it in gets another node ID.
 //	M10 Before a write returns, the kernel has dropped those of its pages that a read may have filled with older bytes.
+//	M11 On a node that takes turns, an append lands at the file's end whatever size the kernel holds, and with all its pieces.
+//	M12 A file that has changed behind the kernel is refreshed before a lock on it is granted, before it is opened while a
+//	    descriptor can write, and otherwise a second after such a descriptor's file has learned of the change. A refresh drops
+//	    the pages and raises the size, so the replies that its invalidation discards could only have told of a truncation.
+//	M13 The write-back of a mapped page changes only the bytes that the map has changed, and precedes the release of an exclusive lock.
+//	M14 A file that a database uses as shared memory is open for writing, or locked, on one node at a time.
 //
-// inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, and overtaking.go M10.
-// The kernel checks permissions, and keeps locks by itself, so they hold on one node only.
+// inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, overtaking.go M10, append.go M11,
+// refresh.go M12, the node's copies.go M13, and databases.go M14. The kernel checks permissions, and serves pipes and sockets.
+// It also keeps the locks of directories, and all locks if the node does not share them.
 package mount

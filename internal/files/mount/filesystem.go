@@ -52,6 +52,7 @@ type fileSystem struct {
 // Start mounts fs, which must stay open until the mount is done.
 func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 	o.Mutable = true
+	o.Locks = fs.SharesLocks()
 	o.Writable = o.Writable && !fs.ReadOnly()
 	f := newFileSystem(fs, o)
 	return fusemount.Start(f, dir, o.Options, f.ended)

@@ -45,20 +45,30 @@ type inode struct {
 	target  string    // of a symbolic link
 	// unverifiedAt is when a lookup was last answered from memory.
 	unverifiedAt time.Time
+	// describedAt is when the node last reported the attributes, and hadXattrs says that any report has shown extended ones.
+	describedAt time.Time
+	hadXattrs   bool
 
 	// changes counts the times that the inode was seen to change behind the kernel, last at changedAt.
 	changes   uint64
 	changedAt time.Time
+	reloads   uint64 // the node's count when the mount last looked, while there are writers
 	// These are the values that changes had when the mount last invalidated the attributes, when the kernel last had the
 	// exact size, and when it last dropped the pages.
 	invalidatedAt, sizeAt, pagesAt uint64
 	// leased says that attributes got a lifetime since the last change, and staleLease that older ones may still have one.
 	leased, staleLease bool
 
-	writers []*handle
+	handles []*handle
+	writers []*handle  // those of them that can write
 	reads   []pageRead // since the last write, while there are writers
 	// writtenBack is closed when all mapped pages that were accepted so far are written. It may be nil.
 	writtenBack chan struct{}
+	// unlocked is closed when all locks that programs have released so far are gone. It may be nil.
+	unlocked chan struct{}
+
+	refreshes
+	appends
 }
 
 func newInodes(invalidate func(number files.Inode)) *inodes {
@@ -89,7 +99,7 @@ func (c *inodes) found(name entryName, a node.Attr) time.Duration {
 		in.target = a.Target
 	}
 	c.setName(in, name)
-	newest := in.observe(a)
+	newest := in.report(a)
 	if in.staleLease {
 		c.revoke(in)
 	}
@@ -102,12 +112,19 @@ func (c *inodes) described(a node.Attr) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(a.Inode)
-	return in.lifetime(in.observe(a))
+	return in.lifetime(in.report(a))
+}
+
+// report is observe for attributes that the node has just got from the name server.
+func (in *inode) report(a node.Attr) (newest bool) {
+	in.describedAt = time.Now()
+	in.hadXattrs = in.hadXattrs || a.HasXattrs
+	return in.observe(a)
 }
 
 // observe takes attributes from the node, and reports whether they are the newest that the mount has seen.
 func (in *inode) observe(a node.Attr) (newest bool) {
-	in.noteLostWrites()
+	in.noteHiddenChanges()
 	newest = a.Version >= in.attr.Version
 	switch {
 	case in.exclusiveWriter() != nil: // every change comes through the kernel
@@ -136,13 +153,21 @@ func (in *inode) noteChange() {
 	in.leased = false
 }
 
-// noteLostWrites counts a return to the last commit as a change, because the kernel still has what was lost.
-func (in *inode) noteLostWrites() {
+// noteHiddenChanges counts the changes that attributes may not show: a return to the last commit, after which the kernel still
+// has what was lost, and other nodes' writes that have come with a turn, after which the node is the only writer again.
+func (in *inode) noteHiddenChanges() {
 	for _, h := range in.writers {
 		if !h.lossNoted && h.Err() != nil {
 			h.lossNoted = true
 			in.noteChange()
 		}
+	}
+	if len(in.writers) == 0 {
+		return
+	}
+	if reloads := in.writers[0].Reloads(); reloads != in.reloads {
+		in.reloads = reloads
+		in.noteChange()
 	}
 }
 
@@ -197,8 +222,10 @@ func (c *inodes) confirmSize(number files.Inode, changes uint64) {
 	in.sizeAt = max(in.sizeAt, changes)
 }
 
-// opened registers a handle of an inode that the kernel holds, and reports whether the kernel may keep its pages.
-func (c *inodes) opened(h *handle) (keepPages bool) {
+// opened registers a handle of an inode that the kernel holds. It reports whether the kernel may keep its pages, and whether
+// another handle can write.
+func (c *inodes) opened(h *handle) (keepPages, written bool) {
+	reloads := h.Reloads()
 	a, _ := h.Attr()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -208,10 +235,15 @@ func (c *inodes) opened(h *handle) (keepPages bool) {
 		c.revoke(in)
 	}
 	h.inode, h.pagesAt = in, in.changes
+	written = len(in.writers) > 0
+	if !written {
+		in.reloads = reloads
+	}
+	in.handles = append(in.handles, h)
 	if h.Writable() {
 		in.writers = append(in.writers, h)
 	}
-	return in.pagesAt == in.changes
+	return in.pagesAt == in.changes, written
 }
 
 // used records a request that came with a handle. It shows that the open has returned, and so has dropped the pages.
@@ -224,19 +256,22 @@ func (c *inodes) used(h *handle) (writtenBack <-chan struct{}) {
 	return h.inode.writtenBack
 }
 
-// closed unregisters a handle for writing, whose last changes are committed or lost. The flag says whether it
-// was exclusive until then.
+// closed unregisters a handle, whose last changes are committed or lost. The flag says whether it was exclusive until then.
 func (c *inodes) closed(h *handle, exclusive bool) {
 	a, _ := h.Attr()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := h.inode
-	in.noteLostWrites()
+	in.handles = slices.DeleteFunc(in.handles, func(other *handle) bool { return other == h })
+	if !h.Writable() {
+		return
+	}
+	in.noteHiddenChanges()
 	in.writers = slices.DeleteFunc(in.writers, func(other *handle) bool { return other == h })
 	if len(in.writers) == 0 {
 		in.reads = nil
 	}
-	if !exclusive { // the node has lost its session, so the attributes may be another node's
+	if !exclusive { // it was not the node's turn, so the attributes may be another node's
 		in.observe(a)
 	} else if a.Version >= in.attr.Version {
 		in.attr = a

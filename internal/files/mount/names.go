@@ -73,10 +73,14 @@ func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name 
 }
 
 func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	if in.Mode&syscall.S_IFMT != syscall.S_IFREG {
+	kind := in.Mode & syscall.S_IFMT
+	if kind != syscall.S_IFREG && kind != syscall.S_IFIFO && kind != syscall.S_IFSOCK {
 		return fuse.EPERM
 	}
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
+		if kind != syscall.S_IFREG {
+			return f.fs.Mknod(ctx, f.ids.inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
+		}
 		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.inode(in.NodeId), name, syscall.O_EXCL, in.Mode)
 		if err != nil {
 			return node.Attr{}, err
@@ -87,9 +91,10 @@ func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out
 	})
 }
 
-// Link fails as on other file systems without hard links.
-func (f *fileSystem) Link(<-chan struct{}, *fuse.LinkIn, string, *fuse.EntryOut) fuse.Status {
-	return fuse.EPERM
+func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
+	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
+		return f.fs.Link(ctx, f.ids.inode(in.Oldnodeid), f.ids.inode(in.NodeId), name)
+	})
 }
 
 func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fuse.Status) {

@@ -15,8 +15,14 @@ import (
 // handle is a file that the kernel has open.
 type handle struct {
 	*node.Handle
-	opener uint32 // the thread
+	number uint64    // by which the kernel names it
+	opener uint32    // the thread
+	name   entryName // under which it was opened
 	inode  *inode
+	// direct says that the kernel bypasses its pages for it, even without O_DIRECT.
+	direct bool
+	// sharedMemory says that it is a database's file of that kind: see databases.go.
+	sharedMemory bool
 	// pagesAt is what inode.pagesAt becomes once the open has returned.
 	pagesAt uint64
 
@@ -42,20 +48,24 @@ func (f *fileSystem) walkerWithGroups(in *fuse.InHeader) paths.Walker {
 
 func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		h, err := f.open(ctx, in)
+		name, seen := f.inodes.last(f.ids.inode(in.NodeId))
+		if used, ok := f.lastLookups.nameOf(in.Pid, f.ids.inode(in.NodeId)); ok {
+			name = used
+		}
+		opened, err := f.open(ctx, in, name, seen)
+		if err != nil {
+			return err
+		}
+		h, err := f.admit(ctx, opened, in.Pid, name, in.Flags)
 		if err == nil {
-			f.register(h, &in.InHeader, in.Flags, out)
+			f.register(ctx, h, out)
 		}
 		return err
 	})
 }
 
 // open returns the file, or fails with ESTALE to restart the open if this is its first attempt.
-func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn) (*node.Handle, error) {
-	name, seen := f.inodes.last(f.ids.inode(in.NodeId))
-	if used, ok := f.lastLookups.nameOf(in.Pid, f.ids.inode(in.NodeId)); ok {
-		name = used
-	}
+func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, seen node.Attr) (*node.Handle, error) {
 	access := accessOf(in.Flags)
 	if r := f.restarts.take(in.Pid, f.ids.inode(in.NodeId), name.name, access); r != nil {
 		return f.finishRestart(ctx, r, seen)
@@ -79,7 +89,7 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn) (*node.Handle, e
 func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int) (ahead openedAhead, exact bool) {
 	ahead = openedAhead{inode: found.Inode}
 	ahead.handle, ahead.err = f.fs.OpenFound(ctx, found, paths.Writes(access))
-	if ahead.err != nil || !paths.Writes(access) {
+	if ahead.err != nil || !paths.Writes(access) || f.fs.TakesTurns() {
 		return ahead, true
 	}
 	a, _ := ahead.handle.Attr()
@@ -142,13 +152,18 @@ func (f *fileSystem) finishRestart(ctx context.Context, r *restart, seen node.At
 
 func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		h, err := f.create(ctx, in, name)
+		at := place{in.NodeId, name}
+		opened, err := f.create(ctx, in, name)
+		if err != nil {
+			return err
+		}
+		h, err := f.admit(ctx, opened, in.Pid, f.nameAt(at), in.Flags)
 		if err != nil {
 			return err
 		}
 		a, _ := h.Attr()
-		f.describe(place{in.NodeId, name}, a, &out.EntryOut)
-		f.register(h, &in.InHeader, in.Flags, &out.OpenOut)
+		f.describe(at, a, &out.EntryOut)
+		f.register(ctx, h, &out.OpenOut)
 		return nil
 	})
 }
@@ -194,19 +209,46 @@ func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateI
 	return f.walkerWithGroups(&in.InHeader).OpenExisting(ctx, a, int(in.Flags))
 }
 
-// register gives the kernel a handle. It never asks for direct I/O, which would bypass the pages that other
-// descriptors and maps use.
-func (f *fileSystem) register(opened *node.Handle, in *fuse.InHeader, flags uint32, out *fuse.OpenOut) {
-	h := &handle{Handle: opened, opener: in.Pid, opening: true}
-	if f.inodes.opened(h) {
+// admit makes a handle of a file that a thread has opened. If it refuses that, it closes the file.
+//
+// A descriptor that can only append gets direct I/O, so that each append comes in one request and never lands in the wrong
+// pages. All others need the pages, because they can be mapped.
+func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint32, name entryName, flags uint32) (*handle, error) {
+	h := &handle{Handle: opened, opener: thread, name: name, opening: true}
+	f.mu.Lock()
+	f.last++
+	h.number = f.last
+	f.mu.Unlock()
+	if f.fs.TakesTurns() {
+		h.direct = accessOf(flags) == syscall.O_WRONLY && flags&syscall.O_APPEND != 0
+		if accessOf(flags) == syscall.O_RDWR {
+			h.TrackCopies()
+		}
+	}
+	if err := f.guardOpen(ctx, h); err != nil {
+		openedAhead{handle: opened}.close()
+		return nil, err
+	}
+	return h, nil
+}
+
+// register gives the kernel a handle.
+func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut) {
+	keepPages, written := f.inodes.opened(h)
+	if written && f.fs.TakesTurns() {
+		_ = f.catchUp(ctx, h) // If the process is killed or the time is over, the first read meets that too.
+	}
+	if keepPages {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
-	if !paths.Writes(int(flags)) {
+	if h.direct {
+		out.OpenFlags |= fuse.FOPEN_DIRECT_IO
+	}
+	if !h.Writable() && !f.fs.SharesLocks() { // Otherwise its close ends locks.
 		out.OpenFlags |= fuse.FOPEN_NOFLUSH
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.last++
-	f.handles[f.last] = h
-	out.Fh = f.last
+	f.handles[h.number] = h
+	out.Fh = h.number
 }

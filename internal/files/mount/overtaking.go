@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
-
-	"strake/internal/task"
 )
 
 // A read can overtake a write (K8). The kernel copies a write into its pages and unlocks them before the mount has it. If it
@@ -61,6 +59,7 @@ func (c *inodes) noteRead(h *handle, read pageRead) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := h.inode
+	in.fills++
 	if len(in.writers) == 0 { // A write that it could overtake has an open descriptor.
 		return
 	}
@@ -144,10 +143,5 @@ func (f *fileSystem) dropPages(ctx context.Context, id uint64, r byteRange, wait
 	if r.empty() {
 		return
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		f.server.InodeNotify(id, int64(r.from), int64(r.to-r.from))
-	}()
-	task.WaitFor(ctx, task.Real, done, wait)
+	notifyWithin(ctx, wait, func() { f.server.InodeNotify(id, int64(r.from), int64(r.to-r.from)) })
 }

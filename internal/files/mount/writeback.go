@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"strake/internal/files"
+	"strake/internal/fusemount"
 )
 
 // maxWriteBack bounds the bytes of mapped pages that the mount has accepted and not written yet. Beyond it, the
@@ -25,9 +26,11 @@ func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 		defer f.writeBackRoom.Release(bytes)
 		defer close(done)
 		_ = await(context.Background(), earlier)
-		if _, err := h.WriteAt(context.Background(), data, offset); err != nil && h.Err() == nil {
+		// The request names no process. The likeliest one is that which opened the file.
+		if err := h.WriteBack(fusemount.WithThread(context.Background(), h.opener), data, offset); err != nil && h.Err() == nil {
 			h.Fail(err)
 		}
+		f.refreshSoon(h)
 	}()
 }
 

@@ -30,30 +30,61 @@ func (v *View) Check() []string {
 	c := &checker{View: v}
 	c.checkNames()
 	c.checkFiles()
+	c.checkXattrs()
+	c.checkLocks()
 	c.checkBlocksInUse()
 	c.checkAddresses()
 	return c.problems
 }
 
-// checkNames checks that names and inodes belong together one to one, and form a tree.
+// checkNames checks that each name has an inode, that each inode has as many names as it says, and that they form a tree.
 func (c *checker) checkNames() {
-	named := map[files.Inode]bool{}
+	named := map[files.Inode]uint32{}
+	var total uint64
 	for e := range c.entriesFrom(entries, "") {
 		_, in, errno := c.child(e.dir, e.name)
-		c.require(errno == 0 && in.kind() == e.kind && !named[e.inode], "the name %q in directory %d has no inode of its own", e.name, e.dir)
-		named[e.inode] = true
+		c.require(errno == 0 && in.kind() == e.kind, "the name %q in directory %d has no inode", e.name, e.dir)
+		named[e.inode]++
+		total++
 		if in.is(syscall.S_IFDIR) {
-			c.require(in.parent == e.dir && c.depth(e.inode) < maxWalk, "directory %d is not below the root", e.inode)
+			c.require(in.parent == e.dir && in.extraLinks == 0 && c.depth(e.inode) < maxWalk, "directory %d is not below the root", e.inode)
 		}
 		if c.Cache && in.is(syscall.S_IFREG) {
 			place, _ := c.tree.Get(ageKey(in.version, e.inode))
 			c.require(place == encodePlace(e.dir, e.name), "inode %d is not in the order of eviction", e.inode)
 		}
 	}
-	c.require(uint64(len(named)) == c.names, "there are %d names, and the counter says %d", len(named), c.names)
+	c.require(total == c.names, "there are %d names, and the counter says %d", total, c.names)
+	named[files.RootInode]++
 	for key, value := range c.tree.From(inodes, "") {
-		number := inodeOf(key, value).number
-		c.require((named[number] || number == files.RootInode) && number <= c.lastInode, "inode %d has no name", number)
+		in := inodeOf(key, value)
+		c.require(named[in.number] == in.extraLinks+1 && in.number <= c.lastInode, "inode %d has %d names, and says %d", in.number, named[in.number], in.extraLinks+1)
+	}
+}
+
+// checkXattrs checks that each extended attribute belongs to an inode that counts it.
+func (c *checker) checkXattrs() {
+	bytes := map[files.Inode]uint64{}
+	for key, value := range c.tree.From(xattrs, "") {
+		number, name := xattrOf(key)
+		_, errno := c.inode(number)
+		c.require(errno == 0, "the extended attribute %q belongs to inode %d, which does not exist", name, number)
+		bytes[number] += xattrSize(name, value)
+	}
+	for key, value := range c.tree.From(inodes, "") {
+		in := inodeOf(key, value)
+		c.require(bytes[in.number] == in.xattrBytes, "inode %d has %d bytes of extended attributes, and says %d", in.number, bytes[in.number], in.xattrBytes)
+	}
+}
+
+// checkLocks checks that the end of its session would find each row of advisory locks, and that no two sessions' locks conflict.
+func (c *checker) checkLocks() {
+	for _, file := range c.LockedFiles() {
+		for l := range c.Locks(file) {
+			_, listed := c.tree.Get(sessionLocksKey(l.Session, file))
+			_, conflicts := c.foreignConflict(file, l)
+			c.require(listed && c.SharesLocks(l.Session) && !conflicts, "the advisory locks of inode %d are inconsistent", file)
+		}
 	}
 }
 
@@ -67,7 +98,7 @@ func (c *checker) checkFiles() {
 		allExtents += count
 
 		_, locked := c.tree.Get(lockKey(in.writer, in.number))
-		c.require(locked == (in.writer != 0) && (locked || in.stage == visible), "the lock of inode %d is inconsistent", in.number)
+		c.require(locked == (in.writer != 0) && (locked || in.stage == visible), "the write lock of inode %d is inconsistent", in.number)
 	}
 	for key, value := range c.tree.From(extents, "") {
 		c.spans = append(c.spans, extentOf(key, value).span)

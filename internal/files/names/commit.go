@@ -10,56 +10,6 @@ import (
 // maxFileBlocks is past the last block of any file.
 const maxFileBlocks = files.MaxFileBytes / files.BlockSize
 
-// lock gives a session a file's lock. The caller stores the inode.
-func (s *State) lock(session files.Session, in *inode) {
-	in.writer = session
-	if s.Cache {
-		in.stage = hiddenWriting
-	}
-	s.put(lockKey(session, in.number), encodeClock(s.clock))
-}
-
-// unlock releases a file's lock. A file that is still hidden will never be complete, and is removed.
-func (s *State) unlock(session files.Session, file files.Inode) {
-	s.delete(lockKey(session, file))
-	in, errno := s.inode(file)
-	if errno != 0 {
-		return
-	}
-	if in.stage != visible {
-		s.unlinkCached(&in)
-		return
-	}
-	in.writer = 0
-	s.putInode(&in)
-}
-
-// holderOf describes the session that has a file's lock.
-func (v *View) holderOf(in *inode) *filespb.LockHolder {
-	owner, _ := v.Owner(in.writer)
-	since, _ := v.tree.Get(lockKey(in.writer, in.number))
-	return &filespb.LockHolder{Session: uint64(in.writer), Owner: owner, Since: uint64(clockOf(since))}
-}
-
-func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *filespb.Reply) syscall.Errno {
-	in, errno := s.regular(files.Inode(r.GetInode()))
-	if errno != 0 {
-		return errno
-	}
-	if in.writer != 0 && in.writer != session {
-		reply.Holder = s.holderOf(&in)
-		return syscall.EBUSY
-	}
-	if s.Cache && in.stage == visible {
-		s.renumber(&in, r.Truncate)
-	}
-	s.lock(session, &in)
-	s.putInode(&in)
-	reply.Attr = in.attr()
-	s.addExtents(in.number, reply)
-	return 0
-}
-
 // commit records a file's changes, and gives it a new version.
 func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.Reply) syscall.Errno {
 	in, errno := s.regular(files.Inode(r.GetInode()))
@@ -86,6 +36,9 @@ func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.
 		s.renew(&in, before.version, r.Stage)
 	}
 	s.putInode(&in)
+	if r.Release {
+		s.unlock(session, in.number)
+	}
 	reply.Attr = in.attr()
 	return s.enforceLimits(&before, &in)
 }

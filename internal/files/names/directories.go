@@ -53,6 +53,9 @@ func (v *View) ChangesDirectory(r *filespb.Request) bool {
 		}
 		in, _ := v.inode(files.Inode(a.Inode))
 		return in.is(syscall.S_IFDIR)
+	case *filespb.Request_SetXattr: // Nodes keep a directory's attributes, which say whether it has any.
+		in, _ := v.inode(files.Inode(op.SetXattr.GetInode()))
+		return in.is(syscall.S_IFDIR)
 	}
 	return false
 }
@@ -81,7 +84,7 @@ func (s *State) create(session files.Session, r *filespb.Create, reply *filespb.
 	case errno != 0:
 		return errno
 	case old.hiddenFrom(session):
-		reply.Holder = s.holderOf(&old)
+		reply.Holder = s.Holder(old.writer, old.number)
 		return syscall.EBUSY
 	case old.number != 0:
 		return syscall.EEXIST
@@ -136,9 +139,38 @@ func (s *State) initialize(session files.Session, in, dir *inode, target []byte)
 		}
 		in.size = uint64(len(target))
 		s.put(targetKey(in.number), string(target))
+	case syscall.S_IFIFO, syscall.S_IFSOCK: // Each node's kernel does the rest.
 	default:
 		return syscall.EPERM
 	}
+	return 0
+}
+
+// addLink gives an inode another name. A cache evicts files by their one name, so it has no hard links.
+func (s *State) addLink(r *filespb.Link, reply *filespb.Reply) syscall.Errno {
+	name := string(r.GetName())
+	dir, old, errno := s.child(files.Inode(r.GetDir()), name)
+	in, removed := s.inode(files.Inode(r.GetInode()))
+	switch {
+	case errno != 0:
+		return errno
+	case removed != 0:
+		return syscall.ENOENT
+	case old.number != 0:
+		return syscall.EEXIST
+	case s.Cache || in.is(syscall.S_IFDIR):
+		return syscall.EPERM
+	case in.extraLinks+1 >= files.MaxLinks:
+		return syscall.EMLINK
+	case s.full():
+		return syscall.ENOSPC
+	}
+	s.names++
+	in.extraLinks++
+	in.ctime = s.now
+	s.putInode(&in)
+	s.link(dir.number, name, &in)
+	s.addAttributes(&in, reply)
 	return 0
 }
 
@@ -172,13 +204,29 @@ func (s *State) remove(r *filespb.Remove) syscall.Errno {
 	return 0
 }
 
-// unlink removes a name with its inode. A node that has the file open keeps its extents, which are garbage from now on.
+// unlink removes a name, and with the last one the inode.
 func (s *State) unlink(dir files.Inode, name string, in *inode) {
-	s.drop(in, 0, maxFileBlocks)
 	s.delete(entryKey(dir, name))
+	s.names--
+	s.touch(dir)
+	if in.extraLinks == 0 {
+		s.deleteInode(in)
+		return
+	}
+	in.extraLinks--
+	in.ctime = s.now
+	s.putInode(in)
+}
+
+// deleteInode removes an inode that has no name. A node that has the file open keeps its extents, which are garbage from now on.
+// Its advisory locks stay too.
+func (s *State) deleteInode(in *inode) {
+	s.drop(in, 0, maxFileBlocks)
 	s.delete(inodeKey(in.number))
+	s.deleteXattrs(in)
 	if in.writer != 0 {
 		s.delete(lockKey(in.writer, in.number))
+		s.relocked = append(s.relocked, in.number)
 	}
 	if in.is(syscall.S_IFLNK) {
 		s.delete(targetKey(in.number))
@@ -186,8 +234,6 @@ func (s *State) unlink(dir files.Inode, name string, in *inode) {
 	if s.Cache {
 		s.delete(ageKey(in.version, in.number))
 	}
-	s.names--
-	s.touch(dir)
 }
 
 func (s *State) rename(session files.Session, r *filespb.Rename) syscall.Errno {

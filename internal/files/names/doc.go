@@ -3,27 +3,35 @@
 // A State changes in transactions, each of which advances its clock. Take returns their entries for
 // the log, and a View that no later change affects.
 //
-// # Rows, format version 1
+// # Rows
 //
 // A key is a letter and numbers, and a value is numbers; either may end in text. A number below 248 is one
 // byte. Any other is the byte 247+n and n bytes, big-endian, so keys sort by their numbers. Numbers that
 // a value lacks are 0. Addresses and counts are in blocks.
 //
-//	H                      the clock, the last inode, the last volume, the blocks of all files, the names
-//	i inode                mode, uid, gid, size, blocks, extents, version, parent, writer, stage, mtime, mtime^ctime, mtime^atime
+//	H                      the clock, the last inode, the last volume, the blocks of all files, the names, [format]
+//	i inode                mode, uid, gid, size, blocks, extents, version, parent, writer, stage, mtime, mtime^ctime, mtime^atime,
+//	                       [its names less one, the bytes of its extended attributes]
 //	e dir NAME             inode, mode>>12
 //	l inode                TARGET
+//	t inode NAME           [VALUE: an extended attribute]
 //	x inode end            count, volume, address, born: an extent, by the block after it
 //	o version inode        dir, NAME: the files of a cache, oldest first
 //	s session              OWNER
 //	r session slot         number, REPLY (protobuf)
-//	k session inode        the clock at which it took the lock
+//	n session              nothing: the session shares its locks
+//	k session inode        the clock at which it took the write lock
+//	a inode session        kind, flags, owner, first, last, pid, and the same for each further advisory lock
+//	b session inode        nothing: the session has that row of advisory locks
 //	w session volume       the clock of its last grant
 //	v volume               owner, next address, blocks in x, g and h, epoch, seq, retired
 //	u volume end           start: granted, and not claimed by a commit
 //	g dead volume address  count, born, inode: garbage that an open file or a snapshot may need
 //	h snapshot volume address  count, born, dead: garbage that this snapshot needs
 //	d volume address       count: to be discarded
+//
+// What is in brackets belongs to format version 2, and so do inodes of pipes and sockets. Release 0.3.0 ignores the rows n, a
+// and b, which end with their session and so mean nothing in a snapshot.
 //
 // Rows that contradict each other give wrong answers or errors, but no panic and no endless loop. Check finds them.
 package names

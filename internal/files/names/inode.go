@@ -27,8 +27,10 @@ type inode struct {
 	extents        uint64        // how many it has
 	version        files.Clock   // of its last commit, or of its creation
 	parent         files.Inode   // only a directory has one
-	writer         files.Session // the session that has its lock, or 0
+	writer         files.Session // the session that has its write lock, or 0
 	stage          stage
+	extraLinks     uint32 // its names, less one
+	xattrBytes     uint64 // the names and values of its extended attributes
 
 	mtime, ctime, atime int64 // in Unix nanoseconds
 }
@@ -40,9 +42,13 @@ func inodeKey(number files.Inode) string { return pack(inodes, uint64(number)) }
 
 // encode stores the other times as their difference from mtime, which is usually 0 and so takes one byte.
 func (in *inode) encode() string {
-	return pack("", uint64(in.mode), uint64(in.uid), uint64(in.gid), in.size, in.blocks, in.extents,
+	value := pack("", uint64(in.mode), uint64(in.uid), uint64(in.gid), in.size, in.blocks, in.extents,
 		uint64(in.version), uint64(in.parent), uint64(in.writer), uint64(in.stage),
 		uint64(in.mtime), uint64(in.mtime^in.ctime), uint64(in.mtime^in.atime))
+	if in.extraLinks > 0 || in.xattrBytes > 0 {
+		return pack(value, uint64(in.extraLinks), in.xattrBytes)
+	}
+	return value
 }
 
 func inodeOf(key, value string) inode {
@@ -63,6 +69,8 @@ func inodeOf(key, value string) inode {
 	}
 	in.ctime = in.mtime ^ int64(v.number())
 	in.atime = in.mtime ^ int64(v.number())
+	in.extraLinks = uint32(v.number())
+	in.xattrBytes = v.number()
 	return in
 }
 
@@ -78,6 +86,9 @@ func (in *inode) attr() *filespb.Attr {
 		Mtime:   in.mtime,
 		Ctime:   in.ctime,
 		Version: uint64(in.version),
+
+		ExtraLinks: in.extraLinks,
+		HasXattrs:  in.xattrBytes > 0,
 	}
 }
 

@@ -10,11 +10,11 @@ import (
 // maxPathBytes bounds the paths in a list of nodes, so that it fits into a reply.
 const maxPathBytes = 1 << 20
 
-// Nodes returns the sessions, each with the paths of up to most files whose locks it has.
+// Nodes returns the sessions, each with the paths of up to most files whose write locks it has.
 func (v *View) Nodes(most int) (list []*filespb.Node) {
 	writers := map[files.Inode]*filespb.Node{}
 	for session, owner := range v.Sessions() {
-		node := &filespb.Node{Session: uint64(session), Owner: owner}
+		node := &filespb.Node{Session: uint64(session), Owner: owner, SharesLocks: v.SharesLocks(session)}
 		list = append(list, node)
 		for key := range v.tree.From(lockPrefix(session), "") {
 			node.Locks++
@@ -25,6 +25,17 @@ func (v *View) Nodes(most int) (list []*filespb.Node) {
 	}
 	findPaths(v, writers, func(node *filespb.Node, path string) { node.Writing = append(node.Writing, []byte(path)) })
 	return list
+}
+
+// AddPaths gives each file one of its paths, if it has any.
+func (v *View) AddPaths(list []*filespb.LockedFile) {
+	wanted := map[files.Inode]*filespb.LockedFile{}
+	for _, file := range list {
+		if _, errno := v.inode(files.Inode(file.Inode)); errno == 0 {
+			wanted[files.Inode(file.Inode)] = file
+		}
+	}
+	findPaths(v, wanted, func(file *filespb.LockedFile, path string) { file.Path = []byte(path) })
 }
 
 // findPaths passes found the value and the path of each inode in wanted, and deletes it from that map. It stops after

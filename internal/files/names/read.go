@@ -14,12 +14,14 @@ const (
 	pageEntries = 1024
 	// fewExtents is the most extents that a Lookup returns. With them, the node needs no Open.
 	fewExtents = 16
+	// maxChangedExtents is the most extents that an Open returns as changes. More are cheaper to take as a whole.
+	maxChangedExtents = 256
 )
 
 // Reads reports whether a request is one for Read.
 func Reads(r *filespb.Request) bool {
 	switch op := r.Op.(type) {
-	case *filespb.Request_Lookup, *filespb.Request_GetAttr, *filespb.Request_List:
+	case *filespb.Request_Lookup, *filespb.Request_GetAttr, *filespb.Request_List, *filespb.Request_GetXattrs:
 		return true
 	case *filespb.Request_Open:
 		return !op.Open.GetWrite()
@@ -42,7 +44,9 @@ func (v *View) ReadAt(r *filespb.Request, now int64) *filespb.Reply {
 	case *filespb.Request_List:
 		errno = v.list(session, op.List, now, reply)
 	case *filespb.Request_Open:
-		errno = v.openForReading(files.Inode(op.Open.GetInode()), reply)
+		errno = v.openForReading(session, op.Open, reply)
+	case *filespb.Request_GetXattrs:
+		errno = v.getXattrs(files.Inode(op.GetXattrs.GetInode()), reply)
 	}
 	reply.Errno = uint32(errno)
 	return v.Describe(reply)
@@ -113,17 +117,45 @@ func (v *View) list(session files.Session, r *filespb.List, now int64, reply *fi
 	return 0
 }
 
-func (v *View) openForReading(number files.Inode, reply *filespb.Reply) syscall.Errno {
-	in, errno := v.regular(number)
+func (v *View) openForReading(session files.Session, r *filespb.Open, reply *filespb.Reply) syscall.Errno {
+	in, errno := v.regular(files.Inode(r.GetInode()))
 	if errno == 0 {
 		errno = in.hidden()
 	}
 	if errno != 0 {
 		return errno
 	}
-	reply.Attr = in.attr()
-	v.addExtents(number, reply)
+	v.addContent(session, &in, files.Clock(r.Since), reply)
 	return 0
+}
+
+// addContent answers an Open. A log that nodes write in turns has many extents, of which each turn changes few, so a
+// node that has a version gets only what is newer. A version from before its session may be one that a restore has undone.
+func (v *View) addContent(session files.Session, in *inode, since files.Clock, reply *filespb.Reply) {
+	reply.Attr = in.attr()
+	if since > files.Clock(session) && v.addChangedExtents(in.number, since, reply) {
+		return
+	}
+	v.addExtents(in.number, reply)
+}
+
+// addChangedExtents adds the extents that were committed after a clock, or reports false if they are too many.
+func (v *View) addChangedExtents(file files.Inode, since files.Clock, reply *filespb.Reply) bool {
+	var changed []extent
+	for e := range v.extentsFrom(file, 0) {
+		if e.born <= since {
+			continue
+		}
+		if len(changed) == maxChangedExtents {
+			return false
+		}
+		changed = append(changed, e)
+	}
+	reply.OnlyChanges = true
+	for _, e := range changed {
+		v.addExtent(e, reply)
+	}
+	return true
 }
 
 // Extents returns a file's extents and the positions of their volumes, even if it is hidden.
@@ -133,17 +165,21 @@ func (v *View) Extents(file files.Inode) *filespb.Reply {
 	return reply
 }
 
-// addExtents adds a file's extents, and for each of their volumes the position up to which a reader must know its log.
 func (v *View) addExtents(file files.Inode, reply *filespb.Reply) {
 	reply.HasExtents = true
 	for e := range v.extentsFrom(file, 0) {
-		number := uint64(e.volume)
-		reply.Extents = append(reply.Extents, &filespb.Extent{Block: e.block, Count: e.count, Volume: number, Address: uint64(e.address)})
-		listed := slices.ContainsFunc(reply.Positions, func(p *filespb.VolumePosition) bool { return p.Volume == number })
-		if !listed {
-			vol, _ := v.volume(e.volume)
-			reply.Positions = append(reply.Positions, &filespb.VolumePosition{Volume: number, Epoch: vol.flushed.Epoch, Seq: vol.flushed.Seq})
-		}
+		v.addExtent(e, reply)
+	}
+}
+
+// addExtent also adds the position up to which a reader must know the log of the extent's volume.
+func (v *View) addExtent(e extent, reply *filespb.Reply) {
+	number := uint64(e.volume)
+	reply.Extents = append(reply.Extents, &filespb.Extent{Block: e.block, Count: e.count, Volume: number, Address: uint64(e.address)})
+	listed := slices.ContainsFunc(reply.Positions, func(p *filespb.VolumePosition) bool { return p.Volume == number })
+	if !listed {
+		vol, _ := v.volume(e.volume)
+		reply.Positions = append(reply.Positions, &filespb.VolumePosition{Volume: number, Epoch: vol.flushed.Epoch, Seq: vol.flushed.Seq})
 	}
 }
 
@@ -153,7 +189,7 @@ type directoryAt struct {
 	path   string
 }
 
-// Files returns the path and the attributes of each regular file, breadth first.
+// Files returns the path and the attributes of each regular file, breadth first. A file with several names comes once for each.
 func (v *View) Files() iter.Seq2[string, *filespb.Attr] {
 	return func(yield func(string, *filespb.Attr) bool) {
 		for queue := []directoryAt{{files.RootInode, ""}}; len(queue) > 0; queue = queue[1:] {

@@ -19,6 +19,10 @@ func (s *State) openSession(r *filespb.OpenNodeSession, reply *filespb.Reply) sy
 	owner := r.GetOwner()
 	owner = strings.ToValidUTF8(owner[:min(len(owner), maxOwner)], "")
 	s.put(sessionKey(session), owner)
+	if r.GetSharesLocks() {
+		s.put(sharerKey(session), "")
+		reply.SharesLocks = true
+	}
 	if _, stored := s.tree.Get(inodeKey(files.RootInode)); !stored {
 		s.touch(files.RootInode) // The top directory gets its first times.
 	}
@@ -38,7 +42,31 @@ func (s *State) endSession(session files.Session) {
 	for _, row := range s.rows(replyPrefix(session), "", all) {
 		s.delete(row.Key)
 	}
+	s.endSharing(session)
 	s.delete(sessionKey(session))
+}
+
+// endSharing removes the rows that only a session which shares its locks has.
+func (s *State) endSharing(session files.Session) {
+	if !s.SharesLocks(session) {
+		return
+	}
+	for _, row := range s.rows(sessionLocksPrefix(session), "", all) {
+		s.putLocks(holdingOf[files.Inode](row.Key), session, nil)
+	}
+	s.delete(sharerKey(session))
+}
+
+// DropOrphanedLocks removes the advisory locks of the sessions that a name server of release 0.3.0 has ended.
+func (s *State) DropOrphanedLocks() {
+	s.do(func() {
+		for _, row := range s.rows(sharers, "", all) {
+			session := sessionOf(row.Key)
+			if _, open := s.Owner(session); !open {
+				s.endSharing(session)
+			}
+		}
+	})
 }
 
 // heartbeat takes back what a node no longer needs, and gives it garbage to discard if it asks for some.

@@ -22,6 +22,8 @@ type State struct {
 	// CacheLimit, if not 0, is a size in bytes to which a cache shrinks, because other data needs the space.
 	CacheLimit uint64
 
+	relocked []files.Inode // the files whose locks have changed since TakeRelocked
+
 	now  int64      // the time of the current request, in Unix nanoseconds
 	log  []byte     // the encoded entries of all transactions since Take
 	undo []kv.Entry // the entries that reverse the current transaction, in the order of its changes
@@ -45,6 +47,31 @@ func (s *State) Take() (entries []byte, after *View) {
 	entries = s.log
 	s.log, s.undo = nil, nil
 	return entries, new(s.clone())
+}
+
+// TakeRelocked returns the files whose write lock or advisory locks may have changed since its last call.
+func (s *State) TakeRelocked() []files.Inode {
+	list := s.relocked
+	s.relocked = nil
+	return list
+}
+
+// useFormat raises the format version of the rows, and reports false if that is not allowed.
+func (s *State) useFormat(version uint32) bool {
+	if version > max(s.format, s.AllowedFormat) {
+		return false
+	}
+	s.format = max(s.format, version)
+	return true
+}
+
+// FormatFor returns the format version that a request needs.
+func FormatFor(r *filespb.Request) uint32 {
+	kind := r.GetCreate().GetMode() & syscall.S_IFMT
+	if r.GetLink() != nil || r.GetSetXattr() != nil || kind == syscall.S_IFIFO || kind == syscall.S_IFSOCK {
+		return files.LinksFormat
+	}
+	return files.FirstFormat
 }
 
 func (s *State) put(key, value string) { s.apply(kv.Entry{Key: key, Value: value}) }
@@ -87,7 +114,8 @@ func (s *State) do(change func()) {
 func Numbered(r *filespb.Request) bool {
 	switch r.Op.(type) {
 	case *filespb.Request_Create, *filespb.Request_Remove, *filespb.Request_Rename, *filespb.Request_SetAttr,
-		*filespb.Request_Commit, *filespb.Request_Grant, *filespb.Request_Evict:
+		*filespb.Request_Commit, *filespb.Request_Grant, *filespb.Request_Evict,
+		*filespb.Request_SetLocks, *filespb.Request_Link, *filespb.Request_SetXattr:
 		return true
 	}
 	return false
@@ -144,6 +172,9 @@ func (s *State) execute(r *filespb.Request) *filespb.Reply {
 }
 
 func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno {
+	if !s.useFormat(FormatFor(r)) {
+		return syscall.EOPNOTSUPP
+	}
 	session := files.Session(r.Session)
 	switch op := r.Op.(type) {
 	case *filespb.Request_OpenSession:
@@ -156,8 +187,17 @@ func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno
 		return 0
 	case *filespb.Request_Open:
 		return s.openForWriting(session, op.Open, reply)
+	case *filespb.Request_Release:
+		s.release(session, op.Release)
+		return 0
+	case *filespb.Request_SetLocks:
+		return s.setLocks(session, op.SetLocks, reply)
 	case *filespb.Request_Create:
 		return s.create(session, op.Create, reply)
+	case *filespb.Request_Link:
+		return s.addLink(op.Link, reply)
+	case *filespb.Request_SetXattr:
+		return s.setXattr(op.SetXattr, reply)
 	case *filespb.Request_Remove:
 		s.evictUnlisted(session, op.Remove)
 		return s.remove(op.Remove)

@@ -57,7 +57,7 @@ func (d *driver) request(node int) *filespb.Request {
 			Abandoned: []*filespb.Range{{Volume: grant.GetVolume(), Address: grant.GetAddress() + d.r.Uint64N(300), Count: 9}}}}
 	default:
 		e := &filespb.Extent{Block: d.r.Uint64N(20), Count: d.r.Uint64N(9), Volume: grant.GetVolume(), Address: grant.GetAddress() + d.r.Uint64N(300)}
-		r.Op = &filespb.Request_Commit{Commit: &filespb.Commit{Inode: d.some(pack(locks, r.Session)), Keep: d.r.Uint64N(99), Size: d.r.Uint64N(60 * files.BlockSize),
+		r.Op = &filespb.Request_Commit{Commit: &filespb.Commit{Inode: d.some(pack(writeLocks, r.Session)), Keep: d.r.Uint64N(99), Size: d.r.Uint64N(60 * files.BlockSize),
 			Extents: []*filespb.Extent{e}, Positions: []*filespb.VolumePosition{{Volume: e.Volume, Seq: uint64(d.clock)}}, Stage: filespb.Commit_Stage(d.r.IntN(3))}}
 	}
 	if d.number++; Numbered(r) {

@@ -11,13 +11,18 @@ const (
 	inodes  = "i"
 	entries = "e"
 	targets = "l"
+	xattrs  = "t"
 	extents = "x"
 	ages    = "o"
 
-	sessions = "s"
-	replies  = "r"
-	locks    = "k"
-	grants   = "w"
+	sessions   = "s"
+	replies    = "r"
+	sharers    = "n"
+	writeLocks = "k"
+	grants     = "w"
+
+	locksByFile    = "a"
+	locksBySession = "b"
 
 	volumes   = "v"
 	unclaimed = "u"
@@ -33,15 +38,22 @@ type header struct {
 	lastVolume files.VolumeNumber
 	used       uint64 // the blocks of all files
 	names      uint64 // the entries of all directories
+	format     uint32 // the version that the rows need
 }
 
 func (h header) encode() string {
-	return pack("", uint64(h.clock), uint64(h.lastInode), uint64(h.lastVolume), h.used, h.names)
+	value := pack("", uint64(h.clock), uint64(h.lastInode), uint64(h.lastVolume), h.used, h.names)
+	if h.format > files.FirstFormat {
+		return pack(value, uint64(h.format))
+	}
+	return value
 }
 
 func headerOf(value string) header {
 	d := decoder{value}
-	return header{clock: d.clock(), lastInode: d.inode(), lastVolume: d.volume(), used: d.number(), names: d.number()}
+	h := header{clock: d.clock(), lastInode: d.inode(), lastVolume: d.volume(), used: d.number(), names: d.number()}
+	h.format = max(uint32(d.number()), files.FirstFormat)
+	return h
 }
 
 // entry is a name in a directory.
@@ -95,6 +107,9 @@ func sessionOf(key string) files.Session {
 	return k.session()
 }
 
+// sharerKey is the row that marks a session which shares its locks.
+func sharerKey(session files.Session) string { return pack(sharers, uint64(session)) }
+
 // A reply row holds the last numbered request of one of a session's slots.
 func replyPrefix(session files.Session) string { return pack(replies, uint64(session)) }
 
@@ -102,8 +117,8 @@ func replyKey(session files.Session, slot uint32) string {
 	return pack(replyPrefix(session), uint64(slot))
 }
 
-// Lock rows and grant rows say what a session has, and their value is the clock at which it got that.
-func lockPrefix(session files.Session) string  { return pack(locks, uint64(session)) }
+// The rows of write locks and of grants say what a session has, and their value is the clock at which it got that.
+func lockPrefix(session files.Session) string  { return pack(writeLocks, uint64(session)) }
 func grantPrefix(session files.Session) string { return pack(grants, uint64(session)) }
 
 func lockKey(session files.Session, file files.Inode) string {

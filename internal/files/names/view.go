@@ -17,6 +17,8 @@ const rootMode = syscall.S_IFDIR | syscall.S_ISVTX | 0o777
 type Settings struct {
 	Bytes uint64
 	Cache bool
+	// AllowedFormat is the highest format version that the rows may come to need.
+	AllowedFormat uint32
 }
 
 // View is the state at one clock. It is safe for concurrent use.
@@ -45,6 +47,9 @@ func (v *View) UsedBytes() uint64 { return v.used * files.BlockSize }
 
 // Names returns the number of entries in all directories.
 func (v *View) Names() uint64 { return v.names }
+
+// Format returns the format version that the rows need.
+func (v *View) Format() uint32 { return v.format }
 
 // Describe adds the clock and the usage to a reply.
 func (v *View) Describe(r *filespb.Reply) *filespb.Reply {
@@ -150,6 +155,15 @@ func (v *View) volume(number files.VolumeNumber) (_ volume, exists bool) {
 func (v *View) Owner(session files.Session) (owner string, open bool) {
 	return v.tree.Get(sessionKey(session))
 }
+
+// SharesLocks reports whether a session keeps its programs' advisory locks in the index.
+func (v *View) SharesLocks(session files.Session) bool {
+	_, shares := v.tree.Get(sharerKey(session))
+	return shares
+}
+
+// TakesTurns reports whether a session hands a file's write lock over when it is asked to.
+func (v *View) TakesTurns(session files.Session) bool { return !v.Cache && v.SharesLocks(session) }
 
 // Sessions returns each session with its owner.
 func (v *View) Sessions() iter.Seq2[files.Session, string] {

@@ -18,6 +18,8 @@ type Attr struct {
 	Size, Blocks        uint64
 	Atime, Mtime, Ctime int64
 	Version             files.Clock // changes with each commit
+	ExtraLinks          uint32      // its names, less one
+	HasXattrs           bool
 	// Target is that of a symbolic link. Only Lookup sets it, and only if the name server is newer than release 0.3.0.
 	Target string
 }
@@ -34,6 +36,9 @@ func attrOf(a *filespb.Attr) Attr {
 		Mtime:   a.Mtime,
 		Ctime:   a.Ctime,
 		Version: files.Clock(a.Version),
+
+		ExtraLinks: a.ExtraLinks,
+		HasXattrs:  a.HasXattrs,
 	}
 }
 
@@ -66,7 +71,7 @@ func (fs *FS) current(reported *filespb.Attr) Attr {
 	if f == nil {
 		return a
 	}
-	if !f.changed && a.Version > f.attr.Version {
+	if (!f.changed || f.releasing != nil) && a.Version > f.attr.Version {
 		f.heardOf(a.Version)
 		return a
 	}
@@ -81,6 +86,7 @@ func (fs *FS) current(reported *filespb.Attr) Attr {
 	// Any node can change these without a commit.
 	f.attr.Mode, f.attr.UID, f.attr.GID = a.Mode, a.UID, a.GID
 	f.attr.Atime, f.attr.Mtime, f.attr.Ctime = a.Atime, a.Mtime, a.Ctime
+	f.attr.ExtraLinks, f.attr.HasXattrs = a.ExtraLinks, a.HasXattrs
 	return a
 }
 

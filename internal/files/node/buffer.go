@@ -123,7 +123,7 @@ func (f *file) readStored(ctx context.Context, p []byte, off uint64) error {
 	if err := f.drain(ctx); err != nil { // The block's own write may be in flight.
 		return err
 	}
-	_, err := f.readMapped(ctx, p, off)
+	_, err := f.readMapped(ctx, p, off, false)
 	if errors.Is(err, files.ErrHole) {
 		return syscall.ESTALE
 	}

@@ -48,7 +48,7 @@ func newConnection(server *filespb.NameServer) connection {
 }
 
 // call runs an operation. If it succeeds, install gets the reply under mu, before any heartbeat can say that the node
-// does not need what it grants. install may be nil.
+// does not need what it grants. install may be nil. A request that has a session is made only in that one.
 func (fs *FS) call(ctx context.Context, r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
 	if fs.snapshot != nil {
 		if !names.Reads(r) {
@@ -62,10 +62,12 @@ func (fs *FS) call(ctx context.Context, r *filespb.Request, install func(*filesp
 		}
 		defer fs.returnSlot(r.Slot)
 	}
-	marked := fs.mark()
-	defer fs.unmark(marked)
+	if r.GetAwaitLock() == nil { // That waits long, and its reply grants nothing.
+		defer fs.unmark(fs.mark())
+	}
+	only := files.Session(r.Session)
 	for {
-		session, err := fs.connect(ctx)
+		session, err := fs.sessionFor(ctx, r, only)
 		if err != nil {
 			return nil, err
 		}
@@ -87,6 +89,20 @@ func (fs *FS) call(ctx context.Context, r *filespb.Request, install func(*filesp
 			return nil, errExpired()
 		}
 	}
+}
+
+// sessionFor returns the session in which to make a request. If only is not 0, it must be that one.
+func (fs *FS) sessionFor(ctx context.Context, r *filespb.Request, only files.Session) (files.Session, error) {
+	session, err := fs.connect(ctx)
+	switch {
+	case err != nil:
+		return 0, err
+	case only != 0 && session != only:
+		return 0, errExpired()
+	case changesFiles(r): // The locks that were lost are known before there is a new session.
+		return session, fs.checkProgram(ctx)
+	}
+	return session, nil
 }
 
 // takeSlot gives a request a slot and a number, by which the name server recognizes it if it is repeated.
@@ -156,7 +172,8 @@ func (fs *FS) finish(r *filespb.Request, reply *filespb.Reply, install func(*fil
 // name server answers ESTALE, which released mounts rely on. Inode numbers are never reused, so ENOENT is true too.
 func inDirectory(r *filespb.Request) bool {
 	switch r.Op.(type) {
-	case *filespb.Request_Lookup, *filespb.Request_List, *filespb.Request_Create, *filespb.Request_Remove, *filespb.Request_Rename:
+	case *filespb.Request_Lookup, *filespb.Request_List, *filespb.Request_Create, *filespb.Request_Link,
+		*filespb.Request_Remove, *filespb.Request_Rename:
 		return true
 	}
 	return false
@@ -180,10 +197,15 @@ func (fs *FS) send(ctx context.Context, r *filespb.Request) (reply *filespb.Repl
 		case errs.Deadline:
 			timeouts++
 		case errs.Unavailable, errs.Overloaded, errs.Canceled:
+		case errs.Version:
+			if !fs.shared { // Otherwise the name server has moved to an old chunk server, because no other was up.
+				return nil, false, err
+			}
 		default:
 			return nil, false, err
 		}
-		if waited := rt.Now().Sub(began); waited > notice && r.GetHeartbeat() == nil {
+		routine := r.GetHeartbeat() != nil || r.GetWatch() != nil
+		if waited := rt.Now().Sub(began); waited > notice && !routine {
 			fs.cfg.Log.Warn("waiting for the name server", "for", waited.Round(time.Second), "err", err)
 			notice = waited + noticeEvery
 		}

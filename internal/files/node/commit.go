@@ -7,24 +7,24 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files/filespb"
 	"strake/internal/planted"
+	"strake/internal/task"
 )
 
 // commitAndWait commits in a task of its own, because the outcome must be known even if ctx ends. It returns the errors
 // of ctx, and the cause of the loss if there was one.
 func (f *file) commitAndWait(ctx context.Context, stage filespb.Commit_Stage) error {
-	return f.detached(ctx, func() error { return f.commit(stage) })
+	return f.fs.detached(ctx, f.busy, func() error { return f.commit(stage) })
 }
 
-// detached runs work with busy held, and waits for it until ctx ends.
-func (f *file) detached(ctx context.Context, work func() error) error {
-	fs := f.fs
+// detached runs work with a semaphore held, and waits for it until ctx ends.
+func (fs *FS) detached(ctx context.Context, held *task.Semaphore, work func() error) error {
 	done := make(chan struct{})
 	var result error // may be read once done is closed
 	started := fs.tasks.Go(func() {
 		defer close(done)
-		result = f.busy.Acquire(fs.ctx)
+		result = held.Acquire(fs.ctx)
 		if result == nil {
-			defer f.busy.Release()
+			defer held.Release()
 			result = work()
 		}
 	})
@@ -88,7 +88,7 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 	if f.removed || !f.needsCommit(stage) {
 		return nil, f.removed
 	}
-	r = &filespb.Commit{Inode: uint64(f.inode), Keep: f.keep, Size: f.attr.Size, Stage: stage}
+	r = &filespb.Commit{Inode: uint64(f.inode), Keep: f.keep, Size: f.attr.Size, Stage: stage, Release: f.releasing != nil}
 	if f.touched {
 		r.Mtime = new(f.attr.Mtime)
 	}
@@ -130,6 +130,10 @@ func (f *file) noteCommitted(r *filespb.Commit, reply *filespb.Reply) {
 	f.attr = attrOf(reply.Attr)
 	f.owned = f.attr.Version
 	f.stage = r.Stage
+	if r.Release {
+		f.locked = false
+		f.stale = f.attr.Version < f.newest
+	}
 	f.markCommitted()
 	f.fs.committed[f.inode] = f.attr
 	delete(f.fs.recent, f.inode)

@@ -84,6 +84,8 @@ func (d *directories) learn(r *filespb.Request, reply *filespb.Reply, began time
 			c.Mtime, c.Ctime = reply.Attr.Ctime, reply.Attr.Ctime
 			d.attrs[dir] = c
 		}
+	case *filespb.Request_Link:
+		delete(d.attrs, files.Inode(op.Link.Dir))
 	case *filespb.Request_Remove:
 		delete(d.attrs, files.Inode(op.Remove.Dir))
 	case *filespb.Request_Rename:

@@ -11,8 +11,14 @@
 // collect in its buffer, and go to fresh addresses in the background. If one fails, or a commit does,
 // the file returns to its last commit, and each handle that was open for writing fails from then on.
 //
+// # Other nodes
+//
+// Only the node with a file's write lock changes the file. A node that takes turns asks for that lock at its first change,
+// and hands it over on request, after a commit (turn.go). Any other node takes it at the open, and keeps it until the close.
+// Advisory locks are the programs' own, and independent of that (advisory.go).
+//
 // # Locking
 //
 // FS.mu guards the state of the FS, its files and its volumes, and nothing blocks under it. A file's
-// semaphore busy serializes its writes and commits, and is taken first.
+// semaphore busy serializes its writes and commits, and is taken first. No call holds both busy and a lockTable's semaphore.
 package node

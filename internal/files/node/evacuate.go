@@ -4,15 +4,21 @@ import (
 	"cmp"
 	"context"
 	"syscall"
+	"time"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
 
+// evacuationTime is longer than the evacuation of any file takes.
+const evacuationTime = 365 * 24 * time.Hour
+
 // Evacuate writes those blocks of a file again that lie in stranded data volumes. The file keeps its content and its
 // modification time. progress gets the bytes that are done. A file that has been removed is no error.
 //
-// Errors: EBUSY if another node has the file open for writing, and those of reads and writes.
+// Other nodes' writes to the file wait meanwhile.
+//
+// Errors: EBUSY if a node that does not take turns has the file open for writing, and those of reads and writes.
 func (fs *FS) Evacuate(ctx context.Context, inode files.Inode, progress func(bytes int64)) error {
 	h, err := fs.Open(ctx, inode, true)
 	if err == syscall.ESTALE || err == syscall.ENOENT {
@@ -20,6 +26,9 @@ func (fs *FS) Evacuate(ctx context.Context, inode files.Inode, progress func(byt
 	}
 	if err != nil {
 		return err
+	}
+	if err := h.keepUntilClose(ctx); err != nil {
+		return cmp.Or(err, h.Close(ctx))
 	}
 	before, _ := h.Attr()
 	copyErr := fs.rewriteStranded(ctx, h, before, progress)
@@ -29,8 +38,18 @@ func (fs *FS) Evacuate(ctx context.Context, inode files.Inode, progress func(byt
 	return cmp.Or(copyErr, syncErr, timeErr, h.Close(ctx))
 }
 
+// keepUntilClose takes the file's write lock, and keeps it as long as the handle is open.
+func (h *Handle) keepUntilClose(ctx context.Context) error {
+	return h.change(ctx, 0, func() error {
+		h.f.fs.mu.Lock()
+		defer h.f.fs.mu.Unlock()
+		h.keep(evacuationTime)
+		return nil
+	})
+}
+
 func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress func(bytes int64)) error {
-	reply, err := fs.call(ctx, lockRequest(a.Inode, false), nil) // A plain open would not find a file of a cache now.
+	reply, err := fs.call(ctx, lockRequest(a.Inode, 0, false), nil) // A plain open would not find a file of a cache now.
 	if err != nil {
 		return err
 	}

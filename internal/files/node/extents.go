@@ -80,6 +80,48 @@ func (x *extents) replace(from, to uint64, e extent) (old extents) {
 	return old
 }
 
+// blocks returns how many blocks are mapped.
+func (x extents) blocks() (sum uint64) {
+	for _, e := range x {
+		sum += e.count
+	}
+	return sum
+}
+
+// changedIn returns what x has in the ranges in which other extents differ. A hole becomes an extent of the volume 0.
+func (x extents) changedIn(other extents) (changed extents) {
+	for block := uint64(0); len(x) > 0 || len(other) > 0; {
+		old, next := x.runAt(block), other.runAt(block)
+		end := min(old.end(), next.end())
+		same := old.volume == next.volume && (old.volume == 0 || old.address == next.address)
+		if !same {
+			changed = append(changed, old.clip(block, end))
+		}
+		block = end
+		x, other = x.after(block), other.after(block)
+	}
+	return changed
+}
+
+// runAt returns the rest of the first extent from a block on, or the hole before it. That extent must end after the block.
+func (x extents) runAt(block uint64) extent {
+	switch {
+	case len(x) == 0:
+		return extent{block: block, count: keepAll - block}
+	case x[0].block > block:
+		return extent{block: block, count: x[0].block - block}
+	}
+	return x[0].clip(block, keepAll)
+}
+
+// after leaves out the first extent if it ends at a block.
+func (x extents) after(block uint64) extents {
+	if len(x) > 0 && x[0].end() <= block {
+		return x[1:]
+	}
+	return x
+}
+
 // continues reports whether two extents can be committed as one. That keeps a file that is written in order in few.
 func continues(a, b extent) bool {
 	return a.dirty && b.dirty && a.end() == b.block && a.volume == b.volume && a.address.Plus(a.count) == b.address

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"math"
+	"slices"
 	"syscall"
 	"time"
 
@@ -13,6 +14,9 @@ import (
 
 // keepAll is changes.keep for a file that was not truncated. It is past the last block of any file.
 const keepAll = math.MaxUint64
+
+// manyExtents is the number from which a node asks only for the changes of a file.
+const manyExtents = 16
 
 // file is an inode that the node has open. All its handles share it.
 type file struct {
@@ -37,8 +41,10 @@ type file struct {
 	generation uint64
 	stale      bool        // the extents are missing or old, so the next read must fetch them
 	newest     files.Clock // the highest version that the node has heard of
+	reloads    uint64      // counts the versions of other nodes that have replaced the extents
+	needsAll   bool        // the changes since its version did not add up to the file, so the next call asks for all extents
 
-	locked  bool                 // the node has the file's lock, and lists it in its heartbeats
+	locked  bool                 // the node has the file's write lock, and lists it in its heartbeats
 	owned   files.Clock          // the version that the file had when the node last held the lock
 	stage   filespb.Commit_Stage // of the last commit since the node took the lock
 	removed bool                 // it has no name, so nothing can be committed, and no lock is needed
@@ -49,6 +55,9 @@ type file struct {
 	maintaining bool    // a task is committing it in the background
 
 	failures
+	turn
+	copies copies
+	locks  *lockTable // nil while the file's advisory locks are not used
 }
 
 // commit is a file as of its last commit. The file shares its extents until it changes them.
@@ -133,11 +142,18 @@ func (f *file) load(reply *filespb.Reply) {
 		return
 	}
 	if f.stale || reported.Version > f.attr.Version {
-		f.fs.learn(reply.Positions)
-		f.extents = make(extents, len(reply.Extents))
-		for i, e := range reply.Extents {
-			f.extents[i] = extentOf(e)
+		next, complete := f.extentsIn(reply)
+		f.needsAll = !complete
+		if !complete {
+			f.stale = true
+			return
 		}
+		if f.loaded() && reported.Version > f.attr.Version {
+			f.copies.replaced(f.attr.Version, f.extents, next)
+			f.reloads++
+		}
+		f.fs.learn(reply.Positions)
+		f.extents = next
 		f.renew()
 	}
 	f.attr = reported
@@ -145,10 +161,34 @@ func (f *file) load(reply *filespb.Reply) {
 	f.markCommitted()
 }
 
+// extentsIn returns the file's extents as of a reply. One with only the changes does not show what a truncation has dropped.
+// The result then has more blocks than the file, and is not complete. The caller holds mu.
+func (f *file) extentsIn(reply *filespb.Reply) (next extents, complete bool) {
+	if !reply.OnlyChanges {
+		for _, e := range reply.Extents {
+			next = append(next, extentOf(e))
+		}
+		return next, true
+	}
+	next = slices.Clone(f.extents)
+	for _, e := range reply.Extents {
+		next.replace(e.Block, e.Block+e.Count, extentOf(e))
+	}
+	return next, next.blocks() == reply.Attr.Blocks
+}
+
+// knownVersion returns the version from which the changes would do instead of all extents, or 0. The caller holds mu.
+func (f *file) knownVersion() files.Clock {
+	if !f.fs.TakesTurns() || f.needsAll || f.changed || len(f.extents) < manyExtents {
+		return 0
+	}
+	return f.attr.Version
+}
+
 // heardOf records that a version of the file exists. No later read returns an older one, unless the file is
 // removed before the node has fetched it. The caller holds mu.
 func (f *file) heardOf(version files.Clock) {
-	if version > f.attr.Version && !f.locked { // With the lock, it can only be the node's own commit.
+	if version > f.attr.Version && !f.exclusive() { // With the lock, it can only be the node's own commit.
 		f.newest = max(f.newest, version)
 		f.stale = true
 	}
@@ -156,7 +196,16 @@ func (f *file) heardOf(version files.Clock) {
 
 // fetch loads the committed extents. A file that has been removed keeps what it has.
 func (f *file) fetch(ctx context.Context) error {
-	_, err := f.fs.callUntilComplete(ctx, openRequest(f.inode), f.load)
+	if err := f.awaitRelease(ctx); err != nil { // Until then, the file has changes and loads nothing.
+		return err
+	}
+	f.fs.mu.Lock()
+	since := f.knownVersion()
+	f.fs.mu.Unlock()
+	_, err := f.fs.callUntilComplete(ctx, openRequest(f.inode, since), f.load)
+	if err == nil && since != 0 && f.lacksExtents() {
+		_, err = f.fs.callUntilComplete(ctx, openRequest(f.inode, 0), f.load)
+	}
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	if err == syscall.ESTALE && f.loaded() {
@@ -164,4 +213,10 @@ func (f *file) fetch(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+func (f *file) lacksExtents() bool {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	return f.needsAll
 }

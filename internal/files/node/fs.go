@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"strake/internal/errs"
@@ -41,6 +42,7 @@ type FS struct {
 	cfg      Config
 	id       uint64 // of the index volume
 	cache    bool
+	shared   bool         // the node shares its locks; it does not change after Open
 	snapshot *names.View  // the index in the node's own memory; nil for a live file system
 	pinned   files.Volume // the snapshot's handle, which keeps its data
 	salvaged *salvaged    // nil without Config.Salvage
@@ -56,6 +58,8 @@ type FS struct {
 	flights    *task.Semaphore // counts the writes in flight
 	following  *task.Semaphore // counts the volumes that are being opened for reading
 
+	explainedFormat atomic.Bool // the log has said what the file system's format lacks
+
 	mu sync.Mutex // guards all below
 	connection
 	volumes
@@ -65,6 +69,9 @@ type FS struct {
 	// committed holds the results of the node's own commits, for as long as a call that began before one is in flight.
 	// The reply to such a call may be older than the commit, and arrive after the file is closed.
 	committed map[files.Inode]Attr
+
+	losers   []Program // have lost an exclusive lock; the array is never changed
+	creating int       // counts the calls in flight that create a file
 
 	usage       Usage     // as of the newest reply
 	growth      int64     // the blocks by which open files have grown since their commits
@@ -127,11 +134,14 @@ func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
 	if fs.cfg.Name.Snapshot != "" {
 		return fs.explainLoad(fs.loadIndex(ctx, info))
 	}
-	if _, err := fs.connect(ctx); err != nil {
+	if err := fs.openFirstSession(ctx, info); err != nil {
 		return err
 	}
 	fs.tasks.Go(fs.heartbeats)
 	if !fs.cfg.Frozen {
+		if fs.shared {
+			fs.tasks.Go(fs.watch)
+		}
 		return nil
 	}
 	fs.mark() // The mark is never removed, so no garbage from now on is freed while the session lasts.

@@ -3,11 +3,11 @@ package node
 import (
 	"context"
 	"io"
-	"syscall"
 
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/planted"
 	"strake/internal/task"
 )
 
@@ -17,6 +17,10 @@ type Handle struct {
 	write bool
 	// losses is the file's count when the handle was opened. Once they differ, its changes have been lost.
 	losses int
+
+	// The rest is guarded by FS.mu.
+	tracks bool // TrackCopies was called
+	closes int  // counts the calls of MayClose
 }
 
 // Attr returns the attributes as the node knows them, and a number that changes with the content. That number is 0
@@ -33,7 +37,16 @@ func (h *Handle) Attr() (attr Attr, generation uint64) {
 // ReadAt reads len(p) bytes, or fewer at the end of the file. It fails with ESTALE if the data was freed
 // while the node had no session.
 func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) {
-	n, err := h.f.read(ctx, p, off)
+	return h.read(ctx, p, off, false)
+}
+
+// ReadCopy is ReadAt for whole blocks of which the caller keeps a copy, in place of any that it had.
+func (h *Handle) ReadCopy(ctx context.Context, p []byte, off uint64) (int, error) {
+	return h.read(ctx, p, off, true)
+}
+
+func (h *Handle) read(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
+	n, err := h.f.read(ctx, p, off, asCopy)
 	if h.f.fs.cache && files.Damaged(err) {
 		h.f.evict(ctx)
 	}
@@ -41,6 +54,13 @@ func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) 
 		return 0, lost
 	}
 	return n, err
+}
+
+// Reloads returns a number that rises whenever the open file takes another node's changes.
+func (h *Handle) Reloads() uint64 {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	return h.f.reloads
 }
 
 // Refresh makes the handle read the file's last commit.
@@ -61,11 +81,14 @@ func (h *Handle) ReadRanges(ctx context.Context, n int, at func(i int) (p []byte
 // Writable reports whether the handle was opened for writing.
 func (h *Handle) Writable() bool { return h.write }
 
-// Err returns the error by which changes were lost since the handle was opened for writing, or nil.
+// Err returns the error by which changes were lost since the handle was opened for writing, or by which it has lost
+// an advisory lock, or nil.
 func (h *Handle) Err() error {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
 	switch {
+	case h.f.locks != nil && h.f.locks.lostBy(h) && !planted.Is(planted.LostLockIgnored):
+		return errLostLock()
 	case !h.write:
 		return nil
 	case h.failed():
@@ -81,76 +104,12 @@ func (h *Handle) failed() bool { return h.losses != h.f.losses }
 func (h *Handle) Exclusive() bool {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
-	return h.write && !h.failed() && (h.f.locked || h.f.removed)
+	return h.write && !h.failed() && (h.f.exclusive() || h.f.removed)
 }
 
 // Fail records that a write has failed which no program waited for. The file returns to its last commit, and its
 // writers get the error.
 func (h *Handle) Fail(err error) { h.f.lose(err) }
-
-// change runs a change of the content, with busy and the file's lock held.
-func (h *Handle) change(ctx context.Context, change func() error) error {
-	f := h.f
-	if !h.write {
-		return syscall.EBADF
-	}
-	if err := f.busy.Acquire(ctx); err != nil {
-		return err
-	}
-	defer f.busy.Release()
-	if err := h.Err(); err != nil {
-		return err
-	}
-	// The node has had the lock since the open, unless it has lost its session.
-	if err := f.lock(ctx, false, nil); err != nil {
-		return err
-	}
-	if err := h.Err(); err != nil { // Another node has written the file in between.
-		return err
-	}
-	err := change()
-	if err != nil && f.fs.cache { // The close must not publish a part of the file.
-		f.lose(err)
-	}
-	return err
-}
-
-// DropPrivileges clears the set-user-ID and set-group-ID bits, as a write by another user than root must.
-func (h *Handle) DropPrivileges(ctx context.Context) error {
-	a, _ := h.Attr()
-	mode := a.Mode &^ syscall.S_ISUID
-	if mode&syscall.S_IXGRP != 0 {
-		mode &^= syscall.S_ISGID
-	}
-	if mode == a.Mode {
-		return nil
-	}
-	_, err := h.f.fs.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(a.Inode), Mode: &mode})
-	return err
-}
-
-// WriteAt writes p. The data is durable, and other nodes see it, after Sync, Flush or Close.
-func (h *Handle) WriteAt(ctx context.Context, p []byte, off uint64) (n int, err error) {
-	err = h.change(ctx, func() (err error) {
-		n, err = h.f.write(ctx, p, off)
-		return err
-	})
-	return n, err
-}
-
-// Append is WriteAt at the end of the file.
-func (h *Handle) Append(ctx context.Context, p []byte) (n int, err error) {
-	err = h.change(ctx, func() (err error) {
-		n, err = h.f.write(ctx, p, h.f.size())
-		return err
-	})
-	return n, err
-}
-
-// Truncate sets the size.
-func (h *Handle) Truncate(ctx context.Context, size uint64) error {
-	return h.change(ctx, func() error { return h.f.truncate(ctx, size) })
-}
 
 // Sync commits the file. If ctx ends first, that continues in the background.
 func (h *Handle) Sync(ctx context.Context) error { return h.commit(ctx, filespb.Commit_WRITING) }
@@ -184,11 +143,12 @@ func (h *Handle) Abandon(ctx context.Context) error {
 
 // end releases the handle. One that can write first runs last, with busy held.
 func (h *Handle) end(ctx context.Context, last func() error) error {
+	h.unlockAll(ctx)
 	if !h.write {
 		h.f.unhold()
 		return nil
 	}
-	return h.f.detached(ctx, func() error {
+	return h.f.fs.detached(ctx, h.f.busy, func() error {
 		defer h.removeWriter()
 		return last()
 	})
@@ -211,7 +171,7 @@ func (h *Handle) dropChanges() error {
 	return nil
 }
 
-// removeWriter undoes addWriter. After the last writer, the next heartbeat releases the file's lock.
+// removeWriter undoes addWriter. After the last writer, the next heartbeat releases the file's write lock.
 func (h *Handle) removeWriter() {
 	f := h.f
 	f.fs.mu.Lock()
@@ -219,9 +179,14 @@ func (h *Handle) removeWriter() {
 	if h.failed() {
 		f.failedWriters--
 	}
+	if h.tracks {
+		f.copies.untrack()
+	}
+	h.stopKeeping()
 	f.writers--
-	if f.writers == 0 {
+	if f.writers == 0 && f.locked {
 		f.locked = false
+		f.wakeHandOver()
 		task.Notify(f.fs.wake)
 	}
 	f.drop()

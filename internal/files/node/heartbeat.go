@@ -78,6 +78,7 @@ func (fs *FS) needs() (files.Session, *filespb.NodeHeartbeat) {
 	}
 	for inode, f := range fs.files {
 		beat.Open = append(beat.Open, uint64(inode), uint64(f.attr.Version))
+		f.listCopies(beat)
 		if f.locked {
 			beat.Locks = append(beat.Locks, uint64(inode))
 		}
@@ -117,7 +118,7 @@ func (fs *FS) startDiscarding(ranges []*filespb.Range) {
 	})
 }
 
-// maintain is the task that commits old changes, and closes idle volumes.
+// maintain is the task that commits old changes, tidies the tables of locks, and closes idle volumes.
 func (fs *FS) maintain() {
 	for fs.cfg.RT.Sleep(fs.ctx, maintainInterval) == nil {
 		fs.mu.Lock()
@@ -125,6 +126,9 @@ func (fs *FS) maintain() {
 		for _, f := range sortedValues(fs.files) {
 			if f.changed && !f.maintaining && now.Sub(f.since) >= commitAge {
 				f.maintaining = fs.tasks.Go(f.maintain)
+			}
+			if f.locks != nil {
+				f.locks.maintain(now)
 			}
 		}
 		fs.closeIdleVolumes(now)

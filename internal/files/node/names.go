@@ -112,6 +112,28 @@ func (fs *FS) Symlink(ctx context.Context, dir files.Inode, name, target string,
 	return fs.create(ctx, r)
 }
 
+// Mknod creates a pipe or a socket, as the kind in mode says. It fails with EPERM if the file system's format has none.
+func (fs *FS) Mknod(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (Attr, error) {
+	a, err := fs.create(ctx, createRequest(dir, name, mode&syscall.S_IFMT, mode, uid, gid))
+	return a, fs.explainFormat(err, syscall.EPERM)
+}
+
+// Link gives an inode another name, or fails with EPERM if the file system has no hard links. Like Rename, it first commits the file.
+func (fs *FS) Link(ctx context.Context, inode, dir files.Inode, name string) (attr Attr, err error) {
+	if fs.cache {
+		return Attr{}, syscall.EPERM
+	}
+	if err := fs.publishFile(ctx, inode); err != nil {
+		return Attr{}, err
+	}
+	r := &filespb.Link{Inode: uint64(inode), Dir: uint64(dir), Name: []byte(name)}
+	_, err = fs.call(ctx, &filespb.Request{Op: &filespb.Request_Link{Link: r}}, func(reply *filespb.Reply) {
+		attr = fs.current(reply.Attr)
+		attr.Target = string(reply.Target)
+	})
+	return attr, fs.explainFormat(err, syscall.EPERM)
+}
+
 func (fs *FS) create(ctx context.Context, r *filespb.Request) (Attr, error) {
 	reply, err := fs.call(ctx, r, nil)
 	if err == syscall.EBUSY { // A cache has a hidden file of that name.

@@ -19,11 +19,11 @@ type opening struct {
 	reopen bool
 }
 
-// Open opens a regular file. For writing it takes the file's lock, or fails with EBUSY. In a cache, that gives a
-// complete file a new inode, which Handle.Attr shows.
+// Open opens a regular file. For writing, a node that does not take turns takes the file's write lock, or fails with EBUSY.
+// In a cache, that gives a complete file a new inode, which Handle.Attr shows.
 //
-// If another node has just removed the file, Open fails with ESTALE. For reading, it still succeeds if this node has
-// the file's extents, as if it had come a moment earlier.
+// If another node has just removed the file, Open fails with ESTALE. Unless it takes the lock, it still succeeds if this node
+// has the file's extents, as if it had come a moment earlier.
 func (fs *FS) Open(ctx context.Context, inode files.Inode, write bool) (*Handle, error) {
 	return fs.open(ctx, opening{inode: inode, write: write})
 }
@@ -54,21 +54,27 @@ func (fs *FS) open(ctx context.Context, o opening) (h *Handle, err error) {
 	if err := fs.checkOpenFiles(); err != nil {
 		return nil, err
 	}
+	locks := o.write && !fs.TakesTurns()
 	fs.mu.Lock()
 	f := fs.hold(o.inode)
 	f.heardOf(o.least)
 	lookup, recent := fs.recent[o.inode]
-	recent = recent && !o.write && fs.cfg.RT.Now().Sub(lookup.at) <= recentAge
+	recent = recent && !locks && fs.cfg.RT.Now().Sub(lookup.at) <= recentAge
 	if recent {
 		f.load(lookup.reply)
 	}
 	// The holder of the lock has the newest version. But a cache lets no reader open a file that is being written.
-	current := recent && !f.stale || f.locked && !fs.cache
+	current := recent && !f.stale || f.exclusive() && !fs.cache
 	fs.mu.Unlock()
 	defer f.unhold() // a handle has a reference of its own
 
 	if o.write {
-		return f.openForWriting(ctx, o)
+		if err := f.settleForOpen(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if locks {
+		return f.openLocked(ctx, o)
 	}
 	if !current {
 		if err := f.fetch(ctx); err != nil {
@@ -77,10 +83,25 @@ func (fs *FS) open(ctx context.Context, o opening) (h *Handle, err error) {
 	}
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if f.attr.Version < o.least && !f.locked { // it was removed before the node could fetch that version
+	switch {
+	case f.attr.Version < o.least && !f.locked: // it was removed before the node could fetch that version
 		return nil, syscall.ESTALE
+	case o.write:
+		return fs.hold(f.inode).addWriter(), nil
 	}
 	return &Handle{f: fs.hold(f.inode)}, nil
+}
+
+// settleForOpen settles a loss, so that a new handle does not count as one that was open when it happened.
+func (f *file) settleForOpen(ctx context.Context) error {
+	if !f.hasUnsettledLoss() {
+		return nil
+	}
+	if err := f.busy.Acquire(ctx); err != nil {
+		return err
+	}
+	defer f.busy.Release()
+	return f.settle(ctx)
 }
 
 func (fs *FS) checkOpenFiles() error {
@@ -92,27 +113,21 @@ func (fs *FS) checkOpenFiles() error {
 	return nil
 }
 
-func (f *file) openForWriting(ctx context.Context, o opening) (h *Handle, err error) {
+// openLocked opens the file for writing on a node that does not take turns.
+func (f *file) openLocked(ctx context.Context, o opening) (h *Handle, err error) {
 	fs := f.fs
 	if err := f.busy.Acquire(ctx); err != nil {
 		return nil, err
 	}
 	defer f.busy.Release()
-	if f.hasUnsettledLoss() { // The new handle must not count as one that was open at the loss.
-		if err := f.settle(ctx); err != nil {
-			return nil, err
-		}
-	}
 	err = f.lock(ctx, o.truncate, func(renumbered *filespb.Reply) { h = fs.adopt(renumbered) })
 	if h != nil {
 		return h, nil
 	}
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	// A removed file needs no lock, because it is this node's alone. The readers of a cache keep their version, though.
-	if err == syscall.ESTALE && o.reopen && f.loaded() && !fs.cache {
-		f.removed = true
-		f.stale = false
+	if err == syscall.ESTALE && o.reopen && f.loaded() && !fs.cache { // The readers of a cache keep their version.
+		f.keepRemoved()
 		err = nil
 	}
 	if err != nil {
@@ -133,7 +148,9 @@ func (fs *FS) adopt(reply *filespb.Reply) *Handle {
 	f.load(reply)
 	f.locked = true
 	f.owned = files.Clock(reply.Attr.Version)
-	return f.addWriter()
+	h := f.addWriter()
+	h.keep(saveTime)
+	return h
 }
 
 // CreateFile creates a regular file and opens it for writing. In a cache it fails with EBUSY if the name belongs
@@ -162,6 +179,14 @@ func (fs *FS) createFile(ctx context.Context, dir files.Inode, name string, mode
 		return nil, nil, err
 	}
 	r := createRequest(dir, name, syscall.S_IFREG, mode, uid, gid)
+	fs.countCreation(1)
+	defer fs.countCreation(-1)
 	reply, err := fs.call(ctx, r, func(reply *filespb.Reply) { h = fs.adopt(reply) })
 	return h, reply.GetHolder(), err
+}
+
+func (fs *FS) countCreation(change int) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.creating += change
 }

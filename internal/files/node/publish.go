@@ -23,8 +23,12 @@ func (fs *FS) publish(ctx context.Context, dir files.Inode, name string) error {
 	if a.Mode&syscall.S_IFMT == syscall.S_IFDIR {
 		return fs.publishAll(ctx)
 	}
+	return fs.publishFile(ctx, a.Inode)
+}
+
+func (fs *FS) publishFile(ctx context.Context, inode files.Inode) error {
 	fs.mu.Lock()
-	f := fs.files[a.Inode]
+	f := fs.files[inode]
 	if f == nil || !f.unpublished() {
 		fs.mu.Unlock()
 		return nil
@@ -32,7 +36,7 @@ func (fs *FS) publish(ctx context.Context, dir files.Inode, name string) error {
 	fs.hold(f.inode)
 	fs.mu.Unlock()
 
-	err = f.commitAndWait(ctx, filespb.Commit_CLOSED)
+	err := f.commitAndWait(ctx, filespb.Commit_CLOSED)
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	if err == nil && f.failedWriters > 0 { // the program has yet to learn from its close that the content is lost

@@ -19,10 +19,10 @@ const (
 )
 
 // read returns len(p) bytes, or fewer at the end of the file. If it finds blocks discarded, the file has probably been
-// overwritten since the node fetched its extents, and it fetches them again.
-func (f *file) read(ctx context.Context, p []byte, off uint64) (int, error) {
+// overwritten since the node fetched its extents, and it fetches them again. asCopy is for ReadCopy.
+func (f *file) read(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
 	for try := 1; ; try++ {
-		n, generation, err := f.readOnce(ctx, p, off)
+		n, generation, err := f.readOnce(ctx, p, off, asCopy)
 		if !errors.Is(err, files.ErrHole) {
 			return n, err
 		}
@@ -34,7 +34,7 @@ func (f *file) read(ctx context.Context, p []byte, off uint64) (int, error) {
 }
 
 // readOnce also returns the generation that the file had before it was read.
-func (f *file) readOnce(ctx context.Context, p []byte, off uint64) (n int, generation uint64, err error) {
+func (f *file) readOnce(ctx context.Context, p []byte, off uint64, asCopy bool) (n int, generation uint64, err error) {
 	f.fs.mu.Lock()
 	stale, written := f.stale, f.writers > 0
 	f.fs.mu.Unlock()
@@ -47,9 +47,9 @@ func (f *file) readOnce(ctx context.Context, p []byte, off uint64) (n int, gener
 	generation = f.generation
 	f.fs.mu.Unlock()
 	if written {
-		n, err = f.readWritten(ctx, p, off)
+		n, err = f.readWritten(ctx, p, off, asCopy)
 	} else {
-		n, err = f.readMapped(ctx, p, off)
+		n, err = f.readMapped(ctx, p, off, asCopy)
 	}
 	return n, generation, err
 }
@@ -81,12 +81,17 @@ func (f *file) evict(ctx context.Context) {
 	_, _ = f.fs.call(ctx, r, nil) // The reader gets the error of its read, and the next one tries again.
 }
 
-// readWritten reads a file that is open for writing. It first has the bytes stored that it needs.
-func (f *file) readWritten(ctx context.Context, p []byte, off uint64) (int, error) {
+// readWritten reads a file that is open for writing.
+func (f *file) readWritten(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
 	if err := f.busy.Acquire(ctx); err != nil {
 		return 0, err
 	}
 	defer f.busy.Release()
+	return f.readChanged(ctx, p, off, asCopy)
+}
+
+// readChanged first has the bytes stored that it needs. The caller holds busy.
+func (f *file) readChanged(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
 	if f.buffer.overlaps(off, uint64(len(p))) {
 		if err := f.spill(ctx); err != nil {
 			return 0, err
@@ -95,12 +100,15 @@ func (f *file) readWritten(ctx context.Context, p []byte, off uint64) (int, erro
 	if err := f.settle(ctx); err != nil {
 		return 0, err
 	}
-	return f.readMapped(ctx, p, off)
+	return f.readMapped(ctx, p, off, asCopy)
 }
 
 // readMapped reads the extents, and zeros between them. It knows nothing of the buffer, nor of writes in flight.
-func (f *file) readMapped(ctx context.Context, p []byte, off uint64) (int, error) {
+func (f *file) readMapped(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
 	f.fs.mu.Lock()
+	if asCopy {
+		f.copies.renewed(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
+	}
 	untilEnd := f.attr.Size - min(f.attr.Size, off)
 	p = p[:min(uint64(len(p)), untilEnd)]
 	parts := f.extents.within(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
@@ -108,27 +116,33 @@ func (f *file) readMapped(ctx context.Context, p []byte, off uint64) (int, error
 	if len(p) == 0 {
 		return 0, nil
 	}
-	// bounds returns the part of p that an extent fills.
-	bounds := func(e extent) (from, to uint64) {
-		return max(e.block*files.BlockSize, off) - off, min(e.end()*files.BlockSize-off, uint64(len(p)))
-	}
 	var filled uint64
 	for _, e := range parts {
-		from, to := bounds(e)
+		from, to := e.bounds(p, off)
 		clear(p[filled:from])
 		filled = to
 	}
 	clear(p[filled:])
+	if err := f.readExtents(ctx, parts, p, off); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// bounds returns the part of some bytes at an offset of the file that the extent holds. It must overlap them.
+func (e extent) bounds(p []byte, off uint64) (from, to uint64) {
+	return max(e.block*files.BlockSize, off) - off, min(e.end()*files.BlockSize-off, uint64(len(p)))
+}
+
+// readExtents fills the parts of p that lie in some extents.
+func (f *file) readExtents(ctx context.Context, parts extents, p []byte, off uint64) error {
 	err := forEach(ctx, f.fs.cfg.RT, len(parts), func(ctx context.Context, i int) error {
 		e := parts[i]
-		from, to := bounds(e)
+		from, to := e.bounds(p, off)
 		intoExtent := off + from - e.block*files.BlockSize
 		return f.fs.readVolume(ctx, e.volume, p[from:to], e.address.Offset()+int64(intoExtent))
 	})
-	if err != nil {
-		return 0, errs.Wrap(err, "read inode %d", f.inode)
-	}
-	return len(p), nil
+	return errs.Wrap(err, "read inode %d", f.inode)
 }
 
 // forEach calls f for 0 to n-1, some at a time, and returns the first error.

@@ -19,14 +19,16 @@ func listRequest(dir files.Inode, after string, attributes bool) *filespb.Reques
 	return &filespb.Request{Op: &filespb.Request_List{List: &filespb.List{Dir: uint64(dir), After: []byte(after), Attributes: attributes}}}
 }
 
-// openRequest asks for a file's extents.
-func openRequest(inode files.Inode) *filespb.Request {
-	return &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: uint64(inode)}}}
+// openRequest asks for a file's extents. If since is not 0, the node has those of that version.
+func openRequest(inode files.Inode, since files.Clock) *filespb.Request {
+	return &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: uint64(inode), Since: uint64(since)}}}
 }
 
-// lockRequest asks for a file's extents and its lock.
-func lockRequest(inode files.Inode, truncate bool) *filespb.Request {
-	return &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: uint64(inode), Write: true, Truncate: truncate}}}
+// lockRequest is openRequest that also asks for the file's write lock.
+func lockRequest(inode files.Inode, since files.Clock, truncate bool) *filespb.Request {
+	r := openRequest(inode, since)
+	r.GetOpen().Write, r.GetOpen().Truncate = true, truncate
+	return r
 }
 
 // createRequest asks for a new inode of a kind, with the permissions in mode.

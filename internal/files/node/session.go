@@ -32,16 +32,33 @@ func (fs *FS) connect(ctx context.Context) (files.Session, error) {
 	if session := fs.currentSession(); session != 0 { // Another call has opened it meanwhile.
 		return session, nil
 	}
-	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: fs.cfg.Owner}}}
+	reply, err := fs.openSession(ctx, fs.shared)
+	return files.Session(reply.GetSession()), err
+}
+
+// openFirstSession also decides whether the node shares its locks. It does so only if every chunk server that may run the
+// name server knows them, because the kernel cannot go back to its own locks while the file system is mounted.
+func (fs *FS) openFirstSession(ctx context.Context, info *filespb.FileSystem) error {
+	share := info.Format >= files.LinksFormat || info.Format == files.FirstFormat && len(info.OldServers) == 0
+	reply, err := fs.openSession(ctx, share)
+	if share && errs.KindOf(err) == errs.Version { // The leader has taken an old server for a new one.
+		reply, err = fs.openSession(ctx, false)
+	}
+	fs.shared = reply.GetSharesLocks()
+	return err
+}
+
+func (fs *FS) openSession(ctx context.Context, share bool) (*filespb.Reply, error) {
+	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: fs.cfg.Owner, SharesLocks: share}}}
 	reply, _, err := fs.send(ctx, r)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	_, err = fs.finish(r, reply, func(reply *filespb.Reply) { fs.session = files.Session(reply.Session) })
 	if err == syscall.EUSERS {
 		err = errs.New(errs.TooLarge, "", "the file system has its most nodes already")
 	}
-	return files.Session(reply.Session), err
+	return reply, err
 }
 
 // expire handles the name server's answer that a session has ended.
@@ -65,7 +82,11 @@ func (fs *FS) loseSession(why error) {
 			f.fail(why)
 		}
 		f.locked = false
+		if f.locks != nil {
+			f.locks.lose()
+		}
 	}
+	fs.findLosers()
 	for _, v := range fs.own {
 		v.lost = true
 	}

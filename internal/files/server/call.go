@@ -21,11 +21,15 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	if err := s.serving(ctx); err != nil {
 		return nil, err
 	}
-	if r.GetListNodes() != nil {
-		return s.listNodes(ctx)
-	}
-	if identity.FromContext(ctx).ReadOnly && !s.admitReadOnly(r) {
+	switch {
+	case r.GetListNodes() != nil:
+		return s.listNodes(ctx, maxPathsListed)
+	case r.GetListLocks() != nil:
+		return s.listLocks(ctx)
+	case identity.FromContext(ctx).ReadOnly && !s.admitReadOnly(r):
 		return &filespb.Reply{Errno: uint32(syscall.EROFS)}, nil
+	case r.GetWatch() != nil:
+		return s.watch(ctx, files.Session(r.Session))
 	}
 	var lease uint64
 	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {
@@ -86,7 +90,10 @@ func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply
 
 // answerChange applies a request, and replies once all that the reply could reveal is durable (F4).
 func (s *Server) answerChange(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
-	reply, flushed, err := s.change(ctx, r)
+	if err := s.confirmFormat(ctx, names.FormatFor(r)); err != nil {
+		return nil, err
+	}
+	reply, flushed, err := s.changeOrWait(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -107,8 +114,35 @@ func (s *Server) answerChange(ctx context.Context, r *filespb.Request) (*filespb
 	return s.durable.Load().Describe(reply), nil
 }
 
-// change applies a request, and returns what to wait for before the reply.
-func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, flushed <-chan struct{}, err error) {
+// confirmFormat asks the leader before a request is refused for its format, because that may just have been allowed.
+func (s *Server) confirmFormat(ctx context.Context, version uint32) error {
+	if version <= s.durable.Load().Format() || version <= s.lastReply().GetFormat() {
+		return nil
+	}
+	if _, err := s.report(ctx, 0); err != nil {
+		return errs.New(errs.Unavailable, "", "the name server cannot reach the metadata leader: %v", err)
+	}
+	return nil
+}
+
+// changeOrWait applies a request, after it has waited for other nodes if it may. It returns what to wait for before the reply.
+func (s *Server) changeOrWait(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, flushed <-chan struct{}, err error) {
+	session := files.Session(r.Session)
+	switch {
+	case r.GetAwaitLock() != nil:
+		reply, err = s.awaitLock(ctx, session, r.GetAwaitLock())
+	case r.GetOpen().GetWrite() && s.durable.Load().TakesTurns(session):
+		reply, err = s.awaitTurn(ctx, r)
+	default:
+		reply, err = s.change(ctx, r)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return reply, s.barrier(), err
+}
+
+// change applies a request that waits for no lock.
+func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id := files.Session(r.Session)
@@ -117,23 +151,31 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 		node.heard(beat)
 	}
 	if s.state.Pending() > maxPending {
-		return nil, nil, errs.New(errs.Overloaded, "", "too many changes wait for the index's log")
+		return nil, errs.New(errs.Overloaded, "", "too many changes wait for the index's log")
 	}
 	apply := func() { reply = s.state.Change(r, s.cfg.RT.Now().UnixNano()) }
-	if !s.state.ChangesDirectory(r) {
+	switch {
+	case r.GetSetLocks() != nil:
+		reply = s.setLocks(r, s.cfg.RT.Now())
+	case !s.state.ChangesDirectory(r):
 		apply()
-	} else if err := s.changeDirectories(ctx, apply); err != nil {
-		return nil, nil, err
+	default:
+		if err := s.changeDirectories(ctx, apply); err != nil {
+			return nil, err
+		}
 	}
 	switch {
 	case reply.Session != 0: // The node has seen nothing older than its session.
-		s.sessions[files.Session(reply.Session)] = &session{seen: files.Clock(reply.Session)}
+		s.addSession(files.Session(reply.Session), files.Clock(reply.Session))
 	case r.GetCloseSession() != nil:
 		delete(s.sessions, id)
+	case reply.Holder != nil && r.GetOpen() != nil:
+		s.askHolder(files.Inode(r.GetOpen().Inode), reply.Holder)
 	case reply.Holder != nil:
 		reply.Holder.Silent = s.isSilent(files.Session(reply.Holder.Session))
 	}
-	return reply, s.barrier(), nil
+	s.wakeWaiters()
+	return reply, nil
 }
 
 // update changes the state for the server's own tasks, and returns what to wait for until that is durable.
@@ -141,6 +183,7 @@ func (s *Server) update(change func(*names.State)) (flushed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(s.state)
+	s.wakeWaiters()
 	return s.barrier()
 }
 

@@ -74,12 +74,13 @@ func (s *Server) reportIfDue() func() {
 func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileSystemReply, error) {
 	began := s.cfg.RT.Now()
 	request := &filespb.ReportFileSystemRequest{Id: s.cfg.ID, Epoch: s.epoch, Server: s.status(), Floor: floor}
-	if s.lastReply().GetTakesHeld() {
-		request.Held = s.held.Load()
+	request.Held = s.held.Load()
+	if !s.lastReply().GetTakesHeld() {
+		omitNewFields(request)
 	}
 	reply, err := s.cfg.Cell.Meta().ReportFileSystem(ctx, request)
-	if errs.KindOf(err) == errs.Version && request.Held != nil { // a leader of an earlier release has taken over
-		request.Held = nil
+	if errs.KindOf(err) == errs.Version { // a leader of an earlier release has taken over
+		omitNewFields(request)
 		reply, err = s.cfg.Cell.Meta().ReportFileSystem(ctx, request)
 	}
 	if kind := errs.KindOf(err); kind == errs.LeaseLost || kind == errs.NotFound {
@@ -92,11 +93,18 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fromCell = reply
-	s.settings = names.Settings{Bytes: reply.SizeBytes, Cache: reply.Cache}
+	s.settings = names.Settings{Bytes: reply.SizeBytes, Cache: reply.Cache, AllowedFormat: reply.Format}
 	if s.state != nil {
 		s.applyReport()
 	}
 	return reply, nil
+}
+
+// omitNewFields makes a report fit for a leader of release 0.3.0.
+func omitNewFields(r *filespb.ReportFileSystemRequest) {
+	r.Held = nil
+	r.Server.Format = 0
+	r.Server.UnsharedNodes = 0
 }
 
 // applyReport gives the state what the leader last said. The caller holds mu.
@@ -128,6 +136,12 @@ func (s *Server) status() *filespb.NameServer {
 		out.UsedBytes = view.UsedBytes()
 		out.Names = view.Names()
 		out.IndexBytes = uint64(view.Tree().Bytes())
+		out.Format = view.Format()
+	}
+	for _, node := range s.sessions {
+		if node.unshared {
+			out.UnsharedNodes++
+		}
 	}
 	return out
 }

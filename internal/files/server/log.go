@@ -32,6 +32,7 @@ func (s *Server) writeLog() {
 	w := &logWriter{Server: s}
 	for s.cfg.RT.Wait(s.ctx, s.wakeLog) == nil {
 		entries, view, done := s.takeBatch()
+		s.journal.RequireVersion(view.Format())
 		if len(entries) > 0 && !w.append(view.Clock(), entries) {
 			return
 		}

@@ -32,7 +32,7 @@ type Config struct {
 	Tenant, Name string
 	ChunkServer  uint64
 	Secret       []byte
-	// CheckpointBytes is the length of the log below which no checkpoint is due. Default: 32 MiB.
+	// CheckpointBytes is the length of the log below which no checkpoint is due. Default: 512 KiB.
 	CheckpointBytes uint64
 }
 
@@ -64,6 +64,7 @@ type Server struct {
 	next        chan struct{} // closed when the changes that no batch has taken yet are durable
 	flushing    chan struct{} // closed when the batch in flight is durable; nil if there is none
 	sessions    map[files.Session]*session
+	queues      map[files.Inode]*queue
 	directories directoryLeases
 	validUntil  time.Time                      // no other name server serves before this time
 	problem     string                         // why the server cannot load or write the index, for the reports
@@ -81,6 +82,7 @@ func New(ctx context.Context, cfg Config) *Server {
 		confirming: task.NewSemaphore(cfg.RT, 1),
 		next:       make(chan struct{}),
 		sessions:   map[files.Session]*session{},
+		queues:     map[files.Inode]*queue{},
 	}
 	s.ctx, s.stop = context.WithCancelCause(ctx)
 	return s
@@ -152,9 +154,11 @@ func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
 		s.cfg.Log.Warn("the index was set back by a metadata restore or an accepted loss, and all sessions have ended")
 		task.Notify(s.wakeLog)
 	}
+	s.state.DropOrphanedLocks()
+	j.RequireVersion(view.Format())
 	s.directories.changed = s.state.Clock()
 	for id := range s.state.Sessions() {
-		s.sessions[id] = &session{}
+		s.addSession(id, 0)
 	}
 	s.cfg.Log.Info("name server started", "clock", view.Clock(), "sessions", len(s.sessions))
 	s.durable.Store(view)

@@ -26,6 +26,23 @@ type session struct {
 	// server gets a heartbeat, so no garbage is freed before then.
 	seen files.Clock
 	open []uint64 // the files that it has open, as pairs of an inode and a version
+
+	unshared bool // it may write, and does not share its locks
+	// What other nodes want of it, by inode, until its next Watch. asked gets a signal with each entry.
+	wantedFiles, wantedClaims map[uint64]*filespb.Wanted
+	asked                     chan struct{}
+}
+
+// addSession registers a session that the state has. The caller holds mu.
+func (s *Server) addSession(id files.Session, seen files.Clock) {
+	owner, _ := s.state.Owner(id)
+	s.sessions[id] = &session{
+		seen:         seen,
+		unshared:     !s.state.SharesLocks(id) && !strings.HasPrefix(owner, readOnlyMark),
+		wantedFiles:  map[uint64]*filespb.Wanted{},
+		wantedClaims: map[uint64]*filespb.Wanted{},
+		asked:        make(chan struct{}, 1),
+	}
 }
 
 func (n *session) heard(beat *filespb.NodeHeartbeat) {
@@ -63,6 +80,7 @@ func (s *Server) expireSessions() {
 			}
 		}
 		state.Evict(now)
+		s.forgetWaiters(s.cfg.RT.Now())
 	})
 }
 
@@ -87,11 +105,12 @@ func (s *Server) holders(clock files.Clock) *names.Holders {
 // maxPathsListed bounds the files that a list of nodes names for each.
 const maxPathsListed = 100
 
-func (s *Server) listNodes(ctx context.Context) (*filespb.Reply, error) {
+// listNodes returns the sessions, each with so many paths at most.
+func (s *Server) listNodes(ctx context.Context, paths int) (*filespb.Reply, error) {
 	if err := s.confirm(ctx); err != nil {
 		return nil, err
 	}
-	reply := &filespb.Reply{Nodes: s.durable.Load().Nodes(maxPathsListed)}
+	reply := &filespb.Reply{Nodes: s.durable.Load().Nodes(paths)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, node := range reply.Nodes {
@@ -121,9 +140,11 @@ func (s *Server) inUse() error {
 const readOnlyMark = "read-only: "
 
 // admitReadOnly reports whether a caller with read-only access may make a request. It must not touch a writer's session.
+// Nor may it hold writers up, so its locks stay on its own node.
 func (s *Server) admitReadOnly(r *filespb.Request) bool {
 	if open := r.GetOpenSession(); open != nil {
 		open.Owner = readOnlyMark + open.Owner
+		open.SharesLocks = false
 		return true
 	}
 	s.mu.Lock()

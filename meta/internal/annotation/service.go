@@ -56,6 +56,11 @@ func Value(view *state.View, v *state.Volume, name string) string {
 	return value
 }
 
+// Set gives a volume an annotation that the metadata service itself keeps.
+func Set(tx *consensus.Tx, v *state.Volume, name, value string) {
+	rows.Put(tx, prefixOf(*v)+name, row{Family: v.FamilyID(), Volume: v.ID, Value: value})
+}
+
 // visible splits a row's key, and reports whether its volume exists.
 func visible(view *state.View, key string, r row) (*pb.ListAnnotationsReply_Item, bool) {
 	parts := strings.SplitN(key, "/", 3)
@@ -113,7 +118,7 @@ func (s *Service) SetAnnotation(ctx context.Context, r *pb.SetAnnotationRequest)
 		case old == "" && rows.Count(tx, prefixOf(v)) >= maxPerVolume:
 			return errs.New(errs.TooLarge, "", "the volume has %d annotations, the maximum", maxPerVolume)
 		default:
-			rows.Put(tx, key, row{Family: v.FamilyID(), Volume: v.ID, Value: r.GetValue()})
+			Set(tx, &v, r.GetName(), r.GetValue())
 		}
 		s.prune(tx, key)
 		return nil
@@ -147,7 +152,7 @@ func Rename(tx *consensus.Tx, v *state.Volume, name string) error {
 		}
 		annotation := key[len(prefix):]
 		restored := annotation == files.RestoreAnnotation && !strings.HasPrefix(r.Value, files.Restoring)
-		if !restored && annotation != files.CheckedAnnotation {
+		if !restored && annotation != files.CheckedAnnotation && annotation != files.FormatAnnotation {
 			return errs.New(errs.Busy, "", "Kubernetes, a restore or another program knows it by its name").WithHint("clone a snapshot of it under the new name")
 		}
 		rows.Delete(tx, key)

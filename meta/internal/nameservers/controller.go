@@ -103,7 +103,7 @@ func (c *Controller) Run(ctx context.Context) {
 			if holder, _ := view.Session(v.Holder); v.Removed || v.Holder != 0 && !holder.Janitor {
 				continue
 			}
-			if server := c.nextServer(view, v.ID); server != 0 {
+			if server := c.nextServer(v.ID, c.candidates(view, v)); server != 0 {
 				calls.Go(func() { c.start(ctx, server, v) })
 			}
 		}
@@ -118,7 +118,7 @@ func (c *Controller) Run(ctx context.Context) {
 
 // nextServer returns the chunk server to ask, or 0 if no start is due. It takes one with the fewest name
 // servers, and after a failure the next in turn, because the last may be of an older release.
-func (c *Controller) nextServer(view *state.View, id layout.VolumeID) (best layout.ServerID) {
+func (c *Controller) nextServer(id layout.VolumeID, candidates []layout.ServerID) (best layout.ServerID) {
 	c.with(id, func(fs *fileSystem) {
 		waited := c.rt.Now().Sub(fs.startedAt)
 		if fs.removals > 0 || fs.starts > 0 && waited < startDelay.Delay(fs.starts) {
@@ -131,13 +131,13 @@ func (c *Controller) nextServer(view *state.View, id layout.VolumeID) (best layo
 		for _, other := range c.known {
 			load[other.server]++
 		}
-		for _, s := range view.Servers() {
-			better := load[s.ID] < load[best]
+		for _, server := range candidates {
+			better := load[server] < load[best]
 			if fs.starts > 0 {
-				better = best <= fs.server && s.ID > fs.server
+				better = best <= fs.server && server > fs.server
 			}
-			if s.Up && c.leader.Alive.Up(s.ID) && (best == 0 || better) {
-				best = s.ID
+			if best == 0 || better {
+				best = server
 			}
 		}
 		if best != 0 {

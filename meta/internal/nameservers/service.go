@@ -55,6 +55,7 @@ func (c *Controller) describe(view *state.View, v *state.Volume) *filespb.FileSy
 	fs.IndexDamage, fs.BackedUpSeq = c.indexDamage(view, v), backedUpSeq(view, v)
 	fs.IndexWaitsFor = c.indexWaitsFor(view, v)
 	fs.Unchecked = unchecked(view, v)
+	fs.Format, fs.OldServers = c.format(view, v), oldServers(view)
 	return fs
 }
 
@@ -151,7 +152,7 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 			fs.held = r.GetHeld()
 		}
 	})
-	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache, TakesHeld: true}
+	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache, TakesHeld: true, Format: c.format(view, v)}
 	c.addDamage(view, v, reply)
 	if v.FileSystem.Cache && r.GetServer().GetReady() {
 		reply.CacheLimitBytes = c.cacheLimit(view, v, r.GetServer().GetUsedBytes())

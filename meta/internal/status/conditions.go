@@ -36,6 +36,7 @@ const (
 	kindPolicyIncomplete   = "policy_incomplete"
 	kindFilesNearlyFull    = "files_nearly_full"
 	kindFilesUnchecked     = "files_unchecked"
+	kindLocksNotShared     = "locks_not_shared"
 	kindNoServers          = "no_servers"
 	kindNoRDMA             = "no_rdma"
 	kindRDMAFallback       = "rdma_fallback"
@@ -50,7 +51,7 @@ var (
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull, kindFilesUnchecked, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites}
+		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -21,7 +21,7 @@ type NameServers interface {
 }
 
 // FileSystemHealth says what is wrong with a file system. Any text may be empty.
-type FileSystemHealth struct{ Tenant, Name, Problem, Warning, Unchecked string }
+type FileSystemHealth struct{ Tenant, Name, Problem, Warning, Unchecked, UnsharedLocks string }
 
 func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 	if rp.NameServers == nil {
@@ -37,6 +37,9 @@ func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 			}
 			if h.Unchecked != "" {
 				c.warning(kindFilesUnchecked, "%s", h.Unchecked)
+			}
+			if h.UnsharedLocks != "" {
+				c.warning(kindLocksNotShared, "%s", h.UnsharedLocks)
 			}
 		})
 	}
@@ -137,7 +140,7 @@ func (e *explanation) fileSystem(h FileSystemHealth) {
 	if text, hint, _ := strings.Cut(h.Problem, "\n"); text != "" {
 		e.wrong(hint, "%s", text)
 	}
-	for _, warning := range []string{h.Unchecked, h.Warning} {
+	for _, warning := range []string{h.Unchecked, h.Warning, h.UnsharedLocks} {
 		if text, hint, _ := strings.Cut(warning, "\n"); text != "" {
 			e.warn(hint, "%s", text)
 		}

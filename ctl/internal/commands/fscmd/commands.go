@@ -12,6 +12,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/layout"
 )
 
@@ -23,7 +24,8 @@ type app struct{ *cli.App }
 func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{cli.Group("fs", "manage file systems that many nodes read and write",
-		a.createCommand(), a.listCommand(), a.showCommand(), a.setCommand(), a.removeCommand(), a.checkCommand(), a.repairCommand())}
+		a.createCommand(), a.listCommand(), a.showCommand(), a.locksCommand(), a.setCommand(), a.upgradeCommand(),
+		a.removeCommand(), a.checkCommand(), a.repairCommand())}
 }
 
 func sizeText[T int64 | uint64](n T) string { return layout.SizeText(uint64(n)) }
@@ -48,6 +50,9 @@ func (a *app) createCommand() *cobra.Command {
 				return a.Print(fs, func(w io.Writer) {
 					size.NoteRounding(w)
 					fmt.Fprintf(w, "created %s %s: %s, %d+%d, class %s\n\n", kind(fs), fs.Name, sizeText(fs.Size), fs.K, fs.M, fs.Class)
+					if fs.Format < files.LinksFormat {
+						fmt.Fprintf(w, "some servers run release 0.3.0, so it has no hard links or sockets until:  strake fs upgrade %s\n", fs.Name)
+					}
 					fmt.Fprintf(w, "mount it on each node:  strake mount %s DIR\n", fs.Name)
 				})
 			})
@@ -77,6 +82,13 @@ func kind(fs client.FileSystemInfo) string {
 		return "cache"
 	}
 	return "file system"
+}
+
+func formatText(fs client.FileSystemInfo) string {
+	if fs.Format >= files.LinksFormat {
+		return fmt.Sprint(fs.Format)
+	}
+	return fmt.Sprintf("%d, without hard links, pipes, sockets or extended attributes; see strake fs upgrade --help", fs.Format)
 }
 
 // reported returns a figure of the name server, or a dash if there is none.
@@ -116,7 +128,7 @@ func printList(w io.Writer, list []client.FileSystemInfo) {
 
 func (a *app) showCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "show a file system, its nodes, and the files that they have open for writing", Args: cli.ExactArgs(1), Example: "  strake fs show runs",
+		Use: "show NAME", Short: "show a file system, its nodes, and the files that they are writing", Args: cli.ExactArgs(1), Example: "  strake fs show runs",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithVolume(cmd.Context(), "show file system", args[0], func(ctx context.Context, cell *client.Cell) error {
 				return a.show(ctx, cell, args[0])
@@ -136,7 +148,7 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 			{"name", fs.Name}, {"kind", kind(fs)}, {"size", sizeText(fs.Size)}, {"used", reported(fs, sizeText(fs.UsedBytes))},
 			{"stored", sizeText(fs.StoredBytes) + " in sealed segments, with parity"}, {"names", reported(fs, fs.Names)}, {"nodes", reported(fs, fs.Nodes)},
 			{"snapshots", fmt.Sprint(fs.Snapshots)}, {"geometry", fmt.Sprintf("%d+%d", fs.K, fs.M)}, {"class", fs.Class}, {"tier", fs.Tier},
-			{"health", fs.Health}, {"state", fs.State}, {"name server", reported(fs, fmt.Sprint("on chunk server ", fs.Server))},
+			{"format", formatText(fs)}, {"health", fs.Health}, {"state", fs.State}, {"name server", reported(fs, fmt.Sprint("on chunk server ", fs.Server))},
 		}
 		if fs.Problem != "" {
 			lines = append(lines, [2]string{"problem", fs.Problem})

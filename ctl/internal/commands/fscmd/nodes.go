@@ -9,12 +9,13 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
 
-// nodesTimeout bounds the wait for the list of nodes. The rest of what strake fs show prints does not need the name server.
-const nodesTimeout = 10 * time.Second
+// nameServerTimeout bounds the wait for a list from the name server.
+const nameServerTimeout = 10 * time.Second
 
 // shown is the result of strake fs show.
 type shown struct {
@@ -26,26 +27,36 @@ type shown struct {
 type shownNode struct {
 	Owner        string   `json:"owner"`
 	Unresponsive bool     `json:"unresponsive"`
-	Writing      []string `json:"writing"`       // the first paths that it has open for writing
+	SharesLocks  bool     `json:"shares_locks"`  // otherwise its programs' locks hold only there
+	Writing      []string `json:"writing"`       // the first paths whose write locks it has
 	WritingCount uint64   `json:"writing_count"` // how many there are in all
 }
 
-func listNodes(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) []shownNode {
-	ctx, cancel := context.WithTimeout(ctx, nodesTimeout)
+// askNameServer makes a request that needs no session.
+func askNameServer(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo, r *filespb.Request) (*filespb.Reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, nameServerTimeout)
 	defer cancel()
 	backend := files.CellOf(cell)
 	info, err := backend.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})
-	if err != nil || !info.Server.GetReady() {
-		return nil
+	if err != nil {
+		return nil, err
 	}
-	request := &filespb.Request{FileSystem: fs.ID, Secret: info.Server.Secret, Op: &filespb.Request_ListNodes{ListNodes: &filespb.ListNodes{}}}
-	reply, err := backend.Call(ctx, info.Server.Address, request)
+	if !info.Server.GetReady() {
+		return nil, errs.New(errs.Unavailable, "", "its name server is not ready").WithHint("try again in a few seconds, or see `strake fs show %s`", fs.Name)
+	}
+	r.FileSystem, r.Secret = fs.ID, info.Server.Secret
+	return backend.Call(ctx, info.Server.Address, r)
+}
+
+// listNodes returns nil if the name server does not answer. The rest of what strake fs show prints does not need that.
+func listNodes(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) []shownNode {
+	reply, err := askNameServer(ctx, cell, fs, &filespb.Request{Op: &filespb.Request_ListNodes{ListNodes: &filespb.ListNodes{}}})
 	if err != nil {
 		return nil
 	}
 	list := []shownNode{}
 	for _, n := range reply.Nodes {
-		node := shownNode{Owner: n.Owner, Unresponsive: n.Silent, Writing: []string{}, WritingCount: n.Locks}
+		node := shownNode{Owner: n.Owner, Unresponsive: n.Silent, SharesLocks: n.SharesLocks, Writing: []string{}, WritingCount: n.Locks}
 		for _, path := range n.Writing {
 			node.Writing = append(node.Writing, string(path))
 		}
@@ -61,6 +72,10 @@ func printNodes(w io.Writer, list []shownNode) {
 		if n.Unresponsive {
 			state = "unresponsive"
 		}
+		locks := "shared"
+		if !n.SharesLocks {
+			locks = "not shared"
+		}
 		var paths []string
 		for _, path := range n.Writing {
 			paths = append(paths, printable(path))
@@ -71,14 +86,14 @@ func printNodes(w io.Writer, list []shownNode) {
 		if len(paths) == 0 {
 			paths = []string{"-"}
 		}
-		rows = append(rows, []string{printable(n.Owner), state, paths[0]})
+		rows = append(rows, []string{printable(n.Owner), state, locks, paths[0]})
 		for _, path := range paths[1:] {
-			rows = append(rows, []string{"", "", path})
+			rows = append(rows, []string{"", "", "", path})
 		}
 	}
 	if len(rows) > 0 {
 		fmt.Fprintln(w)
-		cli.Table(w, []string{"NODE", "STATE", "OPEN FOR WRITING"}, rows)
+		cli.Table(w, []string{"NODE", "STATE", "LOCKS", "WRITING"}, rows)
 	}
 }
 

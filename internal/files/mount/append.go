@@ -1,0 +1,113 @@
+package mount
+
+import (
+	"context"
+	"math"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"strake/internal/files/node"
+	"strake/internal/fusemount"
+	"strake/internal/task"
+)
+
+// The kernel appends at the size that it holds (K1), which is wrong after another node has appended. So the mount appends at
+// the end that the node knows, and then corrects the kernel's pages and size.
+
+// orderWait bounds how long a piece of a direct append waits for one that seems to come before it.
+const orderWait = time.Second
+
+// appends is the part of an inode that puts the pieces of direct appends in order (K4). It is guarded by inodes.mu.
+type appends struct {
+	appending  []uint64      // the kernel's offsets of the pieces in flight
+	nextAppend uint64        // the kernel's offset after the last piece
+	appended   chan struct{} // closed after the next piece; nil unless one waits for that
+}
+
+// mayContinue reports whether the kernel may have cut an append after a piece. It does so at the largest size of a request, and
+// for a buffered write also after a first, partial page.
+func mayContinue(in *fuse.WriteIn, direct bool) bool {
+	page, size := uint64(os.Getpagesize()), uint64(in.Size)
+	return size+page > fusemount.MaxRequest || !direct && size < page && (in.Offset+size)%page == 0
+}
+
+// appendBuffered appends a piece that the kernel has put into its pages. writtenBack is what the piece has waited for.
+func (f *fileSystem) appendBuffered(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte, writtenBack <-chan struct{}) (int, error) {
+	more := mayContinue(in, false)
+	off, n, err := h.AppendPiece(ctx, node.Piece{Data: data, More: more, Copied: true, Offset: in.Offset})
+	if err != nil {
+		return n, err
+	}
+	if off == in.Offset {
+		return n, f.finishWrite(ctx, h, in, data, writtenBack)
+	}
+	if f.inodes.mayHavePages(h) { // The wrong pages must go before the kernel's size covers them.
+		written := byteRange{in.Offset, in.Offset + uint64(n)}
+		lockedFrom := f.firstLocked(written)
+		f.dropPages(ctx, in.NodeId, byteRange{written.from, lockedFrom}, unlockedWait)
+		f.dropPages(ctx, in.NodeId, byteRange{lockedFrom, written.to}, doubtfulWait)
+	}
+	if !more {
+		f.refresh(h)
+	}
+	return n, nil
+}
+
+// appendDirect appends a piece that has bypassed the kernel's pages.
+func (f *fileSystem) appendDirect(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
+	defer f.inodes.awaitEarlierPieces(ctx, h, in)()
+	off, n, err := h.AppendPiece(ctx, node.Piece{Data: data, More: mayContinue(in, true)})
+	if err != nil {
+		return n, err
+	}
+	if f.inodes.mayHavePages(h) {
+		f.dropPages(ctx, in.NodeId, byteRange{min(off, in.Offset), math.MaxInt64}, unlockedWait)
+	}
+	if off > in.Offset {
+		f.refresh(h)
+	}
+	return n, nil
+}
+
+// awaitEarlierPieces waits until it is the turn of a piece of a direct append. The caller must call done after it.
+func (c *inodes) awaitEarlierPieces(ctx context.Context, h *handle, piece *fuse.WriteIn) (done func()) {
+	in, offset, end := h.inode, piece.Offset, piece.Offset+uint64(piece.Size)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in.appending = append(in.appending, offset)
+	for deadline := time.Now().Add(orderWait); in.comesLater(h, offset, deadline) && ctx.Err() == nil; {
+		if in.appended == nil {
+			in.appended = make(chan struct{})
+		}
+		appended := in.appended
+		c.mu.Unlock()
+		task.WaitFor(ctx, task.Real, appended, orderWait)
+		c.mu.Lock()
+	}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		i := slices.Index(in.appending, offset)
+		in.appending = slices.Delete(in.appending, i, i+1)
+		in.nextAppend = end
+		if in.appended != nil {
+			close(in.appended)
+			in.appended = nil
+		}
+	}
+}
+
+// comesLater reports whether a piece at an offset follows one that is in flight, or until a deadline one that has yet to arrive.
+func (in *inode) comesLater(h *handle, offset uint64, deadline time.Time) bool {
+	if slices.Min(in.appending) < offset {
+		return true
+	}
+	if offset == in.nextAppend {
+		return false
+	}
+	a, _ := h.Attr()
+	return offset > max(a.Size, in.attr.Size) && time.Now().Before(deadline)
+}

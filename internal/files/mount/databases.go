@@ -1,0 +1,161 @@
+package mount
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"syscall"
+
+	"strake/internal/files/locks"
+	"strake/internal/files/node"
+	"strake/internal/fusemount"
+)
+
+// SQLite in WAL mode and LMDB coordinate their processes through a file that all of them map. That is shared memory, which
+// two nodes cannot have, and with working locks nothing would tell them so. FUSE does not report maps, so the mount knows these
+// files by their names, and keeps each to one node with a lock of the kind locks.OneNode.
+//
+// LMDB can read without its shared memory, and does so if opening that fails with EROFS. That is safe while there is no
+// writer. So such readers and the writers take the two sides of a lock of the kind locks.Group on the data file.
+
+const (
+	walSuffix = "-shm"
+	// LMDB keeps a database either in a directory, or in a file with a second one beside it.
+	lmdbLock, lmdbData = "lock.mdb", "data.mdb"
+	lmdbSuffix         = "-lock"
+)
+
+// protectedBy returns the files of a database whose shared memory has a name, or nil for any other name.
+func protectedBy(name string) []string {
+	if database, ok := strings.CutSuffix(name, walSuffix); ok {
+		return []string{database, database + "-wal"}
+	}
+	if data := lmdbDataOf(name); data != "" {
+		return []string{data}
+	}
+	return nil
+}
+
+// lmdbDataOf returns the data file that belongs to one of LMDB's lock files, or "" for any other name.
+func lmdbDataOf(name string) string {
+	if name == lmdbLock {
+		return lmdbData
+	}
+	if data, ok := strings.CutSuffix(name, lmdbSuffix); ok {
+		return data
+	}
+	return ""
+}
+
+// guardOpen refuses a new handle if it would let two nodes use a database's shared memory.
+func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
+	if !f.fs.SharesLocks() {
+		return nil
+	}
+	h.sharedMemory = protectedBy(h.name.name) != nil
+	switch {
+	case !h.Writable(): // Copies and backups may read it.
+		return nil
+	case h.sharedMemory:
+		return f.openSharedMemory(ctx, h)
+	case f.hasLMDBLockOpen(h.name):
+		return h.guard(ctx, locks.Group, true, node.WaitBriefly)
+	}
+	return nil
+}
+
+// guard takes a lock that lasts as long as the handle.
+func (h *handle) guard(ctx context.Context, kind locks.Kind, exclusive bool, wait node.Wait) error {
+	l := locks.Whole(kind, h.number, exclusive)
+	l.PID = fusemount.ProcessOf(h.opener)
+	return h.Lock(ctx, l, program{l.PID, l.PID}, wait)
+}
+
+func (f *fileSystem) hasLMDBLockOpen(data entryName) bool {
+	writes := func(h *handle) bool { return h.Writable() }
+	if data.name == lmdbData && f.inodes.handleAt(entryName{data.dir, lmdbLock}, writes) != nil {
+		return true
+	}
+	return f.inodes.handleAt(entryName{data.dir, data.name + lmdbSuffix}, writes) != nil
+}
+
+func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
+	// LMDB opens the data file first only if it will not write.
+	reader := f.inodes.handleAt(entryName{h.name.dir, lmdbDataOf(h.name.name)}, func(other *handle) bool {
+		return other.opener == h.opener && !other.Writable()
+	})
+	if reader == nil {
+		return f.takeSharedMemory(ctx, h, node.WaitBriefly)
+	}
+	if err := f.takeSharedMemory(ctx, h, node.NoWait); err != syscall.EAGAIN {
+		return err
+	}
+	if err := reader.guard(ctx, locks.Group, false, node.WaitBriefly); err != nil {
+		return err
+	}
+	if err := f.catchUp(ctx, reader); err != nil {
+		return err
+	}
+	return syscall.EROFS
+}
+
+// takeSharedMemory keeps a file to this node. The program may have opened the database's other files while another node
+// still wrote them, and takes no further lock on those.
+func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.Wait) error {
+	if err := h.guard(ctx, locks.OneNode, true, wait); err != nil {
+		return err
+	}
+	for _, other := range f.protected(h) {
+		if err := other.Refresh(ctx); err != nil {
+			return err
+		}
+		if err := f.catchUp(ctx, other); err != nil {
+			return err
+		}
+	}
+	return h.CatchUp(ctx)
+}
+
+// guardLocking refuses locks on shared memory that another node uses. SQLite reads the file if it cannot open it for
+// writing, but not without a lock.
+func (f *fileSystem) guardLocking(ctx context.Context, h *handle) error {
+	if !h.sharedMemory || h.Holds(locks.Whole(locks.OneNode, h.number, true)) {
+		return nil
+	}
+	err := f.takeSharedMemory(ctx, h, node.NoWait)
+	if err == syscall.EAGAIN {
+		return syscall.ENOLCK
+	}
+	return err
+}
+
+// commitProtected commits a database's files before its shared memory passes to another node. SQLite closes them later.
+func (f *fileSystem) commitProtected(ctx context.Context, h *handle) {
+	for _, other := range f.protected(h) {
+		_ = other.Sync(ctx) // Its writers get the error.
+	}
+}
+
+// protected returns a handle of each open file that belongs to a handle's shared memory.
+func (f *fileSystem) protected(h *handle) (list []*handle) {
+	for _, name := range protectedBy(h.name.name) {
+		if other := f.inodes.handleAt(entryName{h.name.dir, name}, func(*handle) bool { return true }); other != nil {
+			list = append(list, other)
+		}
+	}
+	return list
+}
+
+// handleAt returns the newest handle that matches among those of the file with a name, or nil.
+func (c *inodes) handleAt(name entryName, matches func(*handle) bool) *handle {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if in := c.byName[name]; in != nil {
+		for _, h := range slices.Backward(in.handles) {
+			if matches(h) {
+				return h
+			}
+		}
+	}
+	return nil
+}

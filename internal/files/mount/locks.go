@@ -1,0 +1,165 @@
+package mount
+
+import (
+	"context"
+	"syscall"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"strake/internal/files/locks"
+	"strake/internal/files/node"
+	"strake/internal/fusemount"
+)
+
+// The kernel passes flock and fcntl locks on to a mount whose node shares its locks, and keeps no record of them. So the mount
+// also ends them: a process's fcntl locks when it closes any descriptor of the file, and all others with their open file.
+
+// program is a process that has taken a lock, with the one that has opened the file if the lock belongs to that open file.
+// A shell script opens a lock file, and has flock(1) lock it.
+type program struct{ locker, opener uint32 }
+
+// Made implements node.Program. The processes that those two have started count too.
+func (p program) Made(ctx context.Context) bool {
+	thread, ok := fusemount.ThreadOf(ctx)
+	return ok && (fusemount.Descends(thread, p.locker) || fusemount.Descends(thread, p.opener))
+}
+
+func lockIn(in *fuse.LkIn) locks.Lock {
+	l := locks.Whole(locks.Flock, in.Owner, in.Lk.Typ == syscall.F_WRLCK)
+	l.PID = in.Lk.Pid
+	if in.LkFlags&fuse.LK_FLOCK == 0 {
+		l.Kind, l.First, l.Last = locks.Range, in.Lk.Start, in.Lk.End
+	}
+	return l
+}
+
+func (f *fileSystem) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
+	h := f.handle(in.Fh)
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		if err := f.beforeLocking(ctx, h); err != nil {
+			return err
+		}
+		conflict, found, err := h.TestLock(ctx, lockIn(in))
+		out.Lk = fuse.FileLock{Start: conflict.First, End: conflict.Last, Typ: syscall.F_RDLCK, Pid: conflict.PID}
+		if !found {
+			out.Lk = fuse.FileLock{Typ: syscall.F_UNLCK}
+		} else if conflict.Exclusive {
+			out.Lk.Typ = syscall.F_WRLCK
+		}
+		return err
+	})
+}
+
+func (f *fileSystem) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
+	h, l := f.handle(in.Fh), lockIn(in)
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		if in.Lk.Typ == syscall.F_UNLCK {
+			return f.unlock(ctx, h, l)
+		}
+		held := h.Holds(l)
+		if err := f.lock(ctx, h, l, node.NoWait); err != nil {
+			return err
+		}
+		return f.finishLock(ctx, h, l, held)
+	})
+}
+
+// SetLkw waits until any signal arrives, as on a local disk, and whatever the mount's timeout is.
+func (f *fileSystem) SetLkw(interrupt <-chan struct{}, in *fuse.LkIn) fuse.Status {
+	if in.Lk.Typ == syscall.F_UNLCK {
+		return f.SetLk(interrupt, in)
+	}
+	h, l := f.handle(in.Fh), lockIn(in)
+	held := h.Holds(l)
+	status := f.requests.RunUntil(interrupt, &in.InHeader, func(ctx context.Context) error { return f.lock(ctx, h, l, node.WaitInQueue) })
+	if status != fuse.OK {
+		return status
+	}
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) error { return f.finishLock(ctx, h, l, held) })
+}
+
+// beforeLocking waits for the releases that programs have stopped waiting for, and keeps a database to one node.
+func (f *fileSystem) beforeLocking(ctx context.Context, h *handle) error {
+	if err := await(ctx, f.inodes.unlocked(h)); err != nil {
+		return err
+	}
+	return f.guardLocking(ctx, h)
+}
+
+func (f *fileSystem) lock(ctx context.Context, h *handle, l locks.Lock, wait node.Wait) error {
+	if err := f.beforeLocking(ctx, h); err != nil {
+		return err
+	}
+	if downgrades := !l.Exclusive && h.HoldsExclusive(l); downgrades && !h.sharedMemory {
+		if err := f.writeBackMaps(ctx, h); err != nil {
+			return err
+		}
+	}
+	holder := program{l.PID, l.PID}
+	if l.Kind == locks.Flock {
+		holder.opener = h.opener
+	}
+	return h.Lock(ctx, l, holder, wait)
+}
+
+// finishLock shows a program that has got a lock what the last holder wrote. If that fails, it takes the lock back, unless the
+// program had one in its range before.
+func (f *fileSystem) finishLock(ctx context.Context, h *handle, l locks.Lock, held bool) error {
+	err := f.catchUp(ctx, h)
+	if err != nil && !held {
+		_ = f.unlock(ctx, h, l) // It continues in the background.
+	}
+	return err
+}
+
+// unlock commits the file and releases a lock. If ctx ends first, that continues in the background.
+func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error {
+	if !h.Holds(l) {
+		return nil
+	}
+	done := make(chan struct{})
+	earlier := f.inodes.queueUnlock(h, done)
+	var err error // may be read once done is closed
+	go func() {
+		defer close(done)
+		ctx := context.Background()
+		_ = await(ctx, earlier)
+		if h.HoldsExclusive(l) && !h.sharedMemory {
+			_ = f.writeBackMaps(ctx, h) // It fails only with its context.
+		}
+		err = h.Unlock(ctx, l)
+	}()
+	if waitErr := await(ctx, done); waitErr != nil {
+		return waitErr
+	}
+	return err
+}
+
+// queueUnlock makes the file's later calls for locks wait for done, and returns what they had to wait for so far, or nil.
+func (c *inodes) queueUnlock(h *handle, done chan struct{}) (earlier <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	earlier = h.inode.unlocked
+	h.inode.unlocked = done
+	return earlier
+}
+
+func (c *inodes) unlocked(h *handle) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return h.inode.unlocked
+}
+
+// flushLocks does what the close of a descriptor means for the locks of a process and of the open file.
+func (f *fileSystem) flushLocks(in *fuse.FlushIn) fuse.Status {
+	h, ofProcess := f.handle(in.Fh), locks.Whole(locks.Range, in.LockOwner, false)
+	if !h.Holds(ofProcess) && len(h.Locks()) == 0 {
+		return fuse.OK
+	}
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		if err := f.unlock(ctx, h, ofProcess); err != nil {
+			return err
+		}
+		return h.MayClose(ctx, false)
+	})
+}

@@ -1,0 +1,90 @@
+package names
+
+import (
+	"syscall"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// lock gives a session a file's write lock. The caller stores the inode.
+func (s *State) lock(session files.Session, in *inode) {
+	in.writer = session
+	if s.Cache {
+		in.stage = hiddenWriting
+	}
+	s.put(lockKey(session, in.number), encodeClock(s.clock))
+	s.relocked = append(s.relocked, in.number)
+}
+
+// unlock releases a file's write lock. A file that is still hidden will never be complete, and is removed.
+func (s *State) unlock(session files.Session, file files.Inode) {
+	s.delete(lockKey(session, file))
+	s.relocked = append(s.relocked, file)
+	in, errno := s.inode(file)
+	if errno != 0 {
+		return
+	}
+	if in.stage != visible {
+		s.unlinkCached(&in)
+		return
+	}
+	in.writer = 0
+	s.putInode(&in)
+}
+
+func (s *State) release(session files.Session, r *filespb.Release) {
+	file := files.Inode(r.GetInode())
+	since, held := s.tree.Get(lockKey(session, file))
+	if held && clockOf(since) <= files.Clock(r.GetSince()) {
+		s.unlock(session, file)
+	}
+}
+
+// Writer returns the session that has a file's write lock, or 0.
+func (v *View) Writer(file files.Inode) files.Session {
+	in, _ := v.inode(file)
+	return in.writer
+}
+
+// Holder describes a session that has a lock on a file.
+func (v *View) Holder(session files.Session, file files.Inode) *filespb.LockHolder {
+	owner, _ := v.Owner(session)
+	since, writes := v.tree.Get(lockKey(session, file))
+	return &filespb.LockHolder{Session: uint64(session), Owner: owner, Since: uint64(clockOf(since)), TakesTurns: writes && v.TakesTurns(session)}
+}
+
+func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *filespb.Reply) syscall.Errno {
+	in, errno := s.regular(files.Inode(r.GetInode()))
+	if errno != 0 {
+		return errno
+	}
+	if holder := s.keptFrom(session, &in); holder != 0 {
+		reply.Holder = s.Holder(holder, in.number)
+		return syscall.EBUSY
+	}
+	if s.Cache && in.stage == visible {
+		s.renumber(&in, r.Truncate)
+	}
+	s.lock(session, &in)
+	s.putInode(&in)
+	s.addContent(session, &in, files.Clock(r.Since), reply)
+	return 0
+}
+
+// keptFrom returns the session that keeps another from taking a file's write lock, or 0.
+//
+// A node that does not share its locks has only the write lock to exclude other nodes, which it takes at the open. So
+// it does not get a file on which others hold advisory locks, and they get none while it has the file.
+func (v *View) keptFrom(session files.Session, in *inode) files.Session {
+	switch {
+	case in.writer == session:
+		return 0
+	case in.writer != 0 || v.SharesLocks(session):
+		return in.writer
+	}
+	for l := range v.Locks(in.number) {
+		return l.Session
+	}
+	return 0
+}

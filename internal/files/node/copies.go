@@ -1,0 +1,266 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// A shared map changes the kernel's copy of a page, and the kernel later writes the whole page back. If another node has
+// written to that page meanwhile, the copy's old bytes would undo the write. So the node knows what each copy held before the map
+// changed it, and writes back only the bytes that differ from that.
+//
+// A copy equals the file's block, except as recorded here. The node need not keep the old bytes: a block is never overwritten
+// in place (F1), so it keeps the old extents, and its heartbeats list their version. The caller drops its copies soon after
+// the file has changed, which ends these records.
+
+// copies describes the blocks whose copies differ from the file. It is guarded by FS.mu.
+type copies struct {
+	trackers int    // the handles through which copies can be changed; without any, nothing is recorded
+	last     uint64 // numbers the layers and the patches
+	// layers holds what other nodes have replaced, oldest first. A copy has the oldest layer that covers it.
+	layers []layer
+	// patches holds, by block, the bytes that went into a copy on top of its layer, or on top of the file's block.
+	patches map[uint64][]patch
+}
+
+// layer is the part of a version that the next one has replaced. The volume 0 stands for a hole.
+type layer struct {
+	number  uint64
+	version files.Clock
+	extents extents
+}
+
+type patch struct {
+	number uint64
+	at     int // within the block
+	data   []byte
+}
+
+// TrackCopies must be called before WriteBack is used with the handle. From then on, all copies of the file's blocks must come
+// from ReadCopy or from writes.
+func (h *Handle) TrackCopies() {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	h.tracks = true
+	h.f.copies.trackers++
+}
+
+// untrack undoes TrackCopies. The caller holds mu.
+func (c *copies) untrack() {
+	c.trackers--
+	if c.trackers == 0 {
+		c.layers, c.patches = nil, nil
+	}
+}
+
+// Copies reports whether any handle tracks the file's copies, and whether some of those may differ from the file.
+// mark is for CopiesDropped.
+func (h *Handle) Copies() (tracked, outdated bool, mark uint64) {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	c := &h.f.copies
+	return c.trackers > 0, len(c.layers) > 0 || len(c.patches) > 0, c.last
+}
+
+// CopiesDropped says that the caller has written back and dropped all copies that it had when Copies returned a mark.
+func (h *Handle) CopiesDropped(mark uint64) {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	c := &h.f.copies
+	c.layers = slices.DeleteFunc(c.layers, func(l layer) bool { return l.number <= mark })
+	for block, list := range c.patches {
+		c.patches[block] = slices.DeleteFunc(list, func(p patch) bool { return p.number <= mark })
+	}
+	maps.DeleteFunc(c.patches, func(_ uint64, list []patch) bool { return len(list) == 0 })
+}
+
+// ExpectAppend says that the caller has put the bytes of an append into its copies, at the offset that it takes for the end.
+func (h *Handle) ExpectAppend(p []byte, off uint64) {
+	f := h.f
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	if certain := f.exclusive() && f.attr.Size == off; !certain && f.copies.trackers > 0 {
+		forEachBlock(p, off, f.copies.patch)
+	}
+}
+
+// forEachBlock visits the parts of some bytes at an offset of the file that lie in each block.
+func forEachBlock(p []byte, off uint64, visit func(block uint64, at int, part []byte)) {
+	for len(p) > 0 {
+		at := int(off % files.BlockSize)
+		n := min(len(p), files.BlockSize-at)
+		visit(off/files.BlockSize, at, p[:n])
+		p, off = p[n:], off+uint64(n)
+	}
+}
+
+func (c *copies) patch(block uint64, at int, data []byte) {
+	if c.patches == nil {
+		c.patches = map[uint64][]patch{}
+	}
+	if len(data) == files.BlockSize {
+		c.patches[block] = nil
+	}
+	c.last++
+	c.patches[block] = append(c.patches[block], patch{c.last, at, slices.Clone(data)})
+}
+
+func (c *copies) hasLayer(from, to uint64) bool {
+	return slices.ContainsFunc(c.layers, func(l layer) bool {
+		first, end := l.extents.overlapping(from, to)
+		return first < end
+	})
+}
+
+// differ reports whether any copy in a range of blocks may differ from the file.
+func (c *copies) differ(from, to uint64) bool {
+	for block := from; block < to && len(c.patches) > 0; block++ {
+		if len(c.patches[block]) > 0 {
+			return true
+		}
+	}
+	return c.hasLayer(from, to)
+}
+
+// replaced records that the file is about to change from a version with some extents to one with others.
+func (c *copies) replaced(version files.Clock, old, next extents) {
+	if c.trackers == 0 {
+		return
+	}
+	if changed := old.changedIn(next); len(changed) > 0 {
+		c.last++
+		c.layers = append(c.layers, layer{c.last, version, changed})
+	}
+}
+
+// renewed records that the copies of a range of blocks equal the file.
+func (c *copies) renewed(from, to uint64) {
+	for i := range c.layers {
+		c.layers[i].extents.replace(from, to, extent{})
+	}
+	for block := from; block < to && len(c.patches) > 0; block++ {
+		delete(c.patches, block)
+	}
+}
+
+// wrote records bytes that went both into the file and into the copies.
+func (c *copies) wrote(p []byte, off uint64) {
+	if !c.differ(off/files.BlockSize, files.Blocks(off+uint64(len(p)))) {
+		return
+	}
+	forEachBlock(p, off, func(block uint64, at int, part []byte) {
+		if len(part) == files.BlockSize {
+			c.renewed(block, block+1)
+		} else if c.differ(block, block+1) {
+			c.patch(block, at, part)
+		}
+	})
+}
+
+// truncated records that the file and the copies were cut at an offset.
+func (c *copies) truncated(size uint64) {
+	if at := size % files.BlockSize; at > 0 {
+		c.wrote(make([]byte, files.BlockSize-at), size)
+	}
+}
+
+// missedAppend records that the file has grown from a size, but the copy of its last block has not.
+func (c *copies) missedAppend(size uint64) {
+	block, at := size/files.BlockSize, int(size%files.BlockSize)
+	if c.trackers == 0 || at == 0 || c.hasLayer(block, block+1) {
+		return
+	}
+	onTop := c.patches[block]
+	delete(c.patches, block)
+	c.patch(block, at, make([]byte, files.BlockSize-at))
+	c.patches[block] = append(c.patches[block], onTop...)
+}
+
+// WriteBack writes the bytes that a map has changed in the copies of some blocks. It never extends the file.
+func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
+	f := h.f
+	return h.change(ctx, 0, func() error {
+		f.fs.mu.Lock()
+		p = p[:min(uint64(len(p)), f.attr.Size-min(f.attr.Size, off))]
+		differ := f.copies.differ(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
+		f.fs.mu.Unlock()
+		if differ {
+			return f.merge(ctx, p, off)
+		}
+		_, err := f.write(ctx, p, off)
+		return err
+	})
+}
+
+// merge is WriteBack for copies that may differ from the file. The caller holds busy.
+func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
+	merged := make([]byte, len(p))
+	if _, err := f.readChanged(ctx, merged, off, false); err != nil {
+		return err
+	}
+	before := slices.Clone(merged)
+	if err := f.readCopied(ctx, before, off); err != nil {
+		return err
+	}
+	for i := range p {
+		if p[i] != before[i] {
+			merged[i] = p[i]
+		}
+	}
+	if _, err := f.write(ctx, merged, off); err != nil {
+		return err
+	}
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	forEachBlock(p, off, func(block uint64, at int, part []byte) {
+		if f.copies.differ(block, block+1) {
+			f.copies.patch(block, at, part)
+		}
+	})
+	return nil
+}
+
+// readCopied turns the file's bytes at an offset into those that their copies were given.
+func (f *file) readCopied(ctx context.Context, p []byte, off uint64) error {
+	from, to := off/files.BlockSize, files.Blocks(off+uint64(len(p)))
+	var old extents
+	patches := map[uint64][]patch{}
+	f.fs.mu.Lock()
+	for _, l := range slices.Backward(f.copies.layers) {
+		for _, e := range l.extents.within(from, to) {
+			old.replace(e.block, e.end(), e)
+		}
+	}
+	for block := from; block < to; block++ {
+		patches[block] = slices.Clone(f.copies.patches[block])
+	}
+	f.fs.mu.Unlock()
+	for _, e := range old {
+		from, to := e.bounds(p, off)
+		clear(p[from:to])
+	}
+	stored := slices.DeleteFunc(old, func(e extent) bool { return e.volume == 0 })
+	if err := f.readExtents(ctx, stored, p, off); err != nil {
+		return err
+	}
+	forEachBlock(p, off, func(block uint64, at int, part []byte) {
+		for _, patch := range patches[block] {
+			first, end := max(at, patch.at), min(at+len(part), patch.at+len(patch.data))
+			if first < end {
+				copy(part[first-at:end-at], patch.data[first-patch.at:])
+			}
+		}
+	})
+	return nil
+}
+
+// listCopies adds the versions that the copies need to a heartbeat. The caller holds mu.
+func (f *file) listCopies(beat *filespb.NodeHeartbeat) {
+	for _, l := range f.copies.layers {
+		beat.Open = append(beat.Open, uint64(f.inode), uint64(l.version))
+	}
+}

@@ -1,0 +1,280 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locks"
+	"strake/internal/task"
+)
+
+const (
+	// claimAge is how long a node keeps a claim that it does not use. If it dies with one, others wait for its session to end.
+	claimAge = 5 * time.Second
+	// closingTime is how long locks count as closing after the close of a descriptor that was not the last.
+	closingTime = 200 * time.Millisecond
+)
+
+// lockTable has the advisory locks of the node's programs on one file, to which it keeps a reference.
+//
+// What the name server has stored always covers what is held (F9). So the node adds a lock there first, and removes it there
+// last. If no other node uses the file's locks, the name server stores a claim instead, and the node needs no calls.
+type lockTable struct {
+	fs   *FS
+	file *file
+	// storing is held while a SetLocks is in flight.
+	storing *task.Semaphore
+
+	// The rest is guarded by fs.mu.
+	held    locks.Set
+	lost    locks.Set // were held when the session ended, and have not been released since
+	owners  []grant   // the last lock of each owner that has any in held or lost
+	stored  locks.Set // at the name server
+	claimed bool      // the node may grant locks by itself
+	users   int       // the calls in progress
+	usedAt  time.Time // when the last of them ended
+}
+
+// holder is who has taken a lock.
+type holder struct {
+	handle  *Handle
+	program Program // may be nil
+}
+
+// grant is a lock with its holder.
+type grant struct {
+	locks.Lock
+	holder
+}
+
+// anything is what counts as stored under a claim, and after a call whose outcome is not known. It equals no held set.
+func anything() locks.Set { return locks.Set{locks.Whole(locks.Claim, 0, true)} }
+
+// useLocks returns the file's table. The caller must call done.
+func (f *file) useLocks() *lockTable {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	if f.locks == nil {
+		f.locks = &lockTable{fs: f.fs, file: f.fs.hold(f.inode), storing: task.NewSemaphore(f.fs.cfg.RT, 1)}
+	}
+	f.locks.users++
+	return f.locks
+}
+
+func (t *lockTable) done() {
+	t.fs.mu.Lock()
+	defer t.fs.mu.Unlock()
+	t.users--
+	t.usedAt = t.fs.cfg.RT.Now()
+}
+
+// decideLocally grants or refuses a lock if that needs no other node's consent. Otherwise it makes sure that the name
+// server knows the locks of this node.
+func (t *lockTable) decideLocally(ctx context.Context, wanted grant, waits bool) (decided bool, err error) {
+	t.fs.mu.Lock()
+	conflict, conflicts := locks.Conflict(slices.Values(t.held), wanted.Lock)
+	granted := !conflicts && (t.claimed || t.held.Covers(wanted.Lock))
+	switch {
+	case t.lost.HasOwner(wanted.Lock):
+		err = syscall.ENOLCK
+	case granted:
+		err = t.add(wanted)
+	case conflicts && !conflict.Closing && !waits:
+		err = syscall.EAGAIN
+	}
+	t.fs.mu.Unlock()
+	switch {
+	case err != nil:
+		return true, err
+	case granted:
+		_ = t.sync(ctx) // The program has its lock, and the name server only learns that it needs less.
+		return true, nil
+	}
+	err = t.giveUpClaim(ctx)
+	return err != nil, err
+}
+
+// add records a lock that is granted. The caller holds mu.
+func (t *lockTable) add(g grant) error {
+	next := t.held.With(g.Lock)
+	if err := checkCount(next); err != nil {
+		return err
+	}
+	t.held = next
+	t.owners = append(slices.DeleteFunc(t.owners, func(other grant) bool { return other.SameOwner(g.Lock) }), g)
+	return nil
+}
+
+// remove records that the owner of a lock has released its range.
+func (t *lockTable) remove(l locks.Lock) error {
+	t.fs.mu.Lock()
+	defer t.fs.mu.Unlock()
+	next := t.held.Without(l)
+	if err := checkCount(next); err != nil { // Releasing the middle of a range leaves two.
+		return err
+	}
+	t.held = next
+	hadLost := len(t.lost) > 0
+	t.lost = t.lost.Without(l)
+	t.owners = slices.DeleteFunc(t.owners, func(g grant) bool { return !t.held.HasOwner(g.Lock) && !t.lost.HasOwner(g.Lock) })
+	if hadLost {
+		t.fs.findLosers()
+	}
+	return nil
+}
+
+// holdsExclusive reports whether the owner of a lock has an exclusive one. The caller holds mu.
+func (t *lockTable) holdsExclusive(owner locks.Lock) bool {
+	return slices.ContainsFunc(t.held, func(l locks.Lock) bool { return l.Exclusive && l.SameOwner(owner) })
+}
+
+// markClosing sets locks.Lock.Closing in the locks that were taken through a handle. The caller holds mu.
+func (t *lockTable) markClosing(h *Handle, closing bool) {
+	t.held = slices.Clone(t.held)
+	for i, l := range t.held {
+		if slices.ContainsFunc(t.owners, func(g grant) bool { return g.handle == h && g.SameOwner(l) }) {
+			t.held[i].Closing = closing
+		}
+	}
+}
+
+// acquire stores a lock at the name server, and then grants it unless ctx has ended. It fails with EAGAIN if the lock conflicts.
+func (t *lockTable) acquire(ctx context.Context, wanted grant) error {
+	var granted, abandoned bool // guarded by mu
+	install := func(reply *filespb.Reply) {
+		if reply.Attr != nil {
+			t.fs.current(reply.Attr)
+		}
+		granted = !abandoned && t.add(wanted) == nil
+	}
+	err := t.fs.detached(ctx, t.storing, func() error {
+		defer t.store()
+		return t.storeWith(wanted.Lock, install)
+	})
+	t.fs.mu.Lock()
+	defer t.fs.mu.Unlock()
+	abandoned = true
+	switch {
+	case granted:
+		return nil
+	case err == nil:
+		return syscall.ENOLCK
+	}
+	return err
+}
+
+// storeWith stores the held locks and a new one. It takes nothing away yet, because the program may have given up
+// by the time of the reply. The caller holds storing.
+func (t *lockTable) storeWith(l locks.Lock, install func(*filespb.Reply)) error {
+	t.fs.mu.Lock()
+	session, set := t.fs.session, append(slices.Clone(t.held), l)
+	if l.Exclusive {
+		set = t.held.With(l)
+	}
+	_, conflicts := locks.Conflict(slices.Values(t.held), l)
+	outdated := t.claimed || session == 0 || t.lost.HasOwner(l) // The caller must look again.
+	t.fs.mu.Unlock()
+	if conflicts || outdated {
+		return syscall.EAGAIN
+	}
+	return t.send(session, set, &filespb.SetLocks{Added: l.Message(), Claim: true}, install)
+}
+
+// send completes a request with a set of locks, and makes it in the session that has them. The caller holds storing.
+func (t *lockTable) send(session files.Session, set locks.Set, r *filespb.SetLocks, install func(*filespb.Reply)) error {
+	fs := t.fs
+	r.Inode = uint64(t.file.inode)
+	for _, l := range set {
+		r.Locks = append(r.Locks, l.Message())
+	}
+	request := &filespb.Request{Session: uint64(session), Op: &filespb.Request_SetLocks{SetLocks: r}}
+	_, err := fs.call(fs.ctx, request, func(reply *filespb.Reply) {
+		t.stored, t.claimed = set, reply.Claimed
+		if t.claimed {
+			t.stored = anything()
+		}
+		install(reply)
+	})
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if _, refused := err.(syscall.Errno); err != nil && !refused && fs.session == session {
+		t.stored = anything()
+	}
+	return err
+}
+
+// inSync reports whether the name server has to learn nothing. The caller holds mu.
+func (t *lockTable) inSync() bool { return t.claimed || slices.Equal(t.held, t.stored) }
+
+// store has the name server store no more than what is held. If that fails, maintain repeats it. The caller holds storing.
+func (t *lockTable) store() {
+	t.fs.mu.Lock()
+	session, set, needed := t.fs.session, t.held, !t.inSync()
+	t.fs.mu.Unlock()
+	if needed {
+		_ = t.send(session, set, &filespb.SetLocks{}, func(*filespb.Reply) {})
+	}
+}
+
+// sync is store for a caller that does not hold storing. If ctx ends first, it continues in the background.
+func (t *lockTable) sync(ctx context.Context) error {
+	t.fs.mu.Lock()
+	needed := !t.inSync()
+	t.fs.mu.Unlock()
+	if !needed {
+		return nil
+	}
+	return t.fs.detached(ctx, t.storing, func() error {
+		t.store()
+		return nil
+	})
+}
+
+// giveUpClaim stores the held locks in place of the claim, if the node has one.
+func (t *lockTable) giveUpClaim(ctx context.Context) error {
+	t.fs.mu.Lock()
+	t.claimed = false
+	t.fs.mu.Unlock()
+	return t.sync(ctx)
+}
+
+// askedForClaim gives up a claim in the background. The reply that grants it may still be on its way. The caller holds mu.
+func (fs *FS) askedForClaim(inode files.Inode) {
+	if f := fs.files[inode]; f != nil && f.locks != nil {
+		f.locks.giveUpClaimSoon()
+	}
+}
+
+// giveUpClaimSoon is giveUpClaim in a task of its own, after any call in flight. The caller holds mu.
+func (t *lockTable) giveUpClaimSoon() {
+	t.users++
+	t.fs.tasks.Go(func() {
+		defer t.done()
+		if t.storing.Acquire(t.fs.ctx) != nil {
+			return
+		}
+		defer t.storing.Release()
+		t.fs.mu.Lock()
+		t.claimed = false
+		t.fs.mu.Unlock()
+		t.store()
+	})
+}
+
+// maintain gives up a claim that is no longer used, repeats a store that has failed, and drops a table that is empty.
+// The caller holds mu.
+func (t *lockTable) maintain(now time.Time) {
+	idle := now.Sub(t.usedAt) >= claimAge
+	switch {
+	case t.users > 0:
+	case t.claimed && idle || !t.inSync():
+		t.giveUpClaimSoon()
+	case idle && len(t.owners) == 0:
+		t.file.locks = nil
+		t.file.drop()
+	}
+}

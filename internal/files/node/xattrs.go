@@ -1,0 +1,37 @@
+package node
+
+import (
+	"context"
+	"syscall"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// Xattrs returns all extended attributes of an inode, by name. One that has been removed has none.
+func (fs *FS) Xattrs(ctx context.Context, inode files.Inode) ([]*filespb.Xattr, error) {
+	reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_GetXattrs{GetXattrs: &filespb.GetXattrs{Inode: uint64(inode)}}}, nil)
+	if err == syscall.ESTALE || errs.KindOf(err) == errs.Version { // An older name server stores none.
+		return nil, nil
+	}
+	return reply.GetXattrs(), err
+}
+
+// SetXattr sets or removes an extended attribute. It fails with EOPNOTSUPP if the file system's format has none.
+func (fs *FS) SetXattr(ctx context.Context, r *filespb.SetXattr) (attr Attr, err error) {
+	_, err = fs.call(ctx, &filespb.Request{Op: &filespb.Request_SetXattr{SetXattr: r}}, func(reply *filespb.Reply) { attr = fs.current(reply.Attr) })
+	return attr, fs.explainFormat(err, syscall.EOPNOTSUPP)
+}
+
+// explainFormat turns the refusal of what needs files.LinksFormat into the error number that programs expect of a file
+// system without that feature. It logs the remedy once.
+func (fs *FS) explainFormat(err error, refusal syscall.Errno) error {
+	if err != syscall.EOPNOTSUPP && errs.KindOf(err) != errs.Version {
+		return err
+	}
+	if !fs.cache && !fs.explainedFormat.Swap(true) {
+		fs.cfg.Log.Warn("the file system has no hard links, pipes, sockets or extended attributes yet", "hint", "run `strake fs upgrade "+fs.cfg.Name.String()+"`")
+	}
+	return refusal
+}

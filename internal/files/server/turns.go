@@ -1,0 +1,97 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locks"
+	"strake/internal/task"
+)
+
+// awaitTurn gives a node a file's write lock when it is its turn. If that takes longer than pollTime, it answers EBUSY.
+func (s *Server) awaitTurn(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, err error) {
+	file, session := files.Inode(r.GetOpen().Inode), files.Session(r.Session)
+	wanted := locks.Whole(locks.Write, 0, true).In(session)
+	try := func(q *queue, now time.Time) bool {
+		q.join(wanted, now)
+		writer := s.state.Writer(file)
+		if q.ahead(wanted, now) != nil && writer != session {
+			reply = &filespb.Reply{Errno: uint32(syscall.EBUSY), Holder: s.holder(writer, file)}
+			return false
+		}
+		reply = s.state.Change(r, now.UnixNano())
+		if reply.Holder != nil {
+			s.askHolder(file, reply.Holder)
+			return false
+		}
+		q.leave(wanted)
+		return true
+	}
+	err = s.poll(ctx, file, &poll{wanted: wanted, try: try})
+	return reply, err
+}
+
+// holder describes a session that has a lock on a file, or returns nil for the session 0. The caller holds mu.
+func (s *Server) holder(session files.Session, file files.Inode) *filespb.LockHolder {
+	if session == 0 {
+		return nil
+	}
+	holder := s.state.Holder(session, file)
+	holder.Silent = s.isSilent(session)
+	return holder
+}
+
+// askHolder completes the holder in a refusal of the write lock, and asks that node for what is in the way. The caller holds mu.
+func (s *Server) askHolder(file files.Inode, holder *filespb.LockHolder) {
+	session := files.Session(holder.Session)
+	holder.Silent = s.isSilent(session)
+	switch {
+	case holder.TakesTurns:
+		s.ask(session, &filespb.Wanted{Inode: uint64(file), Since: holder.Since})
+	case s.state.Writer(file) != session:
+		s.askForClaim(file, session)
+	}
+}
+
+// ask tells a node, through its next Watch, that another wants something of it. The caller holds mu.
+func (s *Server) ask(id files.Session, wanted *filespb.Wanted) {
+	node := s.sessions[id]
+	if node == nil {
+		return
+	}
+	list := node.wantedFiles
+	if wanted.Claim {
+		list = node.wantedClaims
+	}
+	list[wanted.Inode] = wanted
+	task.Notify(node.asked)
+}
+
+// watch returns what a node was asked for. A reply that is lost costs only retryInterval.
+func (s *Server) watch(ctx context.Context, id files.Session) (*filespb.Reply, error) {
+	s.mu.Lock()
+	node := s.sessions[id]
+	s.mu.Unlock()
+	if node == nil { // The node learns from its next heartbeat that its session has ended.
+		return &filespb.Reply{}, s.cfg.RT.Sleep(ctx, retryInterval)
+	}
+	task.WaitFor(ctx, s.cfg.RT, node.asked, pollTime)
+	if err := s.ended(ctx); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	reply := &filespb.Reply{}
+	for _, list := range []map[uint64]*filespb.Wanted{node.wantedFiles, node.wantedClaims} {
+		for _, file := range slices.Sorted(maps.Keys(list)) {
+			reply.Wanted = append(reply.Wanted, list[file])
+		}
+		clear(list)
+	}
+	return reply, nil
+}
