@@ -110,11 +110,16 @@ func (s *Server) poll(ctx context.Context, file files.Inode, p *poll) error {
 		if !slices.Contains(q.polls, p) || !now.Before(deadline) {
 			break
 		}
-		s.mu.Unlock()
-		task.WaitFor(ctx, rt, p.over, retryInterval)
-		s.mu.Lock()
+		s.awaitRetry(ctx, p)
 	}
 	return nil
+}
+
+// awaitRetry releases mu until a poll is over or should be tried again. It also takes mu back if the simulator kills the task.
+func (s *Server) awaitRetry(ctx context.Context, p *poll) {
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	task.WaitFor(ctx, s.cfg.RT, p.over, retryInterval)
 }
 
 func (q *queue) run(p *poll, now time.Time) {
