@@ -26,6 +26,8 @@ import (
 const (
 	fileNodes = 3
 	caches    = 250 // of 1000 seeds
+	// holderFaults is how many of 1000 chances to harm a holder are taken.
+	holderFaults = 25
 	// cacheBytes holds about two files, and fileSystemBytes all.
 	cacheBytes, fileSystemBytes = 128 << 10, 1 << 20
 	// checkpointBytes is the length of the index's log at which a checkpoint is due.
@@ -36,6 +38,7 @@ const (
 
 func (s *Sim) playFiles() {
 	s.files = filework.NewModel(s.Loop, s.Chance(caches))
+	s.files.Exposed = s.holderFault
 	s.Opaque = true
 	s.build()
 	for _, c := range s.clients {
@@ -59,6 +62,7 @@ func (s *Sim) playFiles() {
 	}
 	s.meta.agree()
 	s.files.CheckNames()
+	s.files.CheckLocks()
 	s.fileDisaster(index.ID)
 }
 
@@ -103,6 +107,35 @@ func (s *Sim) nameServerFaults() {
 			node := s.clients[s.Rand.IntN(len(s.clients))]
 			s.Note("node is paused", uint64(node.Number))
 			node.Pause(nodeExpiry + d)
+		}
+	})
+}
+
+// holderFault at times aims a fault at a node that holds a lock or has its turn, or at the name server that knows of that.
+func (s *Sim) holderFault(cell *simclient.Client) {
+	if s.Healed || !s.Chance(holderFaults) {
+		return
+	}
+	holder := s.clients[slices.IndexFunc(s.clients, func(c *workload.Client) bool { return c.Cell == cell })]
+	s.After(s.Between(0, 5*time.Millisecond), func() {
+		if s.Healed || holder.Cell != cell || !holder.Up {
+			return
+		}
+		switch s.Rand.IntN(6) {
+		case 0:
+			s.Note("holder dies", uint64(holder.Number))
+			s.Rare("a holder killed")
+			holder.Kill()
+			s.After(s.Between(10*time.Millisecond, 8*time.Second), holder.Start)
+		case 1:
+			s.Note("holder is paused briefly", uint64(holder.Number))
+			holder.Pause(s.Between(100*time.Millisecond, nodeExpiry))
+		case 2:
+			s.Rare("a name server killed under a holder")
+			s.restartNameServer()
+		default:
+			s.Note("holder is paused", uint64(holder.Number))
+			holder.Pause(s.Between(nodeExpiry, 2*nodeExpiry))
 		}
 	})
 }
@@ -159,7 +192,10 @@ func (expiries) Enabled(context.Context, slog.Level) bool { return true }
 
 func (e expiries) Handle(_ context.Context, r slog.Record) error {
 	if e.s.Note(r.Message); r.Message == "a node's session has expired" {
-		e.s.files.Expired = e.s.Now
+		r.Attrs(func(session slog.Attr) bool {
+			e.s.files.SessionExpired(session.Value.Any().(files.Session))
+			return false
+		})
 		e.s.Rare("a node's session expired")
 	}
 	return nil

@@ -1,9 +1,19 @@
 // Package filework is the simulator's workload for a file system, and its checks.
 //
+// The nodes create, rewrite, rename and remove a few numbered files, each with one writer at a time (node.go). Except in a
+// cache, they also share some files that stay, with no locks (turns.go) and under locks (locks.go and guarded.go). Some nodes do
+// not share their locks, like those of an older release.
+//
 //	F-content   A read returns a whole version of its file, no older than the last close or sync that had returned
 //	            when the lookup began. In a cache, that is the version that was closed, unless its node renamed it earlier.
 //	F-open      An open file stays readable, unless a session has expired.
 //	F-names     The operations on names are linearizable.
+//	F-turns     Of the nodes that append to one file, or write different bytes of one, none loses or moves another's record.
+//	            The appends are in real-time order. That also holds for the write-back of a block that was read long before.
+//	F-locks     The grants and releases of advisory locks are linearizable. A lock may also end with its node's session.
+//	            A refusal is not checked, because most faults excuse one.
+//	F-guarded   The holder of a lock reads all that earlier holders have written under it, in the locked file and in another.
+//	            So no update is lost, not even to a node that has lost its lock during a pause.
 //	F-snapshot  A snapshot has such versions as of its creation, and never changes.
 //	F-end       In a healed cell the index is consistent, all files are readable, and new ones can be written.
 //	F-disaster  After a metadata restore or the loss of a block of the index, no file reads as other bytes.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"strake/client/simclient"
 	"strake/e2e/sim/des"
 	"strake/internal/files"
 )
@@ -27,19 +28,37 @@ type Model struct {
 	Cache bool
 	Ops   int  // that nodes have begun
 	Done  bool // the faults have ended
-	// Expired is when a name server last ended a session. 0: never.
-	Expired time.Duration
+	// Exposed is called when a node holds an advisory lock or has its turn to write, and so a fault would matter most.
+	Exposed func(*simclient.Client)
+
+	// expired is when a name server last ended a session. 0: never.
+	expired time.Duration
+	// endedAt has the clock at which a name server first ended each session. That may be lost with the name server.
+	endedAt map[files.Session]int64
 
 	clock     int64
 	seed      maphash.Seed
 	files     map[files.Inode]*history
 	calls     []porcupine.Operation
 	snapshots []*snapshot
+
+	records   [sharedFiles][]*record // of the log and of the slots
+	owners    uint64                 // counts the owners of locks
+	holds     []*hold
+	revisions []revision
 }
 
 // NewModel returns the Model of an empty file system.
 func NewModel(l *des.Loop, cache bool) *Model {
-	return &Model{Loop: l, Cache: cache, seed: maphash.MakeSeed(), files: map[files.Inode]*history{}}
+	return &Model{Loop: l, Cache: cache, seed: maphash.MakeSeed(), files: map[files.Inode]*history{}, endedAt: map[files.Session]int64{}}
+}
+
+// SessionExpired records that a name server is about to end a session.
+func (m *Model) SessionExpired(session files.Session) {
+	m.expired = m.Now
+	if m.endedAt[session] == 0 {
+		m.endedAt[session] = m.tick()
+	}
 }
 
 func (m *Model) tick() int64 {

@@ -11,6 +11,7 @@ import (
 	"strake/client/simclient"
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/locks"
 	"strake/internal/files/node"
 	"strake/internal/layout"
 )
@@ -22,6 +23,8 @@ const (
 	maxFile = 128 << 10
 	// expiryMargin is how long a session's end may take to become durable.
 	expiryMargin = 30 * time.Second
+	// unsharedNodes is how many nodes of 1000 do not share their locks.
+	unsharedNodes = 100
 )
 
 var background = context.Background()
@@ -30,29 +33,41 @@ var background = context.Background()
 type program struct {
 	*Model
 	cell     *simclient.Client
+	link     *link
 	fs       *node.FS
 	writing  map[files.Inode]bool // the inodes that one of its tasks writes
 	drafts   []*draft
 	renaming int // calls in flight
+
+	fillingSlots bool // one of its tasks writes the slots
 }
 
 func (m *Model) open(cell *simclient.Client, snapshot string, frozen bool) (*node.FS, error) {
-	return node.Open(background, node.Config{RT: cell.Runtime, Log: slog.New(slog.DiscardHandler), Cell: cell.FileBackend(),
-		Name: layout.VolumeName{Volume: Name, Snapshot: snapshot}, Owner: "a node", Frozen: frozen})
+	return node.Open(background, nodeConfig(cell, cell.FileBackend(), snapshot, frozen))
+}
+
+func nodeConfig(cell *simclient.Client, backend files.Cell, snapshot string, frozen bool) node.Config {
+	return node.Config{RT: cell.Runtime, Log: slog.New(slog.DiscardHandler), Cell: backend,
+		Name: layout.VolumeName{Volume: Name, Snapshot: snapshot}, Owner: "a node", Frozen: frozen}
 }
 
 func (m *Model) start(cell *simclient.Client) *program {
 	p := &program{Model: m, cell: cell, writing: map[files.Inode]bool{}}
+	p.link = &link{Cell: cell.FileBackend(), unshared: !m.Done && m.Chance(unsharedNodes)}
 	for p.fs == nil {
 		p.pause(200 * time.Millisecond)
-		p.fs, _ = m.open(cell, "", false) // the cell may be down
+		p.fs, _ = node.Open(background, nodeConfig(cell, p.link, "", false)) // the cell may be down
 	}
 	return p
 }
 
-// Run does random operations in two tasks, until the process is killed.
+// Run does random operations in several tasks, until the process is killed.
 func (m *Model) Run(cell *simclient.Client) {
 	p := m.start(cell)
+	if !m.Cache {
+		cell.Go(p.share)
+		cell.Go(p.share)
+	}
 	cell.Go(p.work)
 	p.work()
 }
@@ -132,7 +147,7 @@ func (p *program) read(name int) {
 	}
 	content, err := readAll(h)
 	p.Note("read", uint64(inode), uint64(len(content)), uint64(errs.KindOf(err)))
-	switch expired := p.Expired != 0 && p.Expired > began-expiryMargin; {
+	switch expired := p.expired != 0 && p.expired > began-expiryMargin; {
 	case err == nil:
 		p.checkContent("F-content", inode, since, content)
 	case p.Done:
@@ -149,42 +164,56 @@ func readAll(h *node.Handle) ([]byte, error) {
 	return content[:n], err
 }
 
-// openForWriting creates a file or opens the one that has the name, and returns its content.
-func (p *program) openForWriting(name int) (h *node.Handle, inode files.Inode, content []byte, err error) {
+// openForWriting creates a file or opens the one that has the name, unless the node's other task writes that.
+func (p *program) openForWriting(name int) (h *node.Handle, inode files.Inode, err error) {
 	end := p.begin(call{op: create, name: name})
 	if h, err = p.fs.CreateFile(background, files.RootInode, strconv.Itoa(name), 0o644, 0, 0); err == nil {
 		a, _ := h.Attr()
 		end(a.Inode, nil)
-		if inode = a.Inode; p.writing[inode] { // the other task has found it before this one has run
-			return nil, 0, nil, h.Close(background)
+		if p.writing[a.Inode] { // the other task has found it before this one has run
+			return nil, 0, h.Close(background)
 		}
-		p.writing[inode] = true
-		return h, inode, nil, nil
+		p.writing[a.Inode] = true
+		return h, a.Inode, nil
 	}
 	end(0, err)
-	since := p.tick()
 	if inode, err = p.lookup(name); err != nil || p.writing[inode] || p.Cache {
-		return nil, 0, nil, err
+		return nil, 0, err
 	}
 	p.writing[inode] = true
-	if h, err = p.fs.Open(background, inode, true); err == nil {
-		if content, err = readAll(h); err == nil {
-			p.checkContent("F-content", inode, since, content)
-			return h, inode, content, nil
-		}
-		_ = h.Close(background) // nothing was written
+	if h, err = p.fs.Open(background, inode, true); err != nil {
+		delete(p.writing, inode)
 	}
-	delete(p.writing, inode)
-	return nil, 0, nil, err
+	return h, inode, err
 }
 
-// write changes a file a few times.
+// write changes a file a few times, as its only writer. On a node that takes turns, that needs an advisory lock.
 func (p *program) write(name int) error {
-	h, inode, content, err := p.openForWriting(name)
+	since := p.tick()
+	h, inode, err := p.openForWriting(name)
 	if h == nil {
 		return err
 	}
 	defer delete(p.writing, inode)
+	var content []byte
+	if p.fs.TakesTurns() {
+		if err = h.Lock(background, locks.Whole(locks.Flock, p.newOwner(), true), nil, node.WaitBriefly); err == nil {
+			err = h.CatchUp(background)
+		}
+	}
+	if err == nil && !p.Cache {
+		if content, err = readAll(h); err == nil {
+			p.checkContent("F-content", inode, since, content)
+		}
+	}
+	if err != nil {
+		_ = h.Close(background) // nothing was written
+		return err
+	}
+	return p.changeAndClose(h, inode, content)
+}
+
+func (p *program) changeAndClose(h *node.Handle, inode files.Inode, content []byte) (err error) {
 	version := 0
 	d := &draft{inode: inode, content: content}
 	p.drafts = append(p.drafts, d)
@@ -250,6 +279,9 @@ func (m *Model) Finish(cell *simclient.Client, write bool) {
 	for name := range nameCount {
 		p.read(name)
 	}
+	if !p.Cache {
+		p.checkShared()
+	}
 	p.checkIndex()
 	for _, s := range p.snapshots {
 		p.readSnapshot(s)
@@ -260,6 +292,7 @@ func (m *Model) Finish(cell *simclient.Client, write bool) {
 	for name := range nameCount {
 		p.remove(name)
 	}
+	p.removeShared()
 	if write {
 		if err := p.write(0); err != nil {
 			p.Fail("F-end: a file cannot be written: %v", err)

@@ -1,0 +1,26 @@
+package filework
+
+import (
+	"context"
+	"slices"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// link is a node's way to the cell. It shows which sessions the node has had, which the node does not tell its programs.
+type link struct {
+	files.Cell
+	unshared bool            // the node does not share its locks
+	sessions []files.Session // oldest first
+}
+
+func (l *link) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
+	if open := r.GetOpenSession(); open != nil && l.unshared {
+		open.SharesLocks = false
+	}
+	if session := files.Session(r.Session); session != 0 && !slices.Contains(l.sessions, session) {
+		l.sessions = append(l.sessions, session)
+	}
+	return l.Cell.Call(ctx, address, r)
+}

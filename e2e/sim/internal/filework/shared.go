@@ -1,0 +1,75 @@
+package filework
+
+import (
+	"strconv"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/node"
+)
+
+// sharedFile is a file that several nodes have open for writing at once. It is created at its first use, and keeps its name.
+type sharedFile int
+
+const (
+	logFile     sharedFile = iota // gets appends
+	slotFile                      // gets writes to bytes that nobody else writes
+	flockFile                     // is locked as a whole
+	rangeFile                     // is locked in ranges
+	guardedFile                   // is written under the locks of those two
+	sharedFiles
+)
+
+func (f sharedFile) name() string { return "shared" + strconv.Itoa(int(f)) }
+
+// share uses the shared files, until the process is killed.
+func (p *program) share() {
+	for {
+		p.pause(time.Second)
+		switch n := p.Rand.IntN(100); {
+		case n < 15:
+			p.appendRecords()
+		case n < 30:
+			p.fillSlots()
+		case n < 40:
+			_ = p.readRecords(sharedFile(p.Rand.IntN(2))) // faults excuse its errors
+		case p.fs.SharesLocks():
+			p.useLock()
+		}
+	}
+}
+
+// openShared looks a file up and opens it. It creates the file for writing if there is none.
+func (p *program) openShared(f sharedFile, write bool) (*node.Handle, error) {
+	found, err := p.fs.Lookup(background, files.RootInode, f.name())
+	if err == syscall.ENOENT && write {
+		return p.fs.CreateFile(background, files.RootInode, f.name(), 0o644, 0, 0)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p.fs.OpenFound(background, found, write)
+}
+
+// checkShared checks the shared files in a healed cell, where the locks of all other nodes must end.
+func (p *program) checkShared() {
+	for _, f := range []sharedFile{logFile, slotFile} {
+		if err := p.readRecords(f); err != nil {
+			p.Fail("F-end: %s cannot be read: %v", f.name(), err)
+		}
+	}
+	for _, f := range []sharedFile{flockFile, rangeFile} {
+		if err := p.readLastRevisions(f); err != nil {
+			p.Fail("F-end: %s cannot be locked and read: %v", f.name(), err)
+		}
+	}
+}
+
+func (p *program) removeShared() {
+	for f := range sharedFiles {
+		if err := p.fs.Remove(background, files.RootInode, f.name(), false); err != nil && err != syscall.ENOENT {
+			p.Fail("F-end: %s cannot be removed: %v", f.name(), err)
+		}
+	}
+}
