@@ -56,8 +56,11 @@ func (f *file) spilledMost() bool {
 	return f.spills >= maxSpills
 }
 
-// touch records a change of the content. The caller holds mu.
+// touch records a change of the content. If the write lock has ended since the change began, it is lost (F8). The caller holds mu.
 func (f *file) touch() {
+	if !f.locked && !f.removed {
+		f.fail(errExpired())
+	}
 	now := f.fs.cfg.RT.Now()
 	if !f.changed {
 		f.changed = true

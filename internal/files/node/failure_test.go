@@ -1,0 +1,44 @@
+package node
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/filestest"
+)
+
+func TestAWriteThatOutlastsItsSessionIsNeverCommitted(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		ctx, paused, other := t.Context(), openNode(t, cell), openNode(t, cell)
+		h := create(t, paused, "f", "one")
+		must(t, h.Sync(ctx))
+		var cut atomic.Bool
+		session := uint64(paused.currentSession())
+		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+			if cut.Load() && r.Session == session {
+				return nil, errs.New(errs.Unavailable, "", "the node is cut off")
+			}
+			return deliver()
+		}})
+		_ = h.change(ctx, 0, func() error { // It has its turn, and is held up as by a slow write of its buffer.
+			cut.Store(true)
+			elsewhere := openName(t, other, "f", true)
+			_, err := elsewhere.Append(ctx, []byte(" two"))
+			must(t, err)
+			must(t, elsewhere.Close(ctx))
+			cut.Store(false)
+			time.Sleep(2 * heartbeatInterval)
+			_, err = h.f.write(ctx, make([]byte, files.BlockSize), 0)
+			return err
+		})
+		_, _ = h.Append(ctx, []byte(" four"))
+		if err := h.Close(ctx); errs.KindOf(err) != errs.LeaseLost {
+			t.Errorf("the close returns %v", err)
+		}
+		sees(t, other, "f", []byte("one two"))
+	})
+}
