@@ -66,8 +66,8 @@ func (f *fileSystem) appendDirect(ctx context.Context, h *handle, in *fuse.Write
 	if f.inodes.mayHavePages(h) {
 		f.dropPages(ctx, in.NodeId, byteRange{min(off, in.Offset), math.MaxInt64}, unlockedWait)
 	}
-	if off > in.Offset {
-		f.refresh(h)
+	if off > in.Offset { // The reply raises the kernel's size too little, so a read could end before the append.
+		_ = await(ctx, f.refresh(h)) // The append has succeeded, whether or not its process still waits.
 	}
 	return n, nil
 }
