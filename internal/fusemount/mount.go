@@ -116,6 +116,9 @@ func mountOptions(o Options) *fuse.MountOptions {
 	if o.Mutable { // Otherwise the kernel asks for the file's capabilities before each write.
 		m.ExtraCapabilities |= fuse.CAP_HANDLE_KILLPRIV_V2
 	}
+	if o.Writable {
+		m.ExtraCapabilities |= fuse.CAP_DIRECT_IO_ALLOW_MMAP
+	}
 	if !o.Writable {
 		m.Options, m.DirectMountFlags = append(m.Options, "ro"), m.DirectMountFlags|unix.MS_RDONLY
 	}

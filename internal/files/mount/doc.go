@@ -33,7 +33,7 @@
 //	M1  No name is cached, so each step of a path is a lookup. The node answers most of those for directories itself.
 //	M2  Every write goes through the kernel's pages, or with O_DIRECT under its own rules for that, and it makes every
 //	    truncation under the inode's lock. So the kernel keeps a node's descriptors and maps coherent, with
-//	    the help of M10. The exception is a descriptor that can only append, for which the mount drops the pages itself.
+//	    the help of M10. The exception is a descriptor with direct I/O for its appends, for which the mount drops the pages itself.
 //	M3  An open finds attributes that are no older than its own start. When the mount sees that a file has changed behind
 //	    the kernel, it invalidates the attributes once, and gives them no lifetime until the file has settled. The open then
 //	    asks twice in a row, and by K2 the second reply can only yield to one that is as new. Invalidating more often
@@ -50,6 +50,8 @@
 //	M9  A directory that is found under another parent than the kernel has it in gets another node ID.
 //	M10 Before a write returns, the kernel has dropped those of its pages that a read may have filled with older bytes.
 //	M11 On a node that takes turns, an append lands at the file's end whatever size the kernel holds, and with all its pieces.
+//	    With direct I/O, no page ever has it elsewhere, and the kernel's size covers it when it returns. A descriptor lacks that
+//	    if it got O_APPEND after its open, or can also read on Linux before 6.6. Its node's reads are then right only after a refresh.
 //	M12 A file that has changed behind the kernel is refreshed before a lock on it is granted, before it is opened while a
 //	    descriptor can write, and otherwise a second after such a descriptor's file has learned of the change. A refresh drops
 //	    the pages and raises the size, so the replies that its invalidation discards could only have told of a truncation.
