@@ -18,6 +18,16 @@ type change struct {
 	published int64
 	// optional marks a store that may have been past the end of the file, where it has no effect.
 	optional bool
+	// unplaced marks an append that another node's change may have moved. Its Cell says nothing.
+	unplaced bool
+}
+
+// endFor returns by when a change has taken effect, as another node's changes or those of its own node find.
+func (c *change) endFor(otherNode bool) int64 {
+	if c.Kind == storeMapped && otherNode {
+		return c.published
+	}
+	return c.Time.End
 }
 
 // stampOf returns what a change puts into a cell, and whether it touches the cell.
@@ -25,7 +35,7 @@ func (c *change) stampOf(cell int) (stamp uint64, touches bool) {
 	if c.Kind == truncate {
 		return 0, cell >= c.Cell
 	}
-	return c.Stamp, c.Cell <= cell && cell < c.Cell+c.Count
+	return c.Stamp, c.unplaced || c.Cell <= cell && cell < c.Cell+c.Count
 }
 
 // The values of the question whether a file is long enough to have a cell.
@@ -39,7 +49,7 @@ func (c *change) presenceOf(cell int) (presence uint64, decides bool) {
 	switch {
 	case c.Kind == truncate && cell >= c.Cell:
 		return absent, true
-	case c.Kind == truncate:
+	case c.Kind == truncate, c.unplaced:
 		return present, true
 	}
 	return present, c.Kind != storeMapped && cell < c.Cell+c.Count
@@ -92,7 +102,14 @@ func (f *file) check() string {
 	slices.SortFunc(f.sessions, func(a, b *session) int { return int(a.Open.Start - b.Open.Start) })
 	for i := range f.changes {
 		c := &f.changes[i]
+		c.unplaced = c.Kind == appendCells && f.changedElsewhere(c.by.Node, c.Time.End)
+	}
+	for i := range f.changes {
+		c := &f.changes[i]
 		c.optional = c.Kind == storeMapped && (c.Faulted || f.mayBePastTheEnd(c))
+		if fault := f.checkOnePlace(c); fault != "" {
+			return fmt.Sprintf("the append of process %d at 0 ms: %s\n%s", c.by.Worker, fault, describe(f.sessions, c.Time.Start))
+		}
 	}
 	for _, s := range f.sessions {
 		for _, a := range s.Accesses {
@@ -104,10 +121,40 @@ func (f *file) check() string {
 	return ""
 }
 
+// changedElsewhere reports whether another node had begun to change the file by some time.
+func (f *file) changedElsewhere(node int, by int64) bool {
+	return slices.ContainsFunc(f.changes, func(c change) bool { return c.by.Node != node && c.Time.Start <= by })
+}
+
+// checkOnePlace checks that all reads have found an unplaced append in one place.
+func (f *file) checkOnePlace(c *change) string {
+	if !c.unplaced || appendsThroughPages(c.by.Flags) {
+		return ""
+	}
+	var cells []int
+	for _, s := range f.sessions {
+		for _, a := range s.Accesses {
+			for i, stamps := range a.Seen {
+				if slices.Contains(stamps[:], c.Stamp) {
+					cells = append(cells, a.Cell+i)
+				}
+			}
+		}
+	}
+	if len(cells) > 0 && slices.Max(cells)-slices.Min(cells) >= c.Count {
+		return fmt.Sprintf("it was seen in the cells %d and %d", slices.Min(cells), slices.Max(cells))
+	}
+	return ""
+}
+
 // mayBePastTheEnd reports whether a store can have missed the file, although its process had seen the cell exist. A truncation
 // can have removed it since. And on a mount, fstat shows a part of an extending write before the kernel has raised its own size.
 func (f *file) mayBePastTheEnd(store *change) bool {
-	return f.truncatedDuring(store.Time, store.Cell) || view{f, store.by, store.access}.checkPresence(store.Cell, absent) == ""
+	truncated := slices.ContainsFunc(f.changes, func(c change) bool {
+		pending := span{store.Time.Start, store.endFor(c.by.Node != store.by.Node)}
+		return c.Kind == truncate && c.Cell <= store.Cell && c.Time.overlaps(pending)
+	})
+	return truncated || view{f, store.by, store.access}.checkPresence(store.Cell, absent) == ""
 }
 
 // truncatedDuring reports whether a truncation can have removed a cell within a time.
@@ -150,19 +197,18 @@ func (v view) mustSee(c *change) bool {
 		return false
 	case c.by.Node == s.Node:
 		return c.Time.End < v.access.Time.Start
-	case s.writable() && s.Linked:
-		// The other node had closed the file when this open returned. That does not hold for a file without a
-		// name, of which each node has its own copy.
-		return c.Time.End < s.Open.End
+	case s.Linked && s.lockedAt(v.access.Time.Start) && c.by.lockedAt(c.Time.Start) && c.Time.End < s.Locked:
+		// The other node had released its exclusive lock when this session got its own. That does not help with a
+		// file without a name, of which each node has its own copy.
+		return true
 	}
 	return c.published < s.Open.Start
 }
 
-// allows reports whether the access may find a value in a part of the file that begins as 0. The function effect
-// says what a change does to that part. The value must come from a change that was not over before a visible one began.
+// allows reports whether the access may find a value in a part of the file that begins as 0. The function effect says what a change
+// does to that part. The value must come from a change that was not over before a visible one began.
 func (v view) allows(value uint64, effect func(*change) (value uint64, touches bool)) bool {
-	newestStart, lastEnd := int64(math.MinInt64), int64(math.MinInt64)
-	found := value == 0
+	var sources, visible []*change
 	for i := range v.changes {
 		c := &v.changes[i]
 		result, touches := effect(c)
@@ -170,14 +216,17 @@ func (v view) allows(value uint64, effect func(*change) (value uint64, touches b
 		if !touches || isTheAccess || c.Time.Start > v.access.Time.End {
 			continue
 		}
-		if v.mustSee(c) {
-			newestStart = max(newestStart, c.Time.Start)
+		if v.mustSee(c) && !c.unplaced {
+			visible = append(visible, c)
 		}
 		if result == value {
-			found, lastEnd = true, max(lastEnd, c.Time.End)
+			sources = append(sources, c)
 		}
 	}
-	return found && lastEnd >= newestStart
+	return value == 0 && len(visible) == 0 || slices.ContainsFunc(sources, func(source *change) bool {
+		replaces := func(c *change) bool { return source.endFor(c.by.Node != source.by.Node) < c.Time.Start }
+		return !slices.ContainsFunc(visible, replaces)
+	})
 }
 
 func (v view) checkCells() string {
@@ -221,12 +270,14 @@ func (v view) checkSize(cells int) string {
 
 func (v view) checkAppend() string {
 	s, a := v.session, v.access
+	if v.changedElsewhere(s.Node, a.Time.End) {
+		return ""
+	}
 	for i := range v.changes {
 		c := &v.changes[i]
 		_, samePlace := c.stampOf(a.Cell)
-		sameCopy := c.by.Node == s.Node || c.by.Linked && s.Linked
 		both := span{min(c.Time.Start, a.Time.Start), max(c.Time.End, a.Time.End)}
-		if c.Kind == appendCells && c.Stamp != a.Stamp && samePlace && sameCopy && !v.truncatedDuring(both, a.Cell) {
+		if c.Kind == appendCells && c.Stamp != a.Stamp && samePlace && !c.unplaced && !v.truncatedDuring(both, a.Cell) {
 			return fmt.Sprintf("it shares cell %d with the append of the stamp %x", a.Cell, c.Stamp)
 		}
 	}

@@ -1,6 +1,7 @@
 package filestress
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"runtime/debug"
@@ -17,6 +18,8 @@ const (
 	maxWrite = 6
 	// maxAccesses bounds the accesses between an open and its close.
 	maxAccesses = 6
+	// storeMark is the lowest byte of a store's stamp.
+	storeMark = 0x80
 )
 
 // descriptor is an open file of a worker.
@@ -71,9 +74,7 @@ func (d *descriptor) statx(sync int) (st unix.Statx_t) {
 
 // call runs a call that must succeed.
 func (d *descriptor) call(what string, call func() error) span {
-	at, errno := timed(call)
-	d.w.expect(fmt.Sprintf("%s on inode %d with flags %#o", what, d.Inode, d.Flags), errno)
-	return at
+	return d.w.must(fmt.Sprintf("%s on inode %d with flags %#o", what, d.Inode, d.Flags), call)
 }
 
 func (d *descriptor) record(a access) { d.Accesses = append(d.Accesses, a) }
@@ -89,10 +90,13 @@ func (d *descriptor) useAndClose() {
 	if d.Flags&unix.O_ACCMODE == unix.O_RDWR {
 		choices = append(choices, d.store, d.store)
 	}
+	if d.w.rand.IntN(100) < d.w.locking {
+		d.lock()
+	}
 	for range d.w.rand.IntN(maxAccesses + 1) {
 		choices[d.w.rand.IntN(len(choices))]()
 	}
-	if d.writable() {
+	if d.Locked != 0 {
 		d.Linked = d.statx(unix.AT_STATX_FORCE_SYNC).Nlink > 0
 	}
 	if d.mapped != nil {
@@ -100,6 +104,16 @@ func (d *descriptor) useAndClose() {
 	}
 	d.record(access{Kind: closeFile, Time: d.call("close", func() error { return unix.Close(d.fd) })})
 	d.w.Sessions = append(d.w.Sessions, d.session)
+}
+
+func (d *descriptor) lock() {
+	mode := shared
+	if d.writable() {
+		mode = exclusive
+	}
+	at := d.call("flock", func() error { return lockRequest{Kind: flock, Mode: mode, Waits: true}.send(d.fd) })
+	d.Locked = at.End
+	d.record(access{Kind: lockFile, Time: at})
 }
 
 func (d *descriptor) fstat() {
@@ -122,14 +136,23 @@ func (d *descriptor) seekEnd() {
 	d.record(access{Kind: seekEnd, Time: at, Cell: cell})
 }
 
-// stamped returns cells that are filled with a new stamp.
-func (w *worker) stamped(count int) (data []byte, stamp uint64) {
+// writeStamp returns a new stamp whose bytes are all below storeMark.
+func (w *worker) writeStamp() uint64 {
 	w.written++
-	stamp = uint64(w.Worker+1)<<16 | w.written
-	for range count * cellBytes / stampBytes {
-		data = binary.LittleEndian.AppendUint64(data, stamp)
-	}
-	return data, stamp
+	return uint64(w.Worker+1)<<16 | w.written/storeMark<<8 | w.written%storeMark
+}
+
+// storeStamp returns a new stamp that differs from all others in every byte, unless the worker has used up its share of those.
+// A store changes only the bytes that differ from what its page held, so any other stamp could mix with another node's.
+func (w *worker) storeStamp() (stamp uint64, ok bool) {
+	value := uint64(storeMark + w.stored*w.Workers + w.Worker)
+	w.stored++
+	return value * 0x0101_0101_0101_0101, value <= 0xff
+}
+
+// stamped returns cells that are filled with a stamp.
+func stamped(stamp uint64, count int) []byte {
+	return bytes.Repeat(binary.LittleEndian.AppendUint64(nil, stamp), count*cellBytes/stampBytes)
 }
 
 // stampsOf returns the first and the last stamp of each cell. A local disk can show half of a write too.
@@ -142,9 +165,9 @@ func stampsOf(data []byte) (seen [][2]uint64) {
 
 func (d *descriptor) write() {
 	a := access{Kind: writeCells, Cell: d.w.rand.IntN(usualCells), Count: 1 + d.w.rand.IntN(maxWrite)}
-	data, stamp := d.w.stamped(a.Count)
+	a.Stamp = d.w.writeStamp()
+	data := stamped(a.Stamp, a.Count)
 	var n int
-	a.Stamp = stamp
 	a.Time = d.call("write", func() (err error) {
 		if d.Flags&unix.O_APPEND != 0 {
 			n, err = unix.Write(d.fd, data)
@@ -197,8 +220,11 @@ func (d *descriptor) load() {
 }
 
 func (d *descriptor) store() {
-	data, stamp := d.w.stamped(1)
-	a := access{Kind: storeMapped, Stamp: stamp}
+	stamp, ok := d.w.storeStamp()
+	if !ok {
+		return
+	}
+	a, data := access{Kind: storeMapped, Stamp: stamp}, stamped(stamp, 1)
 	d.useMap(&a, func(cell []byte) { copy(cell, data) })
 }
 

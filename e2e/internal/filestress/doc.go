@@ -2,18 +2,32 @@
 // their history against the guarantees in docs/files.md. It uses system calls only, so it also runs on a local
 // directory, which checks the checker.
 //
-// A run is a series of rounds, each in a fresh directory with a few shared names. The seed fixes each
-// process's choices, but not the order in which the processes run.
+// A run is a series of rounds. Each round plays all scenes, each in a fresh directory. The seed fixes each
+// process's choices, but not the order in which the processes run. In every scene, a call may fail only as it could
+// on a local disk.
 //
-// # What is checked
+// # The mixed scenes
 //
-//   - Errors: each call fails only as it could on a local disk, or with EBUSY after it has waited for another
-//     node's writer.
-//   - Names: opens, stats, renames and removals are linearizable.
+// The processes open, read, write, map, truncate, link, rename and remove a few files (mixed.go). In the first scene one
+// node writes under each name, in the second all do, and in the third most descriptors also take a flock.
+//
+//   - Names: opens, stats, links, renames and removals are linearizable.
 //   - Content: no read, mapped page or size is older than a change that it must see. It must see the changes
-//     of its own node, and those that another node had closed, synced or renamed before the file was opened.
-//     A descriptor that can write must see all earlier changes, because a file has one writer.
-//   - Appends: two appends get the same place only if a truncation can have come between them.
+//     of its own node, and those that another node had closed, synced, linked or renamed before the file was opened.
+//     Under a lock, it must also see what earlier holders wrote. Writes and truncations take effect in real-time order.
+//     For other nodes, a store into a map takes effect at any time until its sync or close.
+//   - Appends: two appends get the same place only if a truncation can have come between them. Once another node has
+//     changed the file, the position after an append proves nothing, and all reads must only agree on its place.
 //
-// The checker excuses one fault of newer kernels, which kernel.go describes.
+// The checker excuses one fault of newer kernels and one limit of older ones, which kernel.go describes.
+//
+// # The other scenes
+//
+//   - log: appends from all nodes arrive whole, once and in real-time order. A read finds only the bytes that the log has
+//     there in the end, and it does not end before a record that it must see. A read through the kernel's
+//     pages is excused if its node has appended through those, and may find zeros for a record that it need not see.
+//   - pages: each process changes its own bytes of shared pages, through a map or by writes, and none is ever undone.
+//   - counters: a holder of a lock reads the count and the size that the last holder left, however each of them gets at the file.
+//   - locks: the calls of flock and fcntl are linearizable. A refusal is excused while a conflicting call waits, and in a stall.
+//   - saves: nodes that each save one small file leave one whole version, unless a save takes two seconds.
 package filestress

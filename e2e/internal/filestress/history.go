@@ -3,6 +3,7 @@ package filestress
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,12 +26,45 @@ func now() int64 {
 
 func (s span) overlaps(other span) bool { return s.Start <= other.End && other.Start <= s.End }
 
-// history is what the processes did in one round.
+func (s span) duration() time.Duration { return time.Duration(s.End - s.Start) }
+
+// relativeTo formats a span in milliseconds since some time.
+func (s span) relativeTo(at int64) string {
+	return fmt.Sprintf("%9.3f to %9.3f ms", float64(s.Start-at)/1e6, float64(s.End-at)/1e6)
+}
+
+// history is what the processes did in one scene. Each scene fills only some of its lists.
 type history struct {
 	Sessions []session
 	Names    []nameCall
+	Records  []logRecord
+	Tails    []logTail
+	Bytes    []ownByte
+	Visits   []visit
+	Locks    []lockCall
+	Saves    []save
 	// Faults lists the results that are wrong whatever the other processes did.
 	Faults []string
+}
+
+func (h *history) add(other history) {
+	h.Sessions = append(h.Sessions, other.Sessions...)
+	h.Names = append(h.Names, other.Names...)
+	h.Records = append(h.Records, other.Records...)
+	h.Tails = append(h.Tails, other.Tails...)
+	h.Bytes = append(h.Bytes, other.Bytes...)
+	h.Visits = append(h.Visits, other.Visits...)
+	h.Locks = append(h.Locks, other.Locks...)
+	h.Saves = append(h.Saves, other.Saves...)
+	h.Faults = append(h.Faults, other.Faults...)
+}
+
+func (h *history) calls() int {
+	n := len(h.Names) + len(h.Records) + len(h.Tails) + len(h.Bytes) + len(h.Visits) + len(h.Locks) + len(h.Saves)
+	for _, s := range h.Sessions {
+		n += len(s.Accesses)
+	}
+	return n
 }
 
 // session is the use of one descriptor, from its open to its close. A stat of a path is a session too.
@@ -39,12 +73,16 @@ type session struct {
 	Inode        uint64
 	Flags        int
 	Open         span
+	// Locked is when the descriptor got a flock that it kept until its close, or 0. The lock is exclusive if it can write.
+	Locked int64
 	// Linked says that the file still had a name after the last access.
 	Linked   bool
 	Accesses []access
 }
 
 func (s *session) writable() bool { return s.Flags&unix.O_ACCMODE != unix.O_RDONLY }
+
+func (s *session) lockedAt(at int64) bool { return s.Locked != 0 && s.Locked <= at }
 
 type accessKind string
 
@@ -59,10 +97,11 @@ const (
 	fstatSize   accessKind = "stat"
 	seekEnd     accessKind = "seek to the end"
 	// These make the session's earlier changes visible to other nodes. syncWrites, which stands for a
-	// rename or for O_DSYNC, leaves out the stores into a map.
+	// rename, a link or O_DSYNC, leaves out the stores into a map.
 	syncFile   accessKind = "sync"
 	syncWrites accessKind = "publish writes"
 	closeFile  accessKind = "close"
+	lockFile   accessKind = "flock"
 )
 
 // access is one call on a descriptor or its map.
@@ -86,7 +125,7 @@ type nameOp string
 const (
 	findName      nameOp = "find"      // a stat, or an open without O_CREAT
 	findOrCreate  nameOp = "create"    // an open with O_CREAT
-	createNew     nameOp = "exclusive" // an open with O_CREAT and O_EXCL
+	createNew     nameOp = "exclusive" // an open with O_CREAT and O_EXCL, or a link to the process's own temporary file
 	removeName    nameOp = "remove"
 	renameToOther nameOp = "rename"  // onto the other name of the pair
 	replaceName   nameOp = "replace" // a rename of the process's own temporary file onto the name
@@ -106,16 +145,13 @@ type nameCall struct {
 func describe(sessions []*session, at int64) string {
 	const before, after = int64(5e8), int64(1e7)
 	var b strings.Builder
-	relative := func(s span) string {
-		return fmt.Sprintf("%9.3f to %9.3f ms", float64(s.Start-at)/1e6, float64(s.End-at)/1e6)
-	}
 	for _, s := range sessions {
 		if s.Open.Start > at+after || s.Accesses[len(s.Accesses)-1].Time.End < at-before {
 			continue
 		}
-		fmt.Fprintf(&b, "%s  process %d on node %d opens with flags %#o; linked at its end: %v\n", relative(s.Open), s.Worker, s.Node, s.Flags, s.Linked)
+		fmt.Fprintf(&b, "%s  process %d on node %d opens with flags %#o; linked at its end: %v\n", s.Open.relativeTo(at), s.Worker, s.Node, s.Flags, s.Linked)
 		for _, a := range s.Accesses {
-			fmt.Fprintf(&b, "%s      %s: cell %d, count %d, stamp %x, seen %x\n", relative(a.Time), a.Kind, a.Cell, a.Count, a.Stamp, a.Seen)
+			fmt.Fprintf(&b, "%s      %s: cell %d, count %d, stamp %x, seen %x\n", a.Time.relativeTo(at), a.Kind, a.Cell, a.Count, a.Stamp, a.Seen)
 		}
 	}
 	return b.String()

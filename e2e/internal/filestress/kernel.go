@@ -9,16 +9,41 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kernelZeroesWrites reports whether the kernel has a fault that no FUSE file system can work around, and that
-// go-fuse's loopback example shows too. Since Linux 6.17, the write-back of a mapped page zeroes the page past
-// the end of the file. A write that extends the file has by then put its data there, but not yet raised the size.
-var kernelZeroesWrites = sync.OnceValue(func() bool {
+// KernelSince reports whether the kernel is at least of some version.
+func KernelSince(major, minor int) bool {
+	return slices.Compare(kernelVersion(), []int{major, minor}) >= 0
+}
+
+var kernelVersion = sync.OnceValue(func() []int {
 	var name unix.Utsname
 	var major, minor int
 	_ = unix.Uname(&name) // it fails only for a bad address
 	_, _ = fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor)
-	return major > 6 || major == 6 && minor >= 17
+	return []int{major, minor}
 })
+
+// appendsThroughPages reports whether the kernel puts the appends of a descriptor into its pages, if that was opened with some
+// flags. It does so at the size that it holds, so the node's reads can find them in the wrong place until the mount has corrected that.
+func appendsThroughPages(flags int) bool {
+	return flags&unix.O_APPEND == 0 || flags&unix.O_ACCMODE == unix.O_RDWR && !mapsDirectFiles()
+}
+
+// mapsDirectFiles reports whether a mount can give direct I/O to a descriptor that can read.
+func mapsDirectFiles() bool { return KernelSince(6, 6) }
+
+// mayFindPadding reports whether a read of the log can find the zeros that fill a file's last page. The kernel takes a page
+// before it looks at the size, so it may use one from before an append that the read need not see.
+func (t logTail) mayFindPadding(records []logRecord, offset int) bool {
+	page := os.Getpagesize()
+	return !t.Direct && slices.ContainsFunc(records, func(r logRecord) bool {
+		return r.offset <= offset && r.offset/page == offset/page && !t.mustSee(r)
+	})
+}
+
+// kernelZeroesWrites reports whether the kernel has a fault that no FUSE file system can work around, and that
+// go-fuse's loopback example shows too. Since Linux 6.17, the write-back of a mapped page zeroes the page past
+// the end of the file. A write that extends the file has by then put its data there, but not yet raised the size.
+func kernelZeroesWrites() bool { return KernelSince(6, 17) }
 
 // mayBeZeroed reports whether that fault can have hit a cell of a write. The cell must have been past the end of the
 // file, in a page that a map on the same node had made dirty.

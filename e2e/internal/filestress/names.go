@@ -65,9 +65,8 @@ func checkNames(calls []nameCall) (faults []string) {
 				continue
 			}
 			operations = append(operations, porcupine.Operation{ClientId: c.Worker, Input: inContext(c, calls), Call: c.Time.Start, Return: c.Time.End})
-			start, end := c.Time.Start-calls[0].Time.Start, c.Time.End-calls[0].Time.Start
-			fmt.Fprintf(&text, "%9.3f to %9.3f ms  process %d on node %d: %s %d: inode %d %s\n",
-				float64(start)/1e6, float64(end)/1e6, c.Worker, c.Node, c.Op, c.Name, c.Inode, unix.ErrnoName(c.Errno))
+			fmt.Fprintf(&text, "%s  process %d on node %d: %s %d: inode %d %s\n",
+				c.Time.relativeTo(calls[0].Time.Start), c.Worker, c.Node, c.Op, c.Name, c.Inode, unix.ErrnoName(c.Errno))
 		}
 		if !porcupine.CheckOperations(model, operations) {
 			faults = append(faults, fmt.Sprintf("the calls on the names %d and %d have no valid order\n%s", 2*number, 2*number+1, &text))

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 )
@@ -14,9 +15,7 @@ import (
 const (
 	// workerVariable marks a process that Run has started.
 	workerVariable = "STRAKE_FILE_STRESS_WORKER"
-	// stepsPerRound keeps a round's history short enough for the check of names, and for a person to read.
-	stepsPerRound = 30
-	// maxReported bounds the faults of one kind in an error.
+	// maxReported bounds the faults in an error.
 	maxReported = 20
 )
 
@@ -30,6 +29,8 @@ type Options struct {
 	// Run ends after at least Rounds rounds, and at least Duration.
 	Rounds   int
 	Duration time.Duration
+	// Only limits the rounds to the scenes whose names contain it.
+	Only string
 	// Progress is called after each round with the totals so far. It may be nil.
 	Progress func(rounds, calls int)
 }
@@ -76,14 +77,16 @@ func Run(o Options) error {
 	}
 	began, calls := time.Now(), 0
 	for round := 0; round < o.Rounds || time.Since(began) < o.Duration; round++ {
-		h, err := runRound(o, processes, round)
-		if err != nil {
-			return err
+		for i, s := range scenes() {
+			if !strings.Contains(s.name, o.Only) {
+				continue
+			}
+			h, err := play(o, processes, task{Seed: o.Seed, Round: uint64(round), Scene: i})
+			if err != nil {
+				return fmt.Errorf("seed %d, round %d, scene %s:\n%w", o.Seed, round, s.name, err)
+			}
+			calls += h.calls()
 		}
-		if faults := h.check(); len(faults) > 0 {
-			return fmt.Errorf("seed %d, round %d:\n%s", o.Seed, round, strings.Join(faults, "\n"))
-		}
-		calls += h.calls()
 		if o.Progress != nil {
 			o.Progress(round+1, calls)
 		}
@@ -107,13 +110,19 @@ func (p *process) stop() {
 	_ = p.cmd.Wait() // a failure has already ended the round
 }
 
-func runRound(o Options, processes []*process, round int) (all history, err error) {
-	name := fmt.Sprintf("/stress-%d-%d", o.Seed, round)
-	if err := os.Mkdir(o.Dirs[0]+name, 0o755); err != nil {
+// play runs one scene in a fresh directory, and checks it.
+func play(o Options, processes []*process, t task) (all history, err error) {
+	s := scenes()[t.Scene]
+	var dirs []string
+	for _, dir := range o.Dirs {
+		dirs = append(dirs, fmt.Sprintf("%s/stress-%d-%d-%s", dir, t.Seed, t.Round, s.name))
+	}
+	if err := s.prepare(dirs[0]); err != nil {
 		return all, err
 	}
+	t.Workers, t.Nodes = len(processes), len(dirs)
 	for i, p := range processes {
-		t := task{Worker: i, Node: p.node, Dir: o.Dirs[p.node] + name, Seed: o.Seed, Round: uint64(round), Steps: stepsPerRound}
+		t.Worker, t.Node, t.Dir = i, p.node, dirs[p.node]
 		err = errors.Join(err, p.tasks.Encode(t))
 	}
 	for i, p := range processes {
@@ -121,25 +130,11 @@ func runRound(o Options, processes []*process, round int) (all history, err erro
 		if ended := p.histories.Decode(&h); ended != nil {
 			err = errors.Join(err, fmt.Errorf("process %d has ended: %w", i, ended))
 		}
-		all.Sessions = append(all.Sessions, h.Sessions...)
-		all.Names = append(all.Names, h.Names...)
-		all.Faults = append(all.Faults, h.Faults...)
+		all.add(h)
 	}
-	return all, errors.Join(err, os.RemoveAll(o.Dirs[0]+name))
-}
-
-// check returns the first faults of each kind. Those of calls come first, because a failed call can cause the others.
-func (h *history) check() (faults []string) {
-	for _, kind := range [][]string{h.Faults, checkContent(h.Sessions), checkNames(h.Names)} {
-		faults = append(faults, kind[:min(len(kind), maxReported)]...)
+	// The faults of calls come first, because a failed call can cause the others.
+	if faults := slices.Concat(all.Faults, s.check(&all, dirs)); len(faults) > 0 {
+		err = errors.Join(err, errors.New(strings.Join(faults[:min(len(faults), maxReported)], "\n")))
 	}
-	return faults
-}
-
-func (h *history) calls() int {
-	n := len(h.Names)
-	for _, s := range h.Sessions {
-		n += len(s.Accesses)
-	}
-	return n
+	return all, errors.Join(err, os.RemoveAll(dirs[0]))
 }

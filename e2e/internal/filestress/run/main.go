@@ -21,6 +21,7 @@ func main() {
 	flag.Uint64Var(&o.Seed, "seed", 1, "the seed of the processes' choices")
 	flag.IntVar(&o.Rounds, "rounds", 3, "the least number of rounds")
 	flag.DurationVar(&o.Duration, "duration", 0, "the least time to run for")
+	flag.StringVar(&o.Only, "only", "", "run only the scenes whose names contain this")
 	flag.Parse()
 	o.Dirs = flag.Args()
 	if len(o.Dirs) == 0 {

@@ -1,0 +1,203 @@
+package filestress
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	logFile = "log"
+	// Each process opens the log logSessions times, and makes logSteps appends or reads each time.
+	logSessions, logSteps = 3, 10
+	// A record begins with its ID. maxRecord is the largest append that is certain to stay whole.
+	idBytes, maxRecord = 4, 512 << 10
+	// A read begins up to tailBytes before the end of the log, and asks for twice as many.
+	tailBytes = 16 << 10
+)
+
+// logRecord is an append. Its content follows from its ID and its length.
+type logRecord struct {
+	ID           uint32
+	Worker, Node int
+	Flags        int // of the open
+	Length       int
+	Time         span
+	Published    int64 // when its descriptor was closed
+
+	offset int // in the final log
+}
+
+func (r logRecord) content() []byte {
+	data := make([]byte, r.Length)
+	var seed [32]byte
+	binary.LittleEndian.PutUint32(seed[:], r.ID)
+	_, _ = rand.NewChaCha8(seed).Read(data) // it never fails
+	copy(data, seed[:idBytes])
+	return data
+}
+
+// logTail is a read near the end of the log.
+type logTail struct {
+	Worker, Node int
+	Opened       int64 // when the open of its descriptor began
+	Direct       bool  // a mount is certain to have given that direct I/O
+	Time         span
+	Offset       int
+	Data         []byte
+}
+
+// appendToLog appends and reads. In every third round, the descriptors may get O_APPEND only after their open, so that a mount
+// cannot give them direct I/O.
+func appendToLog(w *worker) {
+	for range logSessions {
+		flags := []int{unix.O_WRONLY, unix.O_RDWR}[w.rand.IntN(2)]
+		if (w.Seed+w.Round)%3 != 0 || w.rand.IntN(2) == 0 {
+			flags |= unix.O_APPEND
+		}
+		tail, first := logTail{Worker: w.Worker, Node: w.Node, Opened: now()}, len(w.Records)
+		var fd, reader int
+		if w.rand.IntN(2) == 0 {
+			fd, reader = w.openFile(logFile, flags), w.openFile(logFile, unix.O_RDONLY)
+			tail.Direct = flags&unix.O_APPEND != 0 && mapsDirectFiles()
+		} else {
+			reader, fd = w.openFile(logFile, unix.O_RDONLY), w.openFile(logFile, flags)
+		}
+		w.must("F_SETFL", func() error {
+			_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_APPEND)
+			return err
+		})
+		for range logSteps {
+			if w.rand.IntN(3) == 0 {
+				w.readTail(reader, tail)
+				continue
+			}
+			r := logRecord{ID: uint32(w.Worker+1)<<16 | uint32(len(w.Records)), Worker: w.Worker, Node: w.Node, Flags: flags, Length: w.recordLength()}
+			r.Time = w.writeAt(fd, 0, r.content())
+			w.Records = append(w.Records, r)
+		}
+		published := w.closeFile(fd).End
+		for i := range w.Records[first:] {
+			w.Records[first+i].Published = published
+		}
+		w.closeFile(reader)
+	}
+}
+
+// recordLength returns that of a line in most cases, and otherwise up to a few pages or up to maxRecord.
+func (w *worker) recordLength() int {
+	longest := 200
+	if n := w.rand.IntN(50); n == 0 {
+		longest = maxRecord
+	} else if n < 15 {
+		longest = 10_000
+	}
+	return idBytes + w.rand.IntN(longest-idBytes+1)
+}
+
+// readTail completes a logTail that describes a descriptor, and records it.
+func (w *worker) readTail(fd int, t logTail) {
+	t.Offset = max(0, int(w.sizeOf(fd))-w.rand.IntN(tailBytes))
+	t.Time.Start = now()
+	t.Data = w.readAt(fd, int64(t.Offset), 2*tailBytes)
+	t.Time.End = now()
+	w.Tails = append(w.Tails, t)
+}
+
+func checkLog(h *history, dirs []string) []string {
+	var log []byte
+	faults := checkFinal(dirs, logFile, func(content []byte) string {
+		log = content
+		return placeRecords(h.Records, content)
+	})
+	for _, t := range h.Tails {
+		if fault := t.check(h.Records, log); fault != "" && len(faults) == 0 {
+			faults = append(faults, fmt.Sprintf("the read of process %d on node %d at 0 ms: %s\n%s", t.Worker, t.Node, fault, describeLog(h, t.Time.Start)))
+		}
+	}
+	return faults
+}
+
+// placeRecords sets the offsets of the records, which must make up the log in the order of their calls.
+func placeRecords(records []logRecord, log []byte) (fault string) {
+	missing := map[uint32]*logRecord{}
+	for i := range records {
+		missing[records[i].ID] = &records[i]
+	}
+	var lastStart int64
+	for offset := 0; offset < len(log); {
+		var r *logRecord
+		if offset+idBytes <= len(log) {
+			r = missing[binary.LittleEndian.Uint32(log[offset:])]
+		}
+		switch {
+		case r == nil:
+			return fmt.Sprintf("no new record begins at %d", offset)
+		case !bytes.HasPrefix(log[offset:], r.content()):
+			return fmt.Sprintf("record %x of %d bytes at %d is not whole; its flags were %#o", r.ID, r.Length, offset, r.Flags)
+		case r.Time.End < lastStart:
+			return fmt.Sprintf("record %x at %d follows one that was appended after it", r.ID, offset)
+		}
+		delete(missing, r.ID)
+		r.offset, lastStart = offset, max(lastStart, r.Time.Start)
+		offset += r.Length
+	}
+	if len(missing) > 0 {
+		return fmt.Sprintf("%d records are missing", len(missing))
+	}
+	return ""
+}
+
+func (t logTail) check(records []logRecord, log []byte) (fault string) {
+	misplaces := func(r logRecord) bool {
+		return r.Node == t.Node && r.Time.Start <= t.Time.End && appendsThroughPages(r.Flags)
+	}
+	if !t.Direct && slices.ContainsFunc(records, misplaces) {
+		return ""
+	}
+	end := t.Offset + len(t.Data)
+	for i, b := range t.Data {
+		if at := t.Offset + i; at >= len(log) || b != log[at] && (b != 0 || !t.mayFindPadding(records, at)) {
+			return fmt.Sprintf("it has %x at %d, where the log never had that; it read from %d to %d", t.Data[i:min(i+8, len(t.Data))], at, t.Offset, end)
+		}
+	}
+	for _, r := range records {
+		if t.mustSee(r) && len(t.Data) < 2*tailBytes && end < r.offset+r.Length {
+			return fmt.Sprintf("it ends at %d, before the end of record %x", end, r.ID)
+		}
+	}
+	return ""
+}
+
+func (t logTail) mustSee(r logRecord) bool {
+	return r.Node == t.Node && r.Time.End < t.Time.Start || r.Published < t.Opened
+}
+
+// describeLog lists the appends and reads around a time, for the report of a fault.
+func describeLog(h *history, at int64) string {
+	type line struct {
+		time span
+		text string
+	}
+	var lines []line
+	for _, r := range h.Records {
+		lines = append(lines, line{r.Time, fmt.Sprintf("process %d on node %d appends %x with flags %#o from %d to %d", r.Worker, r.Node, r.ID, r.Flags, r.offset, r.offset+r.Length)})
+	}
+	for _, t := range h.Tails {
+		lines = append(lines, line{t.Time, fmt.Sprintf("process %d on node %d reads from %d to %d", t.Worker, t.Node, t.Offset, t.Offset+len(t.Data))})
+	}
+	slices.SortFunc(lines, func(a, b line) int { return cmp.Compare(a.time.End, b.time.End) })
+	var b strings.Builder
+	for _, l := range lines {
+		if l.time.overlaps(span{at - 5e7, at + 1e7}) {
+			fmt.Fprintf(&b, "%s  %s\n", l.time.relativeTo(at), l.text)
+		}
+	}
+	return b.String()
+}

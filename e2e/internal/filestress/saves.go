@@ -1,0 +1,60 @@
+package filestress
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// savedFiles is how many files each process saves, each once, so that no later save hides a mixture.
+	savedFiles = 5
+	// saveTime is how long a node keeps a file that it has created or truncated.
+	saveTime = 2 * time.Second
+)
+
+// save is the writing of a whole file, from its open to its close.
+type save struct {
+	Name    string
+	Content []byte
+	Time    span
+}
+
+// saveVersions saves files of which one process on each node has the name. Two processes of one node could mix their
+// versions, as on a local disk.
+func saveVersions(w *worker) {
+	for i := range savedFiles {
+		s := save{Name: fmt.Sprintf("%d-%d", w.Worker/w.Nodes, i), Content: bytes.Repeat([]byte{byte(1 + w.Worker)}, 1+w.rand.IntN(20_000))}
+		s.Time.Start = now()
+		fd := w.openFile(s.Name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC)
+		for offset := 0; offset < len(s.Content); {
+			length := min(1+w.rand.IntN(8000), len(s.Content)-offset)
+			w.writeAt(fd, int64(offset), s.Content[offset:][:length])
+			offset += length
+		}
+		s.Time.End = w.closeFile(fd).End
+		w.Saves = append(w.Saves, s)
+	}
+}
+
+func checkSaves(h *history, dirs []string) (faults []string) {
+	if len(slices.Compact(slices.Clone(dirs))) < len(dirs) { // The processes were on one node after all.
+		return nil
+	}
+	byName := map[string][]save{}
+	for _, s := range h.Saves {
+		byName[s.Name] = append(byName[s.Name], s)
+	}
+	for name, saves := range byName {
+		faults = append(faults, checkFinal(dirs, name, func(content []byte) string {
+			if slices.ContainsFunc(saves, func(s save) bool { return bytes.Equal(s.Content, content) || s.Time.duration() >= saveTime }) {
+				return ""
+			}
+			return fmt.Sprintf("its %d bytes are no whole version, but runs of %v", len(content), slices.Compact(content))
+		})...)
+	}
+	return faults
+}
