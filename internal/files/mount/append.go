@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -25,6 +26,23 @@ type appends struct {
 	appending  []uint64      // the kernel's offsets of the pieces in flight
 	nextAppend uint64        // the kernel's offset after the last piece
 	appended   chan struct{} // closed after the next piece; nil unless one waits for that
+}
+
+// bypassesPages reports whether a new descriptor gets direct I/O. An append then comes in one request, and never lands in the
+// wrong pages. A reader of a file that gets such appends has it too, so that it never finds the zeros after an earlier end (K10).
+// A descriptor that can read may be mapped, which older kernels refuse with direct I/O.
+func (f *fileSystem) bypassesPages(opened *node.Handle, flags uint32) bool {
+	access := accessOf(flags)
+	if access != syscall.O_WRONLY && f.server.KernelSettings().Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP == 0 {
+		return false
+	}
+	if access != syscall.O_RDONLY {
+		return flags&syscall.O_APPEND != 0
+	}
+	a, _ := opened.Attr()
+	f.inodes.mu.Lock()
+	defer f.inodes.mu.Unlock()
+	return slices.ContainsFunc(f.inodes.held(a.Inode).writers, func(h *handle) bool { return h.direct })
 }
 
 // mayContinue reports whether the kernel may have cut an append after a piece. It does so at the largest size of a request, and

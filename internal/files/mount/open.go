@@ -210,9 +210,6 @@ func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateI
 }
 
 // admit makes a handle of a file that a thread has opened. If it refuses that, it closes the file.
-//
-// A descriptor for appending gets direct I/O, so that each append comes in one request and never lands in the wrong
-// pages. One that can also read may be mapped, which older kernels refuse with direct I/O.
 func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint32, name entryName, flags uint32) (*handle, error) {
 	h := &handle{Handle: opened, opener: thread, name: name, opening: true}
 	f.mu.Lock()
@@ -220,8 +217,7 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 	h.number = f.last
 	f.mu.Unlock()
 	if f.fs.TakesTurns() {
-		mapsDirect := f.server.KernelSettings().Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
-		h.direct = flags&syscall.O_APPEND != 0 && (accessOf(flags) == syscall.O_WRONLY || accessOf(flags) == syscall.O_RDWR && mapsDirect)
+		h.direct = f.bypassesPages(opened, flags)
 		if accessOf(flags) == syscall.O_RDWR {
 			h.TrackCopies()
 		}
