@@ -1,12 +1,14 @@
 package compat
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -194,6 +196,7 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 		early.addFiles(local, "early")
 		early.expect(describeTree(t, local))
 		early.unmount()
+		c.fails("version", c.current, "fs upgrade files --yes")
 
 		c.installCurrent()
 		for _, p := range slices.Concat(c.Metas, c.Chunkds) {
@@ -208,12 +211,65 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 		oldMount.expect(describeTree(t, local))
 		newMount.expect(describeTree(t, local))
 		takeTurnsAppending(t, oldMount, newMount)
-		oldMount.unmount()
-		newMount.unmount()
+		c.checkMixedLocks(oldMount, newMount)
 		for _, binary := range []string{c.current, c.old} {
 			c.run(binary, "fs check files --data")
 		}
+		c.checkUpgradeOfTheFormat(oldMount, newMount)
+		oldMount.unmount()
+		newMount.unmount()
 	})
+}
+
+// checkMixedLocks checks that the release's mount, whose locks are its own, cannot open a lock file that a new mount has locked.
+func (c *cell) checkMixedLocks(old, current mount) {
+	lock, err := os.Create(current.path("lock"))
+	must(c.t, err)
+	defer lock.Close()
+	must(c.t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+	if _, err := os.OpenFile(old.path("lock"), os.O_RDWR, 0); !errors.Is(err, unix.EBUSY) {
+		c.t.Errorf("the release's mount opens a locked file: %v", err)
+	}
+	if list := c.run(c.current, "fs locks files"); !regexp.MustCompile(`(?s)/lock +holds +flock.*not listed`).MatchString(list) {
+		c.t.Errorf("the locks are listed as:\n%s", list)
+	}
+	if shown := c.run(c.current, "fs show files"); !strings.Contains(shown, "not shared") {
+		c.t.Errorf("fs show prints:\n%s", shown)
+	}
+	c.eventually(func() bool {
+		return strings.Contains(c.try(c.current, "status").Stdout, "locks hold only within the node")
+	})
+
+	must(c.t, unix.Flock(int(lock.Fd()), unix.LOCK_UN))
+	held, err := os.OpenFile(old.path("lock"), os.O_RDWR, 0)
+	must(c.t, err)
+	defer held.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != unix.EAGAIN {
+		c.t.Errorf("locking a file that the release's mount has open for writing: %v", err)
+	}
+}
+
+// checkUpgradeOfTheFormat checks that the release loses only what the command says, and only from the first hard link on.
+func (c *cell) checkUpgradeOfTheFormat(old, current mount) {
+	if err := os.Link(current.path("log"), current.path("link")); !errors.Is(err, unix.EPERM) {
+		c.t.Errorf("a hard link before the upgrade: %v", err)
+	}
+	c.fails("invalid-argument", c.current, "fs upgrade files")
+	c.run(c.current, "fs upgrade files --yes")
+	c.run(c.current, "snapshot create files@upgraded")
+	must(c.t, os.Link(current.path("log"), current.path("link")))
+	c.run(c.current, "snapshot create files@linked")
+
+	must(c.t, os.WriteFile(old.path("log"), []byte("rewritten"), 0o644))
+	must(c.t, os.Remove(old.path("log")))
+	for _, m := range []mount{old, current} {
+		if got, err := os.ReadFile(m.path("link")); string(got) != "rewritten" {
+			c.t.Errorf("%s reads %q, %v through the other name", m.process.Name, got, err)
+		}
+	}
+	c.mount(c.old, "files@upgraded").unmount()
+	c.fails("version", c.old, "fs check files@linked")
+	c.run(c.current, "fs check files --data")
 }
 
 // takeTurnsAppending checks that each mount sees what the other has closed, and can continue the file.

@@ -90,6 +90,7 @@ m = mmap.mmap(os.open("b/map", os.O_RDONLY), 0, access=mmap.ACCESS_COPY); assert
 		"two removals of one tree":    `mkdir -p a/tree/{1..20}/d; rm -rf a/tree & rm -rf b/tree; wait $!; test ! -e a/tree`,
 		"a removed working directory": `mkdir a/cwd; cd b/cwd; rmdir "$0/a/cwd"; test $(stat --cached=never -c %h .) = 0; test -z "$(ls)"`,
 		"no inherited device":         `ls -l /proc/$$/fd > fds; if grep /dev/fuse fds; then exit 1; fi`,
+		"a pipe":                      `mkfifo a/pipe; test -p b/pipe; echo through > a/pipe & test $(cat a/pipe) = through`,
 		"not offered":                 `if mknod a/null c 1 3; then exit 1; fi`,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -185,5 +186,38 @@ func TestAMountedCacheNeverMixesTwoVersions(t *testing.T) {
 		if info, err := os.Stat(dir + "/b/object"); err != nil || info.Mode() != 0o600 {
 			t.Error(info, err)
 		}
+	}
+}
+
+func TestRealProgramsCopyLinksAndAttributes(t *testing.T) {
+	const script = `
+		set -euxo pipefail; cd "$0"
+		describe() {
+			(cd $1; find . ! -type d -printf '%p %y %n %m %s\n' | sort; find . -samefile file | sort
+			python3 -c 'import os; print([(p, n, os.getxattr(p, n)) for p in ("dir", "file") for n in os.listxattr(p)])')
+		}
+		mkdir -p a/tree/dir; echo data > a/tree/file; ln a/tree/file a/tree/dir/link; ln b/tree/file b/tree/third; mkfifo a/tree/pipe
+		python3 -c 'import os; os.setxattr("a/tree/file", "user.a", b"\0\1"); os.setxattr("b/tree/dir", "user.empty", b"")'
+		want=$(describe a/tree)
+		grep -q './file f 3 ' <<< "$want"; grep -q user.a <<< "$want"; grep -q user.empty <<< "$want"
+
+		cp -a b/tree b/cp
+		mkdir b/tar; tar c --xattrs -C a/tree . | tar x --xattrs -C b/tar
+		rsync -aHX a/tree/ b/rsync
+		for copy in cp tar rsync; do test "$(describe a/$copy)" = "$want"; done
+
+		echo more >> b/tree/third; rm a/tree/file
+		test "$(stat -c '%h %s' a/tree/dir/link)" = "2 10"
+
+		export GIT_CONFIG_GLOBAL=/dev/null
+		git init -q a/origin; git -C a/origin -c user.name=n -c user.email=e commit -q --allow-empty -m m
+		git clone -q --local b/origin b/clone; git -C a/clone fsck
+		test -z "$(find a/clone/.git/objects -type f -links 1)"`
+	if _, err := exec.LookPath("rsync"); err != nil {
+		skiptest.Missing(t, "it needs rsync")
+	}
+	python(t)
+	if out, err := exec.Command("bash", "-c", script, mounts(t)).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 }

@@ -10,7 +10,7 @@ import tempfile
 import pytest
 
 import strake
-from local_cell import command, daemon, local_cell, wait_until
+from local_cell import command, daemon, first_result, local_cell, wait_until
 
 DATA = random.Random(0).randbytes(3 << 20)
 FILES = {
@@ -91,6 +91,14 @@ def in_child(function, *args, method="fork"):
     process.start()
     process.join()
     assert process.exitcode == 0
+
+
+@contextlib.contextmanager
+def mounted(name):
+    with tempfile.TemporaryDirectory() as point, daemon("mount", name, point, "--foreground", "-o", "json") as process:
+        first_result(process)
+        assert os.path.ismount(point)
+        yield point
 
 
 class OwnAgent:

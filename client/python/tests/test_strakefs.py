@@ -1,6 +1,5 @@
 """Shared files: through fsspec, and through two mounts with the programs that save models."""
 
-import contextlib
 import errno
 import io
 import os
@@ -8,7 +7,6 @@ import pickle
 import signal
 import subprocess
 import sys
-import tempfile
 
 import fsspec
 import numpy
@@ -19,8 +17,8 @@ import torch.distributed.checkpoint as dcp
 from fsspec.tests import abstract
 
 import strake
-from conftest import DATA, in_child
-from local_cell import command, daemon, first_result, wait_until
+from conftest import DATA, in_child, mounted
+from local_cell import command, wait_until
 from strake.strakefs import SharedFileSystem
 
 
@@ -28,14 +26,6 @@ from strake.strakefs import SharedFileSystem
 def runs(cell):
     command("fs", "create", "runs", "--size", "1GiB")
     return "runs"
-
-
-@contextlib.contextmanager
-def mounted(name):
-    with tempfile.TemporaryDirectory() as point, daemon("mount", name, point, "--foreground", "-o", "json") as process:
-        first_result(process)
-        assert os.path.ismount(point)
-        yield point
 
 
 @pytest.fixture(scope="module")
@@ -226,8 +216,9 @@ def test_mistakes_have_their_errno(fs, here, mounts, name):
         with pytest.raises(kind) as raised:
             call()
         assert raised.value.errno == number and isinstance(raised.value, strake.Error)
-    with open(f"{mounts[0]}/{name}/d/f", "ab"), pytest.raises(strake.BusyError):
-        fs.open(f"{here}/d/f", "wb")
+    with open(f"{mounts[0]}/{name}/d/f", "ab"):  # An open file keeps no other node out.
+        with fs.open(f"{here}/d/f", "wb") as f:
+            f.write(b"data")
     assert fs.cat(f"runs@{name}/{name}/d/f") == fs.cat(f"{here}/d/f") == b"data"
     assert "runs" in fs.ls("", detail=False)
 

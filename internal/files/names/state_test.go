@@ -15,6 +15,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
+	"strake/internal/files/locks"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the sample of the stored format; only before its release")
@@ -40,10 +41,22 @@ func (d *driver) some(prefix string) uint64 {
 
 func (d *driver) request(node int) *filespb.Request {
 	r, name := &filespb.Request{Session: d.sessions[node]}, func() []byte { return []byte{byte('a' + d.r.IntN(4))} }
-	switch grant := d.grants[node]; d.r.IntN(12) {
+	switch grant := d.grants[node]; d.r.IntN(16) {
 	case 0, 1:
 		r.Op = &filespb.Request_Create{Create: &filespb.Create{Dir: d.some(inodes), Name: name(), Target: name(),
-			Mode: []uint32{syscall.S_IFREG, syscall.S_IFREG, syscall.S_IFDIR, syscall.S_IFLNK}[d.r.IntN(4)]}}
+			Mode: []uint32{syscall.S_IFREG, syscall.S_IFREG, syscall.S_IFREG, syscall.S_IFDIR, syscall.S_IFLNK, syscall.S_IFIFO}[d.r.IntN(6)]}}
+	case 7:
+		r.Op = &filespb.Request_Link{Link: &filespb.Link{Inode: d.some(inodes), Dir: d.some(inodes), Name: name()}}
+	case 8:
+		xattr := &filespb.Xattr{Name: append([]byte(files.XattrPrefix), name()...), Value: make([]byte, d.r.IntN(9))}
+		r.Op = &filespb.Request_SetXattr{SetXattr: &filespb.SetXattr{Inode: d.some(inodes), Xattr: xattr, Remove: d.r.IntN(3) == 0}}
+	case 9:
+		set := &filespb.SetLocks{Inode: d.some(inodes), Claim: d.r.IntN(4) == 0}
+		if d.r.IntN(3) > 0 {
+			set.Added = locks.Whole(locks.Flock, 1, d.r.IntN(2) == 0).Message()
+			set.Locks = []*filespb.Lock{set.Added}
+		}
+		r.Op = &filespb.Request_SetLocks{SetLocks: set}
 	case 2:
 		r.Op = &filespb.Request_Remove{Remove: &filespb.Remove{Dir: d.some(inodes), Name: name(), Directory: d.r.IntN(3) == 0}}
 	case 3:
@@ -58,7 +71,8 @@ func (d *driver) request(node int) *filespb.Request {
 	default:
 		e := &filespb.Extent{Block: d.r.Uint64N(20), Count: d.r.Uint64N(9), Volume: grant.GetVolume(), Address: grant.GetAddress() + d.r.Uint64N(300)}
 		r.Op = &filespb.Request_Commit{Commit: &filespb.Commit{Inode: d.some(pack(writeLocks, r.Session)), Keep: d.r.Uint64N(99), Size: d.r.Uint64N(60 * files.BlockSize),
-			Extents: []*filespb.Extent{e}, Positions: []*filespb.VolumePosition{{Volume: e.Volume, Seq: uint64(d.clock)}}, Stage: filespb.Commit_Stage(d.r.IntN(3))}}
+			Extents: []*filespb.Extent{e}, Positions: []*filespb.VolumePosition{{Volume: e.Volume, Seq: uint64(d.clock)}}, Stage: filespb.Commit_Stage(d.r.IntN(3)),
+			Release: d.r.IntN(20) == 0}}
 	}
 	if d.number++; Numbered(r) {
 		r.Number = d.number
@@ -71,7 +85,7 @@ func (d *driver) step(t testing.TB) bool {
 	node := d.r.IntN(3)
 	if d.sessions[node] == 0 || d.r.IntN(200) == 0 {
 		d.Expire(files.Session(d.sessions[node]), 1)
-		d.sessions[node] = d.Change(&filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{}}}, 1).Session
+		d.sessions[node] = d.Change(&filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{SharesLocks: node > 0}}}, 1).Session
 	}
 	r := d.request(node)
 	reply := d.Change(r, int64(d.number))
@@ -90,7 +104,7 @@ func (d *driver) step(t testing.TB) bool {
 }
 
 func newDriver(tree *kv.Tree, cache bool) *driver {
-	return &driver{State: NewState(NewView(tree, Settings{Bytes: 30 * files.BlockSize, Cache: cache})), r: rand.New(rand.NewPCG(1, 2))}
+	return &driver{State: NewState(NewView(tree, Settings{Bytes: 30 * files.BlockSize, Cache: cache, AllowedFormat: files.FormatVersion})), r: rand.New(rand.NewPCG(1, 2))}
 }
 
 func encoded(tree *kv.Tree) string { return strings.Join(slices.Collect(tree.Pages()), "") }
@@ -121,28 +135,20 @@ func TestRandomRequestsKeepTheStateConsistentAndTheLogComplete(t *testing.T) {
 	}
 }
 
-func sample(t testing.TB) string {
-	if *rewrite {
-		d := newDriver(&kv.Tree{}, true)
-		for n := 0; n < 300 || n < 5000 && (d.used == 0 || !d.HasHeld()); n++ {
-			d.step(t)
-		}
-		_, view := d.Take()
-		os.WriteFile("testdata/version1", fmt.Appendf(nil, "%x", encoded(view.tree)), 0o644)
-	}
-	text, _ := os.ReadFile("testdata/version1")
+func sample(version int) string {
+	text, _ := os.ReadFile(fmt.Sprint("testdata/version", version))
 	rows, _ := hex.DecodeString(string(text))
 	return string(rows)
 }
 
 func TestRowsOfVersion1AreUnderstood(t *testing.T) {
 	tree := &kv.Tree{}
-	tree.Load(sample(t))
+	tree.Load(sample(1))
 	view, blocks := NewView(tree, Settings{Cache: true}), uint64(0)
 	for _, attr := range view.Files() {
 		blocks += attr.Blocks
 	}
-	if problems := view.Check(); len(problems) > 0 || blocks == 0 || blocks != view.used {
+	if problems := view.Check(); len(problems) > 0 || blocks == 0 || blocks != view.used || view.Format() != files.FirstFormat {
 		t.Fatal(blocks, problems)
 	}
 	tree.Apply(kv.Entry{Key: view.rows(extents, "", 1)[0].Key, Deleted: true})
@@ -151,8 +157,56 @@ func TestRowsOfVersion1AreUnderstood(t *testing.T) {
 	}
 }
 
+// linkedFile returns the path of a file that has several names and extended attributes, or "".
+func linkedFile(v *View) string {
+	for path, attr := range v.Files() {
+		if attr.ExtraLinks > 0 && attr.HasXattrs {
+			return path
+		}
+	}
+	return ""
+}
+
+func TestRowsOfVersion2AreUnderstood(t *testing.T) {
+	if *rewrite {
+		d := newDriver(&kv.Tree{}, false)
+		for linkedFile(&d.View) == "" || !d.hasRows(locksByFile) {
+			d.step(t)
+		}
+		_, view := d.Take()
+		os.WriteFile("testdata/version2", fmt.Appendf(nil, "%x", encoded(view.tree)), 0o644)
+	}
+	tree := &kv.Tree{}
+	tree.Load(sample(2))
+	view := NewView(tree, Settings{})
+	if problems := view.Check(); len(problems) > 0 || linkedFile(view) == "" || view.Format() != files.LinksFormat {
+		t.Fatal(problems)
+	}
+	for _, table := range []string{entries, xattrs, locksBySession} {
+		damaged := tree.Copy()
+		damaged.Apply(kv.Entry{Key: view.rows(table, "", 1)[0].Key, Deleted: true})
+		if len(NewView(damaged, Settings{}).Check()) == 0 {
+			t.Errorf("Check misses a lost row of the table %s", table)
+		}
+	}
+}
+
+func TestAnIndexKeepsItsFormatUnlessTheNextIsAllowed(t *testing.T) {
+	d := newDriver(&kv.Tree{}, false)
+	d.AllowedFormat = files.FirstFormat
+	for range 2000 {
+		d.step(t)
+	}
+	for key, value := range d.tree.From(inodes, "") {
+		if in := inodeOf(key, value); in.extraLinks > 0 || in.xattrBytes > 0 || in.is(syscall.S_IFIFO) || d.Format() != files.FirstFormat {
+			t.Fatalf("an index of format %d has %+v", d.Format(), in)
+		}
+	}
+}
+
 func FuzzRows(f *testing.F) {
-	f.Add(sample(f), true)
+	f.Add(sample(1), true)
+	f.Add(sample(2), false)
 	f.Fuzz(func(t *testing.T, rows string, cache bool) {
 		tree := &kv.Tree{}
 		tree.Load(rows)

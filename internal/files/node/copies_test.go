@@ -1,0 +1,97 @@
+package node
+
+import (
+	"bytes"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filestest"
+)
+
+// pageCache is what a kernel keeps of a file that is mapped.
+type pageCache struct {
+	t     *testing.T
+	h     *Handle
+	pages map[int][]byte
+}
+
+func (c *pageCache) page(block int) []byte {
+	if c.pages[block] == nil {
+		c.pages[block] = make([]byte, files.BlockSize)
+		_, err := c.h.ReadCopy(c.t.Context(), c.pages[block], uint64(block*files.BlockSize))
+		must(c.t, err)
+	}
+	return c.pages[block]
+}
+
+func (c *pageCache) writeBack(block int) {
+	must(c.t, c.h.WriteBack(c.t.Context(), c.pages[block], uint64(block*files.BlockSize)))
+}
+
+func (c *pageCache) dropAll() {
+	_, _, mark := c.h.Copies()
+	for _, block := range slices.Sorted(maps.Keys(c.pages)) {
+		c.writeBack(block)
+	}
+	clear(c.pages)
+	c.h.CopiesDropped(mark)
+}
+
+// TestWritingCopiesBackChangesOnlyWhatWasStoredInThem has nodes change bytes of shared blocks, each through copies that may be
+// many versions old. Two values make it likely that a byte returns to what it was.
+func TestWritingCopiesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
+	const blocks, bytesUsed = 3, 4
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		ctx, random := t.Context(), rand.New(rand.NewPCG(1, 2))
+		a, b := twoWriters(t, cell)
+		must(t, a.Truncate(ctx, blocks*files.BlockSize))
+		must(t, a.Sync(ctx))
+		must(t, b.Refresh(ctx))
+		var caches []*pageCache
+		for _, h := range []*Handle{a, b} {
+			h.TrackCopies()
+			caches = append(caches, &pageCache{t, h, map[int][]byte{}})
+		}
+		want := make([]byte, blocks*files.BlockSize)
+		for step := range 600 {
+			c, block, at, value := caches[random.IntN(2)], random.IntN(blocks), random.IntN(bytesUsed), byte(random.IntN(2))
+			off := block*files.BlockSize + at
+			switch random.IntN(20) {
+			case 0:
+				c.dropAll()
+			case 1:
+				delete(c.pages, block)
+				time.Sleep(3 * time.Second) // Garbage that no copy needs is freed meanwhile.
+				continue
+			case 2, 3, 4, 5, 6, 7:
+				c.page(block)[at] = value
+				_, err := c.h.WriteAt(ctx, []byte{value}, uint64(off))
+				must(t, err)
+				want[off] = value
+			default:
+				if c.page(block)[at] != value {
+					want[off] = value
+				}
+				c.page(block)[at] = value
+				c.writeBack(block)
+			}
+			got := make([]byte, len(want))
+			if _, err := c.h.ReadAt(ctx, got, 0); c.h.Exclusive() && (err != nil || !bytes.Equal(got, want)) {
+				t.Fatalf("after step %d, the file differs from the model: %v", step, err)
+			}
+		}
+		for _, c := range caches {
+			c.dropAll()
+			if _, outdated, _ := c.h.Copies(); outdated {
+				c.dropAll()
+			}
+			if _, outdated, _ := c.h.Copies(); outdated {
+				t.Error("the node still keeps old versions for copies that are gone")
+			}
+		}
+	})
+}
