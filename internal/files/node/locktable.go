@@ -151,7 +151,7 @@ func (t *lockTable) acquire(ctx context.Context, wanted grant) error {
 		}
 		granted = !abandoned && t.add(wanted) == nil
 	}
-	err := t.fs.detached(ctx, t.storing, func() error {
+	err := t.whileStoring(ctx, func() error {
 		defer t.store()
 		return t.storeWith(wanted.Lock, install)
 	})
@@ -165,6 +165,17 @@ func (t *lockTable) acquire(ctx context.Context, wanted grant) error {
 		return syscall.ENOLCK
 	}
 	return err
+}
+
+// whileStoring runs work with storing held, and waits for it until ctx ends. The table stays in use until the work is done.
+func (t *lockTable) whileStoring(ctx context.Context, work func() error) error {
+	t.fs.mu.Lock()
+	t.users++
+	t.fs.mu.Unlock()
+	return t.fs.detached(ctx, t.storing, func() error { // It is left undone only when the FS is closed.
+		defer t.done()
+		return work()
+	})
 }
 
 // storeWith stores the held locks and a new one. It takes nothing away yet, because the program may have given up
@@ -228,7 +239,7 @@ func (t *lockTable) sync(ctx context.Context) error {
 	if !needed {
 		return nil
 	}
-	return t.fs.detached(ctx, t.storing, func() error {
+	return t.whileStoring(ctx, func() error {
 		t.store()
 		return nil
 	})
