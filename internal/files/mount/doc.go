@@ -26,6 +26,7 @@
 //	    does it lock the page and copy them.
 //	K10 A read takes its pages first, and looks at the size then. If the file grows meanwhile by other means than a write
 //	    into those pages, the read returns the zeros that follow the old end in its page, even if that page was dropped.
+//	K11 It writes a mapped page back only up to the size that it holds. Since Linux 6.17, it also zeroes the rest of that page.
 //
 // No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
 // extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.

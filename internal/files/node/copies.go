@@ -38,6 +38,8 @@ type patch struct {
 	number uint64
 	at     int // within the block
 	data   []byte
+	// doubtful marks zeros that the caller may or may not have put there. They count wherever its copy has a zero.
+	doubtful bool
 }
 
 // TrackCopies must be called before WriteBack is used with the handle. From then on, all copies of the file's blocks must come
@@ -106,7 +108,7 @@ func (c *copies) patch(block uint64, at int, data []byte) {
 		c.patches[block] = nil
 	}
 	c.last++
-	c.patches[block] = append(c.patches[block], patch{c.last, at, slices.Clone(data)})
+	c.patches[block] = append(c.patches[block], patch{number: c.last, at: at, data: slices.Clone(data)})
 }
 
 func (c *copies) hasLayer(from, to uint64) bool {
@@ -180,10 +182,24 @@ func (c *copies) missedAppend(size uint64) {
 	c.patches[block] = append(c.patches[block], onTop...)
 }
 
-// WriteBack writes the bytes that a map has changed in the copies of some blocks. It never extends the file.
+// mayBeCut records that the caller takes an offset for the end of the file, and may have zeroed the rest of its copy there.
+func (f *file) mayBeCut(end uint64) {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	c, block, at := &f.copies, end/files.BlockSize, int(end%files.BlockSize)
+	shared := c.trackers > 0 && f.reloads > 0 // Otherwise the caller knows the size.
+	if shared && at > 0 && (end < f.attr.Size || c.differ(block, block+1)) {
+		c.patch(block, at, make([]byte, files.BlockSize-at))
+		c.patches[block][len(c.patches[block])-1].doubtful = true
+	}
+}
+
+// WriteBack writes the bytes that a map has changed in the copies of some blocks. It never extends the file. If p ends within a
+// block, the caller may have zeroed the rest of its copy.
 func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
 	f := h.f
 	return h.change(ctx, 0, func() error {
+		defer f.mayBeCut(off + uint64(len(p)))
 		f.fs.mu.Lock()
 		p = p[:min(uint64(len(p)), f.attr.Size-min(f.attr.Size, off))]
 		differ := f.copies.differ(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
@@ -203,7 +219,7 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 		return err
 	}
 	before := slices.Clone(merged)
-	if err := f.readCopied(ctx, before, off); err != nil {
+	if err := f.readCopied(ctx, before, p, off); err != nil {
 		return err
 	}
 	for i := range p {
@@ -224,8 +240,8 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	return nil
 }
 
-// readCopied turns the file's bytes at an offset into those that their copies were given.
-func (f *file) readCopied(ctx context.Context, p []byte, off uint64) error {
+// readCopied turns p, the file's bytes at an offset, into those that their copies were given. current is what those hold now.
+func (f *file) readCopied(ctx context.Context, p, current []byte, off uint64) error {
 	from, to := off/files.BlockSize, files.Blocks(off+uint64(len(p)))
 	var old extents
 	patches := map[uint64][]patch{}
@@ -249,11 +265,13 @@ func (f *file) readCopied(ctx context.Context, p []byte, off uint64) error {
 	}
 	forEachBlock(p, off, func(block uint64, at int, part []byte) {
 		for _, patch := range patches[block] {
-			first, end := max(at, patch.at), min(at+len(part), patch.at+len(patch.data))
-			if first < end {
-				copy(part[first-at:end-at], patch.data[first-patch.at:])
+			for i := max(at, patch.at); i < min(at+len(part), patch.at+len(patch.data)); i++ {
+				if !patch.doubtful || current[i-at] == 0 {
+					part[i-at] = patch.data[i-patch.at]
+				}
 			}
 		}
+		current = current[len(part):]
 	})
 	return nil
 }
