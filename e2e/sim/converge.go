@@ -59,11 +59,14 @@ func (s *Sim) converge() {
 }
 
 // heal ends the faults and the clients.
-func (s *Sim) heal() {
+func (s *Sim) heal() { s.healAndKill(s.clients) }
+
+// healAndKill is heal that kills only some clients.
+func (s *Sim) healAndKill(clients []*workload.Client) {
 	s.Healed = true
 	s.Note("healed")
 	s.net.Heal()
-	for _, c := range s.clients {
+	for _, c := range clients {
 		c.Kill()
 	}
 	for _, c := range s.chunks {

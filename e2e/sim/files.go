@@ -51,6 +51,9 @@ func (s *Sim) playFiles() {
 	if s.Ops = s.files.Ops; s.Err != nil {
 		return
 	}
+	s.files.Resting = true
+	s.healAndKill(nil)
+	s.asChecker(func(x *workload.Script) { s.files.TakeOver(x.Client.Cell) })
 	s.heal()
 	s.files.Done = true
 	s.asChecker(func(x *workload.Script) { s.files.Finish(x.Client.Cell, s.room == 0) })

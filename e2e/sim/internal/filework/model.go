@@ -26,8 +26,9 @@ const (
 type Model struct {
 	*des.Loop
 	Cache bool
-	Ops   int  // that nodes have begun
-	Done  bool // the faults have ended
+	Ops   int // that nodes have begun
+	// Resting makes the nodes begin no more operations, and Done says that the faults have ended and those nodes are dead.
+	Resting, Done bool
 	// Exposed is called when a node holds an advisory lock or has its turn to write, and so a fault would matter most.
 	Exposed func(*simclient.Client)
 

@@ -53,7 +53,7 @@ func nodeConfig(cell *simclient.Client, backend files.Cell, snapshot string, fro
 
 func (m *Model) start(cell *simclient.Client) *program {
 	p := &program{Model: m, cell: cell, writing: map[files.Inode]bool{}}
-	p.link = &link{Cell: cell.FileBackend(), unshared: !m.Done && m.Chance(unsharedNodes)}
+	p.link = &link{Cell: cell.FileBackend(), unshared: !m.Resting && m.Chance(unsharedNodes)}
 	for p.fs == nil {
 		p.pause(200 * time.Millisecond)
 		p.fs, _ = node.Open(background, nodeConfig(cell, p.link, "", false)) // the cell may be down
@@ -61,7 +61,7 @@ func (m *Model) start(cell *simclient.Client) *program {
 	return p
 }
 
-// Run does random operations in several tasks, until the process is killed.
+// Run does random operations in several tasks, until the process is killed or the nodes rest.
 func (m *Model) Run(cell *simclient.Client) {
 	p := m.start(cell)
 	if !m.Cache {
@@ -75,7 +75,7 @@ func (m *Model) Run(cell *simclient.Client) {
 func (p *program) pause(most time.Duration) { _ = p.cell.Sleep(background, p.Between(0, most)) }
 
 func (p *program) work() {
-	for {
+	for !p.Resting {
 		p.pause(300 * time.Millisecond)
 		p.Ops++
 		switch n, name, to := p.Rand.IntN(100), p.Rand.IntN(nameCount), p.Rand.IntN(nameCount); {

@@ -5,7 +5,9 @@ import (
 	"syscall"
 	"time"
 
+	"strake/client/simclient"
 	"strake/internal/files"
+	"strake/internal/files/locks"
 	"strake/internal/files/node"
 )
 
@@ -23,9 +25,9 @@ const (
 
 func (f sharedFile) name() string { return "shared" + strconv.Itoa(int(f)) }
 
-// share uses the shared files, until the process is killed.
+// share uses the shared files.
 func (p *program) share() {
-	for {
+	for !p.Resting {
 		p.pause(time.Second)
 		switch n := p.Rand.IntN(100); {
 		case n < 15:
@@ -50,6 +52,25 @@ func (p *program) openShared(f sharedFile, write bool) (*node.Handle, error) {
 		return nil, err
 	}
 	return p.fs.OpenFound(background, found, write)
+}
+
+// TakeOver takes the locks of the shared files, and a turn at each. It never returns if a node that rests has kept one.
+func (m *Model) TakeOver(cell *simclient.Client) {
+	if m.Cache {
+		return
+	}
+	p := m.start(cell)
+	for f := range sharedFiles {
+		h, err := p.openShared(f, true)
+		if err != nil { // A resting node may have created it just now.
+			continue
+		}
+		_ = h.Extend(background, 0) // Only a call that never returns counts, because the faults have only just ended.
+		_ = h.Lock(background, locks.Whole(locks.Flock, p.newOwner(), true), nil, node.WaitInQueue)
+		_ = h.Lock(background, locks.Whole(locks.Range, p.newOwner(), true), nil, node.WaitInQueue)
+		_ = h.Close(background)
+	}
+	_ = p.fs.Close(background)
 }
 
 // checkShared checks the shared files in a healed cell, where the locks of all other nodes must end.
