@@ -19,6 +19,27 @@ type webIdentity struct {
 	mu      sync.Mutex // held during an exchange, so that concurrent requests share it
 	service credentials.STSWebIdentity
 	keys    credentials.Value
+	status  statusRecorder
+}
+
+// statusRecorder remembers the status of the last response, which the token service's client does not return.
+type statusRecorder struct {
+	http.RoundTripper
+	last int // 0: there was none
+}
+
+// RoundTrip implements http.RoundTripper.
+func (s *statusRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := s.RoundTripper.RoundTrip(r)
+	if err == nil {
+		s.last = response.StatusCode
+	}
+	return response, err
+}
+
+// mayPass reports whether the status says that the service has a fault or is busy. Not every service says so in its error.
+func (s *statusRecorder) mayPass() bool {
+	return s.last >= http.StatusInternalServerError || s.last == http.StatusTooManyRequests || s.last == http.StatusRequestTimeout
 }
 
 // newWebIdentity sends the token only to the configured service, or else to that of the store itself.
@@ -39,9 +60,9 @@ func newWebIdentity(s settings, store string) (*webIdentity, error) {
 		return nil, err
 	}
 	transport.DisableKeepAlives = true
-	w := &webIdentity{tokenFile: s[tokenFile]}
+	w := &webIdentity{tokenFile: s[tokenFile], status: statusRecorder{RoundTripper: transport}}
 	w.service = credentials.STSWebIdentity{STSEndpoint: u.String(), RoleARN: s[roleARN], GetWebIDTokenExpiry: w.readToken,
-		Client: &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
+		Client: &http.Client{Transport: &w.status, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 	return w, nil
 }
 
@@ -61,6 +82,7 @@ func (w *webIdentity) get(ctx context.Context, refused string) (credentials.Valu
 	if w.keys.AccessKeyID != "" && w.keys.SessionToken != refused && !w.service.IsExpired() {
 		return w.keys, nil
 	}
+	w.status.last = 0
 	keys, err := w.service.RetrieveWithCredContext(&credentials.CredContext{Context: ctx})
 	var refusal credentials.ErrorResponse
 	switch {
@@ -69,6 +91,7 @@ func (w *webIdentity) get(ctx context.Context, refused string) (credentials.Valu
 		return keys, nil
 	case errs.KindOf(err) == errs.Unauthenticated:
 		return keys, err
+	case w.status.mayPass():
 	case errors.As(err, &refusal) && refusal.STSError.Type != "Receiver" && refusal.STSError.Code != "Throttling" && refusal.STSError.Code != "IDPCommunicationError":
 		return keys, errs.New(errs.Unauthenticated, "", "%s rejected the web identity token (%s)", w.service.STSEndpoint, refusal.STSError.Code).
 			WithHint("check the role, its trust policy, and the audience of %s", w.tokenFile)

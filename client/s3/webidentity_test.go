@@ -20,6 +20,7 @@ type tokenService struct {
 	issued   int
 	lifetime time.Duration
 	revoked  bool
+	outages  []int // the statuses of its next answers, whose errors do not say who is at fault
 }
 
 func (s *tokenService) handle(w http.ResponseWriter, r *http.Request) {
@@ -30,6 +31,9 @@ func (s *tokenService) handle(w http.ResponseWriter, r *http.Request) {
 		if s.revoked || r.Header.Get("X-Amz-Security-Token") != fmt.Sprint("session", s.issued) || strings.HasSuffix(r.URL.Path, "forbidden") {
 			refuse(w, http.StatusForbidden, "AccessDenied")
 		}
+	case len(s.outages) > 0:
+		refuse(w, s.outages[0], "ServiceUnavailable")
+		s.outages = s.outages[1:]
 	case r.FormValue("WebIdentityToken") != s.token || r.FormValue("RoleArn") != "arn:aws:iam::1:role/backup":
 		refuse(w, http.StatusBadRequest, "InvalidIdentityToken")
 	default:
@@ -74,6 +78,7 @@ func TestWebIdentityIsExchangedAndRenewed(t *testing.T) {
 	write(file, "second\n")
 	want("k", errs.Unauthenticated, "rejected the web identity token (InvalidIdentityToken)", 0)
 	write(file, "first\r\n")
+	service.change(func() { service.outages = []int{http.StatusServiceUnavailable, http.StatusTooManyRequests} })
 	want("k", errs.OK, "", 1)
 	want("k", errs.OK, "", 1)
 	want("forbidden", errs.PermissionDenied, "denied access", 2)
