@@ -171,6 +171,26 @@ func TestMoreRanksThanASnapshotGroupArePublishedAtOnce(t *testing.T) {
 	}
 }
 
+func TestACheckpointCountsTowardsAQuotaByItsSize(t *testing.T) {
+	f := start(t)
+	f.run = "team/run"
+	_, err := f.cell.CreateTenant(t.Context(), "team", client.TenantChange{QuotaBytes: new(uint64(2 << 20))})
+	f.check(err)
+	for step, metadata := range [][]byte{[]byte("small"), bytes.Repeat([]byte("large"), 200_000)} {
+		save, sizes := f.write(int64(step), 3)
+		_, err = save.Commit(t.Context(), sizes, metadata)
+		f.check(err)
+		got := make([]byte, len(metadata))
+		if f.check(f.open(int64(step)).ReadMetadata(t.Context(), got)); !bytes.Equal(got, metadata) {
+			t.Errorf("the metadata of step %d differs", step)
+		}
+	}
+	save, sizes := f.write(2, 1)
+	if _, err = save.Commit(t.Context(), sizes, make([]byte, 2<<20)); !strings.Contains(fmt.Sprint(err), "quota") {
+		t.Errorf("metadata beyond the quota: %v", err)
+	}
+}
+
 func TestADeadSaveIsNeverListedAndTheNextSaveFreesIt(t *testing.T) {
 	f := start(t)
 	first := f.save(1, 1)

@@ -4,8 +4,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 
 	"strake/client"
@@ -32,10 +30,6 @@ const (
 	// keyLength is the length of a shortened run name. Shorter names are used as they are.
 	keyLength = 24
 )
-
-// volumePattern matches the volumes of a save. Its groups are the ID, the run's prefix,
-// the step and the rank suffix.
-var volumePattern = regexp.MustCompile(`^(((?:[^/]+/)?ckpt\..+)\.s([0-9]{1,15})\.[0-9a-f]{8})(\.r[0-9]{1,6})?$`)
 
 // run is the parsed name of a training run.
 type run struct {
@@ -87,12 +81,8 @@ type volumeName struct {
 }
 
 func parseVolume(name string) (n volumeName, ok bool) {
-	m := volumePattern.FindStringSubmatch(name)
-	if m == nil || strings.Contains(name, "@") {
-		return n, false
-	}
-	step, err := strconv.ParseInt(m[3], 10, 64)
-	return volumeName{id: m[1], prefix: m[2], step: step, isRank: m[4] != ""}, err == nil
+	v, ok := layout.ParseCheckpointVolume(name)
+	return volumeName{id: v.Save, prefix: v.Prefix, step: v.Step, isRank: v.IsRank}, ok
 }
 
 func checkID(op, id string) error {

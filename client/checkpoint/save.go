@@ -16,8 +16,8 @@ import (
 const (
 	// groupSize is the most volumes that one call of CreateSnapshots takes.
 	groupSize = 64
-	// manifestVolumeBytes holds the largest manifest. Volumes are thin.
-	manifestVolumeBytes = 2 << 30
+	// manifestVolumeBytes is the first size of a manifest volume. It counts towards the tenant's quota, so it grows only as needed.
+	manifestVolumeBytes = 64 << 10
 	blockBytes          = 4096
 )
 
@@ -182,6 +182,9 @@ func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, buffered
 	if err != nil {
 		return err
 	}
+	if err := s.grow(ctx, int64(len(encoded)+len(metadata))); err != nil {
+		return err
+	}
 	if _, err := s.volume.WriteAtContext(ctx, encoded, 0); err != nil {
 		return err
 	}
@@ -208,6 +211,18 @@ func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, buffered
 		return errors.Join(err, Abandon(ctx, s.cell, m.ID), unpublish(ctx, s.cell, m.ID))
 	}
 	return err
+}
+
+// grow makes the manifest volume hold so many bytes.
+func (s *Save) grow(ctx context.Context, bytes int64) error {
+	if bytes <= s.volume.Size() {
+		return nil
+	}
+	size := (bytes + blockBytes - 1) / blockBytes * blockBytes
+	if _, err := s.cell.ResizeVolumeWith(ctx, s.ID(), client.ResizeOptions{Size: size, Overcommit: true}); err != nil {
+		return err
+	}
+	return s.volume.Refresh(ctx)
 }
 
 // publish lists a save whose other snapshots exist. If its step turns out to be held, it gives

@@ -1,6 +1,8 @@
 package layout
 
 import (
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -16,10 +18,16 @@ const scheduledLayout = "auto-20060102-150405"
 // ScheduledSnapshot returns the name of the snapshot that a policy takes at a time.
 func ScheduledSnapshot(at time.Time) string { return at.UTC().Format(scheduledLayout) }
 
-// IsScheduledSnapshot reports whether a snapshot's name is one that a policy gives.
-func IsScheduledSnapshot(name string) bool {
+// ScheduledTime is the inverse of ScheduledSnapshot. It reports false for a name of any other form.
+func ScheduledTime(name string) (time.Time, bool) {
 	at, err := time.Parse(scheduledLayout, name)
-	return err == nil && ScheduledSnapshot(at) == name
+	return at, err == nil && ScheduledSnapshot(at) == name
+}
+
+// IsScheduledSnapshot reports whether a snapshot's name has the form that a policy gives. A user can give it too.
+func IsScheduledSnapshot(name string) bool {
+	_, ok := ScheduledTime(name)
+	return ok
 }
 
 // CheckpointPrefix starts the names of the volumes that hold checkpoints.
@@ -36,4 +44,25 @@ func ReservedFor(name string) string {
 		return "file systems"
 	}
 	return ""
+}
+
+// CheckpointVolume is the parsed name of a volume that holds the manifest or one rank of a checkpoint.
+type CheckpointVolume struct {
+	Save   string // the name of the manifest's volume
+	Prefix string // of all volumes of the run
+	Run    string // without its tenant; a long name is abbreviated
+	Step   int64
+	IsRank bool
+}
+
+var checkpointVolume = regexp.MustCompile(`^(((?:[^/@]+/)?ckpt\.([^@]+))\.s([0-9]{1,15})\.[0-9a-f]{8})(\.r[0-9]{1,6})?$`)
+
+// ParseCheckpointVolume parses [TENANT/]ckpt.RUN.sSTEP.NONCE[.rRANK].
+func ParseCheckpointVolume(name string) (v CheckpointVolume, ok bool) {
+	m := checkpointVolume.FindStringSubmatch(name)
+	if m == nil {
+		return v, false
+	}
+	step, err := strconv.ParseInt(m[4], 10, 64)
+	return CheckpointVolume{Save: m[1], Prefix: m[2], Run: m[3], Step: step, IsRank: m[5] != ""}, err == nil
 }
