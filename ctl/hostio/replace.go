@@ -37,7 +37,11 @@ func (t *Target) create(path string, overwrite bool) error {
 	case inDev(path):
 		return errs.New(errs.NotFound, "open "+t.name, "no such device").WithHint("check its name with lsblk; strake creates no files in /dev")
 	}
-	return writeError(t.createTemp(path, 0o666, overwrite), "create", path)
+	mode := fs.FileMode(0o666)
+	if t.private {
+		mode = 0o600
+	}
+	return writeError(t.createTemp(path, mode, overwrite), "create", path)
 }
 
 // inDev reports whether a new file would lie among the device nodes. That is a mistyped
@@ -69,7 +73,11 @@ func (t *Target) createTemp(path string, mode fs.FileMode, overwrite bool) (err 
 // another file, it is overwritten in place.
 func (t *Target) overwrite(path string) (err error) {
 	if replaceable(path, t.info) {
-		if err = t.createTemp(path, 0o600, true); err == nil {
+		err = t.createTemp(path, 0o600, true)
+		if err == nil && t.private {
+			_ = t.file.Chown(int(sysStat(t.info).Uid), int(sysStat(t.info).Gid)) // otherwise it is the caller's
+			return nil
+		} else if err == nil {
 			return copyAccess(t.file, path, t.info)
 		}
 		if !errors.Is(err, fs.ErrPermission) {
@@ -78,6 +86,9 @@ func (t *Target) overwrite(path string) (err error) {
 	}
 	t.truncate = true
 	t.file, err = os.OpenFile(path, os.O_WRONLY, 0)
+	if mode := t.info.Mode().Perm(); err == nil && t.private && mode&0o077 != 0 {
+		return t.file.Chmod(mode &^ 0o077)
+	}
 	return err
 }
 

@@ -23,6 +23,8 @@ type Target struct {
 	info fs.FileInfo // of what the name refers to; nil for a new file
 	out  output
 
+	private bool
+
 	stdout   io.Writer
 	file     *os.File     // nil for a FIFO before Begin, and for a stdout that is not a file
 	borrowed bool         // the target is stdout, which the caller closes
@@ -42,11 +44,12 @@ type TargetOptions struct {
 	Stdout    io.Writer    // what "-" writes to
 	Note      func(string) // receives warnings, possibly on another goroutine
 	Overwrite bool         // replace an existing regular file
+	Private   bool         // only its owner may use a file that the target creates or replaces
 }
 
 // OpenTarget opens path for writing.
 func OpenTarget(path string, o TargetOptions) (*Target, error) {
-	t := &Target{name: path, note: o.Note, stdout: o.Stdout}
+	t := &Target{name: path, note: o.Note, stdout: o.Stdout, private: o.Private}
 	if err := t.open(path, o); err != nil {
 		t.Abort()
 		return nil, writeError(err, "create", t.name)

@@ -74,6 +74,21 @@ func TestFileIsSparseAndRespectsUmaskAndMode(t *testing.T) {
 	}
 }
 
+func TestAPrivateFileIsOnlyItsOwners(t *testing.T) {
+	t.Chdir(t.TempDir())
+	defer syscall.Umask(syscall.Umask(0))
+	for _, path := range []string{"old", "linked"} {
+		must(t, os.WriteFile(path, []byte("old"), 0o666))
+	}
+	must(t, os.Link("linked", "other")) // so it is overwritten in place
+	for _, path := range []string{"new", "old", "linked"} {
+		must(t, export(t.Context(), path, TargetOptions{Overwrite: true, Private: true}))
+		if mode := holds(t, path, sample()).Mode(); mode != 0o600 {
+			t.Errorf("%s has the mode %v", path, mode)
+		}
+	}
+}
+
 func TestSymbolicLinksAreFollowedAndKept(t *testing.T) {
 	t.Chdir(t.TempDir())
 	must(t, os.MkdirAll("deep/er", 0o755))

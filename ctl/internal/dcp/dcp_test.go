@@ -69,11 +69,28 @@ func TestDamagedMetadataDecodesOrGivesATypedError(t *testing.T) {
 	}
 }
 
+func TestAPrivateDirectoryIsOnlyItsOwners(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "out")
+	d, err := openDirectory(path, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.close()
+	if err := errors.Join(d.write(metadataFile, func(io.Writer) error { return nil }), d.complete(nil)); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{path, filepath.Join(path, metadataFile)} {
+		if info, err := os.Stat(name); err != nil || info.Mode()&0o077 != 0 {
+			t.Errorf("%s: %v, %v", name, info, err)
+		}
+	}
+}
+
 func TestADirectoryIsReusedOnlyAfterAnInterruption(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "out")
 	open := func(want error) directory {
 		t.Helper()
-		d, err := openDirectory(path)
+		d, err := openDirectory(path, false)
 		if !errors.Is(err, want) {
 			t.Fatalf("got %v, want %v", err, want)
 		}

@@ -23,10 +23,17 @@ const (
 )
 
 // directory is the target of an export. It is locked against other exports.
-type directory struct{ *os.File }
+type directory struct {
+	*os.File
+	mode os.FileMode // of what it creates
+}
 
-func openDirectory(path string) (d directory, err error) {
-	if err = os.MkdirAll(path, 0o777); err == nil {
+func openDirectory(path string, private bool) (d directory, err error) {
+	d.mode = 0o777
+	if private {
+		d.mode = 0o700
+	}
+	if err = os.MkdirAll(path, d.mode); err == nil {
 		d.File, err = os.Open(path)
 	}
 	if err != nil {
@@ -50,7 +57,9 @@ func openDirectory(path string) (d directory, err error) {
 
 // write stores a file durably under a temporary name.
 func (d directory) write(name string, content func(io.Writer) error) error {
-	f, err := os.Create(filepath.Join(d.Name(), name+partial))
+	path := filepath.Join(d.Name(), name+partial)
+	_ = os.Remove(path) // what an interrupted export has left may have another mode
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, d.mode&0o666)
 	if err != nil {
 		return fileError(err)
 	}

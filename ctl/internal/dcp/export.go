@@ -45,6 +45,7 @@ type ReadFunc func(p []byte, offset int64) (int, error)
 type Source struct {
 	Metadata  []byte
 	RankBytes []int64
+	Private   bool // only their owner may use its files
 	// Open is called for the ranks that have data.
 	Open func(ctx context.Context, rank int64) (read ReadFunc, done func(), _ error)
 }
@@ -59,7 +60,7 @@ func Write(ctx context.Context, from Source, dir string, progress func(int64)) e
 	if err != nil {
 		return err
 	}
-	d, err := openDirectory(dir)
+	d, err := openDirectory(dir, from.Private)
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,13 @@ func (n *Notes) All() []string {
 // WithTarget opens the target of a copy and runs f. Meanwhile messages stay out of the
 // data: if the target is standard error they go to standard output, or nowhere if it is both.
 func (a *App) WithTarget(ctx context.Context, path string, overwrite bool, n *Notes, f func(*hostio.Target) error) error {
-	to, err := hostio.OpenTarget(path, hostio.TargetOptions{Stdout: a.stdout(), Note: n.Add, Overwrite: overwrite})
+	return a.WithTargetOptions(ctx, path, hostio.TargetOptions{Note: n.Add, Overwrite: overwrite}, f)
+}
+
+// WithTargetOptions is WithTarget with options. It sets their Stdout.
+func (a *App) WithTargetOptions(ctx context.Context, path string, o hostio.TargetOptions, f func(*hostio.Target) error) error {
+	o.Stdout = a.stdout()
+	to, err := hostio.OpenTarget(path, o)
 	if err != nil {
 		return err
 	}
