@@ -39,6 +39,7 @@ type (
 	Loss            = admin.Loss
 	MemberStatus    = admin.MemberStatus
 	MoveOptions     = admin.MoveOptions
+	OpenReport      = admin.OpenReport
 	QoSChange       = admin.QoSChange
 	Rate            = admin.Rate
 	RebalanceChange = admin.RebalanceChange

@@ -11,6 +11,8 @@ import (
 type (
 	Eviction      = admin.Eviction
 	Policy        = admin.Policy
+	PolicyHistory = admin.PolicyHistory
+	PolicyLoss    = admin.PolicyLoss
 	PolicyStore   = admin.PolicyStore
 	StagingStatus = admin.StagingStatus
 )

@@ -57,8 +57,12 @@ func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
 		}
 		return fileBackend{cell.ForJob("", "")}, func() { _ = cell.Close() }, nil // at worst, the session expires
 	}, j.config().withDefaults().Logger)
-	filespb.RegisterNameServersServer(on, host)
-	return host.Close
+	audited, stopReports := j.reportWriters(host)
+	filespb.RegisterNameServersServer(on, audited)
+	return func() {
+		host.Close()
+		stopReports()
+	}
 }
 
 // fileBackend implements files.Cell.

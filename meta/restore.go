@@ -73,7 +73,7 @@ func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, 
 		return err
 	}
 	return replica.Plant(replica.Options{ID: cfg.Advertise, FS: fs, Machine: machine, Logger: cfg.Logger, Timing: cfg.Raft},
-		about.Applied+1, view.Snapshot())
+		view.Applied(), view.Snapshot())
 }
 
 func (r Restoration) openBackup() (about backup.About, snapshot io.Reader, done func(), err error) {

@@ -20,8 +20,9 @@ type Access struct {
 	LastUsed time.Time `json:"last_used,omitzero"` // up to an hour early after a change of the leader
 	// State is valid, unused (a token), not-renewed (since a rotation of the CA began), or why it no longer works:
 	// revoked, ended, expired, tenant-removed or missed-rotation.
-	State   string `json:"state"`
-	Creator string `json:"creator,omitempty"` // of a token
+	State string `json:"state"`
+	// Creator made the token, or the token that gave the certificate. For a user of an agent, it is the node.
+	Creator string `json:"creator,omitempty"`
 }
 
 // Works reports whether it gives access now.

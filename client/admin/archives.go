@@ -9,6 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/opspb"
 	"strake/proto/pb"
 )
 
@@ -99,11 +100,16 @@ type Policy struct {
 	EvictAfter      time.Duration `json:"evict_after_ns,omitempty"`   // evict tags that were not opened for so long; 0: never
 	KeyFile         string        `json:"key_file,omitempty"`         // encrypts the archives; an absolute path on every chunk server
 	Uncompressed    bool          `json:"uncompressed,omitempty"`
-	// These also keep the last archive of so many hours, days, weeks and months that have one, in UTC.
+	// Unencrypted lets a policy without a KeyFile use a prefix that has encrypted archives.
+	Unencrypted bool `json:"unencrypted,omitempty"`
+	// These also keep the last archive of so many hours, days, weeks, months and years that have one, in UTC.
 	KeepHourly  int `json:"keep_hourly,omitempty"`
 	KeepDaily   int `json:"keep_daily,omitempty"`
 	KeepWeekly  int `json:"keep_weekly,omitempty"`
 	KeepMonthly int `json:"keep_monthly,omitempty"`
+	KeepYearly  int `json:"keep_yearly,omitempty"`
+	// Adopt is only for setting a policy. Its retention then also applies to what KeepsEarlier has protected.
+	Adopt bool `json:"-"`
 	// Tags archives each tag. Retention does not remove those archives.
 	Tags bool `json:"tags,omitempty"`
 	// Checkpoints archives each checkpoint of the runs that Volume matches. Without a retention, all those archives stay.
@@ -117,6 +123,20 @@ type Policy struct {
 	IdleTags   []string  `json:"idle_tags,omitempty"`  // due for eviction; set only by Client.Policy
 	From       string    `json:"from,omitempty"`       // the pattern that gives the volume this policy
 	VerifiedAt time.Time `json:"verified_at,omitzero"`
+	Warning    string    `json:"warning,omitempty"` // something that does not keep it from running
+	// KeepsEarlier says that the retention leaves the snapshots and archives from before the volume came under this policy,
+	// or from before a restore of the metadata, because no administrator has seen what it would delete.
+	KeepsEarlier bool `json:"keeps_earlier,omitempty"`
+	// History is set only by Client.Policy, and not by a cell of a release before 0.4.0.
+	History *PolicyHistory `json:"-"`
+}
+
+// PolicyHistory is what the cell remembers of a policy and its volume. It is for package archive.
+type PolicyHistory struct {
+	Snapshots   []uint64 // the IDs of the volume's snapshots that policies have taken, in order
+	KeptUpTo    uint64   // retention leaves the snapshots up to this ID, and their archives
+	SnapshotDue bool     // the current period has no snapshot yet
+	WasPlain    bool     // the policy stored plaintext before its prefix had encrypted archives, and may continue
 }
 
 // SetPolicy creates or replaces a volume's policy. The new retention applies at once, and
@@ -145,7 +165,8 @@ func sendPolicy[R any](ctx context.Context, c *Client, call func(context.Context
 		EveryNs: int64(p.Every), Keep: count(p.Keep), Url: p.URL, Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile,
 		CredentialsFile: p.CredentialsFile, KeepArchives: count(p.KeepArchives), EvictAfterNs: int64(p.EvictAfter), KeyFile: p.KeyFile, Uncompressed: p.Uncompressed,
 		KeepHourly: count(p.KeepHourly), KeepDaily: count(p.KeepDaily), KeepWeekly: count(p.KeepWeekly), KeepMonthly: count(p.KeepMonthly),
-		Tags: p.Tags, Checkpoints: p.Checkpoints, VerifyEveryNs: int64(p.VerifyEvery), VerifyPercent: p.VerifyPercent}})
+		Tags: p.Tags, Checkpoints: p.Checkpoints, VerifyEveryNs: int64(p.VerifyEvery), VerifyPercent: p.VerifyPercent,
+		KeepYearly: count(p.KeepYearly), Unencrypted: p.Unencrypted, Adopt: p.Adopt}})
 	return reply, errs.Wrap(err, "%s", op)
 }
 
@@ -155,6 +176,16 @@ type PolicyStore struct {
 	Expired    int       // of them, that it does not keep
 	ArchivedAt time.Time // when the snapshot of the newest was taken
 	Err        error     // why the store could not be listed, or ErrConflict if it is another cell's
+
+	// Servers of releases before 0.4.0 set none of the remaining fields.
+	History   *PolicyHistory // as it would be under the policy
+	Loss      *PolicyLoss
+	Encrypted bool // the store has encrypted archives; set only for a policy that may not store plaintext beside them
+}
+
+// PolicyLoss names what a policy would remove at once.
+type PolicyLoss struct {
+	Archives []string
 }
 
 // InspectPolicy validates a policy without setting it, and has the cell list its store, if it has
@@ -171,7 +202,10 @@ func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore
 	if f := r.GetFailure(); f != nil {
 		found.Err = &errs.Error{Kind: errs.Kind(f.Kind), Message: f.Message, Hint: f.Hint}
 	}
-	found.Expired = int(r.GetExpired())
+	found.Expired, found.History, found.Encrypted = int(r.GetExpired()), policyHistory(r.GetInspected()), r.GetEncrypted()
+	if r.GetNamesExpired() {
+		found.Loss = &PolicyLoss{Archives: r.ExpiredNames}
+	}
 	found.Archives = int(r.GetArchives())
 	if found.Archives > 0 {
 		found.ArchivedAt = time.Unix(int64(r.ArchivedUnix), 0).UTC()
@@ -179,7 +213,8 @@ func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore
 	return found, err
 }
 
-// RemovePolicy removes a volume's policy. Its snapshots and archives stay. Error: ErrNotFound.
+// RemovePolicy removes a volume's policy. Its snapshots and archives stay, also if a pattern that keeps fewer then covers
+// the volume. Error: ErrNotFound.
 func (c *Client) RemovePolicy(ctx context.Context, volume string) error {
 	op := "remove the policy of " + volume
 	n, err := c.parsePolicyName(op, volume)
@@ -218,9 +253,29 @@ func policyInfo(p *pb.Policy) Policy {
 		KeepArchives: int(p.KeepArchives), EvictAfter: time.Duration(p.EvictAfterNs), Problem: p.Problem, IdleTags: p.IdleTags, KeyFile: p.KeyFile, Uncompressed: p.Uncompressed,
 		KeepHourly: int(p.KeepHourly), KeepDaily: int(p.KeepDaily), KeepWeekly: int(p.KeepWeekly), KeepMonthly: int(p.KeepMonthly),
 		Tags: p.Tags, Checkpoints: p.Checkpoints, VerifyEvery: time.Duration(p.VerifyEveryNs), VerifyPercent: p.VerifyPercent,
-		From: p.From, VerifiedAt: unixTime(int64(p.VerifiedUnix))}
+		From: p.From, VerifiedAt: unixTime(int64(p.VerifiedUnix)), KeepYearly: int(p.KeepYearly), Unencrypted: p.Unencrypted,
+		Warning: p.Warning, KeepsEarlier: p.KeptUpTo != 0, History: policyHistory(p)}
 	if p.ArchivedUnix != 0 {
 		info.ArchivedAt = time.Unix(int64(p.ArchivedUnix), 0).UTC()
 	}
 	return info
+}
+
+func policyHistory(p *pb.Policy) *PolicyHistory {
+	if !p.GetHasHistory() {
+		return nil
+	}
+	return &PolicyHistory{Snapshots: p.OwnSnapshots, KeptUpTo: p.KeptUpTo, SnapshotDue: p.SnapshotDue, WasPlain: p.WasPlain}
+}
+
+// ReportArchiveRemoval gives the cell the event and the audit entry for an archive that it has had removed. It is for
+// package archive, and needs the certificate of a chunk server or an administrator.
+func (c *Client) ReportArchiveRemoval(ctx context.Context, name, reason string) error {
+	op := "report the removal of archive " + name
+	n, err := c.session.ParseSnapshot(op, name)
+	if err != nil {
+		return err
+	}
+	_, err = c.witness().RemoveArchive(ctx, &opspb.RemovalReport{Tenant: n.Tenant, Volume: n.Volume, Archive: n.Snapshot, Reason: reason})
+	return errs.Wrap(unlessOlderCell(err), "%s", op)
 }

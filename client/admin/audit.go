@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/opspb"
 	"strake/proto/pb"
 )
 
@@ -49,4 +51,47 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery) (list []AuditEntry, er
 			Call: e.Call, Arguments: e.Arguments, Result: e.Result, Error: e.Error, Skipped: e.Skipped})
 	}
 	return list, err
+}
+
+// OpenReport tells the audit log of an open that the metadata service cannot see itself.
+type OpenReport struct {
+	Volume string // [tenant/]name of a volume or a file system
+	ID     uint64 // instead of the name
+	Write  bool
+	Via    string // the way in, such as mount or nbd
+	// User is the ROLE/NAME of the client that a server has admitted, and Host its address. Without them, the caller has opened it.
+	User, Host string
+	// Certificate is that client's chain in PEM. With it, the client appears in the list of who has access.
+	Certificate []byte
+}
+
+// ReportOpen records an open. It is for strake's own mounts and gateways.
+func (c *Client) ReportOpen(ctx context.Context, o OpenReport) error {
+	const op = "record an open in the audit log"
+	r := &opspb.OpenReport{Id: o.ID, Via: o.Via, User: o.User, Host: o.Host, Certificate: o.Certificate}
+	if o.ID == 0 {
+		n, err := layout.ParseVolumeNameIn(c.session.Tenant, o.Volume)
+		if err != nil {
+			return errs.As(err, errs.InvalidArgument, op)
+		}
+		r.Tenant, r.Volume = n.Tenant, n.Volume
+	}
+	report := c.witness().OpenForReading
+	if o.Write {
+		report = c.witness().OpenForWriting
+	}
+	_, err := report(ctx, r)
+	return errs.Wrap(unlessOlderCell(err), op)
+}
+
+func (c *Client) witness() opspb.WitnessClient {
+	return opspb.NewWitnessClient(c.session.Conn.Leader())
+}
+
+// unlessOlderCell drops the error of a report that the cell is too old to take.
+func unlessOlderCell(err error) error {
+	if errs.KindOf(err) == errs.Version {
+		return nil
+	}
+	return err
 }

@@ -72,6 +72,8 @@ type VolumeInfo struct {
 	// Health is healthy, degraded, at-risk or lost, by the worst segment that it or its snapshots
 	// need. It is empty if the call does not determine it; Client.Volume and Volumes do.
 	Health string `json:"health,omitempty"`
+	// FamilyID is the first ID that it had, which no rollback changes. It is 0 from a cell of a release before 0.4.0.
+	FamilyID uint64 `json:"-"`
 	// Limit is the rate limit that SetVolumeQoS has set.
 	Limit Rate `json:"limit,omitzero"`
 	// FileSystem says that it stands for a file system. Size, StoredBytes, ReservedBytes and Health are then those of all of that.
@@ -308,6 +310,7 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 		StoredBytes: v.StoredBytes, ReservedBytes: v.ReservedBytes, MapRoot: v.RootNumber, Undecided: v.Undecided, Blocked: v.Blocked,
 		Health: v.Health, Lost: v.Lost, LostHint: v.LostHint, Tier: layout.Tier(v.Tier).String(), OffTierBytes: v.OffTierBytes, Limit: rateFromPB(v.Limit),
 		ReshapeBytes: v.ReshapeBytes, WaitsFor: v.WaitsFor, Tolerance: int(v.GetWeakest().GetM()), WeakestInherited: v.WeakestInherited,
+		FamilyID: v.Family,
 	}
 	if v.Weakest != nil && info.Tolerance < info.M {
 		info.Weakest = fmt.Sprintf("%d+%d", v.Weakest.K, v.Weakest.M)

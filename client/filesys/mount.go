@@ -1,11 +1,16 @@
 package filesys
 
 import (
+	"context"
 	"time"
 
+	"strake/client"
 	"strake/internal/files/mount"
 	"strake/internal/fusemount"
 )
+
+// reportTimeout bounds the wait for the audit log's entry of a mount.
+const reportTimeout = 2 * time.Second
 
 // MountOptions configure FS.Mount.
 type MountOptions struct {
@@ -30,6 +35,11 @@ func (f *FS) Mount(dir string, o MountOptions) (*Mount, error) {
 		Options: fusemount.Options{Name: f.name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: f.log, Writable: !o.ReadOnly}})
 	if err != nil {
 		return nil, err
+	}
+	if !o.ReadOnly && !f.walker.FS.ReadOnly() {
+		ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
+		defer cancel()
+		_ = f.cell.ReportOpen(ctx, client.OpenReport{ID: f.walker.FS.ID(), Write: true, Via: "mount"}) // the name server reports the first change anyway
 	}
 	return &Mount{m}, nil
 }

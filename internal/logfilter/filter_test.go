@@ -16,7 +16,7 @@ func TestTheVolumesOfAnEntry(t *testing.T) {
 		"name=nightly weight=3":                                 "",
 		`tenant=a job="x name=v"`:                               "",
 	} {
-		if got := strings.Join(volumesIn(arguments), " "); got != want {
+		if got := strings.Join(VolumesIn(arguments), " "); got != want {
 			t.Errorf("%s: got %q, want %q", arguments, got, want)
 		}
 	}

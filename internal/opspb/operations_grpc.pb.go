@@ -163,6 +163,192 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Witness_OpenForWriting_FullMethodName = "/strake.ops.v1.Witness/OpenForWriting"
+	Witness_OpenForReading_FullMethodName = "/strake.ops.v1.Witness/OpenForReading"
+	Witness_RemoveArchive_FullMethodName  = "/strake.ops.v1.Witness/RemoveArchive"
+)
+
+// WitnessClient is the client API for Witness service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Witness takes the reports of strake's own programs about what the leader cannot see itself.
+type WitnessClient interface {
+	// OpenForWriting and OpenForReading say that a mount has begun, or that a server has admitted a client of its own.
+	OpenForWriting(ctx context.Context, in *OpenReport, opts ...grpc.CallOption) (*Witnessed, error)
+	OpenForReading(ctx context.Context, in *OpenReport, opts ...grpc.CallOption) (*Witnessed, error)
+	// RemoveArchive says that a chunk server has removed an archive.
+	RemoveArchive(ctx context.Context, in *RemovalReport, opts ...grpc.CallOption) (*Witnessed, error)
+}
+
+type witnessClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewWitnessClient(cc grpc.ClientConnInterface) WitnessClient {
+	return &witnessClient{cc}
+}
+
+func (c *witnessClient) OpenForWriting(ctx context.Context, in *OpenReport, opts ...grpc.CallOption) (*Witnessed, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Witnessed)
+	err := c.cc.Invoke(ctx, Witness_OpenForWriting_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *witnessClient) OpenForReading(ctx context.Context, in *OpenReport, opts ...grpc.CallOption) (*Witnessed, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Witnessed)
+	err := c.cc.Invoke(ctx, Witness_OpenForReading_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *witnessClient) RemoveArchive(ctx context.Context, in *RemovalReport, opts ...grpc.CallOption) (*Witnessed, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Witnessed)
+	err := c.cc.Invoke(ctx, Witness_RemoveArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// WitnessServer is the server API for Witness service.
+// All implementations must embed UnimplementedWitnessServer
+// for forward compatibility.
+//
+// Witness takes the reports of strake's own programs about what the leader cannot see itself.
+type WitnessServer interface {
+	// OpenForWriting and OpenForReading say that a mount has begun, or that a server has admitted a client of its own.
+	OpenForWriting(context.Context, *OpenReport) (*Witnessed, error)
+	OpenForReading(context.Context, *OpenReport) (*Witnessed, error)
+	// RemoveArchive says that a chunk server has removed an archive.
+	RemoveArchive(context.Context, *RemovalReport) (*Witnessed, error)
+	mustEmbedUnimplementedWitnessServer()
+}
+
+// UnimplementedWitnessServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedWitnessServer struct{}
+
+func (UnimplementedWitnessServer) OpenForWriting(context.Context, *OpenReport) (*Witnessed, error) {
+	return nil, status.Error(codes.Unimplemented, "method OpenForWriting not implemented")
+}
+func (UnimplementedWitnessServer) OpenForReading(context.Context, *OpenReport) (*Witnessed, error) {
+	return nil, status.Error(codes.Unimplemented, "method OpenForReading not implemented")
+}
+func (UnimplementedWitnessServer) RemoveArchive(context.Context, *RemovalReport) (*Witnessed, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveArchive not implemented")
+}
+func (UnimplementedWitnessServer) mustEmbedUnimplementedWitnessServer() {}
+func (UnimplementedWitnessServer) testEmbeddedByValue()                 {}
+
+// UnsafeWitnessServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to WitnessServer will
+// result in compilation errors.
+type UnsafeWitnessServer interface {
+	mustEmbedUnimplementedWitnessServer()
+}
+
+func RegisterWitnessServer(s grpc.ServiceRegistrar, srv WitnessServer) {
+	// If the following call panics, it indicates UnimplementedWitnessServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Witness_ServiceDesc, srv)
+}
+
+func _Witness_OpenForWriting_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(OpenReport)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WitnessServer).OpenForWriting(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Witness_OpenForWriting_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WitnessServer).OpenForWriting(ctx, req.(*OpenReport))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Witness_OpenForReading_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(OpenReport)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WitnessServer).OpenForReading(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Witness_OpenForReading_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WitnessServer).OpenForReading(ctx, req.(*OpenReport))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Witness_RemoveArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemovalReport)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WitnessServer).RemoveArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Witness_RemoveArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WitnessServer).RemoveArchive(ctx, req.(*RemovalReport))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Witness_ServiceDesc is the grpc.ServiceDesc for Witness service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Witness_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "strake.ops.v1.Witness",
+	HandlerType: (*WitnessServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "OpenForWriting",
+			Handler:    _Witness_OpenForWriting_Handler,
+		},
+		{
+			MethodName: "OpenForReading",
+			Handler:    _Witness_OpenForReading_Handler,
+		},
+		{
+			MethodName: "RemoveArchive",
+			Handler:    _Witness_RemoveArchive_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "operations.proto",
+}
+
+const (
 	Operations_RenameVolume_FullMethodName   = "/strake.ops.v1.Operations/RenameVolume"
 	Operations_SetGeometry_FullMethodName    = "/strake.ops.v1.Operations/SetGeometry"
 	Operations_SetMaintenance_FullMethodName = "/strake.ops.v1.Operations/SetMaintenance"

@@ -6,7 +6,7 @@ import "strake/internal/identity"
 var methods = map[string]Policy{
 	"/grpc.health.v1.Health/Check": {meta | chunk, Anyone, Refused, reading},
 
-	"Access/CancelJoinToken": {meta, admins, Refused, audited},
+	"Access/CancelJoinToken": {meta, admins, Refused, lasting},
 	"Access/ListAccess":      {meta, admins, Allowed, reading},
 
 	"Annotations/GetAnnotation":   {meta, users, Refused, reading},
@@ -17,13 +17,13 @@ var methods = map[string]Policy{
 
 	"Archives/AdoptSnapshot":  {meta, users, OwnVolume, audited},
 	"Archives/CancelEviction": {meta, users, OwnVolume, audited},
-	"Archives/EvictTag":       {meta, users, OwnVolume, audited},
+	"Archives/EvictTag":       {meta, users, OwnVolume, lasting},
 	"Archives/GetPolicyStore": {meta, admins, Refused, reading},
 	"Archives/GetStaging":     {meta, users, ByRequest, reading},
 	"Archives/ListPolicies":   {meta, admins | chunk, Refused, reading},
-	"Archives/RemovePolicy":   {meta, admins, Refused, audited},
+	"Archives/RemovePolicy":   {meta, admins, Refused, lasting},
 	"Archives/RequestStaging": {meta, users, ByRequest, audited},
-	"Archives/SetPolicy":      {meta, admins, Refused, audited},
+	"Archives/SetPolicy":      {meta, admins, Refused, lasting},
 
 	"Chunk/Calibrate":     {chunk, admins | meta, Refused, routine},
 	"Chunk/ChunkStatus":   {chunk, admins | meta, Refused, reading},
@@ -40,27 +40,27 @@ var methods = map[string]Policy{
 
 	"FileSystems/GetFileSystem":    {meta, users, OwnVolume, reading},
 	"FileSystems/ListFileSystems":  {meta, users, OwnVolume, reading},
-	"FileSystems/RemoveFileSystem": {meta, users, OwnVolume, audited},
+	"FileSystems/RemoveFileSystem": {meta, users, OwnVolume, lasting},
 	"FileSystems/ReportFileSystem": {meta, chunk, Refused, routine},
 	"FileSystems/SetDataVolume":    {meta, chunk, Refused, routine},
 
-	"FileSystems/UpgradeFileSystem": {meta, users, OwnVolume, audited},
+	"FileSystems/UpgradeFileSystem": {meta, users, OwnVolume, lasting},
 
-	"Issuer/CreateJoinToken":  {meta, admins, Refused, audited},
+	"Issuer/CreateJoinToken":  {meta, admins, Refused, lasting},
 	"Issuer/InstallCA":        {meta, meta, Refused, audited},
 	"Issuer/Join":             {meta, Anyone, Refused, audited}, // its token authenticates it
 	"Issuer/RenewCertificate": {meta, Anyone, Refused, audited}, // the certificate in the request does
 
-	"Meta/AcquireLease":     {meta, users, OwnVolume | OwnSession, audited},
+	"Meta/AcquireLease":     {meta, users, OwnVolume | OwnSession, lasting},
 	"Meta/AddMember":        {meta, admins, Refused, audited},
 	"Meta/AllocateSegments": {meta, users, OwnVolume, routine},
 	"Meta/AnswerBarrier":    {meta, users, OwnVolume, routine},
 	"Meta/Backup":           {meta, admins, Refused, audited},
-	"Meta/ChangeDevices":    {meta, admins, Refused, audited},
+	"Meta/ChangeDevices":    {meta, admins, Refused, lasting},
 	"Meta/CheckDevices":     {meta, chunk, Refused, routine},
 	"Meta/CheckShards":      {meta, chunk, Refused, routine},
 	"Meta/CloneVolume":      {meta, users, ByRequest, audited},
-	"Meta/CloseEpoch":       {meta, users, OwnVolume | ByRequest, audited},
+	"Meta/CloseEpoch":       {meta, users, OwnVolume | ByRequest, lasting},
 	"Meta/CloseSession":     {meta, users, OwnJob | OwnSession, reading},
 	"Meta/CloseSnapshot":    {meta, users, OwnSession, reading},
 	"Meta/CreateSnapshots":  {meta, users, OwnVolume, audited},
@@ -94,18 +94,18 @@ var methods = map[string]Policy{
 	"Meta/RecordRoot":       {meta, users, OwnVolume | ByRequest, routine},
 	"Meta/RegisterServer":   {meta, chunk, Refused, audited},
 	"Meta/ReleaseLease":     {meta, users, OwnVolume, routine},
-	"Meta/RemoveClass":      {meta, admins, Refused, audited},
-	"Meta/RemoveMember":     {meta, admins, Refused, audited},
-	"Meta/RemoveServer":     {meta, admins, Refused, audited},
-	"Meta/RemoveSnapshot":   {meta, users, OwnVolume, audited},
-	"Meta/RemoveVolume":     {meta, users, OwnVolume, audited},
+	"Meta/RemoveClass":      {meta, admins, Refused, lasting},
+	"Meta/RemoveMember":     {meta, admins, Refused, lasting},
+	"Meta/RemoveServer":     {meta, admins, Refused, lasting},
+	"Meta/RemoveSnapshot":   {meta, users, OwnVolume, lasting},
+	"Meta/RemoveVolume":     {meta, users, OwnVolume, lasting},
 	"Meta/RenewReservation": {meta, users, OwnJob | GrantedJob, routine},
 	"Meta/ReportBlocked":    {meta, users, OwnVolume, routine},
 	"Meta/ReportShards":     {meta, users, ByRequest, routine},
 	"Meta/RequestMove":      {meta, users, OwnVolume, routine},
 	"Meta/Reserve":          {meta, users, OwnJob | ByRequest, audited},
-	"Meta/ResizeVolume":     {meta, users, OwnVolume, audited},
-	"Meta/RollbackVolume":   {meta, users, OwnVolume, audited},
+	"Meta/ResizeVolume":     {meta, users, OwnVolume, lasting},
+	"Meta/RollbackVolume":   {meta, users, OwnVolume, lasting},
 	"Meta/SealSegments":     {meta, users, OwnVolume | ByRequest, routine},
 	"Meta/SetClass":         {meta, admins, Refused, audited},
 	"Meta/Status":           {meta, members, Allowed, reading},
@@ -118,7 +118,7 @@ var methods = map[string]Policy{
 	"Objectives/ListEnforcements": {meta, admins, Refused, reading},
 	"Objectives/ReportLatency":    {meta, chunk, Refused, routine},
 
-	"Operations/RenameVolume":   {meta, users, OwnVolume, audited},
+	"Operations/RenameVolume":   {meta, users, OwnVolume, lasting},
 	"Operations/SetGeometry":    {meta, users, OwnVolume | ByRequest, audited},
 	"Operations/SetMaintenance": {meta, admins, Refused, audited},
 
@@ -136,9 +136,9 @@ var methods = map[string]Policy{
 	"Tenants/ListAudit":      {meta, admins | identity.Client, OwnTenant, reading},
 	"Tenants/ListSharedTags": {meta, people, Allowed, reading},
 	"Tenants/ListTenants":    {meta, people, Allowed, reading},
-	"Tenants/RemoveTenant":   {meta, admins, Refused, audited},
+	"Tenants/RemoveTenant":   {meta, admins, Refused, lasting},
 	"Tenants/SetTenant":      {meta, admins, Refused, audited},
-	"Tenants/ShareTag":       {meta, people, OwnVolume, audited},
+	"Tenants/ShareTag":       {meta, people, OwnVolume, lasting},
 
 	"Tiers/MoveVolume": {meta, users, OwnVolume, audited},
 
@@ -148,9 +148,13 @@ var methods = map[string]Policy{
 	"Trust/GetUserCertificate": {meta, admins | identity.Node, Allowed, reading},
 	"Trust/ListHolders":        {meta, admins, Refused, reading},
 	"Trust/RestoreRevocations": {meta, chunk, Refused, audited},
-	"Trust/RevokeCertificates": {meta, admins, Refused, audited},
-	"Trust/RotateCA":           {meta, admins, Refused, audited},
+	"Trust/RevokeCertificates": {meta, admins, Refused, lasting},
+	"Trust/RotateCA":           {meta, admins, Refused, lasting},
 
 	"VolumeQos/GetVolumeShares": {meta, users, ByRequest | OwnSession, reading},
 	"VolumeQos/SetVolumeQos":    {meta, users, OwnVolume | ByRequest, audited},
+
+	"Witness/OpenForReading": {meta, users, OwnVolume, reading},
+	"Witness/OpenForWriting": {meta, users, OwnVolume, audited},
+	"Witness/RemoveArchive":  {meta, admins | chunk, Refused, lasting},
 }

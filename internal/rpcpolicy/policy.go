@@ -23,10 +23,15 @@ const (
 	audited Use = 1
 	// reading calls are open to read-only callers. Where only some forms read, the handler refuses the others.
 	reading Use = 2
+	// lasting calls are audited ones that can destroy data, or that change who has access. No other call pushes them out of the log.
+	lasting = audited | 4
 )
 
 // Audited reports whether the leader records a call that is not refused.
 func (p Policy) Audited() bool { return p.Use&audited != 0 }
+
+// Lasting reports whether the audit log keeps the method's calls apart from all others.
+func (p Policy) Lasting() bool { return p.Use&lasting == lasting }
 
 // Reads reports whether a read-only caller may make the call.
 func (p Policy) Reads() bool { return p.Use&reading != 0 }

@@ -28,8 +28,13 @@ func (s *Server) Confine(ctx context.Context, req any, info *grpc.UnaryServerInf
 // Refused records a call that the caller's role or certificate does not allow. It does not
 // block. Only the leader records; clients find it before they make other calls.
 func (s *Server) Refused(ctx context.Context, method string, err error) {
+	s.recordRefusal(ctx, method, nil, err)
+}
+
+// recordRefusal is Refused with the call's request, if that has been read.
+func (s *Server) recordRefusal(ctx context.Context, method string, request any, err error) {
 	if kind := errs.KindOf(err); s.leader.Leading() && (kind == errs.PermissionDenied || kind == errs.Unauthenticated) {
-		s.audit.Refused(ctx, tenancy.LogOf(ctx, s.store.View()), method, err)
+		s.audit.Refused(ctx, tenancy.LogOf(ctx, s.store.View()), method, request, err)
 	}
 }
 

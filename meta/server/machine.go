@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/meta/internal/issuer"
 	"strake/meta/state"
 )
 
@@ -65,11 +66,18 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// Resume prepares a restored state for use, with a command that is in no log.
+// Resume prepares a restored state for use, with commands that are in no log. The first has the given index.
 func (m *Machine) Resume(index uint64, now time.Time) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.st.Apply(index, state.RestoreCell{AtUnixMs: uint64(now.UnixMilli())}).Err
+	var next state.Command = state.RestoreCell{AtUnixMs: uint64(now.UnixMilli())}
+	for ; next != nil; next = issuer.ForgetTokens(m.st.View()) {
+		if err := m.st.Apply(index, next).Err; err != nil {
+			return err
+		}
+		index++
+	}
+	return nil
 }
 
 // View returns an immutable view of the current state.

@@ -13,6 +13,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/rpcpolicy"
 	"strake/internal/task"
 	"strake/meta/internal/admission"
 	"strake/meta/internal/audit"
@@ -162,6 +163,10 @@ func (s *Server) Options() []grpc.ServerOption {
 }
 
 func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if err := rpcpolicy.Refusal(ctx); err != nil {
+		s.recordRefusal(ctx, info.FullMethod, req, err)
+		return nil, pb.ToStatus(err)
+	}
 	if err := pb.CheckCall(ctx, info.FullMethod, req); err != nil {
 		return nil, pb.ToStatus(err)
 	}
@@ -191,6 +196,10 @@ func (s *Server) needsLeader(method string) bool {
 
 // interceptStream is intercept for calls that stream.
 func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if err := rpcpolicy.Refusal(stream.Context()); err != nil {
+		s.recordRefusal(stream.Context(), info.FullMethod, nil, err)
+		return pb.ToStatus(err)
+	}
 	err := s.admit(stream.Context())
 	if err == nil {
 		ctx := stream.Context()

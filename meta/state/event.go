@@ -58,6 +58,7 @@ type (
 	SnapshotRemoved struct {
 		Snapshot layout.SnapshotID
 		Volume   layout.VolumeID
+		Name     string // the state may no longer have it
 	}
 	SnapshotGone struct { // it no longer holds any segments
 		Snapshot layout.SnapshotID

@@ -150,7 +150,7 @@ func (c RemoveSnapshot) apply(t *machine, r *Result) error {
 // reclaims the space later.
 func (t *machine) removeSnapshot(f *Frozen, r *Result) {
 	if !f.Removed {
-		r.emit(SnapshotRemoved{Snapshot: f.ID, Volume: f.Volume})
+		r.emit(SnapshotRemoved{Snapshot: f.ID, Volume: f.Volume, Name: f.Name})
 	}
 	f.Removed, f.Holds = true, nil
 	t.PutSnapshot(f)

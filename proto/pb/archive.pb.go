@@ -486,12 +486,21 @@ type Policy struct {
 	VerifyEveryNs   int64                  `protobuf:"varint,22,opt,name=verify_every_ns,json=verifyEveryNs,proto3" json:"verify_every_ns,omitempty"`
 	VerifyPercent   float64                `protobuf:"fixed64,23,opt,name=verify_percent,json=verifyPercent,proto3" json:"verify_percent,omitempty"` // 0: all
 	Uncompressed    bool                   `protobuf:"varint,24,opt,name=uncompressed,proto3" json:"uncompressed,omitempty"`
+	KeepYearly      uint32                 `protobuf:"varint,27,opt,name=keep_yearly,json=keepYearly,proto3" json:"keep_yearly,omitempty"`
+	Unencrypted     bool                   `protobuf:"varint,28,opt,name=unencrypted,proto3" json:"unencrypted,omitempty"` // it may store plaintext on a prefix that has encrypted archives
+	Adopt           bool                   `protobuf:"varint,29,opt,name=adopt,proto3" json:"adopt,omitempty"`             // only in a request: the retention also applies to what was kept up to kept_up_to
 	// Set by the cell.
 	ArchivedUnix  uint64   `protobuf:"varint,12,opt,name=archived_unix,json=archivedUnix,proto3" json:"archived_unix,omitempty"` // when the newest archived snapshot was taken
 	Problem       string   `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`
 	IdleTags      []string `protobuf:"bytes,14,rep,name=idle_tags,json=idleTags,proto3" json:"idle_tags,omitempty"`
 	From          string   `protobuf:"bytes,25,opt,name=from,proto3" json:"from,omitempty"` // the pattern that gives a volume this policy
 	VerifiedUnix  uint64   `protobuf:"varint,26,opt,name=verified_unix,json=verifiedUnix,proto3" json:"verified_unix,omitempty"`
+	Warning       string   `protobuf:"bytes,30,opt,name=warning,proto3" json:"warning,omitempty"`
+	KeptUpTo      uint64   `protobuf:"varint,31,opt,name=kept_up_to,json=keptUpTo,proto3" json:"kept_up_to,omitempty"`                  // retention leaves the snapshots up to this ID, and their archives
+	HasHistory    bool     `protobuf:"varint,32,opt,name=has_history,json=hasHistory,proto3" json:"has_history,omitempty"`              // the next three fields are set
+	OwnSnapshots  []uint64 `protobuf:"varint,33,rep,packed,name=own_snapshots,json=ownSnapshots,proto3" json:"own_snapshots,omitempty"` // the IDs of the volume's snapshots that policies have taken
+	SnapshotDue   bool     `protobuf:"varint,34,opt,name=snapshot_due,json=snapshotDue,proto3" json:"snapshot_due,omitempty"`
+	WasPlain      bool     `protobuf:"varint,35,opt,name=was_plain,json=wasPlain,proto3" json:"was_plain,omitempty"` // it stored plaintext before its prefix had encrypted archives, and may continue
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -673,6 +682,27 @@ func (x *Policy) GetUncompressed() bool {
 	return false
 }
 
+func (x *Policy) GetKeepYearly() uint32 {
+	if x != nil {
+		return x.KeepYearly
+	}
+	return 0
+}
+
+func (x *Policy) GetUnencrypted() bool {
+	if x != nil {
+		return x.Unencrypted
+	}
+	return false
+}
+
+func (x *Policy) GetAdopt() bool {
+	if x != nil {
+		return x.Adopt
+	}
+	return false
+}
+
 func (x *Policy) GetArchivedUnix() uint64 {
 	if x != nil {
 		return x.ArchivedUnix
@@ -706,6 +736,48 @@ func (x *Policy) GetVerifiedUnix() uint64 {
 		return x.VerifiedUnix
 	}
 	return 0
+}
+
+func (x *Policy) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+func (x *Policy) GetKeptUpTo() uint64 {
+	if x != nil {
+		return x.KeptUpTo
+	}
+	return 0
+}
+
+func (x *Policy) GetHasHistory() bool {
+	if x != nil {
+		return x.HasHistory
+	}
+	return false
+}
+
+func (x *Policy) GetOwnSnapshots() []uint64 {
+	if x != nil {
+		return x.OwnSnapshots
+	}
+	return nil
+}
+
+func (x *Policy) GetSnapshotDue() bool {
+	if x != nil {
+		return x.SnapshotDue
+	}
+	return false
+}
+
+func (x *Policy) GetWasPlain() bool {
+	if x != nil {
+		return x.WasPlain
+	}
+	return false
 }
 
 type SetPolicyRequest struct {
@@ -987,7 +1059,11 @@ type RunArchiveJobRequest struct {
 	Inspect *Policy                `protobuf:"bytes,3,opt,name=inspect,proto3" json:"inspect,omitempty"` // if set, only count the archives that this policy would manage
 	Verify  bool                   `protobuf:"varint,4,opt,name=verify,proto3" json:"verify,omitempty"`  // verify its archives instead
 	// The policy has settings from field 15 on. An older server refuses this field, and so does not ignore them.
-	Extended      bool `protobuf:"varint,5,opt,name=extended,proto3" json:"extended,omitempty"`
+	Extended bool `protobuf:"varint,5,opt,name=extended,proto3" json:"extended,omitempty"`
+	// The same for a policy that keeps years, may store plaintext, or must leave snapshots that are named like its own.
+	Selective     bool    `protobuf:"varint,6,opt,name=selective,proto3" json:"selective,omitempty"`
+	ListVolumes   *Policy `protobuf:"bytes,7,opt,name=list_volumes,json=listVolumes,proto3" json:"list_volumes,omitempty"` // if set, only bring the volume lists in this policy's store up to date
+	Review        bool    `protobuf:"varint,8,opt,name=review,proto3" json:"review,omitempty"`                             // remove the archives whose date has come instead, and see whether the store is encrypted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1057,12 +1133,37 @@ func (x *RunArchiveJobRequest) GetExtended() bool {
 	return false
 }
 
+func (x *RunArchiveJobRequest) GetSelective() bool {
+	if x != nil {
+		return x.Selective
+	}
+	return false
+}
+
+func (x *RunArchiveJobRequest) GetListVolumes() *Policy {
+	if x != nil {
+		return x.ListVolumes
+	}
+	return nil
+}
+
+func (x *RunArchiveJobRequest) GetReview() bool {
+	if x != nil {
+		return x.Review
+	}
+	return false
+}
+
 type RunArchiveJobReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ArchivedUnix  uint64                 `protobuf:"varint,1,opt,name=archived_unix,json=archivedUnix,proto3" json:"archived_unix,omitempty"`
-	Failure       *ErrorDetail           `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`    // beside the result, because part of a policy may succeed
-	Archives      uint64                 `protobuf:"varint,3,opt,name=archives,proto3" json:"archives,omitempty"` // with inspect
-	Expired       uint64                 `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`   // with inspect: those that the retention does not keep
+	Failure       *ErrorDetail           `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`                                // beside the result, because part of a policy may succeed
+	Archives      uint64                 `protobuf:"varint,3,opt,name=archives,proto3" json:"archives,omitempty"`                             // with inspect
+	Expired       uint64                 `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`                               // with inspect: those that the retention does not keep
+	NamesExpired  bool                   `protobuf:"varint,5,opt,name=names_expired,json=namesExpired,proto3" json:"names_expired,omitempty"` // with inspect: expired_names is set, and allows for the snapshots that are yet to be archived
+	ExpiredNames  []string               `protobuf:"bytes,6,rep,name=expired_names,json=expiredNames,proto3" json:"expired_names,omitempty"`
+	Inspected     *Policy                `protobuf:"bytes,7,opt,name=inspected,proto3" json:"inspected,omitempty"`  // from GetPolicyStore: the policy as the cell would apply it
+	Encrypted     bool                   `protobuf:"varint,8,opt,name=encrypted,proto3" json:"encrypted,omitempty"` // the store has encrypted archives; set only for a policy without a key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1125,6 +1226,34 @@ func (x *RunArchiveJobReply) GetExpired() uint64 {
 	return 0
 }
 
+func (x *RunArchiveJobReply) GetNamesExpired() bool {
+	if x != nil {
+		return x.NamesExpired
+	}
+	return false
+}
+
+func (x *RunArchiveJobReply) GetExpiredNames() []string {
+	if x != nil {
+		return x.ExpiredNames
+	}
+	return nil
+}
+
+func (x *RunArchiveJobReply) GetInspected() *Policy {
+	if x != nil {
+		return x.Inspected
+	}
+	return nil
+}
+
+func (x *RunArchiveJobReply) GetEncrypted() bool {
+	if x != nil {
+		return x.Encrypted
+	}
+	return false
+}
+
 var File_archive_proto protoreflect.FileDescriptor
 
 const file_archive_proto_rawDesc = "" +
@@ -1156,7 +1285,7 @@ const file_archive_proto_rawDesc = "" +
 	"\fStagingReply\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x16\n" +
 	"\x06queued\x18\x02 \x01(\bR\x06queued\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\x9a\x06\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xb1\b\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x19\n" +
@@ -1182,12 +1311,24 @@ const file_archive_proto_rawDesc = "" +
 	"\vcheckpoints\x18\x15 \x01(\bR\vcheckpoints\x12&\n" +
 	"\x0fverify_every_ns\x18\x16 \x01(\x03R\rverifyEveryNs\x12%\n" +
 	"\x0everify_percent\x18\x17 \x01(\x01R\rverifyPercent\x12\"\n" +
-	"\funcompressed\x18\x18 \x01(\bR\funcompressed\x12#\n" +
+	"\funcompressed\x18\x18 \x01(\bR\funcompressed\x12\x1f\n" +
+	"\vkeep_yearly\x18\x1b \x01(\rR\n" +
+	"keepYearly\x12 \n" +
+	"\vunencrypted\x18\x1c \x01(\bR\vunencrypted\x12\x14\n" +
+	"\x05adopt\x18\x1d \x01(\bR\x05adopt\x12#\n" +
 	"\rarchived_unix\x18\f \x01(\x04R\farchivedUnix\x12\x18\n" +
 	"\aproblem\x18\r \x01(\tR\aproblem\x12\x1b\n" +
 	"\tidle_tags\x18\x0e \x03(\tR\bidleTags\x12\x12\n" +
 	"\x04from\x18\x19 \x01(\tR\x04from\x12#\n" +
-	"\rverified_unix\x18\x1a \x01(\x04R\fverifiedUnix\"=\n" +
+	"\rverified_unix\x18\x1a \x01(\x04R\fverifiedUnix\x12\x18\n" +
+	"\awarning\x18\x1e \x01(\tR\awarning\x12\x1c\n" +
+	"\n" +
+	"kept_up_to\x18\x1f \x01(\x04R\bkeptUpTo\x12\x1f\n" +
+	"\vhas_history\x18  \x01(\bR\n" +
+	"hasHistory\x12#\n" +
+	"\rown_snapshots\x18! \x03(\x04R\fownSnapshots\x12!\n" +
+	"\fsnapshot_due\x18\" \x01(\bR\vsnapshotDue\x12\x1b\n" +
+	"\twas_plain\x18# \x01(\bR\bwasPlain\"=\n" +
 	"\x10SetPolicyRequest\x12)\n" +
 	"\x06policy\x18\x01 \x01(\v2\x11.strake.v1.PolicyR\x06policy\"\x10\n" +
 	"\x0eSetPolicyReply\"_\n" +
@@ -1200,18 +1341,25 @@ const file_archive_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\"B\n" +
 	"\x11ListPoliciesReply\x12-\n" +
-	"\bpolicies\x18\x01 \x03(\v2\x11.strake.v1.PolicyR\bpolicies\"\xa5\x01\n" +
+	"\bpolicies\x18\x01 \x03(\v2\x11.strake.v1.PolicyR\bpolicies\"\x91\x02\n" +
 	"\x14RunArchiveJobRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\tR\x05stage\x12+\n" +
 	"\ainspect\x18\x03 \x01(\v2\x11.strake.v1.PolicyR\ainspect\x12\x16\n" +
 	"\x06verify\x18\x04 \x01(\bR\x06verify\x12\x1a\n" +
-	"\bextended\x18\x05 \x01(\bR\bextended\"\xa1\x01\n" +
+	"\bextended\x18\x05 \x01(\bR\bextended\x12\x1c\n" +
+	"\tselective\x18\x06 \x01(\bR\tselective\x124\n" +
+	"\flist_volumes\x18\a \x01(\v2\x11.strake.v1.PolicyR\vlistVolumes\x12\x16\n" +
+	"\x06review\x18\b \x01(\bR\x06review\"\xba\x02\n" +
 	"\x12RunArchiveJobReply\x12#\n" +
 	"\rarchived_unix\x18\x01 \x01(\x04R\farchivedUnix\x120\n" +
 	"\afailure\x18\x02 \x01(\v2\x16.strake.v1.ErrorDetailR\afailure\x12\x1a\n" +
 	"\barchives\x18\x03 \x01(\x04R\barchives\x12\x18\n" +
-	"\aexpired\x18\x04 \x01(\x04R\aexpired2\xa8\x05\n" +
+	"\aexpired\x18\x04 \x01(\x04R\aexpired\x12#\n" +
+	"\rnames_expired\x18\x05 \x01(\bR\fnamesExpired\x12#\n" +
+	"\rexpired_names\x18\x06 \x03(\tR\fexpiredNames\x12/\n" +
+	"\tinspected\x18\a \x01(\v2\x11.strake.v1.PolicyR\tinspected\x12\x1c\n" +
+	"\tencrypted\x18\b \x01(\bR\tencrypted2\xa8\x05\n" +
 	"\bArchives\x12@\n" +
 	"\bEvictTag\x12\x1a.strake.v1.EvictTagRequest\x1a\x18.strake.v1.EvictTagReply\x12R\n" +
 	"\x0eCancelEviction\x12 .strake.v1.CancelEvictionRequest\x1a\x1e.strake.v1.CancelEvictionReply\x12O\n" +
@@ -1263,32 +1411,34 @@ var file_archive_proto_depIdxs = []int32{
 	8,  // 0: strake.v1.SetPolicyRequest.policy:type_name -> strake.v1.Policy
 	8,  // 1: strake.v1.ListPoliciesReply.policies:type_name -> strake.v1.Policy
 	8,  // 2: strake.v1.RunArchiveJobRequest.inspect:type_name -> strake.v1.Policy
-	17, // 3: strake.v1.RunArchiveJobReply.failure:type_name -> strake.v1.ErrorDetail
-	0,  // 4: strake.v1.Archives.EvictTag:input_type -> strake.v1.EvictTagRequest
-	2,  // 5: strake.v1.Archives.CancelEviction:input_type -> strake.v1.CancelEvictionRequest
-	4,  // 6: strake.v1.Archives.AdoptSnapshot:input_type -> strake.v1.AdoptSnapshotRequest
-	6,  // 7: strake.v1.Archives.RequestStaging:input_type -> strake.v1.StagingRequest
-	6,  // 8: strake.v1.Archives.GetStaging:input_type -> strake.v1.StagingRequest
-	9,  // 9: strake.v1.Archives.SetPolicy:input_type -> strake.v1.SetPolicyRequest
-	11, // 10: strake.v1.Archives.RemovePolicy:input_type -> strake.v1.RemovePolicyRequest
-	13, // 11: strake.v1.Archives.ListPolicies:input_type -> strake.v1.ListPoliciesRequest
-	9,  // 12: strake.v1.Archives.GetPolicyStore:input_type -> strake.v1.SetPolicyRequest
-	15, // 13: strake.v1.ArchiveJobs.RunArchiveJob:input_type -> strake.v1.RunArchiveJobRequest
-	1,  // 14: strake.v1.Archives.EvictTag:output_type -> strake.v1.EvictTagReply
-	3,  // 15: strake.v1.Archives.CancelEviction:output_type -> strake.v1.CancelEvictionReply
-	5,  // 16: strake.v1.Archives.AdoptSnapshot:output_type -> strake.v1.AdoptSnapshotReply
-	7,  // 17: strake.v1.Archives.RequestStaging:output_type -> strake.v1.StagingReply
-	7,  // 18: strake.v1.Archives.GetStaging:output_type -> strake.v1.StagingReply
-	10, // 19: strake.v1.Archives.SetPolicy:output_type -> strake.v1.SetPolicyReply
-	12, // 20: strake.v1.Archives.RemovePolicy:output_type -> strake.v1.RemovePolicyReply
-	14, // 21: strake.v1.Archives.ListPolicies:output_type -> strake.v1.ListPoliciesReply
-	16, // 22: strake.v1.Archives.GetPolicyStore:output_type -> strake.v1.RunArchiveJobReply
-	16, // 23: strake.v1.ArchiveJobs.RunArchiveJob:output_type -> strake.v1.RunArchiveJobReply
-	14, // [14:24] is the sub-list for method output_type
-	4,  // [4:14] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	8,  // 3: strake.v1.RunArchiveJobRequest.list_volumes:type_name -> strake.v1.Policy
+	17, // 4: strake.v1.RunArchiveJobReply.failure:type_name -> strake.v1.ErrorDetail
+	8,  // 5: strake.v1.RunArchiveJobReply.inspected:type_name -> strake.v1.Policy
+	0,  // 6: strake.v1.Archives.EvictTag:input_type -> strake.v1.EvictTagRequest
+	2,  // 7: strake.v1.Archives.CancelEviction:input_type -> strake.v1.CancelEvictionRequest
+	4,  // 8: strake.v1.Archives.AdoptSnapshot:input_type -> strake.v1.AdoptSnapshotRequest
+	6,  // 9: strake.v1.Archives.RequestStaging:input_type -> strake.v1.StagingRequest
+	6,  // 10: strake.v1.Archives.GetStaging:input_type -> strake.v1.StagingRequest
+	9,  // 11: strake.v1.Archives.SetPolicy:input_type -> strake.v1.SetPolicyRequest
+	11, // 12: strake.v1.Archives.RemovePolicy:input_type -> strake.v1.RemovePolicyRequest
+	13, // 13: strake.v1.Archives.ListPolicies:input_type -> strake.v1.ListPoliciesRequest
+	9,  // 14: strake.v1.Archives.GetPolicyStore:input_type -> strake.v1.SetPolicyRequest
+	15, // 15: strake.v1.ArchiveJobs.RunArchiveJob:input_type -> strake.v1.RunArchiveJobRequest
+	1,  // 16: strake.v1.Archives.EvictTag:output_type -> strake.v1.EvictTagReply
+	3,  // 17: strake.v1.Archives.CancelEviction:output_type -> strake.v1.CancelEvictionReply
+	5,  // 18: strake.v1.Archives.AdoptSnapshot:output_type -> strake.v1.AdoptSnapshotReply
+	7,  // 19: strake.v1.Archives.RequestStaging:output_type -> strake.v1.StagingReply
+	7,  // 20: strake.v1.Archives.GetStaging:output_type -> strake.v1.StagingReply
+	10, // 21: strake.v1.Archives.SetPolicy:output_type -> strake.v1.SetPolicyReply
+	12, // 22: strake.v1.Archives.RemovePolicy:output_type -> strake.v1.RemovePolicyReply
+	14, // 23: strake.v1.Archives.ListPolicies:output_type -> strake.v1.ListPoliciesReply
+	16, // 24: strake.v1.Archives.GetPolicyStore:output_type -> strake.v1.RunArchiveJobReply
+	16, // 25: strake.v1.ArchiveJobs.RunArchiveJob:output_type -> strake.v1.RunArchiveJobReply
+	16, // [16:26] is the sub-list for method output_type
+	6,  // [6:16] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_archive_proto_init() }

@@ -3860,6 +3860,7 @@ type Volume struct {
 	GeometryChangedAt  uint64                 `protobuf:"varint,78,opt,name=geometry_changed_at,json=geometryChangedAt,proto3" json:"geometry_changed_at,omitempty"`    // the last segment ID when its geometry was last changed
 	Reshaping          bool                   `protobuf:"varint,79,opt,name=reshaping,proto3" json:"reshaping,omitempty"`                                               // some of its own segments have a former geometry
 	ReshapeBytes       uint64                 `protobuf:"varint,80,opt,name=reshape_bytes,json=reshapeBytes,proto3" json:"reshape_bytes,omitempty"`                     // stored in such segments of all its branches and data volumes
+	Family             uint64                 `protobuf:"varint,85,opt,name=family,proto3" json:"family,omitempty"`                                                     // its first ID, which no rollback changes
 	// The next three come only from GetVolume by name.
 	Weakest          *Geometry `protobuf:"bytes,90,opt,name=weakest,proto3" json:"weakest,omitempty"`                                            // of the segment with the fewest parity shards that it reads; its own if none has fewer
 	WeakestInherited bool      `protobuf:"varint,91,opt,name=weakest_inherited,json=weakestInherited,proto3" json:"weakest_inherited,omitempty"` // that segment belongs to its origin
@@ -4244,6 +4245,13 @@ func (x *Volume) GetReshaping() bool {
 func (x *Volume) GetReshapeBytes() uint64 {
 	if x != nil {
 		return x.ReshapeBytes
+	}
+	return 0
+}
+
+func (x *Volume) GetFamily() uint64 {
+	if x != nil {
+		return x.Family
 	}
 	return 0
 }
@@ -11935,7 +11943,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xc9\r\n" +
+	"\x11CloseSessionReply\"\xe1\r\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11998,7 +12006,8 @@ const file_meta_proto_rawDesc = "" +
 	"holdsFiles\x12.\n" +
 	"\x13geometry_changed_at\x18N \x01(\x04R\x11geometryChangedAt\x12\x1c\n" +
 	"\treshaping\x18O \x01(\bR\treshaping\x12#\n" +
-	"\rreshape_bytes\x18P \x01(\x04R\freshapeBytes\x12-\n" +
+	"\rreshape_bytes\x18P \x01(\x04R\freshapeBytes\x12\x16\n" +
+	"\x06family\x18U \x01(\x04R\x06family\x12-\n" +
 	"\aweakest\x18Z \x01(\v2\x13.strake.v1.GeometryR\aweakest\x12+\n" +
 	"\x11weakest_inherited\x18[ \x01(\bR\x10weakestInherited\x12\x1b\n" +
 	"\twaits_for\x18\\ \x01(\tR\bwaitsFor\"m\n" +

@@ -17,19 +17,44 @@ import (
 	"strake/proto/pb"
 )
 
-// ServerOptions authorize each call by the caller's role, before its request is read, and
-// put the caller into the handler's context for identity.FromContext. Each refusal is passed
-// to the functions refused, which must not block.
+// ServerOptions authorize each call by the caller's role, and put the caller into the handler's context for
+// identity.FromContext. Each refusal is passed to the functions refused, which must not block.
+//
+// A call is refused before its request is read, unless it is for the metadata service and its caller has a valid certificate.
+// The last interceptor refuses such a call, so that an earlier one can record its arguments.
 func ServerOptions(policy network.Policy, refused ...func(ctx context.Context, method string, err error)) []grpc.ServerOption {
-	return append(policy.ServerOptions(), grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
-		admitted, err := authorize(ctx, call)
-		if err != nil {
-			for _, report := range refused {
-				report(identity.NewContext(ctx, network.Caller(ctx).Peer.Identity), call.FullMethodName, pb.FromStatus(err))
-			}
+	report := func(ctx context.Context, method string, err error) {
+		for _, f := range refused {
+			f(identity.NewContext(ctx, network.Caller(ctx).Peer.Identity), method, err)
 		}
-		return admitted, err
-	}))
+	}
+	admit := func(ctx context.Context, call *tap.Info) (context.Context, error) {
+		admitted, err := authorize(ctx, call)
+		if err == nil {
+			return admitted, nil
+		}
+		caller, refusal := network.Caller(ctx), pb.FromStatus(err)
+		if row, _ := rpcpolicy.Of(call.FullMethodName); row.Server == identity.Meta && caller.Refusal == nil && caller.Peer.Leaf() != nil {
+			return rpcpolicy.WithRefusal(identity.NewContext(ctx, caller.Peer.Identity), refusal), nil
+		}
+		report(ctx, call.FullMethodName, refusal)
+		return nil, err
+	}
+	unary := func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		if err := rpcpolicy.Refusal(ctx); err != nil {
+			report(ctx, info.FullMethod, err)
+			return nil, pb.ToStatus(err)
+		}
+		return handle(ctx, request)
+	}
+	stream := func(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		if err := rpcpolicy.Refusal(s.Context()); err != nil {
+			report(s.Context(), info.FullMethod, err)
+			return pb.ToStatus(err)
+		}
+		return handle(server, s)
+	}
+	return append(policy.ServerOptions(), grpc.InTapHandle(admit), grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream))
 }
 
 func authorize(ctx context.Context, call *tap.Info) (context.Context, error) {

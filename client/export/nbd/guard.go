@@ -9,7 +9,8 @@ import (
 )
 
 // Guard authenticates a Server's clients and decides which exports they get. If it has a method
-// ReadOnly(net.Conn) bool, that says which clients may not write.
+// ReadOnly(net.Conn) bool, that says which clients may not write. If it has a method
+// Opened(ctx context.Context, c net.Conn, name string, write bool), that is told of each client before it is served.
 type Guard interface {
 	// TLS reports whether clients may start TLS, and whether they must.
 	TLS() (offered, required bool)
@@ -36,6 +37,14 @@ func (unguarded) StartTLS(context.Context, net.Conn) (net.Conn, error) {
 func (h *handshake) mayOnlyRead() bool {
 	g, ok := h.server.Guard.(interface{ ReadOnly(net.Conn) bool })
 	return ok && g.ReadOnly(h.conn)
+}
+
+func (h *handshake) announce(ctx context.Context) {
+	if g, ok := h.server.Guard.(interface {
+		Opened(ctx context.Context, c net.Conn, name string, write bool)
+	}); ok {
+		g.Opened(ctx, h.conn, h.disk.Name(), !h.disk.ReadOnly() && !h.mayOnlyRead())
+	}
 }
 
 // readOnlyDisk describes a disk to a client that may not write.

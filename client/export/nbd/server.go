@@ -89,6 +89,7 @@ func (s *Server) ServeConn(ctx context.Context, c net.Conn) error {
 	s.count(-1, h.exports.disks...)
 	if err == nil && h.disk != nil {
 		c.SetDeadline(time.Time{})
+		h.announce(ctx)
 		err = s.transmit(ctx, s.Guard.Admit(h.conn), h.agreement)
 	}
 	if errors.Is(err, io.EOF) {

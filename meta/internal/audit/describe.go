@@ -8,10 +8,6 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
-
-	"strake/internal/errs"
-	"strake/internal/rpcpolicy"
-	"strake/proto/pb"
 )
 
 // maxText bounds the arguments and the error of an entry, in bytes each.
@@ -24,25 +20,6 @@ var (
 	// joinToken matches a join token that was given in place of something else.
 	joinToken = regexp.MustCompile(`(?i)(strake1_)[\w-]+`)
 )
-
-// worthRecording reports whether a finished call goes into the log.
-func worthRecording(method string, request any, result errs.Kind) bool {
-	if result == errs.PermissionDenied || result == errs.Unauthenticated {
-		return true
-	}
-	switch r := request.(type) { // these are audited only in some forms
-	case *pb.AcquireLeaseRequest:
-		return r.GetForce()
-	case *pb.CloseEpochRequest:
-		return r.GetAcceptLoss()
-	case *pb.ReserveRequest:
-		return !r.GetDryRun() // a job that waits for bandwidth repeats it
-	case *pb.RebalanceRequest:
-		return r.GetChange() != pb.RebalanceRequest_NONE
-	}
-	policy, known := rpcpolicy.Of(method)
-	return policy.Audited() || !known
-}
 
 // arguments formats the fields of a request as NAME=VALUE.
 type arguments struct {

@@ -12,11 +12,14 @@ import (
 )
 
 func TestADryRunIsRecordedOnlyIfDenied(t *testing.T) {
+	recorded := func(r *pb.ReserveRequest, result errs.Kind) bool {
+		return call{method: pb.Meta_Reserve_FullMethodName, request: r, result: result}.isRecorded()
+	}
 	dry := &pb.ReserveRequest{DryRun: true}
-	if worthRecording(pb.Meta_Reserve_FullMethodName, dry, errs.OK) {
+	if recorded(dry, errs.OK) {
 		t.Error("a dry run is recorded")
 	}
-	if !worthRecording(pb.Meta_Reserve_FullMethodName, dry, errs.PermissionDenied) || !worthRecording(pb.Meta_Reserve_FullMethodName, &pb.ReserveRequest{}, errs.OK) {
+	if !recorded(dry, errs.PermissionDenied) || !recorded(&pb.ReserveRequest{}, errs.OK) {
 		t.Error("a denied dry run or a reservation is not recorded")
 	}
 }

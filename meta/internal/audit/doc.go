@@ -1,15 +1,14 @@
 // Package audit records administrative calls and refusals in the replicated state.
 //
 // The metadata server's interceptor passes every finished call to [Log.Record], so a new service is
-// covered without any code of its own. A call is administrative unless its name starts with
-// Get, List or May, or it belongs to the data path (see describe.go).
+// covered without any code of its own. Package rpcpolicy says which calls are administrative.
 //
 // # Bounds
 //
-// Each tenant has one ring of entries for successful calls and one for failed ones, and so has
-// each role of the callers that are not confined. Successful joins, renewals and opens for writing
-// have rings of their own. What an unconfined caller does to a tenant is repeated in a ring for
-// that tenant and role. A caller can overwrite only its own rings.
+// Entries are kept in rings, of which each tenant has its own, and so has each role of the callers that are not
+// confined. What an unconfined caller does to a tenant is repeated in a ring for that tenant and role. A caller can
+// overwrite only its own rings. Method call.ring chooses among them so that routine calls never push out an act
+// that destroys data or changes access.
 // Concurrent calls share one Raft entry. A failed call may cost Raft nothing otherwise, so the
 // entries for those are rate-limited, and the next entry counts the ones that were skipped.
 //

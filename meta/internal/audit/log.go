@@ -10,11 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/logfilter"
+	"strake/internal/opspb"
 	"strake/internal/task"
 	"strake/internal/tokenbucket"
 	"strake/meta/internal/consensus"
@@ -121,10 +120,10 @@ func (l *Log) Record(ctx context.Context, before *state.View, tenant, method str
 	return nil
 }
 
-// Refused logs a call that was refused before its request was read. It does not block: Run
-// writes the entry.
-func (l *Log) Refused(ctx context.Context, tenant, method string, failure error) {
-	l.writeLater(l.add(ctx, l.store.View(), tenant, method, nil, failure))
+// Refused logs a call that the caller's role or certificate does not allow. request is nil if it was not read.
+// Refused does not block: Run writes the entry.
+func (l *Log) Refused(ctx context.Context, tenant, method string, request any, failure error) {
+	l.writeLater(l.add(ctx, l.store.View(), tenant, method, request, failure))
 }
 
 // writeLater passes a batch, which may be nil, to Run.
@@ -151,27 +150,22 @@ func (l *Log) Run(ctx context.Context) {
 
 // add returns the batch that has the call's entry, or nil if the call gets none.
 func (l *Log) add(ctx context.Context, before *state.View, tenant, method string, request any, failure error) *batch {
-	id, call, result, ring := identity.FromContext(ctx), path.Base(method), errs.KindOf(failure), "ok"
-	switch {
-	case result == errs.NotLeader || id.Name == "" && !l.on():
-		return nil
-	case worthRecording(method, request, result):
-	case failure == nil && overwrites(id, before, request):
-		ring = "writes"
-	default:
+	c := call{caller: identity.FromContext(ctx), tenant: tenant, before: before, method: method, request: request, result: errs.KindOf(failure)}
+	if c.result == errs.NotLeader || c.caller.Name == "" && !l.on() || !c.isRecorded() {
 		return nil
 	}
-	var args arguments
-	if v, ok := volumeByID(before, request); ok && failure == nil {
-		args.addText("volume_name", v.Tenant+"/"+v.Name)
-	}
-	if m, ok := request.(proto.Message); ok {
-		args.add(m.ProtoReflect())
+	args, ring := c.describe()
+	if ring == "" {
+		return nil
 	}
 	if failure != nil && mayNameOthers(ctx, tenant) {
 		tenant = ""
 	}
-	e := l.newEntry(ctx, tenant, call, ring, &args, failure)
+	e := l.newEntry(ctx, tenant, path.Base(method), ring, args, failure)
+	// A chunk server may speak for the user of its name server, because it could write to every volume itself.
+	if r, ok := request.(*opspb.OpenReport); ok && c.caller.Role == identity.Chunk && r.GetUser() != "" {
+		e.Caller, e.From, e.Arguments = clean(r.GetUser()), clean(r.GetHost()), clean(e.Arguments+" reported_by="+e.Caller)
+	}
 	switch {
 	case !l.announce(&e):
 		return nil
@@ -188,7 +182,7 @@ func (l *Log) newEntry(ctx context.Context, tenant, call, ring string, args *arg
 	e := entry{AtUnixMs: uint64(now.UnixMilli()), Caller: id.String(), Tenant: tenant, From: wire.CallerHost(ctx),
 		Call: clean(call), Arguments: clean(args.String()), Result: errs.KindOf(failure), ring: scope + "/" + ring}
 	if failure != nil {
-		e.Error, e.ring = args.errorText(failure), scope+"/failed"
+		e.Error, e.ring = args.errorText(failure), scope+"/"+ringOfFailure(e.Result)
 	}
 	return e
 }
@@ -302,7 +296,7 @@ func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest, since time.Time)
 	for _, t := range tables {
 		for _, e := range t.All(view, prefix) {
 			if e.ID >= r.GetAfter()+1 && int64(e.AtUnixMs) > since.UnixMilli() && (e.Result != errs.OK || !r.GetFailed()) &&
-				filter.MatchesEntry(time.UnixMilli(int64(e.AtUnixMs)), e.Caller, e.Arguments) {
+				filter.MatchesEntry(time.UnixMilli(int64(e.AtUnixMs)), e.Caller, e.Arguments, e.Error) {
 				list = append(list, &pb.AuditEntry{Id: e.ID, AtUnixMs: e.AtUnixMs, Caller: e.Caller, Tenant: e.Tenant, From: e.From,
 					Call: e.Call, Arguments: e.Arguments, Result: e.Result.String(), Error: e.Error, Skipped: e.Skipped})
 			}

@@ -12,6 +12,7 @@ import (
 
 	"strake/internal/identity"
 	"strake/internal/layout"
+	"strake/internal/opspb"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -77,6 +78,8 @@ func volumeByID(view *state.View, request any) (state.Volume, bool) {
 		id = r.GetId()
 	case *pb.UndeleteVolumeRequest:
 		id = r.GetId()
+	case *opspb.OpenReport:
+		id = r.GetId()
 	case interface{ GetVolume() uint64 }:
 		id = r.GetVolume()
 	}
@@ -89,8 +92,7 @@ func noticesOf(e entry, before *state.View, request any) (list []entry) {
 	all := targetsOf(before, request)
 	_, policy := request.(*pb.SetPolicyRequest)
 	for _, tenant := range slices.Sorted(maps.Keys(all)) {
-		notice := e
-		notice.notice, notice.ring = true, tenant+"/"+e.ring
+		notice := e.noticeFor(tenant)
 		if len(all) > 1 || policy {
 			notice.Arguments = clean("volumes=" + strings.Join(all[tenant], ","))
 		}
@@ -99,19 +101,10 @@ func noticesOf(e entry, before *state.View, request any) (list []entry) {
 	return list
 }
 
-// overwrites reports whether a user with a certificate opens a volume for writing that may
-// hold data. New volumes are left out, because each checkpoint has one for every rank.
-func overwrites(id identity.Identity, before *state.View, request any) bool {
-	r, ok := request.(*pb.AcquireLeaseRequest)
-	if !ok || id.Name == "" {
-		return false
-	}
-	v, ok := volumeByID(before, r)
-	if !ok {
-		v, _ = before.VolumeByName(cmp.Or(r.GetTenant(), layout.DefaultTenant), r.GetName())
-	}
-	session, _ := before.Session(layout.SessionID(r.GetSession()))
-	return (v.Epoch > 0 || v.Origin != 0) && (id.Role != identity.Chunk || !session.Janitor)
+// noticeFor returns the copy of an entry for a tenant's log.
+func (e entry) noticeFor(tenant string) entry {
+	e.notice, e.ring = true, tenant+"/"+e.ring
+	return e
 }
 
 // mayNameOthers reports whether a failed call of a caller that works for several tenants may

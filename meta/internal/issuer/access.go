@@ -38,8 +38,11 @@ func (s *Service) ListAccess(ctx context.Context, r *opspb.ListAccessRequest) (*
 	}
 	page := s.holdersAfter(view, r.GetAfter())
 	for _, h := range page {
+		if h.creator == nil {
+			h.creator, _ = creators.Get(view, h.KeyID)
+		}
 		reply.Grants = append(reply.Grants, &opspb.Grant{Id: h.KeyID, Name: h.Name, Tenants: h.Tenants, ReadOnly: h.ReadOnly, UntilUnix: h.Until,
-			ExpiresUnix: h.Expires, LastUsedUnix: h.LastUsed, State: s.stateOf(view, h, signer, reply.Rotating)})
+			ExpiresUnix: h.Expires, LastUsedUnix: h.LastUsed, State: s.stateOf(view, h, signer, reply.Rotating), Creator: append(slices.Clone(h.creator), "")[0]})
 	}
 	if len(page) == state.MaxPage {
 		reply.Next = page[len(page)-1].key()

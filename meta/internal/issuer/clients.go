@@ -39,6 +39,12 @@ func (s *Service) NoteSession(ctx context.Context, id layout.SessionID) {
 	peer, c := network.Caller(ctx).Peer, &s.clients
 	now := connected{peer.String(), wire.CallerHost(ctx), peer.Leaf(), network.ClaimedIssuer(ctx)}
 	c.mu.Lock()
+	known := c.bySession[id].leaf == now.leaf
+	c.mu.Unlock()
+	if !known { // every way into the cell has a session, whether or not it follows the cell's trust
+		s.noteUse(peer)
+	}
+	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.bySession == nil {
 		c.bySession = map[layout.SessionID]connected{}

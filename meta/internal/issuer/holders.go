@@ -23,10 +23,12 @@ const (
 	holders table.Table[holder] = "key-holders"
 	// serverKeys has the certificates that servers have used, by place and key ID.
 	serverKeys table.Table[holder] = "server-keys"
+	// creators has the ROLE/NAME and key ID of who made the token that a key was certified with, by key ID.
+	creators table.Table[[]string] = "key-creators"
 
 	maxHolders = 1 << 16
-	// maxSightings bounds the rows that one update adds, and those that it deletes.
-	maxSightings = 256
+	// maxSightings bounds the holders that one update adds, and those that it deletes. Each takes two of its rows.
+	maxSightings = 250
 	// tablesVersion is the first version of the state that has tables.
 	tablesVersion = 9
 	// useInterval is how far the stored time of a holder's last use may lag, in seconds.
@@ -45,6 +47,9 @@ type holder struct {
 	Issued      int64  `cbor:"8,keyasint,omitempty" since:"10"`
 	FirstIssued int64  `cbor:"9,keyasint,omitempty" since:"10"` // in Unix nanoseconds
 	LastUsed    int64  `cbor:"10,keyasint,omitempty" since:"10"`
+
+	creator []string // for the table of creators, or the sponsor of an agent's user
+	mapped  bool     // it is the user of an agent. Its certificate lasts an hour, so only the leader's memory has it.
 }
 
 func holderOf(id identity.Identity, cert *x509.Certificate) holder {
@@ -62,13 +67,16 @@ func (h holder) merge(other holder) holder {
 		h, other = other, h
 	}
 	other.LastUsed = max(h.LastUsed, other.LastUsed)
+	if other.creator == nil {
+		other.creator = h.creator
+	}
 	return other
 }
 
 // storable leaves out what would raise the version of the state, so that an upgrade can be rolled back.
 func (h holder) storable(view *state.View) holder {
 	if view.Version() < sponsorVersion {
-		return holder{Name: h.Name, KeyID: h.KeyID, Tenants: h.Tenants, Expires: h.Expires}
+		return holder{Name: h.Name, KeyID: h.KeyID, Tenants: h.Tenants, Expires: h.Expires, creator: h.creator}
 	}
 	return h
 }
@@ -85,17 +93,31 @@ type row struct {
 func (s *Service) noteCaller(ctx context.Context) { s.noteUse(network.Caller(ctx).Peer) }
 
 func (s *Service) noteUse(p identity.Peer) {
-	if p.Leaf() != nil && identity.Sponsor(p.Leaf()) == nil {
+	if p.Leaf() != nil {
 		h := holderOf(p.Identity, p.Leaf())
-		h.LastUsed = time.Now().Unix()
+		h.LastUsed, h.creator = time.Now().Unix(), identity.Sponsor(p.Leaf())
+		h.mapped = h.creator != nil
 		s.noteHolder(h)
 	}
 }
 
-// noteIssued records a certificate that the authority has just signed.
-func (s *Service) noteIssued(id identity.Identity, signed []byte) {
+// NoteChain records the use of a certificate that only a gateway has seen, if the cell trusts it.
+func (s *Service) NoteChain(encoded []byte) {
+	chain, err := identity.ParseCertificates(encoded)
+	if err != nil || s.Policy.Credentials == nil {
+		return
+	}
+	if peer, err := s.Policy.Credentials.VerifyAt(chain, x509.ExtKeyUsageClientAuth, time.Now()); err == nil {
+		s.noteUse(peer)
+	}
+}
+
+// noteIssued records a certificate that the authority has just signed. creator is that of its token, if it had one.
+func (s *Service) noteIssued(id identity.Identity, signed []byte, creator []string) {
 	chain, _ := identity.ParseCertificates(signed) // the authority has encoded it
-	s.noteHolder(holderOf(id, chain[0]))
+	h := holderOf(id, chain[0])
+	h.creator = creator
+	s.noteHolder(h)
 }
 
 func (s *Service) noteHolder(h holder) {
@@ -110,7 +132,9 @@ func (s *Service) noteHolder(h holder) {
 	}
 	s.recent[h.key()] = h
 	s.seen.Unlock()
-	s.note(row{holders, h.key()}, h)
+	if !h.mapped {
+		s.note(row{holders, h.key()}, h)
+	}
 }
 
 // note queues a row unless it is stored. It may drop it, because holders call again.
@@ -143,6 +167,9 @@ func (s *Service) saveSightings(ctx context.Context) error {
 		for at, h := range queued {
 			if _, known := at.table.Get(tx, at.key); room || known || at.table == serverKeys {
 				at.table.Put(tx, at.key, h)
+				if h.creator != nil {
+					creators.Put(tx, h.KeyID, h.creator)
+				}
 			}
 		}
 		return nil
@@ -164,6 +191,7 @@ func makeRoom(tx *consensus.Tx) bool {
 	for key, h := range holders.All(tx, "") {
 		if h.Expires < time.Now().Unix() && deleted < maxSightings {
 			holders.Delete(tx, key)
+			creators.Delete(tx, h.KeyID)
 			deleted++
 		}
 	}
@@ -182,6 +210,9 @@ func (s *Service) unrevoked(name string) (list []holder) {
 
 func (s *Service) isRevoked(h holder) bool {
 	subjects := []string{h.Name, h.KeyID}
+	if h.mapped {
+		subjects = append(subjects, h.creator...)
+	}
 	if len(h.Tenants) == 1 {
 		subjects = append(subjects, h.Name+"/"+h.Tenants[0])
 	}
@@ -208,9 +239,18 @@ func (s *Service) keepRecords(ctx context.Context) {
 	visited := map[string]time.Time{}
 	for s.Store.Runtime.Sleep(ctx, upkeepInterval) == nil {
 		s.clients.prune(s.Store.View())
+		s.forgetMappedUsers()
 		if s.Leading() == nil {
 			s.noteMembers(ctx, visited)
 			_ = s.saveSightings(ctx) // the next round retries
 		}
 	}
+}
+
+// forgetMappedUsers drops the users of agents whose certificates have expired.
+func (s *Service) forgetMappedUsers() {
+	s.seen.Lock()
+	defer s.seen.Unlock()
+	now := time.Now().Unix()
+	maps.DeleteFunc(s.recent, func(_ string, h holder) bool { return h.mapped && h.Expires < now })
 }

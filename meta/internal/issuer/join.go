@@ -241,7 +241,7 @@ func (s *Service) sign(authority *ca.Authority, g grant, r *pb.JoinRequest) (*pb
 			return nil, err
 		}
 		reply.Certificates = append(reply.Certificates, cert)
-		s.noteIssued(request.Identity, cert)
+		s.noteIssued(request.Identity, cert, g.Creator)
 	}
 	if identity.Role(g.Roles)&identity.Meta != 0 {
 		reply.CaKey = authority.Encode()

@@ -8,10 +8,29 @@ import (
 	"strake/internal/identity"
 	"strake/internal/network"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/tenancy"
 	"strake/meta/state"
 	"strake/meta/state/table"
 	"strake/proto/pb"
 )
+
+// ForgetTokens returns the command that deletes some of the join tokens in a restored state, or nil if it has none.
+// Any of them may have been used or canceled since the backup.
+func ForgetTokens(view *state.View) state.Command {
+	var batch table.Batch
+	n := 0
+	for key := range grants.All(view, "") {
+		if n < state.MaxPage {
+			grants.Delete(&batch, key)
+			n++
+		}
+	}
+	rows, _, _ := batch.Changes() // only a Put can fail
+	if len(rows) == 0 {
+		return nil
+	}
+	return state.UpdateTables{Seen: view.RowsChanged(), Rows: rows}
+}
 
 // restoredFrom has, for a chunk server's key ID, the last restore after which the server gave
 // the cell its revocations. It may do so once, because it must not be able to revoke at will.
@@ -37,6 +56,12 @@ func (s *Service) RestoreRevocations(ctx context.Context, r *pb.RestoreRevocatio
 		subject, err := identity.ParseSubject(text)
 		if err != nil {
 			return nil, err
+		}
+		if tenancy.IsWithdrawal(subject) {
+			if err := tenancy.WithdrawAgain(ctx, s.Store, subject); err != nil {
+				return nil, err
+			}
+			continue
 		}
 		_, known := revocations.Get(s.Store.View(), subject)
 		if known || slices.ContainsFunc(members, func(p identity.Peer) bool { return covers(subject, p) }) {

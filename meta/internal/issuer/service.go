@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"hash/crc32"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -113,8 +115,13 @@ func certified(ctx context.Context) error {
 func (s *Service) GetTrust(ctx context.Context, r *pb.GetTrustRequest) (*pb.GetTrustReply, error) {
 	s.noteCaller(ctx)
 	reply := &pb.GetTrustReply{Revocations: uint32(revocations.Count(s.Store.View(), "")), WantsRevocations: owesRevocations(ctx, s.Store.View())}
+	var withdrawn []string
+	if identity.FromContext(ctx).Role == identity.Chunk { // it keeps them for a restore of the metadata
+		withdrawn = tenancy.Withdrawals(s.Store.View())
+		reply.Revocations += crc32.ChecksumIEEE([]byte(strings.Join(withdrawn, ""))) // the caller only compares the number
+	}
 	if reply.Revocations != r.GetRevocations() {
-		reply.Revoked = s.revokedFor(identity.FromContext(ctx))
+		reply.Revoked = append(s.revokedFor(identity.FromContext(ctx)), withdrawn...)
 	}
 	if authority, err := s.authority(); err == nil { // Run reports a CA that cannot be read
 		reply.Cas = identity.EncodeCertificates(s.Policy.Credentials.CAs()...)
@@ -169,7 +176,7 @@ func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRe
 	}
 	cert, err := authority.Renew(holder.Leaf())
 	if err == nil {
-		s.noteIssued(holder.Identity, cert)
+		s.noteIssued(holder.Identity, cert, nil)
 	}
 	if err == nil && authority.Rotating() && network.ClaimedIssuer(ctx) == "" {
 		s.clients.renewed(ctx, authority.Certificate())

@@ -34,8 +34,17 @@ type Journal struct {
 const eventsOfEntry = 1 << 12
 
 // Add appends an event that has no command.
-func (j *Journal) Add(name, text string) {
-	j.addAt(0, time.Now(), &pb.Event{Name: name, Text: text, Sentence: sentence(strings.ReplaceAll(name, "-", " ") + ": " + text)})
+func (j *Journal) Add(name, text string) { j.addAt(0, time.Now(), eventOf(name, text)) }
+
+// AddOfVolume is Add for an event that concerns a volume, and that its tenant sees.
+func (j *Journal) AddOfVolume(n layout.VolumeName, name, text string) {
+	e := eventOf(name, text)
+	e.Tenant, e.Volume = n.Tenant, n.Tenant+"/"+n.Volume
+	j.addAt(0, time.Now(), e)
+}
+
+func eventOf(name, text string) *pb.Event {
+	return &pb.Event{Name: name, Text: text, Sentence: sentence(strings.ReplaceAll(name, "-", " ") + ": " + text)}
 }
 
 // addAt appends an event with an id of at least from.
@@ -104,9 +113,24 @@ func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
 			}
 			return v.FullName()
 		})
+		if v, ok := volumeOfTag(view, e); ok {
+			out.Volume = v.Tenant + "/" + v.Name
+		}
 		out.Sentence = sentence(cmp.Or(sentences{view}.of(e), out.Name+": "+out.Text))
 		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, out)
 	}
+}
+
+// volumeOfTag returns the volume that an event concerns, if the event names only a tag.
+func volumeOfTag(view *state.View, e state.Event) (state.Volume, bool) {
+	var tag state.Frozen
+	switch e := e.(type) {
+	case state.TagHeld:
+		tag, _ = view.SnapshotByID(e.Snapshot)
+	case state.TagReady:
+		tag, _ = view.SnapshotByID(e.Snapshot)
+	}
+	return view.Volume(tag.Volume)
 }
 
 // describe formats the fields of an event. It omits zero values, and adds the names of volumes

@@ -94,7 +94,7 @@ func (s sentences) ofSnapshot(e state.Event) string {
 	case state.SnapshotCreated:
 		return tag(e.Snapshot) + " was created"
 	case state.SnapshotRemoved:
-		return s.snapshot(e.Snapshot) + " of " + s.volume(e.Volume) + " was removed"
+		return "snapshot " + e.Name + " of " + s.volume(e.Volume) + " was removed"
 	case state.SnapshotGone:
 		return "a removed snapshot of " + s.volume(e.Volume) + " no longer holds data"
 	case state.TagHeld:

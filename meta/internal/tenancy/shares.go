@@ -74,7 +74,7 @@ func (s *Service) ShareTag(ctx context.Context, r *pb.ShareTagRequest) (*pb.Shar
 		if err != nil {
 			return err
 		}
-		return changeShare(tx, &f, r)
+		return changeShare(tx, &f, r, s.store.Runtime.Now().UnixNano())
 	})
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func checkRecipients(r *pb.ShareTagRequest) error {
 	return nil
 }
 
-func changeShare(tx *consensus.Tx, f *state.Frozen, r *pb.ShareTagRequest) error {
+func changeShare(tx *consensus.Tx, f *state.Frozen, r *pb.ShareTagRequest, nowNs int64) error {
 	if f.Kind != state.TagSnapshot {
 		return errs.New(errs.InvalidArgument, "", "it is a %v; only tags can be shared", f.Kind).WithHint("create a tag with `strake tag create`")
 	}
@@ -114,6 +114,7 @@ func changeShare(tx *consensus.Tx, f *state.Frozen, r *pb.ShareTagRequest) error
 			}
 		}
 		with = slices.DeleteFunc(with, func(name string) bool { return len(r.GetWith()) == 0 || slices.Contains(r.GetWith(), name) })
+		noteEndedShares(tx, f.ID, slices.DeleteFunc(slices.Clone(was.With), func(name string) bool { return slices.Contains(with, name) }), nowNs)
 	}
 	switch live := pruneShares(tx, ownerOf(tx.View, f)); {
 	case len(with) == 0:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -32,11 +33,16 @@ type Controller struct {
 	leader *leader.Leader
 	store  *consensus.Store
 	rt     task.Runtime
+	// copying is held while copies of patterns are changed, so that a scan does not take a pattern that is being set
+	// for a change that no administrator has seen.
+	copying *task.Semaphore
 
 	mu     sync.Mutex
 	jobs   map[jobKey]*job            // guarded by mu
 	opened map[layout.SnapshotID]bool // guarded by mu: tags that were opened and may not be recorded yet
 	scan   scan                       // guarded by mu
+	// encrypted has the stores in which jobs have found encrypted archives, by storeID. It is guarded by mu.
+	encrypted map[string]bool
 }
 
 // jobKey identifies recurring work.
@@ -52,6 +58,7 @@ const (
 	policyJob
 	stagingJob
 	verifyJob
+	storeJob
 )
 
 // job is what this term knows of recurring work.
@@ -69,7 +76,8 @@ type job struct {
 
 // New returns a Controller. It is idle until Run.
 func New(l *leader.Leader) *Controller {
-	return &Controller{leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{}}
+	return &Controller{leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{},
+		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}}
 }
 
 func (c *Controller) nowUnix() uint64 { return uint64(c.rt.Now().Unix()) }
@@ -84,7 +92,7 @@ func (c *Controller) Run(ctx context.Context) {
 		if err := c.recordReads(ctx); err != nil && ctx.Err() == nil {
 			c.store.Log.Warn("cannot record the reads of tags", "err", err)
 		}
-		if err := c.applyPatterns(ctx, c.store.View()); err != nil && ctx.Err() == nil {
+		if err := c.scanVolumes(ctx); err != nil && ctx.Err() == nil {
 			c.store.Log.Warn("cannot apply the patterns of policies", "err", err)
 		}
 		view := c.store.View()
@@ -93,57 +101,102 @@ func (c *Controller) Run(ctx context.Context) {
 		for _, p := range policies.All(view, "") {
 			switch {
 			case p.isOrphan(view):
-				c.dropOrphan(ctx, p)
+				c.retireOrphan(ctx, running, view, p)
 			case p.Checkpoints:
-				c.startJobs(ctx, running, view, p, c.lastScan().published[p.key()], 0)
+				// A chunk server of an earlier release would also remove the checkpoints that other policies have archived.
+				h := storedHistory(view, p.historyKey())
+				selective := h.KeptUpTo != 0 || slices.ContainsFunc(patterns, func(q policy) bool { return q.Checkpoints && q.key() != p.key() && q.storeID() == p.storeID() })
+				c.startJobs(ctx, running, view, p, work{input: fmt.Sprint(c.lastScan().published[p.key()], h.KeptUpTo), selective: selective})
 			case !p.isPattern() && p.isCurrent(view, patterns):
 				c.startPolicy(ctx, running, view, p)
 			}
 		}
+		c.startStoreJobs(ctx, running, view)
 		c.dropUnwanted(view)
 	}
 	_ = running.Wait() // jobs keep their errors
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.jobs)
+	clear(c.encrypted)
 	c.scan = scan{}
+}
+
+// work describes what a policy's job has to do.
+type work struct {
+	input      string // changes when there is something new
+	newestUnix uint64 // when the policy's newest snapshot was taken, or 0
+	selective  bool   // a chunk server of an earlier release would remove too much
 }
 
 // startPolicy takes a snapshot if one is due, and applies the policy if there is something new to do.
 func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view *state.View, p policy) {
-	if _, err := p.volume(view); err != nil {
+	v, err := p.volume(view)
+	if err != nil {
 		return // problemOf reports it
 	}
-	var newest state.Frozen
+	h, scheduled := historyOf(view, &v, p), 0
 	var tags [2]uint64 // the count and the newest of those to archive
 	for f := range snapshotsOf(view, p) {
 		if f.Kind == state.PlainSnapshot && layout.IsScheduledSnapshot(f.Name) {
-			newest = f
+			scheduled++
 		} else if p.Tags && f.Kind == state.TagSnapshot && f.Digest != nil {
 			tags = [...]uint64{tags[0] + 1, uint64(f.ID)}
 		}
 	}
-	// A snapshot is named after the start of its period, so two leaders cannot take it twice.
-	if due := layout.ScheduledSnapshot(c.rt.Now().Truncate(p.Every)); p.Every > 0 && due != newest.Name {
-		c.start(ctx, running, view, jobKey{snapshotJob, p.key()}, due, func(ctx context.Context, _ layout.ServerID) error {
-			err := c.leader.Barriers.CreateSnapshots(ctx, state.CreateSnapshots{ID: state.CommandID(c.rt.Uint64() | 1), AtUnix: c.nowUnix(),
-				Items: []state.SnapshotItem{{Volume: p.ref(), Name: due}}})
-			if errs.KindOf(err) == errs.AlreadyExists {
-				return nil
-			}
-			return err
-		})
+	if now := c.rt.Now(); h.isDue(p, now) {
+		input := fmt.Sprint(now.Truncate(p.Every).Unix(), h.Checked, p.SetUnix)
+		c.start(ctx, running, view, jobKey{snapshotJob, p.key()}, input, func(ctx context.Context, _ layout.ServerID) error { return c.takeSnapshot(ctx, p) })
 	}
-	c.startJobs(ctx, running, view, p, fmt.Sprint(newest.ID, tags, c.idleTags(view, p)), newest.AtUnix)
+	newest := h.newest(view)
+	c.startJobs(ctx, running, view, p, work{input: fmt.Sprint(newest.ID, h.KeptUpTo, h.NewlyPlain, tags, c.idleTags(view, p)), newestUnix: newest.AtUnix,
+		selective: h.KeptUpTo != 0 || scheduled > len(h.Snapshots)})
 }
 
-// startJobs applies a policy if it or the input has changed, and verifies its archives. newest is the time of its newest snapshot, or 0.
-func (c *Controller) startJobs(ctx context.Context, running *task.Group, view *state.View, p policy, input string, newest uint64) {
+// takeSnapshot takes the snapshot of the current period unless that has one, and adds it to the history.
+// It is named after the start of the period, so two leaders cannot take it twice. If a user has given that name to
+// a snapshot, it is named after the first second that is free.
+func (c *Controller) takeSnapshot(ctx context.Context, p policy) error {
+	view, now := c.store.View(), c.rt.Now()
+	v, err := p.volume(view)
+	if err != nil || !historyOf(view, &v, p).isDue(p, now) {
+		return nil
+	}
+	start, ref := now.Truncate(p.Every), state.VolumeRef{ID: v.ID}
+	var name string
+	for at := start; name == ""; at = at.Add(time.Second) {
+		if _, err := view.FindSnapshot(ref, layout.ScheduledSnapshot(at)); err != nil {
+			name = layout.ScheduledSnapshot(at)
+		}
+	}
+	err = c.leader.Barriers.CreateSnapshots(ctx, state.CreateSnapshots{ID: state.CommandID(c.rt.Uint64() | 1), AtUnix: uint64(now.Unix()),
+		Items: []state.SnapshotItem{{Volume: ref, Name: name}}})
+	if errs.KindOf(err) == errs.AlreadyExists {
+		return nil // the next round sees that snapshot
+	} else if err != nil {
+		return err
+	}
+	return c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		if f, err := tx.FindSnapshot(ref, name); err == nil {
+			h := historyOf(tx.View, &v, p)
+			h.add(f.ID, start)
+			histories.Put(tx, familyKey(v.FamilyID()), h)
+		}
+		return nil
+	})
+}
+
+// startJobs applies a policy if it or the input has changed, and verifies its archives.
+func (c *Controller) startJobs(ctx context.Context, running *task.Group, view *state.View, p policy, w work) {
 	c.startVerification(ctx, running, view, p)
-	c.start(ctx, running, view, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), p.Damage, input), func(ctx context.Context, server layout.ServerID) error {
-		reply, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name(), Extended: p.isExtended()})
+	request := &pb.RunArchiveJobRequest{Policy: p.name(), Extended: p.isExtended(), Selective: w.selective || p.KeepYearly != 0 || p.Unencrypted}
+	c.start(ctx, running, view, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), p.Damage, w.input), func(ctx context.Context, server layout.ServerID) error {
+		reply, err := c.call(ctx, server, request)
+		if reply.GetEncrypted() {
+			c.noteEncrypted(p, true)
+		}
 		archived := reply.GetArchivedUnix()
-		if err != nil && newest != 0 && archived >= newest {
+		if err != nil && w.newestUnix != 0 && archived >= w.newestUnix {
 			err = fmt.Errorf("%s%w", afterBackup, err)
 		}
 		return cmp.Or(c.recordOutcome(ctx, p, archived, err), err)

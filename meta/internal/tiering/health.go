@@ -34,6 +34,9 @@ func (c *Controller) Health(view *state.View, failing func(tenant, volume, cause
 		case p.Every > 0 && p.URL != "" && !p.isPattern() && age/overduePeriods > p.Every && age > minOverdue:
 			warnings = append(warnings, fmt.Sprintf("the policy of %s has archived nothing from the last %s", p.name(), layout.DurationText(age)))
 		}
+		if warning := c.warningOf(p); warning != "" && p.From == "" {
+			warnings = append(warnings, fmt.Sprintf("the policy of %s: %s", p.name(), warning))
+		}
 	}
 	if n := c.lastScan().uncovered; n > 0 && len(patternsOf(view)) > 0 {
 		failing("", "*/*", fmt.Sprintf("%s that patterns cover get no backups, because a cell has at most %d policies", layout.CountText(n, "volume", "volumes"), maxPolicies))
@@ -51,6 +54,8 @@ func (c *Controller) announce(key jobKey, j *job, err error) {
 	case key.kind == stagingJob && err != nil:
 		c.leader.Journal.Add("staging-failed", fmt.Sprintf("snapshot %s: %s", key.key, oneLine(err)))
 	case key.kind == stagingJob:
+	case key.kind == storeJob:
+		c.announceStoreJob(key, err)
 	case err != nil:
 		c.leader.Journal.Add("policy-failed", fmt.Sprintf("the policy of %s: %s", key.key, oneLine(err)))
 	default:

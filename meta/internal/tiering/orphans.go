@@ -2,8 +2,11 @@ package tiering
 
 import (
 	"context"
+	"fmt"
 	"iter"
 
+	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 )
@@ -37,6 +40,52 @@ func (p policy) isOrphan(view *state.View) bool {
 		}
 		after = next[0].RemovedKey()
 	}
+}
+
+// orphanAttempts is how often the store of a policy is asked to mark its volume as removed. They take about 4 minutes.
+const orphanAttempts = 8
+
+// retireOrphan deletes a policy once its store knows that the volume is gone, because no other policy may name that store.
+func (c *Controller) retireOrphan(ctx context.Context, running *task.Group, view *state.View, p policy) {
+	key := jobKey{storeJob, "mark for the removal of " + p.key()}
+	c.mu.Lock()
+	j := c.jobs[key]
+	finished := j != nil && !j.running && j.input != "" && (j.err == nil || j.failures >= orphanAttempts)
+	c.mu.Unlock()
+	if finished || !p.writes() || p.From != "" {
+		c.dropOrphan(ctx, p)
+		return
+	}
+	c.start(ctx, running, view, key, fmt.Sprint(p.settings()), func(ctx context.Context, server layout.ServerID) error { return c.listVolumes(ctx, server, p) })
+}
+
+// forgetPurged deletes some of the histories and parked policies whose volumes are gone for good. inUse has the familyKey
+// of each volume that is not removed.
+func (c *Controller) forgetPurged(ctx context.Context, view *state.View, inUse map[string]bool) error {
+	for v := range allVolumes(view, true) {
+		inUse[familyKey(v.FamilyID())] = true
+	}
+	var gone []string
+	for key := range histories.All(view, familyPrefix) {
+		if !inUse[key] {
+			gone = append(gone, key)
+		}
+	}
+	for key := range parked.All(view, "") {
+		if !inUse[key] {
+			gone = append(gone, key)
+		}
+	}
+	if len(gone) == 0 {
+		return nil
+	}
+	return c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		for _, key := range gone[:min(len(gone), maxCopies)] {
+			histories.Delete(tx, key)
+			parked.Delete(tx, key)
+		}
+		return nil
+	})
 }
 
 // dropOrphan deletes a policy unless it has been set again. If that fails, the next round retries.

@@ -1,9 +1,12 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"hash/fnv"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +23,7 @@ const (
 	scanInterval = 5 * time.Second
 	// maxPatterns bounds the work of a scan, and maxCopies that of one update.
 	maxPatterns = 256
-	maxCopies   = 256
+	maxCopies   = 64
 )
 
 // scan is what a look at all volumes has found.
@@ -28,6 +31,7 @@ type scan struct {
 	at        time.Time
 	published map[string]string // by pattern's key: changes when a checkpoint of its tenants is published
 	uncovered int               // volumes for whose policy there is no room
+	names     uint64            // a hash that changes when a volume is created, renamed, removed or undeleted
 }
 
 func (p policy) isPattern() bool { return p.Checkpoints || p.Wildcard }
@@ -58,33 +62,41 @@ func patternsOf(view *state.View) (list []policy) {
 	return list
 }
 
-// wantedFor returns the copy that a volume should have.
-func wantedFor(patterns []policy, v *state.Volume) (best policy, ok bool) {
+// copyFromPatterns returns the copy that the patterns give a volume, or none.
+func copyFromPatterns(patterns []policy, v *state.Volume) policy {
+	var best policy
 	for _, p := range patterns {
-		if p.coversVolumes() && p.pattern().Covers(layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}) && (!ok || p.pattern().Outranks(best.pattern())) {
-			best, ok = p, true
+		if p.coversVolumes() && p.pattern().Covers(layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}) && (best.isNone() || p.pattern().Outranks(best.pattern())) {
+			best = p
 		}
 	}
-	return best.copyFor(v), ok && !v.IsData() && !v.FileSystem.Cache
+	if best.isNone() || v.IsData() || v.FileSystem.Cache {
+		return policy{}
+	}
+	return best.copyFor(v)
 }
 
-// isCurrent reports whether a policy is no copy, or is what the patterns give its volume now.
+// isCurrent reports whether a policy is no copy, or is what its volume should have now.
 func (p policy) isCurrent(view *state.View, patterns []policy) bool {
 	v, err := p.volume(view)
-	if p.From == "" || err != nil {
-		return true
-	}
-	want, ok := wantedFor(patterns, &v)
-	return ok && want == p.settings()
+	return p.From == "" || err != nil || wantedFor(view, patterns, &v).settings() == p.settings()
 }
 
-func allVolumes(view *state.View) iter.Seq[state.Volume] {
+// allVolumes returns the volumes that are in use, or those that are removed and can be undeleted.
+func allVolumes(view *state.View, removed bool) iter.Seq[state.Volume] {
+	list := view.Volumes
+	if removed {
+		list = view.RemovedVolumes
+	}
 	return func(yield func(state.Volume) bool) {
 		for after, more := "", true; more; {
 			var page []state.Volume
-			page, more = view.Volumes("", after, 0)
+			page, more = list("", after, 0)
 			for _, v := range page {
 				after = v.Tenant + "/" + v.Name
+				if removed {
+					after = v.RemovedKey()
+				}
 				if !yield(v) {
 					return
 				}
@@ -93,33 +105,40 @@ func allVolumes(view *state.View) iter.Seq[state.Volume] {
 	}
 }
 
-// changeFor returns the policy that a volume should have instead of the one that it has. It is zero for none.
-func changeFor(view *state.View, patterns []policy, v *state.Volume) (want policy, changed bool) {
-	old, exists := policies.Get(view, policyKey(v.Tenant, v.Name))
-	if exists && old.From == "" && (old.isPattern() || old.Family == 0 || old.Family == v.FamilyID()) {
-		return policy{}, false
+// needsChange reports whether the table has another policy under a volume's name than the volume should have.
+func needsChange(view *state.View, patterns []policy, v *state.Volume) bool {
+	stored, _ := policies.Get(view, policyKey(v.Tenant, v.Name))
+	wanted := wantedFor(view, patterns, v)
+	if wanted.isNone() {
+		return stored.From != ""
 	}
-	want, ok := wantedFor(patterns, v)
-	if !ok {
-		return policy{}, exists && old.From != ""
-	}
-	return want.continuing(old), want != old.settings()
+	return wanted.settings() != stored.settings()
 }
 
-// applyPatterns brings the copies up to date, if a scan is due. A failure leaves it due.
-func (c *Controller) applyPatterns(ctx context.Context, view *state.View) error {
-	patterns, stale := patternsOf(view), false
-	for _, p := range policies.All(view, "") {
-		stale = stale || !p.isCurrent(view, patterns)
+// scanVolumes brings the copies up to date, if a scan is due. A failure leaves it due.
+func (c *Controller) scanVolumes(ctx context.Context) error {
+	if err := c.copying.Acquire(ctx); err != nil {
+		return err
 	}
-	if !stale && (len(patterns) == 0 || c.rt.Now().Sub(c.lastScan().at) < scanInterval) {
+	defer c.copying.Release()
+	view := c.store.View()
+	patterns, stale, inUse := patternsOf(view), false, parked.Count(view, "") > 0
+	for _, p := range policies.All(view, "") {
+		stale, inUse = stale || !p.isCurrent(view, patterns), true
+	}
+	if !stale && (!inUse || c.rt.Now().Sub(c.lastScan().at) < scanInterval) {
 		return nil
 	}
-	found, room := scan{at: c.rt.Now(), published: map[string]string{}}, maxPolicies-policies.Count(view, "")
+	found := scan{at: c.rt.Now(), published: map[string]string{}}
 	var changed []layout.VolumeID
-	for v := range allVolumes(view) {
+	names, families, room := fnv.New64a(), map[string]bool{}, maxPolicies-policies.Count(view, "")
+	for v := range allVolumes(view, false) {
 		notePublished(view, patterns, &v, found.published)
-		if _, differs := changeFor(view, patterns, &v); !differs {
+		families[familyKey(v.FamilyID())] = true
+		if layout.ReservedFor(v.Name) == "" {
+			fmt.Fprintln(names, v.Tenant, v.Name, uint64(v.ID))
+		}
+		if !needsChange(view, patterns, &v) {
 			continue
 		}
 		if _, exists := policies.Get(view, policyKey(v.Tenant, v.Name)); !exists {
@@ -131,10 +150,8 @@ func (c *Controller) applyPatterns(ctx context.Context, view *state.View) error 
 		}
 		changed = append(changed, v.ID)
 	}
-	if len(changed) > maxCopies {
-		changed, found.at = changed[:maxCopies], time.Time{}
-	}
-	if err := c.updateCopies(ctx, changed); err != nil {
+	found.names = names.Sum64()
+	if err := cmp.Or(c.updateCopies(ctx, changed, nil), c.forgetPurged(ctx, view, families)); err != nil {
 		return err
 	}
 	c.mu.Lock()
@@ -143,25 +160,36 @@ func (c *Controller) applyPatterns(ctx context.Context, view *state.View) error 
 	return nil
 }
 
-func (c *Controller) updateCopies(ctx context.Context, volumes []layout.VolumeID) error {
-	if len(volumes) == 0 {
-		return nil
-	}
-	return c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
-		patterns := patternsOf(tx.View)
-		for _, id := range volumes {
-			v, err := tx.Resolve(state.VolumeRef{ID: id})
-			if err != nil {
-				continue
+// updateCopies gives volumes the policies that they should have. set is the pattern that has just been set for them, or nil.
+// The caller holds copying.
+func (c *Controller) updateCopies(ctx context.Context, volumes []layout.VolumeID, set *setting) error {
+	for batch := range slices.Chunk(volumes, maxCopies) {
+		err := c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+			patterns, room := patternsOf(tx.View), maxPolicies-policies.Count(tx, "")
+			for _, id := range batch {
+				v, err := tx.Resolve(state.VolumeRef{ID: id})
+				if err != nil || v.Removed {
+					continue
+				}
+				if _, exists := policies.Get(tx, policyKey(v.Tenant, v.Name)); !exists {
+					room--
+					if room < 0 {
+						continue
+					}
+				}
+				p, h := governing(tx.View, patterns, &v)
+				if set != nil && p.From == set.name() {
+					h = set.historyOf(tx.View, &v)
+				}
+				assign(tx, &v, p, h)
 			}
-			if want, changed := changeFor(tx.View, patterns, &v); changed && want == (policy{}) {
-				policies.Delete(tx, policyKey(v.Tenant, v.Name))
-			} else if changed {
-				policies.Put(tx, want.key(), want)
-			}
+			return nil
+		})
+		if err != nil {
+			return err
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // notePublished keeps the newest published checkpoint of each pattern's tenants. A volume's name may

@@ -2,7 +2,6 @@ package tiering
 
 import (
 	"cmp"
-	"context"
 	"math"
 	"net/url"
 	"path"
@@ -11,7 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/consensus"
+	"strake/internal/retention"
 	"strake/meta/state"
 	"strake/meta/state/table"
 	"strake/proto/pb"
@@ -63,6 +62,9 @@ type policy struct {
 
 	VerifiedUnix uint64 `cbor:"27,keyasint,omitempty" since:"10"`
 	Damage       string `cbor:"28,keyasint,omitempty" since:"10"` // that the last verification found
+
+	KeepYearly  uint32 `cbor:"30,keyasint,omitempty" since:"11"`
+	Unencrypted bool   `cbor:"31,keyasint,omitempty" since:"11"`
 }
 
 func policyKey(tenant, volume string) string {
@@ -93,13 +95,36 @@ func (p policy) settings() policy {
 
 // continuing returns the policy with the results of the one that it replaces, if they still hold.
 func (p policy) continuing(old policy) policy {
-	if old.URL == p.URL && old.Endpoint == p.Endpoint && old.Family == p.Family {
+	if !p.isNone() && old.URL == p.URL && old.Endpoint == p.Endpoint && old.Family == p.Family {
 		p.ArchivedUnix, p.VerifiedUnix = old.ArchivedUnix, old.VerifiedUnix
 	}
 	return p
 }
 
-func (p policy) hasCalendar() bool { return p.KeepHourly|p.KeepDaily|p.KeepWeekly|p.KeepMonthly != 0 }
+func (p policy) hasCalendar() bool {
+	return p.KeepHourly|p.KeepDaily|p.KeepWeekly|p.KeepMonthly|p.KeepYearly != 0
+}
+
+// storeID identifies the policy's store. It is empty if it has none.
+func (p policy) storeID() string { return p.URL + p.Endpoint }
+
+// rule returns what the policy keeps of a volume.
+func (p policy) rule() retention.Rule {
+	if p.Every == 0 {
+		return retention.Rule{Store: p.storeID()}
+	}
+	return retention.Rule{Store: p.storeID(), Snapshots: int(p.Keep), Archives: int(p.KeepArchives),
+		Calendar: retention.Calendar{int(p.KeepHourly), int(p.KeepDaily), int(p.KeepWeekly), int(p.KeepMonthly), int(p.KeepYearly)}}
+}
+
+// archivesVolume reports whether the policy archives a volume's snapshots or tags.
+func (p policy) archivesVolume() bool { return p.URL != "" && (p.Every > 0 || p.Tags) }
+
+// writes reports whether the policy puts archives into a store, as opposed to only staging from it.
+func (p policy) writes() bool { return p.URL != "" && (p.backsUp() || p.EvictAfter > 0) }
+
+// isPlain reports whether the policy writes archives without a key.
+func (p policy) isPlain() bool { return p.writes() && p.KeyFile == "" }
 
 // isExtended reports whether a chunk server of an older release would miss a setting.
 func (p policy) isExtended() bool {
@@ -123,14 +148,16 @@ func (p policy) check() error {
 		why = "a schedule must keep 1 to 1000 snapshots, and keeping snapshots needs a schedule"
 	case p.KeepArchives != 0 && p.KeepArchives < p.Keep || (p.KeepArchives != 0 || p.hasCalendar()) && p.Every == 0 && !p.Checkpoints:
 		why = "keeping archives needs a schedule or checkpoints, and at least as many archives as snapshots"
-	case max(p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) > maxKeep:
-		why = "it can keep 0 to 1000 hours, days, weeks and months"
+	case max(p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly, p.KeepYearly) > maxKeep:
+		why = "it can keep 0 to 1000 hours, days, weeks, months and years"
+	case p.Unencrypted && p.KeyFile != "":
+		why = "it cannot both have a key and be unencrypted"
 	case p.VerifyPPM > 1e6 || p.VerifyPPM != 0 && p.VerifyEvery == 0:
 		why = "a sample needs a schedule for verifying, and is at most 100%"
 	case p.Checkpoints && !p.Wildcard && p.coversVolumes():
 		why = "a run has no snapshots or tags; use a pattern to cover both volumes and runs"
 	case p.URL == "" && (p.Endpoint+p.Region+p.Profile+p.Credentials+p.KeyFile != "" || p.KeepArchives != 0 || p.EvictAfter != 0 ||
-		p.hasCalendar() || p.Tags || p.Checkpoints || p.VerifyEvery != 0 || p.Uncompressed):
+		p.hasCalendar() || p.Tags || p.Checkpoints || p.VerifyEvery != 0 || p.Uncompressed || p.Unencrypted):
 		why = "archiving and evicting need a store"
 	case p.URL == "":
 	case !strings.HasPrefix(p.URL, "s3://") || !strings.HasSuffix(p.URL, "/") || err != nil || endpoint.User != nil:
@@ -154,106 +181,9 @@ func (c *Controller) policyIn(in *pb.Policy) policy {
 		URL: in.GetUrl(), Endpoint: in.GetEndpoint(), Region: in.GetRegion(), Profile: in.GetProfile(), Credentials: in.GetCredentialsFile(),
 		KeepArchives: in.GetKeepArchives(), EvictAfter: time.Duration(in.GetEvictAfterNs()), SetUnix: c.nowUnix(), KeyFile: in.GetKeyFile(), Uncompressed: in.GetUncompressed(),
 		KeepHourly: in.GetKeepHourly(), KeepDaily: in.GetKeepDaily(), KeepWeekly: in.GetKeepWeekly(), KeepMonthly: in.GetKeepMonthly(),
+		KeepYearly: in.GetKeepYearly(), Unencrypted: in.GetUnencrypted(),
 		Tags: in.GetTags(), Checkpoints: in.GetCheckpoints(), VerifyEvery: time.Duration(in.GetVerifyEveryNs()),
 		VerifyPPM: uint32(min(math.Ceil(math.Abs(in.GetVerifyPercent())*1e4), 2e6)), Wildcard: layout.IsPattern(policyKey(in.GetTenant(), in.GetVolume()))}
-}
-
-// SetPolicy implements pb.ArchivesServer.
-func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb.SetPolicyReply, error) {
-	p := c.policyIn(r.GetPolicy())
-	if err := p.check(); err != nil {
-		return nil, err
-	}
-	defer c.scanSoon()
-	err := c.store.Update(ctx, 0, func(tx *consensus.Tx) (err error) {
-		op := "set the policy of " + p.name()
-		old, exists := policies.Get(tx, p.key())
-		switch {
-		case !exists && policies.Count(tx, "") >= maxPolicies:
-			return errs.New(errs.TooLarge, op, "a cell has at most %d policies", maxPolicies).WithHint("remove some with `strake policy rm`")
-		case !exists && p.isPattern() && len(patternsOf(tx.View)) >= maxPatterns:
-			return errs.New(errs.TooLarge, op, "a cell has at most %d patterns", maxPatterns).WithHint("remove some with `strake policy rm`")
-		case exists && old.isPattern() != p.isPattern() && !old.isOrphan(tx.View):
-			return errs.New(errs.Conflict, op, "a volume and a run have this name, and the other has a policy").WithHint("cover the run with a pattern, such as '%s*'", p.name())
-		case !p.isPattern():
-			p.Family, err = p.family(tx.View)
-		}
-		if err == nil {
-			policies.Put(tx, p.key(), p.continuing(old))
-		}
-		return err
-	})
-	return &pb.SetPolicyReply{}, err
-}
-
-// family returns the family of a new policy's volume, if that can have the policy.
-func (p policy) family(view *state.View) (layout.VolumeID, error) {
-	v, err := view.Resolve(p.ref())
-	switch {
-	case err != nil:
-	case v.IsData():
-		err = v.NotInFileSystem("set a policy")
-	case v.FileSystem.Cache:
-		err = errs.New(errs.InvalidArgument, "set the policy of "+p.name(), "a cache has no snapshots")
-	case v.IsIndex() && p.EvictAfter != 0:
-		err = errs.New(errs.InvalidArgument, "set the policy of "+p.name(), "a file system has no tags to evict")
-	}
-	return v.FamilyID(), err
-}
-
-// RemovePolicy implements pb.ArchivesServer.
-func (c *Controller) RemovePolicy(ctx context.Context, r *pb.RemovePolicyRequest) (*pb.RemovePolicyReply, error) {
-	return &pb.RemovePolicyReply{}, c.store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
-		p, err := findPolicy(tx.View, r.GetTenant(), r.GetVolume())
-		if err == nil && p.From != "" {
-			return errs.New(errs.Conflict, "", "it has this policy from the pattern %s", p.From).
-				WithHint("run `strake policy rm '%s'`, or give the volume a policy of its own", p.From)
-		} else if err == nil {
-			policies.Delete(tx, p.key())
-		}
-		return err
-	})
-}
-
-func findPolicy(view *state.View, tenant, volume string) (policy, error) {
-	p, ok := policies.Get(view, policyKey(tenant, volume))
-	if !ok || p.isOrphan(view) {
-		return p, errNoPolicy()
-	}
-	return p, nil
-}
-
-func errNoPolicy() error {
-	return errs.New(errs.NotFound, "", "the volume has no policy").WithHint("list the policies with `strake policy ls`")
-}
-
-// ListPolicies implements pb.ArchivesServer.
-func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest) (*pb.ListPoliciesReply, error) {
-	view, err := c.store.Read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	reply := &pb.ListPoliciesReply{}
-	if r.GetVolume() == "" {
-		for p := range listed(view) {
-			reply.Policies = append(reply.Policies, c.policyOut(p))
-		}
-		return reply, nil
-	}
-	p, err := findPolicy(view, r.GetTenant(), r.GetVolume())
-	if v, missing := p.volume(view); p.From != "" && missing == nil { // the copy may lag, and a job must not apply a retention that has been raised
-		want, covered := wantedFor(patternsOf(view), &v)
-		if !covered {
-			return nil, errNoPolicy()
-		} else if want != p.settings() {
-			p = want.continuing(p)
-		}
-	}
-	out := c.policyOut(p)
-	for _, tag := range c.idleTags(view, p) {
-		out.IdleTags = append(out.IdleTags, p.name()+"@"+tag)
-	}
-	return &pb.ListPoliciesReply{Policies: []*pb.Policy{out}}, err
 }
 
 func (c *Controller) policyOut(p policy) *pb.Policy {
@@ -261,25 +191,6 @@ func (c *Controller) policyOut(p policy) *pb.Policy {
 		Profile: p.Profile, CredentialsFile: p.Credentials, KeepArchives: p.KeepArchives, EvictAfterNs: int64(p.EvictAfter),
 		ArchivedUnix: p.ArchivedUnix, Problem: c.problemOf(p), KeyFile: p.KeyFile, Uncompressed: p.Uncompressed,
 		KeepHourly: p.KeepHourly, KeepDaily: p.KeepDaily, KeepWeekly: p.KeepWeekly, KeepMonthly: p.KeepMonthly, Tags: p.Tags, Checkpoints: p.Checkpoints,
-		VerifyEveryNs: int64(p.VerifyEvery), VerifyPercent: float64(p.VerifyPPM) / 1e4, From: p.From, VerifiedUnix: p.VerifiedUnix}
-}
-
-// Rename makes a volume's policy follow it to a new name, and returns what the user should know.
-func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) {
-	p, ok := policies.Get(tx, policyKey(v.Tenant, v.Name))
-	if _, other := p.volume(tx.View); !ok || other != nil || p.isPattern() {
-		return nil
-	}
-	renamed := *v
-	renamed.Name = name
-	if want, covered := wantedFor(patternsOf(tx.View), &renamed); p.From != "" && (!covered || want.From != p.From) {
-		warnings = append(warnings, "the policy "+p.From+" no longer covers it")
-	}
-	policies.Delete(tx, p.key())
-	p.Volume, p.Family = name, v.FamilyID()
-	policies.Put(tx, p.key(), p)
-	if p.URL != "" && p.Every > 0 {
-		warnings = append(warnings, "its next archive uploads all data under the new name; those under the old name stay until you remove them")
-	}
-	return warnings
+		VerifyEveryNs: int64(p.VerifyEvery), VerifyPercent: float64(p.VerifyPPM) / 1e4, From: p.From, VerifiedUnix: p.VerifiedUnix,
+		KeepYearly: p.KeepYearly, Unencrypted: p.Unencrypted, Warning: c.warningOf(p)}
 }

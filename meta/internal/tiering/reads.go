@@ -23,11 +23,18 @@ func tagKey(id layout.SnapshotID) string { return strconv.FormatUint(uint64(id),
 
 // snapshotsOf returns the snapshots of a policy's volume, oldest first.
 func snapshotsOf(view *state.View, p policy) iter.Seq[state.Frozen] {
+	v, err := p.volume(view)
+	if err != nil {
+		return func(func(state.Frozen) bool) {}
+	}
+	return snapshotsOfFamily(view, v.FamilyID())
+}
+
+func snapshotsOfFamily(view *state.View, family layout.VolumeID) iter.Seq[state.Frozen] {
 	return func(yield func(state.Frozen) bool) {
-		v, err := p.volume(view)
-		for after, more := layout.SnapshotID(0), err == nil; more; {
+		for after, more := layout.SnapshotID(0), true; more; {
 			var page []state.Frozen
-			page, more = view.Snapshots(v.FamilyID(), after, 0)
+			page, more = view.Snapshots(family, after, 0)
 			for _, f := range page {
 				after = f.ID
 				if !yield(f) {

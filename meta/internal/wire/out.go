@@ -32,7 +32,7 @@ func volumeState(v *state.Volume) string {
 func VolumeOut(view *state.View, v *state.Volume) *pb.Volume {
 	out := &pb.Volume{
 		Id: uint64(v.ID), Tenant: v.Tenant, Name: v.Name, SizeBytes: v.SizeBytes, Geometry: GeometryOut(v.Geometry),
-		Epoch: uint64(v.Epoch), HolderSession: uint64(v.Holder),
+		Epoch: uint64(v.Epoch), HolderSession: uint64(v.Holder), Family: uint64(v.FamilyID()),
 		Segments: v.Segments, StoredBytes: view.StoredByFamily(v), ReservedBytes: v.ReservedBytes,
 		LiveBytes: v.Root.Live * layout.BlockSize, InheritedBytes: (v.Root.Live - min(v.Root.Live, v.Root.Own)) * layout.BlockSize,
 		GarbageBytes: v.Garbage(), FrozenSeq: uint64(view.FrozenSeq(v.ID)), Flattening: v.Flattening,

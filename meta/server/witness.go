@@ -1,0 +1,44 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/opspb"
+	"strake/meta/internal/wire"
+)
+
+// maxReason limits the reason for the removal of an archive, in bytes.
+const maxReason = 256
+
+// witness implements opspb.WitnessServer. Its calls get into the audit log like any other.
+type witness struct {
+	opspb.UnimplementedWitnessServer
+	s *Server
+}
+
+func (w witness) OpenForWriting(ctx context.Context, r *opspb.OpenReport) (*opspb.Witnessed, error) {
+	return w.OpenForReading(ctx, r)
+}
+
+func (w witness) OpenForReading(ctx context.Context, r *opspb.OpenReport) (*opspb.Witnessed, error) {
+	view, err := w.s.store.Read(ctx)
+	if err == nil {
+		_, err = view.Resolve(wire.RefIn(r.GetTenant(), r.GetVolume(), r.GetId()))
+	}
+	if err == nil && len(r.GetCertificate()) > 0 {
+		w.s.issuer.NoteChain(r.GetCertificate())
+	}
+	return &opspb.Witnessed{}, err
+}
+
+func (w witness) RemoveArchive(_ context.Context, r *opspb.RemovalReport) (*opspb.Witnessed, error) {
+	n, err := layout.ParseVolumeName(cmp.Or(r.GetTenant(), layout.DefaultTenant) + "/" + r.GetVolume() + "@" + r.GetArchive())
+	if err != nil {
+		return nil, errs.As(err, errs.InvalidArgument, "")
+	}
+	w.s.leader.Journal.AddOfVolume(n, "archive-removed", n.String()+": "+wire.Clip(r.GetReason(), maxReason))
+	return &opspb.Witnessed{}, nil
+}
