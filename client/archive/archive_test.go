@@ -134,7 +134,8 @@ func TestEveryDamagedObjectIsNoticed(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.tag("v@1", 2*chunk, writes{0: random(1, 2*block), chunk: random(2, block)})
 		w.create("v@1")
-		for key, data := range w.bucket.snapshot() {
+		for _, key := range w.bucket.keys("/v/") {
+			data := w.bucket.snapshot()[key]
 			flip := func(i int) []byte { p := bytes.Clone(data); p[i] ^= 1; return p }
 			for _, damaged := range [][]byte{data[:len(data)-1], data[:0], flip(40), flip(len(data) - 2), nil} {
 				if damaged == nil && strings.HasSuffix(key, ".manifest") {

@@ -10,6 +10,7 @@ import (
 	"strake/client"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/transfer"
 	"strake/client/checkpoint"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -128,7 +129,7 @@ func restoreRank(ctx context.Context, r repo.Repo, image format.Image, cell *cli
 	if err != nil {
 		return err
 	}
-	return closeVolume(ctx, vol, download(ctx, r, image, readStrictly(r), vol, meter))
+	return closeVolume(ctx, vol, transfer.Download(ctx, r, image, transfer.Strictly(r), vol, meter.add))
 }
 
 func readMetadata(ctx context.Context, r repo.Repo, m *format.Manifest) ([]byte, error) {

@@ -11,7 +11,10 @@ import (
 	"strake/client"
 	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/prefix"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/settings"
+	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -31,6 +34,8 @@ type CreateOptions struct {
 	// Uncompressed stores the blocks as they are. Releases before 0.3.0 can read such an archive, unless
 	// it is encrypted or shares compressed data; Full prevents that.
 	Uncompressed bool
+	// Unencrypted allows an archive without a key in a store that has encrypted ones.
+	Unencrypted bool
 }
 
 // source is what an archive is made of.
@@ -42,7 +47,7 @@ type source struct {
 	digest    string          // of a tag, if the cell has it
 	size      int64           // of that tag
 	bytes     int64           // of data, if known
-	policy    string          // that has asked for it, unless it is the volume's own
+	policy    *client.Policy  // that has asked for it, or nil
 }
 
 // Create archives a snapshot, also of a file system, or a tag. It uploads only the blocks that differ from the volume's
@@ -50,7 +55,7 @@ type source struct {
 // of that archive are missing or known to be damaged: then it uploads them again.
 //
 // Errors: ErrExists (the name has other data), ErrNotFound, ErrConflict (the archive was removed
-// meanwhile, or the store belongs to another cell), and those of package s3.
+// meanwhile, or the store belongs to another cell), ErrUnauthenticated (the store needs a key), and those of package s3.
 func (s *Store) Create(ctx context.Context, cell *client.Cell, name string, o CreateOptions) (Result, error) {
 	src, err := snapshotSource(ctx, cell, name)
 	if err != nil {
@@ -71,7 +76,9 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	src := &source{cell: cell, snapshots: []string{info.Name}, bytes: info.Content,
 		manifest: format.Manifest{Kind: format.KindSnapshot, TakenAt: info.CreatedAt, Origin: originOf(cell, info)}}
 	if v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0]); err == nil { // without it, retention only keeps more, and a file system does not open
-		src.manifest.Origin.Oldest = slices.Min(append(v.FormerIDs, v.ID))
+		if slices.Contains(prefix.IDsOf(v), info.VolumeID) { // another volume may have taken the name meanwhile
+			src.manifest.Origin.Oldest, src.manifest.Origin.Family = slices.Min(append(v.FormerIDs, v.ID)), v.FamilyID
+		}
 		if v.FileSystem {
 			src.manifest.FileSystem = &format.FileSystem{Size: v.Size}
 		}
@@ -86,17 +93,31 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	return src, err
 }
 
+// madeBy records the policy that asks for the archive, unless that is nil.
+func (src *source) madeBy(p *client.Policy) {
+	if p != nil {
+		src.policy, src.manifest.Policy = p, policyName(cmp.Or(p.From, p.Volume))
+	}
+}
+
+// policyName returns the canonical form of the name of a policy.
+func policyName(name string) string {
+	pattern, _ := layout.ParsePattern(name) // the cell has accepted it
+	return pattern.String()
+}
+
 func originOf(cell *client.Cell, snapshot client.SnapshotInfo) format.Origin {
 	return format.Origin{Cell: cell.ID(), Volume: snapshot.VolumeID, Snapshot: snapshot.ID}
 }
 
 func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
 	r := s.repo(src.name)
+	src.manifest.Manual = src.policy == nil
 	existing, err := s.find(ctx, src.name, "")
 	switch {
 	case errors.Is(err, errNoArchive) || errors.Is(err, errUnfinished):
 		if !o.SharedPrefix {
-			if err := s.checkOwner(ctx, src.cell.ID(), src.name); err != nil {
+			if err := s.root().CheckOwner(ctx, src.cell.ID(), src.name); err != nil {
 				return repo.Record{}, Result{}, err
 			}
 		}
@@ -105,8 +126,13 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 		if keep, err := s.canKeep(ctx, src, existing, o); keep || err != nil {
 			return existing, Result{Info: infoOf(src.name, existing), Existed: keep}, err
 		}
-		src.manifest.TakenAt, src.manifest.Origin = existing.Manifest.TakenAt, existing.Manifest.Origin // it keeps its place
-	case errors.Is(err, crypt.ErrNoKey) && len(s.keys) > 0 && s.hasArchiveOf(ctx, src): // baseFor refuses a key that is only wrong
+		src.keepPlaceOf(existing.Manifest)
+	case errors.Is(err, crypt.ErrNoKey) && len(s.keys) > 0: // baseFor refuses a key that is only wrong
+		locked := s.archiveOf(ctx, src)
+		if locked == nil {
+			return repo.Record{}, Result{}, err
+		}
+		src.keepPlaceOf(locked)
 	case !o.Full || !errors.Is(err, errs.Corrupt):
 		return repo.Record{}, Result{}, err
 	}
@@ -118,6 +144,12 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 		result.Warning = "the archive that it replaces still uses space: " + err.Error()
 	}
 	return record, result, nil
+}
+
+// keepPlaceOf makes an archive that replaces another with the same data stand in for that, in lists and for retention.
+func (src *source) keepPlaceOf(old *format.Manifest) {
+	m := &src.manifest
+	m.TakenAt, m.Origin, m.Policy, m.Manual, m.ByPolicy = old.TakenAt, old.Origin, old.Policy, old.Manual, old.ByPolicy
 }
 
 // removeReplaced removes the older archives of a record's name, except for holds.
@@ -138,7 +170,10 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 	plan := repo.Plan{Resume: true, Cell: src.cell.ID(), Uncompressed: o.Uncompressed}
 	var err error
 	if !o.Full {
-		plan.Base, err = s.baseFor(ctx, src.name)
+		plan.Base, err = s.baseFor(ctx, src.name, o)
+	}
+	if err == nil {
+		err = s.checkEncryption(ctx, src, o)
 	}
 	if err != nil {
 		return repo.Record{}, Result{}, err
@@ -157,7 +192,7 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 	for i := range m.Images {
 		m.Images[i].Key = s.keys.Current().ID()
 	}
-	m.Settings = recordSettings(ctx, src)
+	m.Settings = settings.Record(ctx, src.cell, src.name, m.Checkpoint != nil, m.Policy)
 	m.Name, m.CreatedAt = src.name.String(), time.Now().UTC().Truncate(time.Second)
 	record, err := draft.Commit(ctx, &m)
 	if errors.Is(err, repo.ErrAborted) {
@@ -166,23 +201,14 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 		return repo.Record{}, Result{}, err
 	}
 	_ = endAttempts(ctx, r, src.name.Snapshot) // the archive is complete, and a removal frees what this leaves
-	return record, Result{Info: infoOf(src.name, record), Transferred: draft.Uploaded.Load()}, nil
-}
-
-// newest returns a volume's newest complete archive, or nil.
-func newest(ctx context.Context, r repo.Repo) (*repo.Record, error) {
-	roots, err := r.Roots(ctx)
-	for _, root := range slices.Backward(roots) {
-		if root.Draft || root.IsHold() { // a hold repeats an archive that may be old
-			continue
-		}
-		if records, err := r.Load(ctx, []repo.Root{root}); err != nil {
-			return nil, err
-		} else if len(records) == 1 && isComplete(records[0]) {
-			return &records[0], nil
+	result := Result{Info: infoOf(src.name, record), Transferred: draft.Uploaded.Load()}
+	// The cell tells a policy's store of renames and removals, so a policy need only add its volume.
+	if m.Checkpoint == nil && (src.policy == nil || !s.root().IsListed(ctx, src.cell.ID(), src.name, m.Origin.Volume)) {
+		if err := s.root().UpdateList(ctx, src.cell, src.name.Tenant); err != nil {
+			result.Warning = "the store was not told which volumes have been renamed or removed: " + err.Error()
 		}
 	}
-	return nil, err
+	return record, result, nil
 }
 
 // canKeep reports whether the archive that has the source's name needs no repair. It fails if
@@ -240,8 +266,9 @@ func endAttempts(ctx context.Context, r repo.Repo, snapshot string) error {
 // images reads the source and stores it in the draft. Without a draft it computes only the digests.
 func (src *source) images(ctx context.Context, r repo.Repo, draft *repo.Draft, base []format.Image, o CreateOptions) ([]format.Image, error) {
 	images, meter := make([]format.Image, len(src.snapshots)), &meter{report: o.Progress, phase: "archiving", total: src.bytes}
+	builder := transfer.Builder{Repo: r, Draft: draft, Cell: src.cell.ID(), Progress: meter.add}
 	if src.manifest.FileSystem != nil {
-		return src.fileSystemImages(ctx, builder{repo: r, draft: draft, cell: src.cell.ID(), meter: meter}, base, cmp.Or(o.Class, backgroundClass))
+		return src.fileSystemImages(ctx, builder, meter, base, cmp.Or(o.Class, backgroundClass))
 	}
 	for i, name := range src.snapshots {
 		if name == "" {
@@ -251,11 +278,12 @@ func (src *source) images(ctx context.Context, r repo.Repo, draft *repo.Draft, b
 		if err != nil {
 			return nil, err
 		}
-		b := &builder{repo: r, draft: draft, vol: vol, cell: src.cell.ID(), meter: meter}
+		b := builder
+		b.Volume = vol
 		if i < len(base) {
-			b.base = base[i]
+			b.Base = base[i]
 		}
-		images[i], err = b.build(ctx, vol.Extents(ctx, 0, vol.Size()))
+		images[i], err = b.Build(ctx, vol.Extents(ctx, 0, vol.Size()))
 		if err = cmp.Or(err, vol.CloseContext(ctx)); err != nil {
 			return nil, err
 		}

@@ -29,12 +29,12 @@ type Eviction struct {
 // Errors: ErrBusy (the tag is held, open or cloned), ErrInvalidArgument (it is not a tag), and
 // those of Create and Verify.
 func (s *Store) Evict(ctx context.Context, cell *client.Cell, name string, o CreateOptions) (Eviction, error) {
-	e, err := s.evict(ctx, cell, name, o, func() error { return nil })
+	e, err := s.evict(ctx, cell, name, o, nil, func() error { return nil })
 	return e, errs.Wrap(err, "evict %s", name)
 }
 
-// evict calls confirm after the long steps, for a last chance to keep the tag.
-func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o CreateOptions, confirm func() error) (e Eviction, _ error) {
+// evict calls confirm after the long steps, for a last chance to keep the tag. by is the policy that evicts it, or nil.
+func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o CreateOptions, by *client.Policy, confirm func() error) (e Eviction, _ error) {
 	tag, err := awaitEvictable(ctx, cell, name)
 	if err != nil {
 		return e, err
@@ -54,6 +54,7 @@ func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o Cre
 		e.Result = Result{Info: infoOf(src.name, record), Existed: true}
 		return e, e.measureHead(ctx, cell, src.name)
 	}
+	src.madeBy(by)
 	var record repo.Record
 	if record, e.Result, err = s.create(ctx, src, o); err != nil {
 		return e, err

@@ -157,7 +157,7 @@ func TestEvictionThatIsKilledOrRacesARemovalKeepsOneCopy(t *testing.T) {
 func TestRemovalBetweenVerificationAndEvictionKeepsTheTag(t *testing.T) {
 	inWorld(t, func(w *world) {
 		tag := w.tag("v@1", block, writes{0: random(1, block)})
-		_, err := archive.EvictConfirmed(w.store, w.Context(), w.cell, "v@1", archive.CreateOptions{}, func() error {
+		_, err := archive.EvictConfirmed(w.store, w.Context(), w.cell, "v@1", archive.CreateOptions{}, nil, func() error {
 			return second(w.store.Remove(w.Context(), "v@1", archive.InCell(w.cell)))
 		})
 		w.wantError(err, errs.Conflict, "removed its archive")

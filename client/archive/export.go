@@ -8,6 +8,7 @@ import (
 	"strake/client/archive/internal/filetree"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
 )
 
@@ -43,24 +44,24 @@ func (s *Store) Export(ctx context.Context, name string, f Target, o ExportOptio
 	case m.FileSystem != nil:
 		out.LostFiles, err = exportFiles(ctx, r, m, f, o.Salvage, meter)
 	case o.Salvage:
-		var found *survey
-		if found, err = surveyImage(ctx, r, m.Images[0], checking); err == nil {
-			out.Unreadable, err = found.lost, exportImage(ctx, r, found.intact, (&survey{repo: r, intact: found.intact}).read, f, meter)
+		var found *transfer.Survey
+		if found, err = transfer.SurveyImage(ctx, r, m.Images[0], checking.add); err == nil {
+			out.Unreadable, err = found.Lost, exportImage(ctx, r, found.Intact, (&transfer.Survey{Repo: r, Intact: found.Intact}).Fetch, f, meter)
 		}
 	default:
-		err = exportImage(ctx, r, m.Images[0], readStrictly(r), f, meter)
+		err = exportImage(ctx, r, m.Images[0], transfer.Strictly(r), f, meter)
 	}
 	out.Transferred = meter.done
 	return out, errs.Wrap(err, "restore %s", name)
 }
 
-func exportImage(ctx context.Context, r repo.Repo, image format.Image, read fetchFunc, f Target, meter *meter) error {
+func exportImage(ctx context.Context, r repo.Repo, image format.Image, read transfer.Fetch, f Target, meter *meter) error {
 	if err := f.Begin(ctx, image.Size, image.Content); err != nil {
 		return err
 	}
 	var written int64
-	got, err := digestOf(ctx, r, image, meter, read, func(offset int64, chunk []byte) error {
-		for from, data := range nonZero(chunk) {
+	got, err := transfer.Read(ctx, r, image, meter.add, read, func(offset int64, chunk []byte) error {
+		for from, data := range transfer.NonZero(chunk) {
 			if err := cmp.Or(f.WriteHole(ctx, offset+from-written), f.Write(ctx, data)); err != nil {
 				return err
 			}
@@ -68,7 +69,7 @@ func exportImage(ctx context.Context, r repo.Repo, image format.Image, read fetc
 		}
 		return nil
 	})
-	if err = cmp.Or(err, checkDigest(image, got)); err != nil {
+	if err = cmp.Or(err, transfer.CheckDigest(image, got)); err != nil {
 		return err
 	}
 	return f.WriteHole(ctx, image.Size-written)

@@ -14,6 +14,7 @@ import (
 	"strake/client/archive/internal/filetree"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/journal"
@@ -31,7 +32,7 @@ const (
 )
 
 // fileSystemImages is source.images for a file system with an ID.
-func (src *source) fileSystemImages(ctx context.Context, b builder, base []format.Image, class string) ([]format.Image, error) {
+func (src *source) fileSystemImages(ctx context.Context, b transfer.Builder, meter *meter, base []format.Image, class string) ([]format.Image, error) {
 	name, err := parseName(src.snapshots[0])
 	if err != nil {
 		return nil, err
@@ -42,28 +43,30 @@ func (src *source) fileSystemImages(ctx context.Context, b builder, base []forma
 		return nil, err
 	}
 	defer tree.Close(ctx)
-	build := func(number uint64, vol filetree.Volume, extents extentList) (format.Image, error) {
+	imageOf := func(number uint64, vol filetree.Volume, extents transfer.Extents) (format.Image, error) {
 		b := b
 		if i := slices.IndexFunc(base, func(old format.Image) bool { return old.DataVolume == number }); i >= 0 {
-			b.base = base[i]
+			b.Base = base[i]
 		}
-		b.vol, b.image.DataVolume = vol, number
-		return b.build(ctx, extents)
+		b.Volume = vol
+		image, err := b.Build(ctx, extents)
+		image.DataVolume = number
+		return image, err
 	}
 	numbers, bytes := tree.DataVolumes()
 	index := tree.Index()
-	b.meter.total = bytes
+	meter.total = bytes
 	images := make([]format.Image, 1+len(numbers))
-	if images[0], err = build(0, index, index.Extents(ctx, 0, index.Size())); err != nil {
+	if images[0], err = imageOf(0, index, index.Extents(ctx, 0, index.Size())); err != nil {
 		return nil, err
 	}
-	b.meter.total += images[0].Content
+	meter.total += images[0].Content
 	for i, number := range numbers {
 		data, err := tree.Data(ctx, number)
 		if err != nil {
 			return nil, err
 		}
-		images[1+i], err = build(number, data, func(yield func(client.Extent, error) bool) {
+		images[1+i], err = imageOf(number, data, func(yield func(client.Extent, error) bool) {
 			for i := 0; i < len(data.Used) && yield(data.Used[i], nil); i++ {
 			}
 		})

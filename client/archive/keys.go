@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"strake/client"
 	"strake/client/archive/internal/crypt"
+	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
 	"strake/client/s3"
 	"strake/internal/errs"
@@ -35,16 +37,55 @@ func openWithKey(url string, cfg s3.Config, keyFile string) (*Store, error) {
 	return s, nil
 }
 
+// checkEncryption is what every new archive passes before anything is stored. Once a prefix has encrypted archives,
+// plaintext needs the option for it, or a policy that stored plaintext there before.
+func (s *Store) checkEncryption(ctx context.Context, src *source, o CreateOptions) error {
+	switch {
+	case len(s.keys) > 0 && o.Unencrypted:
+		return errs.New(errs.InvalidArgument, "", "an archive cannot both have a key and be unencrypted")
+	case len(s.keys) > 0:
+		return s.root().MarkEncrypted(ctx)
+	case src.policy != nil && mayStorePlaintext(*src.policy):
+		return nil
+	}
+	encrypted, err := s.root().IsEncrypted(ctx, src.name)
+	switch {
+	case err != nil || !encrypted:
+		return err
+	case o.Unencrypted:
+		return s.root().MarkEncrypted(ctx) // this archive may hide the volume's encrypted ones from the search
+	}
+	return errNeedsKey(s.URL())
+}
+
+func mayStorePlaintext(p client.Policy) bool {
+	return p.Unencrypted || p.History == nil || p.History.WasPlain
+}
+
+func errNeedsKey(url string) error {
+	return errs.New(errs.Unauthenticated, "", "%s has encrypted archives, and no key was given", url).
+		WithHint("name the key file with --encryption-key, or store plaintext there with --unencrypted")
+}
+
+// HasEncrypted reports whether the store has had encrypted archives. Without search it reads one object, and misses
+// those of releases before 0.4.0 and of keys that are confined to a tenant.
+func (s *Store) HasEncrypted(ctx context.Context, search bool) (bool, error) {
+	if search {
+		return s.root().IsEncrypted(ctx, layout.VolumeName{})
+	}
+	return s.root().IsMarked(ctx)
+}
+
 // baseFor returns the volume's newest archive if it has the current key. If its key is missing, that is
 // probably a mistake, which would store the data in the clear or under a key that nobody keeps.
-func (s *Store) baseFor(ctx context.Context, n layout.VolumeName) (*repo.Record, error) {
-	base, err := newest(ctx, s.repo(n))
+func (s *Store) baseFor(ctx context.Context, n layout.VolumeName, o CreateOptions) (*repo.Record, error) {
+	base, err := s.repo(n).Newest(ctx)
 	if base == nil {
 		return nil, err
 	}
-	if _, err := s.keys.Find(base.Manifest.Key()); err != nil {
+	if _, err := s.keys.Find(base.Manifest.Key()); err != nil && !o.Unencrypted {
 		return nil, &errs.Error{Kind: errs.KindOf(err), Message: "the volume's newest archive, @" + base.Snapshot, Cause: err,
-			Hint: errs.HintOf(err) + "; if that key is lost, or to stop encrypting, create one archive with `strake archive create --full`"}
+			Hint: errs.HintOf(err) + "; if that key is lost, create one archive with a new key and --full; to stop encrypting, add --unencrypted"}
 	}
 	if base.Manifest.Key() != s.keys.Current().ID() {
 		return nil, nil
@@ -52,17 +93,29 @@ func (s *Store) baseFor(ctx context.Context, n layout.VolumeName) (*repo.Record,
 	return base, nil
 }
 
-// hasArchiveOf reports whether all archives with the source's name were made of its very snapshot. That needs no key.
-func (s *Store) hasArchiveOf(ctx context.Context, src *source) bool {
-	records, err := s.repo(src.name).Named(ctx, src.name.Snapshot)
+// archiveOf returns an archive with the source's name if all of those were made of its very snapshot, or else nil. That needs no key.
+func (s *Store) archiveOf(ctx context.Context, src *source) (m *format.Manifest) {
+	records, _ := s.repo(src.name).Named(ctx, src.name.Snapshot) // the caller keeps its own error
 	want := src.manifest.Origin
-	return err == nil && !slices.ContainsFunc(records, func(r repo.Record) bool {
-		return isComplete(r) && (r.Manifest.Origin.Cell != want.Cell || r.Manifest.Origin.Snapshot != want.Snapshot)
-	})
+	for _, r := range slices.DeleteFunc(records, func(r repo.Record) bool { return !isComplete(r) }) {
+		m = r.Manifest
+		if m.Origin.Cell != want.Cell || m.Origin.Snapshot != want.Snapshot {
+			return nil
+		}
+	}
+	return m
 }
 
 // canRead reports whether an archive has no known damage, and its key is there.
 func (s *Store) canRead(a Info) bool {
 	_, err := s.keys.Find(a.Key)
 	return err == nil && !a.Damaged
+}
+
+// plaintextWarning points out an archive without a key to a caller who has one.
+func (s *Store) plaintextWarning(a Info) string {
+	if len(s.keys) == 0 || a.Key != "" {
+		return ""
+	}
+	return a.Name + " is not encrypted"
 }

@@ -1,7 +1,6 @@
 package archive_test
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -187,15 +186,6 @@ func TestSettingsComeBackWithTheData(t *testing.T) {
 		small := inprocess.Start(w.T, inprocess.Options{Network: memnet.New(), Chunkds: 2, Direct: true}).Dial()
 		if r, err := w.store.Restore(ctx, small, "team/v@1", archive.RestoreOptions{}); err != nil || !strings.Contains(r.Warning, "geometry 1+2, class nightly") {
 			w.Errorf("into a smaller cell: %+v, %v", r, err)
-		}
-	})
-}
-
-func FuzzSettings(f *testing.F) {
-	f.Add([]byte(`{"volume":{"k":4,"m":2},"tenant":{"classes":["a"]},"policies":[{"volume":"*/*"}]}`))
-	f.Fuzz(func(t *testing.T, p []byte) {
-		if _, err := json.Marshal(archive.DecodeSettings(p)); err != nil {
-			t.Error(err)
 		}
 	})
 }

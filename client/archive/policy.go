@@ -1,12 +1,10 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"strake/client"
@@ -37,26 +35,24 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 	if err != nil {
 		return archived, err
 	}
-	var snapshots []client.SnapshotInfo
-	if p.Every > 0 {
-		if snapshots, err = scheduledSnapshots(ctx, cell, p.Volume); err != nil {
-			return archived, err
-		}
-	}
-	snapshots = slices.DeleteFunc(snapshots, func(s client.SnapshotInfo) bool { return isRestored(s, volume, p.Every) })
-	expired := max(len(snapshots)-p.Keep, 0)
-	if store == nil {
-		return archived, removeSnapshots(ctx, cell, snapshots[:expired])
-	}
-	stored, err := store.List(ctx, volume.Name)
+	snapshots, err := policySnapshots(ctx, cell, p, volume)
 	if err != nil {
 		return archived, err
 	}
+	expired := expiredSnapshots(p, snapshots, 0)
+	if store == nil {
+		return archived, removeSnapshots(ctx, cell, p, expired...)
+	}
+	stored, err := store.listVolume(ctx, nameOf(volume))
+	if err != nil {
+		return archived, errs.Wrap(err, "list archives")
+	}
 	var failures []error
-	for i, snapshot := range snapshots {
-		err := store.archiveScheduled(ctx, cell, p, snapshot, stored, i < expired)
-		if err == nil && i < expired {
-			err = removeSnapshots(ctx, cell, snapshots[i:i+1])
+	for _, snapshot := range snapshots {
+		goes := hasSnapshot(expired, snapshot.ID)
+		err := store.archiveScheduled(ctx, cell, p, snapshot, stored, goes)
+		if err == nil && goes {
+			err = removeSnapshots(ctx, cell, p, snapshot)
 		}
 		switch errs.KindOf(err) {
 		case errs.OK:
@@ -74,7 +70,13 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 			archived = taken
 		}
 	}
-	return archived, errors.Join(append(failures, store.prune(ctx, cell, p, volume, snapshots[expired:]), store.evictIdle(ctx, cell, p))...)
+	kept := slices.DeleteFunc(snapshots, func(s client.SnapshotInfo) bool { return hasSnapshot(expired, s.ID) })
+	return archived, errors.Join(append(failures, store.prune(ctx, cell, p, volume, kept), store.evictIdle(ctx, cell, p))...)
+}
+
+func nameOf(volume client.VolumeInfo) layout.VolumeName {
+	n, _ := layout.ParseVolumeName(volume.Name) // it is the cell's
+	return n
 }
 
 // archiveScheduled makes sure that a policy's snapshot has an archive. With recheck, it compares
@@ -83,16 +85,21 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 // The snapshot's name may belong to another archive, such as that of an earlier volume in the
 // same period. The new archive is then named SNAPSHOT.ID.
 func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, p client.Policy, snapshot client.SnapshotInfo, stored []Info, recheck bool) error {
-	own := slices.IndexFunc(stored, func(a Info) bool { return a.origin.Cell == cell.ID() && a.origin.Snapshot == snapshot.ID })
+	own := slices.IndexFunc(stored, func(a Info) bool { return a.isOfSnapshot(cell, snapshot) })
 	if own >= 0 && !recheck && s.canRead(stored[own]) {
 		return nil
 	}
 	src, err := snapshotSource(ctx, cell, snapshot.Name)
 	if err != nil {
 		return err
+	} else if src.manifest.Origin.Snapshot != snapshot.ID {
+		return errs.New(errs.NotFound, "archive "+snapshot.Name, "another snapshot has taken its name")
 	}
-	taken := own >= 0 && stored[own].Name != src.name.String() ||
-		slices.ContainsFunc(stored, func(a Info) bool { return a.Name == src.name.String() && a.State == StateUnreadable })
+	src.madeBy(&p)
+	// Even with the same data, the archive of another volume of this cell does not stand for this one: it shares that volume's fate.
+	taken := own >= 0 && stored[own].Name != src.name.String() || own < 0 && slices.ContainsFunc(stored, func(a Info) bool {
+		return a.Name == src.name.String() && (a.State == StateUnreadable || a.Kind == format.KindSnapshot && a.Cell == cell.ID())
+	})
 	if !taken {
 		_, _, err = s.create(ctx, src, optionsOf(p))
 	}
@@ -103,7 +110,13 @@ func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, p clien
 	return errs.Wrap(err, "archive %s", snapshot.Name)
 }
 
-func optionsOf(p client.Policy) CreateOptions { return CreateOptions{Uncompressed: p.Uncompressed} }
+func (a Info) isOfSnapshot(cell *client.Cell, s client.SnapshotInfo) bool {
+	return a.origin.Cell == cell.ID() && a.origin.Snapshot == s.ID
+}
+
+func optionsOf(p client.Policy) CreateOptions {
+	return CreateOptions{Uncompressed: p.Uncompressed, Unencrypted: p.Unencrypted}
+}
 
 // archiveTags archives the tags that are on flash and have their digest. It returns when the newest of those was taken.
 func (s *Store) archiveTags(ctx context.Context, cell *client.Cell, p client.Policy, stored []Info) (archived time.Time, _ error) {
@@ -137,84 +150,40 @@ func stillHas(ctx context.Context, cell *client.Cell, tag client.SnapshotInfo) b
 
 func idSuffix(snapshot uint64) string { return "." + strconv.FormatUint(snapshot, 10) }
 
-// snapshotName returns the name of the scheduled snapshot that an archive was made of.
-func (a Info) snapshotName() string { return strings.TrimSuffix(a.Name, idSuffix(a.origin.Snapshot)) }
-
-// scheduledArchives lists the archives that a volume's retention applies to, oldest first.
-func (s *Store) scheduledArchives(ctx context.Context, cell *client.Cell, volume client.VolumeInfo) ([]Info, error) {
-	list, err := s.List(ctx, volume.Name)
-	return slices.DeleteFunc(archivesOf(list, cell.ID(), volume), func(a Info) bool { return !isScheduled(a.snapshotName(), a.Kind) }), err
-}
-
-// scheduledSnapshots lists the snapshots that are named like those of a policy, oldest first.
-func scheduledSnapshots(ctx context.Context, cell *client.Cell, volume string) (list []client.SnapshotInfo, _ error) {
-	for after := uint64(0); ; {
-		page, next, err := cell.Snapshots(ctx, volume, after, 0, false)
-		list = append(list, slices.DeleteFunc(page, func(s client.SnapshotInfo) bool { return !isScheduled(s.Name, s.Kind) })...)
-		after = next
-		if err != nil || next == 0 {
-			return list, err
-		}
-	}
-}
-
-func isScheduled(name, kind string) bool {
-	n, err := layout.ParseVolumeName(name)
-	return err == nil && kind == format.KindSnapshot && layout.IsScheduledSnapshot(n.Snapshot)
-}
-
-// isRestored reports whether a snapshot came from an archive: it is not of the volume's current
-// branch, and appeared after the period that it is named for.
-func isRestored(s client.SnapshotInfo, volume client.VolumeInfo, every time.Duration) bool {
-	_, name, _ := strings.Cut(s.Name, "@")
-	return s.VolumeID != volume.ID && name <= layout.ScheduledSnapshot(s.CreatedAt.Add(-every))
-}
-
-// archivesOf leaves out the archives of other volumes that had the name, in this cell or another.
-// A rollback changes a volume's ID, so it follows the IDs back from the newest archive.
-func archivesOf(list []Info, cell string, volume client.VolumeInfo) (own []Info) {
-	ids := map[uint64]bool{volume.ID: true}
-	for _, id := range volume.FormerIDs {
-		ids[id] = true
-	}
-	for _, a := range slices.Backward(list) {
-		if o := a.origin; o.Cell == cell && (ids[o.Volume] || ids[o.Oldest]) {
-			ids[o.Volume], ids[cmp.Or(o.Oldest, o.Volume)], own = true, true, append(own, a)
-		}
-	}
-	slices.Reverse(own)
-	return own
-}
-
-func removeSnapshots(ctx context.Context, cell *client.Cell, list []client.SnapshotInfo) error {
+// removeSnapshots removes expired snapshots, as long as the policy is in force and their names are still theirs.
+func removeSnapshots(ctx context.Context, cell *client.Cell, p client.Policy, list ...client.SnapshotInfo) error {
 	for _, s := range list {
-		if err := cell.RemoveSnapshot(ctx, s.Name); err != nil && !errors.Is(err, errs.NotFound) {
+		if err := checkInForce(ctx, cell, p); err != nil {
+			return unlessChanged(err)
+		}
+		now, err := cell.Snapshot(ctx, s.Name)
+		if err == nil && now.ID == s.ID {
+			err = cell.RemoveSnapshot(ctx, s.Name)
+		}
+		if err != nil && !errors.Is(err, errs.NotFound) {
 			return err
 		}
 	}
 	return nil
 }
 
-// prune applies the retention to the archives of the volume's scheduled snapshots. It leaves those
-// whose snapshots are kept, and those that an evicted tag needs.
+// prune applies the retention to the archives of the volume's scheduled snapshots.
 func (s *Store) prune(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo, kept []client.SnapshotInfo) error {
 	if p.Every == 0 {
 		return nil
 	}
-	list, err := s.scheduledArchives(ctx, cell, volume)
+	list, err := s.listVolume(ctx, nameOf(volume))
 	if err != nil {
-		return err
+		return errs.Wrap(err, "list archives")
 	}
-	return s.removeExpired(ctx, cell, slices.DeleteFunc(expiredOf(list, p), func(old Info) bool {
-		return slices.ContainsFunc(kept, func(s client.SnapshotInfo) bool { return s.Name == old.snapshotName() })
-	}))
+	return s.applyRetention(ctx, cell, p, expiredArchives(p, policyArchives(p, list, cell.ID(), volume), kept))
 }
 
 // evictIdle evicts the tags that the cell lists as idle, unless they are read meanwhile.
 func (s *Store) evictIdle(ctx context.Context, cell *client.Cell, p client.Policy) error {
 	var failures []error
 	for _, name := range p.IdleTags {
-		_, err := s.evict(ctx, cell, name, optionsOf(p), func() error {
+		_, err := s.evict(ctx, cell, name, optionsOf(p), &p, func() error {
 			now, err := cell.Policy(ctx, p.Volume)
 			if err == nil && !slices.Contains(now.IdleTags, name) {
 				return errs.Busy

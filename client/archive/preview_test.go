@@ -13,7 +13,7 @@ func TestEffectCountsOnlyWhatTheChangeDeletes(t *testing.T) {
 	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	var snapshots []client.SnapshotInfo
 	for at := now.Add(-3 * time.Hour); !at.After(now); at = at.Add(time.Hour) {
-		snapshots = append(snapshots, client.SnapshotInfo{Name: "v@" + layout.ScheduledSnapshot(at), CreatedAt: at})
+		snapshots = append(snapshots, client.SnapshotInfo{ID: uint64(len(snapshots) + 1), Name: "v@" + layout.ScheduledSnapshot(at), CreatedAt: at})
 	}
 	policy := func(hours time.Duration, keep, archives int) client.Policy {
 		return client.Policy{Every: hours * time.Hour, Keep: keep, KeepArchives: archives, URL: "s3://bucket/"}

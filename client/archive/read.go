@@ -8,68 +8,9 @@ import (
 	"strake/client"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
-	"strake/client/internal/content"
-	"strake/client/internal/pipeline"
+	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
 )
-
-// fetchFunc fills buf with a whole chunk. It is called concurrently.
-type fetchFunc func(ctx context.Context, chunk format.Chunk, buf []byte) error
-
-// scan fetches every chunk of an image, and compares the data with the image's digest.
-func scan(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fetch fetchFunc) error {
-	got, err := digestOf(ctx, r, image, meter, fetch, nil)
-	if err != nil {
-		return err
-	}
-	return checkDigest(image, got)
-}
-
-func checkDigest(image format.Image, got format.Hash) error {
-	if got != image.Digest {
-		return format.Corrupt("the data has the digest %s, but the archive records %s", got, image.Digest)
-	}
-	return nil
-}
-
-// digestOf also passes the chunks to deliver, in order, unless that is nil.
-func digestOf(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fetch fetchFunc, deliver func(offset int64, data []byte) error) (format.Hash, error) {
-	if image.Size == 0 {
-		return image.Digest, nil // a rank without data
-	}
-	var digest content.DigestV2
-	err := pipeline.Run(ctx, workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
-		for _, ref := range image.Pages {
-			page, err := r.Page(ctx, image, ref.Offset)
-			if err != nil {
-				return r.RecordDamage(ctx, ref.Ref, err)
-			}
-			for chunk := range page.Chunks() {
-				err := p.Go(func(ctx context.Context, buf []byte) error { return fetch(ctx, chunk, buf) }, func(buf []byte) error {
-					data := buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]
-					meter.add(addBlocks(&digest, chunk.Offset, data))
-					if deliver == nil {
-						return nil
-					}
-					return deliver(chunk.Offset, data)
-				})
-				if err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	})
-	got, _ := digest.Sum()
-	return got, err
-}
-
-// readStrictly fails on any damage in a chunk.
-func readStrictly(r repo.Repo) fetchFunc {
-	return func(ctx context.Context, chunk format.Chunk, buf []byte) error {
-		return r.ReadChunk(ctx, chunk.Layers, buf)
-	}
-}
 
 func contentOf(images []format.Image) (bytes int64) {
 	for _, image := range images {
@@ -89,14 +30,15 @@ func (s *Store) Verify(ctx context.Context, name string, progress Progress) (Res
 	if err != nil {
 		return Result{}, errs.Wrap(err, "verify archive %s", name)
 	}
-	return Result{Info: infoOf(n, record), Transferred: contentOf(record.Manifest.Images)}, nil
+	info := infoOf(n, record)
+	return Result{Info: info, Transferred: contentOf(record.Manifest.Images), Warning: s.plaintextWarning(info)}, nil
 }
 
 func verify(ctx context.Context, r repo.Repo, m *format.Manifest, progress Progress) (damage error) {
 	meter := &meter{report: progress, phase: "verifying", total: contentOf(m.Images)}
 	for _, image := range m.Images {
-		s, err := surveyImage(ctx, r, image, meter)
-		damage = cmp.Or(damage, s.damage)
+		s, err := transfer.SurveyImage(ctx, r, image, meter.add)
+		damage = cmp.Or(damage, s.Damage)
 		if err != nil {
 			return cmp.Or(damage, err)
 		}

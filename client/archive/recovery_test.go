@@ -172,13 +172,18 @@ func TestSecondCellOnAPrefixIsRefused(t *testing.T) {
 	})
 }
 
-func TestPreviewCountsARestoredSnapshotThatALongerPeriodExposes(t *testing.T) {
+func TestALongerPeriodLeavesARestoredSnapshot(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.tag("v@mine", block, nil)
-		w.must(second(w.store.Restore(w.Context(), w.cell, w.runPeriods(2)[0], archive.RestoreOptions{})))
+		restored := w.runPeriods(2)[0]
+		w.must(second(w.store.Restore(w.Context(), w.cell, restored, archive.RestoreOptions{})))
 		w.must(w.cell.SetPolicy(w.Context(), client.Policy{Volume: "v", Every: 2 * time.Second, Keep: 1}))
-		if e, err := archive.PreviewPolicy(w.Context(), w.cell, client.Policy{Volume: "v", Every: time.Hour, Keep: 1}); err != nil || e.Snapshots != 1 {
+		hourly := client.Policy{Volume: "v", Every: time.Hour, Keep: 1}
+		if e, err := archive.PreviewPolicy(w.Context(), w.cell, hourly); err != nil || e.Snapshots != 0 {
 			w.Errorf("got %+v, %v", e, err)
+		}
+		if w.set(hourly); !slices.Contains(w.scheduled(), restored) {
+			w.Errorf("%s is not among %v", restored, w.scheduled())
 		}
 	})
 }

@@ -37,14 +37,23 @@ type Removal struct {
 //
 // Errors: ErrBusy (an evicted tag needs it), ErrNotFound, and those of package s3.
 func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Removal, error) {
+	return s.remove(ctx, name, o, func() error { return nil })
+}
+
+// remove calls unlisted as soon as the archive is gone, which may be long before its space is freed.
+func (s *Store) remove(ctx context.Context, name string, o RemoveOptions, unlisted func() error) (Removal, error) {
 	n, err := parseName(name)
 	if err == nil {
 		err = s.unlist(ctx, n, o)
+	}
+	if err == nil {
+		err = unlisted()
 	}
 	removal := Removal{Name: n.String()}
 	if err == nil || errors.Is(err, errNoArchive) {
 		var sweepErr error
 		removal.Freed, sweepErr = s.repo(n).Sweep(ctx)
+		_ = s.root().Tidy(ctx, n) // what it leaves is small, and does no harm
 		if err == nil && sweepErr != nil {
 			hint := "fix the cause or remove the damaged archive; the next removal of an archive of this volume frees the rest"
 			if errors.Is(sweepErr, crypt.ErrNoKey) {

@@ -42,8 +42,8 @@ func TestFullRepairsAnArchive(t *testing.T) {
 			damage()
 			w.wantError(second(w.store.Verify(w.Context(), "v@1", nil)), errs.Corrupt, "--full")
 			w.must(second(w.store.Create(w.Context(), w.cell, "v@1", archive.CreateOptions{Full: true})))
-			if w.intact(); len(w.bucket.keys("")) != 3 {
-				w.Errorf("got %v, want a manifest, a page and a layer", w.bucket.keys(""))
+			if w.intact(); len(w.bucket.keys("/v/")) != 3 {
+				w.Errorf("got %v, want a manifest, a page and a layer", w.bucket.keys("/v/"))
 			}
 		}
 		w.must(w.evict("v@1"))

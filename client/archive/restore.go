@@ -12,6 +12,7 @@ import (
 	"strake/client"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -37,6 +38,8 @@ type RestoreOptions struct {
 	// Class is the QoS class of the writes; "" is the default of a new volume.
 	Class    string
 	Progress Progress
+	// SkipRemoved makes RestoreAll leave out the volumes that had been removed.
+	SkipRemoved bool
 }
 
 // Restore copies an archive into a cell. If the volume does not exist, it is created with the
@@ -71,7 +74,7 @@ func (s *Store) newRestorer(ctx context.Context, cell *client.Cell, name string,
 		return nil, err
 	}
 	to.Snapshot = cmp.Or(to.Snapshot, n.Snapshot)
-	return &restorer{repo: s.repo(n), read: readStrictly(s.repo(n)), manifest: record.Manifest, cell: cell, to: to, o: o}, nil
+	return &restorer{repo: s.repo(n), read: transfer.Strictly(s.repo(n)), manifest: record.Manifest, cell: cell, to: to, o: o}, nil
 }
 
 // isForeign reports whether the caller is confined to another tenant than that of a name.
@@ -111,7 +114,7 @@ func (j *restorer) restore(ctx context.Context) (result Result, err error) {
 // them write.
 type restorer struct {
 	repo     repo.Repo
-	read     fetchFunc
+	read     transfer.Fetch
 	manifest *format.Manifest
 	cell     *client.Cell
 	to       layout.VolumeName
@@ -261,7 +264,7 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 	if complete, err = j.cell.Snapshot(ctx, j.scratch()+completeSuffix); !errors.Is(err, errs.NotFound) {
 		return complete, err
 	}
-	if err := download(ctx, j.repo, image, j.read, vol, &meter{report: j.o.Progress, phase: "restoring", total: image.Content}); err != nil {
+	if err := transfer.Download(ctx, j.repo, image, j.read, vol, (&meter{report: j.o.Progress, phase: "restoring", total: image.Content}).add); err != nil {
 		return complete, err
 	}
 	if isNew {

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,8 @@ import (
 )
 
 // RestoreAll restores the newest archive of each volume, and then every tag and checkpoint in
-// their original order. If a volume's newest archive is corrupt, it takes the one before.
+// their original order. If a volume's newest archive is corrupt, it takes the one before. A volume that was
+// renamed gets its last name. One that was removed comes back too, unless another has its name or the options skip it.
 // pattern is as for List; a caller who is confined to a tenant gets only that tenant's.
 //
 // It continues after a failure, and calls report for each archive that it has restored or could
@@ -27,7 +29,7 @@ func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern strin
 		return errs.New(errs.InvalidArgument, op, "several archives cannot have one new name")
 	}
 	pattern = scopeFor(cell, pattern)
-	volumes, err := s.volumes(ctx, pattern)
+	volumes, err := s.holdings(ctx, pattern)
 	if err != nil {
 		return errs.Wrap(err, "%s", op)
 	}
@@ -37,7 +39,7 @@ func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern strin
 		rest = append(rest, r.restoreVolume(ctx, volumes[i]))
 	}
 	for i := 0; i < len(rest) && ctx.Err() == nil; i++ {
-		r.restoreRest(ctx, rest[i])
+		r.restoreRest(ctx, volumes[i].name, rest[i])
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -45,7 +47,7 @@ func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern strin
 	case r.failed > 0:
 		return errs.New(r.kind, op, "%d of %s could not be restored", r.failed, layout.CountText(r.total, "archive", "archives")).
 			WithHint("fix the causes and run the command again; keep the store until then")
-	case r.total == 0:
+	case r.total == 0 && !r.skipped:
 		return errs.New(errs.NotFound, "restore "+s.URL()+pattern, "there are no archives").WithHint("check the bucket, the prefix and the tenant")
 	}
 	return nil
@@ -69,6 +71,7 @@ type recovery struct {
 	report func(Result, error)
 
 	total, failed int
+	skipped       bool      // it has left out a removed volume
 	kind          errs.Kind // of the first failure
 }
 
@@ -83,17 +86,19 @@ func (r *recovery) finish(result Result, err error) {
 	r.report(result, err)
 }
 
-// restore restores one archive. head, unless it is zero, is an existing volume that should have its content.
-func (r *recovery) restore(ctx context.Context, a Info, head client.VolumeInfo, warning string) error {
+// restore restores one archive into the volume or run to. head, unless it is zero, is an existing volume that should have its content.
+func (r *recovery) restore(ctx context.Context, a Info, to layout.VolumeName, head client.VolumeInfo, warning string) error {
 	o := r.o
 	if a.Kind == format.KindCheckpoint {
 		o.K, o.M, o.Tier = 0, 0, ""
 	}
-	n, _ := parseName(a.Name) // Restore reports an invalid name
-	result, err := r.store.Restore(ctx, r.cell, n.In(r.cell.Tenant()), o)
+	to.Snapshot = a.name().Snapshot
+	o.As = to.In(r.cell.Tenant())
+	result, err := r.store.Restore(ctx, r.cell, a.name().In(r.cell.Tenant()), o)
 	if err == nil && head.ID != 0 {
-		err = r.checkHead(ctx, head, a.Name)
+		err = r.checkHead(ctx, head, to.String())
 	}
+	result.Removed = a.Removed
 	if err != nil {
 		result = Result{Info: a}
 	} else if warning != "" && !result.Existed {
@@ -122,25 +127,30 @@ func (r *recovery) skip(list []Info, failed Info) {
 
 // restoreVolume restores the archive that gives a volume its content. It returns the tags and
 // checkpoints that remain.
-func (r *recovery) restoreVolume(ctx context.Context, n layout.VolumeName) (rest []Info) {
-	list := r.completeArchives(ctx, n)
-	rest = slices.DeleteFunc(slices.Clone(list), func(a Info) bool { return a.Kind == format.KindSnapshot })
-	if len(list) > 0 {
-		restoreClasses(ctx, r.cell, list[len(list)-1])
+func (r *recovery) restoreVolume(ctx context.Context, h *holding) (rest []Info) {
+	for _, f := range h.faults {
+		r.finish(Result{Info: f.Info}, errs.Wrap(f.err, "restore %s", f.Name))
 	}
-	volume, absent := r.cell.Volume(ctx, headOf(n))
-	var warning string
-	for _, a := range slices.Backward(list) {
-		switch {
-		case a.Kind == format.KindCheckpoint:
-			continue
-		case absent != nil && warning == "" && slices.ContainsFunc(list, func(b Info) bool { return b.Cell != a.Cell }):
-			warning = fmt.Sprintf("several cells have archived %s; it now has the content from cell %s", headOf(n), a.Cell)
+	if r.o.SkipRemoved && slices.ContainsFunc(h.archives, isRemoved) {
+		h.archives, r.skipped = slices.DeleteFunc(h.archives, isRemoved), true
+	}
+	rest = tagsAndCheckpoints(h.archives)
+	if len(h.archives) > 0 {
+		restoreClasses(ctx, r.cell, h.archives[len(h.archives)-1])
+	}
+	volume, absent := r.cell.Volume(ctx, h.name.String())
+	var damaged Info // the newest
+	for _, a := range slices.Backward(h.ofVolume()) {
+		var warning string
+		if damaged.Name != "" && damaged.origin != a.origin {
+			warning = fmt.Sprintf("the volume %s has older content, because %s is damaged", h.name, damaged.Name)
+		} else if absent != nil && slices.ContainsFunc(h.archives, func(b Info) bool { return b.Cell != a.Cell }) {
+			warning = fmt.Sprintf("several cells have archived %s; it now has the content from cell %s", h.name, a.Cell)
 		}
-		rest = slices.DeleteFunc(rest, func(b Info) bool { return b.Name == a.Name })
-		switch err := r.restore(ctx, a, volume, warning); {
+		rest = slices.DeleteFunc(rest, func(b Info) bool { return b.name().Snapshot == a.name().Snapshot })
+		switch err := r.restore(ctx, a, h.name, volume, warning); {
 		case errors.Is(err, errs.Corrupt):
-			warning = fmt.Sprintf("the volume %s has older content, because %s is damaged", headOf(n), a.Name)
+			damaged = cmp.Or(damaged, a)
 		case err != nil && absent != nil: // an older tag would create the volume, and the next run could not correct that
 			r.skip(rest, a)
 			return nil
@@ -148,45 +158,32 @@ func (r *recovery) restoreVolume(ctx context.Context, n layout.VolumeName) (rest
 			return rest
 		}
 	}
-	return rest
+	// No archive of the volume could be restored, and the tag of an earlier volume must not give the name its content.
+	return slices.DeleteFunc(rest, func(a Info) bool { return a.superseded })
 }
 
-// completeArchives lists a volume's complete archives, and reports the others as failures. An
-// unfinished archive of a policy is none if an earlier one is complete: a cell can be lost at any time.
-func (r *recovery) completeArchives(ctx context.Context, n layout.VolumeName) []Info {
-	list, err := r.store.listVolume(ctx, n)
-	if err == nil && len(list) == 0 && n.Snapshot == "" {
-		err = r.checkNoData(ctx, n)
-	}
-	if err != nil {
-		r.finish(Result{Info: Info{Name: n.String(), State: StateUnreadable}}, errs.Wrap(err, "list the archives of %s", n))
-	}
-	complete := slices.DeleteFunc(slices.Clone(list), func(a Info) bool { return a.State != StateComplete })
-	for _, a := range list {
-		if a.State == StateComplete || a.State == StateUnfinished && len(complete) > 0 && isScheduled(a.Name, format.KindSnapshot) {
-			continue
-		}
-		if _, _, err := r.store.lookUp(ctx, a.Name); err != nil {
-			r.finish(Result{Info: a}, errs.Wrap(err, "restore %s", a.Name))
+func isRemoved(a Info) bool { return a.Removed }
+
+// tagsAndCheckpoints returns one archive for each name. A volume that was renamed may have a tag under both its names.
+func tagsAndCheckpoints(archives []Info) (list []Info) {
+	position := map[string]int{}
+	for _, a := range archives {
+		i, seen := position[a.name().Snapshot]
+		switch {
+		case a.Kind == format.KindSnapshot:
+		case !seen:
+			position[a.name().Snapshot], list = len(list), append(list, a)
+		case list[i].superseded || !a.superseded && !a.Damaged:
+			list[i] = a
 		}
 	}
-	return complete
+	return list
 }
 
-// checkNoData fails if the store has data of a volume that has no archives.
-func (r *recovery) checkNoData(ctx context.Context, n layout.VolumeName) error {
-	objects, err := r.store.repo(n).Inventory(ctx)
-	if err != nil || len(objects) == 0 {
-		return err
-	}
-	return errs.New(errs.Corrupt, "", "the store has %s of its data, but no manifest", layout.CountText(len(objects), "object", "objects")).
-		WithHint("recover the manifests from the bucket's versions or a replica; if its archives were removed on purpose, run that `strake archive rm` again")
-}
-
-func (r *recovery) restoreRest(ctx context.Context, list []Info) {
+func (r *recovery) restoreRest(ctx context.Context, to layout.VolumeName, list []Info) {
 	for i, a := range list {
 		// The checkpoint that is restored last becomes the most recent, so none may overtake one that the next run restores.
-		if err := r.restore(ctx, a, client.VolumeInfo{}, ""); err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
+		if err := r.restore(ctx, a, to, client.VolumeInfo{}, ""); err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
 			r.skip(list[i+1:], a)
 			return
 		}

@@ -1,71 +1,168 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"strake/client"
 	"strake/client/archive/internal/crypt"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/prefix"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/settings"
 	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/retention"
 )
 
-// calendarOf returns how many hours, days, weeks and months a policy keeps.
-func calendarOf(p client.Policy) [4]int {
-	return [...]int{p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly}
+// This file decides what a policy removes, for both its jobs and its previews.
+
+// reportTimeout bounds the report of a removal, which is made even if the job has been canceled.
+const reportTimeout = 30 * time.Second
+
+func ruleOf(p client.Policy) retention.Rule {
+	return retention.Rule{Store: p.URL + p.Endpoint, Snapshots: p.Keep, Archives: p.KeepArchives,
+		Calendar: retention.Calendar{p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly, p.KeepYearly}}
 }
 
-func hasCalendar(p client.Policy) bool { return calendarOf(p) != [4]int{} }
-
-// periodsOf returns the start of a time's hour, day, week and month. A week starts on Monday.
-func periodsOf(t time.Time) [4]time.Time {
-	const day = 24 * time.Hour
-	t = t.UTC()
-	return [...]time.Time{t.Truncate(time.Hour), t.Truncate(day), t.Truncate(7 * day), time.Date(t.Year(), t.Month(), 1, 0, 0, 0, 0, time.UTC)}
+// keptUpTo returns the newest snapshot that a policy must leave, with all older ones and their archives.
+func keptUpTo(p client.Policy) uint64 {
+	if p.History == nil {
+		return 0
+	}
+	return p.History.KeptUpTo
 }
 
-func keepsAll(p client.Policy) bool { return max(p.Keep, p.KeepArchives) == 0 && !hasCalendar(p) }
+// policySnapshots lists the snapshots of a volume that policies have taken, oldest first. Without a history, which a
+// leader of an earlier release does not keep, it has to go by their names.
+func policySnapshots(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo) ([]client.SnapshotInfo, error) {
+	if p.Every == 0 {
+		return nil, nil
+	}
+	list, err := scheduledSnapshots(ctx, cell, p.Volume)
+	return slices.DeleteFunc(list, func(s client.SnapshotInfo) bool {
+		if p.History == nil {
+			return isRestored(s, volume, p.Every)
+		}
+		return !slices.Contains(p.History.Snapshots, s.ID)
+	}), err
+}
 
-// keepsAsMuch reports whether p keeps every archive that old keeps.
-func keepsAsMuch(p, old client.Policy) bool {
-	for i, n := range calendarOf(p) {
-		if n < calendarOf(old)[i] {
-			return keepsAll(p)
+// scheduledSnapshots lists the snapshots that are named like those of a policy, oldest first.
+func scheduledSnapshots(ctx context.Context, cell *client.Cell, volume string) (list []client.SnapshotInfo, _ error) {
+	for after := uint64(0); ; {
+		page, next, err := cell.Snapshots(ctx, volume, after, 0, false)
+		list = append(list, slices.DeleteFunc(page, func(s client.SnapshotInfo) bool { return !isScheduled(s.Name, s.Kind) })...)
+		after = next
+		if err != nil || next == 0 {
+			return list, err
 		}
 	}
-	return keepsAll(p) || !keepsAll(old) && max(p.Keep, p.KeepArchives) >= max(old.Keep, old.KeepArchives)
 }
 
-// expiredOf returns the archives that a policy does not keep. Both lists are oldest first. Only periods
-// with an archive count, so a time without backups removes none.
-func expiredOf(list []Info, p client.Policy) (expired []Info) {
-	if keepsAll(p) {
+func isScheduled(name, kind string) bool {
+	n, err := layout.ParseVolumeName(name)
+	return err == nil && kind == format.KindSnapshot && layout.IsScheduledSnapshot(n.Snapshot)
+}
+
+// isRestored reports whether a snapshot came from an archive: it is not of the volume's current
+// branch, and appeared after the period that it is named for.
+func isRestored(s client.SnapshotInfo, volume client.VolumeInfo, every time.Duration) bool {
+	_, name, _ := strings.Cut(s.Name, "@")
+	return s.VolumeID != volume.ID && name <= layout.ScheduledSnapshot(s.CreatedAt.Add(-every))
+}
+
+// expiredSnapshots returns those of a policy's snapshots that it does not keep once it has taken so many more.
+func expiredSnapshots(p client.Policy, snapshots []client.SnapshotInfo, more int) []client.SnapshotInfo {
+	counted := slices.DeleteFunc(slices.Clone(snapshots), func(s client.SnapshotInfo) bool { return s.ID <= keptUpTo(p) })
+	return counted[:min(max(len(counted)+more-p.Keep, 0), len(counted))]
+}
+
+func hasSnapshot(list []client.SnapshotInfo, id uint64) bool {
+	return slices.ContainsFunc(list, func(s client.SnapshotInfo) bool { return s.ID == id })
+}
+
+// policyArchives returns the archives that a volume's retention counts.
+func policyArchives(p client.Policy, list []Info, cell string, volume client.VolumeInfo) []Info {
+	return slices.DeleteFunc(archivesOf(list, cell, volume), func(a Info) bool { return !a.isFromSchedule(p) || a.origin.Snapshot <= keptUpTo(p) })
+}
+
+// isFromSchedule reports whether a policy has made the archive of a snapshot that a policy took. The manifests of releases
+// before 0.4.0 do not say so, and count if the snapshot is on the schedule of the policy that they record, or else of p.
+func (a Info) isFromSchedule(p client.Policy) bool {
+	if a.Kind != format.KindSnapshot || a.manual || a.policy != "" {
+		return a.Kind == format.KindSnapshot && !a.manual
+	}
+	recorded := append(settings.Decode([]byte(a.settings)).Policies, p)[0]
+	_, ok := retention.OnSchedule(strings.TrimSuffix(a.name().Snapshot, idSuffix(a.origin.Snapshot)), a.TakenAt, recorded.Every)
+	return ok
+}
+
+// archivesOf leaves out the archives of other volumes that had the name, in this cell or another.
+// A rollback changes a volume's ID, so it follows the IDs back from the newest archive.
+func archivesOf(list []Info, cell string, volume client.VolumeInfo) (own []Info) {
+	ids := map[uint64]bool{}
+	for _, id := range prefix.IDsOf(volume) {
+		ids[id] = true
+	}
+	for _, a := range slices.Backward(list) {
+		if o := a.origin; o.Cell == cell && (ids[o.Volume] || ids[o.Oldest] || ids[o.Family]) {
+			ids[o.Volume], ids[cmp.Or(o.Oldest, o.Volume)], own = true, true, append(own, a)
+		}
+	}
+	slices.Reverse(own)
+	return own
+}
+
+// expiredArchives is expiredOf without the archives of snapshots that are kept, which would be made again.
+func expiredArchives(p client.Policy, list []Info, kept []client.SnapshotInfo) []Info {
+	return slices.DeleteFunc(expiredOf(list, p), func(a Info) bool { return hasSnapshot(kept, a.origin.Snapshot) })
+}
+
+// expiredOf returns the archives that a policy does not keep. Both lists are oldest first.
+func expiredOf(list []Info, p client.Policy) []Info {
+	return retention.Expired(ruleOf(p), list, func(a Info) (time.Time, bool) { return a.TakenAt, a.Damaged })
+}
+
+var errPolicyChanged = errors.New("the policy has changed")
+
+// checkInForce fails with errPolicyChanged unless the cell still has the retention that a job began with, which may be hours ago.
+func checkInForce(ctx context.Context, cell *client.Cell, p client.Policy) error {
+	if p.History == nil {
 		return nil
 	}
-	newest, left := max(p.Keep, p.KeepArchives), calendarOf(p)
-	var last [4]time.Time
-	for _, a := range slices.Backward(list) {
-		keep := newest > 0
-		newest--
-		for i, start := range periodsOf(a.TakenAt) {
-			if left[i] > 0 && !start.Equal(last[i]) && !a.Damaged { // an intact one stands for its period
-				keep, last[i], left[i] = true, start, left[i]-1
-			}
-		}
-		if !keep {
-			expired = append(expired, a)
-		}
+	now, err := cell.Policy(ctx, p.Volume)
+	if errors.Is(err, errs.NotFound) || err == nil && (ruleOf(now) != ruleOf(p) || keptUpTo(now) != keptUpTo(p)) {
+		return errPolicyChanged
 	}
-	slices.Reverse(expired)
-	return expired
+	return err
 }
 
-// removeExpired leaves the archives that an evicted tag needs.
-func (s *Store) removeExpired(ctx context.Context, cell *client.Cell, list []Info) (err error) {
+// unlessChanged drops errPolicyChanged, because the leader starts a job for the new policy.
+func unlessChanged(err error) error {
+	if err == errPolicyChanged {
+		return nil
+	}
+	return err
+}
+
+// applyRetention removes the archives that have expired under a policy.
+func (s *Store) applyRetention(ctx context.Context, cell *client.Cell, p client.Policy, expired []Info) error {
+	reason := "the policy of " + cmp.Or(p.From, p.Volume) + " no longer keeps it"
+	return unlessChanged(s.removeExpired(ctx, cell, expired, reason, func() error { return checkInForce(ctx, cell, p) }))
+}
+
+// removeExpired removes archives for as long as check passes, and reports each to the cell. It leaves those that an evicted tag needs.
+func (s *Store) removeExpired(ctx context.Context, cell *client.Cell, list []Info, reason string, check func() error) (err error) {
 	for _, old := range list {
-		switch _, failure := s.Remove(ctx, old.Name, InCell(cell)); {
+		if err := check(); err != nil {
+			return err
+		}
+		switch _, failure := s.remove(ctx, old.Name, InCell(cell), func() error { return reportRemoval(ctx, cell, old.Name, reason) }); {
 		case repo.IsUnreadable(failure) || errors.Is(failure, crypt.ErrNoKey): // another archive blocks the sweep, and may be the next to go
 			err = failure
 		case failure == nil:
@@ -75,4 +172,13 @@ func (s *Store) removeExpired(ctx context.Context, cell *client.Cell, list []Inf
 		}
 	}
 	return err
+}
+
+func reportRemoval(ctx context.Context, cell *client.Cell, name, reason string) error {
+	if cell.Tenant() != "" { // a tenant's own program applies a policy, and may not add events
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
+	defer cancel()
+	return cell.ReportArchiveRemoval(ctx, name, reason)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/archive/internal/settings"
 	"strake/client/checkpoint"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -19,16 +20,14 @@ func (s *Store) archiveCheckpoints(ctx context.Context, cell *client.Cell, p cli
 	if err != nil {
 		return archived, err
 	}
-	all, err := checkpoint.List(ctx, cell, "")
-	runs := map[string][]checkpoint.Info{}
-	for _, c := range all {
-		if n, err := layout.ParseVolumeName(c.Run); err == nil && pattern.Matches(n) {
-			runs[c.Run] = append(runs[c.Run], c)
-		}
+	others, err := cell.Policies(ctx)
+	if err != nil && !errors.Is(err, errs.PermissionDenied) {
+		return archived, err
 	}
+	runs, err := savesOf(ctx, cell, pattern)
 	failures := []error{err}
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
-		saved, err := s.archiveRun(ctx, cell, p, run, runs[run])
+		saved, err := s.archiveRun(ctx, cell, p, run, runs[run], isOutranked(p, others, run))
 		failures = append(failures, err)
 		if saved.After(archived) {
 			archived = saved
@@ -40,27 +39,56 @@ func (s *Store) archiveCheckpoints(ctx context.Context, cell *client.Cell, p cli
 	return archived, errors.Join(failures...)
 }
 
-// archiveRun starts with the newest checkpoint, because a job may save faster than the store takes them.
-func (s *Store) archiveRun(ctx context.Context, cell *client.Cell, p client.Policy, run string, saves []checkpoint.Info) (archived time.Time, _ error) {
-	stored, err := s.List(ctx, run)
-	if err != nil {
-		return archived, err
-	}
-	var failures []error
-	for _, c := range slices.Backward(saves) {
-		done, err := s.archiveSave(ctx, cell, p, c, stored)
-		if errs.KindOf(err).Retryable() {
-			return archived, err
-		} else if failures = append(failures, err); done && c.CreatedAt.After(archived) {
-			archived = c.CreatedAt
+// savesOf returns the cell's checkpoints of the runs that a pattern matches, by run.
+func savesOf(ctx context.Context, cell *client.Cell, pattern layout.Pattern) (map[string][]checkpoint.Info, error) {
+	all, err := checkpoint.List(ctx, cell, "")
+	runs := map[string][]checkpoint.Info{}
+	for _, c := range all {
+		if n, err := layout.ParseVolumeName(c.Run); err == nil && pattern.Matches(n) {
+			runs[c.Run] = append(runs[c.Run], c)
 		}
 	}
-	if stored, err = s.List(ctx, run); err == nil {
-		err = s.removeExpired(ctx, cell, slices.DeleteFunc(expiredOf(policyCheckpoints(stored, cell), p), func(a Info) bool {
-			return slices.ContainsFunc(saves, a.isOf) // it would be archived again
-		}))
+	return runs, err
+}
+
+// isOutranked reports whether a more specific policy than p archives a run to the same store.
+func isOutranked(p client.Policy, others []client.Policy, run string) bool {
+	n, _ := layout.ParseVolumeName(run)
+	own, _ := layout.ParsePattern(p.Volume)
+	return own.String() != run && slices.ContainsFunc(others, func(q client.Policy) bool {
+		other, _ := layout.ParsePattern(q.Volume)
+		return q.Checkpoints && ruleOf(q).Store == ruleOf(p).Store && other.Matches(n) && (other.String() == run || other.Outranks(own))
+	})
+}
+
+// archiveRun starts with the newest checkpoint, because a job may save faster than the store takes them. A policy that
+// is outranked archives none, and only applies its retention to those that it archived before.
+func (s *Store) archiveRun(ctx context.Context, cell *client.Cell, p client.Policy, run string, saves []checkpoint.Info, outranked bool) (archived time.Time, _ error) {
+	n, _ := layout.ParseVolumeName(run) // savesOf has parsed it
+	stored, err := s.listVolume(ctx, n)
+	if err != nil {
+		return archived, errs.Wrap(err, "list archives")
+	}
+	var failures []error
+	for i := len(saves) - 1; i >= 0 && !outranked; i-- {
+		done, err := s.archiveSave(ctx, cell, p, saves[i], stored)
+		if errs.KindOf(err).Retryable() {
+			return archived, err
+		}
+		failures = append(failures, err)
+		if done && saves[i].CreatedAt.After(archived) {
+			archived = saves[i].CreatedAt
+		}
+	}
+	if stored, err = s.listVolume(ctx, n); err == nil {
+		err = s.applyRetention(ctx, cell, p, expiredCheckpoints(p, ownCheckpoints(p, stored, cell), saves))
 	}
 	return archived, errors.Join(append(failures, err)...)
+}
+
+// expiredCheckpoints is expiredOf without the checkpoints that the cell still has, which would be archived again.
+func expiredCheckpoints(p client.Policy, list []Info, saves []checkpoint.Info) []Info {
+	return slices.DeleteFunc(expiredOf(list, p), func(a Info) bool { return slices.ContainsFunc(saves, a.isOf) })
 }
 
 func (a Info) isOf(c checkpoint.Info) bool {
@@ -86,7 +114,8 @@ func (s *Store) archiveSave(ctx context.Context, cell *client.Cell, p client.Pol
 	}
 	named := func(a Info) bool { return a.Name == src.name.String() && a.State == StateComplete }
 	replaces := slices.ContainsFunc(policyCheckpoints(stored, cell), named)
-	src.policy, src.manifest.ByPolicy = p.Volume, replaces || !slices.ContainsFunc(stored, named)
+	src.madeBy(&p)
+	src.manifest.ByPolicy = replaces || !slices.ContainsFunc(stored, named)
 	if !replaces {
 		_, _, err = s.create(ctx, src, optionsOf(p))
 		return err == nil, err
@@ -95,12 +124,28 @@ func (s *Store) archiveSave(ctx context.Context, cell *client.Cell, p client.Pol
 	if err != nil {
 		return false, err
 	}
-	return true, removeReplaced(ctx, s.repo(src.name), record)
+	err = removeReplaced(ctx, s.repo(src.name), record)
+	if err == nil && !slices.ContainsFunc(stored, func(a Info) bool { return a.isOf(info) }) { // a repair loses nothing
+		err = reportRemoval(ctx, cell, src.name.String(), "the archive of a later save of that step has replaced it")
+	}
+	return true, err
 }
 
 // policyCheckpoints returns the archives of checkpoints that this cell's policies have made.
 func policyCheckpoints(list []Info, cell *client.Cell) []Info {
 	return slices.DeleteFunc(slices.Clone(list), func(a Info) bool { return !a.byPolicy || a.Cell != cell.ID() })
+}
+
+// ownCheckpoints returns the archives of checkpoints that a policy's retention counts. Those are the ones that it has
+// made itself, so neither adding nor removing another policy for the run costs any.
+func ownCheckpoints(p client.Policy, list []Info, cell *client.Cell) []Info {
+	return slices.DeleteFunc(policyCheckpoints(list, cell), func(a Info) bool {
+		maker := a.policy
+		if recorded := settings.Decode([]byte(a.settings)).Policies; maker == "" && len(recorded) > 0 { // release 0.3.0 has made it
+			maker = recorded[0].Volume
+		}
+		return maker != policyName(p.Volume) || a.origin.Snapshot <= keptUpTo(p)
+	})
 }
 
 // matching returns the volumes and runs in the store that a pattern selects.
@@ -113,6 +158,6 @@ func (s *Store) matching(ctx context.Context, text string) ([]layout.VolumeName,
 	if !layout.IsPattern(pattern.Tenant) {
 		scope = pattern.Tenant + "/"
 	}
-	all, err := s.volumes(ctx, scope)
+	all, err := s.root().Volumes(ctx, scope)
 	return slices.DeleteFunc(all, func(n layout.VolumeName) bool { return !pattern.Matches(n) }), err
 }

@@ -1,17 +1,13 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-	"sync"
 
 	"strake/client"
-	"strake/client/archive/internal/format"
-	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -56,93 +52,23 @@ func (s *Store) salvage(ctx context.Context, cell *client.Cell, name string, o R
 		return out, err
 	}
 	image := &job.manifest.Images[0]
-	found, err := surveyImage(ctx, job.repo, *image, &meter{report: o.Progress, phase: "verifying", total: image.Content})
+	found, err := transfer.SurveyImage(ctx, job.repo, *image, (&meter{report: o.Progress, phase: "verifying", total: image.Content}).add)
 	if err != nil {
 		return Salvaged{}, err
 	}
-	if len(found.lost) > 0 && found.intact.Content == 0 {
-		return Salvaged{}, errs.Wrap(found.damage, "no data is readable")
+	if len(found.Lost) > 0 && found.Intact.Content == 0 {
+		return Salvaged{}, errs.Wrap(found.Damage, "no data is readable")
 	}
-	if len(found.lost) > 0 {
+	if len(found.Lost) > 0 {
 		job.markSalvaged()
 	}
-	*image, job.read = found.intact, (&survey{repo: job.repo, intact: found.intact}).read
+	*image, job.read = found.Intact, (&transfer.Survey{Repo: job.repo, Intact: found.Intact}).Fetch
 	result, err := job.restore(ctx)
-	return Salvaged{Result: result, Unreadable: found.lost}, err
+	return Salvaged{Result: result, Unreadable: found.Lost}, err
 }
 
 func (j *restorer) markSalvaged() {
 	if !strings.Contains(j.o.As, "@") {
 		j.to.Snapshot = fmt.Sprintf("%.*s%s", layout.MaxName-len(salvagedSuffix), j.to.Snapshot, salvagedSuffix)
-	}
-}
-
-// survey is what reading all of an image has found.
-type survey struct {
-	repo   repo.Repo
-	intact format.Image // the image with zeros for what is lost
-
-	mu     sync.Mutex
-	damage error         // guarded by mu: the first that was found
-	lost   []client.Span // guarded by mu; empty if only overwritten blocks are damaged
-}
-
-// surveyImage reads an image to its end, whatever is damaged. The survey is never nil.
-func surveyImage(ctx context.Context, r repo.Repo, image format.Image, meter *meter) (s *survey, err error) {
-	s = &survey{repo: r, intact: format.Image{Size: image.Size, Digest: image.Digest, Key: image.Key}}
-	for _, ref := range image.Pages {
-		switch _, err := r.Page(ctx, image, ref.Offset); {
-		case err == nil:
-			s.intact.Pages = append(s.intact.Pages, ref)
-		case errors.Is(err, errs.Corrupt):
-			s.damage = cmp.Or(s.damage, r.RecordDamage(ctx, ref.Ref, err))
-			s.lose(ref.Offset, format.PageBytes)
-		default:
-			return s, err
-		}
-	}
-	before := meter.done
-	if s.intact.Digest, err = digestOf(ctx, r, s.intact, meter, s.read, nil); err != nil {
-		return s, err
-	}
-	s.intact.Content = meter.done - before
-	if len(s.lost) == 0 {
-		return s, checkDigest(image, s.intact.Digest)
-	}
-	spans := slices.SortedFunc(slices.Values(s.lost), func(a, b client.Span) int { return cmp.Compare(a.Offset, b.Offset) })
-	s.lost = nil
-	for _, span := range spans {
-		s.lose(span.Offset, span.Bytes)
-	}
-	return s, nil
-}
-
-// read is a fetchFunc that tolerates damage.
-func (s *survey) read(ctx context.Context, chunk format.Chunk, buf []byte) error {
-	damage := s.repo.ReadChunk(ctx, chunk.Layers, buf)
-	if !errors.Is(damage, errs.Corrupt) {
-		return damage
-	}
-	s.mu.Lock() // held during I/O, so that only one damaged object is in memory
-	defer s.mu.Unlock()
-	s.damage = cmp.Or(s.damage, damage)
-	lost, err := s.repo.SalvageChunk(ctx, chunk.Layers, buf)
-	for i := range lost {
-		if lost[i] {
-			s.lose(chunk.Offset+int64(i)*format.BlockBytes, format.BlockBytes)
-		}
-	}
-	return err
-}
-
-// lose adds the part of a range that is within the image, and merges it with the previous one.
-func (s *survey) lose(offset, n int64) {
-	n = min(n, s.intact.Size-offset)
-	switch last := len(s.lost) - 1; {
-	case n <= 0:
-	case last >= 0 && s.lost[last].Offset+s.lost[last].Bytes == offset:
-		s.lost[last].Bytes += n
-	default:
-		s.lost = append(s.lost, client.Span{Offset: offset, Bytes: n})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"strake/client"
+	"strake/client/archive/internal/transfer"
 	"strake/client/s3"
 	"strake/internal/errs"
 	"strake/internal/task"
@@ -117,6 +118,6 @@ func (s *Store) stage(ctx context.Context, cell *client.Cell, name string, progr
 	if err != nil {
 		return err
 	}
-	job := &restorer{repo: s.repo(n), read: readStrictly(s.repo(n)), manifest: record.Manifest, cell: cell, to: n, staging: true, o: RestoreOptions{Class: backgroundClass, Progress: progress}}
+	job := &restorer{repo: s.repo(n), read: transfer.Strictly(s.repo(n)), manifest: record.Manifest, cell: cell, to: n, staging: true, o: RestoreOptions{Class: backgroundClass, Progress: progress}}
 	return job.run(ctx)
 }

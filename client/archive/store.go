@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/prefix"
 	"strake/client/archive/internal/repo"
 	"strake/client/s3"
 	"strake/internal/errs"
@@ -19,9 +18,6 @@ import (
 
 // FormatVersion is the newest version of the archives that this package writes.
 const FormatVersion = format.Version
-
-// workers is the number of chunks in flight. Each takes format.ChunkBytes of memory.
-const workers = 16
 
 // Store is a prefix of a bucket that holds archives. It is safe for concurrent use.
 type Store struct {
@@ -52,9 +48,11 @@ func (s *Store) Close() { s.close() }
 // URL returns the store's URL in its canonical form, which ends in a slash.
 func (s *Store) URL() string { return s.objects.URL(s.prefix) }
 
-func (s *Store) repo(n layout.VolumeName) repo.Repo {
-	return repo.Repo{Objects: s.objects, Dir: s.prefix + n.Tenant + "/" + n.Volume + "/", Keys: s.keys, Codec: &s.codec}
+func (s *Store) root() prefix.Prefix {
+	return prefix.Prefix{Objects: s.objects, Dir: s.prefix, Keys: s.keys, Codec: &s.codec}
 }
+
+func (s *Store) repo(n layout.VolumeName) repo.Repo { return s.root().Repo(n) }
 
 // States of an archive.
 const (
@@ -83,10 +81,18 @@ type Info struct {
 	// Only List sets the remaining fields.
 	Damaged bool `json:"damaged,omitempty"` // a reader has found one of its objects damaged
 	Evicted bool `json:"evicted,omitempty"` // a tag was evicted to it, so it may be the only copy
+	// Removed says that its volume has been removed, and RenamedTo is the volume's last name if that is another.
+	Removed   bool   `json:"volume_removed,omitempty"`
+	RenamedTo string `json:"volume_renamed_to,omitempty"`
+	// ExpiresAt is the date that SetExpiry has given to the archive of a removed volume.
+	ExpiresAt time.Time `json:"expires_at,omitzero"`
 
-	origin   format.Origin
-	byPolicy bool
-	settings string // JSON
+	superseded bool // another volume with archives has its volume's last name
+	origin     format.Origin
+	byPolicy   bool
+	policy     string // as in the manifest, like manual
+	manual     bool
+	settings   string // JSON
 }
 
 func infoOf(volume layout.VolumeName, r repo.Record) Info {
@@ -95,6 +101,7 @@ func infoOf(volume layout.VolumeName, r repo.Record) Info {
 	if r.Manifest != nil {
 		info.origin, info.Cell = r.Manifest.Origin, r.Manifest.Origin.Cell
 		info.Key, info.byPolicy, info.settings = r.Manifest.Key(), r.Manifest.ByPolicy, string(r.Manifest.Settings)
+		info.policy, info.manual = r.Manifest.Policy, r.Manifest.Manual
 	}
 	switch m := r.Manifest; {
 	case r.Draft:
@@ -153,13 +160,31 @@ func isComplete(r repo.Record) bool { return !r.Draft && r.Err == nil }
 // List returns the archives of a volume, or of a tenant if name is "TENANT/", or all of them if
 // it is empty. The archives of each volume are in the order in which their snapshots were taken.
 func (s *Store) List(ctx context.Context, name string) (list []Info, _ error) {
-	volumes, err := s.volumes(ctx, name)
-	for i := 0; err == nil && i < len(volumes); i++ {
-		var more []Info
-		more, err = s.listVolume(ctx, volumes[i])
-		list = append(list, more...)
+	volumes, err := s.root().Volumes(ctx, name)
+	if err != nil {
+		return nil, errs.Wrap(err, "list archives")
 	}
-	return list, errs.Wrap(err, "list archives")
+	for _, tenant := range byTenant(volumes) {
+		var archives []Info
+		for _, n := range tenant {
+			more, err := s.listVolume(ctx, n)
+			if err != nil {
+				return list, errs.Wrap(err, "list archives")
+			}
+			archives = append(archives, more...)
+		}
+		if err := s.follow(ctx, tenant[0].Tenant, archives); err != nil && !repo.IsUnreadable(err) {
+			return list, errs.Wrap(err, "list archives")
+		}
+		list = append(list, archives...)
+	}
+	return list, nil
+}
+
+// name returns the parts of the archive's name.
+func (a Info) name() layout.VolumeName {
+	n, _ := layout.ParseVolumeName(a.Name) // a store lists only valid names, except for those that no call can read
+	return n
 }
 
 // listVolume describes each name once, although holds and concurrent archivers add records.
@@ -210,42 +235,6 @@ func (s *Store) describe(ctx context.Context, n layout.VolumeName, r repo.Record
 		info.Problem = info.Name + " has " + layout.CountText(len(found), "damaged object", "damaged objects")
 	}
 	return info, err
-}
-
-// volumes returns the volumes that a pattern of List names.
-func (s *Store) volumes(ctx context.Context, name string) (volumes []layout.VolumeName, err error) {
-	tenant, isTenant := strings.CutSuffix(name, "/")
-	tenants := []string{tenant}
-	switch {
-	case name == "":
-		tenants, err = s.directories(ctx, s.prefix)
-	case isTenant:
-		err = errs.As(layout.CheckName("tenant", tenant), errs.InvalidArgument, "")
-	default:
-		n, err := layout.ParseVolumeName(name)
-		return []layout.VolumeName{n}, errs.As(err, errs.InvalidArgument, "")
-	}
-	for i := 0; err == nil && i < len(tenants); i++ {
-		var names []string
-		names, err = s.directories(ctx, s.prefix+tenants[i]+"/")
-		for _, volume := range names {
-			volumes = append(volumes, layout.VolumeName{Tenant: tenants[i], Volume: volume})
-		}
-	}
-	return volumes, err
-}
-
-func (s *Store) directories(ctx context.Context, prefix string) (names []string, _ error) {
-	for o, err := range s.objects.List(ctx, prefix, false) {
-		if err != nil {
-			return nil, err
-		}
-		if name := path.Base(o.Key); strings.HasSuffix(o.Key, "/") && layout.CheckName("", name) == nil {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names, nil
 }
 
 func parseName(name string) (layout.VolumeName, error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/transfer"
 	"strake/client/internal/pipeline"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -28,7 +30,8 @@ type VerifyOptions struct {
 
 // VerifyAll checks the archives that a pattern of List names, and calls report for each. It downloads an
 // object once, however many archives share it, and compares every block with its SHA-256. It records
-// damage as Verify does, and continues after a failure. Unfinished archives are skipped.
+// damage as Verify does, and continues after a failure. It also fails for all that RestoreAll would miss,
+// such as data without a manifest, or an unfinished archive that is not a policy's next one.
 //
 // Errors: ErrNotFound (there is no archive), the kind of the first failure, and those of package s3.
 func (s *Store) VerifyAll(ctx context.Context, pattern string, o VerifyOptions, report func(Result, error)) error {
@@ -36,7 +39,7 @@ func (s *Store) VerifyAll(ctx context.Context, pattern string, o VerifyOptions, 
 	if !(o.Percent >= 0 && o.Percent <= 100) {
 		return errs.New(errs.InvalidArgument, op, "the sample must be at most 100%%")
 	}
-	volumes, err := s.volumes(ctx, pattern)
+	volumes, err := s.holdings(ctx, pattern)
 	if err != nil {
 		return errs.Wrap(err, "%s", op)
 	}
@@ -50,24 +53,34 @@ func (s *Store) VerifyAll(ctx context.Context, pattern string, o VerifyOptions, 
 // VerifyPolicy is a chunk server's part of a policy's verification. Applications use VerifyAll.
 func (s *Store) VerifyPolicy(ctx context.Context, p client.Policy) error {
 	n, err := layout.ParseVolumeName(p.Volume)
-	volumes := []layout.VolumeName{n}
+	names := []layout.VolumeName{n}
 	if p.Checkpoints {
-		volumes, err = s.matching(ctx, p.Volume)
+		names, err = s.matching(ctx, p.Volume)
 	}
 	if err != nil {
 		return err
 	}
-	v := &verification{store: s, percent: p.VerifyPercent, onlyCheckpoints: p.Checkpoints, report: func(Result, error) {}}
+	var volumes []*holding
+	for _, n := range names {
+		h := s.holdingOf(ctx, n)
+		if !p.Checkpoints && !p.ArchivedAt.IsZero() && len(h.archives)+len(h.faults) == 0 {
+			return errs.New(errs.Corrupt, "", "%s has none of the archives of %s any more", s.URL(), n).
+				WithHint("check the bucket's rules and who may delete from it")
+		}
+		h.faults = slices.DeleteFunc(h.faults, func(f fault) bool { return f.State == StateUnfinished }) // a job may be creating it
+		h.archives = slices.DeleteFunc(h.archives, func(a Info) bool { return p.Checkpoints && a.Kind != format.KindCheckpoint })
+		volumes = append(volumes, h)
+	}
+	v := &verification{store: s, percent: p.VerifyPercent, report: func(Result, error) {}}
 	return v.run(ctx, volumes)
 }
 
 // verification is a call of VerifyAll.
 type verification struct {
-	store           *Store
-	percent         float64
-	onlyCheckpoints bool
-	meter           meter
-	report          func(Result, error)
+	store   *Store
+	percent float64
+	meter   meter
+	report  func(Result, error)
 
 	total, failed int
 	first         error // of the failures
@@ -78,10 +91,23 @@ type verification struct {
 	checked map[format.Ref]error // pages and layers, with their damage
 }
 
-func (v *verification) run(ctx context.Context, volumes []layout.VolumeName) error {
-	for _, n := range volumes {
-		if err := v.checkVolume(ctx, n); err != nil {
-			return err
+func (v *verification) run(ctx context.Context, volumes []*holding) error {
+	for _, h := range volumes {
+		for _, f := range h.faults {
+			if !concernsOne(f.err) && !errors.Is(f.err, errs.NotFound) {
+				return f.err
+			} else if !errors.Is(f.err, errNoArchive) { // else it was removed meanwhile
+				v.finish(Result{Info: f.Info}, f.err)
+			}
+		}
+		byName := map[string][]Info{}
+		for _, a := range h.archives {
+			byName[headOf(a.name())] = append(byName[headOf(a.name())], a)
+		}
+		for _, name := range slices.Sorted(maps.Keys(byName)) {
+			if err := v.checkVolume(ctx, byName[name]); err != nil {
+				return err
+			}
 		}
 	}
 	if v.failed == 0 {
@@ -96,15 +122,18 @@ func concernsOne(err error) bool {
 	return repo.IsUnreadable(err) || errors.Is(err, crypt.ErrNoKey) || errors.Is(err, errs.Version)
 }
 
-func (v *verification) checkVolume(ctx context.Context, n layout.VolumeName) error {
-	list, err := v.store.listVolume(ctx, n)
-	list = slices.DeleteFunc(list, func(a Info) bool {
-		return a.State == StateUnfinished || v.onlyCheckpoints && a.Kind != format.KindCheckpoint
-	})
-	if err != nil || len(list) == 0 {
-		return err
+func (v *verification) finish(result Result, err error) {
+	v.total++
+	if err != nil {
+		err = errs.Wrap(err, "%s", result.Name)
+		v.failed, v.first = v.failed+1, cmp.Or(v.first, err)
 	}
-	v.repo, v.checked = v.store.repo(n), map[format.Ref]error{}
+	v.report(result, err)
+}
+
+// checkVolume checks archives that were made under one name, and so share their objects.
+func (v *verification) checkVolume(ctx context.Context, list []Info) (err error) {
+	v.repo, v.checked = v.store.repo(list[0].name()), map[format.Ref]error{}
 	if v.stored, err = v.repo.Inventory(ctx); err != nil {
 		return err
 	}
@@ -120,14 +149,11 @@ func (v *verification) checkVolume(ctx context.Context, n layout.VolumeName) err
 			} else if !concernsOne(err) {
 				return err
 			}
-			err = errs.Wrap(err, "%s", a.Name)
-			v.failed, v.first = v.failed+1, cmp.Or(v.first, err)
 		} else if a.Damaged {
 			a.Damaged, a.Problem = false, ""
 			_ = v.repo.ClearDamage(ctx, record.Manifest) // the keys may be read-only
 		}
-		v.total++
-		v.report(Result{Info: a, Transferred: v.meter.done - before}, err)
+		v.finish(Result{Info: a, Transferred: v.meter.done - before, Warning: v.store.plaintextWarning(a)}, err)
 	}
 	return nil
 }
@@ -167,7 +193,7 @@ func (v *verification) checkPage(ctx context.Context, image format.Image, ref fo
 	}
 	rand.Shuffle(len(unread), func(i, j int) { unread[i], unread[j] = unread[j], unread[i] })
 	sample := int(math.Ceil(float64(len(unread)) * cmp.Or(v.percent, 100) / 100))
-	err = pipeline.Run(ctx, workers, format.ChunkBytes, func(p *pipeline.Pipeline) (err error) {
+	err = pipeline.Run(ctx, transfer.Workers, format.ChunkBytes, func(p *pipeline.Pipeline) (err error) {
 		for i := 0; i < len(unread) && err == nil; i++ {
 			one := format.Chunk{Layers: unread[i : i+1]}
 			if i >= sample && !v.stored.Lacks(one) {

@@ -19,11 +19,13 @@ import (
 	"strake/chunkd"
 	"strake/client"
 	"strake/client/archive"
+	"strake/client/archive/internal/job"
 	"strake/client/archive/jobs"
 	"strake/client/s3"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/network/memnet"
+	"strake/proto/pb"
 )
 
 // These tests put a bucket in memory behind the store, so that they can stop a process at any
@@ -174,6 +176,40 @@ type world struct {
 	janitor atomic.Pointer[client.Janitor] // of the chunk servers
 	bucket  *bucket
 	store   *archive.Store
+
+	jobsUseBucket bool // the chunk servers find the bucket in memory under any URL
+}
+
+// bucketJobs runs the jobs of a chunk server on the world's bucket.
+type bucketJobs struct {
+	jobs.Server
+	w *world
+}
+
+func (b bucketJobs) RunArchiveJob(ctx context.Context, r *pb.RunArchiveJobRequest) (*pb.RunArchiveJobReply, error) {
+	cell, err := b.Dial(ctx, "archiving")
+	if err != nil {
+		return nil, err
+	}
+	defer cell.Close()
+	return job.Runner{Open: func(p client.Policy) (store *archive.Store, err error) {
+		store = archive.NewStore(&process{bucket: b.w.bucket}, strings.TrimPrefix(p.URL, "s3://bucket/"))
+		if p.KeyFile != "" {
+			_, err = store.UseKeyFile(p.KeyFile)
+		}
+		return store, err
+	}}.Run(ctx, cell, r), nil
+}
+
+// withPolicies is inWorld for a cell whose policies archive to the bucket.
+func withPolicies(t *testing.T, test func(w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{T: t, bucket: &bucket{objects: map[string][]byte{}}, jobsUseBucket: true}
+		w.store = w.newStore()
+		w.newCell(inprocess.Options{})
+		w.nextPeriod()
+		test(w)
+	})
 }
 
 func inWorld(t *testing.T, test func(w *world)) {
@@ -191,6 +227,9 @@ func (w *world) newCell(o inprocess.Options) {
 	o.Network.Latency = 50 * time.Microsecond
 	o.Recoverer = func(j *client.Janitor) chunkd.Recoverer {
 		w.janitor.Store(j)
+		if w.jobsUseBucket {
+			return bucketJobs{jobs.Server{Janitor: j}, w}
+		}
 		return jobs.Server{Janitor: j}
 	}
 	w.servers = inprocess.Start(w.T, o)

@@ -15,10 +15,10 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// WriteTar writes all names as a tar stream, instead of into a file system. Holes become zeros. With Salvage, so does
-// corrupt data, and it returns the paths of those files.
+// WriteTar writes all names as a tar stream, instead of into a file system. Files with holes are sparse in it. With
+// Salvage, corrupt data becomes zeros, and it returns the paths of those files.
 func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) (lost []string, _ error) {
-	out := tar.NewWriter(w)
+	out := &tarWriter{Writer: tar.NewWriter(w), raw: w}
 	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error { return r.tarDirectory(p, out, files.RootInode, "") })
 	if err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) (lost []string, _ 
 }
 
 // tarDirectory goes depth first, because tar sets a directory's time when it leaves it.
-func (r *Restorer) tarDirectory(p *pipeline.Pipeline, out *tar.Writer, dir uint64, path string) error {
+func (r *Restorer) tarDirectory(p *pipeline.Pipeline, out *tarWriter, dir uint64, path string) error {
 	for _, e := range r.entries(dir) {
 		a := e.Attr
 		h := &tar.Header{Format: tar.FormatPAX, Typeflag: tar.TypeReg, Name: path + string(e.Name), Mode: int64(a.Mode &^ syscall.S_IFMT),
@@ -41,11 +41,14 @@ func (r *Restorer) tarDirectory(p *pipeline.Pipeline, out *tar.Writer, dir uint6
 		default:
 			h.Size = int64(a.Size)
 		}
-		err := p.Then(func() error { return out.WriteHeader(h) })
+		var err error
+		if h.Size > 0 {
+			err = r.tarFile(p, out, h, item{path: h.Name, attr: a})
+		} else {
+			err = p.Then(func() error { return out.WriteHeader(h) })
+		}
 		if err == nil && h.Typeflag == tar.TypeDir {
 			err = r.tarDirectory(p, out, a.Inode, h.Name)
-		} else if err == nil && h.Size > 0 {
-			err = r.tarFile(p, out, item{path: h.Name, attr: a})
 		}
 		if err != nil {
 			return err
@@ -58,15 +61,16 @@ func (r *Restorer) target(link uint64) []byte {
 	return r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: link}}}).Target
 }
 
-func (r *Restorer) tarFile(p *pipeline.Pipeline, out io.Writer, it item) error {
-	var written uint64
-	for _, part := range append(r.pieces(it.attr), piece{off: it.attr.Size}) {
-		hole := part.off - written
-		written = part.off + part.n
-		err := p.Go(func(ctx context.Context, buf []byte) error {
-			if part.n == 0 {
-				return nil
-			}
+func (r *Restorer) tarFile(p *pipeline.Pipeline, out *tarWriter, h *tar.Header, it item) error {
+	pieces := r.pieces(it.attr)
+	var content *tarContent
+	err := p.Then(func() (err error) {
+		content, err = out.beginFile(h, pieces)
+		return err
+	})
+	for i := 0; err == nil && i < len(pieces); i++ {
+		part := pieces[i]
+		err = p.Go(func(ctx context.Context, buf []byte) error {
 			err := r.read(ctx, part, buf)
 			if !r.Salvage || !errors.Is(err, errs.Corrupt) {
 				return it.wrap(err)
@@ -78,23 +82,11 @@ func (r *Restorer) tarFile(p *pipeline.Pipeline, out io.Writer, it item) error {
 			return nil
 		}, func(buf []byte) error {
 			r.Progress(int64(part.n))
-			if _, err := io.CopyN(out, zeros{}, int64(hole)); err != nil {
-				return err
-			}
-			_, err := out.Write(buf[:part.n])
-			return err
+			return content.add(part.off, buf[:part.n])
 		})
-		if err != nil {
-			return err
-		}
 	}
-	return nil
-}
-
-type zeros struct{}
-
-// Read implements io.Reader.
-func (zeros) Read(p []byte) (int, error) {
-	clear(p)
-	return len(p), nil
+	if err != nil {
+		return err
+	}
+	return p.Then(func() error { return content.finish() })
 }

@@ -84,6 +84,10 @@ type Manifest struct {
 	Aborted    bool        `json:"aborted,omitempty"` // this is no archive, and keeps its draft from becoming one
 	// ByPolicy marks the archive of a checkpoint that a policy's retention may remove.
 	ByPolicy bool `json:"by_policy,omitempty"`
+	// Policy is the name of the policy that has made the archive, and Manual says that none has. An archive
+	// from before release 0.4.0 has neither.
+	Policy string `json:"policy,omitempty"`
+	Manual bool   `json:"manual,omitempty"`
 	// Settings are those of the volume, its tenant and its policy.
 	Settings json.RawMessage `json:"settings,omitempty"`
 	// Encrypted holds the settings and the images' digests, if the images have a key.
@@ -105,6 +109,8 @@ type Origin struct {
 	Snapshot uint64 `json:"snapshot"`
 	// Oldest is the lowest ID that the volume still had. It links the IDs before and after a rollback.
 	Oldest uint64 `json:"oldest_volume,omitempty"`
+	// Family is the volume's first ID, which nothing changes. Releases before 0.4.0 did not record it.
+	Family uint64 `json:"family,omitempty"`
 }
 
 // Image is the content of one snapshot.

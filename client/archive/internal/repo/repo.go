@@ -173,3 +173,19 @@ func (r Repo) exists(ctx context.Context, root Root) (bool, error) {
 	}
 	return err == nil, err
 }
+
+// Newest returns a volume's newest complete archive, or nil.
+func (r Repo) Newest(ctx context.Context) (*Record, error) {
+	roots, err := r.Roots(ctx)
+	for _, root := range slices.Backward(roots) {
+		if root.Draft || root.IsHold() { // a hold repeats an archive that may be old
+			continue
+		}
+		if records, err := r.Load(ctx, []Root{root}); err != nil {
+			return nil, err
+		} else if len(records) == 1 && records[0].Err == nil {
+			return &records[0], nil
+		}
+	}
+	return nil, err
+}

@@ -1,4 +1,4 @@
-package archive
+package transfer
 
 import (
 	"context"
@@ -9,10 +9,10 @@ import (
 	"strake/client/archive/internal/repo"
 )
 
-// download writes an image to a volume of its size, checks its digest, and flushes it. The
+// Download writes an image to a volume of its size, checks its digest, and flushes it. The
 // volume is empty, or holds part of the same image.
-func download(ctx context.Context, r repo.Repo, image format.Image, read fetchFunc, vol *client.Volume, meter *meter) error {
-	err := scan(ctx, r, image, meter, func(ctx context.Context, chunk format.Chunk, buf []byte) error {
+func Download(ctx context.Context, r repo.Repo, image format.Image, read Fetch, vol *client.Volume, progress func(bytes int64)) error {
+	err := scan(ctx, r, image, progress, func(ctx context.Context, chunk format.Chunk, buf []byte) error {
 		data := buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]
 		if done, err := resumeChunk(ctx, r, chunk, vol, data); done || err != nil {
 			return err
@@ -58,7 +58,7 @@ func hasData(ctx context.Context, vol *client.Volume, offset, n int64) (bool, er
 // writeThin writes the blocks of data that are not zero.
 func writeThin(ctx context.Context, vol *client.Volume, data []byte, offset int64) error {
 	var writes []*client.Completion
-	for from, run := range nonZero(data) {
+	for from, run := range NonZero(data) {
 		writes = append(writes, vol.WriteAsync(run, offset+from))
 	}
 	for _, write := range writes {
@@ -69,8 +69,8 @@ func writeThin(ctx context.Context, vol *client.Volume, data []byte, offset int6
 	return nil
 }
 
-// nonZero yields the runs of blocks that are not zero, with their offsets.
-func nonZero(data []byte) iter.Seq2[int64, []byte] {
+// NonZero yields the runs of blocks that are not zero, with their offsets.
+func NonZero(data []byte) iter.Seq2[int64, []byte] {
 	return func(yield func(int64, []byte) bool) {
 		for from, to := 0, 0; from < len(data); from = to + format.BlockBytes {
 			for to = from; to < len(data) && !format.IsZero(data[to:][:format.BlockBytes]); {

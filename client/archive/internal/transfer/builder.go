@@ -1,4 +1,4 @@
-package archive
+package transfer
 
 import (
 	"context"
@@ -16,15 +16,15 @@ import (
 	"strake/internal/layout"
 )
 
-// builder turns one snapshot into an image. Workers read, hash and upload chunks. Everything
+// Builder turns one snapshot into an image. Workers read, hash and upload chunks. Everything
 // else happens on the caller's goroutine, in order of offsets.
-type builder struct {
-	repo  repo.Repo
-	draft *repo.Draft // nil: nothing is uploaded
-	vol   filetree.Volume
-	cell  string
-	base  format.Image
-	meter *meter
+type Builder struct {
+	Repo     repo.Repo
+	Draft    *repo.Draft // nil: nothing is uploaded
+	Volume   filetree.Volume
+	Cell     string
+	Base     format.Image
+	Progress func(bytes int64)
 
 	basePage   *format.Page // at basePageAt; nil before the first
 	basePageAt int64
@@ -34,12 +34,13 @@ type builder struct {
 	image  format.Image
 }
 
-// extentList yields the ranges that may have data, in order.
-type extentList = iter.Seq2[client.Extent, error]
+// Extents yields the ranges that may have data, in order.
+type Extents = iter.Seq2[client.Extent, error]
 
-func (b *builder) build(ctx context.Context, extents extentList) (format.Image, error) {
-	b.image.Size = b.vol.Size()
-	err := pipeline.Run(ctx, workers, int(min(format.ChunkBytes, b.image.Size)), func(p *pipeline.Pipeline) error {
+// Build reads the extents, and returns the image. A Builder builds only one.
+func (b *Builder) Build(ctx context.Context, extents Extents) (format.Image, error) {
+	b.image.Size = b.Volume.Size()
+	err := pipeline.Run(ctx, Workers, int(min(format.ChunkBytes, b.image.Size)), func(p *pipeline.Pipeline) error {
 		var next int64 // the first leaf that has not been started
 		for e, err := range extents {
 			for next = max(next, e.Offset-e.Offset%format.LeafBytes); err == nil && next < e.End(); next += format.LeafBytes {
@@ -61,8 +62,8 @@ func (b *builder) build(ctx context.Context, extents extentList) (format.Image, 
 
 // startLeaf starts the jobs of a leaf. It needs none if the cell stores the leaf's blocks where
 // it stored the base's.
-func (b *builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset int64) error {
-	locations, err := b.vol.Locate(ctx, offset, min(format.LeafBytes, b.image.Size-offset), nil)
+func (b *Builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset int64) error {
+	locations, err := b.Volume.Locate(ctx, offset, min(format.LeafBytes, b.image.Size-offset), nil)
 	if err != nil {
 		return err
 	}
@@ -70,11 +71,11 @@ func (b *builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset in
 	if err != nil {
 		return err
 	}
-	leaf := format.Leaf{Offset: offset, Location: hashLocations(b.cell, locations)}
+	leaf := format.Leaf{Offset: offset, Location: hashLocations(b.Cell, locations)}
 	if leaf.Location == old.Location {
 		return p.Then(func() error {
 			b.digest.AddLeaf(old.Digest, uint64(old.Blocks))
-			b.meter.add(old.Blocks * format.BlockBytes)
+			b.Progress(old.Blocks * format.BlockBytes)
 			return b.addLeaf(ctx, old)
 		})
 	}
@@ -82,12 +83,12 @@ func (b *builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset in
 		chunk := format.Chunk{Offset: span.Offset - span.Offset%format.ChunkBytes}
 		from, to := span.Offset-chunk.Offset, span.End()-chunk.Offset
 		err := p.Go(func(ctx context.Context, buf []byte) (err error) {
-			if _, err = b.vol.ReadAtContext(ctx, buf[from:to], span.Offset); err == nil && b.draft != nil {
+			if _, err = b.Volume.ReadAtContext(ctx, buf[from:to], span.Offset); err == nil && b.Draft != nil {
 				chunk.Layers, err = b.storeChunk(ctx, old.Layers(chunk.Offset), buf, from, to)
 			}
 			return err
 		}, func(buf []byte) error {
-			b.meter.add(addBlocks(&b.digest, span.Offset, buf[from:to]))
+			b.Progress(addBlocks(&b.digest, span.Offset, buf[from:to]))
 			if len(chunk.Layers) > 0 {
 				leaf.Chunks = append(leaf.Chunks, chunk)
 			}
@@ -106,19 +107,19 @@ func (b *builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset in
 
 // baseLeaf returns the base's leaf at an offset. It leaves out the chunks with missing,
 // damaged or cold objects, so that their data is uploaded again.
-func (b *builder) baseLeaf(ctx context.Context, offset int64) (_ format.Leaf, err error) {
+func (b *Builder) baseLeaf(ctx context.Context, offset int64) (_ format.Leaf, err error) {
 	if at := offset - offset%format.PageBytes; b.basePage == nil || b.basePageAt != at {
 		b.basePageAt = at
-		if b.basePage, err = b.repo.Page(ctx, b.base, at); repo.IsUnreadable(err) {
+		if b.basePage, err = b.Repo.Page(ctx, b.Base, at); repo.IsUnreadable(err) {
 			b.basePage = &format.Page{}
-			b.base.Pages = slices.DeleteFunc(slices.Clone(b.base.Pages), func(p format.PageRef) bool { return p.Offset == at })
+			b.Base.Pages = slices.DeleteFunc(slices.Clone(b.Base.Pages), func(p format.PageRef) bool { return p.Offset == at })
 		} else if err != nil {
 			return format.Leaf{}, err
 		}
 	}
 	leaf := b.basePage.Leaf(offset)
-	if b.draft != nil && slices.ContainsFunc(leaf.Chunks, b.draft.Stored.Lacks) {
-		leaf = format.Leaf{Chunks: slices.DeleteFunc(slices.Clone(leaf.Chunks), b.draft.Stored.Lacks)}
+	if b.Draft != nil && slices.ContainsFunc(leaf.Chunks, b.Draft.Stored.Lacks) {
+		leaf = format.Leaf{Chunks: slices.DeleteFunc(slices.Clone(leaf.Chunks), b.Draft.Stored.Lacks)}
 	}
 	return leaf, nil
 }
@@ -151,12 +152,12 @@ func chunkSpans(locations []client.Location) (spans []client.Extent) {
 
 // storeChunk uploads the blocks that differ from the old layers. The chunk is buf[from:to], and
 // zeros elsewhere.
-func (b *builder) storeChunk(ctx context.Context, old []format.Layer, buf []byte, from, to int64) ([]format.Layer, error) {
+func (b *Builder) storeChunk(ctx context.Context, old []format.Layer, buf []byte, from, to int64) ([]format.Layer, error) {
 	var hashes [format.ChunkBlocks]format.Hash
 	for at := from; at < to; at += format.BlockBytes {
 		hashes[at/format.BlockBytes] = format.HashBlock(buf[at:][:format.BlockBytes])
 	}
-	overlay, err := b.repo.Overlay(ctx, old)
+	overlay, err := b.Repo.Overlay(ctx, old)
 	if repo.IsUnreadable(err) {
 		overlay = &format.Overlay{}
 	} else if err != nil {
@@ -166,7 +167,7 @@ func (b *builder) storeChunk(ctx context.Context, old []format.Layer, buf []byte
 	if len(entries) == 0 {
 		return layers, nil
 	}
-	top, err := b.draft.PutLayer(ctx, entries, buf)
+	top, err := b.Draft.PutLayer(ctx, entries, buf)
 	return append(layers, top), err
 }
 
@@ -181,7 +182,7 @@ func addBlocks(digest *content.DigestV2, offset int64, p []byte) (nonZero int64)
 	return nonZero
 }
 
-func (b *builder) addLeaf(ctx context.Context, leaf format.Leaf) error {
+func (b *Builder) addLeaf(ctx context.Context, leaf format.Leaf) error {
 	if len(leaf.Chunks) == 0 {
 		return nil
 	}
@@ -197,13 +198,13 @@ func (b *builder) addLeaf(ctx context.Context, leaf format.Leaf) error {
 	return nil
 }
 
-func (b *builder) storePage(ctx context.Context) error {
+func (b *Builder) storePage(ctx context.Context) error {
 	page := b.page
 	b.page = (format.Page{})
-	if len(page.Leaves) == 0 || b.draft == nil {
+	if len(page.Leaves) == 0 || b.Draft == nil {
 		return nil
 	}
-	ref, err := b.draft.PutPage(ctx, &page, b.base.Pages)
+	ref, err := b.Draft.PutPage(ctx, &page, b.Base.Pages)
 	first := page.Leaves[0].Offset
 	b.image.Pages = append(b.image.Pages, format.PageRef{Offset: first - first%format.PageBytes, Ref: ref})
 	return err

@@ -1,0 +1,2 @@
+// Package job carries out the metadata leader's requests for work with a store, in a chunk server's process.
+package job

@@ -1,0 +1,11 @@
+// Package prefix keeps what concerns the archives of more than one volume: which cell owns them, whether they are
+// encrypted, what has become of their volumes, and when those of removed volumes expire.
+//
+//	_encrypted              the prefix has had encrypted archives
+//	TENANT/_volumes/CELL    the tenant's volumes that the cell had at a time
+//	TENANT/_expiry/VOLUME   the dates on which archives under that name are removed
+//	TENANT/VOLUME/          see package repo
+//
+// No name of a tenant or a volume starts with an underscore, so earlier releases ignore the first three. No archive needs
+// them to be restored.
+package prefix

@@ -1,0 +1,69 @@
+package prefix
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"strake/client/s3"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+const (
+	encryptedMark = "_encrypted"
+	// searchWorkers is how many volumes are searched for an encrypted archive at once.
+	searchWorkers = 32
+)
+
+// IsMarked reports whether the prefix is marked as encrypted. Keys that may not read the mark see none.
+func (p Prefix) IsMarked(ctx context.Context) (bool, error) {
+	_, err := p.Objects.Stat(ctx, p.Dir+encryptedMark)
+	if s3.IsMissing(err) || errors.Is(err, errs.PermissionDenied) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// MarkEncrypted records that the prefix has encrypted archives. Keys that are confined to a tenant cannot, which is no error.
+func (p Prefix) MarkEncrypted(ctx context.Context) error {
+	if marked, err := p.IsMarked(ctx); marked || err != nil {
+		return err
+	}
+	err := p.Objects.Put(ctx, p.Dir+encryptedMark, []byte("This prefix has encrypted archives. strake stores no plaintext here unless it is told to.\n"))
+	if errors.Is(err, errs.PermissionDenied) {
+		return nil
+	}
+	return err
+}
+
+// IsEncrypted reports whether the prefix is marked, or the newest archive of any volume is encrypted. The latter finds those of
+// earlier releases and of confined keys. It looks at the volume n first, if there is one.
+func (p Prefix) IsEncrypted(ctx context.Context, n layout.VolumeName) (bool, error) {
+	if marked, err := p.IsMarked(ctx); marked || err != nil {
+		return marked, err
+	}
+	return p.widening(ctx, n, func(volumes []layout.VolumeName) (bool, error) {
+		var found atomic.Bool
+		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(searchWorkers)
+		for i := 0; i < len(volumes) && !found.Load() && ctx.Err() == nil; i++ {
+			group.Go(func() error {
+				newest, err := p.Repo(volumes[i]).Newest(ctx)
+				if newest != nil && newest.Manifest.Key() != "" {
+					found.Store(true)
+				}
+				if errors.Is(err, errs.PermissionDenied) {
+					return nil
+				}
+				return err
+			})
+		}
+		if err := group.Wait(); !found.Load() {
+			return false, err
+		}
+		return true, nil
+	})
+}
