@@ -278,6 +278,54 @@ func TestNoCommandReplacesAKeyByAccident(t *testing.T) {
 	})
 }
 
+// restore stops the cell, and starts one metadata server from a backup.
+func (c *secureCell) restore(backup string) {
+	c.stop()
+	must(c.t, os.RemoveAll(filepath.Join(c.dir, "0/meta", identity.RevokedFile))) // lost with the machine
+	c.disks[0][0] = memfs.New(memfs.Options{})
+	_, err := meta.Restore(c.t.Context(), meta.Config{Advertise: "127.0.0.1:7400", FS: c.disks[0][0], Logger: slog.New(slog.DiscardHandler),
+		Policy: network.Policy{Network: testNet, Credentials: c.credentials("0", identity.Meta)}}, meta.Restoration{File: backup, Yes: true})
+	must(c.t, err)
+	c.startMeta(0, false)
+}
+
+func TestARestoreOfTheMetadataRevivesNoAccess(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := startSecureCell(t, "90d")
+		for _, tenant := range []string{"owner", "partner", "former", "gone"} {
+			c.ok("0", "tenant create "+tenant)
+			c.user(tenant, tenant, tenant)
+		}
+		c.ok("owner", "volume import data --create "+c.someData())
+		c.ok("owner", "tag create data@v1")
+		c.ok("owner", "tag share data@v1 partner former")
+		used, canceled := c.ok("0", "ca token --role admin --name used"), c.ok("0", "ca token --role admin --name canceled")
+		backup := filepath.Join(c.dir, "backup")
+		c.ok("0", "meta backup "+backup)
+
+		c.ok("used", "login --token "+used)
+		c.ok("0", "ca revoke "+canceled)
+		c.ok("owner", "tag unshare data@v1 former")
+		c.ok("0", "tenant rm gone --yes")
+		time.Sleep(5 * time.Second)
+		c.restore(backup)
+		c.startChunkds()
+
+		c.refused("thief", "login --token "+used, "permission-denied", "the token is unknown")
+		c.refused("thief", "login --token "+canceled, "permission-denied", "the token is unknown")
+		c.ok("partner", "volume export owner/data@v1 -")
+		if _, _, code := c.run("former", "volume export owner/data@v1 -"); code == 0 {
+			t.Error("a share that had ended is back")
+		}
+		if _, _, code := c.run("gone", "volume create v --size 1MiB"); code == 0 {
+			t.Error("the user of a tenant that had been removed is back")
+		}
+		c.hides("0", "ca revoked", "tenant-removed", "share-ended")
+		c.user("new", "gone", "new")
+		c.ok("new", "volume create v --size 1MiB")
+	})
+}
+
 func TestRevocationsOutlastARestoreOfTheMetadata(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startSecureCell(t, "90d")
@@ -285,13 +333,7 @@ func TestRevocationsOutlastARestoreOfTheMetadata(t *testing.T) {
 		c.ok("0", "meta backup "+backup)
 		c.ok("0", "ca revoke admin/2 --yes")
 		time.Sleep(5 * time.Second)
-		c.stop()
-		must(t, os.Remove(filepath.Join(c.dir, "0/meta", identity.RevokedFile))) // lost with the machine
-		c.disks[0][0] = memfs.New(memfs.Options{})
-		_, err := meta.Restore(t.Context(), meta.Config{Advertise: "127.0.0.1:7400", FS: c.disks[0][0], Logger: slog.New(slog.DiscardHandler),
-			Policy: network.Policy{Network: testNet, Credentials: c.credentials("0", identity.Meta)}}, meta.Restoration{File: backup, Yes: true})
-		must(t, err)
-		c.startMeta(0, false)
+		c.restore(backup)
 		c.hides("0", "ca revoked", "admin/2")
 
 		c.startChunkds()

@@ -36,12 +36,14 @@ func TestAUsersCertificateHasNoMoreAccessThanItsNode(t *testing.T) {
 		must(t, err)
 		must(t, identity.Files{CA: []byte(c.file("gpu/node/ca.crt")), Cert: reply.Certificate, Key: ca.EncodeKey(key)}.Write(c.dir+"/user"))
 		c.says("user", "tenant ls", "speech")
+		c.matches("0", "access ls", `uid7.gpu .* speech .* node/gpu `)
 		own := c.credentials("user", identity.Client)
 		if err := trust.Renew(t.Context(), secureAddresses, network.Policy{Network: testNet, Credentials: own}, slog.New(slog.DiscardHandler)); errs.KindOf(err) != errs.PermissionDenied {
 			t.Errorf("a renewal without the agent: %v", err)
 		}
 		c.ok("0", "ca revoke node/gpu --yes")
 		c.refused("user", "volume ls", "unauthenticated", "client/uid7.gpu is revoked")
+		c.hides("0", "access ls", "uid7.gpu")
 
 		node.Close()
 		c.stop()

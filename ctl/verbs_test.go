@@ -196,7 +196,7 @@ var verbs = []string{
 	"dataset import", "dataset ls", "dataset show", "dataset cat", "dataset verify", "dataset rm", "mount",
 	"class ls", "class show", "class set", "class add", "class rm",
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
-	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "archive keygen", "stage", "policy set", "policy ls", "policy rm",
+	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "archive expire", "archive keygen", "stage", "policy set", "policy ls", "policy rm",
 	"ca init", "ca issue", "ca renew", "ca show", "ca token", "ca revoke", "ca revoked", "ca rotate", "login", "server join",
 	"checkpoint ls", "checkpoint rm", "checkpoint hold", "checkpoint release", "checkpoint export", "checkpoint undelete",
 	"access ls", "access rm", "login ls", "login use", "login rm",

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,7 +38,7 @@ func issue(t *testing.T, authority *ca.Authority, role identity.Role, tenants ..
 }
 
 // serveNBDOverTLS exports the volumes a/v and b/v of a new cell, and returns the URI of the first.
-func serveNBDOverTLS(t *testing.T) (*ca.Authority, string) {
+func serveNBDOverTLS(t *testing.T) (*inprocess.Cell, string) {
 	program, c := binary(t), inprocess.Start(t, inprocess.Options{TLS: true, Chunkds: 3, Direct: true})
 	for _, name := range []string{"a/v", "b/v"} {
 		if _, err := c.Dial().CreateVolume(t.Context(), name, client.VolumeOptions{Size: 8 << 20, K: 2, M: 1}); err != nil {
@@ -62,12 +63,13 @@ func serveNBDOverTLS(t *testing.T) (*ca.Authority, string) {
 	if err := json.NewDecoder(out).Decode(&ready); err != nil {
 		t.Fatal(err)
 	}
-	return c.CA, ready.Exports[0].URI
+	return c, ready.Exports[0].URI
 }
 
 func TestNBDOverTLSGivesEachTenantItsOwnExports(t *testing.T) {
 	needTools(t, "nbdinfo", "nbdcopy")
-	authority, uri := serveNBDOverTLS(t)
+	c, uri := serveNBDOverTLS(t)
+	authority := c.CA
 	as := func(dir string) string { return uri + "?tls-certificates=" + dir }
 	a := as(issue(t, authority, identity.Client, "a"))
 
@@ -79,6 +81,14 @@ func TestNBDOverTLSGivesEachTenantItsOwnExports(t *testing.T) {
 	tool(t, "nbdcopy", "--flush", image, a)
 	if list := tool(t, "nbdinfo", "--list", a); !strings.Contains(list, "with TLS") || !strings.Contains(list, `"a/v"`) || strings.Contains(list, "b/v") {
 		t.Errorf("tenant a's list of exports:\n%s", list)
+	}
+	entries, err := c.Dial().Audit(t.Context(), client.AuditQuery{Tenant: "a"})
+	if text := fmt.Sprint(entries); err != nil || !strings.Contains(text, "OpenForWriting") || !strings.Contains(text, "user=client/x") {
+		t.Errorf("the audit log lacks the gateway's client: %v, %v", entries, err)
+	}
+	access, err := c.Dial().Access(t.Context())
+	if err != nil || !strings.Contains(fmt.Sprint(access), "client/x") {
+		t.Errorf("the list of access lacks the gateway's client: %v, %v", access, err)
 	}
 
 	other, err := ca.New("test")

@@ -83,7 +83,13 @@ func TestEncryptedArchivesRestoreToFilesWithoutACell(t *testing.T) {
 	if got, err := os.ReadFile(image); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("the image differs (%v)", err)
 	}
+	if info, err := os.Stat(image); err != nil || info.Mode() != 0o600 {
+		t.Errorf("the image is not private: %v, %v", info, err)
+	}
 	s.run("archive restore runs@1 "+store+" --to-file "+image+" --force --encryption-key "+other, noCell)
+	if info, err := os.Stat(image); err != nil || info.Size() > 3<<20 {
+		t.Errorf("the tar file holds the zeros of a hole: %v, %v", info, err)
+	}
 	s.tool("tar", "xf", image, "-C", dir)
 	if got, err := os.ReadFile(filepath.Join(dir, "größe/model")); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("the file from the tar file differs (%v)", err)
@@ -115,6 +121,7 @@ func TestOnePolicyBacksUpATenantAndVerifiesIt(t *testing.T) {
 	}
 	s.eventually("policy ls", regexp.MustCompile(`vision/v .*from vision/\*, tags, encrypted, verified`).MatchString)
 	s.refused("policy set vision/ --every 1h --keep 9 --keep-monthly 99 --to "+store+" --s3-credentials "+s.credentials, "invalid-argument", "stop encrypting")
+	s.refused("policy set vision/ --every 1h --keep 9 --yes --to "+store+" --s3-credentials "+s.credentials, "unauthenticated", "--unencrypted")
 
 	for _, path := range s.objects("../vision/v/data/*/*") {
 		if info, err := os.Stat(path); err == nil && info.Size() > 1<<20 {

@@ -23,7 +23,8 @@ func (s *site) wantText(line, text string, env ...string) {
 
 func TestCommandsDestroyNothingBySurprise(t *testing.T) {
 	shared := start(t)
-	for name, test := range map[string]func(*site){"tenants": testTenants, "retention": testRetention, "recovery": testRecovery, "markers": testFolderMarkers} {
+	for name, test := range map[string]func(*site){"tenants": testTenants, "retention": testRetention, "recovery": testRecovery, "markers": testFolderMarkers,
+		"removed": testRemovedVolumes} {
 		t.Run(name, func(t *testing.T) {
 			s := *shared
 			s.TB = t
@@ -54,21 +55,45 @@ func testTenants(s *site) {
 
 func testRetention(s *site) {
 	s.snapshot("p@mine", random(1, 4096))
-	s.run("snapshot create p@auto-20200101-000000")
-	s.run("snapshot create p@auto-20200102-000000")
-	set := "policy set p --every 87600h --keep 1 --to " + store + " --s3-credentials " + s.credentials
-	archives := func(n int) {
-		s.eventually("archive ls p "+store, func(out string) bool { return strings.Count(out, "complete") == n })
+	s.run("snapshot create p@auto-20200101-000000") // a user's, which no policy counts
+	to := " --keep 1 --to " + store + " --s3-credentials " + s.credentials
+	set := "policy set p --every 87600h" + to
+	archives := func(enough func(n int) bool) {
+		s.eventually("archive ls p "+store, func(out string) bool { return enough(strings.Count(out, "complete")) })
 	}
-	s.refused(set+" --keep-archives 48", "invalid-argument", "would delete 2 snapshots")
-	s.run(set + " --keep-archives 48 --yes")
-	archives(3)
-	s.run(set + " --keep-archives 24")
-	s.refused(set, "invalid-argument", "--keep-archives 24")
+	s.run("policy set p --every 1s --keep-archives 4800" + to)
+	archives(func(n int) bool { return n >= 3 })
+	s.run(set + " --keep-archives 2400")
+	s.refused(set, "invalid-argument", "--keep-archives 2400")
 	s.run("policy rm p")
-	s.refused(set, "invalid-argument", "2 archives")
+	s.refused(set, "invalid-argument", "archives: p@auto-")
 	s.run(set + " --yes")
-	archives(1)
+	archives(func(n int) bool { return n == 1 })
+	s.wantText("events", "no longer keeps it")
+	s.wantText("snapshot ls p", "auto-20200101-000000")
+}
+
+func testRemovedVolumes(s *site) {
+	store := store + "-removed"
+	for _, name := range []string{"kept", "dropped"} {
+		s.snapshot(name+"@1", random(1, 4096))
+		s.run("policy set " + name + " --every 87600h --keep 1 --to " + store + " --s3-credentials " + s.credentials)
+		s.eventually("archive ls "+store, contains(name+"@auto-"))
+	}
+	s.run("volume rm dropped --yes --now")
+	s.eventually("archive ls dropped "+store, contains(" removed"))
+	s.refused("archive expire kept "+store+" --on 1y --yes", "not-found", "removed volume")
+	s.refused("archive expire "+store+" --on 1y", "invalid-argument", "dropped@auto-")
+	s.run("archive expire " + store + " --on 1y --yes")
+	s.wantText("archive ls dropped "+store, "removed; expires")
+
+	s.cell = cluster.New(s.TB, cluster.Options{Binary: *strake, Chunkds: 3})
+	s.wantText("archive restore --all --skip-removed "+store, "left out dropped")
+	s.refused("volume show dropped", "not-found", "")
+	s.refused("archive restore --all "+store+" --policies-to "+store, "conflict", "could not be restored") // the prefix is the first cell's
+	s.wantText("archive restore --all "+store+" --policies-to "+store+"2", "dropped had been removed, and is back")
+	s.wantText("archive expire "+store+" --on 2020-01-01 --yes", "is removed")
+	s.wantText("archive ls dropped "+store, "no archives")
 }
 
 func testRecovery(s *site) {

@@ -18,7 +18,8 @@ func runbookBlock(t *testing.T, heading string) string {
 	if m == nil {
 		t.Fatalf("the manual has no commands under %q", heading)
 	}
-	return strings.NewReplacer("/etc/strake/s3", container.StoreCredentials, "--every 30m", "--every 3s").Replace(string(m[1]))
+	return strings.NewReplacer("/etc/strake/s3", container.StoreCredentials, "--every 30m", "--every 3s",
+		" --encryption-key /etc/strake/archive.key", "").Replace(string(m[1]))
 }
 
 // shell runs a script on the host, in which strake is the command in a metadata server's container.

@@ -10,6 +10,7 @@ import (
 	"strake/client/checkpoint"
 	"strake/ctl/internal/console/watch"
 	"strake/internal/layout"
+	"strake/internal/retention"
 )
 
 // quota is the use of something that may have a limit.
@@ -51,6 +52,7 @@ const overduePeriods = 3
 type backup struct {
 	client.Policy
 	Label, Tone string
+	Keeps       string        // which archives; empty if it has no retention for any
 	Age         time.Duration // of the newest archive; 0: there is none
 }
 
@@ -59,9 +61,17 @@ func backupOf(policy client.Policy, now time.Time) backup {
 	if !policy.ArchivedAt.IsZero() {
 		b.Age = max(now.Sub(policy.ArchivedAt), time.Second).Truncate(time.Second)
 	}
+	if policy.URL != "" && policy.Every > 0 || policy.Checkpoints {
+		b.Keeps = retention.Rule{Snapshots: policy.Keep, Archives: policy.KeepArchives,
+			Calendar: retention.Calendar{policy.KeepHourly, policy.KeepDaily, policy.KeepWeekly, policy.KeepMonthly, policy.KeepYearly}}.ArchivesText()
+	}
 	switch isPattern := layout.IsPattern(policy.Volume); {
 	case policy.Problem != "":
 		b.Label, b.Tone = "failing", "bad"
+	case policy.Warning != "":
+		b.Label, b.Tone = "not encrypted", "warn"
+	case policy.URL != "" && !backsUp(policy) && !policy.Checkpoints:
+		b.Label, b.Tone = "no backups", "plain" // it only evicts or stages
 	case isPattern && b.Age == 0:
 		b.Label, b.Tone = "pattern", "plain"
 	case policy.URL == "":
@@ -74,6 +84,8 @@ func backupOf(policy client.Policy, now time.Time) backup {
 	return b
 }
 
+func backsUp(p client.Policy) bool { return p.URL != "" && (p.Every > 0 || p.Tags) }
+
 type backupLists struct {
 	paged[backup]
 	Uncovered paged[client.VolumeInfo]
@@ -83,7 +95,7 @@ func backupsView(p *page) any {
 	var rows []backup
 	covered := map[string]bool{}
 	for _, policy := range p.Policies.Value {
-		covered[policy.Volume] = policy.URL != "" && (policy.Every > 0 || policy.Tags)
+		covered[policy.Volume] = backsUp(policy)
 		if b := backupOf(policy, p.Now); p.matches(b.Volume, b.URL, b.From, b.Label) {
 			rows = append(rows, b)
 		}

@@ -37,16 +37,41 @@ func TestAnAdministratorSeesTenantsBackupsCheckpointsAccessAndAudit(t *testing.T
 		v.sees("/access", "client/alice valid acme")
 		v.sees("/audit?q=createtenant", "1 recent call", "CreateTenant ok .*acme")
 		v.sees("/events", "acme/own was created")
+		for _, path := range []string{"/volumes", "/backups", "/events", "/audit"} {
+			if page := v.text(path); strings.Contains(page, "ckpt.") {
+				t.Errorf("%s shows the volumes of a checkpoint: %s", path, page)
+			}
+		}
 	})
+}
+
+func TestThePageOfAFileSystemShowsItsOwnSize(t *testing.T) {
+	f := &fixed{}
+	f.One.Volume = client.VolumeInfo{ID: 7, Name: "home", Size: 64 << 30}
+	f.Cell.FileSystems.Value = []client.FileSystemInfo{{ID: 7, Name: "home", Size: 5 << 30, UsedBytes: 1 << 30}}
+	if got := textOf(request(f.site(t), "GET", "/volumes/home").Body.String()); !strings.Contains(got, "Kind file system Size 5 GiB Used 1 GiB") {
+		t.Error(got)
+	}
+}
+
+func TestTheOverviewLeavesOutTheFilesOfOtherPrograms(t *testing.T) {
+	f := &fixed{}
+	f.Cell.Status.At = time.Now()
+	f.Cell.Status.Value = client.CellStatus{Health: "healthy", TotalBytes: 100 << 30, UsedBytes: 1 << 30, OtherBytes: 60 << 30}
+	if got := textOf(request(f.site(t), "GET", "/").Body.String()); !strings.Contains(got, "Space 1 GiB of 40 GiB") {
+		t.Error(got)
+	}
 }
 
 func TestBackupsShowTheirAgeAndTheLateOnesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixed{}
 		for i, age := range []time.Duration{20 * time.Minute, 5 * time.Hour} {
-			f.Cell.Policies.Value = append(f.Cell.Policies.Value, client.Policy{Volume: fmt.Sprint("v", i), Every: time.Hour, URL: "s3://b/", ArchivedAt: time.Now().Add(-age)})
+			f.Cell.Policies.Value = append(f.Cell.Policies.Value, client.Policy{Volume: fmt.Sprint("v", i), Every: time.Hour, Keep: 2, KeepYearly: 7, URL: "s3://b/", ArchivedAt: time.Now().Add(-age)})
 		}
-		if got := textOf(request(f.site(t), "GET", "/backups").Body.String()); !strings.Contains(got, "v1 late 5 h 0 min 1 h 0 min s3://b/ – v0 ok 20 min") {
+		f.Cell.Policies.Value = append(f.Cell.Policies.Value, client.Policy{Volume: "w", EvictAfter: time.Hour, URL: "s3://b/"})
+		got := textOf(request(f.site(t), "GET", "/backups").Body.String())
+		if !strings.Contains(got, "v1 late 5 h 0 min 1 h 0 min 2 2, 7 yearly s3://b/ – v0 ok 20 min") || !strings.Contains(got, "w no backups") {
 			t.Error(got)
 		}
 	})

@@ -24,7 +24,7 @@ type overview struct {
 func overviewView(p *page) any {
 	s := p.Status.Value
 	return overview{
-		Space:  space{s.TotalBytes, s.UsedBytes, s.ReservedBytes, s.OtherBytes},
+		Space:  space{s.TotalBytes, s.UsedBytes, s.ReservedBytes, s.OtherBytes}.Own(),
 		Charts: p.charts(ranges[0].span),
 		Racks:  paginate(p, "racks", overviewRacks, racksOf(p.servers())),
 		Jobs:   head(p.jobs(), overviewRows),

@@ -27,6 +27,11 @@ func (s *space) add(o space) {
 // Taken returns the bytes that are not free.
 func (s space) Taken() uint64 { return min(s.Total, s.Used+s.Reserved+s.Other) }
 
+// Own returns the space without the files of other programs.
+func (s space) Own() space {
+	return space{Total: s.Total - min(s.Total, s.Other), Used: s.Used, Reserved: s.Reserved}
+}
+
 // Free returns the bytes that can still be reserved.
 func (s space) Free() uint64 { return s.Total - s.Taken() }
 

@@ -36,6 +36,7 @@ func volumesView(p *page) any {
 
 type volumeDetail struct {
 	volumeRow
+	Files       *client.FileSystemInfo // nil for a plain volume
 	Findings    []finding
 	Tags        []client.SnapshotInfo // and the other snapshots
 	First, Next string                // URLs of other pages of them, or empty
@@ -54,6 +55,11 @@ func volumeView(p *page) any {
 		return volumeDetail{volumeRow: append(known, volumeRow{})[0], Err: err}
 	}
 	view := volumeDetail{volumeRow: volumeRow{v.Volume, p.Load.Value.Volumes[v.Volume.ID]}, Tags: v.Snapshots}
+	for _, fs := range p.FileSystems.Value {
+		if fs.ID == v.Volume.ID {
+			view.Files = &fs
+		}
+	}
 	for _, f := range v.Findings {
 		view.Findings = append(view.Findings, finding{findingTone(f), f.Text, f.Hint})
 	}

@@ -24,7 +24,7 @@ type app struct{ *cli.App }
 func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{
-		cli.Group("archive", "copy snapshots, tags and checkpoints to an S3 store and back", a.create(), a.list(), a.verify(), a.restore(), a.cat(), a.remove(), a.keygen()),
+		cli.Group("archive", "copy snapshots, tags and checkpoints to an S3 store and back", a.create(), a.list(), a.verify(), a.restore(), a.cat(), a.remove(), a.expire(), a.keygen()),
 		cli.Group("policy", "have the cell snapshot, archive and evict by itself", a.policySet(), a.policyList(), a.policyRemove()),
 		a.stage(),
 	}
@@ -32,7 +32,7 @@ func Commands(shared *cli.App) []*cobra.Command {
 
 // withStore completes a command whose arguments include one S3 URL, in any position. run gets
 // the store and the other arguments.
-func withStore(c *cobra.Command, run func(c *cobra.Command, store *archive.Store, args []string) error) *cobra.Command {
+func (a *app) withStore(c *cobra.Command, run func(c *cobra.Command, store *archive.Store, args []string) error) *cobra.Command {
 	var cfg s3.Config
 	var keyFile string
 	cli.S3Flags(c, &cfg)
@@ -63,6 +63,7 @@ func withStore(c *cobra.Command, run func(c *cobra.Command, store *archive.Store
 			if _, err := store.UseKeyFile(keyFile); err != nil {
 				return cli.InvalidAsUsage(err)
 			}
+			a.checkKeyMode(keyFile)
 		}
 		return run(c, store, rest)
 	}

@@ -16,7 +16,8 @@ import (
 
 const createHelp = `Copy a snapshot, a tag or a checkpoint to an S3 store. Only the blocks that differ from the volume's
 newest archive are uploaded, and zeros never. They are compressed, and with --encryption-key encrypted
-on this machine. To resume after an interruption, run the same command again.
+on this machine. Once a prefix has encrypted archives, an archive without a key needs --unencrypted.
+To resume after an interruption, run the same command again.
 
 --evict then reads the archive back and frees the tag's flash. The tag keeps its name; "strake stage"
 brings it back. A tag that is held, open or cloned is refused.`
@@ -25,7 +26,7 @@ func (a *app) create() *cobra.Command {
 	var o archive.CreateOptions
 	var evict, isRun bool
 	var step int64
-	c := withStore(&cobra.Command{
+	c := a.withStore(&cobra.Command{
 		Use: "create NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "archive a snapshot, a tag or a checkpoint", Long: createHelp, Args: cli.ExactArgs(2),
 		Example: "  strake archive create train@monday s3://backup/cell1\n  strake archive create imagenet@v1 s3://archive/datasets --evict\n" +
 			"  strake archive create run1 s3://backup/cell1 --checkpoint --step 1000",
@@ -65,6 +66,7 @@ func (a *app) create() *cobra.Command {
 	c.Flags().BoolVar(&o.Full, "full", false, "upload all data, and share none with other archives; repairs an existing archive")
 	c.Flags().BoolVar(&o.SharedPrefix, "shared-prefix", false, "use a prefix that has another cell's archives; needed only for this cell's first")
 	c.Flags().BoolVar(&o.Uncompressed, "uncompressed", false, "do not compress the data")
+	c.Flags().BoolVar(&o.Unencrypted, "unencrypted", false, "store plaintext although the prefix has encrypted archives")
 	c.Flags().StringVar(&o.Class, "class", "", "class of its reads (default: background)")
 	return a.WithMetrics(c)
 }
@@ -112,6 +114,7 @@ func (a *app) stage() *cobra.Command {
 		Use: "stage NAME@TAG", Short: "bring an evicted tag back to flash", Long: stageHelp, Args: cli.ExactArgs(1),
 		Example: "  strake stage imagenet@v1 --wait",
 		RunE: func(c *cobra.Command, args []string) error {
+			a.checkKeyMode(o.KeyFile)
 			return a.WithVolume(c.Context(), "stage", args[0], func(ctx context.Context, cell *client.Cell) error {
 				s, err := withProgress(a, func(p archive.Progress) (archive.Staging, error) {
 					o.Progress = p

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +25,25 @@ func checkKeyFlag(c *cobra.Command, path string) error {
 	if path == "" && c.Flags().Changed("encryption-key") {
 		return cli.Usagef("--encryption-key is empty; name a file, or leave the flag out")
 	}
+	if unencrypted, _ := c.Flags().GetBool("unencrypted"); unencrypted && path != "" {
+		return cli.Usagef("--unencrypted does not go with --encryption-key")
+	}
 	return nil
+}
+
+// checkKeyMode warns of a key file that other users can read. As with a TLS key, the group may read one that root owns.
+func (a *app) checkKeyMode(path string) {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return
+	}
+	others := fs.FileMode(0o044)
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Uid == 0 {
+		others = 0o004
+	}
+	if info.Mode()&others != 0 {
+		a.NewNotes().Add(fmt.Sprintf("other users can read the key in %s, whose mode is %04o; run: chmod 600 %[1]s", path, info.Mode().Perm()))
+	}
 }
 
 func (a *app) keygen() *cobra.Command {

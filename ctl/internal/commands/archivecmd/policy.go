@@ -18,6 +18,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/retention"
 )
 
 const policyHelp = `Create or replace a volume's policy. The cell then takes a snapshot auto-DATE-TIME in every period,
@@ -29,7 +30,10 @@ covers today's and future volumes that have no policy of their own. --checkpoint
 training runs with that name or pattern.
 
 Settings that you omit return to their defaults. If that or a lower number would delete snapshots
-or archives, the command needs --yes.
+or archives, the command names the archives and needs --yes.
+
+If a volume comes under a policy that keeps less in any other way, as when its own is removed, that policy
+leaves the snapshots and archives from before. --adopt applies the retention to those too.
 
 --s3-credentials is a file on every chunk server, in the format of ~/.aws/credentials. The cell stores
 only its path. It may also set addressing_style, server_side_encryption and sse_kms_key_id.
@@ -79,11 +83,14 @@ func (a *app) policySet() *cobra.Command {
 	f.IntVar(&p.KeepDaily, "keep-daily", 0, "also keep the last archive of this many days")
 	f.IntVar(&p.KeepWeekly, "keep-weekly", 0, "also keep the last archive of this many weeks")
 	f.IntVar(&p.KeepMonthly, "keep-monthly", 0, "also keep the last archive of this many months")
+	f.IntVar(&p.KeepYearly, "keep-yearly", 0, "also keep the last archive of this many years")
+	f.BoolVar(&p.Adopt, "adopt", false, "apply the retention also to what was kept from an earlier policy")
 	f.BoolVar(&p.Tags, "tags", false, "archive every tag, and keep those archives")
 	f.BoolVar(&p.Checkpoints, "checkpoints", false, "archive every checkpoint of the runs with this name or pattern")
 	f.DurationVar(&p.VerifyEvery, "verify-every", 0, "read the archives back this often, such as 7d")
 	f.Var((*percent)(&p.VerifyPercent), "verify-sample", "share of the data that each verification reads, such as 5%; all without this flag")
 	f.StringVar(&p.KeyFile, "encryption-key", "", "absolute path of the key file on the chunk servers")
+	f.BoolVar(&p.Unencrypted, "unencrypted", false, "store plaintext although the prefix has encrypted archives")
 	f.BoolVar(&p.Uncompressed, "uncompressed", false, "do not compress the data")
 	f.DurationVar(&p.EvictAfter, "evict-after", 0, "evict tags that were not opened for this long, such as 14d")
 	f.StringVar(&p.CredentialsFile, "s3-credentials", "", "absolute path of the credentials file on the chunk servers")
@@ -117,23 +124,25 @@ func (a *app) adminHint(err error) error {
 }
 
 func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy, yes bool) error {
+	old, _ := cell.Policy(ctx, p.Volume) // zero if there is none
+	if old.KeyFile != "" && p.KeyFile == "" && p.URL != "" && !yes && !p.Unencrypted {
+		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "it would stop encrypting").WithHint("repeat --encryption-key %s, or add --unencrypted", old.KeyFile)
+	}
 	effect, err := archive.PreviewPolicy(ctx, cell, p)
 	if errs.KindOf(err) == errs.NotFound && isTenant(ctx, cell, p.Volume) {
 		return &errs.Error{Kind: errs.NotFound, Cause: err, Hint: "for all volumes of that tenant, write " + p.Volume + "/"}
 	} else if err != nil {
 		return cli.InvalidAsUsage(a.adminHint(err))
 	}
-	old, _ := cell.Policy(ctx, p.Volume) // zero if there is none
 	loss := lossText(effect)
 	if loss != "" && !yes {
 		keep := "raise --keep and --keep-archives"
-		if old.Every > 0 || old.Checkpoints {
+		if p.Adopt {
+			keep = "leave out --adopt"
+		} else if old.Every > 0 || old.Checkpoints {
 			keep = "repeat the current settings (" + strings.Join(settingsOf(old, client.Policy{}), " ") + ")"
 		}
 		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "it would delete %s", loss).WithHint("%s, or add --yes", keep)
-	}
-	if old.KeyFile != "" && p.KeyFile == "" && p.URL != "" && !yes {
-		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "it would stop encrypting").WithHint("repeat --encryption-key %s, or add --yes", old.KeyFile)
 	}
 	if err := cell.SetPolicy(ctx, p); err != nil {
 		return cli.InvalidAsUsage(err)
@@ -147,6 +156,9 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 	}
 	if layout.IsPattern(p.Volume) && coversNothing(ctx, cell, p) {
 		notes.Add("no volume matches " + p.Volume + " yet; check the spelling")
+	}
+	if now, _ := cell.Policy(ctx, p.Volume); now.KeepsEarlier { // it only adds a note
+		notes.Add("the policy leaves the snapshots and archives that were kept from an earlier one; add --adopt to apply it to those too")
 	}
 	if effect.StoreError != nil {
 		notes.Add("the policy is set, but the cell could not check its store: " + effect.StoreError.Error())
@@ -179,6 +191,9 @@ func lossText(e archive.PolicyEffect) string {
 	} else if e.Archives < 0 {
 		parts = append(parts, fmt.Sprintf("any archives beyond the new limit (the store could not be listed: %v)", e.StoreError))
 	}
+	if e.Loss != nil {
+		return strings.Join(parts, " and ") + ": " + strings.Join(e.Loss.Archives, ", ")
+	}
 	return strings.Join(parts, " and ")
 }
 
@@ -198,10 +213,14 @@ func settingsOf(p, except client.Policy) (flags []string) {
 	add(p.KeepDaily > 0 && except.KeepDaily == 0, "keep-daily", p.KeepDaily)
 	add(p.KeepWeekly > 0 && except.KeepWeekly == 0, "keep-weekly", p.KeepWeekly)
 	add(p.KeepMonthly > 0 && except.KeepMonthly == 0, "keep-monthly", p.KeepMonthly)
+	add(p.KeepYearly > 0 && except.KeepYearly == 0, "keep-yearly", p.KeepYearly)
 	add(p.VerifyEvery > 0 && except.VerifyEvery == 0, "verify-every", p.VerifyEvery)
 	add(p.KeyFile != "" && except.KeyFile == "", "encryption-key", p.KeyFile)
 	if p.Tags && !except.Tags {
 		flags = append(flags, "--tags")
+	}
+	if p.Unencrypted && !except.Unencrypted {
+		flags = append(flags, "--unencrypted")
 	}
 	if p.Checkpoints && !except.Checkpoints {
 		flags = append(flags, "--checkpoints")
@@ -242,7 +261,8 @@ func printPolicies(w io.Writer, list []client.Policy) {
 			row[1], row[2] = p.Every.String(), strconv.Itoa(p.Keep)
 		}
 		if p.Every > 0 && p.URL != "" || p.Checkpoints {
-			row[4] = retentionText(p)
+			row[4] = retention.Rule{Snapshots: p.Keep, Archives: p.KeepArchives,
+				Calendar: retention.Calendar{p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly, p.KeepYearly}}.ArchivesText()
 		}
 		if p.EvictAfter > 0 {
 			row[5] = p.EvictAfter.String()
@@ -254,19 +274,12 @@ func printPolicies(w io.Writer, list []client.Policy) {
 		if p.Problem != "" {
 			problems = append(problems, p.Volume+": "+p.Problem)
 		}
+		if p.Warning != "" && p.From == "" {
+			problems = append(problems, p.Volume+": "+p.Warning)
+		}
 	}
 	cli.Table(w, []string{"VOLUME", "EVERY", "KEEP", "STORE", "KEEP ARCHIVES", "EVICT AFTER", "NEWEST ARCHIVE (UTC)", "NOTES"}, rows)
 	cli.PrintWarnings(w, problems)
-}
-
-func retentionText(p client.Policy) string {
-	var parts []string
-	for i, n := range []int{max(p.Keep, p.KeepArchives), p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly} {
-		if n > 0 {
-			parts = append(parts, strconv.Itoa(n)+[]string{"", " hourly", " daily", " weekly", " monthly"}[i])
-		}
-	}
-	return cmp.Or(strings.Join(parts, ", "), "all")
 }
 
 func notesOn(p client.Policy) string {
@@ -280,6 +293,8 @@ func notesOn(p client.Policy) string {
 	note(p.Tags, "tags")
 	note(p.Checkpoints, "checkpoints")
 	note(p.KeyFile != "", "encrypted")
+	note(p.Unencrypted, "unencrypted")
+	note(p.KeepsEarlier, "keeps earlier archives")
 	note(!p.VerifiedAt.IsZero(), "verified "+p.VerifiedAt.Format(time.DateTime))
 	return cmp.Or(strings.Join(notes, ", "), "-")
 }
@@ -287,14 +302,27 @@ func notesOn(p client.Policy) string {
 func (a *app) policyRemove() *cobra.Command {
 	return &cobra.Command{
 		Use: "rm VOLUME|PATTERN", Short: "remove a policy; its snapshots and archives stay", Args: cli.ExactArgs(1), Example: "  strake policy rm train",
+		Long: "Remove a policy. Its snapshots and archives stay, also if a pattern that keeps fewer then covers the volume.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name := a.policyName(args[0])
 			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
 				if err := cell.RemovePolicy(ctx, name); err != nil {
 					return a.adminHint(err)
 				}
+				if now, err := cell.Policy(ctx, name); err == nil && now.From != "" {
+					a.NewNotes().Add(takeoverText(now))
+				}
 				return a.Print(map[string]string{"removed": name}, func(w io.Writer) { fmt.Fprintf(w, "removed the policy of %s\n", qualified(name)) })
 			})
 		},
 	}
+}
+
+// takeoverText describes the copy of a pattern that has replaced a volume's own policy.
+func takeoverText(p client.Policy) string {
+	text := "the pattern " + p.From + " now covers " + qualified(p.Volume)
+	if p.KeepsEarlier {
+		text += ", and leaves its earlier snapshots and archives; `strake policy set --adopt` applies a retention to those"
+	}
+	return text
 }

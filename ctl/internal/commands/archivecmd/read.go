@@ -19,10 +19,10 @@ import (
 )
 
 func (a *app) list() *cobra.Command {
-	return withStore(&cobra.Command{
+	return a.withStore(&cobra.Command{
 		Use: "ls s3://BUCKET/PREFIX [VOLUME|TENANT/]", Short: "list the archives in a store",
 		Args:    func(c *cobra.Command, args []string) error { return cli.ExactArgs(min(max(len(args), 1), 2))(c, args) },
-		Long:    "List the archives of all volumes, of one tenant or of one volume, oldest first. It needs no cell.\nIf you act for a tenant, the default is that tenant's archives.",
+		Long:    "List the archives of all volumes, of one tenant or of one volume, oldest first. It needs no cell.\nIf you act for a tenant, the default is that tenant's archives.\nThe column VOLUME appears if some of their volumes have been renamed or removed.",
 		Example: "  strake archive ls s3://backup/cell1\n  strake archive ls s3://backup/cell1 train",
 	}, func(c *cobra.Command, store *archive.Store, args []string) error {
 		tenant := a.ConfinedTo()
@@ -32,6 +32,9 @@ func (a *app) list() *cobra.Command {
 		}
 		for i := range list {
 			list[i].Name = nameFor(tenant, list[i].Name)
+			if list[i].RenamedTo != "" {
+				list[i].RenamedTo = nameFor(tenant, list[i].RenamedTo)
+			}
 		}
 		return a.Print(map[string]any{"archives": cli.OrEmpty(list)}, func(w io.Writer) { printArchives(w, store, list) })
 	})
@@ -51,6 +54,10 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 		return
 	}
 	header := []string{"NAME", "STATE", "KIND", "SIZE", "DATA", "TAKEN (UTC)", "DIGEST", "CELL", "ONLY COPY", "KEY"}
+	hasFates := slices.ContainsFunc(list, func(info archive.Info) bool { return fateOf(info) != "" })
+	if hasFates {
+		header = append(header, "VOLUME")
+	}
 	var rows [][]string
 	var problems []string
 	for _, info := range list {
@@ -62,6 +69,9 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 				onlyCopy = "maybe" // only the tag's cell knows whether it is still evicted
 			}
 			row = append(row, onlyCopy, cmp.Or(info.Key, "-"))
+			if hasFates {
+				row = append(row, cmp.Or(fateOf(info), "-"))
+			}
 		}
 		if info.Damaged {
 			row[1] = "damaged"
@@ -75,8 +85,21 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 	cli.PrintWarnings(w, problems)
 }
 
+// fateOf says what has become of an archive's volume, or returns "" if it still has its name.
+func fateOf(info archive.Info) string {
+	switch {
+	case !info.ExpiresAt.IsZero():
+		return "removed; expires " + info.ExpiresAt.UTC().Format(time.DateTime)
+	case info.Removed:
+		return "removed"
+	case info.RenamedTo != "":
+		return "renamed to " + info.RenamedTo
+	}
+	return ""
+}
+
 func (a *app) cat() *cobra.Command {
-	return withStore(&cobra.Command{
+	return a.withStore(&cobra.Command{
 		Use: "cat NAME@TAG s3://BUCKET/PREFIX PATH", Short: "write a file of an archived dataset to standard output", Args: cli.ExactArgs(3),
 		Long:    "Download one file of an archived dataset, and only the parts of the index that lead to it. It needs no cell.",
 		Example: "  strake archive cat imagenet@v1 s3://archive/datasets train/n01/1.jpg > 1.jpg",

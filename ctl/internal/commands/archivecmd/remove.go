@@ -24,7 +24,7 @@ If your tenant is not "default", write TENANT/NAME@SNAPSHOT or give --tenant.`
 func (a *app) remove() *cobra.Command {
 	var o archive.RemoveOptions
 	var yes bool
-	c := withStore(&cobra.Command{
+	c := a.withStore(&cobra.Command{
 		Use: "rm NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "remove an archive", Long: removeHelp, Args: cli.ExactArgs(2),
 		Example: "  strake archive rm train@monday s3://backup/cell1 --yes",
 	}, func(c *cobra.Command, store *archive.Store, args []string) error {

@@ -27,7 +27,9 @@ interruption, run the same command again; a checkpoint starts over.
 
 --all restores each volume's newest archive, then all tags and checkpoints. It takes no name, or a VOLUME
 or TENANT/. It continues after a failure, lists what it could not restore, and then exits with 1.
-It also restores the classes, tenants and policies that the cell lacks.
+A renamed volume gets its last name. Removed volumes come back too, unless you give --skip-removed.
+It also restores the classes, tenants and policies that the cell lacks. With --policies-to, a policy that
+it cannot restore is a failure.
 
 --to-file needs no cell. A snapshot or tag becomes a sparse raw image, a file system a tar file, and a
 checkpoint a directory that PyTorch loads.
@@ -40,7 +42,7 @@ func (a *app) restore() *cobra.Command {
 	var tier cli.Tier
 	var all, salvage, force bool
 	var file, policiesTo string
-	c := withStore(&cobra.Command{
+	c := a.withStore(&cobra.Command{
 		Use: "restore NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "copy an archive into a cell", Long: restoreHelp,
 		Args: argsUnlessAll(&all),
 		Example: "  strake archive restore train@monday s3://backup/cell1\n  strake archive restore train@monday s3://backup/cell1 --as copy\n" +
@@ -54,6 +56,9 @@ func (a *app) restore() *cobra.Command {
 		}
 		if policiesTo != "" && (!all || !s3.IsURL(policiesTo)) {
 			return cli.Usagef("--policies-to needs --all, and a store written as s3://BUCKET/PREFIX")
+		}
+		if o.SkipRemoved && !all {
+			return cli.Usagef("--skip-removed needs --all")
 		}
 		if c.Flags().Changed("tier") {
 			o.Tier = tier.String()
@@ -81,6 +86,7 @@ func (a *app) restore() *cobra.Command {
 		})
 	})
 	c.Flags().BoolVar(&all, "all", false, "restore each volume's newest archive, and all tags and checkpoints")
+	c.Flags().BoolVar(&o.SkipRemoved, "skip-removed", false, "with --all: leave out the volumes that had been removed")
 	c.Flags().StringVar(&policiesTo, "policies-to", "", "with --all: the store that the restored policies archive to (default: this one)")
 	c.Flags().StringVar(&file, "to-file", "", "write to this file or device, or - for standard output, instead of a cell")
 	c.Flags().BoolVar(&force, "force", false, "with --to-file: overwrite an existing file")
@@ -156,11 +162,24 @@ func (a *app) restoreAll(ctx context.Context, cell *client.Cell, store *archive.
 			printRestored(a.Out, r)
 		}
 	})
-	if len(restored)+len(failed) == 0 {
+	if len(restored)+len(failed) == 0 && err != nil {
 		return err
 	}
 	settings, failure := store.RestoreSettings(ctx, cell, pattern, policiesTo)
+	if n := len(settings.FailedPolicies); n > 0 && policiesTo != "" && failure == nil {
+		failure = errs.New(errs.Conflict, "restore "+store.URL(), "%s could not be restored: %s", layout.CountText(n, "policy", "policies"), strings.Join(settings.FailedPolicies, ", ")).
+			WithHint("those volumes have no backups; fix the causes and run the command again, or use `strake policy set`")
+	} else if policies, err := cell.Policies(ctx); policiesTo != "" && err == nil && len(policies) == 0 {
+		settings.Warnings = append(settings.Warnings, "the archives record no policy, so the cell has no backups")
+	}
 	return cmp.Or(a.Print(map[string]any{"restored": restored, "failed": failed, "settings": settings}, func(w io.Writer) {
+		for _, name := range settings.RemovedVolumes {
+			if o.SkipRemoved {
+				fmt.Fprintf(w, "left out %s, which had been removed\n", name)
+			} else {
+				fmt.Fprintf(w, "%s had been removed, and is back; --skip-removed leaves such volumes out\n", name)
+			}
+		}
 		for _, name := range settings.Tenants {
 			fmt.Fprintf(w, "restored the settings of tenant %s\n", name)
 		}

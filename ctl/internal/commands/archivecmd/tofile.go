@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"strake/client"
 	"strake/client/archive"
@@ -37,7 +38,13 @@ func (a *app) restoreToFile(ctx context.Context, store *archive.Store, name, pat
 	case errs.KindOf(err) != errs.InvalidArgument:
 		return err
 	}
-	return a.WithTarget(ctx, path, force, a.NewNotes(), func(to *hostio.Target) error {
+	listed, err := store.List(ctx, name)
+	if err != nil {
+		return err
+	}
+	// A tar file shows all files to whoever may read it, whatever their own modes.
+	private := slices.ContainsFunc(listed, func(a archive.Info) bool { return a.Key != "" || a.FileSystem })
+	return a.WithTargetOptions(ctx, path, hostio.TargetOptions{Note: a.NewNotes().Add, Overwrite: force, Private: private}, func(to *hostio.Target) error {
 		r, err := withProgress(a, func(p archive.Progress) (archive.Salvaged, error) {
 			return store.Export(ctx, name, to, archive.ExportOptions{Salvage: salvage, Progress: p})
 		})
@@ -65,7 +72,7 @@ func exportCheckpoint(ctx context.Context, c *archive.Checkpoint, dir string, pr
 			return len(p), c.Ranks[rank].ReadBatch(ctx, []client.Range{{Offset: offset, Buf: p}})
 		}, func() {}, nil
 	}
-	return errs.Wrap(dcp.Write(ctx, dcp.Source{Metadata: c.Metadata, RankBytes: c.RankBytes, Open: open}, dir, func(n int64) {
+	return errs.Wrap(dcp.Write(ctx, dcp.Source{Metadata: c.Metadata, RankBytes: c.RankBytes, Private: c.Key != "", Open: open}, dir, func(n int64) {
 		done += n
 		progress("restoring", done, c.Size)
 	}), "restore %s", c.Name)

@@ -19,7 +19,8 @@ Damaged objects are recorded in the store, so that new archives do not share the
 
 --all checks every archive, or those of a VOLUME or TENANT/, and downloads shared data once. With
 --sample, it checks that all objects exist, and reads a random part of them. It continues after a
-failure, and then exits with 1.`
+failure, and then exits with 1. It fails for everything that "restore --all" would miss, such as data
+whose manifest is gone.`
 
 // percent is a flag value above 0 and up to 100, with or without its sign.
 type percent float64
@@ -43,7 +44,7 @@ func (p *percent) Set(text string) error {
 func (a *app) verify() *cobra.Command {
 	var all bool
 	var sample percent
-	c := withStore(&cobra.Command{
+	c := a.withStore(&cobra.Command{
 		Use: "verify NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "download an archive and check its SHA-256", Args: argsUnlessAll(&all), Long: verifyHelp,
 		Example: "  strake archive verify train@monday s3://backup/cell1\n  strake archive verify --all --sample 5% s3://backup/cell1",
 	}, func(c *cobra.Command, store *archive.Store, args []string) error {
@@ -57,7 +58,10 @@ func (a *app) verify() *cobra.Command {
 			return err
 		}
 		r.Name = nameFor(a.ConfinedTo(), r.Name)
-		return a.Print(r, func(w io.Writer) { fmt.Fprintf(w, "%s is intact: %s of data\n", r.Name, sizeText(r.Content)) })
+		return a.Print(r, func(w io.Writer) {
+			fmt.Fprintf(w, "%s is intact: %s of data\n", r.Name, sizeText(r.Content))
+			printWarning(w, r)
+		})
 	})
 	c.Flags().BoolVar(&all, "all", false, "check every archive in the store, or those of a volume or tenant")
 	c.Flags().Var(&sample, "sample", "read only this share of the data, such as 5%")
@@ -86,6 +90,9 @@ func (a *app) verifyAll(ctx context.Context, store *archive.Store, pattern strin
 	return cmp.Or(a.Print(map[string]any{"verified": verified, "failed": failed}, func(w io.Writer) {
 		for _, r := range verified {
 			fmt.Fprintf(w, "%s %s: read %s\n", r.Name, verdict, sizeText(r.Transferred))
+		}
+		for _, r := range verified {
+			printWarning(w, r)
 		}
 		failed.print(w)
 	}), err)

@@ -13,6 +13,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/layout"
 )
@@ -29,8 +30,10 @@ func (a *app) accessList() *cobra.Command {
 	c := &cobra.Command{
 		Use: "ls", Short: "list the certificates and unused tokens", Args: cli.ExactArgs(0),
 		Long: `List the unused tokens, and the certificates that the cell has issued or seen in use. One from
-strake ca issue or an outside CA appears with its first use. The users whom an agent maps to a tenant have
-access through their node's certificate. During a rotation of the CA, the state shows who has not renewed.`,
+strake ca issue or an outside CA appears with its first use. So do the clients of NBD gateways, and
+the users whom an agent maps to a tenant. During a rotation of the CA, the state shows who has not renewed.
+
+It warns of certificates that still work although the creator of their token has been revoked.`,
 		Example: "  strake access ls\n  strake access ls --tenant vision --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
@@ -38,8 +41,14 @@ access through their node's certificate. During a rotation of the CA, the state 
 				if err != nil {
 					return err
 				}
+				orphans := issuedThrough(list, func(creator string) bool {
+					return slices.ContainsFunc(list, func(one client.Access) bool { return one.Name == creator && one.State == "revoked" })
+				})
 				list = slices.DeleteFunc(list, func(one client.Access) bool { return !all && !one.Works() })
-				return a.Print(map[string]any{"access": cli.OrEmpty(list)}, func(w io.Writer) { accessTable(w, list) })
+				return a.Print(map[string]any{"access": cli.OrEmpty(list)}, func(w io.Writer) {
+					accessTable(w, list)
+					printStillValid(w, orphans)
+				})
 			})
 		},
 	}
@@ -63,12 +72,47 @@ func accessTable(w io.Writer, list []client.Access) {
 			behind++
 		}
 		rows = append(rows, []string{name, role, cmp.Or(strings.Join(one.Tenants, ","), "-"), one.Kind, one.State, cli.TimeText(one.Expires, "-"),
-			cli.TimeText(one.Until, "-"), cli.TimeText(one.LastUsed, "-"), one.ID[:ca.TokenIDLen]})
+			cli.TimeText(one.Until, "-"), cli.TimeText(one.LastUsed, "-"), cmp.Or(one.Creator, "-"), one.ID[:ca.TokenIDLen]})
 	}
-	cli.Table(w, []string{"NAME", "ROLE", "TENANTS", "KIND", "STATE", "EXPIRES", "ENDS", "LAST USED", "ID"}, rows)
+	cli.Table(w, []string{"NAME", "ROLE", "TENANTS", "KIND", "STATE", "EXPIRES", "ENDS", "LAST USED", "FROM", "ID"}, rows)
 	if behind > 0 {
 		cli.PrintWarnings(w, []string{layout.CountText(behind, "certificate is", "certificates are") + " not from the new CA yet, and would stop working with: strake ca rotate --finish"})
 	}
+}
+
+// issuedThrough returns the certificates that work, and whose tokens were made by some creators.
+func issuedThrough(list []client.Access, isCreator func(name string) bool) []client.Access {
+	return slices.DeleteFunc(slices.Clone(list), func(one client.Access) bool {
+		return one.Kind == "token" || !one.Works() || one.Creator == "" || !isCreator(one.Creator)
+	})
+}
+
+// printStillValid warns of the certificates that a revoked administrator has given out.
+func printStillValid(w io.Writer, list []client.Access) {
+	var names []string
+	for _, one := range list {
+		names = append(names, fmt.Sprintf("%s (ID %s, from %s)", one.Name, one.ID[:ca.TokenIDLen], one.Creator))
+	}
+	if len(names) > 0 {
+		cli.PrintWarnings(w, []string{"these certificates still work, although the creator of their token is revoked: " + strings.Join(names, ", ") +
+			"; revoke those that you do not trust with: strake access rm ID --yes"})
+	}
+}
+
+// givenOutBy returns the certificates from the tokens of a ROLE/NAME or a key ID that is being revoked.
+func (a *app) givenOutBy(ctx context.Context, subject string) (list []client.Access) {
+	if role, _, isName := strings.Cut(subject, "/"); isName && role != identity.Admin.String() {
+		return nil // only administrators make tokens
+	}
+	_ = a.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error { // a cell that cannot list them must still revoke
+		all, err := cell.Access(ctx)
+		if i := slices.IndexFunc(all, func(one client.Access) bool { return one.ID == subject }); i >= 0 {
+			subject = all[i].Name
+		}
+		list = issuedThrough(all, func(creator string) bool { return creator == subject })
+		return err
+	})
+	return list
 }
 
 // revokeByID cancels the token with an ID, or returns the key ID that begins with it.

@@ -33,7 +33,7 @@ can join. It forgets those if it restarts.`,
 			"  strake ca token --role client --tenant vision --name alice\n  strake ca token --role node --tenant vision,speech\n" +
 			"  strake ca token --role admin --name auditor --read-only --until 30d",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			roles, err := r.parse()
+			roles, err := r.parse(a)
 			if err != nil {
 				return err
 			}

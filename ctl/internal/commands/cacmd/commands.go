@@ -81,11 +81,14 @@ func (r *requestFlags) add(f *pflag.FlagSet) {
 	f.DurationVar(&r.Lifetime, "valid", ca.DefaultLifetime, "lifetime of the certificate and of its renewals")
 	f.BoolVar(&r.ReadOnly, "read-only", false, "allow only what changes nothing")
 	r.until = cli.Moment{Ahead: true, End: true}
-	f.Var(&r.until, "until", "end the access after this date, at this time, or after this duration, whatever is renewed")
+	f.Var(&r.until, "until", "end the access after this date, at this time, or after a duration such as 30d, 3mo or 1y, whatever is renewed")
 	_ = cobra.MarkFlagRequired(f, "role")
 }
 
-func (r *requestFlags) parse() (identity.Role, error) {
+func (r *requestFlags) parse(a *app) (identity.Role, error) {
+	if doubt := r.until.Doubt(); doubt != "" {
+		a.Warnf("--until %s", doubt)
+	}
 	r.Name, r.Until = strings.ToLower(strings.TrimSpace(r.Name)), r.until.Truncate(time.Second).UTC()
 	if r.Ended(time.Now()) {
 		return 0, cli.Usagef("--until %s is in the past", &r.until)

@@ -29,7 +29,8 @@ func (a *app) revokeCommand() *cobra.Command {
 		Use: "revoke ROLE/NAME|KEY-ID|TOKEN", Short: "revoke certificates, permanently, or cancel a token", Args: cli.ExactArgs(1),
 		Long: `Revoke all certificates with a role and name, or with one key. Servers end the holder's
 connections within seconds. A revoked name cannot be used again; a machine whose key was
-revoked can join again under its name.
+revoked can join again under its name. The certificates that an administrator's tokens have
+given out stay valid, and the command lists them.
 
 An ID from strake access ls names a key or an unused token. A token is canceled without --yes.
 
@@ -99,7 +100,14 @@ func (a *app) revoke(ctx context.Context, meta *rpc.Meta, subject string, all, y
 	if !known {
 		a.Infof("check the spelling: the cell cannot tell whether such a certificate exists")
 	}
-	return a.Print(map[string]any{"revoked": subject}, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", subject) })
+	result, givenOut := map[string]any{"revoked": subject}, a.givenOutBy(ctx, subject)
+	if len(givenOut) > 0 {
+		result["still_valid"] = givenOut
+	}
+	return a.Print(result, func(w io.Writer) {
+		fmt.Fprintf(w, "revoked %s\n", subject)
+		printStillValid(w, givenOut)
+	})
 }
 
 // tenantsOf returns the tenants of the known holders of a ROLE/NAME, and whether there are holders.

@@ -33,7 +33,7 @@ current leader served that call; strake audit keeps the lasting record.`,
 				return cli.Usagef("--most %d: must be from 1 to %d", most, eventsPage)
 			}
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				filter, err := flags.In(cell)
+				filter, err := flags.In(cell, "")
 				if err != nil {
 					return err
 				}
@@ -41,6 +41,9 @@ current leader served that call; strake audit keeps the lasting record.`,
 				list, err := reader.next(ctx)
 				if err != nil {
 					return err
+				}
+				if len(list) == 0 {
+					flags.HintAtTenant(ctx, a.App, cell, filter)
 				}
 				if list = list[max(0, len(list)-most):]; follow {
 					return cli.Follow(ctx, a.App, list, func(e client.Event) { eventLines(a.Out, []client.Event{e}) },

@@ -1,7 +1,12 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,6 +23,21 @@ type Moment struct {
 	time.Time
 	Ahead bool // a duration counts into the future
 	End   bool // a date alone means the end of that day
+
+	minutes string // the text, if it is a number with the unit m
+}
+
+var (
+	calendarSpan = regexp.MustCompile(`(?i)^([0-9]{1,4}) ?(mo|months?|y|yrs?|years?)$`)
+	fewMinutes   = regexp.MustCompile(`^[0-9]{1,2}m$`)
+)
+
+// Doubt points out a duration in minutes that was probably meant in months. It returns "" for any other value.
+func (m *Moment) Doubt() string {
+	if m.minutes == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s means minutes; write %[1]so for months, or %[1]sin for minutes", m.minutes)
 }
 
 // Type implements pflag.Value.
@@ -34,6 +54,18 @@ func (m *Moment) String() string {
 // Set implements pflag.Value. A time without a zone is local.
 func (m *Moment) Set(text string) error {
 	text = strings.TrimSpace(text)
+	m.minutes = fewMinutes.FindString(text)
+	if span := calendarSpan.FindStringSubmatch(strings.TrimSuffix(text, " ago")); span != nil && strings.Trim(span[1], "0") != "" {
+		months, _ := strconv.Atoi(span[1]) // it has matched the digits
+		if strings.ToLower(span[2])[0] == 'y' {
+			months *= 12
+		}
+		if !m.Ahead {
+			months = -months
+		}
+		m.Time = time.Now().AddDate(0, months, 0)
+		return nil
+	}
 	if d, err := layout.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil && d > 0 {
 		if !m.Ahead {
 			d = -d
@@ -51,7 +83,7 @@ func (m *Moment) Set(text string) error {
 			return nil
 		}
 	}
-	return errors.New(`use a date such as 2027-01-31, a time such as "2027-01-31 14:00", or a duration such as 2h or 30d`)
+	return errors.New(`use a date such as 2027-01-31, a time such as "2027-01-31 14:00", or a duration such as 2h, 30d, 3mo or 1y`)
 }
 
 // LogFilter holds the flags that select events and audit entries.
@@ -69,20 +101,36 @@ func (f *LogFilter) Add(c *cobra.Command) {
 	c.Flags().StringVar(&f.volume, "volume", "", "show only what concerns this volume, file system or dataset")
 }
 
-// In returns the filter for a cell.
-func (f *LogFilter) In(cell *client.Cell) (logfilter.Filter, error) {
+// In returns the filter for a cell. A volume without a tenant belongs to the given one, or else to the caller's.
+func (f *LogFilter) In(cell *client.Cell, tenant string) (logfilter.Filter, error) {
 	out := logfilter.Filter{Since: f.since.Time, Until: f.until.Time, User: strings.ToLower(strings.TrimSpace(f.user))}
 	if !out.Until.IsZero() && out.Until.Before(out.Since) {
 		return out, Usagef("--until is before --since")
 	}
 	if f.volume != "" {
-		n, err := layout.ParseVolumeNameIn(cell.Tenant(), f.volume)
+		n, err := layout.ParseVolumeNameIn(cmp.Or(tenant, cell.Tenant()), f.volume)
 		if err != nil {
 			return out, Usage(errs.Wrap(err, "--volume"))
 		}
 		out.Volume = n.Tenant + "/" + n.Volume
 	}
 	return out, nil
+}
+
+// HintAtTenant says in which tenant a volume was looked for, if an administrator has named none. Call it if nothing was found.
+func (f *LogFilter) HintAtTenant(ctx context.Context, a *App, cell *client.Cell, filter logfilter.Filter) {
+	name, inDefault := strings.CutPrefix(filter.Volume, layout.DefaultTenant+"/")
+	if !inDefault || strings.Contains(f.volume, "/") || cell.Tenant() != "" {
+		return
+	}
+	volumes, _ := cell.Volumes(ctx, "", false) // they only improve the hint
+	var others []string
+	for _, v := range volumes {
+		if strings.HasSuffix(v.Name, "/"+name) {
+			others = append(others, v.Name)
+		}
+	}
+	a.Infof("--volume %s means %s; for another tenant's, write %s", f.volume, filter.Volume, cmp.Or(strings.Join(others, " or "), "TENANT/"+name))
 }
 
 // TimeText returns a time for a table, or a word for the zero time.

@@ -130,6 +130,16 @@ func checkNewDirectory(dir string) error {
 	return hostio.CheckWritable(dir)
 }
 
+// afterRestore lists what an administrator must do again once the restored server runs.
+func afterRestore() []string {
+	return []string{
+		"Start the chunk servers before you let users in. With TLS, they bring back the later revocations, removals of tenants and ends of shares.",
+		"Make new tokens for those who have not used theirs yet: all tokens are canceled (strake ca token).",
+		"Repeat the later changes to tenants, shares and policies (strake tenant ls, strake tag shares, strake policy ls).",
+		"Check each policy, and then set it again with --adopt. Until then, it leaves all snapshots and archives from before the restore.",
+	}
+}
+
 // restoring completes a verb that makes a metadata server's directory of its argument.
 func (a *app) restoring(do func(context.Context, meta.Config, meta.Restoration) (backup.About, error), done string, c *cobra.Command) *cobra.Command {
 	var cfg meta.Config
@@ -148,8 +158,15 @@ func (a *app) restoring(do func(context.Context, meta.Config, meta.Restoration) 
 		if err != nil {
 			return err
 		}
-		return a.Print(about, func(w io.Writer) {
-			fmt.Fprintf(w, "%s cell %016x as of log entry %d\n\nstart it:  strake meta serve --dir %s --listen %s\n", done, about.Cell, about.Applied, cfg.Dir, cfg.Advertise)
+		result := struct {
+			backup.About
+			ToDo []string `json:"to_do"`
+		}{about, afterRestore()}
+		return a.Print(result, func(w io.Writer) {
+			fmt.Fprintf(w, "%s cell %016x as of log entry %d\n\nstart it:  strake meta serve --dir %s --listen %s\n\nthen:\n", done, about.Cell, about.Applied, cfg.Dir, cfg.Advertise)
+			for _, step := range result.ToDo {
+				cli.Hanging(w, "  - ", step)
+			}
 		})
 	}
 	f := c.Flags()

@@ -170,7 +170,7 @@ func (a *app) serveNBD(ctx context.Context, cell *client.Cell, policy network.Po
 	}
 	server := nbd.NewServer(e.disks(names), o.Logger)
 	if l.Addr().Network() != "unix" {
-		server.Guard = nbdGuard{policy, cell.Tenant()}
+		server.Guard = nbdGuard{policy, cell.Tenant(), cell, o.Logger}
 	}
 	if file != "" || len(e.disks(names)) < len(names) {
 		server.SetDisks(e.disks(names)) // the only export that is open must not become the default one

@@ -2,18 +2,26 @@ package exportcmd
 
 import (
 	"context"
+	"log/slog"
 	"net"
+	"time"
 
+	"strake/client"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/proto/tlsconn"
 )
 
+// reportTimeout bounds how long a client waits for its entry in the audit log, so that it can reconnect while the metadata service is down.
+const reportTimeout = 2 * time.Second
+
 // nbdGuard gives each NBD client on TCP the exports of the tenants in its certificate.
 type nbdGuard struct {
 	policy network.Policy
 	tenant string // that the server acts for, which owns the exports whose names have no tenant
+	cell   *client.Cell
+	log    *slog.Logger
 }
 
 func (g nbdGuard) TLS() (offered, required bool) {
@@ -34,9 +42,27 @@ func (g nbdGuard) ReadOnly(c net.Conn) bool {
 	return refusal != nil || peer.ReadOnly
 }
 
-func (g nbdGuard) mayOpen(client identity.Identity, name string) bool {
+// Opened puts a client into the cell's audit log and its list of who has access. The cell sees only the gateway.
+func (g nbdGuard) Opened(ctx context.Context, c net.Conn, name string, write bool) {
+	if g.policy.Credentials == nil {
+		return
+	}
+	peer, _ := g.policy.Peer(c) // Allows has checked it
+	report := client.OpenReport{Volume: name, Write: write, Via: "nbd", User: peer.String()}
+	report.Host, _, _ = net.SplitHostPort(c.RemoteAddr().String())
+	if peer.Leaf() != nil {
+		report.Certificate = identity.EncodeCertificates(peer.Chains[0]...)
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	if err := g.cell.ReportOpen(ctx, report); err != nil {
+		g.log.Warn("a client is only in this log", "user", report.User, "peer", report.Host, "volume", name, "write", write, "err", err)
+	}
+}
+
+func (g nbdGuard) mayOpen(user identity.Identity, name string) bool {
 	n, err := layout.ParseVolumeNameIn(g.tenant, name)
-	return err == nil && client.ActsFor(n.Tenant)
+	return err == nil && user.ActsFor(n.Tenant)
 }
 
 func (g nbdGuard) Admit(c net.Conn) net.Conn {

@@ -13,6 +13,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
 	"strake/meta/state"
 )
 
@@ -22,20 +23,23 @@ func (a *app) audit() *cobra.Command {
 	var follow bool
 	c := &cobra.Command{
 		Use: "audit", Short: "show who made administrative calls, and with what result", Args: cli.ExactArgs(0),
-		Long: `Show the audit log: administrative calls to the metadata service, opens that can overwrite
-data, and refused calls of any kind. A tenant sees its own, and what administrators did to it.
-The cell keeps the newest 1,000 successful and 1,000 failed calls of
-each tenant, and ten times as many of each role. To archive the log, poll it with --after.`,
+		Long: `Show the audit log: administrative calls to the metadata service, opens for writing, logins, and
+refused calls of any kind. A tenant sees its own, and what administrators did to it.
+
+The cell keeps the newest 1,000 entries of each kind for each tenant, and ten times as many for each
+role. Each call that destroys data or changes access is a kind of its own, so routine calls never push
+it out. To archive the log, poll it with --after.`,
 		Example: "  strake audit\n  strake audit --tenant vision --failed\n  strake audit --since 7d --user alice --volume vision/train\n  strake audit --after 4711 --most 1000 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if q.Most < 1 || q.Most > state.MaxPage {
 				return cli.Usagef("--most %d: must be from 1 to %d", q.Most, state.MaxPage)
 			}
+			q.Tenant = strings.ToLower(strings.TrimSuffix(strings.TrimSpace(q.Tenant), "/")) // names have no capitals
 			if q.After == 0 && cmd.Flags().Changed("after") {
 				q.After = math.MaxUint64 // selects the oldest; to the cell, 0 means the newest
 			}
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				f, err := filter.In(cell)
+				f, err := filter.In(cell, q.Tenant)
 				if err != nil {
 					return err
 				}
@@ -43,6 +47,10 @@ each tenant, and ten times as many of each role. To archive the log, poll it wit
 				list, err := cell.Audit(ctx, q)
 				if err != nil {
 					return err
+				}
+				if len(list) == 0 {
+					filter.HintAtTenant(ctx, a.App, cell, f)
+					a.hintAtUnknownTenant(ctx, cell, q.Tenant)
 				}
 				if follow {
 					return a.followAudit(ctx, cell, q, list)
@@ -59,6 +67,15 @@ each tenant, and ten times as many of each role. To archive the log, poll it wit
 	f.BoolVar(&follow, "follow", false, "keep printing new entries, one per line")
 	filter.Add(c)
 	return c
+}
+
+func (a *app) hintAtUnknownTenant(ctx context.Context, cell *client.Cell, tenant string) {
+	if tenant == "" {
+		return
+	}
+	if _, err := cell.LookUpTenant(ctx, tenant); errs.KindOf(err) == errs.NotFound {
+		a.Infof("there is no tenant %s; `strake tenant ls` lists them", tenant)
+	}
 }
 
 func (a *app) followAudit(ctx context.Context, cell *client.Cell, q client.AuditQuery, list []client.AuditEntry) error {

@@ -176,9 +176,12 @@ func (w *Watcher) readers(cell *client.Cell) []reader {
 		into(w, &s.Audit, func(ctx context.Context) ([]client.AuditEntry, error) {
 			list, err := cell.Audit(ctx, client.AuditQuery{})
 			slices.Reverse(list)
-			return list, err
+			return slices.DeleteFunc(list, isCheckpointCall), err
 		}),
-		into(w, &s.Volumes, func(ctx context.Context) ([]client.VolumeInfo, error) { return cell.Volumes(ctx, "", false) }),
+		into(w, &s.Volumes, func(ctx context.Context) ([]client.VolumeInfo, error) {
+			list, err := cell.Volumes(ctx, "", false)
+			return slices.DeleteFunc(list, isCheckpointVolume), err
+		}),
 		into(w, &s.FileSystems, func(ctx context.Context) ([]client.FileSystemInfo, error) { return cell.FileSystems(ctx, "") }),
 		into(w, &s.Jobs, func(ctx context.Context) (Jobs, error) {
 			list, capacity, err := cell.Reservations(ctx, "")
@@ -187,7 +190,7 @@ func (w *Watcher) readers(cell *client.Cell) []reader {
 		into(w, &s.Events, func(ctx context.Context) ([]client.Event, error) {
 			list, err := cell.Events(ctx, 0, MaxEvents)
 			slices.Reverse(list)
-			return list, err
+			return slices.DeleteFunc(list, isCheckpointEvent), err
 		}),
 	}
 	if cell.Tenant() != "" {
