@@ -266,7 +266,7 @@ func TestACertificateDecidesTheTenantAndRefusalsAreAudited(t *testing.T) {
 			for _, e := range got[[]client.AuditEntry](t)(bob.Audit(ctx, client.AuditQuery{})) {
 				seen = append(seen, e.Caller+" "+e.Call+" "+e.Result)
 			}
-			if !slices.Equal(seen, []string{"client/bob CreateVolume ok", "client/bob CreateSnapshots ok",
+			if !slices.Equal(seen, []string{"client/bob CreateVolume ok", "client/bob AcquireLease ok", "client/bob CreateSnapshots ok",
 				"client/bob OpenSession permission-denied", "client/bob RemoveTenant permission-denied"}) {
 				return fmt.Errorf("it has %q", seen)
 			}
