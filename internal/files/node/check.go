@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/filespb"
 )
 
 // Report is the result of Check.
@@ -46,7 +47,7 @@ func (fs *FS) Check(ctx context.Context, data bool, progress func(bytes int64)) 
 	if err != nil {
 		return Report{}, err
 	}
-	c := &checker{fs: fs, data: data, progress: progress, buf: make([]byte, bigBuffer),
+	c := &checker{fs: fs, data: data, progress: progress, buf: make([]byte, bigBuffer), linked: map[uint64]*[]string{},
 		report: Report{Names: usage.Names, Problems: []string{}, Lost: []string{}, Unavailable: []string{}, Stranded: []StrandedFile{}}}
 	if fs.salvaged == nil {
 		c.report.Problems = append(c.report.Problems, fs.snapshot.Check()...)
@@ -57,9 +58,7 @@ func (fs *FS) Check(ctx context.Context, data bool, progress func(bytes int64)) 
 		c.report.Problems = append(c.report.Problems, fs.salvaged.Problems...)
 	}
 	for path, attr := range fs.snapshot.Files() {
-		c.report.Files++
-		c.report.Bytes += attr.Size
-		if err := c.checkFile(ctx, path, files.Inode(attr.Inode)); err != nil {
+		if err := c.checkName(ctx, path, attr); err != nil {
 			return c.report, errs.Wrap(err, "check %q", path)
 		}
 	}
@@ -72,6 +71,33 @@ type checker struct {
 	progress func(bytes int64)
 	buf      []byte
 	report   Report
+	// linked has the files with several names that were checked, each with the list of the report that names it, or nil.
+	linked map[uint64]*[]string
+}
+
+// checkName checks a file at its first name. If the report lists it, it also lists its other names.
+func (c *checker) checkName(ctx context.Context, path string, attr *filespb.Attr) error {
+	r := &c.report
+	if list, checked := c.linked[attr.Inode]; checked {
+		if list != nil {
+			*list = append(*list, path)
+		}
+		return nil
+	}
+	r.Files++
+	r.Bytes += attr.Size
+	lost, unavailable := len(r.Lost), len(r.Unavailable)
+	err := c.checkFile(ctx, path, files.Inode(attr.Inode))
+	switch {
+	case attr.ExtraLinks == 0:
+	case len(r.Lost) > lost:
+		c.linked[attr.Inode] = &r.Lost
+	case len(r.Unavailable) > unavailable:
+		c.linked[attr.Inode] = &r.Unavailable
+	default:
+		c.linked[attr.Inode] = nil
+	}
+	return err
 }
 
 // checkFile adds what is wrong with a file to the report.

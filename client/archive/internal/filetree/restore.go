@@ -49,19 +49,22 @@ type item struct {
 func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string, _ error) {
 	root := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: files.RootInode}}})
 	dirs := []item{{dir: files.RootInode, attr: root.Attr}} // each with its own new inode
+	links := hardLinks{first: map[uint64]item{}}
 	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
 		for i := 0; i < len(dirs); i++ {
 			for _, e := range r.entries(dirs[i].attr.Inode) {
 				it := item{dirs[i].dir, string(e.Name), dirs[i].path + "/" + string(e.Name), e.Attr}
 				var err error
-				switch it.attr.Mode & syscall.S_IFMT {
-				case syscall.S_IFDIR:
+				switch kind := it.attr.Mode & syscall.S_IFMT; {
+				case links.isFurtherName(it):
+					links.further = append(links.further, it)
+				case kind == syscall.S_IFDIR:
 					it.dir, err = r.directory(ctx, it)
 					dirs = append(dirs, it)
-				case syscall.S_IFLNK:
-					err = p.Go(func(ctx context.Context, _ []byte) error { return it.wrap(r.link(ctx, it)) }, nil)
-				default:
+				case kind == syscall.S_IFREG:
 					err = r.file(ctx, p, it)
+				default:
+					err = p.Go(func(ctx context.Context, _ []byte) error { return it.wrap(r.special(ctx, it)) }, nil)
 				}
 				if err != nil {
 					return err
@@ -70,6 +73,9 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 		}
 		return nil
 	})
+	if err == nil {
+		err = r.addNames(ctx, &links)
+	}
 	if err == nil {
 		err = filled()
 	}
@@ -109,7 +115,20 @@ func (r *Restorer) entries(dir uint64) (list []*filespb.Entry) {
 	return list
 }
 
+func (r *Restorer) xattrs(a *filespb.Attr) []*filespb.Xattr {
+	if !a.HasXattrs {
+		return nil
+	}
+	return r.From.Read(&filespb.Request{Op: &filespb.Request_GetXattrs{GetXattrs: &filespb.GetXattrs{Inode: a.Inode}}}).Xattrs
+}
+
+// setAttributes sets the time last, because that marks a file as complete.
 func (r *Restorer) setAttributes(ctx context.Context, inode files.Inode, a *filespb.Attr) error {
+	for _, xattr := range r.xattrs(a) {
+		if _, err := r.To.SetXattr(ctx, &filespb.SetXattr{Inode: uint64(inode), Xattr: xattr}); err != nil {
+			return err
+		}
+	}
 	_, err := r.To.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(inode), Mode: &a.Mode, Uid: &a.Uid, Gid: &a.Gid, Atime: &a.Atime, Mtime: &a.Mtime})
 	return err
 }
@@ -122,10 +141,15 @@ func (r *Restorer) directory(ctx context.Context, it item) (files.Inode, error) 
 	return a.Inode, it.wrap(err)
 }
 
-func (r *Restorer) link(ctx context.Context, it item) error {
+// special restores a symbolic link, a pipe or a socket.
+func (r *Restorer) special(ctx context.Context, it item) error {
 	a, err := r.To.Lookup(ctx, it.dir, it.name)
-	if err == syscall.ENOENT {
+	switch {
+	case err != syscall.ENOENT:
+	case it.attr.Mode&syscall.S_IFMT == syscall.S_IFLNK:
 		a, err = r.To.Symlink(ctx, it.dir, it.name, string(r.target(it.attr.Inode)), it.attr.Uid, it.attr.Gid)
+	default:
+		a, err = r.To.Mknod(ctx, it.dir, it.name, it.attr.Mode, it.attr.Uid, it.attr.Gid)
 	}
 	if err != nil {
 		return err
@@ -234,8 +258,12 @@ func (w *writer) finish(ctx context.Context, failure error) error {
 	case !w.corrupt:
 		return w.wrap(w.setAttributes(ctx, a.Inode, w.attr))
 	}
-	w.mu.Lock()
-	w.lost = append(w.lost, w.path)
-	w.mu.Unlock()
+	w.noteLost(w.path)
 	return w.wrap(w.To.Remove(ctx, w.dir, w.name, false))
+}
+
+func (r *Restorer) noteLost(path string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lost = append(r.lost, path)
 }

@@ -69,11 +69,12 @@ func (r indexReader) ReadAt(ctx context.Context, p []byte, off int64) error {
 	return err
 }
 
+// merge sorts extents, and joins those that touch. The extents of a file with several names come several times.
 func merge(list []client.Extent) (merged []client.Extent) {
 	slices.SortFunc(list, func(a, b client.Extent) int { return cmp.Compare(a.Offset, b.Offset) })
 	for _, e := range list {
-		if last := len(merged) - 1; last >= 0 && merged[last].End() == e.Offset {
-			merged[last].Length += e.Length
+		if last := len(merged) - 1; last >= 0 && merged[last].End() >= e.Offset {
+			merged[last].Length = max(merged[last].Length, e.End()-merged[last].Offset)
 		} else {
 			merged = append(merged, e)
 		}

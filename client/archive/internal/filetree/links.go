@@ -1,0 +1,54 @@
+package filetree
+
+import (
+	"context"
+	"syscall"
+
+	"strake/client/internal/pipeline"
+)
+
+// hardLinks tracks the inodes that have several names. The first name that is met gets the content.
+type hardLinks struct {
+	first   map[uint64]item // by the archived inode
+	further []item
+}
+
+// isFurtherName reports whether an item's inode has been met under another name, and otherwise remembers it.
+func (l *hardLinks) isFurtherName(it item) bool {
+	if it.attr.ExtraLinks == 0 {
+		return false
+	}
+	_, met := l.first[it.attr.Inode]
+	if !met {
+		l.first[it.attr.Inode] = it
+	}
+	return met
+}
+
+// addNames makes the further names, once the first ones are complete.
+func (r *Restorer) addNames(ctx context.Context, links *hardLinks) error {
+	return pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) error {
+		for _, it := range links.further {
+			add := func(ctx context.Context, _ []byte) error { return it.wrap(r.addName(ctx, links.first[it.attr.Inode], it)) }
+			if err := p.Go(add, nil); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (r *Restorer) addName(ctx context.Context, first, it item) error {
+	a, err := r.To.Lookup(ctx, first.dir, first.name)
+	if err == syscall.ENOENT && r.Salvage { // Its data is corrupt.
+		r.noteLost(it.path)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if _, err = r.To.Link(ctx, a.Inode, it.dir, it.name); err != syscall.EEXIST { // An earlier run has made it.
+		return err
+	}
+	return nil
+}
