@@ -18,6 +18,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/journal"
+	"strake/internal/files/locks"
 	"strake/internal/files/names"
 	"strake/internal/files/node"
 	"strake/internal/layout"
@@ -25,7 +26,7 @@ import (
 )
 
 const (
-	// restoreLock is a file in the top directory that a restore keeps open for writing, which keeps a second one out.
+	// restoreLock is a file in the top directory that a restore keeps locked, which keeps a second one out.
 	restoreLock = ".strake-restore"
 	// maxIdleReaders bounds the Readers that a restore keeps, each with a page of its image.
 	maxIdleReaders = 64
@@ -156,6 +157,10 @@ func (j *restorer) prepareFileSystem(ctx context.Context, view *names.View, resu
 	if mark != "" || fs.Cache || fs.Snapshots > 0 {
 		return mark, j.nameInUse()
 	}
+	if fs.Format < int(view.Format()) {
+		return "", errs.New(errs.Version, "", "the archive has hard links, pipes, sockets or extended attributes, which %s cannot hold yet", head).
+			WithHint("upgrade all servers, run `strake fs upgrade %s`, and restore again", head)
+	}
 	return "", nil
 }
 
@@ -184,6 +189,9 @@ func (j *restorer) restoreFiles(ctx context.Context, view *names.View, fs *node.
 		if a, err = fs.Lookup(ctx, files.RootInode, lock); err == nil {
 			h, err = fs.Open(ctx, a.Inode, true)
 		}
+	}
+	if err == nil && fs.SharesLocks() { // Otherwise the open keeps other nodes out.
+		err = h.Lock(ctx, locks.Whole(locks.OneNode, 0, true), nil, node.WaitBriefly)
 	}
 	if err == syscall.EBUSY {
 		return nil, errs.New(errs.Busy, "", "another process is restoring %s", headOf(j.to))

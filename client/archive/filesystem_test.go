@@ -1,8 +1,11 @@
 package archive_test
 
 import (
+	"archive/tar"
+	"bytes"
 	"cmp"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"os"
@@ -64,12 +67,17 @@ func (w *world) tree(name string) map[string]string {
 				target, err := on.FS.Readlink(ctx, a.Inode)
 				w.must(err)
 				content = []byte(target)
-			default:
+			case syscall.S_IFREG:
 				h, err := on.Open(ctx, queue[0], os.O_RDONLY, 0)
 				w.must(err)
 				w.must(cmp.Or(second(h.ReadAt(ctx, content, 0)), h.Close(ctx)))
 			}
-			tree[queue[0]] = fmt.Sprint(a.Mode, a.UID, a.GID, a.Blocks, a.Mtime, string(content))
+			xattrs, err := on.FS.Xattrs(ctx, a.Inode)
+			w.must(err)
+			for _, x := range xattrs {
+				content = fmt.Appendf(content, "%q=%q", x.Name, x.Value)
+			}
+			tree[queue[0]] = fmt.Sprint(a.Mode, a.UID, a.GID, a.Blocks, a.Mtime, a.ExtraLinks, string(content))
 		}
 	})
 	return tree
@@ -104,9 +112,25 @@ func (w *world) runs() map[string]string {
 			link, err := b.FS.Symlink(ctx, 1, "last", "d/model", 7, 8)
 			w.must(cmp.Or(err, second(b.FS.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(link.Inode), Mtime: new(int64(5))}))))
 		})
+		w.addLinks(a)
 	})
 	w.must(second(w.cell.CreateSnapshots(ctx, "runs@1")))
 	return w.tree("runs@1")
+}
+
+// addLinks adds all that needs the second format to the file system of runs.
+func (w *world) addLinks(on paths.Walker) {
+	ctx := w.Context()
+	for _, name := range []string{"d", "d/model", "sparse"} {
+		a, err := on.Stat(ctx, name, false)
+		xattr := &filespb.Xattr{Name: []byte("user.a=b"), Value: []byte("\x00\xff" + name)}
+		w.must(cmp.Or(err, second(on.FS.SetXattr(ctx, &filespb.SetXattr{Inode: uint64(a.Inode), Xattr: xattr}))))
+		if name == "d/model" {
+			w.must(second(on.FS.Link(ctx, a.Inode, files.RootInode, "same model")))
+		}
+	}
+	w.must(second(on.FS.Mknod(ctx, files.RootInode, "pipe", syscall.S_IFIFO|0o600, 1, 2)))
+	w.must(second(on.FS.Mknod(ctx, files.RootInode, "socket", syscall.S_IFSOCK|0o700, 1, 2)))
 }
 
 func TestAFileSystemComesBackInAnotherCell(t *testing.T) {
@@ -144,6 +168,30 @@ func TestAFileSystemComesBackInAnotherCell(t *testing.T) {
 	})
 }
 
+func TestATarFileHasLinksPipesAndAttributes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.runs()
+		w.create("runs@1")
+		got := map[string]string{}
+		for r := tar.NewReader(bytes.NewReader(w.exported("runs@1"))); ; {
+			h, err := r.Next()
+			if err == io.EOF {
+				break
+			}
+			w.must(err)
+			got[h.Name] = fmt.Sprintf("%c %s %q", h.Typeflag, h.Linkname, h.PAXRecords["SCHILY.xattr.user.a%3Db"])
+		}
+		for name, want := range map[string]string{
+			"d/": `5  "\x00\xffd"`, "d/model": `0  "\x00\xffd/model"`, "sparse": `0  "\x00\xffsparse"`,
+			"same model": `1 d/model ""`, "pipe": `6  ""`, "socket": "",
+		} {
+			if got[name] != want {
+				w.Errorf("%s is %s, want %s", name, got[name], want)
+			}
+		}
+	})
+}
+
 func TestAFileSystemCannotBeUsedUntilItsRestoreIsComplete(t *testing.T) {
 	inWorld(t, func(w *world) {
 		want, ctx := w.runs(), w.Context()
@@ -174,12 +222,13 @@ func TestASalvageLeavesOutTheDamagedFiles(t *testing.T) {
 			}
 		}
 		o := archive.RestoreOptions{As: "copy"}
-		w.wantError(second(w.store.Restore(ctx, w.cell, "runs@1", o)), client.ErrCorrupt, "d/model")
+		w.wantError(second(w.store.Restore(ctx, w.cell, "runs@1", o)), client.ErrCorrupt, "model")
 		result, err := w.store.Salvage(ctx, w.cell, "runs@1", o)
-		if w.must(err); !slices.Equal(result.LostFiles, []string{"/d/model"}) || result.Name != "copy@1.salvaged" {
+		if w.must(err); !slices.Equal(result.LostFiles, []string{"/d/model", "/same model"}) || result.Name != "copy@1.salvaged" {
 			w.Fatalf("%+v", result)
 		}
 		delete(want, "/d/model")
+		delete(want, "/same model")
 		w.wantTree("copy", want)
 	})
 }

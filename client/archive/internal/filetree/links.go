@@ -13,13 +13,15 @@ type hardLinks struct {
 	further []item
 }
 
-// isFurtherName reports whether an item's inode has been met under another name, and otherwise remembers it.
+// isFurtherName reports whether an item's inode has been met under another name. It remembers the item either way.
 func (l *hardLinks) isFurtherName(it item) bool {
 	if it.attr.ExtraLinks == 0 {
 		return false
 	}
 	_, met := l.first[it.attr.Inode]
-	if !met {
+	if met {
+		l.further = append(l.further, it)
+	} else {
 		l.first[it.attr.Inode] = it
 	}
 	return met

@@ -56,8 +56,7 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 				it := item{dirs[i].dir, string(e.Name), dirs[i].path + "/" + string(e.Name), e.Attr}
 				var err error
 				switch kind := it.attr.Mode & syscall.S_IFMT; {
-				case links.isFurtherName(it):
-					links.further = append(links.further, it)
+				case links.isFurtherName(it): // It is made below.
 				case kind == syscall.S_IFDIR:
 					it.dir, err = r.directory(ctx, it)
 					dirs = append(dirs, it)

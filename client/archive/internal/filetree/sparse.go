@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"path"
 	"strconv"
 )
@@ -71,6 +72,7 @@ func sparseHeader(file *tar.Header, size int64) ([]byte, error) {
 	h := *file
 	h.Name, h.Size = fmt.Sprintf("GNUSparseFile.0/%.60s", path.Base(file.Name)), size // for programs that do not know the format
 	h.PAXRecords = map[string]string{standIn + "major": "1", standIn + "minor": "0", standIn + "name": file.Name, standIn + "realsize": strconv.FormatInt(file.Size, 10)}
+	maps.Copy(h.PAXRecords, file.PAXRecords)
 	var out bytes.Buffer
 	if err := tar.NewWriter(&out).WriteHeader(&h); err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -15,46 +16,76 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// WriteTar writes all names as a tar stream, instead of into a file system. Files with holes are sparse in it. With
-// Salvage, corrupt data becomes zeros, and it returns the paths of those files.
+// xattrRecord begins the PAX record of an extended attribute, as GNU tar and bsdtar read it.
+const xattrRecord = "SCHILY.xattr."
+
+// WriteTar writes all names as a tar stream, instead of into a file system. Files with holes are sparse in it. It leaves sockets
+// out, which the format does not have. With Salvage, corrupt data becomes zeros, and it returns the paths of those files.
 func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) (lost []string, _ error) {
 	out := &tarWriter{Writer: tar.NewWriter(w), raw: w}
-	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error { return r.tarDirectory(p, out, files.RootInode, "") })
+	links := &hardLinks{first: map[uint64]item{}}
+	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error { return r.tarDirectory(p, out, links, files.RootInode, "") })
 	if err != nil {
 		return nil, err
 	}
 	slices.Sort(r.lost)
-	return slices.Compact(r.lost), out.Close()
+	lost = slices.Compact(r.lost)
+	for _, it := range links.further {
+		if slices.Contains(lost, "/"+links.first[it.attr.Inode].path) {
+			lost = append(lost, "/"+it.path)
+		}
+	}
+	slices.Sort(lost)
+	return lost, out.Close()
 }
 
 // tarDirectory goes depth first, because tar sets a directory's time when it leaves it.
-func (r *Restorer) tarDirectory(p *pipeline.Pipeline, out *tarWriter, dir uint64, path string) error {
+func (r *Restorer) tarDirectory(p *pipeline.Pipeline, out *tarWriter, links *hardLinks, dir uint64, path string) error {
 	for _, e := range r.entries(dir) {
-		a := e.Attr
-		h := &tar.Header{Format: tar.FormatPAX, Typeflag: tar.TypeReg, Name: path + string(e.Name), Mode: int64(a.Mode &^ syscall.S_IFMT),
-			Uid: int(a.Uid), Gid: int(a.Gid), ModTime: time.Unix(0, a.Mtime)}
-		switch a.Mode & syscall.S_IFMT {
-		case syscall.S_IFDIR:
-			h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
-		case syscall.S_IFLNK:
-			h.Typeflag, h.Linkname = tar.TypeSymlink, string(r.target(a.Inode))
-		default:
-			h.Size = int64(a.Size)
+		it := item{path: path + string(e.Name), attr: e.Attr}
+		if it.attr.Mode&syscall.S_IFMT == syscall.S_IFSOCK {
+			continue
 		}
+		h := r.tarHeader(it, links)
 		var err error
 		if h.Size > 0 {
-			err = r.tarFile(p, out, h, item{path: h.Name, attr: a})
+			err = r.tarFile(p, out, h, it)
 		} else {
-			err = p.Then(func() error { return out.WriteHeader(h) })
+			err = p.Then(func() error { return it.wrap(out.WriteHeader(h)) })
 		}
 		if err == nil && h.Typeflag == tar.TypeDir {
-			err = r.tarDirectory(p, out, a.Inode, h.Name)
+			err = r.tarDirectory(p, out, links, it.attr.Inode, h.Name)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (r *Restorer) tarHeader(it item, links *hardLinks) *tar.Header {
+	a := it.attr
+	h := &tar.Header{Format: tar.FormatPAX, Typeflag: tar.TypeReg, Name: it.path, Mode: int64(a.Mode &^ syscall.S_IFMT),
+		Uid: int(a.Uid), Gid: int(a.Gid), ModTime: time.Unix(0, a.Mtime), PAXRecords: map[string]string{}}
+	if links.isFurtherName(it) {
+		h.Typeflag, h.Linkname = tar.TypeLink, links.first[a.Inode].path
+		return h
+	}
+	switch a.Mode & syscall.S_IFMT {
+	case syscall.S_IFDIR:
+		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
+	case syscall.S_IFLNK:
+		h.Typeflag, h.Linkname = tar.TypeSymlink, string(r.target(a.Inode))
+	case syscall.S_IFIFO:
+		h.Typeflag = tar.TypeFifo
+	default:
+		h.Size = int64(a.Size)
+	}
+	for _, xattr := range r.xattrs(a) {
+		escape := strings.NewReplacer("%", "%25", "=", "%3D") // as GNU tar does, because "=" ends a record's key
+		h.PAXRecords[xattrRecord+escape.Replace(string(xattr.Name))] = string(xattr.Value)
+	}
+	return h
 }
 
 func (r *Restorer) target(link uint64) []byte {
@@ -76,9 +107,7 @@ func (r *Restorer) tarFile(p *pipeline.Pipeline, out *tarWriter, h *tar.Header, 
 				return it.wrap(err)
 			}
 			clear(buf[:part.n])
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.lost = append(r.lost, "/"+it.path)
+			r.noteLost("/" + it.path)
 			return nil
 		}, func(buf []byte) error {
 			r.Progress(int64(part.n))
