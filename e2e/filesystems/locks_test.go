@@ -102,7 +102,11 @@ assert child(die)() == -signal.SIGKILL
 fcntl.flock(b, EX)
 fcntl.lockf(b, EX)
 assert os.read(b, 99) == b"last words"`,
+	})
+}
 
+func TestWaitsForLocksAcrossMounts(t *testing.T) {
+	runOnTwoMounts(t, map[string]string{
 		"a signal ends the wait": `
 a, b = rw(A), rw(B)
 fcntl.flock(a, EX)
