@@ -11,6 +11,7 @@ import (
 
 	"strake/e2e/internal/filestress"
 	"strake/internal/files/filespb"
+	"strake/internal/skiptest"
 )
 
 // appendElsewhere has the other node append to a file, and close it.
@@ -32,6 +33,7 @@ func kernelSize(t *testing.T, f *os.File) uint64 {
 
 func TestTheKernelsSizeCoversAnAppendThatFollowsAnotherNodes(t *testing.T) {
 	r := newRig(t, 0)
+	needDirectAppends(t)
 	r.appendElsewhere("log", "")
 	f, err := os.OpenFile(r.dir+"/log", os.O_WRONLY|os.O_APPEND, 0)
 	must(t, err)
@@ -49,9 +51,7 @@ func TestTheKernelsSizeCoversAnAppendThatFollowsAnotherNodes(t *testing.T) {
 func TestAnAppendNeverEntersThePagesOfAnotherNodesBytes(t *testing.T) {
 	r, page := newRig(t, 0), os.Getpagesize()
 	r.appendElsewhere("log", "")
-	if !filestress.KernelSince(6, 6) {
-		t.Skip("before Linux 6.6, a descriptor that can read and append needs the pages")
-	}
+	needDirectAppends(t)
 	f, err := os.OpenFile(r.dir+"/log", os.O_RDWR|os.O_APPEND, 0)
 	must(t, err)
 	defer f.Close()
@@ -75,9 +75,7 @@ func TestAnAppendNeverEntersThePagesOfAnotherNodesBytes(t *testing.T) {
 
 func TestAReaderOfAFileThatItsNodeAppendsToKeepsNoPages(t *testing.T) {
 	r := newRig(t, 0)
-	if !filestress.KernelSince(6, 6) {
-		t.Skip("before Linux 6.6, a descriptor that can read needs the pages")
-	}
+	needDirectAppends(t)
 	r.appendElsewhere("log", "a line")
 	appender, err := os.OpenFile(r.dir+"/log", os.O_WRONLY|os.O_APPEND, 0)
 	must(t, err)
@@ -91,6 +89,47 @@ func TestAReaderOfAFileThatItsNodeAppendsToKeepsNoPages(t *testing.T) {
 	must(t, err)
 	if resident(mapped) {
 		t.Error("the kernel has the last page, whose zeros a read would find if an append raised the size meanwhile")
+	}
+}
+
+// A read that holds the last page would find its zeros, if an append raised the size without writing into that page.
+func TestAnAppendWritesIntoThePagesOfAnEarlierReader(t *testing.T) {
+	r := newRig(t, 0)
+	must(t, os.WriteFile(r.dir+"/log", []byte("first "), 0o644))
+	reader, err := os.Open(r.dir + "/log")
+	must(t, err)
+	defer reader.Close()
+	appender, err := os.OpenFile(r.dir+"/log", os.O_WRONLY|os.O_APPEND, 0)
+	must(t, err)
+	defer appender.Close()
+
+	// A pipe keeps the page that it was given, as a read does between its two steps.
+	var pipe [2]int
+	must(t, unix.Pipe(pipe[:]))
+	defer unix.Close(pipe[0])
+	defer unix.Close(pipe[1])
+	const want = "first second"
+	mapped := mapFirstPage(t, reader)
+	defer unix.Munmap(mapped)
+	part := unix.Iovec{Base: &mapped[0]}
+	part.SetLen(len(want))
+	_, err = unix.Vmsplice(pipe[1], []unix.Iovec{part}, 0)
+	must(t, err)
+
+	_, err = appender.WriteString("second")
+	must(t, err)
+	held := make([]byte, len(want))
+	_, err = unix.Read(pipe[0], held)
+	must(t, err)
+	if string(held) != want {
+		t.Errorf("the page that the reader held has %q", held)
+	}
+}
+
+func needDirectAppends(t *testing.T) {
+	t.Helper()
+	if !filestress.KernelSince(6, 6) {
+		skiptest.Unsupported(t, skiptest.Kernel, "before Linux 6.6, appends go through the pages")
 	}
 }
 

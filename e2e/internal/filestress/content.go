@@ -126,16 +126,17 @@ func (f *file) changedElsewhere(node int, by int64) bool {
 	return slices.ContainsFunc(f.changes, func(c change) bool { return c.by.Node != node && c.Time.Start <= by })
 }
 
-// checkOnePlace checks that all reads have found an unplaced append in one place.
+// checkOnePlace checks that the other nodes' reads have all found an unplaced append in one place. Its own node's pages may
+// have had it elsewhere.
 func (f *file) checkOnePlace(c *change) string {
-	if !c.unplaced || appendsThroughPages(c.by.Flags) {
+	if !c.unplaced {
 		return ""
 	}
 	var cells []int
 	for _, s := range f.sessions {
 		for _, a := range s.Accesses {
 			for i, stamps := range a.Seen {
-				if slices.Contains(stamps[:], c.Stamp) {
+				if s.Node != c.by.Node && slices.Contains(stamps[:], c.Stamp) {
 					cells = append(cells, a.Cell+i)
 				}
 			}

@@ -17,7 +17,7 @@
 //     Under a lock, it must also see what earlier holders wrote. Writes and truncations take effect in real-time order.
 //     For other nodes, a store into a map takes effect at any time until its sync or close.
 //   - Appends: two appends get the same place only if a truncation can have come between them. Once another node has
-//     changed the file, the position after an append proves nothing, and all reads must only agree on its place.
+//     changed the file, the position after an append proves nothing, and the other nodes' reads must only agree on its place.
 //
 // The checker excuses one fault of newer kernels and one limit of older ones, which kernel.go describes.
 //

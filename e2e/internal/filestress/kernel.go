@@ -22,13 +22,8 @@ var kernelVersion = sync.OnceValue(func() []int {
 	return []int{major, minor}
 })
 
-// appendsThroughPages reports whether the kernel puts the appends of a descriptor into its pages, if that was opened with some
-// flags. It does so at the size that it holds, so the node's reads can find them in the wrong place until the mount has corrected that.
-func appendsThroughPages(flags int) bool {
-	return flags&unix.O_APPEND == 0 || flags&unix.O_ACCMODE == unix.O_RDWR && !mapsDirectFiles()
-}
-
-// mapsDirectFiles reports whether a mount can give direct I/O to a descriptor that can read.
+// mapsDirectFiles reports whether a mount can give direct I/O to the descriptors of a file that gets appends. Otherwise the kernel
+// puts an append into its pages at the size that it holds, where the node's reads can find it until the mount has corrected that.
 func mapsDirectFiles() bool { return KernelSince(6, 6) }
 
 // mayFindPadding reports whether a read of the log can find the zeros that fill a file's last page. The kernel takes a page

@@ -53,19 +53,19 @@ type logTail struct {
 	Data         []byte
 }
 
-// appendToLog appends and reads. In every third round, the descriptors may get O_APPEND only after their open, so that a mount
-// cannot give them direct I/O.
+// appendToLog appends and reads. In every third round, the descriptors may get O_APPEND only after their open, and the readers may
+// come first, so that a mount cannot give them direct I/O.
 func appendToLog(w *worker) {
+	mixed := (w.Seed+w.Round)%3 == 0
 	for range logSessions {
 		flags := []int{unix.O_WRONLY, unix.O_RDWR}[w.rand.IntN(2)]
-		if (w.Seed+w.Round)%3 != 0 || w.rand.IntN(2) == 0 {
+		if !mixed || w.rand.IntN(2) == 0 {
 			flags |= unix.O_APPEND
 		}
-		tail, first := logTail{Worker: w.Worker, Node: w.Node, Opened: now()}, len(w.Records)
+		tail, first := logTail{Worker: w.Worker, Node: w.Node, Opened: now(), Direct: !mixed && mapsDirectFiles()}, len(w.Records)
 		var fd, reader int
-		if w.rand.IntN(2) == 0 {
+		if !mixed || w.rand.IntN(2) == 0 {
 			fd, reader = w.openFile(logFile, flags), w.openFile(logFile, unix.O_RDONLY)
-			tail.Direct = flags&unix.O_APPEND != 0 && mapsDirectFiles()
 		} else {
 			reader, fd = w.openFile(logFile, unix.O_RDONLY), w.openFile(logFile, flags)
 		}
@@ -155,9 +155,7 @@ func placeRecords(records []logRecord, log []byte) (fault string) {
 }
 
 func (t logTail) check(records []logRecord, log []byte) (fault string) {
-	misplaces := func(r logRecord) bool {
-		return r.Node == t.Node && r.Time.Start <= t.Time.End && appendsThroughPages(r.Flags)
-	}
+	misplaces := func(r logRecord) bool { return r.Node == t.Node && r.Time.Start <= t.Time.End }
 	if !t.Direct && slices.ContainsFunc(records, misplaces) {
 		return ""
 	}

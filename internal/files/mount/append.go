@@ -28,21 +28,20 @@ type appends struct {
 	appended   chan struct{} // closed after the next piece; nil unless one waits for that
 }
 
+// allowsDirectAppends reports whether descriptors can get direct I/O. Any that can read may be mapped, which older kernels
+// refuse with direct I/O.
+func (f *fileSystem) allowsDirectAppends() bool {
+	return f.fs.TakesTurns() && f.server.KernelSettings().Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
+}
+
 // bypassesPages reports whether a new descriptor gets direct I/O. An append then comes in one request, and never lands in the
-// wrong pages. A reader of a file that gets such appends has it too, so that it never finds the zeros after an earlier end (K10).
-// A descriptor that can read may be mapped, which older kernels refuse with direct I/O.
-func (f *fileSystem) bypassesPages(opened *node.Handle, flags uint32) bool {
-	access := accessOf(flags)
-	if access != syscall.O_WRONLY && f.server.KernelSettings().Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP == 0 {
-		return false
+// wrong pages. But a read through the pages could find the zeros after an earlier end (K10). So a file never has both a
+// descriptor that writes directly and one that reads through the pages, and the earlier one decides. The caller holds mu.
+func (in *inode) bypassesPages(h *handle) bool {
+	if h.flags&syscall.O_APPEND != 0 && h.Writable() {
+		return !slices.ContainsFunc(in.handles, func(other *handle) bool { return other.reads() && !other.direct })
 	}
-	if access != syscall.O_RDONLY {
-		return flags&syscall.O_APPEND != 0
-	}
-	a, _ := opened.Attr()
-	f.inodes.mu.Lock()
-	defer f.inodes.mu.Unlock()
-	return slices.ContainsFunc(f.inodes.held(a.Inode).writers, func(h *handle) bool { return h.direct })
+	return h.reads() && slices.ContainsFunc(in.writers, func(other *handle) bool { return other.direct })
 }
 
 // mayContinue reports whether the kernel may have cut an append after a piece. It does so at the largest size of a request, and

@@ -54,7 +54,8 @@
 //	M10 Before a write returns, the kernel has dropped those of its pages that a read may have filled with older bytes.
 //	M11 On a node that takes turns, an append lands at the file's end whatever size the kernel holds, and with all its pieces.
 //	    With direct I/O, no page ever has it elsewhere, and the kernel's size covers it when it returns. A descriptor lacks that
-//	    if it got O_APPEND after its open, or can also read on Linux before 6.6. Its node's reads are then right only after a refresh.
+//	    if it got O_APPEND after its open, if another one was reading through the pages at its open, and on Linux before 6.6. If
+//	    another node has appended meanwhile, this node's reads are then right only after a refresh.
 //	M12 A file that has changed behind the kernel is refreshed before a lock on it is granted, before it is opened while a
 //	    descriptor can write, and otherwise a second after such a descriptor's file has learned of the change. A refresh drops
 //	    the pages and raises the size, so the replies that its invalidation discards could only have told of a truncation.

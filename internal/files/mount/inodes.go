@@ -222,9 +222,9 @@ func (c *inodes) confirmSize(number files.Inode, changes uint64) {
 	in.sizeAt = max(in.sizeAt, changes)
 }
 
-// opened registers a handle of an inode that the kernel holds. It reports whether the kernel may keep its pages, and whether
-// another handle can write.
-func (c *inodes) opened(h *handle) (keepPages, written bool) {
+// opened registers a handle of an inode that the kernel holds, and gives it direct I/O if that is allowed and right. It reports
+// whether the kernel may keep its pages, and whether another handle can write.
+func (c *inodes) opened(h *handle, allowDirect bool) (keepPages, written bool) {
 	reloads := h.Reloads()
 	a, _ := h.Attr()
 	c.mu.Lock()
@@ -235,6 +235,7 @@ func (c *inodes) opened(h *handle) (keepPages, written bool) {
 		c.revoke(in)
 	}
 	h.inode, h.pagesAt = in, in.changes
+	h.direct = allowDirect && in.bypassesPages(h)
 	written = len(in.writers) > 0
 	if !written {
 		in.reloads = reloads

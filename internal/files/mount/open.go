@@ -18,6 +18,7 @@ type handle struct {
 	number uint64    // by which the kernel names it
 	opener uint32    // the thread
 	name   entryName // under which it was opened
+	flags  uint32    // of the open
 	inode  *inode
 	// direct says that the kernel bypasses its pages for it, even without O_DIRECT.
 	direct bool
@@ -33,6 +34,8 @@ type handle struct {
 
 // accessOf returns the part of an open's flags that says what the descriptor can do.
 func accessOf(flags uint32) int { return int(flags & syscall.O_ACCMODE) }
+
+func (h *handle) reads() bool { return accessOf(h.flags) != syscall.O_WRONLY }
 
 // walker returns the rights of a request's thread.
 func (f *fileSystem) walker(in *fuse.InHeader) paths.Walker {
@@ -211,16 +214,13 @@ func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateI
 
 // admit makes a handle of a file that a thread has opened. If it refuses that, it closes the file.
 func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint32, name entryName, flags uint32) (*handle, error) {
-	h := &handle{Handle: opened, opener: thread, name: name, opening: true}
+	h := &handle{Handle: opened, opener: thread, name: name, flags: flags, opening: true}
 	f.mu.Lock()
 	f.last++
 	h.number = f.last
 	f.mu.Unlock()
-	if f.fs.TakesTurns() {
-		h.direct = f.bypassesPages(opened, flags)
-		if accessOf(flags) == syscall.O_RDWR {
-			h.TrackCopies()
-		}
+	if f.fs.TakesTurns() && accessOf(flags) == syscall.O_RDWR {
+		h.TrackCopies()
 	}
 	if err := f.guardOpen(ctx, h); err != nil {
 		openedAhead{handle: opened}.close()
@@ -231,7 +231,7 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 
 // register gives the kernel a handle.
 func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut) {
-	keepPages, written := f.inodes.opened(h)
+	keepPages, written := f.inodes.opened(h, f.allowsDirectAppends())
 	if written && f.fs.TakesTurns() {
 		_ = f.catchUp(ctx, h) // If the process is killed or the time is over, the first read meets that too.
 	}

@@ -78,7 +78,7 @@ func (f *fileSystem) writeDirect(ctx context.Context, h *handle, in *fuse.WriteI
 	return n, err
 }
 
-// writePastPages serves a descriptor that was opened for appending, and whose program has cleared that flag.
+// writePastPages serves a descriptor with direct I/O that does not append.
 func (f *fileSystem) writePastPages(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
 	written := byteRange{in.Offset, in.Offset + uint64(len(data))}
 	f.dropPages(ctx, in.NodeId, written, unlockedWait)
