@@ -27,13 +27,15 @@ const (
 	fileNodes = 3
 	caches    = 250 // of 1000 seeds
 	// holderFaults is how many of 1000 chances to harm a holder are taken.
-	holderFaults = 25
+	holderFaults = 50
 	// cacheBytes holds about two files, and fileSystemBytes all.
 	cacheBytes, fileSystemBytes = 128 << 10, 1 << 20
 	// checkpointBytes is the length of the index's log at which a checkpoint is due.
 	checkpointBytes = 128 << 10
 	// nodeExpiry is more than a name server waits for a silent node.
 	nodeExpiry = 22 * time.Second
+	// administratorDelay is how long a healed file system may stand still in a full cell before it gets more room.
+	administratorDelay = 2 * time.Minute
 )
 
 func (s *Sim) playFiles() {
@@ -51,9 +53,7 @@ func (s *Sim) playFiles() {
 	if s.Ops = s.files.Ops; s.Err != nil {
 		return
 	}
-	s.files.Resting = true
-	s.healAndKill(nil)
-	s.asChecker(func(x *workload.Script) { s.files.TakeOver(x.Client.Cell) })
+	s.takeOverFiles()
 	s.heal()
 	s.files.Done = true
 	s.asChecker(func(x *workload.Script) { s.files.Finish(x.Client.Cell, s.room == 0) })
@@ -67,6 +67,26 @@ func (s *Sim) playFiles() {
 	s.files.CheckNames()
 	s.files.CheckLocks()
 	s.fileDisaster(index.ID)
+}
+
+// takeOverFiles heals the cell while the nodes live, and has another node take their locks and turns.
+//
+// In a nearly full cell, the index can have used up its part of the emergency reserve. The file system then stops, and cannot even
+// free its garbage, until an administrator makes room. The other users' data is removed here in that case.
+func (s *Sim) takeOverFiles() {
+	s.files.Resting = true
+	s.healAndKill(nil)
+	done := false
+	s.After(administratorDelay, func() {
+		if !done && s.habits.full {
+			s.Rare("room made for a file system that had stopped")
+			s.filler = 0
+		}
+	})
+	s.asChecker(func(x *workload.Script) {
+		s.files.TakeOver(x.Client.Cell)
+		done = true
+	})
 }
 
 func (s *Sim) createFileSystem(g layout.Geometry) {
@@ -115,7 +135,7 @@ func (s *Sim) nameServerFaults() {
 }
 
 // holderFault at times aims a fault at a node that holds a lock or has its turn, or at the name server that knows of that.
-func (s *Sim) holderFault(cell *simclient.Client) {
+func (s *Sim) holderFault(cell *simclient.Client, sessionEnded func() bool) {
 	if s.Healed || !s.Chance(holderFaults) {
 		return
 	}
@@ -138,7 +158,17 @@ func (s *Sim) holderFault(cell *simclient.Client) {
 			s.restartNameServer()
 		default:
 			s.Note("holder is paused", uint64(holder.Number))
-			holder.Pause(s.Between(nodeExpiry, 2*nodeExpiry))
+			s.pauseUntil(holder, func() bool { return holder.Cell != cell || sessionEnded() })
+		}
+	})
+}
+
+// pauseUntil keeps a node paused until a few seconds after something has happened, or after the faults have ended.
+func (s *Sim) pauseUntil(node *workload.Client, happened func() bool) {
+	node.Pause(s.Between(2*time.Second, 5*time.Second))
+	s.After(time.Second, func() {
+		if !s.Healed && !happened() {
+			s.pauseUntil(node, happened)
 		}
 	})
 }

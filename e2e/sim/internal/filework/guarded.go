@@ -25,6 +25,7 @@ type register struct {
 type revision struct {
 	register
 	parent uint64 // the number that the holder had read
+	late   bool   // its lock had gone to another holder when the write began
 	acked  bool   // it is known to be committed
 }
 
@@ -41,7 +42,11 @@ func (h *hold) registers(f sharedFile) (list []register) {
 
 func (m *Model) acknowledge(revisions []uint64) {
 	for _, number := range revisions {
-		m.revisions[number-1].acked = true
+		r := &m.revisions[number-1]
+		r.acked = true
+		if r.late {
+			m.Fail("F-guarded: revision %d of %s is committed, though another had been granted its lock before the write", number, r.file.name())
+		}
 	}
 }
 
@@ -80,12 +85,14 @@ func (p *program) update(h *node.Handle, held *hold, f sharedFile) (written []ui
 		if err != nil {
 			return written, err
 		}
-		p.Exposed(p.cell)
+		if held.Exclusive || p.Chance(200) {
+			p.inviteFault()
+		}
 		p.pause(100 * time.Millisecond)
 		if !held.Exclusive {
 			continue
 		}
-		p.revisions = append(p.revisions, revision{register: r, parent: parent})
+		p.revisions = append(p.revisions, revision{register: r, parent: parent, late: p.superseded(held)})
 		number := uint64(len(p.revisions))
 		_, err = h.WriteAt(held.context(), binary.BigEndian.AppendUint64(nil, number), r.offset)
 		p.Note("revision", number, parent, held.Owner, uint64(errs.KindOf(err)))

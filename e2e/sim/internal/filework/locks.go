@@ -56,6 +56,11 @@ func (h *hold) conflicts(other *hold) bool {
 	return h.file == other.file && (h.Exclusive || other.Exclusive) && h.First <= other.Last && other.First <= h.Last
 }
 
+// superseded reports whether a lock that conflicts with one has been granted after it, in a session that still lives.
+func (m *Model) superseded(held *hold) bool {
+	return slices.ContainsFunc(m.holds, func(next *hold) bool { return next.granted > held.granted && next.conflicts(held) && !next.mayBeLost() })
+}
+
 func (m *Model) newOwner() uint64 {
 	m.owners++
 	return m.owners

@@ -30,7 +30,7 @@ type Model struct {
 	// Resting makes the nodes begin no more operations, and Done says that the faults have ended and those nodes are dead.
 	Resting, Done bool
 	// Exposed is called when a node holds an advisory lock or has its turn to write, and so a fault would matter most.
-	Exposed func(*simclient.Client)
+	Exposed func(cell *simclient.Client, sessionEnded func() bool)
 
 	// expired is when a name server last ended a session. 0: never.
 	expired time.Duration

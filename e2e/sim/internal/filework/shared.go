@@ -42,6 +42,12 @@ func (p *program) share() {
 	}
 }
 
+// inviteFault calls Exposed for the node's present session.
+func (p *program) inviteFault() {
+	session := p.link.sessions[len(p.link.sessions)-1]
+	p.Exposed(p.cell, func() bool { return p.endedAt[session] != 0 })
+}
+
 // openShared looks a file up and opens it. It creates the file for writing if there is none.
 func (p *program) openShared(f sharedFile, write bool) (*node.Handle, error) {
 	found, err := p.fs.Lookup(background, files.RootInode, f.name())

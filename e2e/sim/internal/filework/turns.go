@@ -65,8 +65,8 @@ func (p *program) writeRecords(h *node.Handle, f sharedFile, size int, write fun
 		r.ended = p.tick()
 		written = append(written, r)
 		p.Note("record", uint64(f), uint64(binary.BigEndian.Uint16(r.data)), r.offset)
-		if p.Chance(200) {
-			p.Exposed(p.cell)
+		if p.Chance(100) {
+			p.inviteFault()
 		}
 		if p.Chance(700) {
 			p.pause(time.Second)
