@@ -147,9 +147,9 @@ func (p *program) readRecords(f sharedFile) error {
 	if err != nil && err != syscall.ENOENT {
 		return err
 	}
-	found := p.parseSlots
+	found := p.recordsOfSlots
 	if f == logFile {
-		found = p.parseLog
+		found = p.recordsOfLog
 	}
 	present := found(content)
 	for i, r := range p.records[f] {
@@ -172,8 +172,8 @@ func (m *Model) recordAt(f sharedFile, content []byte) *record {
 	return m.records[f][i]
 }
 
-// parseLog returns the records of the log, which must be whole, in order, and where their writers were told that they are.
-func (m *Model) parseLog(content []byte) (present []*record) {
+// recordsOfLog returns the records of the log, which must be whole, in order, and where their writers were told that they are.
+func (m *Model) recordsOfLog(content []byte) (present []*record) {
 	var lastBegan int64
 	for offset := 0; offset < len(content); {
 		r := m.recordAt(logFile, content[offset:])
@@ -193,8 +193,8 @@ func (m *Model) parseLog(content []byte) (present []*record) {
 	return present
 }
 
-// parseSlots returns the records in the slots, each of which must be empty or have its own.
-func (m *Model) parseSlots(content []byte) (present []*record) {
+// recordsOfSlots returns the records in the slots, each of which must be empty or have its own.
+func (m *Model) recordsOfSlots(content []byte) (present []*record) {
 	for offset := 0; offset < len(content); offset += slotBytes {
 		slot := content[offset:min(len(content), offset+slotBytes)]
 		if r := m.recordAt(slotFile, slot); r != nil && r.offset == uint64(offset) {
