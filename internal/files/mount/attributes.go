@@ -140,11 +140,7 @@ func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 
 // truncate sets the size through the request's handle, or through one of its own.
 func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, size uint64) (node.Attr, error) {
-	raised, end := f.inodes.beginTruncation(f.ids.inode(in.NodeId))
-	defer end()
-	if err := await(ctx, raised); err != nil {
-		return node.Attr{}, err
-	}
+	defer f.inodes.awaitRaise(f.ids.inode(in.NodeId))
 	number, hasHandle := in.GetFh()
 	h := f.handle(number)
 	if !hasHandle && size == 0 {

@@ -29,8 +29,7 @@ type refreshes struct {
 	// fills counts the requests after which the kernel may have had more pages, and droppedFills those before its last full drop.
 	fills, droppedFills uint64
 
-	truncations int           // in progress
-	raised      chan struct{} // closed when the last raise of the size is over; may be nil
+	raised chan struct{} // closed when the last raise of the size is over; may be nil
 }
 
 // catchUp waits until the kernel shows the newest version of which the node has heard.
@@ -154,7 +153,7 @@ var unreadable = sync.OnceValue(func() []byte {
 func (f *fileSystem) raiseSize(in *inode) {
 	c := f.inodes
 	c.mu.Lock()
-	if len(in.handles) == 0 || in.truncations > 0 { // The reply to a truncation sets the size.
+	if len(in.handles) == 0 {
 		c.mu.Unlock()
 		return
 	}
@@ -181,17 +180,12 @@ func notifyWithin(ctx context.Context, wait time.Duration, notify func()) {
 	task.WaitFor(ctx, task.Real, done, wait)
 }
 
-// beginTruncation keeps refreshes from raising the size until end is called. It returns what the truncation must wait for first.
-func (c *inodes) beginTruncation(number files.Inode) (raised <-chan struct{}, end func()) {
+// awaitRaise must precede the reply to a truncation. A raise that began earlier may have the old size, and must not follow that reply.
+func (c *inodes) awaitRaise(number files.Inode) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	in := c.held(number)
-	in.truncations++
-	return in.raised, func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		in.truncations--
-	}
+	raised := c.held(number).raised
+	c.mu.Unlock()
+	_ = await(context.Background(), raised) // It takes raiseWait at most.
 }
 
 // mayHavePages reports whether the kernel may hold valid pages of a handle's file.
