@@ -4,7 +4,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
@@ -16,6 +18,16 @@ import (
 // A copy equals the file's block, except as recorded here. The node need not keep the old bytes: a block is never overwritten
 // in place (F1), so it keeps the old extents, and its heartbeats list their version. The caller drops its copies soon after
 // the file has changed, which ends these records.
+//
+// A store of the value that a copy already held leaves no trace. So a store over another node's newer bytes may be found only in part.
+// The node makes that rare by giving out new copies, and fails the write-back where it finds such a store.
+
+const (
+	// wordBytes is the size of the aligned values that a merge never puts together from two nodes' stores.
+	wordBytes = 8
+	// A new copy is made without asking the name server for a tenth of the time that the file has been seen unchanged, within these bounds.
+	minTrust, maxTrust = 2 * time.Millisecond, time.Second
+)
 
 // copies describes the blocks whose copies differ from the file. It is guarded by FS.mu.
 type copies struct {
@@ -25,6 +37,8 @@ type copies struct {
 	layers []layer
 	// patches holds, by block, the bytes that went into a copy on top of its layer, or on top of the file's block.
 	patches map[uint64][]patch
+	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that there was no newer one.
+	loadedAt, confirmedAt time.Time
 }
 
 // layer is the part of a version that the next one has replaced. The volume 0 stands for a hole.
@@ -78,6 +92,20 @@ func (h *Handle) CopiesDropped(mark uint64) {
 		c.patches[block] = slices.DeleteFunc(list, func(p patch) bool { return p.number <= mark })
 	}
 	maps.DeleteFunc(c.patches, func(_ uint64, list []patch) bool { return len(list) == 0 })
+}
+
+// isDoubtful reports whether a new copy must wait for the name server's version of the file. That is so if a map may change the copy,
+// and another node may have written the file unnoticed: the kernel asks for nothing before a page fault. Programs that take
+// locks get the new version with those.
+func (f *file) isDoubtful() bool {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	c := &f.copies
+	if c.trackers == 0 || f.locked || f.changed || f.removed || f.locks != nil && len(f.locks.held) > 0 {
+		return false
+	}
+	trust := min(max(c.confirmedAt.Sub(c.loadedAt)/10, minTrust), maxTrust)
+	return f.fs.cfg.RT.Now().Sub(c.confirmedAt) > trust
 }
 
 // ExpectAppend says that the caller has put the bytes of an append into its copies, at the offset that it takes for the end.
@@ -222,9 +250,11 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	if err := f.readCopied(ctx, before, p, off); err != nil {
 		return err
 	}
-	for i := range p {
-		if p[i] != before[i] {
-			merged[i] = p[i]
+	for at := 0; at < len(p); at += wordBytes {
+		end := min(at+wordBytes, len(p))
+		if !mergeWord(merged[at:end], before[at:end], p[at:end]) {
+			return errs.New(errs.Conflict, "", "a shared map has stored at offset %d of inode %d, over another node's value that it had not seen", off+uint64(at), f.inode).
+				WithHint("open the file, or take a lock on it, after the other node has written")
 		}
 	}
 	if _, err := f.write(ctx, merged, off); err != nil {
@@ -238,6 +268,22 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 		}
 	})
 	return nil
+}
+
+// mergeWord puts into a word of the file the bytes in which a copy differs from what it held before. It fails if the two have
+// changed one byte differently, and the file alone another: the map may have stored that one too.
+func mergeWord(stored, before, copied []byte) (ok bool) {
+	var overlaps, mixes bool
+	for i := range stored {
+		differs := stored[i] != before[i] && stored[i] != copied[i]
+		if copied[i] == before[i] {
+			mixes = mixes || differs
+		} else {
+			overlaps = overlaps || differs
+			stored[i] = copied[i]
+		}
+	}
+	return !overlaps || !mixes
 }
 
 // readCopied turns p, the file's bytes at an offset, into those that their copies were given. current is what those hold now.

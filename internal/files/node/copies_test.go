@@ -2,12 +2,14 @@ package node
 
 import (
 	"bytes"
+	"encoding/binary"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filestest"
 )
@@ -92,6 +94,50 @@ func TestWritingCopiesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
 			if _, outdated, _ := c.h.Copies(); outdated {
 				t.Error("the node still keeps old versions for copies that are gone")
 			}
+		}
+	})
+}
+
+// filledElsewhere returns the pages of a file of zeros that one node has mapped, and a function that has another node fill it with 0xff.
+func filledElsewhere(t *testing.T, cell *filestest.Cell) (c *pageCache, fill func()) {
+	ctx := t.Context()
+	a, b := twoWriters(t, cell)
+	must(t, a.Truncate(ctx, files.BlockSize))
+	must(t, a.Sync(ctx))
+	must(t, b.Refresh(ctx))
+	b.TrackCopies()
+	return &pageCache{t, b, map[int][]byte{}}, func() {
+		_, err := a.WriteAt(ctx, bytes.Repeat([]byte{0xff}, files.BlockSize), 0)
+		must(t, err)
+		must(t, a.Sync(ctx))
+	}
+}
+
+func TestANewCopyHasWhatAnotherNodeHasJustWritten(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		c, fill := filledElsewhere(t, cell)
+		fill()
+		time.Sleep(2 * minTrust)
+		if got := c.page(0)[0]; got != 0xff {
+			t.Errorf("the copy begins with %#x", got)
+		}
+	})
+}
+
+func TestAMergeInventsNoValue(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		c, fill := filledElsewhere(t, cell)
+		page := c.page(0)
+		fill()
+		binary.LittleEndian.PutUint64(page, 5) // Only its first byte differs from the copy's zeros.
+		if err := c.h.WriteBack(t.Context(), page, 0); errs.KindOf(err) != errs.Conflict {
+			t.Errorf("the write-back returned %v", err)
+		}
+		got := make([]byte, 8)
+		_, err := c.h.ReadAt(t.Context(), got, 0)
+		must(t, err)
+		if value := int64(binary.LittleEndian.Uint64(got)); value != -1 {
+			t.Errorf("the file has %d", value)
 		}
 	})
 }

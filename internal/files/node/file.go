@@ -155,7 +155,9 @@ func (f *file) load(reply *filespb.Reply) {
 		f.fs.learn(reply.Positions)
 		f.extents = next
 		f.renew()
+		f.copies.loadedAt = f.fs.cfg.RT.Now()
 	}
+	f.copies.confirmedAt = f.fs.cfg.RT.Now()
 	f.attr = reported
 	f.stale = f.attr.Version < f.newest
 	f.markCommitted()

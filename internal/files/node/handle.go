@@ -42,6 +42,11 @@ func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) 
 
 // ReadCopy is ReadAt for whole blocks of which the caller keeps a copy, in place of any that it had.
 func (h *Handle) ReadCopy(ctx context.Context, p []byte, off uint64) (int, error) {
+	if h.f.isDoubtful() {
+		if err := h.f.fetch(ctx); err != nil {
+			return 0, err
+		}
+	}
 	return h.read(ctx, p, off, true)
 }
 
