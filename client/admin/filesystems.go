@@ -96,6 +96,9 @@ func (c *Client) UpgradeFileSystem(ctx context.Context, name string, dryRun bool
 	}
 	request := &filespb.UpgradeFileSystemRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume, DryRun: dryRun}
 	_, err = c.fileSystems().UpgradeFileSystem(ctx, request)
+	if errs.KindOf(err) == errs.Version && errs.HintOf(err) == "" { // The leader does not know the call.
+		return errs.New(errs.Version, op, "the metadata service runs an older release").WithHint("upgrade all servers first")
+	}
 	return errs.Wrap(err, "%s", op)
 }
 

@@ -123,6 +123,22 @@ func Descends(thread, ancestor uint32) bool {
 	return false
 }
 
+// HasOpen reports whether a thread or one of its ancestors has a descriptor of a file with some name, in any directory. It reads only
+// the descriptors' links, because a stat of their files would come back to the mount.
+func HasOpen(thread uint32, name string) bool {
+	for ; thread > 1; thread = numberIn(statusOf(thread), "PPid") {
+		dir := fmt.Sprintf("/proc/%d/fd/", thread)
+		descriptors, _ := os.ReadDir(dir) // none if the thread is gone
+		for _, d := range descriptors {
+			target, _ := os.Readlink(dir + d.Name())
+			if strings.HasSuffix(strings.TrimSuffix(target, " (deleted)"), "/"+name) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // threadStat holds some fields of proc_pid_stat(5). It is zero for a thread that is gone.
 type threadStat struct {
 	runnable   bool

@@ -52,31 +52,55 @@ func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
 	if !f.fs.SharesLocks() {
 		return nil
 	}
-	h.sharedMemory = protectedBy(h.name.name) != nil
+	shared, err := f.isSharedMemory(ctx, h.name)
+	h.sharedMemory.Store(shared)
 	switch {
-	case !h.Writable(): // Copies and backups may read it.
-		return nil
-	case h.sharedMemory:
+	case err != nil || !h.Writable(): // Copies and backups may read it.
+		return err
+	case shared:
 		return f.openSharedMemory(ctx, h)
-	case f.hasLMDBLockOpen(h.name):
-		return h.guard(ctx, locks.Group, true, node.WaitBriefly)
 	}
-	return nil
+	lockFile := f.openLMDBLock(h.name)
+	if lockFile == nil {
+		return nil
+	}
+	if !lockFile.sharedMemory.Swap(true) { // The database is new, and LMDB creates its lock file first.
+		if err := f.takeSharedMemory(ctx, lockFile, node.WaitBriefly); err != nil {
+			lockFile.sharedMemory.Store(false)
+			return err
+		}
+	}
+	return h.guard(ctx, locks.Group, true, node.WaitBriefly)
+}
+
+// isSharedMemory reports whether a name is that of a database's shared memory. Ordinary lock files can have the same suffixes,
+// but they have no data file beside them.
+func (f *fileSystem) isSharedMemory(ctx context.Context, name entryName) (bool, error) {
+	protected := protectedBy(name.name)
+	if protected == nil || name.name == lmdbLock {
+		return protected != nil, nil
+	}
+	data, err := f.fs.Lookup(ctx, name.dir, protected[0])
+	if _, refused := err.(syscall.Errno); refused {
+		return false, nil
+	}
+	return err == nil && isRegular(data), err
 }
 
 // guard takes a lock that lasts as long as the handle.
 func (h *handle) guard(ctx context.Context, kind locks.Kind, exclusive bool, wait node.Wait) error {
 	l := locks.Whole(kind, h.number, exclusive)
 	l.PID = fusemount.ProcessOf(h.opener)
-	return h.Lock(ctx, l, program{l.PID, l.PID}, wait)
+	return h.Lock(ctx, l, program{locker: l.PID, opener: l.PID}, wait)
 }
 
-func (f *fileSystem) hasLMDBLockOpen(data entryName) bool {
+// openLMDBLock returns a handle that can write the lock file of a data file, or nil.
+func (f *fileSystem) openLMDBLock(data entryName) *handle {
 	writes := func(h *handle) bool { return h.Writable() }
-	if data.name == lmdbData && f.inodes.handleAt(entryName{data.dir, lmdbLock}, writes) != nil {
-		return true
+	if h := f.inodes.handleAt(entryName{data.dir, lmdbLock}, writes); h != nil && data.name == lmdbData {
+		return h
 	}
-	return f.inodes.handleAt(entryName{data.dir, data.name + lmdbSuffix}, writes) != nil
+	return f.inodes.handleAt(entryName{data.dir, data.name + lmdbSuffix}, writes)
 }
 
 func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
@@ -119,7 +143,7 @@ func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.
 // guardLocking refuses locks on shared memory that another node uses. SQLite reads the file if it cannot open it for
 // writing, but not without a lock.
 func (f *fileSystem) guardLocking(ctx context.Context, h *handle) error {
-	if !h.sharedMemory || h.Holds(locks.Whole(locks.OneNode, h.number, true)) {
+	if !h.sharedMemory.Load() || h.Holds(locks.Whole(locks.OneNode, h.number, true)) {
 		return nil
 	}
 	err := f.takeSharedMemory(ctx, h, node.NoWait)

@@ -60,6 +60,7 @@
 //	    descriptor can write, and otherwise a second after such a descriptor's file has learned of the change. A refresh drops
 //	    the pages and raises the size, so the replies that its invalidation discards could only have told of a truncation.
 //	M13 The write-back of a mapped page changes only the bytes that the map has changed, and precedes the release of an exclusive lock.
+//	    It fails if it finds that the map has stored over a part of another node's value.
 //	M14 A file that a database uses as shared memory is open for writing, or locked, on one node at a time.
 //
 // inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, overtaking.go M10, append.go M11,

@@ -107,7 +107,7 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	ctx := context.Background()
 	_ = h.MayClose(ctx, true) // these fail only with their context
 	_ = f.ready(ctx, h)
-	if h.sharedMemory {
+	if h.sharedMemory.Load() {
 		f.commitProtected(ctx, h)
 	}
 	exclusive := h.Exclusive()

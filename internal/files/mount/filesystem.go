@@ -54,6 +54,9 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 	o.Mutable = true
 	o.Locks = fs.SharesLocks()
 	o.Writable = o.Writable && !fs.ReadOnly()
+	if o.Writable && !o.Locks {
+		o.Logger.Warn("locks hold only within this node, because a server runs release 0.3.0; mount again once all are upgraded")
+	}
 	f := newFileSystem(fs, o)
 	return fusemount.Start(f, dir, o.Options, f.ended)
 }

@@ -2,6 +2,7 @@ package mount
 
 import (
 	"context"
+	"slices"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -16,12 +17,28 @@ import (
 
 // program is a process that has taken a lock, with the one that has opened the file if the lock belongs to that open file.
 // A shell script opens a lock file, and has flock(1) lock it.
-type program struct{ locker, opener uint32 }
+type program struct {
+	locker, opener uint32
+	// inherited reports whether a thread has the open file from a parent that may have exited. It is nil for a process's own lock.
+	inherited func(thread uint32) bool
+}
 
 // Made implements node.Program. The processes that those two have started count too.
 func (p program) Made(ctx context.Context) bool {
 	thread, ok := fusemount.ThreadOf(ctx)
-	return ok && (fusemount.Descends(thread, p.locker) || fusemount.Descends(thread, p.opener))
+	if !ok {
+		return false
+	}
+	return fusemount.Descends(thread, p.locker) || fusemount.Descends(thread, p.opener) || p.inherited != nil && p.inherited(thread)
+}
+
+// mayHaveInherited reports whether a thread has a file with a handle's name open, which no other open of the file explains.
+func (c *inodes) mayHaveInherited(h *handle, thread uint32) bool {
+	c.mu.Lock()
+	all := slices.Clone(h.inode.handles)
+	c.mu.Unlock()
+	explains := func(other *handle) bool { return other != h && fusemount.Descends(thread, other.opener) }
+	return fusemount.HasOpen(thread, h.name.name) && !slices.ContainsFunc(all, explains)
 }
 
 func lockIn(in *fuse.LkIn) locks.Lock {
@@ -90,14 +107,15 @@ func (f *fileSystem) lock(ctx context.Context, h *handle, l locks.Lock, wait nod
 	if err := f.beforeLocking(ctx, h); err != nil {
 		return err
 	}
-	if downgrades := !l.Exclusive && h.HoldsExclusive(l); downgrades && !h.sharedMemory {
+	if downgrades := !l.Exclusive && h.HoldsExclusive(l); downgrades && !h.sharedMemory.Load() {
 		if err := f.writeBackMaps(ctx, h); err != nil {
 			return err
 		}
 	}
-	holder := program{l.PID, l.PID}
+	holder := program{locker: l.PID, opener: l.PID}
 	if l.Kind == locks.Flock {
 		holder.opener = h.opener
+		holder.inherited = func(thread uint32) bool { return f.inodes.mayHaveInherited(h, thread) }
 	}
 	return h.Lock(ctx, l, holder, wait)
 }
@@ -124,7 +142,7 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 		defer close(done)
 		ctx := context.Background()
 		_ = await(ctx, earlier)
-		if h.HoldsExclusive(l) && !h.sharedMemory {
+		if h.HoldsExclusive(l) && !h.sharedMemory.Load() {
 			_ = f.writeBackMaps(ctx, h) // It fails only with its context.
 		}
 		err = h.Unlock(ctx, l)

@@ -3,6 +3,7 @@ package mount
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -23,7 +24,7 @@ type handle struct {
 	// direct says that the kernel bypasses its pages for it, even without O_DIRECT.
 	direct bool
 	// sharedMemory says that it is a database's file of that kind: see databases.go.
-	sharedMemory bool
+	sharedMemory atomic.Bool
 	// pagesAt is what inode.pagesAt becomes once the open has returned.
 	pagesAt uint64
 

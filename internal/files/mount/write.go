@@ -24,6 +24,9 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		} else {
 			n, err = f.writeBuffered(ctx, h, in, data)
 		}
+		if err == nil && in.Uid != 0 { // The kernel may have missed a bit that another node has set (K1).
+			err = f.dropPrivileges(ctx, h)
+		}
 		return err
 	})
 	f.refreshSoon(h)

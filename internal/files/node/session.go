@@ -39,13 +39,18 @@ func (fs *FS) connect(ctx context.Context) (files.Session, error) {
 // openFirstSession also decides whether the node shares its locks. It does so only if every chunk server that may run the
 // name server knows them, because the kernel cannot go back to its own locks while the file system is mounted.
 func (fs *FS) openFirstSession(ctx context.Context, info *filespb.FileSystem) error {
-	share := info.Format >= files.LinksFormat || info.Format == files.FirstFormat && len(info.OldServers) == 0
+	share := AllowsSharedLocks(info)
 	reply, err := fs.openSession(ctx, share)
 	if share && errs.KindOf(err) == errs.Version { // The leader has taken an old server for a new one.
 		reply, err = fs.openSession(ctx, false)
 	}
 	fs.shared = reply.GetSharesLocks()
 	return err
+}
+
+// AllowsSharedLocks reports whether the servers let a new node of a file system share its locks.
+func AllowsSharedLocks(info *filespb.FileSystem) bool {
+	return info.Format >= files.LinksFormat || info.Format == files.FirstFormat && len(info.OldServers) == 0
 }
 
 func (fs *FS) openSession(ctx context.Context, share bool) (*filespb.Reply, error) {

@@ -31,7 +31,9 @@ func (l *hardLinks) isFurtherName(it item) bool {
 func (r *Restorer) addNames(ctx context.Context, links *hardLinks) error {
 	return pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) error {
 		for _, it := range links.further {
-			add := func(ctx context.Context, _ []byte) error { return it.wrap(r.addName(ctx, links.first[it.attr.Inode], it)) }
+			add := func(ctx context.Context, _ []byte) error {
+				return it.wrap(r.addName(ctx, links.first[it.attr.Inode], it))
+			}
 			if err := p.Go(add, nil); err != nil {
 				return err
 			}

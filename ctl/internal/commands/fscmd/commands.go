@@ -153,6 +153,9 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 		if fs.Problem != "" {
 			lines = append(lines, [2]string{"problem", fs.Problem})
 		}
+		if hasOldServers(ctx, cell, fs) {
+			lines = append(lines, [2]string{"locks", "not shared between nodes, because a server runs release 0.3.0"})
+		}
 		if fs.Health == "lost" || fs.State == "failing" {
 			lines = append(lines, [2]string{"next", "strake fs check " + fs.Name})
 		}

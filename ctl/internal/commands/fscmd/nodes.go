@@ -12,6 +12,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node"
 )
 
 // nameServerTimeout bounds the wait for a list from the name server.
@@ -56,13 +57,19 @@ func listNodes(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo)
 	}
 	list := []shownNode{}
 	for _, n := range reply.Nodes {
-		node := shownNode{Owner: n.Owner, Unresponsive: n.Silent, SharesLocks: n.SharesLocks, Writing: []string{}, WritingCount: n.Locks}
+		one := shownNode{Owner: n.Owner, Unresponsive: n.Silent, SharesLocks: n.SharesLocks, Writing: []string{}, WritingCount: n.Locks}
 		for _, path := range n.Writing {
-			node.Writing = append(node.Writing, string(path))
+			one.Writing = append(one.Writing, string(path))
 		}
-		list = append(list, node)
+		list = append(list, one)
 	}
 	return list
+}
+
+// hasOldServers reports whether a server's release keeps the nodes from sharing their locks.
+func hasOldServers(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) bool {
+	info, err := files.CellOf(cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})
+	return err == nil && !node.AllowsSharedLocks(info)
 }
 
 func printNodes(w io.Writer, list []shownNode) {
