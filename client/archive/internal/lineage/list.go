@@ -13,6 +13,23 @@ import (
 type List struct {
 	At      time.Time `json:"at"`
 	Volumes []Entry   `json:"volumes"`
+	Trace
+}
+
+// Trace says how far the names in a List have been compared with the manifests.
+type Trace struct {
+	// Traced are the names whose manifests have been read, in order. Later archives update the list themselves.
+	Traced []string `json:"traced,omitempty"`
+	// HighestID is that of all volumes in those manifests, in this list and in earlier ones.
+	HighestID uint64 `json:"highest_id,omitempty"`
+}
+
+// HasLeftOut reports whether one of some volumes is older than the list but not in it, as after an undelete.
+func (l List) HasLeftOut(live []Entry) bool {
+	known := l.byID()
+	return slices.ContainsFunc(live, func(e Entry) bool {
+		return e.IDs[0] <= l.HighestID && !slices.ContainsFunc(e.IDs, func(id uint64) bool { return known[id].IDs != nil })
+	})
 }
 
 // Entry is a volume of a List.
@@ -67,7 +84,7 @@ func (l List) FormerNames(name string) []string {
 }
 
 // Next returns the entries that replace those of l, and whether they differ. live has the IDs and names of the volumes
-// that exist now, and archived the names under which the store has archives.
+// that exist now, with any names that their manifests show, and archived the names under which the store has archives.
 func (l List) Next(live []Entry, archived map[string]bool) (next []Entry, changed bool) {
 	known := l.byID()
 	for _, e := range live {
@@ -77,8 +94,10 @@ func (l List) Next(live []Entry, archived map[string]bool) (next []Entry, change
 				was = found
 			}
 		}
-		for _, name := range append(slices.Clone(was.Former), was.Name) {
-			if archived[name] && name != e.Name {
+		names := slices.Concat(was.Former, []string{was.Name}, e.Former)
+		e.Former = nil
+		for _, name := range names {
+			if archived[name] && name != e.Name && !slices.Contains(e.Former, name) {
 				e.Former = append(e.Former, name)
 			}
 		}

@@ -76,11 +76,15 @@ func (p Prefix) UpdateList(ctx context.Context, cell *client.Cell, tenant string
 		if err != nil {
 			return err
 		}
+		trace, err := p.trace(ctx, cell.ID(), stored, directories, live)
+		if err != nil {
+			return err
+		}
 		next, changed := stored.Next(live, archived)
-		if !changed {
+		if !changed && slices.Equal(trace.Traced, stored.Traced) {
 			return nil
 		}
-		if err := p.Objects.Put(ctx, p.listDir(tenant)+cell.ID(), lineage.List{At: at, Volumes: next}.Encode()); err != nil {
+		if err := p.Objects.Put(ctx, p.listDir(tenant)+cell.ID(), lineage.List{At: at, Volumes: next, Trace: trace}.Encode()); err != nil {
 			return err
 		}
 	}
