@@ -121,7 +121,7 @@ func (w *world) runs() map[string]string {
 // addLinks adds all that needs the second format to the file system of runs.
 func (w *world) addLinks(on paths.Walker) {
 	ctx := w.Context()
-	for _, name := range []string{"d", "d/model", "sparse"} {
+	for _, name := range []string{"/", "d", "d/model", "sparse"} {
 		a, err := on.Stat(ctx, name, false)
 		xattr := &filespb.Xattr{Name: []byte("user.a=b"), Value: []byte("\x00\xff" + name)}
 		w.must(cmp.Or(err, second(on.FS.SetXattr(ctx, &filespb.SetXattr{Inode: uint64(a.Inode), Xattr: xattr}))))
@@ -183,7 +183,7 @@ func TestATarFileHasLinksPipesAndAttributes(t *testing.T) {
 		}
 		for name, want := range map[string]string{
 			"d/": `5  "\x00\xffd"`, "d/model": `0  "\x00\xffd/model"`, "sparse": `0  "\x00\xffsparse"`,
-			"same model": `1 d/model ""`, "pipe": `6  ""`, "socket": "",
+			"same model": `1 d/model ""`, "pipe": `6  ""`, "socket": "", "./": `5  "\x00\xff/"`,
 		} {
 			if got[name] != want {
 				w.Errorf("%s is %s, want %s", name, got[name], want)
