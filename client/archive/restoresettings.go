@@ -193,6 +193,8 @@ func (s *Store) restorePolicy(ctx context.Context, cell *client.Cell, from recor
 		return false, errs.New(errs.Conflict, "", "%s belongs to another cell; run this again with --policies-to and a new prefix", p.URL)
 	case err != nil:
 		return false, err
+	case effect.StoreError != nil && (effect.Archives != 0 || effect.Snapshots != 0):
+		return false, errs.Wrap(effect.StoreError, "the cell cannot list %s", p.URL)
 	case effect.Archives != 0 || effect.Snapshots != 0:
 		return false, errs.New(errs.Conflict, "", "it would delete snapshots or archives; set it with `strake policy set`")
 	}

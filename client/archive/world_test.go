@@ -193,7 +193,11 @@ func (b bucketJobs) RunArchiveJob(ctx context.Context, r *pb.RunArchiveJobReques
 	}
 	defer cell.Close()
 	return job.Runner{Open: func(p client.Policy) (store *archive.Store, err error) {
-		store = archive.NewStore(&process{bucket: b.w.bucket}, strings.TrimPrefix(p.URL, "s3://bucket/"))
+		objects := &process{bucket: b.w.bucket}
+		if strings.HasPrefix(p.URL, "s3://missing/") {
+			objects.before = func(string) error { return errs.New(errs.NotFound, "", "there is no such bucket") }
+		}
+		store = archive.NewStore(objects, strings.TrimPrefix(p.URL, "s3://bucket/"))
 		if p.KeyFile != "" {
 			_, err = store.UseKeyFile(p.KeyFile)
 		}

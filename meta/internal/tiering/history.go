@@ -117,9 +117,22 @@ func (h history) isDue(p policy, now time.Time) bool {
 	return p.Every > 0 && (h.PeriodUnix < now.Truncate(p.Every).Unix() || h.PeriodUnix > now.Unix())
 }
 
+// shortensHistoryOf reports whether p has a shorter period than old, and too few snapshots or archives to reach as far back.
+func (p policy) shortensHistoryOf(old policy) bool {
+	if p.Every == 0 || p.Every >= old.Every {
+		return false
+	}
+	tooFew := func(now, before int) bool {
+		return float64(now)*p.Every.Seconds() < float64(before)*old.Every.Seconds()
+	}
+	now, before := p.rule(), old.rule()
+	return tooFew(now.Snapshots, before.Snapshots) ||
+		p.URL != "" && old.URL != "" && tooFew(max(now.Snapshots, now.Archives), max(before.Snapshots, before.Archives))
+}
+
 // takenOver returns the history of a volume whose policy changes without an administrator having seen the effect (I2).
 func (h history) takenOver(old, next policy) history {
-	if !next.rule().KeepsSnapshotsOf(old.rule()) || !next.rule().KeepsArchivesOf(old.rule()) {
+	if !next.rule().KeepsSnapshotsOf(old.rule()) || !next.rule().KeepsArchivesOf(old.rule()) || next.shortensHistoryOf(old) {
 		h.KeptUpTo = max(h.KeptUpTo, h.Checked)
 	}
 	h.NewlyPlain = next.KeyFile == "" && (h.NewlyPlain || old.KeyFile != "")
@@ -160,6 +173,8 @@ func (s *setting) historyOfPattern(view *state.View) history {
 func (s *setting) seen(view *state.View, old policy, h history) history {
 	if s.adopt {
 		h.KeptUpTo = 0
+	} else if s.shortensHistoryOf(old) { // a preview shows only what the first job deletes
+		h.KeptUpTo = max(h.KeptUpTo, h.Checked)
 	}
 	wasPlain := old.isPlain() && !old.Unencrypted && old.storeID() == s.storeID() &&
 		!h.NewlyPlain && !storedHistory(view, old.patternHistoryKey()).NewlyPlain

@@ -33,7 +33,8 @@ Settings that you omit return to their defaults. If that or a lower number would
 or archives, the command names the archives and needs --yes.
 
 If a volume comes under a policy that keeps less in any other way, as when its own is removed, that policy
-leaves the snapshots and archives from before. --adopt applies the retention to those too.
+leaves the snapshots and archives from before. So does a shorter --every whose numbers reach less far back.
+--adopt applies the retention to those too.
 
 --s3-credentials is a file on every chunk server, in the format of ~/.aws/credentials. The cell stores
 only its path. It may also set addressing_style, server_side_encryption and sse_kms_key_id.
@@ -157,13 +158,31 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 	if layout.IsPattern(p.Volume) && coversNothing(ctx, cell, p) {
 		notes.Add("no volume matches " + p.Volume + " yet; check the spelling")
 	}
-	if now, _ := cell.Policy(ctx, p.Volume); now.KeepsEarlier { // it only adds a note
+	if p.Every > 0 && p.Every < old.Every && reachOf(p) < reachOf(old) {
+		notes.Add("with the shorter period, the newest snapshots and archives reach back " + layout.DurationText(reachOf(p)) + " instead of " + layout.DurationText(reachOf(old)))
+	}
+	if keepsEarlier(ctx, cell, p) {
 		notes.Add("the policy leaves the snapshots and archives that were kept from an earlier one; add --adopt to apply it to those too")
 	}
 	if effect.StoreError != nil {
 		notes.Add("the policy is set, but the cell could not check its store: " + effect.StoreError.Error())
 	}
 	return a.Print(p, func(w io.Writer) { printPolicies(w, []client.Policy{p}) })
+}
+
+// reachOf returns the time that a policy's history covers without its calendar settings.
+func reachOf(p client.Policy) time.Duration {
+	const longest = 1 << 62
+	return time.Duration(min(float64(p.Every)*float64(max(p.Keep, p.KeepArchives)), longest))
+}
+
+// keepsEarlier reports whether a policy, or a pattern's copy for any volume, leaves what is from before. It ignores errors.
+func keepsEarlier(ctx context.Context, cell *client.Cell, p client.Policy) bool {
+	if now, _ := cell.Policy(ctx, p.Volume); now.KeepsEarlier || !layout.IsPattern(p.Volume) {
+		return now.KeepsEarlier
+	}
+	all, _ := cell.Policies(ctx)
+	return slices.ContainsFunc(all, func(one client.Policy) bool { return one.From == p.Volume && one.KeepsEarlier })
 }
 
 func isTenant(ctx context.Context, cell *client.Cell, name string) bool {
