@@ -127,6 +127,38 @@ func TestFiltersFindLoginsAndRefusedCalls(t *testing.T) {
 	})
 }
 
+func TestATenantsLogHasTheRefusalsOfItsUsers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := startSecureCell(t, "90d")
+		c.user("bob", "vision", "bob")
+		c.user("sam", "speech", "sam")
+		c.ok("bob", "volume create vm --size 1MiB")
+		token := c.ok("0", "ca token --role client --tenant vision --name carol")
+		c.ok("carol", "login --token "+token)
+		c.refused("again", "login --token "+token, "permission-denied", "already used")
+		c.ok("0", "ca revoke client/bob --yes")
+		c.refused("bob", "volume ls", "unauthenticated", "revoked")
+		c.refused("sam", "volume rm vision/vm --yes", "not-found", "no access")
+		c.refused("sam", "volume rm own --yes", "not-found", "")
+		time.Sleep(2 * time.Second)
+
+		for who, line := range map[string]string{"0": "audit --tenant vision --failed", "carol": "audit --failed"} {
+			c.matches(who, line, `Join +permission-denied .*name=carol`)
+			c.matches(who, line, `unauthenticated +certificate=client/bob`)
+			c.hides(who, line, "sam")
+		}
+		c.matches("0", "audit --volume vision/vm --failed", `client/sam .*not-found`)
+		c.hides("sam", "audit --failed", "bob")
+		c.hides("sam", "audit --failed", "=own")
+
+		c.ok("dave", "login --token "+c.ok("0", "ca token --role client --tenant vision --name dave --until 120s"))
+		time.Sleep(3 * time.Minute) // in fake time
+		c.refused("dave", "volume ls", "unauthenticated", "")
+		time.Sleep(2 * time.Second)
+		c.matches("carol", "audit --failed", `certificate=client/dave`)
+	})
+}
+
 func TestRevokingAnAdministratorListsTheCertificatesFromTheirTokens(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startSecureCell(t, "90d")

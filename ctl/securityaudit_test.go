@@ -46,7 +46,7 @@ func TestJoinsAndRenewalsAreAudited(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		c.says("0", "audit --most 1000", alice+" token_by=admin/0 tenants=default")
-		c.says("0", "audit --tenant default", alice+" tenants=default")
+		c.says("0", "audit --tenant default --most 1000", alice+" tenants=default")
 		if n := strings.Count(c.ok("0", "audit --failed --most 1000"), "roles=client name=alice"); n == 0 || n >= thefts {
 			t.Errorf("%d of %d refusals were recorded", n, thefts)
 		}

@@ -267,7 +267,7 @@ func TestACertificateDecidesTheTenantAndRefusalsAreAudited(t *testing.T) {
 				seen = append(seen, e.Caller+" "+e.Call+" "+e.Result)
 			}
 			if !slices.Equal(seen, []string{"client/bob CreateVolume ok", "client/bob AcquireLease ok", "client/bob CreateSnapshots ok",
-				"client/bob OpenSession permission-denied", "client/bob RemoveTenant permission-denied"}) {
+				"client/bob OpenVolume not-found", "client/bob OpenSession permission-denied", "client/bob RemoveTenant permission-denied"}) {
 				return fmt.Errorf("it has %q", seen)
 			}
 			return nil

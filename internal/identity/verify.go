@@ -39,15 +39,47 @@ func (c *Credentials) VerifyAt(presented []*x509.Certificate, usage x509.ExtKeyU
 	l := c.current.Load()
 	peer, err := verify(presented, l.roots, usage, now)
 	if err != nil {
+		if was, ok := verifyBeforeItsEnd(presented, l.roots, usage, now); ok && was.Domain == l.id.Domain {
+			err = lapse{err, was}
+		}
 		return Peer{}, err
 	}
 	if peer.Domain != l.id.Domain {
 		return Peer{}, refuse(peer.Identity, "belongs to the trust domain %s, not %s", peer.Domain, l.id.Domain).WithHint(hintCell)
 	}
 	if err := c.stillTrusted(peer); err != nil {
-		return Peer{}, err
+		return Peer{}, lapse{err, peer}
 	}
 	return peer, nil
+}
+
+// lapse is the refusal of a certificate that a trusted CA has signed, but that is revoked or has ended.
+type lapse struct {
+	error
+	holder Peer
+}
+
+func (l lapse) Unwrap() error { return l.error }
+
+// LapsedHolder returns the peer that Verify has refused, if its certificate is genuine but is revoked or has ended.
+// It is for records, and gives no access.
+func LapsedHolder(refusal error) (Peer, bool) {
+	var l lapse
+	ok := errors.As(refusal, &l)
+	return l.holder, ok
+}
+
+// verifyBeforeItsEnd checks a certificate that has expired, or whose access has ended, as of its last second.
+func verifyBeforeItsEnd(presented []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage, now time.Time) (Peer, bool) {
+	end := presented[0].NotAfter
+	if id, err := Of(presented[0]); err == nil && id.Ended(end) {
+		end = id.Until
+	}
+	if now.Before(end) {
+		return Peer{}, false
+	}
+	peer, err := verify(presented, roots, usage, end.Add(-time.Second))
+	return peer, err == nil
 }
 
 // VerifyPinned checks a server's certificates against the one among them that has a key ID.

@@ -2,10 +2,14 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/internal/identity/ca"
+	"strake/internal/network"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/tenancy"
 )
@@ -34,7 +38,7 @@ func (s *Server) Refused(ctx context.Context, method string, err error) {
 // recordRefusal is Refused with the call's request, if that has been read.
 func (s *Server) recordRefusal(ctx context.Context, method string, request any, err error) {
 	if kind := errs.KindOf(err); s.leader.Leading() && (kind == errs.PermissionDenied || kind == errs.Unauthenticated) {
-		s.audit.Refused(ctx, tenancy.LogOf(ctx, s.store.View()), method, request, err)
+		s.audit.Refused(s.withClaimant(ctx, nil), tenancy.LogOf(ctx, s.store.View()), method, request, err)
 	}
 }
 
@@ -43,5 +47,32 @@ func (s *Server) WriteRefusals(ctx context.Context) { s.audit.Run(ctx) }
 
 // recordIssue records a join or a renewal. Any server may serve those.
 func (s *Server) recordIssue(ctx context.Context, issue audit.Issue, err error) {
+	if err != nil {
+		ctx = s.withClaimant(ctx, issue.Tenants)
+	}
 	s.audit.RecordIssue(ctx, tenancy.LogOf(ctx, s.store.View()), s.leader.Leading(), issue, err)
+}
+
+// withClaimant tells the audit log who is behind a refused call without a valid certificate: the holder of one that is revoked
+// or has ended, or of a token for some tenants. A later tenant of the same name does not learn of an earlier one's users.
+func (s *Server) withClaimant(ctx context.Context, ofToken []string) context.Context {
+	caller := network.Caller(ctx)
+	if caller.Refusal == nil {
+		return ctx
+	}
+	var c audit.Claimant
+	firstIssued := time.Unix(0, 0) // unknown, but the removal of a tenant deletes its tokens
+	tenants := ofToken
+	if holder, lapsed := identity.LapsedHolder(caller.Refusal); lapsed && len(ofToken) == 0 {
+		c.Certificate, tenants, firstIssued = holder.Identity.String(), holder.Tenants, ca.FirstIssued(holder.Leaf())
+	}
+	if len(ofToken) > 1 { // the entry names them all
+		tenants = nil
+	}
+	for _, name := range tenants {
+		if name != identity.AllTenants && tenancy.HasTenant(s.store.View(), []string{name}, firstIssued) {
+			c.Tenants = append(c.Tenants, name)
+		}
+	}
+	return audit.WithClaimant(ctx, c)
 }

@@ -13,7 +13,7 @@ import (
 
 func TestADryRunIsRecordedOnlyIfDenied(t *testing.T) {
 	recorded := func(r *pb.ReserveRequest, result errs.Kind) bool {
-		return call{method: pb.Meta_Reserve_FullMethodName, request: r, result: result}.isRecorded()
+		return call{method: pb.Meta_Reserve_FullMethodName, request: r, result: result, denied: isDenial(result)}.isRecorded()
 	}
 	dry := &pb.ReserveRequest{DryRun: true}
 	if recorded(dry, errs.OK) {

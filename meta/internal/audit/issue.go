@@ -42,8 +42,8 @@ func (l *Log) RecordIssue(ctx context.Context, tenant string, leader bool, issue
 	// Each call has its own ring, so that renewals push out neither joins nor other calls.
 	e := l.newEntry(ctx, tenant, issue.Call, issue.Call, &args, failure)
 	if l.announce(&e) && leader && l.on() {
-		var notices []entry
-		// A login has no certificate that would put it into its tenant's log. A refused one may be for an earlier tenant of that name.
+		notices := noticesOfRefusal(ctx, e)
+		// A login has no certificate that would put it into its tenant's log.
 		if issue.Call == "Join" && failure == nil && tenant == "" && len(issue.Tenants) == 1 && issue.Tenants[0] != identity.AllTenants {
 			notices = append(notices, e.noticeFor(issue.Tenants[0]))
 		}

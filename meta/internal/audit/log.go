@@ -150,7 +150,7 @@ func (l *Log) Run(ctx context.Context) {
 
 // add returns the batch that has the call's entry, or nil if the call gets none.
 func (l *Log) add(ctx context.Context, before *state.View, tenant, method string, request any, failure error) *batch {
-	c := call{caller: identity.FromContext(ctx), tenant: tenant, before: before, method: method, request: request, result: errs.KindOf(failure)}
+	c := call{caller: identity.FromContext(ctx), tenant: tenant, before: before, method: method, request: request, result: errs.KindOf(failure), denied: isDenial(failure)}
 	if c.result == errs.NotLeader || c.caller.Name == "" && !l.on() || !c.isRecorded() {
 		return nil
 	}
@@ -172,17 +172,20 @@ func (l *Log) add(ctx context.Context, before *state.View, tenant, method string
 	case tenant == "" && failure == nil:
 		return l.enqueue(e, noticesOf(e, before, request)...)
 	}
-	return l.enqueue(e)
+	return l.enqueue(e, noticesOfRefusal(ctx, e)...)
 }
 
 // newEntry describes a call. ring names the caller's ring that takes it if it succeeded.
 func (l *Log) newEntry(ctx context.Context, tenant, call, ring string, args *arguments, failure error) entry {
 	id := identity.FromContext(ctx)
+	if holder := claimantOf(ctx).Certificate; holder != "" {
+		args.addText("certificate", holder)
+	}
 	now, scope := l.store.Runtime.Now(), cmp.Or(tenant, "_"+id.Role.String())
 	e := entry{AtUnixMs: uint64(now.UnixMilli()), Caller: id.String(), Tenant: tenant, From: wire.CallerHost(ctx),
 		Call: clean(call), Arguments: clean(args.String()), Result: errs.KindOf(failure), ring: scope + "/" + ring}
 	if failure != nil {
-		e.Error, e.ring = args.errorText(failure), scope+"/"+ringOfFailure(e.Result)
+		e.Error, e.ring = args.errorText(failure), scope+"/"+ringOfFailure(failure)
 	}
 	return e
 }

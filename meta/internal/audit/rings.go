@@ -37,15 +37,12 @@ type call struct {
 	method  string
 	request any // nil if it was not read
 	result  errs.Kind
-}
-
-func isDenial(result errs.Kind) bool {
-	return result == errs.PermissionDenied || result == errs.Unauthenticated
+	denied  bool
 }
 
 // ringOfFailure keeps the errors that programs meet all the time from pushing out the calls that were denied.
-func ringOfFailure(result errs.Kind) string {
-	if isDenial(result) {
+func ringOfFailure(failure error) string {
+	if isDenial(failure) {
 		return ringDenied
 	}
 	return ringFailed
@@ -53,7 +50,7 @@ func ringOfFailure(result errs.Kind) string {
 
 // isRecorded reports whether a call of this kind goes into the log. It is cheap, because every call passes it.
 func (c call) isRecorded() bool {
-	if isDenial(c.result) {
+	if c.denied {
 		return true
 	}
 	switch r := c.request.(type) { // these are audited only in some forms
@@ -139,7 +136,7 @@ func (c call) ring(volumes []string) string {
 	lease, opens := c.request.(*pb.AcquireLeaseRequest)
 	_, reported := c.request.(*opspb.OpenReport)
 	switch {
-	case isDenial(c.result):
+	case c.denied:
 		return ringDenied
 	case all(c.isUnpublishedRank):
 		return "" // the entries of the manifest's volume stand for the whole checkpoint

@@ -13,6 +13,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/meta/internal/audit"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
@@ -41,8 +42,8 @@ func ownVolume(c *call, request proto.Message) error {
 
 // errForeign depends only on the request, so it does not tell whether the object exists.
 func (c *call) errForeign(other string) error {
-	return errs.New(errs.NotFound, "", "tenant %s has no access to such a volume or tag of tenant %.63s", c.tenant, other).
-		WithHint("other tenants can share tags for reading and cloning; `strake tag shares` lists them")
+	return audit.AsDenial(errs.New(errs.NotFound, "", "tenant %s has no access to such a volume or tag of tenant %.63s", c.tenant, other).
+		WithHint("other tenants can share tags for reading and cloning; `strake tag shares` lists them"))
 }
 
 func (c *call) owns(id layout.VolumeID) bool {
