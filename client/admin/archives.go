@@ -268,8 +268,8 @@ func policyHistory(p *pb.Policy) *PolicyHistory {
 	return &PolicyHistory{Snapshots: p.OwnSnapshots, KeptUpTo: p.KeptUpTo, SnapshotDue: p.SnapshotDue, WasPlain: p.WasPlain}
 }
 
-// ReportArchiveRemoval gives the cell the event and the audit entry for an archive that it has had removed. It is for
-// package archive, and needs the certificate of a chunk server or an administrator.
+// ReportArchiveRemoval gives the cell the event and the audit entry for an archive that has been removed. A caller who is
+// confined to a tenant may report only that tenant's archives.
 func (c *Client) ReportArchiveRemoval(ctx context.Context, name, reason string) error {
 	op := "report the removal of archive " + name
 	n, err := c.session.ParseSnapshot(op, name)

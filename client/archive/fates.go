@@ -108,6 +108,31 @@ func (s *Store) SetExpiry(ctx context.Context, archives []Info, at time.Time) er
 	return nil
 }
 
+// Recoverable returns those of some archives, as List has returned them, whose volume a cell has or can still undelete.
+// It asks the cell, and does not depend on what the store has been told.
+func (s *Store) Recoverable(ctx context.Context, cell *client.Cell, archives []Info) ([]Info, error) {
+	asked, found := map[string]bool{}, map[string]bool{}
+	for _, a := range archives {
+		tenant := a.name().Tenant
+		if a.Cell != cell.ID() || asked[tenant] {
+			continue
+		}
+		asked[tenant] = true
+		for _, removed := range []bool{true, false, true} { // a volume that is removed or undeleted meanwhile is in one of the lists
+			volumes, err := cell.Volumes(ctx, tenant, removed)
+			if err != nil {
+				return nil, err
+			}
+			for _, v := range volumes {
+				for _, own := range archivesOf(archives, cell.ID(), v) {
+					found[own.Name] = true
+				}
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(archives), func(a Info) bool { return !found[a.Name] }), nil
+}
+
 // RemoveDue removes the archives whose date has come, unless their volume can still be undeleted. It forgets the dates
 // of those whose volume has been. Chunk servers call it every hour. tenant is as for RecordVolumes.
 func (s *Store) RemoveDue(ctx context.Context, cell *client.Cell, tenant string) error {
@@ -131,7 +156,7 @@ func (s *Store) RemoveDue(ctx context.Context, cell *client.Cell, tenant string)
 }
 
 func (s *Store) removeDueOf(ctx context.Context, cell *client.Cell, n layout.VolumeName, dates prefix.Expiries, undeletable []client.VolumeInfo) error {
-	list, err := s.List(ctx, n.String())
+	list, err := s.listDirectories(ctx, []layout.VolumeName{n})
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,8 @@ func (src *source) fileSystemImages(ctx context.Context, b transfer.Builder, met
 	index := tree.Index()
 	meter.total = bytes
 	images := make([]format.Image, 1+len(numbers))
-	if images[0], err = imageOf(0, index, index.Extents(ctx, 0, index.Size())); err != nil {
+	images[0], err = imageOf(0, index, index.Extents(ctx, 0, index.Size()))
+	if err != nil {
 		return nil, err
 	}
 	meter.total += images[0].Content

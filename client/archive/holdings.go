@@ -50,18 +50,7 @@ func (s *Store) holdings(ctx context.Context, pattern string) (all []*holding, _
 // holdingOf returns the holding of a name that the caller has chosen. If no volume has that name any more, or it is
 // that of one archive, it stands for the archives that were made under it.
 func (s *Store) holdingOf(ctx context.Context, n layout.VolumeName) *holding {
-	directories := []layout.VolumeName{n}
-	if n.Snapshot == "" {
-		lists, _ := s.root().Lists(ctx, n.Tenant) // holdingsIn meets the error again
-		for _, l := range lists {
-			for _, former := range l.FormerNames(n.Volume) {
-				if other := (layout.VolumeName{Tenant: n.Tenant, Volume: former}); !slices.Contains(directories, other) {
-					directories = append(directories, other)
-				}
-			}
-		}
-	}
-	found := s.holdingsIn(ctx, directories)
+	found := s.holdingsIn(ctx, s.directoriesOf(ctx, n))
 	h := found[headOf(n)]
 	vacated := len(h.archives) == 0
 	for _, name := range slices.Sorted(maps.Keys(found)) {
@@ -77,6 +66,23 @@ func (s *Store) holdingOf(ctx context.Context, n layout.VolumeName) *holding {
 	}
 	oldestFirst(h.archives)
 	return h
+}
+
+// directoriesOf returns a name and, unless it is that of one archive, the former names of the volume that has it.
+func (s *Store) directoriesOf(ctx context.Context, n layout.VolumeName) []layout.VolumeName {
+	directories := []layout.VolumeName{n}
+	if n.Snapshot != "" {
+		return directories
+	}
+	lists, _ := s.root().Lists(ctx, n.Tenant) // follow meets the error again
+	for _, l := range lists {
+		for _, former := range l.FormerNames(n.Volume) {
+			if other := (layout.VolumeName{Tenant: n.Tenant, Volume: former}); !slices.Contains(directories, other) {
+				directories = append(directories, other)
+			}
+		}
+	}
+	return directories
 }
 
 // holdingsIn reads some directories of one tenant, and returns their holdings by name.

@@ -175,9 +175,6 @@ func (s *Store) removeExpired(ctx context.Context, cell *client.Cell, list []Inf
 }
 
 func reportRemoval(ctx context.Context, cell *client.Cell, name, reason string) error {
-	if cell.Tenant() != "" { // a tenant's own program applies a policy, and may not add events
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 	defer cancel()
 	return cell.ReportArchiveRemoval(ctx, name, reason)

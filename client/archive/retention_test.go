@@ -165,7 +165,7 @@ func TestAChangeOfPolicyWithoutAPreviewDeletesNothing(t *testing.T) {
 				w.setAsPreviewed(w.policy("*/*", 1)) // the same again, as configuration management does
 				w.periods(2)
 				w.wantKept(history)
-				if now := w.archives("v"); len(history) != 3 || len(now) != 4 {
+				if now := slices.DeleteFunc(w.archives("v"), func(name string) bool { return !strings.HasPrefix(name, "v@") }); len(history) != 3 || len(now) != 4 {
 					w.Fatalf("%v became %v, and the new policy should keep one of its own", history, now)
 				}
 				adopting := w.policy("v", 1)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"strake/client/archive/internal/crypt"
@@ -159,11 +160,21 @@ func isComplete(r repo.Record) bool { return !r.Draft && r.Err == nil }
 
 // List returns the archives of a volume, or of a tenant if name is "TENANT/", or all of them if
 // it is empty. The archives of each volume are in the order in which their snapshots were taken.
-func (s *Store) List(ctx context.Context, name string) (list []Info, _ error) {
+// A volume's name also selects the archives that it has under its former names.
+func (s *Store) List(ctx context.Context, name string) ([]Info, error) {
 	volumes, err := s.root().Volumes(ctx, name)
 	if err != nil {
 		return nil, errs.Wrap(err, "list archives")
+	} else if name == "" || strings.HasSuffix(name, "/") {
+		return s.listDirectories(ctx, volumes)
 	}
+	head := headOf(volumes[0])
+	list, err := s.listDirectories(ctx, s.directoriesOf(ctx, volumes[0]))
+	return inOrderTaken(slices.DeleteFunc(list, func(a Info) bool { return headOf(a.name()) != head && a.RenamedTo != head })), err
+}
+
+// listDirectories returns the archives that were made under some names, which are sorted by tenant.
+func (s *Store) listDirectories(ctx context.Context, volumes []layout.VolumeName) (list []Info, _ error) {
 	for _, tenant := range byTenant(volumes) {
 		var archives []Info
 		for _, n := range tenant {
@@ -217,10 +228,14 @@ func (s *Store) listVolume(ctx context.Context, n layout.VolumeName) (list []Inf
 		}
 		list[i].Evicted = evicted
 	}
+	return inOrderTaken(list), nil
+}
+
+func inOrderTaken(list []Info) []Info {
 	slices.SortStableFunc(list, func(a, b Info) int {
 		return cmp.Or(a.TakenAt.Compare(b.TakenAt), cmp.Compare(a.origin.Snapshot, b.origin.Snapshot))
 	})
-	return list, nil
+	return list
 }
 
 // describe is infoOf with the damage that is known.

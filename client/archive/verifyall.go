@@ -31,7 +31,7 @@ type VerifyOptions struct {
 // VerifyAll checks the archives that a pattern of List names, and calls report for each. It downloads an
 // object once, however many archives share it, and compares every block with its SHA-256. It records
 // damage as Verify does, and continues after a failure. It also fails for all that RestoreAll would miss,
-// such as data without a manifest, or an unfinished archive that is not a policy's next one.
+// such as a volume with data but no manifest at all, or an unfinished archive that is not a policy's next one.
 //
 // Errors: ErrNotFound (there is no archive), the kind of the first failure, and those of package s3.
 func (s *Store) VerifyAll(ctx context.Context, pattern string, o VerifyOptions, report func(Result, error)) error {

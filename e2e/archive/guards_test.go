@@ -92,7 +92,8 @@ func testRemovedVolumes(s *site) {
 	s.refused("volume show dropped", "not-found", "")
 	s.refused("archive restore --all "+store+" --policies-to "+store, "conflict", "could not be restored") // the prefix is the first cell's
 	s.wantText("archive restore --all "+store+" --policies-to "+store+"2", "dropped had been removed, and is back")
-	s.wantText("archive expire "+store+" --on 2020-01-01 --yes", "is removed")
+	s.refused("archive expire "+store+" --on 2020-01-01 --yes", "invalid-argument", "another cell")
+	s.wantText("archive expire "+store+" --on 2020-01-01 --yes --force", "is removed")
 	s.wantText("archive ls dropped "+store, "no archives")
 }
 

@@ -177,7 +177,7 @@ type WitnessClient interface {
 	// OpenForWriting and OpenForReading say that a mount has begun, or that a server has admitted a client of its own.
 	OpenForWriting(ctx context.Context, in *OpenReport, opts ...grpc.CallOption) (*Witnessed, error)
 	OpenForReading(ctx context.Context, in *OpenReport, opts ...grpc.CallOption) (*Witnessed, error)
-	// RemoveArchive says that a chunk server has removed an archive.
+	// RemoveArchive says that a chunk server or a command has removed an archive.
 	RemoveArchive(ctx context.Context, in *RemovalReport, opts ...grpc.CallOption) (*Witnessed, error)
 }
 
@@ -228,7 +228,7 @@ type WitnessServer interface {
 	// OpenForWriting and OpenForReading say that a mount has begun, or that a server has admitted a client of its own.
 	OpenForWriting(context.Context, *OpenReport) (*Witnessed, error)
 	OpenForReading(context.Context, *OpenReport) (*Witnessed, error)
-	// RemoveArchive says that a chunk server has removed an archive.
+	// RemoveArchive says that a chunk server or a command has removed an archive.
 	RemoveArchive(context.Context, *RemovalReport) (*Witnessed, error)
 	mustEmbedUnimplementedWitnessServer()
 }

@@ -156,5 +156,5 @@ var methods = map[string]Policy{
 
 	"Witness/OpenForReading": {meta, users, OwnVolume, reading},
 	"Witness/OpenForWriting": {meta, users, OwnVolume, audited},
-	"Witness/RemoveArchive":  {meta, admins | chunk, Refused, lasting},
+	"Witness/RemoveArchive":  {meta, users, OwnVolume, lasting},
 }

@@ -110,7 +110,8 @@ func (b *Builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset in
 func (b *Builder) baseLeaf(ctx context.Context, offset int64) (_ format.Leaf, err error) {
 	if at := offset - offset%format.PageBytes; b.basePage == nil || b.basePageAt != at {
 		b.basePageAt = at
-		if b.basePage, err = b.Repo.Page(ctx, b.Base, at); repo.IsUnreadable(err) {
+		b.basePage, err = b.Repo.Page(ctx, b.Base, at)
+		if repo.IsUnreadable(err) {
 			b.basePage = &format.Page{}
 			b.Base.Pages = slices.DeleteFunc(slices.Clone(b.Base.Pages), func(p format.PageRef) bool { return p.Offset == at })
 		} else if err != nil {

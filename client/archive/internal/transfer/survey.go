@@ -41,7 +41,8 @@ func SurveyImage(ctx context.Context, r repo.Repo, image format.Image, progress 
 		s.Intact.Content += bytes
 		progress(bytes)
 	}
-	if s.Intact.Digest, err = Read(ctx, r, s.Intact, count, s.Fetch, nil); err != nil {
+	s.Intact.Digest, err = Read(ctx, r, s.Intact, count, s.Fetch, nil)
+	if err != nil {
 		return s, err
 	}
 	if len(s.Lost) == 0 {

@@ -1,6 +1,7 @@
 package archivecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"strake/client"
 	"strake/client/archive"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
@@ -21,11 +23,15 @@ for good. The command covers the whole store, one tenant, or the removed volumes
 the archives, and needs --yes. Volumes that are removed later get no date.
 
 A cell deletes the archives within an hour of the date, if one of its policies writes to the store. It
-waits while the volume can be undeleted. If the date has passed, the command deletes them itself.`
+waits while the volume can be undeleted. If the date has passed, the command deletes them itself.
+
+The command first asks the cell which volumes are removed, and never deletes the archives of one that
+exists or can be undeleted. If it cannot ask the archives' cell, it says so, and deletes only with --force.`
 
 func (a *app) expire() *cobra.Command {
 	on := cli.Moment{Ahead: true}
-	var never, yes bool
+	var never bool
+	var o expiring
 	c := a.withStore(&cobra.Command{
 		Use: "expire s3://BUCKET/PREFIX [VOLUME|TENANT/]", Short: "give the archives of removed volumes a date on which they are deleted", Long: expireHelp,
 		Args:    func(c *cobra.Command, args []string) error { return cli.ExactArgs(min(max(len(args), 1), 2))(c, args) },
@@ -36,29 +42,152 @@ func (a *app) expire() *cobra.Command {
 		} else if doubt := on.Doubt(); doubt != "" {
 			return cli.Usagef("--on %s", doubt)
 		}
-		list, err := archivesOfRemoved(c.Context(), store, a.scope(args))
-		if err != nil {
-			return err
+		o.store, o.scope, o.on = store, a.scope(args), on.Time
+		if never {
+			return a.keepForGood(c.Context(), o)
 		}
-		if !never && !yes {
-			return errs.New(errs.InvalidArgument, "set the expiry in "+store.URL(), "%s would be deleted on %s: %s", layout.CountText(len(list), "archive", "archives"),
-				cli.TimeText(on.Time, ""), strings.Join(namesOf(list), ", ")).WithHint("add --yes to set that date")
-		}
-		if err := store.SetExpiry(c.Context(), list, on.Time); err != nil {
-			return err
-		}
-		due := !never && on.Before(time.Now())
-		for i := 0; due && i < len(list); i++ {
-			if _, err := store.Remove(c.Context(), list[i].Name, archive.RemoveOptions{WithCell: a.WithCell}); err != nil {
-				return err
-			}
-		}
-		return a.printExpiry(expiry{namesOf(list), on.UTC(), due})
+		return a.withCellIfAny(c.Context(), func(cell *client.Cell, absent error) error {
+			o.cell, o.absent = cell, absent
+			return a.runExpiry(c.Context(), o)
+		})
 	})
 	c.Flags().Var(&on, "on", "the date or time, or how long from now, such as 90d, 3mo or 1y")
 	c.Flags().BoolVar(&never, "never", false, "take their date away, and keep them")
-	c.Flags().BoolVar(&yes, "yes", false, "confirm that the archives will be deleted")
+	c.Flags().BoolVar(&o.yes, "yes", false, "confirm that the archives will be deleted")
+	c.Flags().BoolVar(&o.force, "force", false, "delete although the archives' cell cannot confirm that their volumes are gone")
 	return c
+}
+
+// expiring is a run of `archive expire`.
+type expiring struct {
+	store      *archive.Store
+	scope      string
+	on         time.Time
+	yes, force bool
+	cell       *client.Cell // nil if it does not answer
+	absent     error        // says why
+}
+
+// expiryPlan is what a run does once it is confirmed.
+type expiryPlan struct {
+	due      bool
+	archives []archive.Info
+	waiting  []archive.Info // they are due, but their volumes can be undeleted
+	doubt    string         // says which marks the cell has not confirmed
+}
+
+// canAsk reports whether the cell can say what has become of an archive's volume.
+func (o expiring) canAsk(a archive.Info) bool {
+	return o.cell != nil && a.Cell == o.cell.ID() && (o.cell.Tenant() == "" || strings.HasPrefix(qualified(a.Name), o.cell.Tenant()+"/"))
+}
+
+// plan brings the store's marks up to date if it can, and then selects the archives.
+func (o expiring) plan(ctx context.Context) (p expiryPlan, _ error) {
+	list, err := archivesIn(ctx, o.store, o.scope)
+	if i := slices.IndexFunc(list, o.canAsk); err == nil && i >= 0 {
+		tenant, _, _ := strings.Cut(qualified(list[i].Name), "/")
+		err = o.store.RecordVolumes(ctx, o.cell, tenant)
+	}
+	if err == nil {
+		p.archives, err = archivesOfRemoved(ctx, o.store, o.scope)
+	}
+	if err != nil {
+		return p, err
+	}
+	if unchecked := slices.DeleteFunc(slices.Clone(p.archives), o.canAsk); len(unchecked) > 0 {
+		why := "they are of another cell or tenant"
+		if o.absent != nil {
+			why = o.absent.Error()
+		}
+		p.doubt = "the store's marks for " + namesText(unchecked) + " may be out of date, so their volumes may still exist; their cell was not asked: " + why
+	}
+	p.due = o.on.Before(time.Now())
+	if p.due && o.cell != nil {
+		p.waiting, err = o.store.Recoverable(ctx, o.cell, slices.DeleteFunc(slices.Clone(p.archives), func(a archive.Info) bool { return !o.canAsk(a) }))
+		p.archives = slices.DeleteFunc(p.archives, func(a archive.Info) bool { return slices.Contains(p.waiting, a) })
+	}
+	return p, err
+}
+
+// preview returns an error that says what the plan would do, unless the flags confirm it.
+func (o expiring) preview(p expiryPlan) error {
+	needsForce := p.due && p.doubt != ""
+	if o.yes && (o.force || !needsForce) {
+		return nil
+	}
+	when, hint := "on "+cli.TimeText(o.on, ""), "add --yes to set that date"
+	if p.due {
+		when, hint = "now", "add --yes to confirm that"
+	}
+	var parts []string
+	if len(p.archives) > 0 {
+		parts = append(parts, layout.CountText(len(p.archives), "archive", "archives")+" would be deleted "+when+": "+namesText(p.archives))
+	}
+	if len(p.waiting) > 0 {
+		parts = append(parts, namesText(p.waiting)+" would get the date, but stay while the volume can be undeleted")
+	}
+	if p.doubt != "" {
+		parts = append(parts, p.doubt)
+	}
+	if needsForce {
+		hint = "name their cell with --cell; if it no longer exists, add --yes and --force"
+	}
+	return errs.New(errs.InvalidArgument, "set the expiry in "+o.store.URL(), "%s", strings.Join(parts, "; ")).WithHint("%s", hint)
+}
+
+func (a *app) runExpiry(ctx context.Context, o expiring) error {
+	p, err := o.plan(ctx)
+	if err == nil {
+		err = o.preview(p)
+	}
+	if err != nil {
+		return err
+	}
+	if p.doubt != "" {
+		a.NewNotes().Add(p.doubt)
+	}
+	dated := p.archives
+	if p.due { // the deletions come first, so that a failure leaves no date behind
+		if err := a.deleteDue(ctx, o, p.archives); err != nil {
+			return err
+		}
+		dated = p.waiting
+	}
+	if err := o.store.SetExpiry(ctx, dated, o.on); err != nil {
+		return &errs.Error{Kind: errs.KindOf(err), Message: "some of the archives may have the date", Cause: err,
+			Hint: "`strake archive ls` shows which; run the command again, or take the date away with --never"}
+	}
+	return a.printExpiry(expiry{namesOf(p.archives), o.on.UTC(), p.due && len(p.archives) > 0, namesOf(p.waiting)})
+}
+
+// deleteDue stops at the first failure, and then says what it has deleted.
+func (a *app) deleteDue(ctx context.Context, o expiring, list []archive.Info) error {
+	options := archive.RemoveOptions{}
+	if o.cell != nil {
+		options = archive.InCell(o.cell)
+	}
+	for deleted, one := range list {
+		_, gone, err := removeArchive(ctx, o.store, qualified(one.Name), options)
+		if gone {
+			deleted++
+			a.recordRemoval(ctx, o.cell, o.absent, one, "its volume was removed, and `strake archive expire` has deleted it")
+		}
+		if err != nil {
+			return errs.Wrap(err, "deleted %s, and no date was set", cmp.Or(namesText(list[:deleted]), "nothing"))
+		}
+	}
+	return nil
+}
+
+func (a *app) keepForGood(ctx context.Context, o expiring) error {
+	list, err := archivesOfRemoved(ctx, o.store, o.scope)
+	if err == nil {
+		err = o.store.SetExpiry(ctx, list, time.Time{})
+	}
+	if err != nil {
+		return err
+	}
+	return a.printExpiry(expiry{Archives: namesOf(list)})
 }
 
 // expiry is the result of `archive expire`.
@@ -66,6 +195,8 @@ type expiry struct {
 	Archives  []string  `json:"archives"`
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
 	Removed   bool      `json:"removed"`
+	// Waiting are further archives, whose date has passed while their volumes can be undeleted.
+	Waiting []string `json:"waiting,omitempty"`
 }
 
 func (a *app) printExpiry(e expiry) error {
@@ -75,16 +206,19 @@ func (a *app) printExpiry(e expiry) error {
 	} else if e.ExpiresAt.IsZero() {
 		outcome = "does not expire"
 	}
+	e.Archives = cli.OrEmpty(e.Archives)
 	return a.Print(e, func(w io.Writer) {
 		for _, name := range e.Archives {
 			fmt.Fprintln(w, name, outcome)
 		}
+		for _, name := range e.Waiting {
+			fmt.Fprintln(w, name, "stays while its volume can be undeleted, and expires after that")
+		}
 	})
 }
 
-// archivesOfRemoved returns the archives of the removed volumes in a scope of Store.List. A volume's name selects
-// the archives under its former names too.
-func archivesOfRemoved(ctx context.Context, store *archive.Store, scope string) ([]archive.Info, error) {
+// archivesIn returns the archives in a scope of Store.List. A volume's name selects the archives under its former names too.
+func archivesIn(ctx context.Context, store *archive.Store, scope string) ([]archive.Info, error) {
 	var volume string
 	if scope != "" && !strings.HasSuffix(scope, "/") {
 		n, err := layout.ParseVolumeName(scope)
@@ -94,9 +228,15 @@ func archivesOfRemoved(ctx context.Context, store *archive.Store, scope string) 
 		scope, volume = n.Tenant+"/", n.String()
 	}
 	list, err := store.List(ctx, scope)
-	list = slices.DeleteFunc(list, func(a archive.Info) bool {
-		return !a.Removed || volume != "" && a.RenamedTo != volume && !strings.HasPrefix(a.Name, volume+"@")
-	})
+	return slices.DeleteFunc(list, func(a archive.Info) bool {
+		return volume != "" && a.RenamedTo != volume && !strings.HasPrefix(a.Name, volume+"@")
+	}), err
+}
+
+// archivesOfRemoved is archivesIn for the volumes that the store marks as removed.
+func archivesOfRemoved(ctx context.Context, store *archive.Store, scope string) ([]archive.Info, error) {
+	list, err := archivesIn(ctx, store, scope)
+	list = slices.DeleteFunc(list, func(a archive.Info) bool { return !a.Removed })
 	if err == nil && len(list) == 0 {
 		err = errs.New(errs.NotFound, "set the expiry in "+store.URL(), "it has no archives of such a removed volume").
 			WithHint("`strake archive ls` marks those of removed volumes; `strake archive rm` removes any archive")
@@ -110,3 +250,5 @@ func namesOf(list []archive.Info) (names []string) {
 	}
 	return names
 }
+
+func namesText(list []archive.Info) string { return strings.Join(namesOf(list), ", ") }

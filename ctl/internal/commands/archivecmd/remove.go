@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"strake/client"
 	"strake/client/archive"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
@@ -17,7 +18,8 @@ const removeHelp = `Remove an archive, complete or not, and delete the objects t
 archives stay intact, also those that are being created.
 
 If a tag was evicted to the archive, the command asks the tag's cell, and refuses while the tag
-needs it. Otherwise it needs no cell.
+needs it. Otherwise it needs no cell. If the archive's cell answers, it gets an event
+that names the archive.
 
 If your tenant is not "default", write TENANT/NAME@SNAPSHOT or give --tenant.`
 
@@ -38,7 +40,14 @@ func (a *app) remove() *cobra.Command {
 			return refuseRemoval(c.Context(), store, name)
 		}
 		o.WithCell = a.WithCell
-		r, err := store.Remove(c.Context(), name, o)
+		listed, _ := store.List(c.Context(), name) // it only finds the archive's cell, and the removal meets the error again
+		r, gone, err := removeArchive(c.Context(), store, name, o)
+		if gone {
+			_ = a.withCellIfAny(context.WithoutCancel(c.Context()), func(cell *client.Cell, absent error) error {
+				a.recordRemoval(c.Context(), cell, absent, append(listed, archive.Info{Name: name})[0], "it was removed with `strake archive rm`")
+				return nil
+			})
+		}
 		if err != nil {
 			return err
 		}
@@ -47,7 +56,7 @@ func (a *app) remove() *cobra.Command {
 		})
 	})
 	c.Flags().BoolVar(&yes, "yes", false, "confirm the removal")
-	c.Flags().BoolVar(&o.Force, "force", false, "do not ask the cell: for a cell that no longer exists. An evicted tag's data is lost")
+	c.Flags().BoolVar(&o.Force, "force", false, "do not ask whether a tag needs it: for a cell that no longer exists. An evicted tag's data is lost")
 	return c
 }
 

@@ -29,7 +29,8 @@ interruption, run the same command again; a checkpoint starts over.
 or TENANT/. It continues after a failure, lists what it could not restore, and then exits with 1.
 A renamed volume gets its last name. Removed volumes come back too, unless you give --skip-removed.
 It also restores the classes, tenants and policies that the cell lacks. With --policies-to, a policy that
-it cannot restore is a failure.
+it cannot restore is a failure. If a volume's newest manifest is missing from the store, it restores the
+archive before that one, and does not notice.
 
 --to-file needs no cell. A snapshot or tag becomes a sparse raw image, a file system a tar file, and a
 checkpoint a directory that PyTorch loads.

@@ -42,7 +42,7 @@ func (a *app) restoreToFile(ctx context.Context, store *archive.Store, name, pat
 	if err != nil {
 		return err
 	}
-	// A tar file shows all files to whoever may read it, whatever their own modes.
+	// Anyone who can read a tar file can read every file in it, regardless of their permissions.
 	private := slices.ContainsFunc(listed, func(a archive.Info) bool { return a.Key != "" || a.FileSystem })
 	return a.WithTargetOptions(ctx, path, hostio.TargetOptions{Note: a.NewNotes().Add, Overwrite: force, Private: private}, func(to *hostio.Target) error {
 		r, err := withProgress(a, func(p archive.Progress) (archive.Salvaged, error) {

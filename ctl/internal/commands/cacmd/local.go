@@ -79,7 +79,8 @@ management. It needs the CA's key and no running cell. Credentials for the role 
 the CA's key.`,
 		Example: "  strake ca issue --role client --tenant vision --name ci --out ./ci\n  strake ca issue --role monitor --name prometheus --out ./prometheus",
 		RunE: func(*cobra.Command, []string) (err error) {
-			if r.Role, err = r.parse(a); err != nil {
+			r.Role, err = r.parse(a)
+			if err != nil {
 				return err
 			}
 			if len(r.Role.Each()) > 1 {
