@@ -271,7 +271,7 @@ bench-trainer: build ## small files, a stream, a mapped model and saving, on eac
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_trainer.py \
 	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES))
 
-bench-files: build ## a name server's rate, memory and failover, a reader of 256 nodes, and a KV cache
+bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, and a KV cache
 	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -benchtime 1x -timeout 30m
 	bin/strake bench kv
 
