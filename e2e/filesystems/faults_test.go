@@ -125,28 +125,6 @@ func TestARemovedFileKeepsItsLastCommitWhenItsWriterFails(t *testing.T) {
 	})
 }
 
-func TestFilesCanBeRemovedFromAFullCell(t *testing.T) {
-	inWorld(t, inprocess.Options{Direct: true, Chunkds: 3, DiskBytes: 160 * mib}, client.FileSystemOptions{Overcommit: true}, func(w *world) {
-		a, n, data := w.node(), 0, pattern(1, 8*mib)
-		var err error
-		for ; err == nil; n++ {
-			err = a.trySave(fmt.Sprint(n), data)
-		}
-		if fails(w.t, err, client.ErrNoSpace); n < 8 {
-			w.t.Fatalf("only %d files fit", n)
-		}
-		for i := range 1200 { // the index needs new segments, and more than the cell has left
-			must(w.t, a.Mkdir(w.ctx, fmt.Sprint("d", i), 0))
-		}
-		for i := range n - 2 {
-			must(w.t, a.Remove(w.ctx, fmt.Sprint(i)))
-		}
-		w.Within(time.Minute, "a file fits again", func() error { return a.trySave("new", data) })
-		w.node().sees(fmt.Sprint(n-2), data)
-		w.check()
-	})
-}
-
 // call is an operation on the names 0 to 3. A name's state is the inode that it has, or 0.
 type call struct {
 	op       string

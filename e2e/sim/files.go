@@ -34,8 +34,6 @@ const (
 	checkpointBytes = 128 << 10
 	// nodeExpiry is more than a name server waits for a silent node.
 	nodeExpiry = 22 * time.Second
-	// administratorDelay is how long a healed file system may stand still in a full cell before it gets more room.
-	administratorDelay = 2 * time.Minute
 )
 
 func (s *Sim) playFiles() {
@@ -43,6 +41,7 @@ func (s *Sim) playFiles() {
 	s.files.Exposed = s.holderFault
 	s.Opaque = true
 	s.build()
+	s.files.Scarce = s.room > 0
 	for _, c := range s.clients {
 		c.Program = s.files.Run
 		c.Start()
@@ -70,23 +69,10 @@ func (s *Sim) playFiles() {
 }
 
 // takeOverFiles heals the cell while the nodes live, and has another node take their locks and turns.
-//
-// In a nearly full cell, the index can have used up its part of the emergency reserve. The file system then stops, and cannot even
-// free its garbage, until an administrator makes room. The other users' data is removed here in that case.
 func (s *Sim) takeOverFiles() {
 	s.files.Resting = true
 	s.healAndKill(nil)
-	done := false
-	s.After(administratorDelay, func() {
-		if !done && s.habits.full {
-			s.Rare("room made for a file system that had stopped")
-			s.filler = 0
-		}
-	})
-	s.asChecker(func(x *workload.Script) {
-		s.files.TakeOver(x.Client.Cell)
-		done = true
-	})
+	s.asChecker(func(x *workload.Script) { s.files.TakeOver(x.Client.Cell) })
 }
 
 func (s *Sim) createFileSystem(g layout.Geometry) {

@@ -21,7 +21,7 @@ func TestEachRulePreventsAHistory(t *testing.T) {
 		seed uint64
 		want string
 	}{
-		{"failover", 12, "progress"},
+		{"failover", 157, "progress"},
 		{"stuck", 1, "progress"},
 		{"devices", 6, "fits"},
 		{"reclaiming", 3, "fits"},

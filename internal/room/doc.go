@@ -8,10 +8,10 @@
 // With at most m servers down, the collectors keep the room to finish a round once the servers
 // return. That follows from four rules:
 //
-//   - I1 Whatever adds data stays above [RebuildFloor]. So does a narrow segment, because it takes
-//     more of each device than what it replaces.
+//   - I1 Whatever adds data stays above [RebuildFloor], or [IndexFloor] for a file system's index.
+//     So does a narrow segment, because it takes more of each device than what it replaces.
 //   - I2 A shard takes at most [LongestShard]. The live blocks of any victim therefore fit between
-//     RebuildFloor and [CollectorFloor], and the map pages of its round below that.
+//     IndexFloor and [CollectorFloor], and the map pages of its round below that.
 //   - I3 Below RebuildFloor, a collector begins a victim only with a segment that holds all of
 //     it, and prefers victims that are as wide as that segment. Each round thus frees more of
 //     each device than it takes, however many collectors compete.

@@ -12,10 +12,13 @@ type Floor struct {
 // The floors, from the top. The three that chunk servers enforce are those of [layout.Purpose.Kept].
 var (
 	DataFloor = Floor{50, layout.ForData}
-	// EmergencyFloor leaves rebuilds a hundredth of each device that nothing else can keep.
+	// EmergencyFloor is a longest shard above RebuildFloor, which nothing else can keep from rebuilds.
 	EmergencyFloor = Floor{35, layout.ForUpkeep}
-	RebuildFloor   = Floor{25, layout.ForUpkeep}
-	// CollectorFloor is a longest shard below RebuildFloor, with a margin for the age of a heartbeat.
+	// RebuildFloor is three shards of the least length above IndexFloor: those that a writer has open.
+	RebuildFloor = Floor{27, layout.ForUpkeep}
+	// IndexFloor is for the index of a file system, because removing a file takes a write to it.
+	IndexFloor = Floor{25, layout.ForUpkeep}
+	// CollectorFloor is a longest shard below IndexFloor, with a margin for the age of a heartbeat.
 	CollectorFloor = Floor{15, layout.ForNeed}
 	LastFloor      = Floor{10, layout.ForNeed}
 )
@@ -24,7 +27,7 @@ var (
 func (f Floor) Bytes(total uint64) uint64 { return total / 1000 * f.Permille }
 
 // deviceShare makes the longest shard 0.78% of a device, which is less than the 1% between
-// RebuildFloor and CollectorFloor.
+// IndexFloor and CollectorFloor.
 const deviceShare = 128
 
 // LongestShard returns the longest shard on devices of a size. It holds at least one whole unit.

@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/room"
 )
 
 // Substitution asks for a device for one shard of a segment that exists.
@@ -80,7 +81,8 @@ func (req *Substitution) fits(d *Device) bool {
 	if req.KeepReserve {
 		return d.free(layout.ForData) >= uint64(req.Length)
 	}
-	return d.free(layout.ForUpkeep) >= uint64(req.Length)
+	forIndexes := room.RebuildFloor.Bytes(d.Total) - room.IndexFloor.Bytes(d.Total)
+	return d.free(layout.ForUpkeep) >= uint64(req.Length)+forIndexes
 }
 
 // reserve counts the shard on a device.

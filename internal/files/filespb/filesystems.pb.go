@@ -867,7 +867,8 @@ type ReportFileSystemReply struct {
 	CacheLimitBytes uint64   `protobuf:"varint,7,opt,name=cache_limit_bytes,json=cacheLimitBytes,proto3" json:"cache_limit_bytes,omitempty"`   // if not 0, a cache must shrink to this size, because other data needs the space
 	RewriteIndex    bool     `protobuf:"varint,8,opt,name=rewrite_index,json=rewriteIndex,proto3" json:"rewrite_index,omitempty"`              // the stored index has lost a segment, and the one in memory should replace it
 	TakesHeld       bool     `protobuf:"varint,9,opt,name=takes_held,json=takesHeld,proto3" json:"takes_held,omitempty"`
-	Format          uint32   `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"` // as in FileSystem
+	Format          uint32   `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`                        // as in FileSystem
+	IndexFull       bool     `protobuf:"varint,11,opt,name=index_full,json=indexFull,proto3" json:"index_full,omitempty"` // the room that the index has left is needed for removing files
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -970,6 +971,13 @@ func (x *ReportFileSystemReply) GetFormat() uint32 {
 		return x.Format
 	}
 	return 0
+}
+
+func (x *ReportFileSystemReply) GetIndexFull() bool {
+	if x != nil {
+		return x.IndexFull
+	}
+	return false
 }
 
 type IndexSnapshot struct {
@@ -1209,7 +1217,7 @@ const file_filesystems_proto_rawDesc = "" +
 	"\n" +
 	"AloneEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xf8\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x97\x03\n" +
 	"\x15ReportFileSystemReply\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x04R\tsizeBytes\x12\x14\n" +
@@ -1223,7 +1231,9 @@ const file_filesystems_proto_rawDesc = "" +
 	"\n" +
 	"takes_held\x18\t \x01(\bR\ttakesHeld\x12\x16\n" +
 	"\x06format\x18\n" +
-	" \x01(\rR\x06format\"E\n" +
+	" \x01(\rR\x06format\x12\x1d\n" +
+	"\n" +
+	"index_full\x18\v \x01(\bR\tindexFull\"E\n" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +

@@ -119,6 +119,9 @@ func (s *State) create(session files.Session, r *filespb.Create, reply *filespb.
 
 // makeRoomForName reports whether the index can take another name. A cache evicts files for it.
 func (s *State) makeRoomForName() bool {
+	if s.NoRoom {
+		return false
+	}
 	return !s.full() || s.Cache && s.evict(s.used)
 }
 
@@ -162,7 +165,7 @@ func (s *State) addLink(r *filespb.Link, reply *filespb.Reply) syscall.Errno {
 		return syscall.EPERM
 	case in.extraLinks+1 >= files.MaxLinks:
 		return syscall.EMLINK
-	case s.full():
+	case s.full() || s.NoRoom:
 		return syscall.ENOSPC
 	}
 	s.names++

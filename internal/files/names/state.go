@@ -21,6 +21,8 @@ type State struct {
 	Unfit map[files.VolumeNumber]bool
 	// CacheLimit, if not 0, is a size in bytes to which a cache shrinks, because other data needs the space.
 	CacheLimit uint64
+	// NoRoom says that the cell or the quota has no room for the index to grow. New names and attributes are then refused.
+	NoRoom bool
 
 	relocked []files.Inode // the files whose locks have changed since TakeRelocked
 

@@ -57,7 +57,7 @@ func (s *State) setXattr(r *filespb.SetXattr, reply *filespb.Reply) syscall.Errn
 		s.delete(key)
 	} else {
 		in.xattrBytes += xattrSize(name, value)
-		if in.xattrBytes > files.MaxXattrBytes || s.tree.Bytes() >= files.MaxIndexBytes {
+		if in.xattrBytes > files.MaxXattrBytes || s.tree.Bytes() >= files.MaxIndexBytes || s.NoRoom {
 			return syscall.ENOSPC
 		}
 		s.put(key, value)

@@ -114,6 +114,7 @@ func (s *Server) applyReport() {
 		task.Notify(s.wakeLog) // which publishes the settings, and writes checkpoints
 	}
 	s.state.CacheLimit = s.fromCell.CacheLimitBytes
+	s.state.NoRoom = s.fromCell.IndexFull
 	s.state.Unfit = make(map[files.VolumeNumber]bool, len(s.fromCell.UnfitVolumes))
 	for _, number := range s.fromCell.UnfitVolumes {
 		s.state.Unfit[files.VolumeNumber(number)] = true

@@ -16,14 +16,16 @@ const spaceDelay = time.Second
 // rewriteDelay is the time between checkpoints that replace a damaged index. The cell needs some of it to drop the old one.
 const rewriteDelay = time.Minute
 
-// defaultCheckpointBytes is small because only a checkpoint makes the log garbage. In a full cell, the index has little
-// room, and must not fill that with its log: removing a file would then be impossible too.
+// noRoomDelay is the time after a checkpoint that did not fit, in which the log has the index's room to itself.
+const noRoomDelay = 30 * time.Second
+
+// defaultCheckpointBytes is small because only a checkpoint makes the log garbage.
 const defaultCheckpointBytes = 512 << 10
 
 // logWriter is the task that makes changes durable.
 type logWriter struct {
 	*Server
-	checkpointing atomic.Bool // a checkpoint is being written in the background
+	checkpointing atomic.Bool // a checkpoint is being written in the background, or one has just found no room
 	rewrittenAt   time.Time   // when the last checkpoint began that the leader had asked for
 }
 
@@ -37,7 +39,7 @@ func (s *Server) writeLog() {
 			return
 		}
 		s.publish(view, done)
-		w.checkpointIfDue(cmp.Or(s.cfg.CheckpointBytes, defaultCheckpointBytes))
+		w.checkpointIfDue()
 	}
 }
 
@@ -60,8 +62,8 @@ func (w *logWriter) append(clock files.Clock, entries []byte) bool {
 			w.extendLease(began) // A successor would have fenced the write.
 			return true
 		}
-		w.checkpointIfDue(0) // It may make room, because it lets the log be discarded.
-		if !w.mayRetry(err) {
+		w.checkpointIfDue() // It may make room, because it lets the log be discarded.
+		if !w.mayRetry(err, spaceDelay) {
 			return false
 		}
 	}
@@ -78,7 +80,11 @@ func (s *Server) publish(after *names.View, done chan struct{}) {
 }
 
 // checkpointIfDue starts a checkpoint if one is worth its cost, or if the leader wants a damaged index replaced.
-func (w *logWriter) checkpointIfDue(leastLog uint64) {
+func (w *logWriter) checkpointIfDue() {
+	leastLog := cmp.Or(w.cfg.CheckpointBytes, defaultCheckpointBytes)
+	if w.lastReply().IndexFull { // The log must not take the room that is left.
+		leastLog = 0
+	}
 	view, at, now := w.durable.Load(), w.journal.End(), w.cfg.RT.Now()
 	rewrite := w.lastReply().RewriteIndex && now.Sub(w.rewrittenAt) >= rewriteDelay
 	due := rewrite || w.journal.Due(view.Tree(), leastLog)
@@ -91,19 +97,19 @@ func (w *logWriter) checkpointIfDue(leastLog uint64) {
 	}
 	w.tasks.Go(func() {
 		defer w.checkpointing.Store(false)
-		w.mayRetry(w.journal.Checkpoint(w.ctx, view.Tree(), at)) // The next batch starts another.
+		w.mayRetry(w.journal.Checkpoint(w.ctx, view.Tree(), at), noRoomDelay) // The next batch starts another.
 	})
 }
 
 // mayRetry handles the result of a write to the index volume. It waits after a lack of space, and ends the
 // server after any other error, because the state is then ahead of the log for good.
-func (s *Server) mayRetry(err error) bool {
+func (s *Server) mayRetry(err error, delay time.Duration) bool {
 	switch errs.KindOf(err) {
 	case errs.OK:
 		return false
 	case errs.NoSpace:
 		s.setProblem(errs.Wrap(err, "write the index"))
-		return s.cfg.RT.Sleep(s.ctx, spaceDelay) == nil
+		return s.cfg.RT.Sleep(s.ctx, delay) == nil
 	}
 	s.stop(errs.Wrap(err, "write the index"))
 	return false

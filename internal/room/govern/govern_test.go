@@ -123,3 +123,16 @@ func TestAWriteWaitsForAcceptedWorkOnlyWhileThatProceeds(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIndexHasRoomThatNoRebuildTakes(t *testing.T) {
+	index := volume
+	index.Index = true
+	tier := tierOf(-23, -23, -23) // as rebuilds leave it
+	limits := LimitsOf(index, tier, nil)
+	grant := New().Grant(start, limits)
+	attempts := grant.Attempts(layout.ForData, 2)
+	last := attempts[len(attempts)-1]
+	if grant.LimitedBy != nil || last.Permille >= room.RebuildFloor.Permille || grant.Enforced(layout.ForData, last, 1) == layout.ForNeed {
+		t.Errorf("limited by %+v, and the last attempt is %+v", grant.LimitedBy, last)
+	}
+}

@@ -23,6 +23,7 @@ type Grant struct {
 	AwaitsGarbage bool
 
 	emergency bool  // data may use the emergency reserve
+	index     bool  // the data is the index of a file system
 	fullK     uint8 // the k that the servers allow once those that are down have returned
 	// lastResort lets relocations go below room.RebuildFloor. That is for a collector which was last told that
 	// it has no room, because only then does it choose victims that give back what they take (I3 of package room).
@@ -35,14 +36,14 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 	own, reported := c.Last(v.ID, v.Epoch)
 	longest := room.LongestShard(all.Tier.Size() / int64(max(len(all.Tier.Cell.Devices), 1)))
 	g := Grant{Longest: longest, Data: longest, Least: longest, Bytes: math.MaxInt64, Ahead: math.MaxInt64,
-		lastResort: own.room == 0 && !tier.outgrown, fullK: DataShards(v.Geometry, all.Tier.Servers)}
+		index: v.Index, lastResort: own.room == 0 && !tier.outgrown, fullK: DataShards(v.Geometry, all.Tier.Servers)}
 	for i := range all.List {
 		l := &all.List[i]
 		free, pays := l.Free, l.pays(own.Reclaimable)
 		if pays {
 			free = min(free, l.Room-l.Headroom/payerShare)
 		}
-		if (l.binding || pays) && free < g.Bytes {
+		if (l.binding && !v.Index || pays) && free < g.Bytes {
 			g.Bytes, g.LimitedBy = free, l
 		}
 		least := l.leastShard(v.Geometry)
@@ -82,6 +83,8 @@ func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
 	case layout.ForData:
 		add(g.emergency, Attempt{Floor: room.EmergencyFloor, LeastK: availableK})
 		add(!g.AwaitsGarbage, Attempt{Floor: room.DataFloor, LeastK: 1})
+		add(g.index, Attempt{Floor: room.IndexFloor, LeastK: availableK})
+		add(g.index && !g.AwaitsGarbage, Attempt{Floor: room.IndexFloor, LeastK: 1})
 	case layout.ForUpkeep: // Relocated blocks leave the map pages of their round some room below them.
 		add(availableK < g.fullK, Attempt{Floor: room.EmergencyFloor, LeastK: availableK})
 		add(true, Attempt{Floor: room.RebuildFloor, LeastK: g.fullK, AnyServer: true})

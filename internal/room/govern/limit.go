@@ -44,6 +44,9 @@ type Volume struct {
 	Tenant   string
 	Geometry layout.Geometry
 	Release  Release
+	// Index says that it is the index of a file system. No quota or promise refuses it a segment. Its name
+	// server stops adding to it instead, by [Core.Exhausted].
+	Index bool
 	// Rewriting says that it has segments of a former geometry.
 	Rewriting bool
 	// Slack is the room for garbage that comes with its reservation, or 0 if it has none.

@@ -49,6 +49,17 @@ func (all *Limits) fitsOnReturn(stored int64) bool {
 	return all.Tier.Down > 0 && spare >= l.leastSegment(all.Volume.Geometry)
 }
 
+// Exhausted reports whether a volume would be refused a segment, and neither collectors nor the return of servers
+// will change that. Like a real refusal, it makes the scope short. stored returns what the volumes of a scope store.
+func (c *Core) Exhausted(now time.Time, all *Limits, stored func(Scope) int64) bool {
+	l, g := all.Refusing(), all.Volume.Geometry
+	if !l.Refuses(g) {
+		return false
+	}
+	c.scope(l.Scope).shortAt = now
+	return !l.freesSegment(g) && !all.fitsOnReturn(stored(l.Scope))
+}
+
 // KeepsWaiting has the last word on a stuck writer for which nothing is being freed. stored and
 // writers describe the scope that refuses it. It waits for servers whose return will bring room, and
 // for writers that may have garbage or unused space which no report shows yet. The caller must wake

@@ -153,6 +153,7 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 		}
 	})
 	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache, TakesHeld: true, Format: c.format(view, v)}
+	reply.IndexFull = c.leader.Space.IndexFull(view, v)
 	c.addDamage(view, v, reply)
 	if v.FileSystem.Cache && r.GetServer().GetReady() {
 		reply.CacheLimitBytes = c.cacheLimit(view, v, r.GetServer().GetUsedBytes())

@@ -18,12 +18,22 @@ const secondReleaseHint = "give up the writes that wait (strake detach %[1]s --f
 // released returns how much of the emergency reserve a volume may use now.
 func (g *Governor) released(view *state.View, v *state.Volume) govern.Release {
 	switch s, _ := VolumeSettings.Get(view, Key(v)); {
-	case !s.Emergency(g.now()) && !v.IsIndex(): // Removing a file takes a write to the index.
+	case !s.Emergency(g.now()) && !v.IsIndex():
 		return govern.Unreleased
 	case s.EmergencyAll:
 		return govern.FullRelease
 	}
 	return govern.FirstRelease
+}
+
+// IndexFull reports whether a file system must refuse new names. That is so when an ordinary volume could get no
+// segment of any width, even with the first part of the emergency reserve. The rest is for removing files.
+func (g *Governor) IndexFull(view *state.View, index *state.Volume) bool {
+	narrowest := layout.Geometry{K: 1, M: index.Geometry.M}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	limits := g.limitsOf(view, govern.Volume{Tier: index.Tier, Tenant: index.Tenant, Geometry: narrowest, Release: govern.FirstRelease}, 0)
+	return g.core.Exhausted(g.now(), limits, func(scope govern.Scope) int64 { return storedIn(view, scope) })
 }
 
 // Release changes a volume's settings so that it may use the emergency reserve for a time, or no

@@ -89,7 +89,6 @@ func (g *Governor) keepsWaiting(view *state.View, limits *govern.Limits) bool {
 	if freeing(view, scope) || g.CachesCanGiveWay != nil && g.CachesCanGiveWay(view, scope.Tier, scope.Tenant) {
 		return true
 	}
-	var stored int64
 	var writers []govern.Writer
 	for v := range branches(view, scope.Tenant) {
 		if !inScope(v, scope) {
@@ -98,11 +97,11 @@ func (g *Governor) keepsWaiting(view *state.View, limits *govern.Limits) bool {
 		if g.serverFrees(view, v) {
 			return true
 		}
-		stored += int64(v.StoredBytes)
 		if v.Holder != 0 {
 			writers = append(writers, govern.Writer{Volume: v.ID, Epoch: v.Epoch, Stamp: HeldStamp(view, v)})
 		}
 	}
+	stored := storedIn(view, scope)
 	g.mu.Lock()
 	wait, remind := g.core.KeepsWaiting(g.now(), limits, stored, writers)
 	g.mu.Unlock()
@@ -110,6 +109,16 @@ func (g *Governor) keepsWaiting(view *state.View, limits *govern.Limits) bool {
 		g.wake(&v)
 	}
 	return wait
+}
+
+// storedIn returns what the volumes of a scope store.
+func storedIn(view *state.View, scope govern.Scope) (bytes int64) {
+	for v := range branches(view, scope.Tenant) {
+		if inScope(v, scope) {
+			bytes += int64(v.StoredBytes)
+		}
+	}
+	return bytes
 }
 
 // serverFrees reports whether a chunk server recovers a volume or collects its garbage, or soon will.

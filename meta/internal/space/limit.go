@@ -14,13 +14,17 @@ func (g *Governor) limits(view *state.View, v *state.Volume) *govern.Limits {
 
 // limitsWith is limits as if so much of the emergency reserve were released.
 func (g *Governor) limitsWith(view *state.View, v *state.Volume, release govern.Release) *govern.Limits {
+	return g.limitsOf(view, govern.Volume{ID: v.ID, Epoch: writerEpoch(v), Tier: v.Tier, Tenant: v.Tenant, Geometry: v.Geometry,
+		Release: release, Index: v.IsIndex(), Rewriting: v.FormerSegments > 0}, v.SizeBytes)
+}
+
+// limitsOf adds its reservation to a volume of a size, and returns its limits. The caller holds g.mu.
+func (g *Governor) limitsOf(view *state.View, v govern.Volume, size uint64) *govern.Limits {
 	s := g.survey(view)
-	volume := govern.Volume{ID: v.ID, Epoch: writerEpoch(v), Tier: v.Tier, Tenant: v.Tenant, Geometry: v.Geometry, Release: release,
-		Rewriting: v.FormerSegments > 0}
 	if unused, reserved := s.unused[v.ID]; reserved {
-		volume.Slack, volume.Unused, volume.UnusedQuota = int64(slack(v.SizeBytes)), unused.tier, unused.quota
+		v.Slack, v.Unused, v.UnusedQuota = int64(slack(size)), unused.tier, unused.quota
 	}
-	return govern.LimitsOf(volume, &s.tiers[v.Tier], g.quota(s, view, v.Tenant))
+	return govern.LimitsOf(v, &s.tiers[v.Tier], g.quota(s, view, v.Tenant))
 }
 
 // quota returns a tenant's stored quota, or nil if it has none. The caller holds g.mu.

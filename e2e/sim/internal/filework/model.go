@@ -26,7 +26,9 @@ const (
 type Model struct {
 	*des.Loop
 	Cache bool
-	Ops   int // that nodes have begun
+	// Scarce says that the cell or the quota may be too full for a new name.
+	Scarce bool
+	Ops    int // that nodes have begun
 	// Resting makes the nodes begin no more operations, and Done says that the faults have ended and those nodes are dead.
 	Resting, Done bool
 	// Exposed is called when a node holds an advisory lock or has its turn to write, and so a fault would matter most.
@@ -143,12 +145,14 @@ func (m *Model) begin(c call) (end func(inode files.Inode, err error)) {
 	}
 }
 
-func step(state, input, output any) (bool, any) {
+func (m *Model) step(state, input, output any) (bool, any) {
 	names, c, got := state.([nameCount]files.Inode), input.(call), output.(outcome)
 	old, want := names[c.name], syscall.Errno(0)
 	switch {
 	case c.op == create && old != 0:
 		want = syscall.EEXIST
+	case c.op == create && m.Scarce && got.errno == syscall.ENOSPC:
+		want = syscall.ENOSPC
 	case c.op == create && got.known:
 		names[c.name] = got.inode
 	case c.op == create:
@@ -171,7 +175,7 @@ func step(state, input, output any) (bool, any) {
 // CheckNames checks the history of the names. A cache changes them by itself.
 func (m *Model) CheckNames() {
 	calls := slices.DeleteFunc(m.calls, func(o porcupine.Operation) bool { return o.Input.(call).op == lookup && !o.Output.(outcome).known })
-	model := porcupine.Model{Init: func() any { return [nameCount]files.Inode{} }, Step: step}
+	model := porcupine.Model{Init: func() any { return [nameCount]files.Inode{} }, Step: m.step}
 	if !m.Cache && m.Err == nil && porcupine.CheckOperationsTimeout(model, calls, checkTimeout) == porcupine.Illegal {
 		m.Fail("F-names: the history of %d operations is not linearizable", len(calls))
 	}
