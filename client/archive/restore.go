@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"strake/client"
@@ -196,9 +195,6 @@ func (j *restorer) run(ctx context.Context) error {
 	switch errs.KindOf(err) {
 	case errs.OK, errs.NoSpace, errs.Corrupt, errs.AlreadyExists, errs.InvalidArgument: // the next attempt would not get further
 		_ = j.cell.RemoveVolume(ctx, j.scratch(), true) // it is usually gone
-	}
-	if errs.KindOf(err) == errs.NoSpace && strings.Contains(errs.HintOf(err), layout.ScratchPrefix) {
-		return &errs.Error{Kind: errs.NoSpace, Cause: err, Hint: "delete data or add devices, then run the command again"}
 	}
 	return err
 }

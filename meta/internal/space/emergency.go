@@ -58,7 +58,8 @@ func (g *Governor) Release(view *state.View, v *state.Volume, s *Settings, d tim
 // WithEmergencyHint adds to the refusal of a segment how a file system on the volume can free space.
 func (g *Governor) WithEmergencyHint(view *state.View, id layout.VolumeID, err error) error {
 	v, ok := view.Volume(id)
-	if !ok || errs.KindOf(err) != errs.NoSpace || v.IsData() { // files can always be removed
+	needsNone := v.IsData() || layout.IsScratchVolume(v.Name) // Files can always be removed, and a restore removes its volume.
+	if !ok || errs.KindOf(err) != errs.NoSpace || needsNone {
 		return err
 	}
 	hint := errs.EmergencyAdvice + "strake volume set %s --emergency-reserve 1h"
