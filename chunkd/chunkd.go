@@ -58,6 +58,7 @@ type Server struct {
 	grpc         *grpc.Server
 	janitor      *janitor.Janitor
 	stopNames    func() // stops the name servers; may be nil
+	nameCalls    nameCalls
 
 	stop   context.CancelFunc // ends heartbeats and watchers
 	done   sync.WaitGroup     // all goroutines
@@ -190,7 +191,9 @@ func (s *Server) serve() {
 	}
 	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
 	s.janitor = janitor.New(keep)
-	s.grpc = grpc.NewServer(append(rpc.ServerOptions(s.cfg.Policy), server.Typed(s.identity.cell)...)...)
+	s.nameCalls = newNameCalls()
+	options := append(rpc.ServerOptions(s.cfg.Policy), server.Typed(s.identity.cell)...)
+	s.grpc = grpc.NewServer(append(options, grpc.ChainUnaryInterceptor(s.nameCalls.intercept))...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices, &s.restored})
 	if jobs, ok := s.cfg.Recoverer.(pb.ArchiveJobsServer); ok {
 		pb.RegisterArchiveJobsServer(s.grpc, jobs)

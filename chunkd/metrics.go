@@ -28,13 +28,13 @@ type collector struct {
 
 	connections prometheus.Collector
 
-	reads, maintenance prometheus.CollectorFunc // both may be nil
+	ofServer []prometheus.Collector // those that need more than the data plane
 }
 
 // Figures returns the server's metrics, for a process that has its own endpoint.
 func (s *Server) Figures() prometheus.Collector {
 	f := newCollector(s.plane, s.classes.name)
-	f.reads, f.maintenance = newReadMetrics(s), newMaintenanceMetrics(s)
+	f.ofServer = []prometheus.Collector{newReadMetrics(s), newMaintenanceMetrics(s), s.nameCalls}
 	return f
 }
 
@@ -86,17 +86,15 @@ func (f *collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- f.volDevice
 	ch <- f.objective
 	f.connections.Describe(ch)
-	if f.reads != nil {
-		f.reads.Describe(ch)
-		f.maintenance.Describe(ch)
+	for _, c := range f.ofServer {
+		c.Describe(ch)
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (f *collector) Collect(ch chan<- prometheus.Metric) {
-	if f.reads != nil {
-		f.reads(ch)
-		f.maintenance(ch)
+	for _, c := range f.ofServer {
+		c.Collect(ch)
 	}
 	f.connections.Collect(ch)
 	for _, d := range f.plane.Stats() {
