@@ -19,6 +19,9 @@ type MountOptions struct {
 	Timeout time.Duration
 	// ReadAhead is how many bytes the kernel reads ahead: a multiple of 4 KiB, up to 1 MiB. 0 is 256 KiB.
 	ReadAhead int64
+	// CacheNames lets the kernel use names and attributes for that long, up to an hour, without asking the name server. Other
+	// nodes' changes may then show that much later, except to an open. 0 caches no name. A snapshot's are cached for good.
+	CacheNames time.Duration
 	// AllowOther lets other users use the files whose modes permit it.
 	AllowOther bool
 	// OnlyUser, with AllowOther, closes the top directory to all but root and this user.
@@ -31,7 +34,7 @@ type Mount struct{ m *fusemount.Mount }
 // Mount mounts the file system on dir, which it creates if necessary, and returns when the mount works. Without
 // root it needs fusermount3. The FS must stay open until Done.
 func (f *FS) Mount(dir string, o MountOptions) (*Mount, error) {
-	m, err := mount.Start(f.walker.FS, dir, mount.Options{Timeout: o.Timeout, Stalls: f.cell, OnlyUser: o.OnlyUser,
+	m, err := mount.Start(f.walker.FS, dir, mount.Options{Timeout: o.Timeout, Stalls: f.cell, OnlyUser: o.OnlyUser, CacheNames: o.CacheNames,
 		Options: fusemount.Options{Name: f.name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: f.log, Writable: !o.ReadOnly}})
 	if err != nil {
 		return nil, err

@@ -59,6 +59,10 @@ func newRig(t *testing.T, timeout time.Duration) *rig { return rigOf(t, timeout,
 
 // rigOf is newRig for a mount that may not share its locks.
 func rigOf(t *testing.T, timeout time.Duration, shared bool) *rig {
+	return rigWith(t, mount.Options{Timeout: timeout}, shared)
+}
+
+func rigWith(t *testing.T, o mount.Options, shared bool) *rig {
 	needFUSE(t)
 	c := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true})
 	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", client.FileSystemOptions{Size: 1 << 30})
@@ -75,8 +79,8 @@ func rigOf(t *testing.T, timeout time.Duration, shared bool) *rig {
 	if !shared {
 		cell = unshared{cell}
 	}
-	m, err := mount.Start(open(watched{cell, r}), r.dir,
-		mount.Options{Timeout: timeout, Options: fusemount.Options{Name: "fs", Logger: quiet, Writable: true}})
+	o.Options = fusemount.Options{Name: "fs", Logger: quiet, Writable: true}
+	m, err := mount.Start(open(watched{cell, r}), r.dir, o)
 	must(t, err)
 	t.Cleanup(func() {
 		r.before.Store(nil)

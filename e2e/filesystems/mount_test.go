@@ -13,6 +13,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/posixtest"
 	"golang.org/x/sys/unix"
@@ -32,7 +33,10 @@ func needFUSE(t *testing.T) {
 	}
 }
 
-func mountsOf(t *testing.T, o client.FileSystemOptions) string {
+func mountsOf(t *testing.T, o client.FileSystemOptions) string { return mountsCaching(t, o, 0) }
+
+// mountsCaching is mountsOf with mounts that cache names for some time.
+func mountsCaching(t *testing.T, o client.FileSystemOptions, names time.Duration) string {
 	needFUSE(t)
 	c, dir := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true}), t.TempDir()
 	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", o)
@@ -40,7 +44,7 @@ func mountsOf(t *testing.T, o client.FileSystemOptions) string {
 	for _, name := range []string{"a", "b"} {
 		fs, err := filesys.Open(t.Context(), c.Dial(), "fs", filesys.Options{})
 		must(t, err)
-		m, err := fs.Mount(filepath.Join(dir, name), filesys.MountOptions{AllowOther: os.Getuid() == 0})
+		m, err := fs.Mount(filepath.Join(dir, name), filesys.MountOptions{AllowOther: os.Getuid() == 0, CacheNames: names})
 		must(t, err)
 		t.Cleanup(func() {
 			must(t, m.Unmount())
@@ -57,8 +61,13 @@ var notOffered = map[string]string{
 	"FcntlFlockLocksFile": "a process that conflicts with its own POSIX lock, which it does not on ext4 either",
 }
 
-func TestPOSIX(t *testing.T) {
-	dir := mounts(t)
+func TestPOSIX(t *testing.T) { testPOSIX(t, mounts(t)) }
+
+func TestPOSIXWithCachedNames(t *testing.T) {
+	testPOSIX(t, mountsCaching(t, client.FileSystemOptions{Size: 1 << 30}, time.Hour))
+}
+
+func testPOSIX(t *testing.T, dir string) {
 	for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
 		if notOffered[name] == "" {
 			t.Run(name, func(t *testing.T) {

@@ -22,7 +22,7 @@ func TestCallsInADirectoryThatAnotherNodeHasRemovedFailWithENOENT(t *testing.T) 
 
 		_, err = a.FS.Lookup(w.ctx, dir.Inode, "f")
 		fails(w.t, err, syscall.ENOENT)
-		_, _, err = a.FS.List(w.ctx, dir.Inode, "")
+		_, _, err = a.FS.List(w.ctx, dir.Inode, "", false)
 		fails(w.t, err, syscall.ENOENT)
 		_, err = a.FS.CreateFile(w.ctx, dir.Inode, "f", 0o644, 0, 0)
 		fails(w.t, err, syscall.ENOENT)

@@ -40,6 +40,10 @@ type Options struct {
 	// Mutable is for files that can change, so that the kernel must drop what it has cached of them.
 	Mutable  bool
 	Writable bool
+	// CachesNames says that the kernel may cache names although they can change, so that listings should look them up.
+	CachesNames bool
+	// CheckModes makes the kernel check the modes of files also for the mount's own user.
+	CheckModes bool
 	// Locks makes the kernel pass flock and fcntl locks on, instead of keeping them itself.
 	Locks bool
 }
@@ -109,12 +113,15 @@ func mountOptions(o Options) *fuse.MountOptions {
 	m := &fuse.MountOptions{
 		Name: "strake", FsName: o.Name, AllowOther: o.AllowOther, DirectMount: true, DirectMountFlags: unix.MS_NOSUID | unix.MS_NODEV,
 		MaxWrite: MaxRequest, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
-		DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: !o.Mutable, DisableReadDirPlus: o.Mutable,
+		DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: !o.Mutable, DisableReadDirPlus: o.Mutable && !o.CachesNames,
 		ExtraCapabilities: fuse.CAP_ASYNC_DIO, DisabledCapabilities: fuse.CAP_PASSTHROUGH | fuse.CAP_ATOMIC_O_TRUNC,
 		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn), EnableLocks: o.Locks,
 	}
 	if o.Mutable { // Otherwise the kernel asks for the file's capabilities before each write.
 		m.ExtraCapabilities |= fuse.CAP_HANDLE_KILLPRIV_V2
+	}
+	if o.Mutable && o.CachesNames { // The kernel then asks for attributes only while the program uses them.
+		m.ExtraCapabilities |= fuse.CAP_READDIRPLUS_AUTO
 	}
 	if o.Writable {
 		m.ExtraCapabilities |= fuse.CAP_DIRECT_IO_ALLOW_MMAP
@@ -122,7 +129,7 @@ func mountOptions(o Options) *fuse.MountOptions {
 	if !o.Writable {
 		m.Options, m.DirectMountFlags = append(m.Options, "ro"), m.DirectMountFlags|unix.MS_RDONLY
 	}
-	if o.AllowOther || o.Mutable {
+	if o.AllowOther || o.CheckModes {
 		m.Options = append(m.Options, "default_permissions")
 	}
 	return m

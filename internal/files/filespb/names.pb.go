@@ -2424,15 +2424,18 @@ func (x *SetXattr) GetMustExist() bool {
 
 // Commit drops a file's blocks from keep on, and then adds extents. It needs the write lock.
 type Commit struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
-	Keep          uint64                 `protobuf:"varint,2,opt,name=keep,proto3" json:"keep,omitempty"`
-	Extents       []*Extent              `protobuf:"bytes,3,rep,name=extents,proto3" json:"extents,omitempty"`
-	Positions     []*VolumePosition      `protobuf:"bytes,4,rep,name=positions,proto3" json:"positions,omitempty"` // flushed, and past the extents' writes
-	Size          uint64                 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
-	Mtime         *int64                 `protobuf:"varint,6,opt,name=mtime,proto3,oneof" json:"mtime,omitempty"`
-	Stage         Commit_Stage           `protobuf:"varint,7,opt,name=stage,proto3,enum=strake.files.v1.Commit_Stage" json:"stage,omitempty"`
-	Release       bool                   `protobuf:"varint,8,opt,name=release,proto3" json:"release,omitempty"` // new: it also gives up the write lock
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Inode     uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Keep      uint64                 `protobuf:"varint,2,opt,name=keep,proto3" json:"keep,omitempty"`
+	Extents   []*Extent              `protobuf:"bytes,3,rep,name=extents,proto3" json:"extents,omitempty"`
+	Positions []*VolumePosition      `protobuf:"bytes,4,rep,name=positions,proto3" json:"positions,omitempty"` // flushed, and past the extents' writes
+	Size      uint64                 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
+	Mtime     *int64                 `protobuf:"varint,6,opt,name=mtime,proto3,oneof" json:"mtime,omitempty"`
+	Stage     Commit_Stage           `protobuf:"varint,7,opt,name=stage,proto3,enum=strake.files.v1.Commit_Stage" json:"stage,omitempty"`
+	Release   bool                   `protobuf:"varint,8,opt,name=release,proto3" json:"release,omitempty"` // new: it also gives up the write lock
+	// new: attributes that were set since the file was created. A mode, user or group applies only if the file still has the former one.
+	Deferred      *SetAttr `protobuf:"bytes,9,opt,name=deferred,proto3" json:"deferred,omitempty"`
+	Former        *SetAttr `protobuf:"bytes,10,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2521,6 +2524,20 @@ func (x *Commit) GetRelease() bool {
 		return x.Release
 	}
 	return false
+}
+
+func (x *Commit) GetDeferred() *SetAttr {
+	if x != nil {
+		return x.Deferred
+	}
+	return nil
+}
+
+func (x *Commit) GetFormer() *SetAttr {
+	if x != nil {
+		return x.Former
+	}
+	return nil
 }
 
 // Release gives up a file's write lock, unless the node has taken it again after the clock since.
@@ -3425,7 +3442,7 @@ const file_names_proto_rawDesc = "" +
 	"\x06remove\x18\x03 \x01(\bR\x06remove\x12\x1e\n" +
 	"\vmust_be_new\x18\x04 \x01(\bR\tmustBeNew\x12\x1d\n" +
 	"\n" +
-	"must_exist\x18\x05 \x01(\bR\tmustExist\"\xdc\x02\n" +
+	"must_exist\x18\x05 \x01(\bR\tmustExist\"\xc4\x03\n" +
 	"\x06Commit\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04keep\x18\x02 \x01(\x04R\x04keep\x121\n" +
@@ -3434,7 +3451,10 @@ const file_names_proto_rawDesc = "" +
 	"\x04size\x18\x05 \x01(\x04R\x04size\x12\x19\n" +
 	"\x05mtime\x18\x06 \x01(\x03H\x00R\x05mtime\x88\x01\x01\x123\n" +
 	"\x05stage\x18\a \x01(\x0e2\x1d.strake.files.v1.Commit.StageR\x05stage\x12\x18\n" +
-	"\arelease\x18\b \x01(\bR\arelease\".\n" +
+	"\arelease\x18\b \x01(\bR\arelease\x124\n" +
+	"\bdeferred\x18\t \x01(\v2\x18.strake.files.v1.SetAttrR\bdeferred\x120\n" +
+	"\x06former\x18\n" +
+	" \x01(\v2\x18.strake.files.v1.SetAttrR\x06former\".\n" +
 	"\x05Stage\x12\v\n" +
 	"\aWRITING\x10\x00\x12\n" +
 	"\n" +
@@ -3596,23 +3616,25 @@ var file_names_proto_depIdxs = []int32{
 	9,  // 38: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
 	11, // 39: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
 	0,  // 40: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	33, // 41: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
-	1,  // 42: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
-	33, // 43: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
-	33, // 44: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
-	33, // 45: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
-	33, // 46: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
-	2,  // 47: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	4,  // 48: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	6,  // 49: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	3,  // 50: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	5,  // 51: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	7,  // 52: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	50, // [50:53] is the sub-list for method output_type
-	47, // [47:50] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	25, // 41: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
+	25, // 42: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
+	33, // 43: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 44: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	33, // 45: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	33, // 46: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	33, // 47: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	33, // 48: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	2,  // 49: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 50: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 51: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 52: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 53: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 54: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	52, // [52:55] is the sub-list for method output_type
+	49, // [49:52] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }

@@ -3,25 +3,41 @@ package mount
 import (
 	"context"
 	"syscall"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/internal/files/filespb"
+	"strake/internal/files"
+	"strake/internal/files/node"
 )
+
+// dots is the number of entries that "." and ".." take, at the start of a directory.
+const dots = 2
 
 // directory is an open directory. An offset is an index into entries, so they all stay until it is closed. The
 // kernel sends one request for it at a time.
 type directory struct {
-	entries []*filespb.Entry
-	after   string // the last name that was listed
-	more    bool   // the name server has more
+	inode   files.Inode
+	entries []node.Entry
+	more    bool // the name server has more
+	last    page
 }
 
-func (f *fileSystem) OpenDir(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+// page describes the entries that one call has brought.
+type page struct {
+	first      uint64 // the offset of the first
+	attributes bool   // they have all their attributes, and not only an inode number and a kind
+	at         time.Time
+	ownChanges uint64 // the node's count before the call
+}
+
+func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	d := &directory{inode: f.ids.inode(in.NodeId)}
+	d.cut(0)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last++
-	f.dirs[f.last] = &directory{}
+	f.dirs[f.last] = d
 	out.Fh = f.last
 	return fuse.OK
 }
@@ -35,31 +51,96 @@ func (f *fileSystem) ReleaseDir(in *fuse.ReleaseIn) {
 // FsyncDir has nothing to do: a change of a name is durable when it returns.
 func (f *fileSystem) FsyncDir(<-chan struct{}, *fuse.FsyncIn) fuse.Status { return fuse.OK }
 
-func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+// directory returns the directory of a request. One that is read from its start is listed anew.
+func (f *fileSystem) directory(in *fuse.ReadIn) *directory {
 	f.mu.Lock()
+	defer f.mu.Unlock()
 	d := f.dirs[in.Fh]
-	f.mu.Unlock()
-	inode := f.ids.inode(in.NodeId)
-	if in.Offset == 0 || d.entries == nil {
-		*d = directory{entries: []*filespb.Entry{{Name: []byte("."), Inode: uint64(inode), Mode: syscall.S_IFDIR}}, more: true}
+	if in.Offset == 0 {
+		d.cut(0)
 	}
+	return d
+}
+
+// cut forgets the entries from an offset on, so that they are listed again.
+func (d *directory) cut(offset uint64) {
+	if offset <= dots {
+		d.entries = []node.Entry{{Name: ".", Attr: node.Attr{Inode: d.inode, Mode: syscall.S_IFDIR}}}
+	} else {
+		d.entries = d.entries[:offset]
+	}
+	d.more = true
+}
+
+// fill lists the directory until it has two entries from an offset on, or all.
+func (d *directory) fill(ctx context.Context, fs *node.FS, offset uint64, attributes bool) error {
+	for d.more && uint64(len(d.entries)) <= offset+1 {
+		after := ""
+		if len(d.entries) > dots {
+			after = d.entries[len(d.entries)-1].Name
+		}
+		next := page{uint64(len(d.entries)), attributes, time.Now(), fs.OwnChanges()}
+		entries, more, err := fs.List(ctx, d.inode, after, attributes)
+		if err != nil {
+			return err
+		}
+		d.entries, d.more, d.last = append(d.entries, entries...), more, next
+	}
+	return nil
+}
+
+func (d *directory) entry(offset uint64) fuse.DirEntry {
+	e := d.entries[offset]
+	return fuse.DirEntry{Name: e.Name, Ino: uint64(e.Inode), Mode: e.Mode, Off: offset + 1}
+}
+
+func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+	d := f.directory(in)
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		for d.more && uint64(len(d.entries)) <= in.Offset+1 {
-			page, more, err := f.fs.List(ctx, inode, d.after)
-			if err != nil {
-				return err
-			}
-			d.entries = append(d.entries, page...)
-			d.more = more
-			if more {
-				d.after = string(page[len(page)-1].Name)
-			}
+		if err := d.fill(ctx, f.fs, in.Offset, false); err != nil {
+			return err
 		}
 		for i := in.Offset; i < uint64(len(d.entries)); i++ {
-			e := d.entries[i]
-			fitted := out.AddDirEntry(fuse.DirEntry{Name: string(e.Name), Ino: e.Inode, Mode: e.Mode, Off: i + 1})
-			if !fitted {
+			if fitted := out.AddDirEntry(d.entry(i)); !fitted {
 				break
+			}
+		}
+		return nil
+	})
+}
+
+// ReadDirPlus is a listing that also looks its names up. The kernel asks for it only if it may cache names.
+func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+	return f.listWithAttributes(in, out, f.inodes.cacheNames, func(e node.Entry, left time.Duration, out *fuse.EntryOut) {
+		at := place{in.NodeId, e.Name}
+		if lifetimes, ok := f.inodes.listed(f.nameAt(at), e.Attr, left); ok {
+			f.fillEntry(at, e.Attr, lifetimes, out)
+		}
+	})
+}
+
+// listWithAttributes serves READDIRPLUS. describe gets what is left of the time for which an entry may be cached. If it fills
+// nothing in, the kernel gets only the name.
+func (f *fileSystem) listWithAttributes(in *fuse.ReadIn, out *fuse.DirEntryList, lifetime time.Duration,
+	describe func(e node.Entry, left time.Duration, out *fuse.EntryOut)) fuse.Status {
+	d := f.directory(in)
+	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		// A page from before one of the node's own changes would bring back what that has replaced.
+		usable := d.last.attributes && d.last.ownChanges == f.fs.OwnChanges() && time.Since(d.last.at) < lifetime/2
+		if !usable && in.Offset < uint64(len(d.entries)) {
+			d.cut(in.Offset)
+		}
+		if err := d.fill(ctx, f.fs, in.Offset, true); err != nil {
+			return err
+		}
+		left := lifetime - time.Since(d.last.at)
+		for i := in.Offset; i < uint64(len(d.entries)); i++ {
+			entry := out.AddDirLookupEntry(d.entry(i))
+			if entry == nil {
+				break
+			}
+			if i >= max(d.last.first, dots) && left > 0 {
+				describe(d.entries[i], left, entry)
 			}
 		}
 		return nil

@@ -33,7 +33,7 @@
 //
 // # What the mount guarantees
 //
-//	M1  No name is cached, so each step of a path is a lookup. The node answers most of those for directories itself.
+//	M1  By default no name is cached, so each step of a path is a lookup. The node answers most of those for directories itself.
 //	M2  Every write goes through the kernel's pages, or with O_DIRECT under its own rules for that, and it makes every
 //	    truncation under the inode's lock. So the kernel keeps a node's descriptors and maps coherent, with
 //	    the help of M10. The exception is a descriptor with direct I/O for its appends, for which the mount drops the pages itself.
@@ -62,8 +62,11 @@
 //	M13 The write-back of a mapped page changes only the bytes that the map has changed, and precedes the release of an exclusive lock.
 //	    It fails if it finds that the map has stored over a part of another node's value.
 //	M14 A file that a database uses as shared memory is open for writing, or locked, on one node at a time.
+//	M15 If names may be cached, an open for which the kernel may have made no lookup makes one itself. Unless that finds the same
+//	    file unchanged, the open restarts, and the kernel then looks the whole path up again. So M3 still holds for every open.
 //
 // inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, overtaking.go M10, append.go M11,
-// refresh.go M12, the node's copies.go M13, and databases.go M14. The kernel checks permissions, and serves pipes and sockets.
-// It also keeps the locks of directories, and all locks if the node does not share them.
+// refresh.go M12, the node's copies.go M13, databases.go M14, and cachednames.go M15. The kernel checks permissions, and serves
+// pipes and sockets. It also keeps the locks of directories, and all locks if the node does not share them. A snapshot needs none
+// of these rules: see snapshot.go.
 package mount

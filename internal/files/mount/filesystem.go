@@ -9,6 +9,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sync/semaphore"
 
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
@@ -18,11 +19,16 @@ import (
 // last knew. df and the tools that manage mounts must work during an outage.
 const statTimeout = time.Second
 
+// MaxCacheNames bounds Options.CacheNames.
+const MaxCacheNames = time.Hour
+
 // Options configure Start.
 type Options struct {
 	fusemount.Options
 	Timeout time.Duration
 	Stalls  fusemount.Stalls
+	// CacheNames is for how long the kernel may use names and attributes without asking. With 0, it caches no name.
+	CacheNames time.Duration
 	// OnlyUser, if not nil, closes the top directory to all but root and that user.
 	OnlyUser *uint32
 }
@@ -51,13 +57,21 @@ type fileSystem struct {
 
 // Start mounts fs, which must stay open until the mount is done.
 func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
-	o.Mutable = true
+	if o.CacheNames < 0 || o.CacheNames > MaxCacheNames {
+		return nil, errs.New(errs.InvalidArgument, "mount on "+dir, "names cannot be cached for %v", o.CacheNames).WithHint("give a time of up to 1h, such as 1s")
+	}
+	o.Mutable = !fs.ReadOnly()
+	o.CachesNames = o.CacheNames > 0
+	o.CheckModes = true
 	o.Locks = fs.SharesLocks()
 	o.Writable = o.Writable && !fs.ReadOnly()
 	if o.Writable && !o.Locks {
 		o.Logger.Warn("locks hold only within this node, because a server runs release 0.3.0; mount again once all are upgraded")
 	}
 	f := newFileSystem(fs, o)
+	if fs.ReadOnly() {
+		return fusemount.Start(newSnapshot(f), dir, o.Options, f.ended)
+	}
 	return fusemount.Start(f, dir, o.Options, f.ended)
 }
 
@@ -74,7 +88,7 @@ func newFileSystem(fs *node.FS, o Options) *fileSystem {
 		killed:        map[uint64]bool{},
 		dirs:          map[uint64]*directory{},
 	}
-	f.inodes = newInodes(f.invalidateAttributes)
+	f.inodes = newInodes(f.invalidateAttributes, o.CacheNames)
 	return f
 }
 

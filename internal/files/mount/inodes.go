@@ -24,6 +24,7 @@ type inodes struct {
 	// invalidate makes the kernel drop an inode's attributes, and the replies that are in flight for it. It takes
 	// no lock that a request could hold, so it runs under mu, and no reply can overtake it.
 	invalidate func(number files.Inode)
+	cacheNames time.Duration // see Options
 
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
@@ -43,6 +44,8 @@ type inode struct {
 	name    entryName // as last seen
 	attr    node.Attr // the newest that the kernel was given
 	target  string    // of a symbolic link
+	// namedUntil is when the last lifetime that one of its names has got ends.
+	namedUntil time.Time
 	// unverifiedAt is when a lookup was last answered from memory.
 	unverifiedAt time.Time
 	// describedAt is when the node last reported the attributes, and hadXattrs says that any report has shown extended ones.
@@ -71,9 +74,9 @@ type inode struct {
 	appends
 }
 
-func newInodes(invalidate func(number files.Inode)) *inodes {
+func newInodes(invalidate func(number files.Inode), cacheNames time.Duration) *inodes {
 	root := &inode{lookups: 1, attr: node.Attr{Inode: files.RootInode}} // the kernel never looks it up
-	return &inodes{invalidate: invalidate, byNumber: map[files.Inode]*inode{files.RootInode: root}, byName: map[entryName]*inode{}}
+	return &inodes{invalidate: invalidate, cacheNames: cacheNames, byNumber: map[files.Inode]*inode{files.RootInode: root}, byName: map[entryName]*inode{}}
 }
 
 // held returns an inode that a request names. The kernel names only those that it holds, but a mistake in that
@@ -85,10 +88,18 @@ func (c *inodes) held(number files.Inode) *inode {
 	return &inode{attr: node.Attr{Inode: number}}
 }
 
-// found records the reply to a request that finds or creates a name, and returns the lifetime of its attributes.
-func (c *inodes) found(name entryName, a node.Attr) time.Duration {
+// found records the reply to a request that finds or creates a name.
+func (c *inodes) found(name entryName, a node.Attr) (l lifetimes) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	in := c.give(name, a)
+	l.name = c.nameLifetime(in, a)
+	l.attributes = c.reportFound(in, a)
+	return l
+}
+
+// give records that a reply gives the kernel an inode under a name. The caller holds mu.
+func (c *inodes) give(name entryName, a node.Attr) *inode {
 	in := c.byNumber[a.Inode]
 	if in == nil {
 		in = &inode{attr: a}
@@ -99,11 +110,16 @@ func (c *inodes) found(name entryName, a node.Attr) time.Duration {
 		in.target = a.Target
 	}
 	c.setName(in, name)
+	return in
+}
+
+// reportFound takes the attributes in such a reply, and returns their lifetime. The caller holds mu.
+func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
 	newest := in.report(a)
 	if in.staleLease {
 		c.revoke(in)
 	}
-	return in.lifetime(newest)
+	return c.lifetime(in, newest)
 }
 
 // described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It leaves a stale
@@ -112,7 +128,7 @@ func (c *inodes) described(a node.Attr) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(a.Inode)
-	return in.lifetime(in.report(a))
+	return c.lifetime(in, in.report(a))
 }
 
 // report is observe for attributes that the node has just got from the name server.
@@ -127,6 +143,7 @@ func (in *inode) observe(a node.Attr) (newest bool) {
 	in.noteHiddenChanges()
 	newest = a.Version >= in.attr.Version
 	switch {
+	case in.attr.Mode == 0: // the top directory, of which the kernel has no attributes yet
 	case in.exclusiveWriter() != nil: // every change comes through the kernel
 	case newest && differ(in.attr, a):
 		in.noteChange()
@@ -181,13 +198,13 @@ func (in *inode) exclusiveWriter() *handle {
 	return nil
 }
 
-// lifetime returns for how long the kernel may use the attributes in a reply.
-func (in *inode) lifetime(newest bool) time.Duration {
+// lifetime returns for how long the kernel may use the attributes in a reply. The caller holds mu.
+func (c *inodes) lifetime(in *inode, newest bool) time.Duration {
 	if !newest || time.Since(in.changedAt) < settleTime {
 		return 0
 	}
 	in.leased = true
-	return attrTimeout
+	return max(attrTimeout, c.cacheNames)
 }
 
 // revoke invalidates the attributes. The caller holds mu.

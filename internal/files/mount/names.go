@@ -10,10 +10,15 @@ import (
 	"strake/internal/files/node"
 )
 
-// describe fills the reply to a request that finds or creates a name. The name itself gets no lifetime.
+// describe fills the reply to a request that finds or creates a name.
 func (f *fileSystem) describe(at place, a node.Attr, out *fuse.EntryOut) {
+	f.fillEntry(at, a, f.inodes.found(f.nameAt(at), a), out)
+}
+
+func (f *fileSystem) fillEntry(at place, a node.Attr, l lifetimes, out *fuse.EntryOut) {
 	out.NodeId, out.Attr = f.ids.found(at, a), f.attributes(a)
-	out.SetAttrTimeout(f.inodes.found(f.nameAt(at), a))
+	out.SetEntryTimeout(l.name)
+	out.SetAttrTimeout(l.attributes)
 }
 
 func (f *fileSystem) nameAt(at place) entryName { return entryName{f.ids.inode(at.parent), at.name} }
@@ -46,7 +51,7 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 		f.inodes.removed(f.nameAt(at))
 	case fuse.EIO, fuse.EINTR: // the cell has not answered, which says nothing about the name
 		if a, ok := f.inodes.recall(f.nameAt(at)); ok {
-			out.NodeId, out.Attr = f.ids.found(at, a), f.attributes(a)
+			f.fillEntry(at, a, lifetimes{}, out)
 			return fuse.OK
 		}
 	}

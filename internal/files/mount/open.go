@@ -74,8 +74,15 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, 
 	if r := f.restarts.take(in.Pid, f.ids.inode(in.NodeId), name.name, access); r != nil {
 		return f.finishRestart(ctx, r, seen)
 	}
-	ahead, exact := f.openAhead(ctx, seen, access)
-	ahead.dir = name.dir
+	current, err := f.verifyCached(ctx, name, seen)
+	if err != nil {
+		return nil, err
+	}
+	ahead, exact := openedAhead{inode: seen.Inode}, false
+	if current {
+		ahead, exact = f.openAhead(ctx, seen, access)
+		ahead.dir = name.dir
+	}
 	switch {
 	case ahead.err == syscall.ESTALE:
 		ahead = openedAhead{}
@@ -135,7 +142,7 @@ func isRegular(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFR
 
 // finishRestart is the second attempt of an open.
 func (f *fileSystem) finishRestart(ctx context.Context, r *restart, seen node.Attr) (*node.Handle, error) {
-	if r.ahead.inode == seen.Inode {
+	if wasOpened := r.ahead.handle != nil || r.ahead.err != nil; wasOpened && r.ahead.inode == seen.Inode {
 		f.inodes.confirmSize(seen.Inode, r.ahead.changes)
 		return r.ahead.handle, r.ahead.err
 	}

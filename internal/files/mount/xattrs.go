@@ -69,7 +69,7 @@ func (c *inodes) lacksXattrs(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(number)
-	return !in.hadXattrs && time.Since(in.describedAt) < attrTimeout
+	return !in.hadXattrs && time.Since(in.describedAt) < max(attrTimeout, c.cacheNames)
 }
 
 func (f *fileSystem) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {

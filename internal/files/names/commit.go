@@ -32,6 +32,9 @@ func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.
 	if r.Mtime != nil {
 		in.mtime = *r.Mtime
 	}
+	if r.Deferred != nil {
+		in.set(r.Deferred.Unless(r.Former, in.mode&permissionBits, in.uid, in.gid))
+	}
 	if s.Cache {
 		s.renew(&in, before.version, r.Stage)
 	}

@@ -287,6 +287,15 @@ func (s *State) setAttr(r *filespb.SetAttr, reply *filespb.Reply) syscall.Errno 
 	if errno != 0 {
 		return errno
 	}
+	in.set(r)
+	in.ctime = s.now
+	s.putInode(&in)
+	reply.Attr = in.attr()
+	return 0
+}
+
+// set takes the attributes that a request has.
+func (in *inode) set(r *filespb.SetAttr) {
 	if r.Mode != nil {
 		in.mode = in.kind() | *r.Mode&permissionBits
 	}
@@ -302,8 +311,4 @@ func (s *State) setAttr(r *filespb.SetAttr, reply *filespb.Reply) syscall.Errno 
 	if r.Mtime != nil {
 		in.mtime = *r.Mtime
 	}
-	in.ctime = s.now
-	s.putInode(&in)
-	reply.Attr = in.attr()
-	return 0
 }

@@ -83,6 +83,10 @@ func (fs *FS) current(reported *filespb.Attr) Attr {
 		a.Mtime = f.attr.Mtime
 		a.Ctime = max(a.Ctime, f.attr.Ctime)
 	}
+	if f.deferred.set != nil {
+		a = f.deferred.over(a)
+		a.Ctime = max(a.Ctime, f.attr.Ctime)
+	}
 	// Any node can change these without a commit.
 	f.attr.Mode, f.attr.UID, f.attr.GID = a.Mode, a.UID, a.GID
 	f.attr.Atime, f.attr.Mtime, f.attr.Ctime = a.Atime, a.Mtime, a.Ctime
@@ -108,24 +112,45 @@ func (fs *FS) GetAttr(ctx context.Context, inode files.Inode) (attr Attr, linked
 	return Attr{}, false, err
 }
 
-// SetAttr sets the attributes that are present. A time that it sets outlasts the commit of earlier writes.
+// SetAttr sets the attributes that are present. A time that it sets outlasts the commit of earlier writes. The change is
+// durable when it returns, except that one of a new file may wait for that file's commit: see deferred.go.
 func (fs *FS) SetAttr(ctx context.Context, r *filespb.SetAttr) (attr Attr, err error) {
 	fs.mu.Lock()
 	f := fs.files[files.Inode(r.Inode)]
 	fs.mu.Unlock()
-	if f != nil { // A commit in flight could otherwise overwrite the time.
-		if err := f.busy.Acquire(ctx); err != nil {
-			return Attr{}, err
-		}
-		defer f.busy.Release()
+	if f != nil {
+		return f.setAttr(ctx, r)
 	}
-	_, err = fs.call(ctx, setAttrRequest(r), func(reply *filespb.Reply) {
-		if f != nil && r.Mtime != nil {
+	_, err = fs.call(ctx, setAttrRequest(r), func(reply *filespb.Reply) { attr = fs.current(reply.Attr) })
+	return attr, err
+}
+
+// setAttr is SetAttr for a file that is open.
+func (f *file) setAttr(ctx context.Context, r *filespb.SetAttr) (attr Attr, err error) {
+	if err := f.fs.checkProgram(ctx); err != nil {
+		return Attr{}, err
+	}
+	attr, isDeferred, err := f.tryToDefer(ctx, r)
+	if isDeferred || err != nil {
+		return attr, err
+	}
+	if err := f.commitDeferredRights(ctx); err != nil {
+		return Attr{}, err
+	}
+	if err := f.busy.Acquire(ctx); err != nil { // A commit in flight could otherwise overwrite the time.
+		return Attr{}, err
+	}
+	defer f.busy.Release()
+	_, err = f.fs.call(ctx, setAttrRequest(r), func(reply *filespb.Reply) {
+		if r.Mtime != nil {
 			f.touched = false
 		}
-		attr = fs.current(reply.Attr)
+		if r.Atime != nil && f.deferred.set != nil {
+			f.deferred.set.Atime = nil
+		}
+		attr = f.fs.current(reply.Attr)
 	})
-	if err == syscall.ESTALE && f != nil {
+	if err == syscall.ESTALE {
 		return f.setAttrLocally(r)
 	}
 	return attr, err

@@ -33,6 +33,7 @@ type connection struct {
 	gone    error               // is set for good once the file system has been removed
 
 	lastNumber uint64   // of a numbered request
+	ownChanges uint64   // counts the numbered requests that have ended
 	freeSlots  []uint32 // those without a request in flight
 
 	clock files.Clock         // the highest in any reply
@@ -123,8 +124,16 @@ func (fs *FS) takeSlot(ctx context.Context, r *filespb.Request) error {
 func (fs *FS) returnSlot(slot uint32) {
 	fs.mu.Lock()
 	fs.freeSlots = append(fs.freeSlots, slot)
+	fs.ownChanges++
 	fs.mu.Unlock()
 	fs.slots.Release()
+}
+
+// OwnChanges returns a number that rises whenever one of the node's changes of the index has ended.
+func (fs *FS) OwnChanges() uint64 {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.ownChanges
 }
 
 // mark keeps heartbeats at the current clock until unmark. A reply that is on its way may grant a lock or name extents,

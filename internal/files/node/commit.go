@@ -89,6 +89,7 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 		return nil, f.removed
 	}
 	r = &filespb.Commit{Inode: uint64(f.inode), Keep: f.keep, Size: f.attr.Size, Stage: stage, Release: f.releasing != nil}
+	r.Deferred, r.Former = f.deferred.set, f.deferred.former
 	if f.touched {
 		r.Mtime = new(f.attr.Mtime)
 	}

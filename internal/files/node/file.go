@@ -69,13 +69,16 @@ type commit struct {
 
 // changes describes what has happened to a file since its last commit.
 type changes struct {
-	changed bool      // the content or the size has changed
+	changed bool      // the content, the size or a deferred attribute has changed
 	since   time.Time // of the first change, or of the last commit in the background
 	touched bool      // attr.Mtime is newer than the name server's
 	keep    uint64    // the lowest block at which the file was truncated, or keepAll
 	growth  int64     // its part of FS.growth
 	spills  int       // counts the writes that were started
-	wrote   []*volume // the volumes that have its dirty extents; the file counts as a user of each
+	// isNew says that the node has created the file, and that no descriptor of it has been closed or synced yet.
+	isNew    bool
+	deferred deferred
+	wrote    []*volume // the volumes that have its dirty extents; the file counts as a user of each
 }
 
 // hold returns the file of an inode, with one more reference. The caller holds mu.

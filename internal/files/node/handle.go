@@ -124,6 +124,7 @@ func (h *Handle) Flush(ctx context.Context) error { return h.commit(ctx, filespb
 
 func (h *Handle) commit(ctx context.Context, stage filespb.Commit_Stage) error {
 	h.f.fs.mu.Lock()
+	h.f.isNew = false
 	needed := h.f.needsCommit(stage)
 	h.f.fs.mu.Unlock()
 	if err := h.Err(); err != nil || !needed {

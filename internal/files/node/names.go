@@ -76,24 +76,21 @@ func (fs *FS) Readlink(ctx context.Context, inode files.Inode) (string, error) {
 	return string(reply.GetTarget()), err
 }
 
-// List returns a page of a directory's entries after a name, in order. The first page begins with "..".
-func (fs *FS) List(ctx context.Context, dir files.Inode, after string) (page []*filespb.Entry, more bool, err error) {
-	reply, err := fs.call(ctx, listRequest(dir, after, false), nil)
-	return reply.GetEntries(), reply.GetMore(), err
-}
-
 // Entry is a name with its attributes.
 type Entry struct {
 	Name string
 	Attr
 }
 
-// ListAttributes is List with attributes, and without "..".
-func (fs *FS) ListAttributes(ctx context.Context, dir files.Inode, after string) (page []Entry, more bool, err error) {
-	reply, err := fs.call(ctx, listRequest(dir, after, true), func(reply *filespb.Reply) {
-		for _, e := range reply.Entries {
+// List returns a page of a directory's entries after a name, in order. The first page begins with "..". That entry has only
+// an inode number and a kind, and so do the others unless attributes is set.
+func (fs *FS) List(ctx context.Context, dir files.Inode, after string, attributes bool) (page []Entry, more bool, err error) {
+	reply, err := fs.call(ctx, listRequest(dir, after, attributes), func(reply *filespb.Reply) {
+		page = make([]Entry, len(reply.Entries))
+		for i, e := range reply.Entries {
+			page[i] = Entry{string(e.Name), Attr{Inode: files.Inode(e.Inode), Mode: e.Mode}}
 			if e.Attr != nil {
-				page = append(page, Entry{string(e.Name), fs.current(e.Attr)})
+				page[i].Attr = fs.current(e.Attr)
 			}
 		}
 	})

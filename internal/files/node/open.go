@@ -33,7 +33,7 @@ func (fs *FS) OpenFound(ctx context.Context, found Attr, write bool) (*Handle, e
 	return fs.open(ctx, opening{inode: found.Inode, least: found.Version, write: write})
 }
 
-// Reopen is Open that can also write a removed file, if the node has that open.
+// Reopen is Open for a file that was reached without a lookup. It can also write a removed one, if the node has that open.
 func (fs *FS) Reopen(ctx context.Context, inode files.Inode, write bool) (*Handle, error) {
 	return fs.open(ctx, opening{inode: inode, write: write, reopen: true})
 }
@@ -64,7 +64,8 @@ func (fs *FS) open(ctx context.Context, o opening) (h *Handle, err error) {
 		f.load(lookup.reply)
 	}
 	// The holder of the lock has the newest version. But a cache lets no reader open a file that is being written.
-	current := recent && !f.stale || f.exclusive() && !fs.cache
+	lookedUp := recent && !f.stale && !o.reopen
+	current := lookedUp || f.exclusive() && !fs.cache || fs.ReadOnly() && f.loaded()
 	fs.mu.Unlock()
 	defer f.unhold() // a handle has a reference of its own
 
@@ -181,7 +182,10 @@ func (fs *FS) createFile(ctx context.Context, dir files.Inode, name string, mode
 	r := createRequest(dir, name, syscall.S_IFREG, mode, uid, gid)
 	fs.countCreation(1)
 	defer fs.countCreation(-1)
-	reply, err := fs.call(ctx, r, func(reply *filespb.Reply) { h = fs.adopt(reply) })
+	reply, err := fs.call(ctx, r, func(reply *filespb.Reply) {
+		h = fs.adopt(reply)
+		h.f.isNew = fs.TakesTurns() // Older name servers know no deferred attributes.
+	})
 	return h, reply.GetHolder(), err
 }
 

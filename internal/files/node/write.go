@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"syscall"
+	"time"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -61,15 +62,21 @@ func (f *file) touch() {
 	if !f.locked && !f.removed {
 		f.fail(errExpired())
 	}
+	now := f.noteUncommitted()
+	f.touched = true
+	f.attr.Mtime = now.UnixNano()
+	f.attr.Ctime = now.UnixNano()
+	f.renew()
+}
+
+// noteUncommitted records that the file needs a commit, and returns the time. The caller holds mu.
+func (f *file) noteUncommitted() time.Time {
 	now := f.fs.cfg.RT.Now()
 	if !f.changed {
 		f.changed = true
 		f.since = now
 	}
-	f.touched = true
-	f.attr.Mtime = now.UnixNano()
-	f.attr.Ctime = now.UnixNano()
-	f.renew()
+	return now
 }
 
 // grow counts blocks that the next commit will add, or free if they are negative. The caller holds mu.

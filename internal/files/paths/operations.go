@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"slices"
 	"syscall"
 
 	"strake/internal/files"
@@ -30,7 +31,8 @@ func (w Walker) List(ctx context.Context, path, after string) (page []node.Entry
 				return err
 			}
 		}
-		page, more, err = w.FS.ListAttributes(ctx, p.attr.Inode, after)
+		page, more, err = w.FS.List(ctx, p.attr.Inode, after, true)
+		page = slices.DeleteFunc(page, func(e node.Entry) bool { return e.Name == ".." })
 		return err
 	})
 	return page, more, err
