@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"strake/client"
 	"strake/client/agent/internal/filesystems"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	wire "strake/proto/agent"
 )
 
@@ -83,4 +85,16 @@ func TestAProgramThatEndsReleasesItsFile(t *testing.T) {
 		return err
 	})
 	second.expect(h, 0, []byte("flushed"))
+}
+
+func TestOnlyRootAndTheAgentsUserMayOpenADataVolume(t *testing.T) {
+	user, root := &session{peer: peer{user: 80001}}, &session{}
+	for _, name := range []string{"fs-data.1.1", "acme/fs-data.1.1", " FS-Data.1.1"} {
+		if _, invalid := layout.ParseVolumeName(name); invalid == nil && errs.KindOf(user.checkNotFileData(name)) != errs.PermissionDenied {
+			t.Errorf("a user may open %q", name)
+		}
+	}
+	if err := errors.Join(user.checkNotFileData("data"), root.checkNotFileData("fs-data.1.1")); err != nil {
+		t.Error(err)
+	}
 }

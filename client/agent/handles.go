@@ -143,6 +143,9 @@ func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, erro
 	if p.Dataset && !isSnapshot(p.Name) {
 		return wire.Handle{}, errs.New(errs.InvalidArgument, op, "a dataset is named NAME@TAG").WithHint("`strake tag ls %s` lists the versions", p.Name)
 	}
+	if err := c.checkNotFileData(p.Name); err != nil {
+		return wire.Handle{}, err
+	}
 	vol, err := c.cell.Open(ctx, p.Name, client.OpenOptions{Write: p.Write, Force: p.Force, Class: class})
 	if err != nil {
 		return wire.Handle{}, err

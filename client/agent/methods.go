@@ -53,6 +53,7 @@ func allMethods() methods {
 		cacheMethods(),
 		checkpointMethods(),
 		fileMethods(),
+		fileCacheMethods(),
 	} {
 		maps.Copy(all, more)
 	}

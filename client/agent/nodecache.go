@@ -11,6 +11,8 @@ import (
 
 	"strake/client"
 	"strake/client/agent/internal/cache"
+	"strake/client/agent/internal/cached"
+	"strake/client/agent/internal/filesystems"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -98,7 +100,26 @@ func (n *nodeCache) wrap(tenant string, snapshot *client.Volume, id string) batc
 	}
 	h := fnv.New64a()
 	h.Write([]byte(id))
-	return &cachedSnapshot{Volume: snapshot, store: n.store, cell: partition(n.cell, tenant), tenant: tenant, reader: h.Sum64()}
+	return cached.Snapshot(snapshot, n.store, partition(n.cell, tenant), h.Sum64())
+}
+
+// dataWrapper returns what puts the data volumes of file systems behind the cache, or nil if there is none.
+func (n *nodeCache) dataWrapper() filesystems.Wrap {
+	if n.store == nil {
+		return nil
+	}
+	return func(tenant string, v *client.Volume) *cached.Volume {
+		return cached.Data(v, n.store, partition(n.cell, tenant))
+	}
+}
+
+// reserveCache checks that some slots fit in the cache, and optionally pins them under a name.
+func (c *session) reserveCache(name string, keys []cache.Key, pin bool) error {
+	slots := cache.NewPin(pinPrefix(c.cell.Tenant())+name, keys)
+	if pin {
+		return c.server.cache.store.PinWithin(slots, c.pinShare())
+	}
+	return c.server.cache.store.Fits(slots)
 }
 
 // missing explains why there is no cache.
@@ -143,7 +164,7 @@ func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched
 		return wire.Prefetched{}, err
 	}
 	op := "prefetch " + v.Name()
-	snapshot, ok := v.reader.(*cachedSnapshot)
+	snapshot, ok := v.reader.(*cached.Volume)
 	switch {
 	case !isSnapshot(v.Name()):
 		err = errs.New(errs.InvalidArgument, "", "only snapshots and tags are cached").WithHint("name one as NAME@TAG")
@@ -151,18 +172,23 @@ func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched
 		err = c.server.cache.missing()
 	case p.Offset < 0 || p.Length < 0 || p.Offset > v.Size():
 		err = errs.New(errs.OutOfRange, "", "%d bytes at %d are outside its %d bytes", p.Length, p.Offset, v.Size())
-	default:
-		err = snapshot.reserve(ctx, p.Pin, c.pinShare())
+	case p.Pin || !snapshot.Reserved():
+		err = snapshot.Reserve(ctx, func(keys []cache.Key) error { return c.reserveCache(v.Name(), keys, p.Pin) })
 	}
 	if err != nil {
 		return wire.Prefetched{}, errs.Wrap(err, "%s", op)
 	}
-	done, err := snapshot.prefetch(ctx, v.class, p.Offset, p.Length)
+	done, err := snapshot.Prefetch(ctx, v.class, p.Offset, p.Length)
 	return done, errs.Wrap(err, "%s", op)
 }
 
+type unpinParams struct {
+	Name string `json:"name"`
+	Path []byte `json:"path"` // in a file system
+}
+
 // unpin works by name alone, because the snapshot may have been removed from the cell.
-func unpin(_ context.Context, c *session, p nameParams) (none, error) {
+func unpin(_ context.Context, c *session, p unpinParams) (none, error) {
 	tenant, pin := c.cell.Tenant(), p.Name
 	if other, rest, ok := strings.Cut(pin, ":"); ok && tenant == "" { // a tenant's pin, as showCache lists it
 		tenant, pin = other, rest
@@ -174,5 +200,5 @@ func unpin(_ context.Context, c *session, p nameParams) (none, error) {
 	if !c.server.cache.enabled() {
 		return none{}, c.server.cache.missing()
 	}
-	return none{}, c.server.cache.store.Unpin(pinPrefix(tenant) + name.In(tenant))
+	return none{}, c.server.cache.store.Unpin(pinPrefix(tenant) + filesystems.PinName(name.In(tenant), string(p.Path)))
 }

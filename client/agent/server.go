@@ -113,7 +113,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, errors.Join(err, s.release())
 	}
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
-	s.files, s.idleSince, s.closing = filesystems.NewPool(s.log), time.Now(), sync.OnceValue(s.shutDown)
+	s.files, s.idleSince, s.closing = filesystems.NewPool(s.log, s.cache.dataWrapper()), time.Now(), sync.OnceValue(s.shutDown)
 	s.running.Go(func() { s.accept(ctx, s.listener, "") })
 	s.running.Go(func() { s.serveTenantSockets(ctx) })
 	s.running.Go(func() { s.watch(ctx) })

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/agent"
+	"strake/client/filesys/internal/nodecache"
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/node"
@@ -32,6 +34,16 @@ type Options struct {
 	// Salvage opens what is left of a file system or snapshot whose index is damaged, for reading. It needs no name
 	// server. A file that the index has lost part of fails to read, and what has lost its name is in /lost+found.
 	Salvage bool
+	// NodeCache, if not nil, reads files through the cache of an agent on this machine, whenever there is one.
+	NodeCache *NodeCache
+}
+
+// NodeCache says which agent's cache to use.
+type NodeCache struct {
+	// Addresses are those of the cell, as in client.Config. The agent must serve that cell.
+	Addresses string
+	// Socket is the agent's socket. Default: STRAKE_AGENT, else the node's agent, else this user's own.
+	Socket string
 }
 
 // FS is an open file system, with the rights of the process's user. It counts as one node, and is safe for
@@ -41,6 +53,7 @@ type FS struct {
 	cell   *client.Cell
 	name   string
 	log    *slog.Logger
+	cache  *nodecache.Cache // may be nil
 }
 
 // Open opens a file system, or for reading its snapshot NAME@SNAPSHOT. The Cell must stay open until Close.
@@ -60,10 +73,19 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	for _, group := range groups {
 		f.walker.User.Groups = append(f.walker.User.Groups, uint32(group))
 	}
-	f.walker.FS, err = node.Open(ctx, node.Config{RT: task.Real, Log: f.log, Cell: files.CellOf(cell), Name: n, Salvage: o.Salvage,
-		Owner: fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())})
+	cfg := node.Config{RT: task.Real, Log: f.log, Cell: files.CellOf(cell), Name: n, Salvage: o.Salvage,
+		Owner: fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())}
+	if o.NodeCache != nil && !o.Salvage {
+		f.cache = nodecache.New(cell, agent.Options{Socket: o.NodeCache.Socket, Cell: o.NodeCache.Addresses, AnyCell: true, SkipPrivate: true,
+			Job: cmp.Or(cell.Job(), "mount"), Class: o.Class}, f.log)
+		cfg.Cache = f.cache
+	}
+	f.walker.FS, err = node.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
+	}
+	if f.cache != nil && !f.walker.FS.Cache() {
+		f.cache.Start(ctx, f.walker.FS.ID())
 	}
 	if damage := f.walker.FS.IndexDamage(); damage != "" {
 		f.log.Warn(damage + "; `strake fs check` names the files that are known to be affected")
@@ -72,7 +94,15 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 }
 
 // Close commits the files that are still open, and ends the node's session.
-func (f *FS) Close(ctx context.Context) error { return f.walker.FS.Close(ctx) }
+func (f *FS) Close(ctx context.Context) error {
+	if f.cache != nil {
+		defer f.cache.Close()
+	}
+	return f.walker.FS.Close(ctx)
+}
+
+// UsesNodeCache reports whether the FS reads through an agent's cache at present.
+func (f *FS) UsesNodeCache() bool { return f.cache != nil && f.cache.Working() }
 
 func pathError(op, name string, err error) error {
 	if err == nil {

@@ -20,7 +20,7 @@ import (
 	"strake/internal/task"
 )
 
-// Config configures Open. All fields but the flags are required.
+// Config configures Open. All fields but the flags and Cache are required.
 type Config struct {
 	RT    task.Runtime
 	Log   *slog.Logger
@@ -35,6 +35,8 @@ type Config struct {
 	Salvage bool
 	// NoWait makes reads of data give up at once on servers that are down.
 	NoWait bool
+	// Cache is asked first for the data of files that the node does not write.
+	Cache Cache
 }
 
 // FS is an open file system. It is safe for concurrent use.
@@ -174,6 +176,9 @@ func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
 
 // ID returns that of the index volume.
 func (fs *FS) ID() uint64 { return fs.id }
+
+// Name returns the name under which the FS was opened, with its tenant.
+func (fs *FS) Name() layout.VolumeName { return fs.cfg.Name }
 
 // Removed reports whether the FS has learned that the file system is gone.
 func (fs *FS) Removed() bool {

@@ -140,7 +140,11 @@ func (f *file) readExtents(ctx context.Context, parts extents, p []byte, off uin
 		e := parts[i]
 		from, to := e.bounds(p, off)
 		intoExtent := off + from - e.block*files.BlockSize
-		return f.fs.readVolume(ctx, e.volume, p[from:to], e.address.Offset()+int64(intoExtent))
+		at := e.address.Offset() + int64(intoExtent)
+		if f.readCached(ctx, e, p[from:to], at) {
+			return nil
+		}
+		return f.fs.readVolume(ctx, e.volume, p[from:to], at)
 	})
 	return errs.Wrap(err, "read inode %d", f.inode)
 }

@@ -1,5 +1,6 @@
 // Package cache keeps blocks of segments on a local disk. It knows nothing of volumes:
 // a block is identified by cell, segment and address, which never refer to other data.
+// A data volume of a file system is written once, and so counts as a segment.
 //
 // Space is allocated in slots of 256 KiB, each for one aligned range of a segment. A slot
 // fills block by block as blocks are read, so a miss reads no more from the cell than the

@@ -42,7 +42,9 @@ type key struct {
 
 type shared struct {
 	opening *task.Semaphore
-	fs      *node.FS // set under opening
+	// These are set under opening. data is nil if the agent has no cache.
+	fs   *node.FS
+	data *Data
 
 	// guarded by Pool.mu
 	users   int
@@ -53,6 +55,7 @@ type shared struct {
 // Pool holds an agent's nodes. It is safe for concurrent use.
 type Pool struct {
 	log     *slog.Logger
+	data    *dataVolumes
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
@@ -61,14 +64,15 @@ type Pool struct {
 	all     map[*shared]string // guarded by mu: each with its tenant, including those of removed file systems
 }
 
-// NewPool returns an empty Pool, which the caller must close.
-func NewPool(log *slog.Logger) *Pool {
-	p := &Pool{log: log, current: map[key]*shared{}, all: map[*shared]string{}}
+// NewPool returns an empty Pool, which the caller must close. wrap is nil if the agent has no cache.
+func NewPool(log *slog.Logger, wrap Wrap) *Pool {
+	p := &Pool{log: log, data: newDataVolumes(wrap), current: map[key]*shared{}, all: map[*shared]string{}}
 	var ctx context.Context
 	ctx, p.stop = context.WithCancel(context.Background())
 	p.running.Go(func() {
 		for task.Real.Sleep(ctx, goneIdle/2) == nil {
 			p.closeIf((*shared).idle)
+			p.data.closeIdle(connectedIdle)
 		}
 	})
 	return p
@@ -79,6 +83,7 @@ func (p *Pool) Close() {
 	p.stop()
 	p.closeIf(func(*shared) bool { return true })
 	p.running.Wait()
+	p.data.closeIdle(0)
 }
 
 // idle runs under Pool.mu.
@@ -192,10 +197,19 @@ func (p *Pool) open(ctx context.Context, s *shared, k key, c Caller) (err error)
 		return err
 	}
 	defer s.opening.Release()
-	if s.fs == nil {
-		host, _ := os.Hostname()
-		s.fs, err = node.Open(ctx, node.Config{RT: task.Real, Log: p.log.With("file_system", k.name.String()), Name: k.name,
-			Cell: files.CellOf(c.Cell.ForJob(k.job, k.class)), Owner: fmt.Sprintf("%s through the agent on %s", k.job, host)})
+	if s.fs != nil {
+		return nil
+	}
+	host, _ := os.Hostname()
+	cfg := node.Config{RT: task.Real, Log: p.log.With("file_system", k.name.String()), Name: k.name,
+		Cell: files.CellOf(c.Cell.ForJob(k.job, k.class)), Owner: fmt.Sprintf("%s through the agent on %s", k.job, host)}
+	if p.data.wrap != nil {
+		s.data = &Data{volumes: p.data, cell: c.Cell, class: k.class}
+		cfg.Cache = s.data
+	}
+	s.fs, err = node.Open(ctx, cfg)
+	if err == nil && s.data != nil { // Opening reads no data.
+		s.data.tenant, s.data.id = s.fs.Name().Tenant, s.fs.ID()
 	}
 	return err
 }

@@ -5,19 +5,14 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"strake/client/agent"
 	"strake/ctl/internal/commands/cli"
-	"strake/internal/errs"
 	"strake/internal/layout"
 	wire "strake/proto/agent"
 )
-
-// prefetchStep is the stored data that one request prefetches, between progress reports.
-const prefetchStep = 128 << 20
 
 // withAgent gives a command the flag --socket, and runs it with a connection to the agent.
 func (a *app) withAgent(c *cobra.Command, run func(ctx context.Context, conn *agent.Conn, args []string) error) *cobra.Command {
@@ -74,74 +69,17 @@ func printCache(w io.Writer, s wire.CacheStatus) {
 
 func (a *app) unpinCommand() *cobra.Command {
 	return a.withAgent(&cobra.Command{
-		Use: "unpin NAME@TAG", Short: "let the cache evict a pinned snapshot or tag", Args: cli.ExactArgs(1), Example: "  strake cache unpin imagenet@v1",
+		Use: "unpin NAME@TAG|NAME/PATH", Short: "let the cache evict a pinned snapshot, tag or directory", Args: cli.ExactArgs(1), Example: "  strake cache unpin imagenet@v1",
 	}, func(ctx context.Context, conn *agent.Conn, args []string) error {
-		name := a.NameForAgent(withoutScheme(args[0]))
-		if err := conn.Call(ctx, "cache.unpin", map[string]string{"name": name}, nil); err != nil {
+		t := parseTarget(args[0])
+		forAgent := target{name: a.NameForAgent(t.name), path: t.path}
+		request := map[string]any{"name": forAgent.name}
+		if t.path != "" { // An agent of release 0.3.0 refuses this parameter.
+			request["path"] = []byte(t.path)
+		}
+		if err := conn.Call(ctx, "cache.unpin", request, nil); err != nil {
 			return err
 		}
-		return a.Print(map[string]any{"name": withoutScheme(args[0]), "pinned": false}, func(w io.Writer) { fmt.Fprintln(w, "unpinned", name) })
+		return a.Print(map[string]any{"name": t.String(), "pinned": false}, func(w io.Writer) { fmt.Fprintln(w, "unpinned", forAgent) })
 	})
-}
-
-// withoutScheme accepts a name as Python programs write it.
-func withoutScheme(name string) string {
-	return strings.TrimSuffix(strings.TrimPrefix(name, "strake://"), "/")
-}
-
-type prefetchResult struct {
-	Name         string `json:"name"`
-	CachedBytes  int64  `json:"cached_bytes"`
-	FetchedBytes int64  `json:"fetched_bytes"`
-	Pinned       bool   `json:"pinned"`
-}
-
-func (a *app) prefetchCommand() *cobra.Command {
-	c := &cobra.Command{
-		Use: "prefetch NAME@TAG", Short: "copy a dataset, tag or snapshot into this node's cache", Args: cli.ExactArgs(1),
-		Long: `Copy a dataset, tag or snapshot into the cache of this node's agent. Data that is already cached
-is skipped, so an interrupted prefetch continues where it stopped. It must fit in the part of the
-cache that is not pinned. With --pin it stays cached until 'strake cache unpin'.`,
-		Example: "  strake prefetch imagenet@v1\n  strake prefetch llama@v3 --pin --class background",
-	}
-	pin := c.Flags().Bool("pin", false, "never evict it, also across restarts of the agent")
-	cli.JobFlag(c)
-	c.Flags().String("class", "", "QoS class of the reads (default: the volume's)")
-	return a.withAgent(c, func(ctx context.Context, conn *agent.Conn, args []string) error {
-		result, err := a.prefetch(ctx, conn, a.NameForAgent(withoutScheme(args[0])), *pin)
-		if err != nil {
-			return err
-		}
-		return a.Print(result, func(w io.Writer) {
-			state := map[bool]string{false: "cached", true: "cached and pinned"}[result.Pinned]
-			fmt.Fprintf(w, "%s is %s: %s fetched, %s already there\n", result.Name, state, size(result.FetchedBytes), size(result.CachedBytes))
-		})
-	})
-}
-
-func (a *app) prefetch(ctx context.Context, conn *agent.Conn, name string, pin bool) (result prefetchResult, err error) {
-	if !strings.Contains(name, "@") {
-		return result, errs.New(errs.InvalidArgument, "prefetch "+name, "only snapshots and tags are cached").WithHint("`strake tag ls %s` lists its tags", name)
-	}
-	var h wire.Handle
-	if err := conn.Call(ctx, "open", wire.Open{Name: name, Class: a.Config.Class}, &h); err != nil {
-		return result, err
-	}
-	var step wire.Prefetched
-	if err := conn.Call(ctx, "cache.prefetch", wire.Prefetch{Handle: h.Handle, Pin: pin}, &step); err != nil {
-		return result, err
-	}
-	result = prefetchResult{Name: h.Name, Pinned: pin}
-	progress := a.NewProgress("prefetch "+h.Name, step.TotalBytes)
-	defer progress.Finish()
-	for step.Next < h.Size {
-		request := wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: prefetchStep}
-		if err := conn.Call(ctx, "cache.prefetch", request, &step); err != nil {
-			return result, err
-		}
-		result.CachedBytes += step.CachedBytes
-		result.FetchedBytes += step.FetchedBytes
-		progress.Add(step.CachedBytes + step.FetchedBytes)
-	}
-	return result, nil
 }

@@ -20,6 +20,7 @@ import (
 	"strake/client/dataset/mount"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	filesmount "strake/internal/files/mount"
 	"strake/internal/iotimeout"
 )
 
@@ -31,11 +32,12 @@ root or fusermount3.
 If an agent for the cell is running, a dataset is read through it and shares the node cache.
 It reads from the cell directly if there is none, if that is some program's private agent,
 or if the agent has neither a cache nor metrics and the user's own rights are enough.
+A file system is read through the node cache whenever there is one.
 During an outage programs wait, unless --io-timeout is given.`
 
 type mountOptions struct {
 	name, root, dir, class         string
-	timeout                        time.Duration
+	timeout, cacheNames            time.Duration
 	readAhead                      cli.Size
 	foreground, direct, allowOther bool
 	readOnly, salvage              bool
@@ -71,6 +73,9 @@ func (a *app) mountCommand() *cobra.Command {
 			if o.timeout < 0 {
 				return cli.Usagef("--io-timeout must not be negative")
 			}
+			if o.cacheNames < 0 || o.cacheNames > filesmount.MaxCacheNames {
+				return cli.Usagef("--cache-names must be between 0 and 1h")
+			}
 			if o.readAhead == 0 && cmd.Flags().Changed("read-ahead") {
 				return cli.Usagef("--read-ahead must be at least 4KiB, which reads nothing ahead")
 			}
@@ -96,6 +101,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users use the files as their modes permit (default: only if root mounts without --user)")
 	f.BoolVar(&o.readOnly, "read-only", false, "refuse changes to a file system")
 	f.BoolVar(&o.salvage, "salvage", false, "mount what is left of a file system or snapshot whose index is damaged, read-only")
+	f.DurationVar(&o.cacheNames, "cache-names", 0, "let the kernel cache a file system's names and attributes for this long, such as 1s; an open still sees every closed file's content (default: cache no name)")
 	f.StringVar(&o.class, "class", "", "class of its I/O (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
 	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault, in steps of 4KiB: 1MiB for models, 16KiB for random access to mapped files (default 256KiB)")

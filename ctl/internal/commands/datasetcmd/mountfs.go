@@ -47,12 +47,17 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		case o.root != "":
 			return cli.Usagef("a file system is mounted whole: leave out /%s", o.root)
 		}
-		fs, err := filesys.Open(session, cell, o.name, filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)})
+		options := filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)}
+		if !o.direct && !a.Tracing() { // only its own client can be traced
+			options.NodeCache = &filesys.NodeCache{Addresses: a.Config.Cell}
+		}
+		fs, err := filesys.Open(session, cell, o.name, options)
 		if err != nil {
 			return err
 		}
 		if err = session.Err(); opened() {
-			err = a.serveFileSystem(ctx, fs, o, mounted{Name: o.name, Files: int64(info.Names), Direct: true, FileSystem: true, PID: os.Getpid()})
+			cached := fs.UsesNodeCache()
+			err = a.serveFileSystem(ctx, fs, o, mounted{Name: o.name, Files: int64(info.Names), Agent: cached, Direct: !cached, FileSystem: true, PID: os.Getpid()})
 		}
 		closing, cancel := a.AfterSignal(ctx, closeTimeout)
 		defer cancel()
@@ -72,7 +77,8 @@ func isVolume(ctx context.Context, cell *client.Cell, name string) bool {
 func (a *app) serveFileSystem(ctx context.Context, fs *filesys.FS, o mountOptions, result mounted) error {
 	a.SetStopTimeout(closeTimeout + time.Second)
 	var m *filesys.Mount
-	options := filesys.MountOptions{ReadOnly: o.readOnly || o.salvage, Timeout: o.timeout, ReadAhead: int64(o.readAhead), AllowOther: o.allowOther}
+	options := filesys.MountOptions{ReadOnly: o.readOnly || o.salvage, Timeout: o.timeout, ReadAhead: int64(o.readAhead), AllowOther: o.allowOther,
+		CacheNames: o.cacheNames}
 	if o.user.ids != nil && !o.allowOther {
 		options.AllowOther, options.OnlyUser = true, new(uint32(o.user.ids[0]))
 	}

@@ -1,4 +1,4 @@
-package agent
+package cached
 
 import (
 	"context"
@@ -14,16 +14,30 @@ import (
 // hitParallelism bounds the reads that one batch has in flight on the cache disk.
 const hitParallelism = 16
 
-// cachedSnapshot reads a snapshot through the node cache. The snapshot's own extent map
-// translates offsets to segment addresses, so versions of a dataset share cached data.
-type cachedSnapshot struct {
-	*client.Volume
-	store  *cache.Cache
-	cell   uint64 // see partition
-	tenant string
-	reader uint64 // identifies the snapshot to the eviction policy
+// dataVolumeMark sets the ID of a data volume apart from those of segments, in whose place it stands in a key.
+const dataVolumeMark = 1 << 63
 
-	stored atomic.Int64 // its bytes of data, once reserve has found room for them
+// Volume reads a volume through the node cache. It is safe for concurrent use.
+type Volume struct {
+	*client.Volume
+	store     *cache.Cache
+	partition uint64 // the value for cache.Key.Cell
+	reader    uint64 // identifies the volume to the eviction policy
+	isData    bool
+
+	stored atomic.Int64 // a snapshot's bytes of data, once Reserve has found room for them
+}
+
+// Snapshot returns a snapshot behind a partition of the cache. Its extent map translates offsets to the addresses in segments, so
+// versions of a dataset share cached data. reader is a number that all handles of the snapshot have in common.
+func Snapshot(v *client.Volume, store *cache.Cache, partition, reader uint64) *Volume {
+	return &Volume{Volume: v, store: store, partition: partition, reader: reader}
+}
+
+// Data returns a data volume of a file system behind a partition of the cache. Each of its blocks is written once, so the offset
+// identifies it, wherever garbage collection moves it.
+func Data(v *client.Volume, store *cache.Cache, partition uint64) *Volume {
+	return &Volume{Volume: v, store: store, partition: partition, reader: v.Position().Volume, isData: true}
 }
 
 // piece is a part of a read that lies in one slot.
@@ -39,15 +53,15 @@ func (p piece) fillRange() client.Range {
 }
 
 // spans visits the stored bytes from off to end in order, one slot at a time.
-func (s *cachedSnapshot) spans(ctx context.Context, off, end int64, visit func(off int64, span cache.Span)) error {
+func (s *Volume) spans(ctx context.Context, off, end int64, visit func(off int64, span cache.Span)) error {
 	var few [4]client.Location
-	locations, err := s.Locate(ctx, off, end-off, few[:0])
+	locations, err := s.locate(ctx, off, end-off, few[:0])
 	for _, l := range locations {
 		for at, stop := l.Offset, l.Offset+l.Length; at < stop; {
 			address := l.Address + at - l.Offset
 			start := address % cache.SlotSize
 			n := min(stop-at, cache.SlotSize-start)
-			key := cache.Key{Cell: s.cell, Segment: l.Segment, Number: uint64(address / cache.SlotSize)}
+			key := cache.Key{Cell: s.partition, Segment: l.Segment, Number: uint64(address / cache.SlotSize)}
 			visit(at, cache.Span{Key: key, Start: int(start), End: int(start + n)})
 			at += n
 		}
@@ -55,11 +69,18 @@ func (s *cachedSnapshot) spans(ctx context.Context, off, end int64, visit func(o
 	return err
 }
 
+func (s *Volume) locate(ctx context.Context, off, n int64, into []client.Location) ([]client.Location, error) {
+	if s.isData {
+		return append(into, client.Location{Offset: off, Length: n, Segment: dataVolumeMark | s.reader, Address: off}), nil
+	}
+	return s.Locate(ctx, off, n, into)
+}
+
 // split divides ranges into pieces, and zeroes the parts that are not stored.
-func (s *cachedSnapshot) split(ctx context.Context, ranges []client.Range) (pieces []piece, err error) {
+func (s *Volume) split(ctx context.Context, ranges []client.Range) (pieces []piece, err error) {
 	for _, r := range ranges {
 		if r.Offset < 0 || int64(len(r.Buf)) > s.Size()-r.Offset {
-			return nil, errs.New(errs.OutOfRange, "", "%d bytes at %d are outside the snapshot's %d bytes", len(r.Buf), r.Offset, s.Size())
+			return nil, errs.New(errs.OutOfRange, "", "%d bytes at %d are outside its %d bytes", len(r.Buf), r.Offset, s.Size())
 		}
 		done := 0
 		err := s.spans(ctx, r.Offset, r.Offset+int64(len(r.Buf)), func(off int64, span cache.Span) {
@@ -77,7 +98,7 @@ func (s *cachedSnapshot) split(ctx context.Context, ranges []client.Range) (piec
 }
 
 // ReadBatchIn reads the hits from the cache disk while it fetches the misses from the cell.
-func (s *cachedSnapshot) ReadBatchIn(ctx context.Context, class string, ranges []client.Range) error {
+func (s *Volume) ReadBatchIn(ctx context.Context, class string, ranges []client.Range) error {
 	pieces, err := s.split(ctx, ranges)
 	if err != nil {
 		return errs.Wrap(err, "read %s", s.Name())
@@ -107,7 +128,7 @@ func (s *cachedSnapshot) ReadBatchIn(ctx context.Context, class string, ranges [
 }
 
 // readHits starts to read pieces from the cache. wait returns those that were not read.
-func (s *cachedSnapshot) readHits(ctx context.Context, hits []piece) (wait func() []piece) {
+func (s *Volume) readHits(ctx context.Context, hits []piece) (wait func() []piece) {
 	var group sync.WaitGroup
 	var next atomic.Int64
 	read := make([]bool, len(hits))
@@ -131,7 +152,7 @@ func (s *cachedSnapshot) readHits(ctx context.Context, hits []piece) (wait func(
 
 // fetch reads pieces from the cell, and commits or aborts their fills. A piece with a fill
 // goes through the fill's buffer, because the application could change its own.
-func (s *cachedSnapshot) fetch(ctx context.Context, class string, pieces []piece) error {
+func (s *Volume) fetch(ctx context.Context, class string, pieces []piece) error {
 	if len(pieces) == 0 {
 		return nil
 	}

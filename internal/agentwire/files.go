@@ -1,0 +1,27 @@
+// Package agentwire has the parameters and results of agent methods that only strake's own programs call.
+// docs/agent-protocol.md describes them, and package strake/proto/agent has the rest.
+package agentwire
+
+// ReadData holds the parameters of fs.read_data, which reads bytes of a data volume to the start of a buffer.
+type ReadData struct {
+	Handle uint32 `json:"handle"`
+	Buffer uint32 `json:"buffer"`
+	Volume uint64 `json:"volume"` // its number in the file system
+	// Epoch and Seq are a position in the volume's log that is past the writes of the bytes.
+	Epoch  uint64 `json:"epoch"`
+	Seq    uint64 `json:"seq"`
+	Offset int64  `json:"offset"`
+	Length uint64 `json:"length"`
+}
+
+// Prefetching is the result of fs.prefetch: the progress since fs.begin_prefetch.
+type Prefetching struct {
+	Name string `json:"name"` // as the cache lists a pin of it
+	// Scanning says that the agent is still looking for files, and so does not know TotalBytes.
+	Scanning     bool  `json:"scanning"`
+	Files        int64 `json:"files"`
+	TotalBytes   int64 `json:"total_bytes"`
+	CachedBytes  int64 `json:"cached_bytes"` // were in the cache already
+	FetchedBytes int64 `json:"fetched_bytes"`
+	Done         bool  `json:"done"`
+}
