@@ -40,7 +40,10 @@ MIB = 1 << 20
 TENSOR_BYTES = 32 * MIB
 DATASET = "trainer@v1"
 FILE_SYSTEM = "trainer-files"
+SNAPSHOT = f"{FILE_SYSTEM}@filled"
 NEW_FILES = 2000
+LISTED_NAMES = 4300
+UNPACKED_NAMES = 1278
 DISK = f"trainer-{os.getpid()}"
 
 # Ctrl-C ends the run between two steps, and reaches no other program: unmounting needs the cell.
@@ -49,7 +52,7 @@ command = functools.partial(local_cell.command, start_new_session=True)
 daemon = functools.partial(local_cell.daemon, start_new_session=True)
 run = functools.partial(subprocess.run, check=True, start_new_session=True)
 
-Load = Callable[[Path], int]  # reads below a directory, and returns the bytes
+Load = Callable[[Path], int]  # works below a directory, and returns the bytes, or 0 if only its time counts
 Source = Callable[[], contextlib.AbstractContextManager[Path]]  # gives the directory, with cold caches
 
 
@@ -115,6 +118,16 @@ def new_files(top: Path) -> int:
     return sum((top / f"{i}.new").write_bytes(sample) for i in range(NEW_FILES))
 
 
+def list_tree(top: Path) -> int:
+    run(["ls", "-lR", top / "tree"], stdout=subprocess.DEVNULL)
+    return 0
+
+
+def unpack(archive: Path, top: Path) -> int:
+    run(["tar", "xf", archive, "-C", top])
+    return 0
+
+
 @contextlib.contextmanager
 def empty_directory(source: Source) -> Iterator[Path]:
     with source() as top, tempfile.TemporaryDirectory(dir=top) as directory:
@@ -126,6 +139,7 @@ def copy_tree(source: Path, target: Path) -> None:
         copy = functools.partial(shutil.copytree, copy_function=shutil.copyfile)
         list(pool.map(lambda part: copy(part, target / "small" / part.name), (source / "small").iterdir()))
     shutil.copyfile(source / "weights", target / "weights")
+    shutil.copytree(source / "tree", target / "tree", copy_function=shutil.copyfile)
 
 
 @contextlib.contextmanager
@@ -162,6 +176,33 @@ def on_ext4(point: Path, data: Path | None = None) -> Iterator[Path]:
         command("detach", DISK)
 
 
+@contextlib.contextmanager
+def from_node_cache(work: Path, point: Path) -> Iterator[Path]:
+    """Mount the file system as the next job would, after an earlier one has loaded the model into an agent's cache."""
+    env = os.environ | {"STRAKE_AGENT": f"{work}/caching.sock"}
+    cache = work / "cache"
+    size = (work / "local" / "weights").stat().st_size
+
+    def mount() -> contextlib.AbstractContextManager[Path]:
+        return mounted(point, lambda: command("mount", FILE_SYSTEM, str(point), env=env))
+
+    def status(key: str) -> int:
+        return int(command("cache", "show", env=env)[key])
+
+    flags = ["--socket", env["STRAKE_AGENT"], "--cache-dir", str(cache), "--cache-size", str(2 * size)]
+    with daemon("agent", "serve", *flags):
+        wait_until(lambda: os.path.exists(env["STRAKE_AGENT"]), "the agent is up")
+        with mount():
+            mapped(point)
+        command("prefetch", f"{FILE_SYSTEM}/weights", env=env)  # It waits for the cache's drive.
+        os.sync()
+        missed = status("miss_bytes")
+        with evicted(cache), mount():
+            yield point
+        if status("miss_bytes") != missed or status("hit_bytes") < size:
+            sys.exit("the second job did not read the whole model from the node cache")
+
+
 def start_cell(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace) -> None:
     os.environ["STRAKE_CREDENTIALS"] = str(work / "credentials") if options.tls else "none"
     if options.tls:
@@ -181,6 +222,15 @@ def start_cell(stack: contextlib.ExitStack, work: Path, options: argparse.Namesp
     wait_until(lambda: os.path.exists(agent), "the agent is up")
 
 
+def write_tree(top: Path, names: int) -> None:
+    """Write a tree like that of a program's source: directories of 15 files of 10 KB, three levels deep."""
+    for i in range(names * 15 // 16):
+        directory = i // 15
+        path = top / str(directory // 100) / str(directory // 10 % 10) / str(directory % 10) / f"{i}.py"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(os.urandom(10_000))
+
+
 def write_data(top: Path, options: argparse.Namespace) -> None:
     for i in range(options.files):
         path = top / "small" / str(i // 1000) / f"{i}.jpg"
@@ -189,6 +239,7 @@ def write_data(top: Path, options: argparse.Namespace) -> None:
     with open(top / "weights", "wb") as f:
         for _ in range(options.tensors):
             f.write(os.urandom(TENSOR_BYTES))
+    write_tree(top / "tree", LISTED_NAMES)
 
 
 def prepare(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace) -> dict[str, Source]:
@@ -196,8 +247,10 @@ def prepare(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace
     local, point = work / "local", work / "mnt"
     point.mkdir()
     write_data(local, options)
+    write_tree(work / "source", UNPACKED_NAMES)
+    run(["tar", "cf", work / "source.tar", "-C", work, "source"])
     command("dataset", "import", DATASET, str(local))
-    size = options.files * SAMPLE_BYTES + options.tensors * TENSOR_BYTES
+    size = sum(path.stat().st_size for path in local.rglob("*"))
     command("volume", "create", DISK, "--size", f"{2 * size // MIB + 256}MiB")
     with on_ext4(point, local):
         pass
@@ -210,10 +263,12 @@ def prepare(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace
     sources: dict[str, Source] = {
         "local": lambda: evicted(local), "mount": mount("--direct"), "mount with an agent": mount(),
         "mount --read-ahead 1MiB": mount("--read-ahead", "1MiB"), "ext4": lambda: on_ext4(point),
-        "file system": mount(name=FILE_SYSTEM),
+        "file system": mount(name=FILE_SYSTEM), "snapshot of the file system": mount(name=SNAPSHOT),
+        "file system --cache-names 1s": mount("--cache-names", "1s", name=FILE_SYSTEM),
     }
     with sources["file system"]() as top:
         copy_tree(local, top)
+    command("snapshot", "create", SNAPSHOT)
     if options.other:
         other = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.other)))
         copy_tree(local, other)
@@ -234,13 +289,17 @@ def measure(load: Load, source: Source) -> dict[str, float]:
     with source() as top:
         cpu, began = busy_seconds(), time.perf_counter()
         mib = load(top) / MIB
-        return {"mib_per_s": mib / (time.perf_counter() - began), "cpu_s_per_gib": (busy_seconds() - cpu) * 1024 / mib}
+        seconds, cpu = time.perf_counter() - began, busy_seconds() - cpu
+    if not mib:
+        return {"seconds": seconds, "cpu_s": cpu}
+    return {"mib_per_s": mib / seconds, "cpu_s_per_gib": cpu * 1024 / mib}
 
 
-def run_cases(sources: dict[str, Source], options: argparse.Namespace) -> dict[str, dict[str, float]]:
-    loads: dict[str, Load] = {"small files": small_files, "stream": stream, "mapped": mapped}
+def run_cases(sources: dict[str, Source], work: Path, options: argparse.Namespace) -> dict[str, dict[str, float]]:
+    loads: dict[str, Load] = {"small files": small_files, "stream": stream, "mapped": mapped, "ls -lR": list_tree}
     cases = {f"{name}, {path}": (load, source) for name, load in loads.items() for path, source in sources.items()}
-    del cases["small files, mount --read-ahead 1MiB"]
+    del cases["small files, mount --read-ahead 1MiB"], cases["ls -lR, mount --read-ahead 1MiB"]
+    cases["mapped, file system from the node cache"] = (mapped, lambda: from_node_cache(work, work / "mnt"))
     cases["stream, mount with O_DIRECT"] = (functools.partial(stream, flags=os.O_DIRECT), sources["mount"])
     for method in ("read_batch", "read_views"):
         load = functools.partial(samples, method, options.files)
@@ -249,11 +308,12 @@ def run_cases(sources: dict[str, Source], options: argparse.Namespace) -> dict[s
         empty = functools.partial(empty_directory, sources[path])
         cases[f"write one file, {path}"] = (functools.partial(save, options.tensors), empty)
         cases[f"write small files, {path}"] = (new_files, empty)
+        cases[f"tar x, {path}"] = (functools.partial(unpack, work / "source.tar"), empty)
     runs: dict[str, list[dict[str, float]]] = {name: [] for name in sorted(cases) if re.search(options.cases, name)}
     for _ in range(options.rounds):
         for name, results in runs.items():
             results.append(measure(*cases[name]))
-            print(f"{name}: {results[-1]['mib_per_s']:.0f} MiB/s", file=sys.stderr)
+            print(name, {key: round(value, 2) for key, value in results[-1].items()}, file=sys.stderr)
     return {
         name: {key: round(statistics.median(r[key] for r in results), 2) for key in results[0]}
         for name, results in runs.items()
@@ -294,7 +354,7 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         start_cell(stack, work, options)
-        results = run_cases(prepare(stack, work, options), options) | go_client(options)
+        results = run_cases(prepare(stack, work, options), work, options) | go_client(options)
     print(json.dumps(results, indent=2))
 
 

@@ -41,7 +41,7 @@ type Cache struct {
 	id      uint64     // of the file system; 0 until Start
 	idle    []*lane
 	retryAt time.Time
-	working bool // the log's last word is that the cache is in use
+	working bool // the last request has reached the agent's cache
 }
 
 // lane is a connection to the agent, with the file system's data open and a buffer registered.
@@ -142,7 +142,7 @@ func (c *Cache) take() (l *lane, id uint64, _ error) {
 func (c *Cache) put(l *lane) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.working {
+	if !c.working && !c.retryAt.IsZero() {
 		c.log.Info("reading through the node cache")
 	}
 	c.idle, c.working = append(c.idle, l), true
