@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -65,6 +66,43 @@ f = open("b/f"); assert len(mmap.mmap(f.fileno(), 0, access=mmap.ACCESS_READ)[:]
 			must(t, os.Mkdir(filepath.Join(dir, "a", name), 0o777))
 			shell(t, own, cache+script)
 		})
+	}
+}
+
+func TestAnOpenSeesEachCloseWhileOtherProgramsCacheTheName(t *testing.T) {
+	dir := mountsCaching(t, client.FileSystemOptions{Size: 1 << 30}, time.Hour)
+	written, read := filepath.Join(dir, "a", "f"), filepath.Join(dir, "b", "f")
+	must(t, os.WriteFile(written, nil, 0o644))
+	var done atomic.Bool
+	var others sync.WaitGroup
+	defer others.Wait()
+	defer done.Store(true)
+	for _, look := range []func() error{
+		func() error { _, err := os.ReadFile(read); return err },
+		func() error { _, err := os.ReadDir(filepath.Dir(read)); return err },
+		func() error { _, err := os.Stat(read); return err },
+	} {
+		others.Go(func() {
+			for !done.Load() {
+				if err := look(); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for round := range 100 {
+		want, name := pattern(uint64(round), 1+round*7919%20_000), written
+		if round%3 == 0 {
+			name += ".new"
+		}
+		must(t, os.WriteFile(name, want, 0o644))
+		if name != written {
+			must(t, os.Rename(name, written))
+		}
+		if got, err := os.ReadFile(read); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("round %d: read %d bytes instead of the %d that were written: %v", round, len(got), len(want), err)
+		}
 	}
 }
 
