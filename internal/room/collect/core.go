@@ -197,6 +197,9 @@ func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
 	}
 	if o.Err == nil {
 		c.stuck = false
+		if r != nil && r.Compact { // Each compaction writes new maps, so one failure must not keep them all small.
+			c.run.compacted = min(2*c.run.compacted, maxCompacted)
+		}
 		return true
 	}
 	nobodyWaits := r == nil && c.run.background && c.Level() != room.Urgent
@@ -225,8 +228,8 @@ func (c *Core) refused(r *Round) {
 	}
 }
 
-// Retry lets the collection choose the segments of a round again. Compactions then take one
-// victim at a time, which needs less room and finds the one at fault.
+// Retry lets the collection choose the segments of a round again. The next compaction then takes one
+// victim, which needs less room and finds the one at fault.
 func (c *Core) Retry(r *Round) {
 	c.mark(r, false)
 	if r.Compact {
