@@ -58,6 +58,8 @@ var found = []struct {
 	{15015602, "a shard that was moving when its volume returned to its first tier stayed in the other for ten minutes"},
 	{15018059, "so did one that was rebuilt in the other tier while its own had no place"},
 	{330, "a flatten that fitted failed at once, on a report of the room that was about to rise"},
+	{54006062, "after one compaction had found no room, all later ones took a single segment, and each wrote new maps"},
+	{54010240, "the checker expected a flatten to succeed for which the cell had no room"},
 }
 
 func TestAPinThatOutlivesItsHandleIsReleased(t *testing.T) {

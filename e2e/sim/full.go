@@ -60,6 +60,24 @@ func (s *Sim) freeRoom() int64 {
 	return devices * (int64(s.room)/int64(len(s.chunks)) - fullest)
 }
 
+// withParity returns what so many bytes of a volume take in a settled cell.
+func (s *Sim) withParity(id layout.VolumeID, bytes int64) int64 {
+	v, _ := s.meta.view().Volume(id)
+	k := int64(s.widest(v.Geometry))
+	return bytes * (k + int64(v.Geometry.M)) / k
+}
+
+// cannotFit reports whether so many more bytes of a volume exceed all the free space of a full cell, wherever that is.
+func (s *Sim) cannotFit(id layout.VolumeID, bytes int64) bool {
+	free := int64(s.room)
+	for _, c := range s.chunks {
+		if !c.lost {
+			free -= int64(c.stored())
+		}
+	}
+	return s.habits.full && s.withParity(id, bytes) > free
+}
+
 // checkWhatFits overwrites one volume after the other, and leaves each open with its garbage. A
 // volume takes part if a new copy of all its blocks fits.
 func (s *Sim) checkWhatFits() {
@@ -67,9 +85,8 @@ func (s *Sim) checkWhatFits() {
 	left := s.freeRoom() - churnReserve
 	var fit []*oracle.History
 	for _, h := range s.heads() {
-		v, _ := s.meta.view().Volume(h.ID)
-		k := int64(s.widest(v.Geometry))
-		if left -= int64(s.Blocks) * layout.BlockSize * (k + int64(v.Geometry.M)) / k; left >= 0 {
+		left -= s.withParity(h.ID, int64(s.Blocks)*layout.BlockSize)
+		if left >= 0 {
 			fit = append(fit, h)
 		}
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"strake/e2e/sim/oracle"
 	"strake/e2e/sim/workload"
+	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state"
 )
@@ -25,6 +26,10 @@ func (s *Sim) cleanAll(x *workload.Script) {
 		s.Opened(v)
 		held := s.meta.view().FrozenSeq(h.ID)
 		r, rounds, err := v.Clean()
+		if errs.KindOf(err) == errs.NoSpace && r.Inherits > 0 && s.cannotFit(h.ID, r.Inherits) {
+			s.unflattened = true
+			err = nil
+		}
 		if err != nil || rounds > mostRounds {
 			s.Fail("garbage: volume %d: cleaning ended after %d rounds with %d bytes of garbage: %v", h.ID, rounds, r.Garbage, err)
 		}

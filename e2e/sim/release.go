@@ -35,7 +35,7 @@ func (s *Sim) letGo() {
 	if s.Err == nil {
 		s.settle()
 	}
-	if s.Err == nil {
+	if s.Err == nil && !s.unflattened {
 		s.checkAllIsLive()
 	}
 }

@@ -90,6 +90,7 @@ type Sim struct {
 	parity       int // the least m of the volumes
 	habits       habits
 	room, filler uint64                     // for the volumes, if space is short; and what each device says that others store
+	unflattened  bool                       // a clone stays one, because the full cell has no room for a copy of what it inherits
 	scale        uint64                     // devices say that they are so many times smaller than they are
 	incomplete   map[shardCopy]bool         // shards whose rebuild has reported blocks that it could not decode
 	crashedIn    map[layout.ShardKey]string // who, in a rebuild that has not ended since
