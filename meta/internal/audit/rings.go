@@ -84,7 +84,9 @@ func (c call) describe() (args *arguments, ring string) {
 			args.addText("volume_name", known)
 		}
 	}
-	if ring = c.ring(volumes); ring != ringFileWrites || c.method != pb.Meta_AcquireLease_FullMethodName {
+	ring = c.ring(volumes)
+	leasesFileVolume := ring == ringFileWrites && c.method == pb.Meta_AcquireLease_FullMethodName
+	if !leasesFileVolume {
 		args.WriteString(fields.String())
 	}
 	args.secrets = fields.secrets
