@@ -193,7 +193,7 @@ func (s *Server) serve() {
 	s.janitor = janitor.New(keep)
 	s.nameCalls = newNameCalls()
 	options := append(rpc.ServerOptions(s.cfg.Policy), server.Typed(s.identity.cell)...)
-	s.grpc = grpc.NewServer(append(options, grpc.ChainUnaryInterceptor(s.nameCalls.intercept))...)
+	s.grpc = grpc.NewServer(append(options, grpc.ChainUnaryInterceptor(s.nameCalls.intercept), grpc.NumStreamWorkers(4))...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices, &s.restored})
 	if jobs, ok := s.cfg.Recoverer.(pb.ArchiveJobsServer); ok {
 		pb.RegisterArchiveJobsServer(s.grpc, jobs)

@@ -21,19 +21,24 @@ const (
 	maxHeaders = 24 << 10
 	// rpcBuffer replaces gRPC's 32 KiB for each direction of each connection.
 	rpcBuffer = 4 << 10
+	// rpcWindow is how much a peer may send before it hears back, which fills 8 Gbit/s at a round trip of 4 ms. Without a fixed
+	// window, gRPC estimates one by answering almost every small message with a ping.
+	rpcWindow = 4 << 20
 )
 
 // ServerOptions make a gRPC server's peers known to Caller. They authorize nothing; servers
 // use rpc.ServerOptions.
 func (p Policy) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.ConnectionTimeout(pendingTimeout), grpc.Creds(p.transport()),
-		grpc.MaxHeaderListSize(maxHeaders), grpc.ReadBufferSize(rpcBuffer), grpc.WriteBufferSize(rpcBuffer)}
+		grpc.MaxHeaderListSize(maxHeaders), grpc.ReadBufferSize(rpcBuffer), grpc.WriteBufferSize(rpcBuffer),
+		grpc.StaticStreamWindowSize(rpcWindow), grpc.StaticConnWindowSize(rpcWindow)}
 }
 
 // DialOptions are the gRPC client's credentials and dialer. They ignore any proxy that the
 // environment names.
 func (p Policy) DialOptions() []grpc.DialOption {
-	return []grpc.DialOption{grpc.WithTransportCredentials(p.transport()), grpc.WithNoProxy(), grpc.WithContextDialer(p.RPCDialer(false))}
+	return []grpc.DialOption{grpc.WithTransportCredentials(p.transport()), grpc.WithNoProxy(), grpc.WithContextDialer(p.RPCDialer(false)),
+		grpc.WithStaticStreamWindowSize(rpcWindow), grpc.WithStaticConnWindowSize(rpcWindow)}
 }
 
 // RPCDialer returns a gRPC client's dialer; with control, that for DialControl's calls.
