@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"syscall"
 	"time"
 
@@ -24,6 +25,17 @@ type directories struct {
 	until  time.Time // when the lease ends, unless a reply renews it
 	inodes map[entryName]files.Inode
 	attrs  map[files.Inode]cachedAttr
+
+	// When the node itself sets a directory's attributes, the name server does not wait for its lease. So it uses none that one
+	// of its requests may still change, and keeps none from before setAt, the clock in the last reply to such a request.
+	setting []pendingSet
+	setAt   files.Clock
+}
+
+// pendingSet is a request that sets attributes. Even if the node gives up on it, it can take effect until its slot has had a reply.
+type pendingSet struct {
+	slot  uint32
+	inode files.Inode
 }
 
 // entryName is a name in a directory.
@@ -45,7 +57,27 @@ func (d *directories) reset() {
 // find returns the attributes of a directory, if the node knows them. The zero name is the top directory's.
 func (d *directories) find(name entryName, now time.Time) (Attr, bool) {
 	c, ok := d.attrs[d.inodes[name]]
-	return c.Attr, ok && now.Before(d.until) && now.Sub(c.at) < directoryAge
+	mayChange := slices.ContainsFunc(d.setting, func(p pendingSet) bool { return p.inode == c.Inode })
+	return c.Attr, ok && !mayChange && now.Before(d.until) && now.Sub(c.at) < directoryAge
+}
+
+// begin takes a numbered request before it is sent.
+func (d *directories) begin(r *filespb.Request) {
+	if set := r.GetSetAttr(); set != nil {
+		d.setting = append(d.setting, pendingSet{r.Slot, files.Inode(set.Inode)})
+	}
+}
+
+// settle takes the reply to a numbered request. All earlier requests of its slot have taken effect by then, or never will.
+func (d *directories) settle(slot uint32, clock files.Clock) {
+	inSlot := func(p pendingSet) bool { return p.slot == slot }
+	for _, p := range d.setting {
+		if inSlot(p) {
+			delete(d.attrs, p.inode)
+			d.setAt = max(d.setAt, clock)
+		}
+	}
+	d.setting = slices.DeleteFunc(d.setting, inSlot)
 }
 
 // renew takes what a reply says about the lease, and reports whether the reply is covered by it. The lease counts from the
@@ -65,8 +97,11 @@ func (d *directories) renew(token uint64, began time.Time) (leased bool) {
 
 // learn takes the reply to a request that began at a time. The node's own changes of a directory show at once.
 func (d *directories) learn(r *filespb.Request, reply *filespb.Reply, began time.Time) {
+	if r.Number != 0 {
+		d.settle(r.Slot, files.Clock(reply.Clock))
+	}
 	leased := d.renew(reply.DirectoryLease, began)
-	keep := leased && reply.Attr.GetMode()&syscall.S_IFMT == syscall.S_IFDIR
+	keep := leased && files.Clock(reply.Clock) >= d.setAt && reply.Attr.GetMode()&syscall.S_IFMT == syscall.S_IFDIR
 	switch op := r.Op.(type) {
 	case *filespb.Request_Lookup:
 		if keep {
@@ -91,8 +126,6 @@ func (d *directories) learn(r *filespb.Request, reply *filespb.Reply, began time
 	case *filespb.Request_Rename:
 		delete(d.attrs, files.Inode(op.Rename.Dir))
 		delete(d.attrs, files.Inode(op.Rename.ToDir))
-	case *filespb.Request_SetAttr:
-		delete(d.attrs, files.Inode(op.SetAttr.Inode))
 	}
 }
 

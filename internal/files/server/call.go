@@ -33,7 +33,7 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	}
 	var lease uint64
 	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {
-		lease = s.leaseDirectories()
+		lease = s.leaseDirectories(files.Session(r.Session))
 	}
 	reply, err := s.answer(ctx, r)
 	if err != nil {
@@ -160,7 +160,7 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	case !s.state.ChangesDirectory(r):
 		apply()
 	default:
-		if err := s.changeDirectories(ctx, apply); err != nil {
+		if err := s.changeDirectoriesFor(ctx, r, apply); err != nil {
 			return nil, err
 		}
 	}

@@ -21,10 +21,21 @@ type directoryLeases struct {
 	changed    files.Clock // the clock after the last such request
 	until      time.Time   // when the last lease ends
 	quietUntil time.Time   // no lease is granted before this time
+
+	holder      files.Session // of the last lease
+	othersUntil time.Time     // when the last lease of any other session ends
+}
+
+// heldByOthers reports whether any session but one may have a lease.
+func (l *directoryLeases) heldByOthers(session files.Session, now time.Time) bool {
+	if session == l.holder {
+		return now.Before(l.othersUntil)
+	}
+	return now.Before(l.until)
 }
 
 // leaseDirectories returns what a reply says about the lease. It must precede the request's reading of the state.
-func (s *Server) leaseDirectories() (token uint64) {
+func (s *Server) leaseDirectories(session files.Session) (token uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, l := s.cfg.RT.Now(), &s.directories
@@ -32,8 +43,24 @@ func (s *Server) leaseDirectories() (token uint64) {
 	if now.Before(l.quietUntil) || changeInFlight {
 		return 0
 	}
+	if session != l.holder {
+		l.holder, l.othersUntil = session, l.until
+	}
 	l.until = now.Add(files.DirectoryLease)
 	return uint64(l.changed) + 1
+}
+
+// changeDirectoriesFor is changeDirectories for a request. One that sets attributes need not wait for its own node, which does not
+// use those meanwhile. Nodes of release 0.3.0 do, and they are the ones that share no locks.
+func (s *Server) changeDirectoriesFor(ctx context.Context, r *filespb.Request, change func()) error {
+	session := files.Session(r.Session)
+	guardsItself := r.GetSetAttr() != nil && s.state.SharesLocks(session)
+	if !guardsItself || s.directories.heldByOthers(session, s.cfg.RT.Now()) {
+		return s.changeDirectories(ctx, change)
+	}
+	change()
+	s.directories.changed = s.state.Clock()
+	return nil
 }
 
 // changeDirectories runs a change of directories once no node has a lease. The caller holds mu, which it releases while it waits.
