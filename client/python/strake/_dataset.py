@@ -25,7 +25,7 @@ _ITERATION_BATCH = 64
 # it is still in the processor's cache.
 _PIECE_BYTES = 4 << 20
 _PIECES_IN_FLIGHT = 2
-_FIRST_SAMPLES = 64  # how many a first batch reads to learn their size
+_FIRST_SAMPLES = 16  # how many a first batch reads to learn their size
 
 
 @dataclass(frozen=True)

@@ -1,12 +1,22 @@
-"""Keeps the C allocator from returning each batch's memory to the kernel.
+"""Makes the memory for batches of bytes objects cheap to get from the C allocator.
 
-When a batch of bytes objects is freed, glibc shrinks the heap, and the next batch takes a page
-fault for every 4 KiB. That costs several times more than reading the data. glibc adapts to
+A page fault for every 4 KiB of a batch costs several times more than reading the data. This
+module avoids those faults in two ways.
+
+When a batch is freed, glibc shrinks the heap, so that the next one faults again. glibc adapts to
 large blocks only: once it has freed one of up to 32 MiB, it keeps twice as much (mallopt(3),
 "dynamic mmap threshold"). Unlike a call of mallopt, this respects a user's MALLOC_* settings.
+
+A process's first batch still needs new memory. It gets huge pages where the system allows them,
+as NumPy's large arrays do.
 """
 
+import ctypes
+import mmap
+
 _LARGEST = 31 << 20
+_HUGE_PAGE = 2 << 20
+_MADV_HUGEPAGE = 14
 
 _announced = 64 << 10  # glibc keeps twice this from the start
 
@@ -17,3 +27,18 @@ def expect(size: int) -> None:
     if _announced < min(size, _LARGEST):
         _announced = min(2 * size, _LARGEST)
         bytes(_announced)  # mapped and unmapped; its pages are never touched
+        _prefer_huge_pages(min(size, _LARGEST - _HUGE_PAGE))  # A smaller block than that one comes from the heap.
+
+
+def _prefer_huge_pages(size: int) -> None:
+    """Advise the kernel on the memory from which the allocator will take the next size bytes."""
+    if size < 2 * _HUGE_PAGE:
+        return
+    libc = ctypes.CDLL(None)
+    libc.malloc.restype = ctypes.c_void_p
+    block = libc.malloc(ctypes.c_size_t(size))
+    if not block:
+        return
+    first_page = block + -block % mmap.PAGESIZE
+    libc.madvise(ctypes.c_void_p(first_page), ctypes.c_size_t(size - 2 * mmap.PAGESIZE), _MADV_HUGEPAGE)
+    libc.free(ctypes.c_void_p(block))

@@ -184,3 +184,20 @@ def test_a_colon_before_the_tag_gets_a_hint(typed):
 def test_fsspec_finds_a_package_that_is_not_installed():
     code = "import fsspec, strake; fsspec.filesystem('strake')"
     subprocess.run([sys.executable, "-c", code], check=True, cwd=os.path.dirname(strake.__path__[0]))
+
+
+@pytest.mark.skipif(not os.path.exists("/sys/kernel/mm/transparent_hugepage"), reason="the kernel has no huge pages")
+def test_the_objects_of_a_first_batch_may_get_huge_pages():
+    program = """
+import strake._heap
+strake._heap.expect(200 * 100_000)
+batch = [bytes(100_000) for _ in range(200)]
+for line in open("/proc/self/smaps"):
+    label, *values = line.split()
+    if not label.endswith(":"):
+        start, end = (int(address, 16) for address in label.split("-"))
+    elif label == "VmFlags:" and "hg" in values:
+        print(sum(start <= id(sample) < end for sample in batch))
+"""
+    counts = subprocess.check_output([sys.executable, "-c", program]).split()
+    assert sum(map(int, counts)) > 150
