@@ -27,6 +27,10 @@ import (
 	"strake/proto/transport"
 )
 
+// callWorkers is how many goroutines wait for gRPC calls, so that a name server's calls need not each grow a new stack.
+// Further calls get goroutines of their own.
+const callWorkers = 4
+
 // Server is a running chunk server.
 type Server struct {
 	cfg      Config
@@ -46,6 +50,7 @@ type Server struct {
 
 	restored atomic.Uint64 // number of the latest known restore of the cell
 	rdma     atomic.Pointer[rdmaState]
+	link     dataLink
 
 	metas      []string // metadata addresses saved on the devices; after startup only noteWriter uses it
 	noteWriter bounded.Call
@@ -126,7 +131,8 @@ func (s *Server) start(ctx context.Context) (err error) {
 	if err = s.listen(ctx); err != nil {
 		return err
 	}
-	if err = s.startRDMA(ctx); err != nil {
+	s.link = dataLink{address: s.localAddress(ctx), setSpeed: s.cfg.Tuning.LinkSpeed}
+	if err = s.startRDMA(); err != nil {
 		return err
 	}
 	s.renewIfExpired(ctx)
@@ -193,7 +199,7 @@ func (s *Server) serve() {
 	s.janitor = janitor.New(keep)
 	s.nameCalls = newNameCalls()
 	options := append(rpc.ServerOptions(s.cfg.Policy), server.Typed(s.identity.cell)...)
-	s.grpc = grpc.NewServer(append(options, grpc.ChainUnaryInterceptor(s.nameCalls.intercept), grpc.NumStreamWorkers(4))...)
+	s.grpc = grpc.NewServer(append(options, grpc.ChainUnaryInterceptor(s.nameCalls.intercept), grpc.NumStreamWorkers(callWorkers))...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices, &s.restored})
 	if jobs, ok := s.cfg.Recoverer.(pb.ArchiveJobsServer); ok {
 		pb.RegisterArchiveJobsServer(s.grpc, jobs)

@@ -2,7 +2,6 @@ package chunkd
 
 import (
 	"context"
-	"net"
 	"net/netip"
 	"time"
 
@@ -25,20 +24,13 @@ type rdmaState struct {
 }
 
 // startRDMA finds the RDMA device. It fails if that is required and missing.
-func (s *Server) startRDMA(ctx context.Context) error {
+func (s *Server) startRDMA() error {
 	host := s.cfg.Policy.RDMA
 	if why := host.Disabled(); why != nil {
 		s.rdma.Store(&rdmaState{why: why})
 		return nil
 	}
-	bound, _ := netip.ParseAddrPort(s.data.Addr().String())
-	local := bound.Addr()
-	if local.IsUnspecified() {
-		name, _, _ := net.SplitHostPort(s.dataAddress)
-		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
-		local = append(found, netip.Addr{})[0]
-	}
-	if why := s.checkRDMA(local); why != nil && host.Requires() {
+	if why := s.checkRDMA(s.link.address); why != nil && host.Requires() {
 		return why.Refusal("the server")
 	}
 	return nil

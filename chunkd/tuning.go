@@ -34,6 +34,9 @@ type Tuning struct {
 	QueueDepth int
 	// Engine is the kernel interface for reads: auto (the default), io_uring, aio or threads.
 	Engine string
+	// LinkSpeed is the speed of the server's network link in bytes a second, which bounds what can be reserved. By default it is
+	// what the kernel reports for a port or a bond.
+	LinkSpeed int64
 	// OwnProcess says that the process runs nothing but this server, which may then raise
 	// GOMAXPROCS for the threads that wait for its drives.
 	OwnProcess bool
@@ -44,6 +47,9 @@ func (c *Config) checkTuning() error {
 	t := c.Tuning
 	if min(t.Memory, t.ChecksumCache, t.IndexCache) < 0 {
 		return errs.New(errs.InvalidArgument, "start chunk server", "a memory size is negative").WithHint("use 0 for the default")
+	}
+	if t.LinkSpeed < 0 {
+		return errs.New(errs.InvalidArgument, "start chunk server", "the link's speed is negative").WithHint("use 0 for the speed that the kernel reports")
 	}
 	if t.QueueDepth < 0 || t.QueueDepth > maxQueueDepth {
 		return errs.New(errs.InvalidArgument, "start chunk server", "a queue depth of %d", t.QueueDepth).

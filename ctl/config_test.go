@@ -101,6 +101,7 @@ func TestCheckRefusesWhatTheDaemonRefuses(t *testing.T) {
 		chunkd + "memory = '1G'\nread-cache = '1G'":        "--read-cache",
 		chunkd + "open-files = 10":                         "open-file limit",
 		chunkd + "queue-depth = 5000":                      "queue depth",
+		chunkd + "link-speed = '100G'":                     "100Gbit",
 		chunkd + "capacity = '1M'":                         "capacity",
 		chunkd + "scrub-cycle = '1s'":                      "--scrub-cycle",
 		chunkd + "listen = '7410'":                         "missing port",

@@ -48,6 +48,8 @@ type Admission struct {
 	// devices add no capacity.
 	Devices    []DeviceCapacity `json:"devices,omitempty"`
 	Unmeasured int              `json:"unmeasured,omitempty"`
+	// UnknownLinks counts the devices behind network links of unknown speed, which may not carry all of their capacity.
+	UnknownLinks int `json:"unknown_links,omitempty"`
 }
 
 // Capacity is the rate available for reservations, and the measurements behind it.
@@ -68,13 +70,18 @@ type DeviceCapacity struct {
 	Disk string `json:"disk,omitempty"`
 	// Corrected means that observed work has changed the calibrated rate.
 	Corrected bool `json:"corrected,omitempty"`
+	// Link is equal for devices whose servers share a network link. LinkSpeed is its speed in bytes a second, or 0 if that
+	// is unknown. All devices on a link together count for at most 90% of its speed.
+	Link      string `json:"link,omitempty"`
+	LinkSpeed int64  `json:"link_bytes_per_s,omitempty"`
 }
 
 func capacityFromPB(p *pb.DeviceCapacity) *DeviceCapacity {
 	if p == nil {
 		return nil
 	}
-	return &DeviceCapacity{p.GetDevice(), rateFromPB(p.GetRate()), time.Duration(p.GetAgeS()) * time.Second, p.GetHow(), p.GetDisk(), p.GetCorrected()}
+	return &DeviceCapacity{p.GetDevice(), rateFromPB(p.GetRate()), time.Duration(p.GetAgeS()) * time.Second, p.GetHow(), p.GetDisk(), p.GetCorrected(),
+		p.GetLink(), p.GetLinkSpeed()}
 }
 
 func capacitiesFromPB(list []*pb.DeviceCapacity) (out []DeviceCapacity) {
@@ -106,7 +113,7 @@ func (c *Client) Reserve(ctx context.Context, r Reservation, dry bool) (Admissio
 	}
 	return Admission{Reservation: reservationOf(a.GetReservation()), Fits: a.GetFits(), Capacity: rateFromPB(a.GetCapacity()),
 		Reserved: rateFromPB(a.GetReserved()), Short: rateFromPB(a.GetShort()), Expected: time.Duration(a.GetExpectedMs()) * time.Millisecond,
-		Devices: capacitiesFromPB(a.GetDevices()), Unmeasured: int(a.GetUnmeasured())}, err
+		Devices: capacitiesFromPB(a.GetDevices()), Unmeasured: int(a.GetUnmeasured()), UnknownLinks: int(a.GetUnknownLinks())}, err
 }
 
 // RenewReservation restarts a reservation's TTL. A ttl of 0 keeps the current value.

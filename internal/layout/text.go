@@ -16,6 +16,15 @@ func SizeText(n uint64) string {
 	return fmt.Sprintf("%.1f %s", v, units[i])
 }
 
+// BitRateText writes bytes a second as the speed of a network: `100 Gbit/s`.
+func BitRateText(bytes int64) string {
+	megabits := float64(bytes) * 8 / 1e6
+	if megabits < 1000 {
+		return fmt.Sprintf("%.4g Mbit/s", megabits)
+	}
+	return fmt.Sprintf("%.4g Gbit/s", megabits/1000)
+}
+
 // CountText writes a number with the words that agree with it: `1 shard is`, `2 shards are`.
 func CountText[N ~int | ~uint32 | ~uint64](n N, one, many string) string {
 	if n == 1 {

@@ -3004,9 +3004,11 @@ type DeviceCapacity struct {
 	Device        uint64                 `protobuf:"varint,1,opt,name=device,proto3" json:"device,omitempty"`
 	Rate          *Rate                  `protobuf:"bytes,2,opt,name=rate,proto3" json:"rate,omitempty"`
 	AgeS          uint64                 `protobuf:"varint,3,opt,name=age_s,json=ageS,proto3" json:"age_s,omitempty"`
-	How           string                 `protobuf:"bytes,4,opt,name=how,proto3" json:"how,omitempty"`              // calibrated, scheduler or peak
-	Disk          string                 `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`            // equal for devices that share one, and rate is then the whole disk's; empty: unknown
-	Corrected     bool                   `protobuf:"varint,6,opt,name=corrected,proto3" json:"corrected,omitempty"` // observed work has changed the calibrated rate
+	How           string                 `protobuf:"bytes,4,opt,name=how,proto3" json:"how,omitempty"`                               // calibrated, scheduler or peak
+	Disk          string                 `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`                             // equal for devices that share one, and rate is then the whole disk's; empty: unknown
+	Corrected     bool                   `protobuf:"varint,6,opt,name=corrected,proto3" json:"corrected,omitempty"`                  // observed work has changed the calibrated rate
+	Link          string                 `protobuf:"bytes,7,opt,name=link,proto3" json:"link,omitempty"`                             // equal for devices whose servers share a network link; empty: unknown
+	LinkSpeed     int64                  `protobuf:"varint,8,opt,name=link_speed,json=linkSpeed,proto3" json:"link_speed,omitempty"` // of that link, in bytes a second; 0: unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3081,6 +3083,20 @@ func (x *DeviceCapacity) GetCorrected() bool {
 		return x.Corrected
 	}
 	return false
+}
+
+func (x *DeviceCapacity) GetLink() string {
+	if x != nil {
+		return x.Link
+	}
+	return ""
+}
+
+func (x *DeviceCapacity) GetLinkSpeed() int64 {
+	if x != nil {
+		return x.LinkSpeed
+	}
+	return 0
 }
 
 type QosClass struct {
@@ -11034,10 +11050,11 @@ type ReserveReply struct {
 	Fits          bool                   `protobuf:"varint,2,opt,name=fits,proto3" json:"fits,omitempty"`
 	Capacity      *Rate                  `protobuf:"bytes,3,opt,name=capacity,proto3" json:"capacity,omitempty"` // measured, less the largest server
 	Reserved      *Rate                  `protobuf:"bytes,4,opt,name=reserved,proto3" json:"reserved,omitempty"`
-	Short         *Rate                  `protobuf:"bytes,5,opt,name=short,proto3" json:"short,omitempty"`                              // what is lacking
-	ExpectedMs    uint64                 `protobuf:"varint,6,opt,name=expected_ms,json=expectedMs,proto3" json:"expected_ms,omitempty"` // until enough reservations end, if none is renewed; 0: not by waiting
-	Devices       []*DeviceCapacity      `protobuf:"bytes,7,rep,name=devices,proto3" json:"devices,omitempty"`                          // how each device was measured; with dry_run alone
-	Unmeasured    uint32                 `protobuf:"varint,8,opt,name=unmeasured,proto3" json:"unmeasured,omitempty"`                   // devices
+	Short         *Rate                  `protobuf:"bytes,5,opt,name=short,proto3" json:"short,omitempty"`                                    // what is lacking
+	ExpectedMs    uint64                 `protobuf:"varint,6,opt,name=expected_ms,json=expectedMs,proto3" json:"expected_ms,omitempty"`       // until enough reservations end, if none is renewed; 0: not by waiting
+	Devices       []*DeviceCapacity      `protobuf:"bytes,7,rep,name=devices,proto3" json:"devices,omitempty"`                                // how each device was measured; with dry_run alone
+	Unmeasured    uint32                 `protobuf:"varint,8,opt,name=unmeasured,proto3" json:"unmeasured,omitempty"`                         // devices
+	UnknownLinks  uint32                 `protobuf:"varint,9,opt,name=unknown_links,json=unknownLinks,proto3" json:"unknown_links,omitempty"` // devices that count although the speed of their network link is unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11124,6 +11141,13 @@ func (x *ReserveReply) GetDevices() []*DeviceCapacity {
 func (x *ReserveReply) GetUnmeasured() uint32 {
 	if x != nil {
 		return x.Unmeasured
+	}
+	return 0
+}
+
+func (x *ReserveReply) GetUnknownLinks() uint32 {
+	if x != nil {
+		return x.UnknownLinks
 	}
 	return 0
 }
@@ -11873,14 +11897,17 @@ const file_meta_proto_rawDesc = "" +
 	"\bJobShare\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
 	"\x03key\x18\x02 \x01(\v2\x11.strake.v1.JobKeyR\x03key\x121\n" +
-	"\vreservation\x18\x03 \x01(\v2\x0f.strake.v1.RateR\vreservation\"\xa6\x01\n" +
+	"\vreservation\x18\x03 \x01(\v2\x0f.strake.v1.RateR\vreservation\"\xd9\x01\n" +
 	"\x0eDeviceCapacity\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
 	"\x04rate\x18\x02 \x01(\v2\x0f.strake.v1.RateR\x04rate\x12\x13\n" +
 	"\x05age_s\x18\x03 \x01(\x04R\x04ageS\x12\x10\n" +
 	"\x03how\x18\x04 \x01(\tR\x03how\x12\x12\n" +
 	"\x04disk\x18\x05 \x01(\tR\x04disk\x12\x1c\n" +
-	"\tcorrected\x18\x06 \x01(\bR\tcorrected\"\xdb\x02\n" +
+	"\tcorrected\x18\x06 \x01(\bR\tcorrected\x12\x12\n" +
+	"\x04link\x18\a \x01(\tR\x04link\x12\x1d\n" +
+	"\n" +
+	"link_speed\x18\b \x01(\x03R\tlinkSpeed\"\xdb\x02\n" +
 	"\bQosClass\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -12559,7 +12586,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x0eReserveRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x128\n" +
 	"\vreservation\x18\x02 \x01(\v2\x16.strake.v1.ReservationR\vreservation\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xd3\x02\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xf8\x02\n" +
 	"\fReserveReply\x128\n" +
 	"\vreservation\x18\x01 \x01(\v2\x16.strake.v1.ReservationR\vreservation\x12\x12\n" +
 	"\x04fits\x18\x02 \x01(\bR\x04fits\x12+\n" +
@@ -12571,7 +12598,8 @@ const file_meta_proto_rawDesc = "" +
 	"\adevices\x18\a \x03(\v2\x19.strake.v1.DeviceCapacityR\adevices\x12\x1e\n" +
 	"\n" +
 	"unmeasured\x18\b \x01(\rR\n" +
-	"unmeasured\"\\\n" +
+	"unmeasured\x12#\n" +
+	"\runknown_links\x18\t \x01(\rR\funknownLinks\"\\\n" +
 	"\x17RenewReservationRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x15\n" +

@@ -59,6 +59,7 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest, confin
 		return nil, err
 	}
 	reply := ctl.fit(view, tier, want.GetJob(), cmd.Reservation.Rate(), capacity)
+	reply.UnknownLinks = withUnknownLinks(devices)
 	if !repeat && reply.Fits {
 		if err := ctl.withinQuota(view, cmd.Reservation, confined, reply); err != nil && (!r.GetDryRun() || reply.ExpectedMs == 0) {
 			return nil, err
@@ -82,6 +83,7 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest, confin
 	}
 	reply = ctl.fit(view, tier, "", qos.Rate{}, capacity)
 	reply.Reservation, reply.Fits = ctl.ReservationOut(view, got), true
+	reply.UnknownLinks = withUnknownLinks(devices)
 	return reply, nil
 }
 
@@ -186,7 +188,8 @@ func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error
 	case unmeasured > 0:
 		return err.WithHint("%s; %s no capacity until measured (see `strake reserve ls`): run `strake server calibrate`, and retry", short, layout.CountText(unmeasured, "unmeasured device adds", "unmeasured devices add"))
 	}
-	return err.WithHint("%s; waiting for reservations to expire will not free enough: run `strake server calibrate` if the devices are faster than measured, request less, or add servers", short)
+	return err.WithHint("%s; waiting for reservations to expire will not free enough: run `strake server calibrate` if the devices are faster than measured, request less, or add servers; "+
+		"`strake reserve ls` shows each device and its network link", short)
 }
 
 // ReservationOut describes a reservation.

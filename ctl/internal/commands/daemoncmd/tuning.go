@@ -1,6 +1,7 @@
 package daemoncmd
 
 import (
+	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -8,6 +9,7 @@ import (
 	"strake/chunkd"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/vfs"
 )
 
@@ -21,8 +23,41 @@ func addTuningFlags(f *pflag.FlagSet, cfg *chunkd.Config) {
 	f.Var((*cli.Size)(&t.IndexCache), "index-cache", "the part of --memory for each device's index (default 0: by its capacity)")
 	f.IntVar(&t.QueueDepth, "queue-depth", 0, "maximum I/Os in flight at each device (default 0: the drive's queue length, from 64 to 512)")
 	f.IntVar(&cfg.OpenFiles, "open-files", 0, "file descriptors to use for devices and connections (default 0: the process's limit)")
+	f.Var((*linkSpeed)(&t.LinkSpeed), "link-speed", "speed of the network link, such as 100Gbit, which bounds reservations; auto: what the kernel reports")
 	t.Engine = string(vfs.EngineAuto)
 	f.Var((*engineName)(&t.Engine), "io-engine", "kernel interface for device reads: aio, io_uring, threads, or auto for the first of these that works")
+}
+
+// linkSpeed is Tuning.LinkSpeed as a flag. Unlike other rates it may be in bits, so its unit must say which it counts.
+type linkSpeed int64
+
+var bitRate = regexp.MustCompile(`^(.*[MGTmgt])(?:(?i:bits?)(?:/s)?|b(?:ps|/s)?|bE)$`)
+
+func (*linkSpeed) Type() string { return "speed" }
+
+func (s *linkSpeed) String() string {
+	if *s == 0 {
+		return "auto"
+	}
+	return layout.BitRateText(int64(*s))
+}
+
+func (s *linkSpeed) Set(text string) error {
+	text = strings.TrimSpace(text)
+	if text == "0" || strings.EqualFold(text, "auto") {
+		*s = 0
+		return nil
+	}
+	inBytes, divisor := text, int64(1)
+	if m := bitRate.FindStringSubmatch(text); m != nil {
+		inBytes, divisor = m[1]+"B", 8
+	}
+	rate, err := layout.ParseRate(inBytes)
+	if err != nil || rate < divisor || !strings.Contains(inBytes, "B") {
+		return errs.New(errs.InvalidArgument, "", "it is not a speed in bits or bytes").WithHint("use one like 100Gbit or 12.5GB/s, or auto")
+	}
+	*s = linkSpeed(rate / divisor)
+	return nil
 }
 
 // engineName is Tuning.Engine as a flag.

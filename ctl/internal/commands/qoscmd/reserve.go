@@ -33,8 +33,8 @@ func (a *app) reserveCreate() *cobra.Command {
 		Long: `Reserve bandwidth or IOPS across the cell until the TTL expires. The reservation covers the
 I/O in its tenant and class that names the job, by STRAKE_JOB or --job. The tenant's other I/O in
 the class gets what the job leaves unused. It is admitted only if it fits in the devices' measured
-capacity, minus one server and existing reservations. Rates are measured at the devices, so
-writes include parity. Repeating the same request for the same job succeeds.`,
+capacity and in their servers' network links, minus one server and existing reservations. Rates are
+measured at the devices, so writes include parity. Repeating the same request for the same job succeeds.`,
 		Example: "  strake reserve create job-4711 --class training --bandwidth 8GiB --ttl 2h\n  strake reserve create job-4711 --class inference --iops 20000 --ttl 24h --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Job, r.Rate.Bytes, r.CheckpointBytes, r.Tier = args[0], int64(bandwidth), int64(checkpoints), tier.String()
@@ -142,25 +142,42 @@ func admissionText(w io.Writer, a client.Admission, dry bool) {
 	if dry {
 		fmt.Fprintln(w)
 		capacityLines(w, a.Devices, a.Unmeasured)
+	} else {
+		unknownLinksLine(w, a.UnknownLinks)
 	}
 }
 
 // capacityLines returns how devices were measured.
 func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int) {
 	first := map[string]uint64{} // by disk
+	unknownLinks := 0
 	for _, d := range devices {
 		text := CapacityText(&d)
 		first[d.Disk] = cmp.Or(first[d.Disk], d.Device)
 		if d.Disk != "" && first[d.Disk] != d.Device {
 			text += fmt.Sprintf("; on the disk of device %d, which counts once", first[d.Disk])
 		}
+		if d.LinkSpeed > 0 {
+			text += "; behind a link of " + layout.BitRateText(d.LinkSpeed)
+		} else {
+			unknownLinks++
+		}
 		fmt.Fprintf(w, "  device %d: %s\n", d.Device, text)
 	}
+	unknownLinksLine(w, unknownLinks)
 	if slices.ContainsFunc(devices, func(d client.DeviceCapacity) bool { return d.How != "calibrated" }) {
 		fmt.Fprintln(w, "  a device that is not calibrated is judged by its work so far, which may be far too low: run `strake server calibrate`")
 	}
 	if unmeasured > 0 {
 		fmt.Fprintf(w, "  %s as zero capacity: run `strake server calibrate`\n", layout.CountText(unmeasured, "unmeasured device counts", "unmeasured devices count"))
+	}
+}
+
+// unknownLinksLine says so if the network may not carry all of the capacity.
+func unknownLinksLine(w io.Writer, devices int) {
+	if devices > 0 {
+		fmt.Fprintf(w, "  the network may carry less, because its speed is unknown for %s: set `link-speed` on their chunk servers\n",
+			layout.CountText(devices, "device", "devices"))
 	}
 }
 

@@ -1,0 +1,47 @@
+package link
+
+import (
+	"net"
+	"net/netip"
+	"testing"
+	"testing/fstest"
+)
+
+func TestOnlyTheSpeedOfAPortOrABondCounts(t *testing.T) {
+	root := fstest.MapFS{"proc/sys/kernel/random/boot_id": {Data: []byte("boot\n")}}
+	for name, text := range map[string]string{
+		"eth0/device": "", "eth0/speed": "25000\n",
+		"eth1/device": "", "eth1/speed": "25000\n",
+		"virtio/device": "", "virtio/speed": "-1\n",
+		"bond0/bonding": "", "bond0/speed": "50000\n", "bond0/lower_eth0": "", "bond0/lower_eth1": "",
+		"bond0.7/lower_bond0": "", "bond0.7/speed": "50000\n",
+		"veth/speed": "10000\n",
+		"br0/speed":  "10000\n", "br0/lower_veth": "", "br0/lower_eth0": "",
+		"br1/speed": "25000\n", "br1/lower_eth0": "", "br1/lower_eth1": "",
+	} {
+		root["sys/class/net/"+name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	for name, want := range map[string]Link{
+		"eth0":    {"boot/eth0", 3_125_000_000},
+		"virtio":  {"boot/virtio", 0},
+		"bond0.7": {"boot/bond0", 6_250_000_000},
+		"br0":     {"boot/eth0", 3_125_000_000},
+		"br1":     {},
+		"veth":    {},
+		"missing": {},
+	} {
+		if got := Find(root, name); got != want {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
+	}
+}
+
+func TestAnAddressLeadsToItsInterface(t *testing.T) {
+	name, _ := InterfaceOf(netip.MustParseAddr("::ffff:127.0.0.1"))
+	if i, err := net.InterfaceByName(name); err != nil || i.Flags&net.FlagLoopback == 0 {
+		t.Errorf("the loopback address is on %q: %v", name, err)
+	}
+	if name, found := InterfaceOf(netip.Addr{}); found {
+		t.Errorf("no address is on %q", name)
+	}
+}

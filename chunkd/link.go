@@ -1,0 +1,48 @@
+package chunkd
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"os"
+	"time"
+
+	"strake/chunkd/internal/link"
+	"strake/proto/pb"
+)
+
+// linkCheckEvery is how soon a heartbeat tells that the link has changed its speed, as a bond does that loses a port.
+const linkCheckEvery = 10 * time.Second
+
+// dataLink is the network link of the server's data address. After startup only the heartbeat loop uses it.
+type dataLink struct {
+	address   netip.Addr
+	setSpeed  int64 // Tuning.LinkSpeed
+	found     link.Link
+	checkedAt time.Time
+}
+
+// localAddress returns the address at which clients reach the data plane, or the zero one if its name does not resolve.
+func (s *Server) localAddress(ctx context.Context) netip.Addr {
+	bound, _ := netip.ParseAddrPort(s.data.Addr().String())
+	if !bound.Addr().IsUnspecified() {
+		return bound.Addr()
+	}
+	name, _, _ := net.SplitHostPort(s.dataAddress)
+	found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+	return append(found, netip.Addr{})[0]
+}
+
+// report adds the link to the capacities in a heartbeat.
+func (l *dataLink) report(r *pb.HeartbeatRequest, now time.Time) {
+	if now.Sub(l.checkedAt) >= linkCheckEvery {
+		l.found, l.checkedAt = link.Link{}, now
+		if name, ok := link.InterfaceOf(l.address); ok {
+			l.found = link.Find(os.DirFS("/"), name)
+		}
+	}
+	for _, c := range r.Capacities {
+		c.Link, c.LinkSpeed = l.found.ID, cmp.Or(l.setSpeed, l.found.Speed)
+	}
+}
