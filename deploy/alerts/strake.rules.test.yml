@@ -198,3 +198,31 @@ tests:
         exp_alerts:
           - exp_labels: {severity: info, job: strake, instance: a1}
             exp_annotations: {summary: "garbage collection pauses a1 for more than 1 % of the time", runbook_url: "docs/runbook.md#strakecollectorpauses"}
+  # Only the first node's GPUs wait for storage. The second has a slow data loader, the third keeps up, and the fourth has no work.
+  - interval: 1m
+    input_series:
+      - {series: 'strake_agent_stall_seconds_total{instance="waits:9420",job_name="j"}', values: '0+60x30'}
+      - {series: 'strake_agent_read_seconds_total{instance="waits:9420",job_name="j"}', values: '0+120x30'}
+      - {series: 'DCGM_FI_DEV_GPU_UTIL{instance="waits:9400",gpu="0"}', values: '20x30'}
+      - {series: 'DCGM_FI_DEV_GPU_UTIL{instance="waits:9400",gpu="1"}', values: '70x30'}
+      - {series: 'strake_agent_stall_seconds_total{instance="decodes:9420",job_name="j"}', values: '0+60x30'}
+      - {series: 'strake_agent_read_seconds_total{instance="decodes:9420",job_name="j"}', values: '0+6x30'}
+      - {series: 'DCGM_FI_DEV_GPU_UTIL{instance="decodes:9400",gpu="0"}', values: '20x30'}
+      - {series: 'strake_agent_stall_seconds_total{instance="busy:9420",job_name="j"}', values: '0+60x30'}
+      - {series: 'strake_agent_read_seconds_total{instance="busy:9420",job_name="j"}', values: '0+120x30'}
+      - {series: 'DCGM_FI_DEV_GPU_UTIL{instance="busy:9400",gpu="0"}', values: '95x30'}
+      - {series: 'strake_agent_stall_seconds_total{instance="idle:9420",job_name="j"}', values: '0+0x30'}
+      - {series: 'strake_agent_read_seconds_total{instance="idle:9420",job_name="j"}', values: '0+0x30'}
+      - {series: 'DCGM_FI_DEV_GPU_UTIL{instance="idle:9400",gpu="0"}', values: '0x30'}
+    alert_rule_test:
+      - alertname: StrakeGPUsWaitForStorage
+        eval_time: 8m
+        exp_alerts: []
+      - alertname: StrakeGPUsWaitForStorage
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: "waits:9420", gpu_node: waits, job_name: j}
+            exp_annotations:
+              summary: "the GPUs of waits are idle while job j waits for data"
+              action: "strake slo; strake top; strake reserve ls"
+              runbook_url: "docs/runbook.md#strakegpuswaitforstorage"

@@ -142,6 +142,24 @@ groups:
           summary: '{{ $labels.instance }}: its {{ $labels.certificate }} certificate expires in {{ printf "%.0f" $value }} days'
           action: "strake ca renew, and see its log for why renewal fails; for the CA: strake ca rotate"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakecertificateexpires'
+  - name: strake-gpus
+    rules:
+      - alert: StrakeGPUsWaitForStorage
+        # A job stalls while its node's GPUs are mostly idle. Its reads must take at least as long as it stalls: otherwise
+        # its data loader is the cause. The agent and NVIDIA's DCGM exporter are matched by the host in their instance labels.
+        expr: >
+          label_replace(
+            rate(strake_agent_stall_seconds_total[5m]) > 0.2
+            and rate(strake_agent_read_seconds_total[5m]) >= rate(strake_agent_stall_seconds_total[5m]),
+            "gpu_node", "$1", "instance", "(.+?)(:[0-9]+)?")
+          and on (gpu_node) avg by (gpu_node) (
+            label_replace(avg_over_time(DCGM_FI_DEV_GPU_UTIL[5m]), "gpu_node", "$1", "instance", "(.+?)(:[0-9]+)?")) < 60
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the GPUs of {{ $labels.gpu_node }} are idle while job {{ $labels.job_name }} waits for data"
+          action: "strake slo; strake top; strake reserve ls"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakegpuswaitforstorage'
   - name: strake-archives
     rules:
       - alert: StrakeArchiveOld
