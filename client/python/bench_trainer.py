@@ -70,8 +70,18 @@ def read_files(paths: list[str]) -> int:
     return total
 
 
+def hold_files(paths: list[str]) -> int:
+    """Keep all files of a batch in memory at once, as read_batch does."""
+    return sum(map(len, [Path(path).read_bytes() for path in paths]))
+
+
+def files_in(directories: list[str], read: Callable[[list[str]], int], top: Path) -> int:
+    walks = (os.walk(top / directory) for directory in directories)
+    return in_workers(read, [f"{parent}/{name}" for walk in walks for parent, _, names in walk for name in names])
+
+
 def small_files(top: Path) -> int:
-    return in_workers(read_files, [f"{parent}/{name}" for parent, _, names in os.walk(top / "small") for name in names])
+    return files_in(["small"], read_files, top)
 
 
 @functools.cache
@@ -83,8 +93,8 @@ def read_samples(method: str, indices: list[int]) -> int:
     return sum(map(len, getattr(worker_dataset(), method)(indices)))
 
 
-def samples(method: str, count: int, _: Path) -> int:
-    return in_workers(functools.partial(read_samples, method), list(range(count)))  # the large file sorts last
+def samples(method: str, indices: range, _: Path) -> int:
+    return in_workers(functools.partial(read_samples, method), list(indices))
 
 
 def stream(top: Path, flags: int = 0) -> int:
@@ -170,7 +180,7 @@ def on_ext4(point: Path, data: Path | None = None) -> Iterator[Path]:
             run(["mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", device])
         with mounted(point, lambda: run(["mount", device, point])):
             if data:
-                shutil.copytree(data, point, dirs_exist_ok=True)
+                copy_tree(data, point)
             yield point
     finally:
         command("detach", DISK)
@@ -231,9 +241,14 @@ def write_tree(top: Path, names: int) -> None:
         path.write_bytes(os.urandom(10_000))
 
 
+def long_run(options: argparse.Namespace) -> int:
+    """Return how many files a long run reads: those in the directories "more" and "small", which sort first."""
+    return int(options.files * 2.5)
+
+
 def write_data(top: Path, options: argparse.Namespace) -> None:
-    for i in range(options.files):
-        path = top / "small" / str(i // 1000) / f"{i}.jpg"
+    for i in range(long_run(options)):
+        path = top / ("small" if i < options.files else "more") / str(i // 1000) / f"{i}.jpg"
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(os.urandom(SAMPLE_BYTES))
     with open(top / "weights", "wb") as f:
@@ -261,7 +276,7 @@ def prepare(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace
         return lambda: mounted(point, lambda: command("mount", name, str(point), *flags))
 
     sources: dict[str, Source] = {
-        "local": lambda: evicted(local), "mount": mount("--direct"), "mount with an agent": mount(),
+        "local": lambda: evicted(local), "mount": mount(),
         "mount --read-ahead 1MiB": mount("--read-ahead", "1MiB"), "ext4": lambda: on_ext4(point),
         "file system": mount(name=FILE_SYSTEM), "snapshot of the file system": mount(name=SNAPSHOT),
         "file system --cache-names 1s": mount("--cache-names", "1s", name=FILE_SYSTEM),
@@ -301,9 +316,13 @@ def run_cases(sources: dict[str, Source], work: Path, options: argparse.Namespac
     del cases["small files, mount --read-ahead 1MiB"], cases["ls -lR, mount --read-ahead 1MiB"]
     cases["mapped, file system from the node cache"] = (mapped, lambda: from_node_cache(work, work / "mnt"))
     cases["stream, mount with O_DIRECT"] = (functools.partial(stream, flags=os.O_DIRECT), sources["mount"])
-    for method in ("read_batch", "read_views"):
-        load = functools.partial(samples, method, options.files)
-        cases[f"small files, {method}"] = (load, lambda: contextlib.nullcontext(Path()))
+    runs_of_files = {"small files": (["small"], options.files), "more files": (["more", "small"], long_run(options))}
+    for name, (directories, count) in runs_of_files.items():
+        cases[f"{name}, local"] = (functools.partial(files_in, directories, read_files), sources["local"])
+        cases[f"{name}, local in batches"] = (functools.partial(files_in, directories, hold_files), sources["local"])
+        for method in ("read_batch", "read_views"):
+            load = functools.partial(samples, method, range(long_run(options))[-count:])
+            cases[f"{name}, {method}"] = (load, lambda: contextlib.nullcontext(Path()))
     for path in sources.keys() & {"file system", "other"}:
         empty = functools.partial(empty_directory, sources[path])
         cases[f"write one file, {path}"] = (functools.partial(save, options.tensors), empty)
@@ -321,14 +340,14 @@ def run_cases(sources: dict[str, Source], work: Path, options: argparse.Namespac
 
 
 def go_client(options: argparse.Namespace) -> dict[str, dict[str, float]]:
-    cases = "seqread-4m,randread-128k,seqwrite-4m"
+    cases = "seqread-4m,randread-128k,randread-4k-qd32,seqwrite-4m"
     result = command(
         "bench", "--cell", os.environ["STRAKE_CELL"], "--volume", "trainer-go", "--case", cases,
         "--size", str(options.tensors * TENSOR_BYTES), "--depth", "16", "--seconds", "2",
         "--repeat", str(options.rounds),
     )
     measured = [c for c in result["cases"] if not c["name"].startswith("ceiling")]
-    return {f"Go, {c['name']}": {"mib_per_s": round(c["mib_per_s"])} for c in measured}
+    return {f"Go, {c['name']}": {key: round(c[key]) for key in ("mib_per_s", "iops")} for c in measured}
 
 
 def positive(text: str) -> int:
@@ -339,7 +358,7 @@ def positive(text: str) -> int:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--files", type=positive, default=30_000, help="files of 110 KB")
+    parser.add_argument("--files", type=positive, default=12_000, help="files of 110 KB; long runs read 2.5 times as many")
     parser.add_argument("--tensors", type=positive, default=32, help="size of the large file, in tensors of 32 MiB")
     parser.add_argument("--rounds", type=positive, default=3)
     parser.add_argument("--cases", type=re.compile, default="", metavar="PATTERN", help="run only those that match")
@@ -354,7 +373,8 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         start_cell(stack, work, options)
-        results = run_cases(prepare(stack, work, options), work, options) | go_client(options)
+        results = go_client(options)  # It comes first, because the cell is busy after the other cases' removals.
+        results |= run_cases(prepare(stack, work, options), work, options)
     print(json.dumps(results, indent=2))
 
 

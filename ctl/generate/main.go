@@ -1,7 +1,7 @@
-// Command generate derives documentation from strake's command tree.
+// Command generate derives documentation from strake's command tree and from the results of its benchmarks.
 //
-// By default it writes the command reference, docs/commands.md; with -check it
-// fails if that file is stale. With -share it writes man pages and shell
+// By default it writes the command reference, docs/commands.md, and the manual's charts; with -check it
+// fails if one of them is stale. With -share it writes man pages and shell
 // completions instead, laid out as under /usr/share.
 package main
 
@@ -17,7 +17,7 @@ import (
 const referenceFile = "docs/commands.md"
 
 func main() {
-	check := flag.Bool("check", false, "fail if "+referenceFile+" is stale, and change nothing")
+	check := flag.Bool("check", false, "fail if a generated file is stale, and change nothing")
 	share := flag.String("share", "", "write man pages and completions into this `directory`")
 	flag.Parse()
 	if err := run(*share, *check); err != nil {
@@ -30,13 +30,27 @@ func run(share string, check bool) error {
 	if share != "" {
 		return writeShare(ctl.Tree(), share)
 	}
-	want := reference(ctl.Tree())
-	if !check {
-		return os.WriteFile(referenceFile, want, 0o644)
+	files, err := drawCharts()
+	if err != nil {
+		return err
 	}
-	got, err := os.ReadFile(referenceFile)
+	files[referenceFile] = reference(ctl.Tree())
+	for name, want := range files {
+		if err := update(name, want, check); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// update writes a file, or with check compares it.
+func update(name string, want []byte, check bool) error {
+	if !check {
+		return os.WriteFile(name, want, 0o644)
+	}
+	got, err := os.ReadFile(name)
 	if err == nil && !bytes.Equal(got, want) {
-		return fmt.Errorf("%s is stale: run make generate", referenceFile)
+		return fmt.Errorf("%s is stale: run make generate", name)
 	}
 	return err
 }

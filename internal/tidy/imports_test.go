@@ -58,7 +58,7 @@ var mayImport = map[string][]string{
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
 	"cmd":          {"ctl"},
-	"ctl/generate": {"ctl"},
+	"ctl/generate": {"ctl", "ctl/internal/plot"},
 	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "ctl/bench/", "e2e/"},
 }
 
