@@ -148,11 +148,11 @@ race: ## `make test` under the race detector; in two halves: [CLOCK=fake|real]
 build-race: ## compile what `make race` runs
 	@CGO_ENABLED=1 $(GO) list -race -export -test $(RACE_PACKAGES) >/dev/null
 
-generate: ## the protobuf code and docs/commands.md
+generate: ## the protobuf code, docs/commands.md and the manual's charts
 	$(GO) run ./proto/generate
 	$(GENERATE)
 
-generate-check: ## fails when the committed protobuf code or docs/commands.md is stale
+generate-check: ## fails when one of those files is stale
 	$(GO) run ./proto/generate -check
 	$(GENERATE) -check
 
@@ -267,13 +267,17 @@ bench-python: build ## Python against the Go client, and a DataLoader against th
 	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples python3 client/python/bench.py \
 	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
 
-bench-trainer: build ## small files, a stream, a mapped model, listing, unpacking and saving, on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=30000]
+bench-trainer: build ## small files, a stream, a mapped model, listing, unpacking and saving, on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=12000] [CASES=pattern]
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_trainer.py \
-	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES))
+	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES)) $(if $(CASES),--cases '$(CASES)')
 
 bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, and a KV cache
 	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -benchtime 1x -timeout 30m
 	bin/strake bench kv
+
+bench-network: build ## inference beside a checkpoint on a shaped link, with marks and with enforcement; needs root: [COUNT=1]
+	STRAKE_BIN=$(abspath bin/strake) $(GO) test ./e2e/network -exec $(abspath e2e/network/inside.sh) -run '^$$' -bench . -benchtime 1x \
+	  -count $(or $(COUNT),1) -timeout 0
 
 bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
 	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 30m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
