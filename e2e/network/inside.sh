@@ -3,9 +3,10 @@
 # network namespaces, which end with the command. STRAKE_BIN names the strake program. It needs root.
 set -eu
 if [ $$ != 1 ]; then
-  work=$(mktemp -d)
-  trap 'rm -rf "$work"' EXIT
-  WORK=$work unshare --net --mount --pid --mount-proc --kill-child "$0" "$@"
+  WORK=$(mktemp -d)
+  export WORK
+  trap 'rm -rf "$WORK"' EXIT
+  unshare --net --mount --pid --mount-proc --kill-child "$0" "$@"
   exit
 fi
 

@@ -282,7 +282,8 @@ func TestRefusedRequestsChangeNothing(t *testing.T) {
 		f.ok(second(f.cell.CreateVolume(f.ctx, "theirs", client.VolumeOptions{Size: mib})))
 		f.ok(f.write("theirs").Close())
 		f.refused(f.create("theirs", mib, "", nil), codes.AlreadyExists, "not created for this claim")
-		for key, value := range (values{"bandwith": "1G", "bandwidth": "1Gbit", "class": "fast", "k": "four", "m": "9", "tenant": "a/b", "overcommit": "perhaps", "on-full": "block"}) {
+		for key, value := range (values{"bandwith": "1G", "bandwidth": "1Gbit", "class": "fast", "k": "four", "m": "9", "tenant": "a/b", "overcommit": "perhaps", "on-full": "block",
+			"cache-names": "2h", "read-ahead": "2MiB"}) {
 			f.refused(f.create("v", mib, "", values{key: value}), codes.InvalidArgument, "")
 		}
 		f.refused(f.create("v", 1<<50, "", nil), codes.ResourceExhausted, "capacity")

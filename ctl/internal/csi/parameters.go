@@ -8,22 +8,29 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 
 	"strake/client"
 	"strake/internal/errs"
+	filesmount "strake/internal/files/mount"
+	"strake/internal/fusemount"
 	"strake/internal/layout"
 )
 
 // The parameters that each kind of object accepts.
 const (
 	attributesClassKeys = "class bandwidth iops"
-	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit reserve-space cache name-prefix " + onFullKey
-	staticVolumeKeys    = attributesClassKeys + " prefetch " + onFullKey
-	inlineVolumeKeys    = "dataset class job prefetch agent"
+	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit reserve-space cache name-prefix " + nodeKeys
+	staticVolumeKeys    = attributesClassKeys + " prefetch " + nodeKeys
+	inlineVolumeKeys    = "dataset class job prefetch agent " + readAheadKey
 
-	onFullKey = "on-full"
+	// nodeKeys are the parameters that a volume's attributes pass on from its StorageClass to its nodes.
+	nodeKeys      = onFullKey + " " + cacheNamesKey + " " + readAheadKey
+	onFullKey     = "on-full"
+	cacheNamesKey = "cache-names"
+	readAheadKey  = "read-ahead"
 	// maxNamePrefix leaves room for pvc-UID.
 	maxNamePrefix = 23
 )
@@ -48,6 +55,8 @@ type parameters struct {
 	namePrefix           string               // lets a policy's pattern cover the class
 	volume               client.VolumeOptions // without its size and class
 	onFull               string               // as for `strake attach`
+	cacheNames           time.Duration        // as for `strake mount`
+	readAhead            int64                // the same
 	prefetch             bool
 	cache                bool   // of a shared file system
 	agent                bool   // the volume is the agent's socket
@@ -107,6 +116,16 @@ func (p *parameters) set(key, value string) (err error) {
 		if lower != "wait" && lower != "fail" {
 			err = errors.New("expected wait or fail")
 		}
+	case cacheNamesKey:
+		p.cacheNames, err = layout.ParseDuration(value)
+		if err == nil && (p.cacheNames < 0 || p.cacheNames > filesmount.MaxCacheNames) {
+			err = errors.New("expected a time of up to 1h")
+		}
+	case readAheadKey:
+		p.readAhead, err = layout.ParseSize(value)
+		if err == nil && (fusemount.Options{ReadAhead: p.readAhead}).Check() != nil {
+			err = errors.New("expected a multiple of 4KiB, up to 1MiB")
+		}
 	case "agent":
 		p.agent, err = strconv.ParseBool(lower)
 	case "cache":
@@ -115,6 +134,21 @@ func (p *parameters) set(key, value string) (err error) {
 		p.prefetch, err = strconv.ParseBool(lower)
 	}
 	return err
+}
+
+// forNodes returns the attributes that have the values of nodeKeys. It leaves defaults out, because an older node plugin refuses newer keys.
+func (p *parameters) forNodes() map[string]string {
+	attributes := map[string]string{}
+	if p.onFull != "" {
+		attributes[onFullKey] = p.onFull
+	}
+	if p.cacheNames > 0 {
+		attributes[cacheNamesKey] = p.cacheNames.String()
+	}
+	if p.readAhead > 0 {
+		attributes[readAheadKey] = strconv.FormatInt(p.readAhead, 10)
+	}
+	return attributes
 }
 
 // The forms in which a pod gets a volume. All but formBlock are values of fsType.

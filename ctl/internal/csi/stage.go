@@ -166,7 +166,7 @@ func (n *node) mountDataset(ctx context.Context, dataset id, dir string, p param
 		return err
 	}
 	return n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: dataset.String(), Class: p.Class, Job: p.job, Dir: dir, Prefetch: p.prefetch,
-		Tenant: p.tenant, Agent: p.socket})
+		Tenant: p.tenant, Agent: p.socket, CacheNames: p.cacheNames, ReadAhead: p.readAhead})
 }
 
 // NodeUnstageVolume flushes and removes a device. It does not read the volume's record, so

@@ -60,9 +60,7 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 	}
 	volume := volumeOf(o.id, info)
 	volume.ContentSource = r.VolumeContentSource
-	if o.onFull != "" {
-		volume.VolumeContext = map[string]string{onFullKey: o.onFull}
-	}
+	volume.VolumeContext = o.forNodes()
 	return &spec.CreateVolumeResponse{Volume: volume}, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,6 +44,9 @@ type Request struct {
 	Prefetch bool   `json:"prefetch,omitempty"` // for Mount: also fill the node cache, in the background
 	Tenant   string `json:"tenant,omitempty"`   // confines a direct connection to the cell
 	Agent    string `json:"agent,omitempty"`    // the socket to use instead of the node's
+
+	CacheNames time.Duration `json:"cache_names_ns,omitempty"` // for Mount
+	ReadAhead  int64         `json:"read_ahead,omitempty"`     // for Mount
 }
 
 // Launcher starts daemons.
@@ -88,7 +92,14 @@ func (l Local) Launch(ctx context.Context, r Request) error {
 		}
 		return l.run(ctx, "attach", append(args, "--", r.Name)...)
 	case Mount:
-		err := l.run(ctx, "mount", class, job, "--", r.Name, r.Dir)
+		args := []string{class, job}
+		if r.CacheNames > 0 {
+			args = append(args, "--cache-names="+r.CacheNames.String())
+		}
+		if r.ReadAhead > 0 {
+			args = append(args, "--read-ahead="+strconv.FormatInt(r.ReadAhead, 10))
+		}
+		err := l.run(ctx, "mount", append(args, "--", r.Name, r.Dir)...)
 		if err == nil && r.Prefetch {
 			go func() { // it ends by itself, and reads work without it
 				if err := l.run(context.WithoutCancel(ctx), "prefetch", class, job, "--", r.Name); err != nil {
