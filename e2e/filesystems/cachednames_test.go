@@ -55,6 +55,8 @@ func TestAnOpenSeesClosedFilesThroughCachedNames(t *testing.T) {
 		"under another name":     `ln a/f a/g; cat b/g b/g b/f; echo much longer > a/f; test "$(cat b/g)" = "much longer"`,
 		"through a descriptor":   `exec 3< b/f; mv a/f a/g; echo more >> a/g; test "$(xargs < /proc/self/fd/3)" = "first more"`,
 		"no cached absence":      `test ! -e b/new; test ! -e b/new; touch a/new; test -e b/new`,
+		"a new link":             `echo next > a/g; ln -s f a/latest; ls -l b/; cat b/latest b/latest; ln -sfn g a/latest; test $(cat b/latest) = next`,
+		"an extended attribute":  `python3 -c 'import os; os.setxattr("a/f", "user.a", b"1"); assert os.listxattr(os.open("b/f", os.O_RDONLY)) == ["user.a"]'`,
 		"a mapped file": `head -c 9000 /dev/zero >> a/f; python3 -c 'import mmap
 f = open("b/f"); assert len(mmap.mmap(f.fileno(), 0, access=mmap.ACCESS_READ)[:]) == 9006'`,
 	} {

@@ -20,16 +20,23 @@ type lifetimes struct{ name, attributes time.Duration }
 // nameLifetime returns the lifetime of a name that was looked up. An open of a cached file needs a call of its own, so
 // a file is cached only from its second lookup on. The caller holds mu, and has not yet reported the attributes.
 func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
-	if isRegular(a) && time.Since(in.describedAt) >= c.cacheNames {
+	if isLink(a) || isRegular(a) && time.Since(in.describedAt) >= c.cacheNames {
 		return 0
 	}
 	in.namedUntil = time.Now().Add(c.cacheNames)
 	return c.cacheNames
 }
 
+// isLink reports whether an inode is a symbolic link. The name of one is never cached: programs publish a new version by
+// replacing a link, and an open cannot tell which links its path has followed.
+func isLink(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFLNK }
+
 // listed is found for an entry of a listing that may be cached for so long. It reports false, and records nothing, if the
 // kernel may know more than the listing: a write through this mount changes the size without a call.
 func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ lifetimes, ok bool) {
+	if isLink(a) {
+		return lifetimes{}, false
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if in := c.byNumber[a.Inode]; in != nil && (len(in.writers) > 0 || a.Version < in.attr.Version) {
@@ -59,5 +66,5 @@ func (f *fileSystem) verifyCached(ctx context.Context, name entryName, seen node
 	if _, refused := err.(syscall.Errno); refused {
 		return false, nil
 	}
-	return a.Inode == seen.Inode && !differ(seen, a), err
+	return a.Inode == seen.Inode && !differ(seen, a) && a.HasXattrs == seen.HasXattrs, err
 }

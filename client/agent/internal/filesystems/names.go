@@ -84,7 +84,7 @@ func typed(err error, op string) error {
 	case syscall.EBUSY:
 		e.Kind, e.Hint = errs.Busy, "a file is written by one node at a time; the agent's log names the other"
 	case syscall.EXDEV:
-		e.Message, e.Hint = "the path leaves the file system", "only a mount can follow a link with an absolute target"
+		e.Message, e.Hint = "the path leaves the file system", "only a mount can follow .. above the top directory, or a link with an absolute target"
 	case syscall.ESTALE, syscall.ENOTEMPTY:
 		e.Kind = errs.Conflict
 	}

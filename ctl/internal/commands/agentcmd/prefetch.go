@@ -3,6 +3,7 @@ package agentcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -116,13 +117,16 @@ func (a *app) prefetch(ctx context.Context, conn *agent.Conn, t target, pin bool
 func (a *app) prefetchFiles(ctx context.Context, conn *agent.Conn, t target, pin bool, notSnapshot error) (result prefetchResult, err error) {
 	op := "prefetch " + t.String()
 	if _, invalid := layout.ParseVolumeName(t.name); invalid != nil {
+		if t.name == "" {
+			invalid = errors.New("the path does not begin with the name of a file system")
+		}
 		return result, errs.As(invalid, errs.InvalidArgument, "%s", op).(*errs.Error).
 			WithHint("name a dataset as NAME@TAG, or a path in a file system as NAME/PATH, without the directory that it is mounted on")
 	}
 	request := map[string]any{"name": a.NameForAgent(t.name), "class": a.Config.Class}
 	if err := conn.Call(ctx, "fs.stat", request, nil); errs.KindOf(err) == errs.NotFound {
-		return result, cmp.Or(notSnapshot, error(errs.New(errs.InvalidArgument, op, "%s is no file system, and of a volume only snapshots and tags are cached", t.name).
-			WithHint("name a whole dataset as NAME@TAG; `strake tag ls NAME` lists its tags, and `strake fs ls` the file systems")))
+		return result, cmp.Or(notSnapshot, error(errs.New(errs.InvalidArgument, op, "there is no file system, or snapshot of one, named %s; of a volume, only snapshots and tags are cached", t.name).
+			WithHint("`strake fs ls` lists the file systems, and `strake snapshot ls NAME` the snapshots and tags; name a whole dataset as NAME@TAG")))
 	}
 	request["path"], request["pin"] = []byte(t.path), pin
 	var job struct {

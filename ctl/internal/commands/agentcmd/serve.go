@@ -36,7 +36,7 @@ type CacheFlags struct {
 
 // Add defines the flags.
 func (c *CacheFlags) Add(f *pflag.FlagSet) {
-	f.StringVar(&c.dir, "cache-dir", "", "directory on a local drive for the cache of snapshots and tags (default: no cache)")
+	f.StringVar(&c.dir, "cache-dir", "", "directory on a local drive for the cache of snapshots, tags and file systems (default: no cache)")
 	f.Var(&c.size, "cache-size", "size of the cache; required with --cache-dir")
 }
 

@@ -53,7 +53,9 @@ func (s *linkSpeed) Set(text string) error {
 		inBytes, divisor = m[1]+"B", 8
 	}
 	rate, err := layout.ParseRate(inBytes)
-	if err != nil || rate < divisor || !strings.Contains(inBytes, "B") {
+	// 100GB is more likely a slip for 100Gb than a speed in bytes.
+	unitIsClear := divisor > 1 || strings.HasSuffix(text, "B/s") || strings.HasSuffix(text, "Bps")
+	if err != nil || rate < divisor || !unitIsClear {
 		return errs.New(errs.InvalidArgument, "", "it is not a speed in bits or bytes").WithHint("use one like 100Gbit or 12.5GB/s, or auto")
 	}
 	*s = linkSpeed(rate / divisor)

@@ -10,7 +10,7 @@ func TestALinksSpeedIsTypedInBitsOrInBytes(t *testing.T) {
 			t.Errorf("%q is %d bytes a second, shown as %s: %v", text, int64(speed), &speed, err)
 		}
 	}
-	for _, text := range []string{"100G", "100000", "", "-1Gbit", "0Gbit", "fast"} {
+	for _, text := range []string{"100G", "100GB", "100000", "", "-1Gbit", "0Gbit", "fast"} {
 		if err := new(linkSpeed).Set(text); err == nil {
 			t.Errorf("%q is accepted", text)
 		}

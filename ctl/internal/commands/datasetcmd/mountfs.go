@@ -39,7 +39,7 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		info, err := cell.FileSystem(session, volume)
 		switch kind := errs.KindOf(err); {
 		case kind == errs.NotFound && snapshot == "" && !isVolume(session, cell, volume):
-			return cli.Usage(errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint("`strake fs ls` lists the file systems; name a dataset as NAME@TAG"))
+			return cli.Usage(errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint("`strake fs ls` lists the file systems, which are mounted whole; name a dataset as NAME@TAG"))
 		case kind == errs.NotFound || kind == errs.Version:
 			return notDataset
 		case err != nil:
