@@ -131,11 +131,12 @@ func (l *load) end(t *testing.T) *workload.History {
 	return h
 }
 
-// verify checks a volume as another process would see it.
+// verify checks a volume as another process would see it. After a failure it reads again, to tell a wrong read from wrong stored data.
 func verify(t *testing.T, c *cluster.Cluster, h *workload.History, name string) {
 	t.Helper()
-	if err := h.Check(open(t, c, name, client.OpenOptions{})); err != nil {
-		t.Fatalf("%s, by a reader: %v", name, err)
+	reader := open(t, c, name, client.OpenOptions{})
+	if err := h.Check(reader); err != nil {
+		t.Fatalf("%s, by a reader: %v\nby that reader again: %v\nby a new reader: %v", name, err, h.Check(reader), h.Check(open(t, c, name, client.OpenOptions{})))
 	}
 }
 

@@ -358,7 +358,7 @@ def positive(text: str) -> int:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--files", type=positive, default=12_000, help="files of 110 KB; long runs read 2.5 times as many")
+    parser.add_argument("--files", type=positive, default=12_000, help="files of 110 KB; long runs read more")
     parser.add_argument("--tensors", type=positive, default=32, help="size of the large file, in tensors of 32 MiB")
     parser.add_argument("--rounds", type=positive, default=3)
     parser.add_argument("--cases", type=re.compile, default="", metavar="PATTERN", help="run only those that match")
