@@ -143,13 +143,16 @@ func storeFileSystems(c *cell) func() {
 
 	c.run(c.old, "fs create cache --size 1GiB --cache")
 	m = c.mount(c.old, "cache")
-	object := c.randomFile(filepath.Join(c.t.TempDir(), "object"), 300_000)
-	must(c.t, os.WriteFile(m.path("object"), []byte(object), 0o644))
+	source := filepath.Join(c.t.TempDir(), "object")
+	object := c.randomFile(source, 300_000)
+	// Other processes open the files of the release's cache. If this one did, a child that a parallel test starts could
+	// inherit the descriptor, and the release's mount deadlocks when exec closes it.
+	run(c.t, "", "cp", source, m.path("object"))
 	// The release publishes a cache's file only after close has returned, and drops it if the mount ends first.
 	reader := c.mount(c.old, "cache")
 	c.eventually(func() bool {
-		got, err := os.ReadFile(reader.path("object"))
-		return err == nil && string(got) == object
+		got, err := runIn("", "cat", reader.path("object"))
+		return err == nil && got == object
 	})
 	reader.unmount()
 	m.unmount()

@@ -198,6 +198,23 @@ func TestAMountedCacheNeverMixesTwoVersions(t *testing.T) {
 	}
 }
 
+// The kernel closes the file while it holds a lock of the process, for which some files in /proc wait.
+func TestAProcessCanExecWithAFileOpenForWriting(t *testing.T) {
+	const script = `import os, sys
+os.write(os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC), b"data")
+os.execvp("true", ["true"])`
+	python(t)
+	for _, cache := range []bool{false, true} {
+		dir := mountsOf(t, client.FileSystemOptions{Size: 1 << 30, Cache: cache})
+		if out, err := exec.Command("python3", "-c", script, dir+"/a/file").CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		if got, err := os.ReadFile(dir + "/a/file"); string(got) != "data" {
+			t.Errorf("cache %v: read %q, %v", cache, got, err)
+		}
+	}
+}
+
 func TestRealProgramsCopyLinksAndAttributes(t *testing.T) {
 	const script = `
 		set -euxo pipefail; cd "$0"

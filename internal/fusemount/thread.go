@@ -34,18 +34,19 @@ const (
 
 // Killed reports whether a thread is closing its files because a signal has ended its process.
 func Killed(thread uint32) bool {
-	st := statOf(thread)
+	st := statIfExiting(thread, statusOf(thread))
 	return st.flags&flagExiting != 0 && endedBySignal(thread, st)
 }
 
 func fateOf(thread uint32) fate {
-	st := statOf(thread)
+	status := statusOf(thread)
+	st := statIfExiting(thread, status)
 	switch {
 	case st.flags&flagExiting != 0 && endedBySignal(thread, st):
 		return killed
 	case st.flags&flagExiting != 0:
 		return exiting
-	case killPending(statusOf(thread)):
+	case killPending(status):
 		return killed
 	}
 	return running
@@ -147,6 +148,15 @@ type threadStat struct {
 	// revealed says that the mount may see exitStatus, which otherwise reads as 0. The kernel shows that only for
 	// a thread that sleeps, by its field wchan.
 	revealed bool
+}
+
+// statIfExiting returns the zero value for a thread that still has its memory, which an exit gives up before it closes any file.
+// Reading the stat of such a thread can deadlock: exec holds a lock that the read waits for, while it waits for the mount to close files.
+func statIfExiting(thread uint32, status map[string]string) threadStat {
+	if status["VmSize"] != "" {
+		return threadStat{}
+	}
+	return statOf(thread)
 }
 
 func statOf(thread uint32) threadStat {
