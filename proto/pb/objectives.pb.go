@@ -28,7 +28,7 @@ type ReportLatencyRequest struct {
 	Server        uint64                 `protobuf:"varint,1,opt,name=server,proto3" json:"server,omitempty"`
 	Counts        []*LatencyCount        `protobuf:"bytes,2,rep,name=counts,proto3" json:"counts,omitempty"` // since the last report; every protected class that is in use has one
 	Loads         []*ClassLoad           `protobuf:"bytes,3,rep,name=loads,proto3" json:"loads,omitempty"`
-	Ceilings      []*Ceiling             `protobuf:"bytes,4,rep,name=ceilings,proto3" json:"ceilings,omitempty"` // in force, for a new leader to continue from
+	Ceilings      []*Ceiling             `protobuf:"bytes,4,rep,name=ceilings,proto3" json:"ceilings,omitempty"` // the last that it was given, for a new leader to continue from
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -94,6 +94,7 @@ func (x *ReportLatencyRequest) GetCeilings() []*Ceiling {
 type ReportLatencyReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ceilings      []*Ceiling             `protobuf:"bytes,1,rep,name=ceilings,proto3" json:"ceilings,omitempty"`
+	Guards        []*Guard               `protobuf:"bytes,2,rep,name=guards,proto3" json:"guards,omitempty"` // one for each protected class in the report
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -131,6 +132,13 @@ func (*ReportLatencyReply) Descriptor() ([]byte, []int) {
 func (x *ReportLatencyReply) GetCeilings() []*Ceiling {
 	if x != nil {
 		return x.Ceilings
+	}
+	return nil
+}
+
+func (x *ReportLatencyReply) GetGuards() []*Guard {
+	if x != nil {
+		return x.Guards
 	}
 	return nil
 }
@@ -217,6 +225,7 @@ type ClassLoad struct {
 	Work          int64                  `protobuf:"varint,2,opt,name=work,proto3" json:"work,omitempty"`       // of all tenants on all devices
 	Busiest       int64                  `protobuf:"varint,3,opt,name=busiest,proto3" json:"busiest,omitempty"` // the most of one tenant on one device
 	Throttled     bool                   `protobuf:"varint,4,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	Written       int64                  `protobuf:"varint,5,opt,name=written,proto3" json:"written,omitempty"` // the bytes a second that it writes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +286,13 @@ func (x *ClassLoad) GetThrottled() bool {
 		return x.Throttled
 	}
 	return false
+}
+
+func (x *ClassLoad) GetWritten() int64 {
+	if x != nil {
+		return x.Written
+	}
+	return 0
 }
 
 // Ceiling bounds the unreserved work of each tenant of a class on each device.
@@ -356,6 +372,67 @@ func (x *Ceiling) GetBefore() int64 {
 	return 0
 }
 
+// Guard lets a chunk server slow other classes by itself, when they start and when its own requests are late.
+type Guard struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Protected      uint32                 `protobuf:"varint,1,opt,name=protected,proto3" json:"protected,omitempty"`
+	Lower          []uint32               `protobuf:"varint,2,rep,packed,name=lower,proto3" json:"lower,omitempty"`                                         // the classes that may be slowed, that of the lowest weight first
+	ExcusedTenants []uint32               `protobuf:"varint,3,rep,packed,name=excused_tenants,json=excusedTenants,proto3" json:"excused_tenants,omitempty"` // slowing does not help these, so their late requests do not count
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Guard) Reset() {
+	*x = Guard{}
+	mi := &file_objectives_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Guard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Guard) ProtoMessage() {}
+
+func (x *Guard) ProtoReflect() protoreflect.Message {
+	mi := &file_objectives_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Guard.ProtoReflect.Descriptor instead.
+func (*Guard) Descriptor() ([]byte, []int) {
+	return file_objectives_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Guard) GetProtected() uint32 {
+	if x != nil {
+		return x.Protected
+	}
+	return 0
+}
+
+func (x *Guard) GetLower() []uint32 {
+	if x != nil {
+		return x.Lower
+	}
+	return nil
+}
+
+func (x *Guard) GetExcusedTenants() []uint32 {
+	if x != nil {
+		return x.ExcusedTenants
+	}
+	return nil
+}
+
 type ListEnforcementsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -364,7 +441,7 @@ type ListEnforcementsRequest struct {
 
 func (x *ListEnforcementsRequest) Reset() {
 	*x = ListEnforcementsRequest{}
-	mi := &file_objectives_proto_msgTypes[5]
+	mi := &file_objectives_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -376,7 +453,7 @@ func (x *ListEnforcementsRequest) String() string {
 func (*ListEnforcementsRequest) ProtoMessage() {}
 
 func (x *ListEnforcementsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[5]
+	mi := &file_objectives_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -389,7 +466,7 @@ func (x *ListEnforcementsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEnforcementsRequest.ProtoReflect.Descriptor instead.
 func (*ListEnforcementsRequest) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{5}
+	return file_objectives_proto_rawDescGZIP(), []int{6}
 }
 
 type ListEnforcementsReply struct {
@@ -401,7 +478,7 @@ type ListEnforcementsReply struct {
 
 func (x *ListEnforcementsReply) Reset() {
 	*x = ListEnforcementsReply{}
-	mi := &file_objectives_proto_msgTypes[6]
+	mi := &file_objectives_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -413,7 +490,7 @@ func (x *ListEnforcementsReply) String() string {
 func (*ListEnforcementsReply) ProtoMessage() {}
 
 func (x *ListEnforcementsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[6]
+	mi := &file_objectives_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -426,7 +503,7 @@ func (x *ListEnforcementsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEnforcementsReply.ProtoReflect.Descriptor instead.
 func (*ListEnforcementsReply) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{6}
+	return file_objectives_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListEnforcementsReply) GetEnforcements() []*Enforcement {
@@ -448,7 +525,7 @@ type Enforcement struct {
 
 func (x *Enforcement) Reset() {
 	*x = Enforcement{}
-	mi := &file_objectives_proto_msgTypes[7]
+	mi := &file_objectives_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +537,7 @@ func (x *Enforcement) String() string {
 func (*Enforcement) ProtoMessage() {}
 
 func (x *Enforcement) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[7]
+	mi := &file_objectives_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +550,7 @@ func (x *Enforcement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforcement.ProtoReflect.Descriptor instead.
 func (*Enforcement) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{7}
+	return file_objectives_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Enforcement) GetClass() string {
@@ -516,7 +593,7 @@ type Slowdown struct {
 
 func (x *Slowdown) Reset() {
 	*x = Slowdown{}
-	mi := &file_objectives_proto_msgTypes[8]
+	mi := &file_objectives_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +605,7 @@ func (x *Slowdown) String() string {
 func (*Slowdown) ProtoMessage() {}
 
 func (x *Slowdown) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[8]
+	mi := &file_objectives_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +618,7 @@ func (x *Slowdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slowdown.ProtoReflect.Descriptor instead.
 func (*Slowdown) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{8}
+	return file_objectives_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Slowdown) GetClass() string {
@@ -581,27 +658,33 @@ const file_objectives_proto_rawDesc = "" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12/\n" +
 	"\x06counts\x18\x02 \x03(\v2\x17.strake.v1.LatencyCountR\x06counts\x12*\n" +
 	"\x05loads\x18\x03 \x03(\v2\x14.strake.v1.ClassLoadR\x05loads\x12.\n" +
-	"\bceilings\x18\x04 \x03(\v2\x12.strake.v1.CeilingR\bceilings\"D\n" +
+	"\bceilings\x18\x04 \x03(\v2\x12.strake.v1.CeilingR\bceilings\"n\n" +
 	"\x12ReportLatencyReply\x12.\n" +
-	"\bceilings\x18\x01 \x03(\v2\x12.strake.v1.CeilingR\bceilings\"\x8d\x01\n" +
+	"\bceilings\x18\x01 \x03(\v2\x12.strake.v1.CeilingR\bceilings\x12(\n" +
+	"\x06guards\x18\x02 \x03(\v2\x10.strake.v1.GuardR\x06guards\"\x8d\x01\n" +
 	"\fLatencyCount\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\rR\x05class\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\rR\x06tenant\x12\x1a\n" +
 	"\brequests\x18\x03 \x01(\x03R\brequests\x12\x12\n" +
 	"\x04late\x18\x04 \x01(\x03R\x04late\x12\x1f\n" +
 	"\vclient_late\x18\x05 \x01(\x03R\n" +
-	"clientLate\"m\n" +
+	"clientLate\"\x87\x01\n" +
 	"\tClassLoad\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\rR\x05class\x12\x12\n" +
 	"\x04work\x18\x02 \x01(\x03R\x04work\x12\x18\n" +
 	"\abusiest\x18\x03 \x01(\x03R\abusiest\x12\x1c\n" +
-	"\tthrottled\x18\x04 \x01(\bR\tthrottled\"\x83\x01\n" +
+	"\tthrottled\x18\x04 \x01(\bR\tthrottled\x12\x18\n" +
+	"\awritten\x18\x05 \x01(\x03R\awritten\"\x83\x01\n" +
 	"\aCeiling\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\rR\x05class\x12\x1c\n" +
 	"\tprotected\x18\x02 \x01(\rR\tprotected\x12\x12\n" +
 	"\x04work\x18\x03 \x01(\x03R\x04work\x12\x18\n" +
 	"\abusiest\x18\x04 \x01(\x03R\abusiest\x12\x16\n" +
-	"\x06before\x18\x05 \x01(\x03R\x06before\"\x19\n" +
+	"\x06before\x18\x05 \x01(\x03R\x06before\"d\n" +
+	"\x05Guard\x12\x1c\n" +
+	"\tprotected\x18\x01 \x01(\rR\tprotected\x12\x14\n" +
+	"\x05lower\x18\x02 \x03(\rR\x05lower\x12'\n" +
+	"\x0fexcused_tenants\x18\x03 \x03(\rR\x0eexcusedTenants\"\x19\n" +
 	"\x17ListEnforcementsRequest\"S\n" +
 	"\x15ListEnforcementsReply\x12:\n" +
 	"\fenforcements\x18\x01 \x03(\v2\x16.strake.v1.EnforcementR\fenforcements\"z\n" +
@@ -632,34 +715,36 @@ func file_objectives_proto_rawDescGZIP() []byte {
 	return file_objectives_proto_rawDescData
 }
 
-var file_objectives_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_objectives_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_objectives_proto_goTypes = []any{
 	(*ReportLatencyRequest)(nil),    // 0: strake.v1.ReportLatencyRequest
 	(*ReportLatencyReply)(nil),      // 1: strake.v1.ReportLatencyReply
 	(*LatencyCount)(nil),            // 2: strake.v1.LatencyCount
 	(*ClassLoad)(nil),               // 3: strake.v1.ClassLoad
 	(*Ceiling)(nil),                 // 4: strake.v1.Ceiling
-	(*ListEnforcementsRequest)(nil), // 5: strake.v1.ListEnforcementsRequest
-	(*ListEnforcementsReply)(nil),   // 6: strake.v1.ListEnforcementsReply
-	(*Enforcement)(nil),             // 7: strake.v1.Enforcement
-	(*Slowdown)(nil),                // 8: strake.v1.Slowdown
+	(*Guard)(nil),                   // 5: strake.v1.Guard
+	(*ListEnforcementsRequest)(nil), // 6: strake.v1.ListEnforcementsRequest
+	(*ListEnforcementsReply)(nil),   // 7: strake.v1.ListEnforcementsReply
+	(*Enforcement)(nil),             // 8: strake.v1.Enforcement
+	(*Slowdown)(nil),                // 9: strake.v1.Slowdown
 }
 var file_objectives_proto_depIdxs = []int32{
 	2, // 0: strake.v1.ReportLatencyRequest.counts:type_name -> strake.v1.LatencyCount
 	3, // 1: strake.v1.ReportLatencyRequest.loads:type_name -> strake.v1.ClassLoad
 	4, // 2: strake.v1.ReportLatencyRequest.ceilings:type_name -> strake.v1.Ceiling
 	4, // 3: strake.v1.ReportLatencyReply.ceilings:type_name -> strake.v1.Ceiling
-	7, // 4: strake.v1.ListEnforcementsReply.enforcements:type_name -> strake.v1.Enforcement
-	8, // 5: strake.v1.Enforcement.slowed:type_name -> strake.v1.Slowdown
-	0, // 6: strake.v1.Objectives.ReportLatency:input_type -> strake.v1.ReportLatencyRequest
-	5, // 7: strake.v1.Objectives.ListEnforcements:input_type -> strake.v1.ListEnforcementsRequest
-	1, // 8: strake.v1.Objectives.ReportLatency:output_type -> strake.v1.ReportLatencyReply
-	6, // 9: strake.v1.Objectives.ListEnforcements:output_type -> strake.v1.ListEnforcementsReply
-	8, // [8:10] is the sub-list for method output_type
-	6, // [6:8] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	5, // 4: strake.v1.ReportLatencyReply.guards:type_name -> strake.v1.Guard
+	8, // 5: strake.v1.ListEnforcementsReply.enforcements:type_name -> strake.v1.Enforcement
+	9, // 6: strake.v1.Enforcement.slowed:type_name -> strake.v1.Slowdown
+	0, // 7: strake.v1.Objectives.ReportLatency:input_type -> strake.v1.ReportLatencyRequest
+	6, // 8: strake.v1.Objectives.ListEnforcements:input_type -> strake.v1.ListEnforcementsRequest
+	1, // 9: strake.v1.Objectives.ReportLatency:output_type -> strake.v1.ReportLatencyReply
+	7, // 10: strake.v1.Objectives.ListEnforcements:output_type -> strake.v1.ListEnforcementsReply
+	9, // [9:11] is the sub-list for method output_type
+	7, // [7:9] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_objectives_proto_init() }
@@ -673,7 +758,7 @@ func file_objectives_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_objectives_proto_rawDesc), len(file_objectives_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,19 +1,18 @@
-// Package protect is a chunk server's part in enforcing latency objectives. It counts the requests of protected
-// classes, reports them to the metadata leader, and applies the ceilings in the reply to the schedulers.
 package protect
 
 import (
+	"cmp"
+	"maps"
 	"sync"
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/qos"
 	"strake/proto/pb"
 )
 
 const (
-	// idleReports is the number of reports without a request after which a class counts as idle.
-	idleReports = int(2 * time.Second / qos.ReportInterval)
+	// idleAfter is the time without a request after which a class counts as idle.
+	idleAfter = 2 * time.Second
 	// maxFlows bounds the pairs of a tenant and a class that are counted.
 	maxFlows = 4096
 )
@@ -25,7 +24,7 @@ type flow struct {
 
 type count struct {
 	requests, late, clientLate int64
-	idle                       int // reports since its last request
+	idleSince                  time.Time // the first take after its last request; zero until then
 }
 
 // Counter counts the requests that enforced objectives cover. The zero value is ready, and a nil Counter
@@ -50,16 +49,27 @@ func (c *Counter) Add(class layout.Class, tenant layout.TenantID, requests, late
 	}
 }
 
-// take returns the counts of the flows that are in use, and resets them.
-func (c *Counter) take() (list []*pb.LatencyCount) {
+// peek returns the counts since the last take.
+func (c *Counter) peek() []*pb.LatencyCount {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.list()
+}
+
+// take returns the counts of the flows that are in use, and resets them.
+func (c *Counter) take(now time.Time) []*pb.LatencyCount {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.counts, func(_ flow, n count) bool { return !n.idleSince.IsZero() && now.Sub(n.idleSince) >= idleAfter })
+	list := c.list()
 	for f, n := range c.counts {
-		if n.idle >= idleReports {
-			delete(c.counts, f)
-			continue
-		}
-		c.counts[f] = count{idle: n.idle + 1}
+		c.counts[f] = count{idleSince: cmp.Or(n.idleSince, now)}
+	}
+	return list
+}
+
+func (c *Counter) list() (list []*pb.LatencyCount) {
+	for f, n := range c.counts {
 		list = append(list, &pb.LatencyCount{Class: uint32(f.class), Tenant: uint32(f.tenant), Requests: n.requests, Late: n.late, ClientLate: n.clientLate})
 	}
 	return list

@@ -1,14 +1,13 @@
 package protect
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"strake/chunkd/sched"
-	"strake/chunkd/sched/mclock"
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/internal/task"
@@ -19,88 +18,159 @@ const (
 	reportTimeout = time.Second
 	// ceilingTTL is how long ceilings hold without a leader. It outlasts an election.
 	ceilingTTL = 10 * time.Second
+	// alarmInterval is how often the guards look for late requests between two reports.
+	alarmInterval = qos.ReportInterval / 4
 )
 
-// Reporter connects a Counter and the schedulers to the leader. Set the exported fields, and call Run.
+// Reporter connects a Counter and the schedulers to the guards and the leader. Set the exported fields, and call Run.
 type Reporter struct {
 	Server  layout.ServerID
 	Counter *Counter
 	Devices []*sched.QoS
 	Leader  pb.ObjectivesClient
 
-	totals             map[deviceFlow]total // nil while no protected class is in use
-	measured, answered time.Time
-	ceilings           []*pb.Ceiling
-}
-
-type deviceFlow struct {
-	device int
-	key    mclock.Key
-}
-
-type total struct {
-	served    qos.Rate
-	throttled time.Duration
+	// mu guards the fields below.
+	mu     sync.Mutex
+	guards map[uint32]*guard // by protected class, including the idle ones
+	active []uint32          // the protected classes that are in use
+	meter  meter
+	// answered is when the newest report that the leader has answered was made.
+	answered time.Time
+	applied  map[layout.Class]int64
 }
 
 // Run reports until ctx ends. It makes no calls while no protected class is in use.
+// A report does not wait for the reply to the previous one, so the guards go on without a leader.
 func (r *Reporter) Run(ctx context.Context) {
-	for task.Real.Sleep(ctx, qos.ReportInterval) == nil {
-		if counts := r.Counter.take(); len(counts) > 0 {
-			r.report(ctx, counts)
-		} else if r.totals != nil {
-			r.totals = nil
-			r.apply(nil)
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	r.guards = map[uint32]*guard{}
+	for pause := qos.ReportInterval; task.Real.Sleep(ctx, pause) == nil; {
+		now := time.Now()
+		report, active := r.tick(now)
+		if report != nil {
+			calls.Go(func() { r.send(ctx, now, report) })
+		}
+		pause = qos.ReportInterval
+		if active {
+			pause = alarmInterval
 		}
 	}
 }
 
-func (r *Reporter) report(ctx context.Context, counts []*pb.LatencyCount) {
+// tick ends an interval if it is over or a guard is alarmed, and then returns its report.
+// active says that a protected class is in use.
+func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now.Sub(r.meter.at) < qos.ReportInterval && !r.alarmed() {
+		return nil, true
+	}
+	defer r.apply()
+	if len(r.active) == 0 { // The leader has had nothing to answer.
+		r.answered = now
+	}
+	counts := r.Counter.take(now)
+	r.setActive(counts)
+	if len(counts) == 0 {
+		r.meter = meter{}
+		return nil, false
+	}
+	loads := r.meter.read(now, r.Devices)
+	if loads != nil {
+		r.stepGuards(counts, loads)
+	}
+	return r.newReport(counts, loads), true
+}
+
+func (r *Reporter) alarmed() bool {
+	counts := r.Counter.peek()
+	return slices.ContainsFunc(r.active, func(class uint32) bool { return r.guards[class].alarmed(counts) })
+}
+
+// setActive finds the protected classes that are in use, and disarms the guards of the others.
+func (r *Reporter) setActive(counts []*pb.LatencyCount) {
+	r.active = r.active[:0]
+	for _, n := range counts {
+		if !slices.Contains(r.active, n.Class) {
+			r.active = append(r.active, n.Class)
+		}
+		if r.guards[n.Class] == nil {
+			r.guards[n.Class] = &guard{allowances: map[layout.Class]*allowance{}}
+		}
+	}
+	for class, g := range r.guards {
+		g.armed = g.armed && slices.Contains(r.active, class)
+	}
+}
+
+// leaderless reports whether the leader has been silent for so long that its ceilings have expired.
+func (r *Reporter) leaderless() bool { return r.meter.at.Sub(r.answered) > ceilingTTL }
+
+func (r *Reporter) stepGuards(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load) {
+	for _, class := range r.active {
+		g, maxSlowdown := r.guards[class], int64(qos.MaxSlowdown)
+		if r.leaderless() { // Only a leader can find out that slowing does not help.
+			g.ceilings, maxSlowdown = nil, qos.MaxUnconfirmedSlowdown
+		}
+		g.step(counts, loads, maxSlowdown)
+	}
+}
+
+func (r *Reporter) newReport(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load) *pb.ReportLatencyRequest {
+	report := &pb.ReportLatencyRequest{Server: uint64(r.Server), Counts: counts}
+	for class, l := range loads {
+		report.Loads = append(report.Loads, &pb.ClassLoad{Class: uint32(class), Work: l.Work, Busiest: l.Busiest, Throttled: l.Throttled, Written: l.Written})
+	}
+	for _, class := range r.active {
+		report.Ceilings = append(report.Ceilings, r.guards[class].ceilings...)
+	}
+	return report
+}
+
+// send sends a report that was made at the given time, and applies the reply unless that to a later report has come first.
+func (r *Reporter) send(ctx context.Context, made time.Time, report *pb.ReportLatencyRequest) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	reply, err := r.Leader.ReportLatency(ctx, &pb.ReportLatencyRequest{Server: uint64(r.Server), Counts: counts, Loads: r.loads(), Ceilings: r.ceilings})
-	if err == nil {
-		r.answered = time.Now()
-		r.apply(reply.Ceilings)
-	} else if time.Since(r.answered) > ceilingTTL { // heartbeats log the outage
-		r.apply(nil)
+	reply, err := r.Leader.ReportLatency(ctx, report)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil || made.Before(r.answered) { // Heartbeats log an outage.
+		return
 	}
-}
-
-// loads returns the work of each class since the previous call.
-func (r *Reporter) loads() []*pb.ClassLoad {
-	before, seconds, loads := r.totals, time.Since(r.measured).Seconds(), map[layout.Class]*pb.ClassLoad{}
-	r.totals, r.measured = map[deviceFlow]total{}, time.Now()
-	for i, d := range r.Devices {
-		for _, f := range d.Stats().Flows {
-			key := deviceFlow{i, f.Key}
-			was, now := before[key], total{f.Hits.Plus(qos.Rate{Bytes: int64(f.ReadBytes + f.WroteBytes), Ops: int64(f.Reads + f.Writes)}), f.Throttled}
-			r.totals[key] = now
-			work := int64(float64(qos.Work(qos.Rate{Bytes: now.served.Bytes - was.served.Bytes, Ops: now.served.Ops - was.served.Ops})) / seconds)
-			if before == nil || work <= 0 || f.Key == sched.OwnKey || f.Key == sched.TrialKey || f.Key == sched.UrgentKey {
-				continue
-			}
-			l := cmp.Or(loads[f.Class], &pb.ClassLoad{Class: uint32(f.Class)})
-			l.Work, l.Busiest, l.Throttled = l.Work+work, max(l.Busiest, work), l.Throttled || now.throttled > was.throttled
-			loads[f.Class] = l
+	r.answered = made
+	for _, n := range report.Counts {
+		g := r.guards[n.Class]
+		g.orders, g.ceilings = nil, nil
+	}
+	for _, orders := range reply.Guards {
+		if g := r.guards[orders.Protected]; g != nil {
+			g.orders = orders
 		}
 	}
-	return slices.Collect(maps.Values(loads))
+	for _, ceiling := range reply.Ceilings {
+		if g := r.guards[ceiling.Protected]; g != nil {
+			g.ceilings = append(g.ceilings, ceiling)
+		}
+	}
+	r.apply()
 }
 
-// apply replaces the ceilings. A class that is slowed for several others gets the lowest.
-func (r *Reporter) apply(ceilings []*pb.Ceiling) {
-	work := map[uint32]int64{}
-	for _, c := range r.ceilings {
-		work[c.Class] = 0
+// apply gives the schedulers the rates that have changed. A class that is slowed for several others gets the lowest.
+func (r *Reporter) apply() {
+	rates := map[layout.Class]int64{}
+	for _, class := range r.active {
+		r.guards[class].restrict(rates)
 	}
-	for _, c := range ceilings {
-		work[c.Class] = min(cmp.Or(work[c.Class], c.Work), c.Work)
-	}
-	r.ceilings = ceilings
-	for class, ceiling := range work {
+	either := maps.Clone(rates)
+	maps.Copy(either, r.applied)
+	for class := range either {
+		if rates[class] == r.applied[class] {
+			continue
+		}
 		for _, d := range r.Devices {
-			d.SetCeiling(layout.Class(class), ceiling)
+			d.SetCeiling(class, rates[class])
 		}
 	}
+	r.applied = rates
 }

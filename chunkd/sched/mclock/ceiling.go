@@ -50,12 +50,12 @@ func (f *flow) eligibleAt() time.Duration {
 	return max(f.paced, f.limit.at())
 }
 
-// WritesSlowed reports whether recent writes were under a ceiling, or under a limit while a class with a latency
+// WritesSlowed reports whether recent writes have waited for a ceiling, or for a limit while a class with a latency
 // target was in use. Latency then matters more than their throughput.
 func (c *Core) WritesSlowed(now time.Duration) bool { return now < c.slowedUntil }
 
 func (c *Core) noteSlowed(now time.Duration, f *flow, r *Request) {
-	if r.Write && (c.ceilingOf(f.key) > 0 || c.quick && now < f.heldUntil) {
+	if r.Write && now < f.heldUntil && (c.quick || c.ceilingOf(f.key) > 0) {
 		c.slowedUntil = now + heldFor
 	}
 }

@@ -15,6 +15,7 @@ const (
 	burstPause     = 5 * time.Second // as in MLPerf Storage
 	inferenceBytes = 4096
 	inferencePause = 2 * time.Millisecond
+	longestAlone   = 10 * time.Second // for which inference is measured by itself
 )
 
 // repeat calls f, and again after each pause, until done is closed.

@@ -75,6 +75,8 @@ type Result struct {
 
 	Checkpoint     float64 `json:"checkpoint_mib_per_s"` // while a save ran
 	InferenceP99US float64 `json:"inference_p99_us"`
+	// InferenceAloneP99US is measured with nothing else running, just before the mixed phase.
+	InferenceAloneP99US float64 `json:"inference_alone_p99_us"`
 }
 
 // Text writes the result for people.
@@ -83,8 +85,8 @@ func (r *Result) Text(w io.Writer) {
 	fmt.Fprintf(w, "uncached reads  %.0f MiB/s, %.2f bytes from the devices for each byte\n", r.Uncached, r.DeviceBytes)
 	fmt.Fprintf(w, "demand          %.0f MiB/s, %.1f ms of compute for each step\n", r.Demand, r.ComputeS*1000)
 	fmt.Fprintf(w, "alone           utilization %.1f%%, stalled %.2f s\n", r.AUAlone*100, r.StallAloneS)
-	fmt.Fprintf(w, "mixed           utilization %.1f%%, stalled %.2f s; checkpoints %.0f MiB/s, inference p99 %.0f us\n",
-		r.AUMixed*100, r.StallMixedS, r.Checkpoint, r.InferenceP99US)
+	fmt.Fprintf(w, "mixed           utilization %.1f%%, stalled %.2f s; checkpoints %.0f MiB/s, inference p99 %.0f us (%.0f us alone)\n",
+		r.AUMixed*100, r.StallMixedS, r.Checkpoint, r.InferenceP99US, r.InferenceAloneP99US)
 }
 
 // job is a training job with its dataset.
@@ -97,7 +99,7 @@ type job struct {
 }
 
 // Run imports a dataset and trains on it: without computing, to find the uncached read rate,
-// then alone, and then beside checkpoints and inference reads.
+// then alone, and then beside checkpoints and inference reads. It also measures those reads alone.
 func Run(ctx context.Context, cell Cell, o Options) (*Result, error) {
 	m, err := findModel(o.Model)
 	if err != nil {
@@ -166,16 +168,15 @@ func (j *job) measure(ctx context.Context, r *Result, epochBytes float64) error 
 	if err != nil {
 		return err
 	}
+	if r.InferenceAloneP99US, err = j.inferenceAlone(ctx, int64(epochBytes)); err != nil {
+		return err
+	}
 	var mixed timing
 	done := make(chan struct{})
 	group, ctx := errgroup.WithContext(ctx)
-	serve := func(done <-chan struct{}) (float64, error) {
-		return serveInference(ctx, j.cell, int64(epochBytes), done)
-	}
-	if j.cell.Inference != nil {
-		if serve, err = j.cell.Inference(ctx); err != nil {
-			return err
-		}
+	serve, err := j.inference(ctx, int64(epochBytes))
+	if err != nil {
+		return err
 	}
 	group.Go(func() (err error) { r.Checkpoint, err = saveRepeatedly(ctx, j.cell, j.Size/4, done); return err })
 	group.Go(func() (err error) { r.InferenceP99US, err = serve(done); return err })
@@ -190,6 +191,26 @@ func (j *job) measure(ctx context.Context, r *Result, epochBytes float64) error 
 	r.AUAlone, r.AUMixed = alone.utilization(), mixed.utilization()
 	r.StallAloneS, r.StallMixedS, r.StallS = alone.stall.Seconds(), mixed.stall.Seconds(), (alone.stall + mixed.stall).Seconds()
 	return nil
+}
+
+// inference prepares an inference client, as Cell.Inference does. stored is the size of the dataset.
+func (j *job) inference(ctx context.Context, stored int64) (run func(done <-chan struct{}) (float64, error), err error) {
+	if j.cell.Inference != nil {
+		return j.cell.Inference(ctx)
+	}
+	return func(done <-chan struct{}) (float64, error) { return serveInference(ctx, j.cell, stored, done) }, nil
+}
+
+// inferenceAlone returns the p99 latency of inference in an idle cell, in microseconds.
+func (j *job) inferenceAlone(ctx context.Context, stored int64) (float64, error) {
+	j.Progress("inference alone")
+	serve, err := j.inference(ctx, stored)
+	if err != nil {
+		return 0, err
+	}
+	window, cancel := context.WithTimeout(ctx, min(time.Duration(j.Seconds*float64(time.Second)), longestAlone))
+	defer cancel()
+	return serve(window.Done())
 }
 
 // phase runs whole epochs, each with cold caches and in a new order.

@@ -103,7 +103,7 @@ func lowerThan(c state.ClassRecord, classes []state.ClassRecord) (lower []layout
 }
 
 // ReportLatency implements pb.ObjectivesServer. It passes a chunk server's report to the controller
-// of each protected class that was used there, and replies with their ceilings.
+// of each protected class that was used there, and replies with their ceilings and guards.
 func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (*pb.ReportLatencyReply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,9 +127,22 @@ func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (
 				Before:    c.Before,
 			})
 		}
+		reply.Guards = append(reply.Guards, p.guard())
 		s.announceIfOutOfReach(now, p)
 	}
 	return reply, nil
+}
+
+// guard tells a chunk server what it may do for the class by itself.
+func (p *protected) guard() *pb.Guard {
+	g := &pb.Guard{Protected: uint32(p.class.Number)}
+	for _, class := range p.lower {
+		g.Lower = append(g.Lower, uint32(class))
+	}
+	for _, tenant := range p.controller.Excused() {
+		g.ExcusedTenants = append(g.ExcusedTenants, uint32(tenant))
+	}
+	return g
 }
 
 // announceIfOutOfReach adds an event if slowing the lower classes cannot meet the objective. The caller holds s.mu.
@@ -144,7 +157,7 @@ func (s *Service) announceIfOutOfReach(now time.Duration, p *protected) {
 
 // reportOn returns the part of a request that concerns one protected class.
 func reportOn(class layout.Class, r *pb.ReportLatencyRequest) feedback.Report {
-	report := feedback.Report{Server: layout.ServerID(r.GetServer()), Loads: map[layout.Class]feedback.Load{}}
+	report := feedback.Report{Server: layout.ServerID(r.GetServer()), Loads: map[layout.Class]qos.Load{}}
 	for _, count := range r.GetCounts() {
 		if count.GetClass() != uint32(class) {
 			continue
@@ -157,7 +170,7 @@ func reportOn(class layout.Class, r *pb.ReportLatencyRequest) feedback.Report {
 		})
 	}
 	for _, load := range r.GetLoads() {
-		report.Loads[layout.Class(load.Class)] = feedback.Load{Work: load.Work, Busiest: load.Busiest, Throttled: load.Throttled}
+		report.Loads[layout.Class(load.Class)] = qos.Load{Work: load.Work, Busiest: load.Busiest, Throttled: load.Throttled, Written: load.Written}
 	}
 	for _, ceiling := range r.GetCeilings() {
 		if ceiling.GetProtected() != uint32(class) {

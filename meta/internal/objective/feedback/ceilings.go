@@ -9,14 +9,6 @@ import (
 )
 
 const (
-	// minCeiling is the rate that each tenant of a slowed class keeps on a device in any case.
-	minCeiling = 4 << 20
-	// deepest is the largest factor by which a class is slowed.
-	deepest = 32
-	// deepestUnconfirmed replaces deepest while only clients report late requests, so that false reports cannot stall a cell.
-	deepestUnconfirmed = 4
-	// A large cut goes on to the next class until the classes that it has cut did 1/significant of the work.
-	significant = 8
 	// settleTime is how long a new ceiling takes to reach the servers and show in their reports.
 	settleTime = 3 * qos.ReportInterval / 2
 	// lagTime is how long a class may stay above a new ceiling before the next class is slowed too. A reservation
@@ -37,7 +29,7 @@ type Ceiling struct {
 type class struct {
 	Ceiling
 	// load is the class's current load on the servers that are involved.
-	load Load
+	load qos.Load
 	// peak follows load.Busiest up at once and down slowly, so that a short pause does not look like a low rate.
 	peak int64
 	// lastThrottled is when its requests last waited for the ceiling, or the ceiling was cut or adopted.
@@ -74,25 +66,25 @@ func (c *Controller) slowing() bool { return slices.ContainsFunc(c.lower, (*clas
 // floor returns the lowest ceiling that a class may get.
 func (c *Controller) floor(cl *class) int64 {
 	if c.confirmed {
-		return max(minCeiling, cl.Busiest/deepest)
+		return max(qos.MinCeiling, cl.Busiest/qos.MaxSlowdown)
 	}
-	return max(minCeiling, cl.Busiest/deepestUnconfirmed)
+	return max(qos.MinCeiling, cl.Busiest/qos.MaxUnconfirmedSlowdown)
 }
 
-// exhausted reports whether classes are being slowed, and hardly any further slowing is possible.
+// exhausted reports whether classes are being slowed, here or by the servers themselves, and hardly any further slowing is possible.
 func (c *Controller) exhausted() bool {
 	wellAboveFloor := func(cl *class) bool { return cl.level() > c.floor(cl)*3/2 }
-	return slices.ContainsFunc(c.lower, (*class).throttled) && !slices.ContainsFunc(c.lower, wellAboveFloor)
+	waits := func(cl *class) bool { return cl.load.Throttled }
+	return slices.ContainsFunc(c.lower, waits) && !slices.ContainsFunc(c.lower, wellAboveFloor)
 }
 
-// adopt continues from the ceilings of a previous leader, and reports whether there were any.
-func (c *Controller) adopt(now time.Duration, ceilings []Ceiling) (found bool) {
+// adopt continues from the ceilings of a previous leader.
+func (c *Controller) adopt(now time.Duration, ceilings []Ceiling) {
 	for _, cl := range c.lower {
 		i := slices.IndexFunc(ceilings, func(other Ceiling) bool { return other.Class == cl.Class })
 		if i < 0 {
 			continue
 		}
-		found = true
 		cl.Ceiling = ceilings[i]
 		cl.lastThrottled = now
 		// The previous leader can have gone this low only after a confirmed miss.
@@ -100,7 +92,6 @@ func (c *Controller) adopt(now time.Duration, ceilings []Ceiling) (found bool) {
 			c.confirmed = true
 		}
 	}
-	return found
 }
 
 // measureLoads updates each class from the servers' latest reports.
@@ -121,55 +112,56 @@ func (c *Controller) measureLoads(now time.Duration) {
 }
 
 // loadOf combines a class's load on the servers where the ceilings apply.
-func (c *Controller) loadOf(now time.Duration, number layout.Class) (total Load) {
+func (c *Controller) loadOf(now time.Duration, number layout.Class) (total qos.Load) {
 	for _, s := range c.servers {
-		if !s.slowedNow(now) {
-			continue
+		if s.slowedNow(now) {
+			total = total.Plus(s.loads[number])
 		}
-		load := s.loads[number]
-		total.Work += load.Work
-		total.Busiest = max(total.Busiest, load.Busiest)
-		total.Throttled = total.Throttled || load.Throttled
 	}
 	return total
 }
 
-// cut multiplies a ceiling by a factor below 1. It takes the class of the lowest weight that can still be slowed.
-// A large cut goes on to further classes while those that it has cut are too small to matter.
+// canBeSlowed reports whether a class is in use, and above its floor.
+func (c *Controller) canBeSlowed(cl *class) bool {
+	return cl.load.Work != 0 && cl.level() > c.floor(cl)
+}
+
+// suspect returns the class to slow: the one of the lowest weight that can still be slowed, and is large enough to be the cause.
+// It returns nil if there is none, or while the last cut of a class before it may still be enough.
+func (c *Controller) suspect(now time.Duration) *class {
+	var largest int64
+	for _, cl := range c.lower {
+		if c.canBeSlowed(cl) {
+			largest = max(largest, cl.load.Burden())
+		}
+	}
+	for _, cl := range c.lower {
+		switch {
+		case c.canBeSlowed(cl) && cl.load.Matters(largest):
+			return cl
+		case cl.lagging(now):
+			return nil
+		}
+	}
+	return nil
+}
+
+// cut multiplies the suspect's ceiling by a factor below 1.
 func (c *Controller) cut(now time.Duration, factor float64, large bool) {
+	cl := c.suspect(now)
 	// Slowing one more class takes the full debt, so that a few late requests by chance do not cause it.
-	mayEngage := c.debt == engageAt
-	var allWork, cutWork int64
-	for _, cl := range c.lower {
-		allWork += cl.load.Work
+	if cl == nil || !cl.slowed() && c.debt < engageAt {
+		return
 	}
-	for _, cl := range c.lower {
-		canBeSlowed := cl.load.Work != 0 && cl.level() > c.floor(cl)
-		if !canBeSlowed {
-			if cl.lagging(now) {
-				return // Its last cut may still be enough.
-			}
-			continue
-		}
-		engages := cl.Work == 0
-		if engages && !mayEngage {
-			return
-		}
-		if engages || large {
-			c.debt = 0
-		}
-		cl.Work = max(c.floor(cl), int64(float64(cl.level())*factor))
-		cl.lastThrottled = now
-		cl.lastCut = now
-		if !large {
-			return
-		}
+	if !cl.slowed() || large {
+		c.debt = 0
+	}
+	if large {
 		c.settledAt = now + settleTime
-		cutWork += max(cl.load.Work, cl.Before)
-		if cutWork*significant >= allWork {
-			return
-		}
 	}
+	cl.Work = max(c.floor(cl), int64(float64(cl.level())*factor))
+	cl.lastThrottled = now
+	cl.lastCut = now
 }
 
 // raise multiplies a ceiling by a factor above 1. It takes the class of the highest weight that waits

@@ -12,15 +12,15 @@ const (
 	reportTTL = 5 * qos.ReportInterval
 	// memory is how long an unused ceiling is kept, so that the next burst starts at a safe rate.
 	// A server that stops reporting is remembered for as long.
-	memory = 2 * time.Minute
+	memory = 24 * time.Hour
 )
 
 // Report is what a chunk server has seen since its previous report.
 type Report struct {
 	Server layout.ServerID
 	Counts []Count
-	Loads  map[layout.Class]Load
-	// Ceilings are those that the server applies now. A new leader continues from them.
+	Loads  map[layout.Class]qos.Load
+	// Ceilings are the last ones that the server was given. A new leader continues from them.
 	Ceilings []Ceiling
 }
 
@@ -32,16 +32,6 @@ type Count struct {
 	Late int64
 	// ClientLate counts further requests, which only their clients found late.
 	ClientLate int64
-}
-
-// Load is the rate at which a class uses the devices, in work (see qos.Work) per second.
-type Load struct {
-	// Work is the sum over all tenants and devices.
-	Work int64
-	// Busiest is the highest rate of one tenant on one device, which is what a ceiling limits.
-	Busiest int64
-	// Throttled says that requests have waited for a ceiling.
-	Throttled bool
 }
 
 // Controller protects one class. It is not safe for concurrent use.
@@ -62,7 +52,7 @@ type Controller struct {
 	serverDebt float64
 	// confirmed says that the servers' own clocks have shown a miss since slowing began. That lowers the floors.
 	confirmed bool
-	// timelyRun counts the requests since the last step that had a late one.
+	// timelyRun counts the requests since the last step that had a late one, or in which no class waited for its ceiling.
 	timelyRun float64
 	// previous is the outcome of the last step that was not skipped.
 	previous stepOutcome
@@ -73,7 +63,7 @@ type Controller struct {
 // server is what the controller knows of one chunk server.
 type server struct {
 	lastReport time.Duration
-	loads      map[layout.Class]Load
+	loads      map[layout.Class]qos.Load
 	// involved says that requests have been late on this server, so the ceilings apply there.
 	involved bool
 }
@@ -126,9 +116,9 @@ func (c *Controller) Report(now time.Duration, r Report) (ceilings []Ceiling) {
 // addServer registers a server at its first report. Only a new controller adopts the ceilings
 // in that report. Later on, its own ceilings are more current.
 func (c *Controller) addServer(now time.Duration, first Report) *server {
-	s := &server{}
+	s := &server{involved: len(first.Ceilings) > 0}
 	if now-c.createdAt < reportTTL {
-		s.involved = c.adopt(now, first.Ceilings)
+		c.adopt(now, first.Ceilings)
 	}
 	c.servers[first.Server] = s
 	return s

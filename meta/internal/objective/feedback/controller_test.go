@@ -73,15 +73,18 @@ func (c *cell) run(d time.Duration) outcome {
 }
 
 func (c *cell) report(server int) (r Report, bulk float64) {
-	r = Report{Server: layout.ServerID(server), Loads: map[layout.Class]Load{}, Ceilings: c.ceilings[server]}
+	r = Report{Server: layout.ServerID(server), Loads: map[layout.Class]qos.Load{}, Ceilings: c.ceilings[server]}
 	for class, wanted := range c.wanted {
-		l := Load{Work: int64(wanted * mib)}
+		l := qos.Load{Work: int64(wanted * mib)}
 		for _, ceiling := range r.Ceilings {
 			if ceiling.Class == class && ceiling.Work < l.Work {
 				l.Work, l.Throttled = ceiling.Work, true
 			}
 		}
 		l.Busiest = l.Work
+		if class == low {
+			l.Written = l.Work
+		}
 		r.Loads[class], bulk = l, bulk+float64(l.Work)/mib
 	}
 	for id, share := range c.tenants {
@@ -145,20 +148,47 @@ func TestTheLowestClassIsSlowedFirstAndDoesNotStarve(t *testing.T) {
 		c.run(3 * time.Second)
 		o := c.run(30 * time.Second)
 		c.want("the late share", o.late, 0, allowed)
-		c.want("the lower class's rate", o.least[low], full/deepest, 2*full/deepest)
+		c.want("the lower class's rate", o.least[low], full/qos.MaxSlowdown, 2*full/qos.MaxSlowdown)
 	})
 }
 
 func TestTheNextBurstStartsAtASafeRate(t *testing.T) {
 	eachRate(t, func(c *cell) {
 		c.run(20 * time.Second)
+		for _, pause := range []time.Duration{0, 6 * time.Hour} {
+			c.wanted[high] = 0
+			c.run(10 * time.Second)
+			c.now += pause
+			c.run(10 * time.Second)
+			c.wanted[high] = full
+			o := c.run(3 * time.Second)
+			c.want("the late share", o.late, 0, 1.2*allowed)
+			c.want("the rate", o.mean[high], 0.5*knee, 1.1*knee)
+		}
 		c.wanted[high] = 0
-		c.run(time.Minute)
-		c.wanted[high] = full
-		c.want("the late share", c.run(2*time.Second).late, 0, 1.2*allowed)
-		c.wanted[high] = 0
-		c.run(memory + time.Second)
-		c.want("the number of ceilings after a long pause", float64(len(c.ceilings[0])), 0, 0)
+		c.run(time.Second)
+		c.now += memory
+		c.run(time.Second)
+		c.want("the number of ceilings after a day", float64(len(c.ceilings[0])), 0, 0)
+	})
+}
+
+func TestAClassThatIsTooSmallToBeTheCauseIsNotSlowed(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		const little = full / 50
+		c.tenants[0] = func(bulk float64) float64 { return crowded(bulk / 8) }
+		c.wanted = map[layout.Class]float64{low: little, high: 4 * full}
+		c.want("the small class's lowest rate", c.run(30 * time.Second).least[low], little, little)
+	})
+}
+
+func TestACeilingThatIsFarTooLowRecoversInSeconds(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		c.tenants[0] = func(bulk float64) float64 { return crowded(4 * bulk) }
+		c.run(20 * time.Second)
+		c.tenants[0] = constant(0)
+		c.run(7 * time.Second)
+		c.want("the rate", c.run(time.Second).least[high], full, full)
 	})
 }
 
@@ -213,7 +243,7 @@ func TestReportsOfClientsAloneCannotStallTheCell(t *testing.T) {
 	eachRate(t, func(c *cell) {
 		c.clientOnly = true
 		c.tenants[0] = func(bulk float64) float64 { return bulk / full }
-		c.want("the lowest rate", c.run(time.Minute).least[high], full/deepestUnconfirmed, full/2)
+		c.want("the lowest rate", c.run(time.Minute).least[high], full/qos.MaxUnconfirmedSlowdown, full/2)
 	})
 }
 
@@ -247,7 +277,7 @@ func TestTrainingIsNotSlowedForACheckpointThatHasNotSlowedDownYet(t *testing.T) 
 			if written > 8*mib {
 				n.Late = 6
 			}
-			loads := map[layout.Class]Load{low: {written, written, step >= lag}, high: {250 * mib, 250 * mib, false}}
+			loads := map[layout.Class]qos.Load{low: {Work: written, Busiest: written, Throttled: step >= lag, Written: written}, high: {Work: 250 * mib, Busiest: 250 * mib}}
 			allowed := int64(90 * mib)
 			for _, ceiling := range c.Report(now, Report{Counts: []Count{n}, Loads: loads}) {
 				if ceiling.Class == high {

@@ -3,19 +3,22 @@ package feedback
 import (
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 const (
-	// allowed is the share of requests that an objective lets be late.
-	allowed = 0.01
+	allowed = qos.AllowedLate
 	// budget is the share of late requests to steer to. The margin below allowed is for chance,
 	// and for requests that wait in the application behind a late one.
 	budget = 0.004
 	// engageAt is the debt, in late requests, at which one more class may be slowed.
 	engageAt = 3
+	// stepDebt is the most that one step adds to the debt. One stall can make any number of requests late, and must not slow a class.
+	stepDebt = engageAt - 1
 	// confirmAt is the debt by the servers' own clocks at which a miss counts as confirmed.
 	confirmAt = 1.5
 	// calmRun is the number of timely requests in a row that shows that there is room to spare.
@@ -24,8 +27,10 @@ const (
 
 // A change of a ceiling is the natural logarithm of the factor by which it moves: -0.1 lowers it by about a tenth.
 const (
-	// gain is the cut for one late request while requests are few. It is also the raise after a calm run.
+	// gain is the cut for one late request while requests are few. It is also the raise for each calm run.
 	gain = 0.1
+	// maxRaise is the largest raise, however long the run is.
+	maxRaise = 0.4
 	// firstCut is the largest cut after a step that met the objective. It is small because a single stall makes many requests late.
 	firstCut = 0.15
 	// maxCut is the largest cut after a step that missed it.
@@ -86,7 +91,10 @@ func (c *Controller) step(now time.Duration) {
 // steer moves the ceilings according to the requests of one step.
 func (c *Controller) steer(now time.Duration, requests sample) {
 	c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally)
-	c.debt = clamp(c.debt+requests.late-requests.tolerated(), engageAt)
+	if !slices.ContainsFunc(c.lower, (*class).throttled) { // Requests that are on time during a pause say nothing about the next burst.
+		c.timelyRun = 0
+	}
+	c.debt = clamp(c.debt+min(requests.late-requests.tolerated(), stepDebt), engageAt)
 	change := c.change(requests)
 	c.previous = requests.outcome()
 
@@ -103,7 +111,7 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 // change returns by how much the requests of a step should move a ceiling. It is negative for a cut.
 func (c *Controller) change(requests sample) float64 {
 	if c.timelyRun > calmRun {
-		return gain
+		return min(gain*c.timelyRun/calmRun, maxRaise)
 	}
 	// The divisor keeps the change from growing with the number of requests.
 	proportional := gain * (requests.budgeted - requests.late) / max(1, 2*requests.budgeted)

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"strake/internal/layout"
 )
 
 const (
@@ -153,4 +155,15 @@ func (c *Controller) OutOfReach() bool {
 		}
 	}
 	return false
+}
+
+// Excused returns the tenants whose late requests slowing cannot prevent, in ascending order.
+func (c *Controller) Excused() (list []layout.TenantID) {
+	for id, t := range c.tenants {
+		if t.baseline > 0 {
+			list = append(list, id)
+		}
+	}
+	slices.Sort(list)
+	return list
 }

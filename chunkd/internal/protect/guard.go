@@ -1,0 +1,140 @@
+package protect
+
+import (
+	"slices"
+
+	"strake/internal/layout"
+	"strake/internal/qos"
+	"strake/proto/pb"
+)
+
+const (
+	// firstAllowance is where a class starts that the server has never seen beside the protected one. It is a hundredth of
+	// what a fast drive does, which the class reaches after seven doublings.
+	firstAllowance = 4 * qos.MinCeiling
+	// maxAllowance is beyond any device, and keeps the doubling from overflowing.
+	maxAllowance = 1 << 40
+	// brakeAt is the debt, in late requests, at which an allowance is halved. Fewer are often late by chance.
+	brakeAt = 3
+)
+
+// guard protects one class on one server. It is pure: a step is the only passing of time.
+type guard struct {
+	// orders and ceilings are from the leader's last reply. orders is nil if that leader is of a release without guards.
+	orders   *pb.Guard
+	ceilings []*pb.Ceiling
+
+	allowances map[layout.Class]*allowance
+	// armed says that the allowances apply. It takes one step, which finds the classes that are already running.
+	armed bool
+	// debt counts the late requests beyond those that the objective allows. Timely requests pay it off.
+	debt float64
+	// braked says that the last step has halved an allowance. The next one still sees requests from before that.
+	braked bool
+}
+
+// allowance is the work a second that each tenant of a class may do on each device.
+type allowance struct {
+	work int64
+	// busiest is the highest rate at which the class was seen.
+	busiest int64
+}
+
+// excess returns by how many requests the counts miss the objective. It is negative if they keep it.
+func (g *guard) excess(counts []*pb.LatencyCount) (excess float64) {
+	for _, n := range counts {
+		if n.Class == g.orders.GetProtected() && !slices.Contains(g.orders.GetExcusedTenants(), n.Tenant) {
+			excess += float64(n.Late) - qos.AllowedLate*float64(n.Requests)
+		}
+	}
+	return excess
+}
+
+// alarmed reports whether a step with these counts would halve an allowance, if any class is the cause.
+func (g *guard) alarmed(counts []*pb.LatencyCount) bool {
+	return g.armed && !g.braked && g.debt+g.excess(counts) >= brakeAt
+}
+
+// step takes the requests and the loads since the last step. No class is slowed by a larger factor than maxSlowdown.
+func (g *guard) step(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load, maxSlowdown int64) {
+	if g.orders == nil {
+		return
+	}
+	excess, alarmed := g.excess(counts), g.alarmed(counts)
+	for _, number := range g.orders.Lower {
+		class := layout.Class(number)
+		a, load := g.allowanceOf(class), loads[class]
+		a.busiest = max(a.busiest, load.Busiest)
+		a.work = max(a.work, a.floor(maxSlowdown))
+		switch {
+		case !g.armed:
+			a.work = max(a.work, 2*load.Busiest)
+		case excess <= 0 && !g.braked && load.Throttled && a.work < g.ceilingOf(class):
+			a.work = min(2*a.work, maxAllowance)
+		}
+	}
+	if alarmed {
+		g.brake(loads, maxSlowdown)
+	}
+	if alarmed || g.braked {
+		g.debt = 0
+	} else {
+		g.debt = min(max(0, g.debt+excess), brakeAt)
+	}
+	g.armed, g.braked = true, alarmed
+}
+
+// brake halves the rate of the class of the lowest weight that can still be slowed, and is large enough to be the cause.
+func (g *guard) brake(loads map[layout.Class]qos.Load, maxSlowdown int64) {
+	var suspects []layout.Class
+	var largest int64
+	for _, number := range g.orders.Lower {
+		class := layout.Class(number)
+		a, load := g.allowances[class], loads[class]
+		if min(a.work, load.Busiest) > a.floor(maxSlowdown) {
+			suspects, largest = append(suspects, class), max(largest, load.Burden())
+		}
+	}
+	for _, class := range suspects {
+		if a, load := g.allowances[class], loads[class]; load.Matters(largest) {
+			a.work = max(min(a.work, load.Busiest)/2, a.floor(maxSlowdown))
+			return
+		}
+	}
+}
+
+func (a *allowance) floor(maxSlowdown int64) int64 { return max(qos.MinCeiling, a.busiest/maxSlowdown) }
+
+func (g *guard) allowanceOf(class layout.Class) *allowance {
+	if g.allowances[class] == nil {
+		g.allowances[class] = &allowance{work: firstAllowance}
+	}
+	return g.allowances[class]
+}
+
+// ceilingOf returns the leader's ceiling for a class, or maxAllowance if it has none.
+func (g *guard) ceilingOf(class layout.Class) int64 {
+	for _, c := range g.ceilings {
+		if c.Class == uint32(class) {
+			return c.Work
+		}
+	}
+	return maxAllowance
+}
+
+// restrict lowers the rates of the classes that the guard or the leader slows. A class without an entry is not slowed.
+func (g *guard) restrict(rates map[layout.Class]int64) {
+	lower := func(class layout.Class, work int64) {
+		if rate, slowed := rates[class]; !slowed || work < rate {
+			rates[class] = work
+		}
+	}
+	for _, c := range g.ceilings {
+		lower(layout.Class(c.Class), c.Work)
+	}
+	for _, number := range g.orders.GetLower() {
+		if a := g.allowances[layout.Class(number)]; g.armed && a != nil {
+			lower(layout.Class(number), a.work)
+		}
+	}
+}
