@@ -25,6 +25,7 @@ func changeClass(t *testing.T, cell *client.Cell, name string, change func(*clie
 // than busRate of them, which no single scheduler can see.
 type sharedBus struct {
 	vfs.File
+	roomy atomic.Bool // no read is slow
 	mu    sync.Mutex
 	reads []time.Time // in the last tenth of a second
 }
@@ -37,7 +38,7 @@ func (b *sharedBus) ReadAt(p []byte, _ int64) (int, error) {
 		b.reads = b.reads[1:]
 	}
 	took := time.Millisecond
-	if len(b.reads) > busRate/10 {
+	if len(b.reads) > busRate/10 && !b.roomy.Load() {
 		took *= 4
 	}
 	b.mu.Unlock()
@@ -72,8 +73,9 @@ func readUntil(ctx context.Context, group *sync.WaitGroup, v *client.Volume, dep
 	}
 }
 
-func startOnBus(t *testing.T) *Cell {
-	bus := &sharedBus{}
+func startOnBus(t *testing.T) *Cell { return startOn(t, &sharedBus{}) }
+
+func startOn(t *testing.T, bus *sharedBus) *Cell {
 	return start(t, Options{Chunkds: 3, Direct: true, Disk: func(int) (vfs.FS, error) { return emulatedReads{memfs.New(memfs.Options{}), bus}, nil }})
 }
 
@@ -90,6 +92,19 @@ func gaugeOf(t *testing.T, m *Meta, name string) float64 {
 	return 0
 }
 
+// lateReads makes about a hundred small reads a second, and counts those that miss an objective.
+func lateReads(t *testing.T, v *client.Volume, reads int64, objective time.Duration) (late int) {
+	for n := range reads {
+		began := time.Now()
+		succeeds(t, errOf(v.ReadAt(make([]byte, 16<<10), n*37*jobPiece%jobVolume)))
+		if time.Since(began) > objective {
+			late++
+		}
+		time.Sleep(8 * time.Millisecond)
+	}
+	return late
+}
+
 func TestAnEnforcedObjectiveSlowsTrainingWhileInferenceRuns(t *testing.T) {
 	long(t)
 	bubble(t, func(t *testing.T) {
@@ -98,17 +113,7 @@ func TestAnEnforcedObjectiveSlowsTrainingWhileInferenceRuns(t *testing.T) {
 		cell := c.Dial()
 		name := filled(t, cell, "v")
 		inference := open(t, cell, name, client.OpenOptions{Class: "inference"})
-		lateOf := func(reads int64) (late int) {
-			for n := range reads {
-				began := time.Now()
-				succeeds(t, errOf(inference.ReadAt(make([]byte, 16<<10), n*37*jobPiece%jobVolume)))
-				if time.Since(began) > objective {
-					late++
-				}
-				time.Sleep(8 * time.Millisecond)
-			}
-			return late
-		}
+		lateOf := func(reads int64) int { return lateReads(t, inference, reads, objective) }
 		changeClass(t, cell, "inference", func(c *client.Class) { c.SLO, c.Enforce = objective, true })
 		time.Sleep(slow * time.Second)
 		ctx, stop := context.WithCancel(t.Context())
@@ -124,14 +129,53 @@ func TestAnEnforcedObjectiveSlowsTrainingWhileInferenceRuns(t *testing.T) {
 			t.Errorf("%d of 300 reads are still late", late)
 		}
 		list := got[[]client.Enforcement](t)(cell.Enforcements(ctx))
-		if len(list) != 1 || list[0].State != "slowing" || list[0].Slowed[0].Class != "training" || list[0].Slowed[0].Rate > list[0].Slowed[0].Before/2 {
+		if len(list) != 1 || list[0].State != "slowing" || list[0].Slowed[0].Class != "training" || list[0].Slowed[0].Rate > list[0].Slowed[0].Before*4/5 {
 			t.Errorf("enforcements: %+v", list)
 		}
-		wantRatio(t, "the metric", gaugeOf(t, c.Metas[0], "strake_class_slowed_ratio"), 0.5, 1)
+		wantRatio(t, "the metric", gaugeOf(t, c.Metas[0], "strake_class_slowed_ratio"), 0.2, 1)
 		time.Sleep(3 * time.Second)
 		if after := rate(time.Second); after < busRate*jobPiece {
 			t.Errorf("once inference is idle, training reads %.0f bytes a second, and %.0f before", after, alone)
 		}
+	})
+}
+
+// The bus is no longer crowded in the second burst, so only what the cell has learned can slow that one.
+func TestABurstAfterALongPauseAndAChangeOfLeaderIsSlowedFromItsStart(t *testing.T) {
+	long(t)
+	bubble(t, func(t *testing.T) {
+		const objective = 3 * time.Millisecond
+		bus := &sharedBus{}
+		c := startOn(t, bus)
+		cell := c.Dial()
+		name := filled(t, cell, "v")
+		inference, training := open(t, cell, name, client.OpenOptions{Class: "inference"}), open(t, cell, name, client.OpenOptions{})
+		changeClass(t, cell, "inference", func(c *client.Class) { c.SLO, c.Enforce = objective, true })
+		// burst returns training's rate during its first half second.
+		burst := func(reads int64) (first float64) {
+			ctx, stop := context.WithCancel(t.Context())
+			var group sync.WaitGroup
+			rate := readUntil(ctx, &group, training, 4, func(n int64) int64 { return n * 37 * jobPiece })
+			group.Go(func() { first = rate(time.Second / 2) })
+			lateReads(t, inference, reads, objective)
+			stop()
+			group.Wait()
+			return first
+		}
+		time.Sleep(slow * time.Second)
+		burst(900)
+		time.Sleep(3 * time.Minute)
+		succeeds(t, c.Metas[0].Stop())
+		c.Metas[0].Start()
+		c.WaitUp(cell, len(c.Chunkds))
+		time.Sleep(slow * 5 * time.Second)
+		bus.roomy.Store(true)
+		lateReads(t, inference, 100, objective)
+		first := burst(100)
+		if e := got[[]client.Enforcement](t)(cell.Enforcements(t.Context()))[0]; e.State != "slowing" {
+			t.Errorf("the new leader has not taken the ceiling over: %+v", e)
+		}
+		wantRatio(t, "the first rate, in parts of what the bus could bear", first/(busRate*jobPiece), 0.1, 2)
 	})
 }
 

@@ -30,8 +30,8 @@ type class struct {
 	Ceiling
 	// load is the class's current load on the servers that are involved.
 	load qos.Load
-	// peak follows load.Busiest up at once and down slowly, so that a short pause does not look like a low rate.
-	peak int64
+	// peak and peakWork follow load.Busiest and load.Work up at once and down slowly, so that a short pause does not look like a low rate.
+	peak, peakWork int64
 	// lastThrottled is when its requests last waited for the ceiling, or the ceiling was cut or adopted.
 	lastThrottled time.Duration
 	lastCut       time.Duration
@@ -99,12 +99,13 @@ func (c *Controller) measureLoads(now time.Duration) {
 	for _, cl := range c.lower {
 		cl.load = c.loadOf(now, cl.Class)
 		cl.peak = max(cl.load.Busiest, cl.peak-cl.peak/6)
+		cl.peakWork = max(cl.load.Work, cl.peakWork-cl.peakWork/6)
 		// A class without a ceiling is released in every step, so that Busiest and Before follow its load until it is slowed.
 		if cl.Work == 0 || now-cl.lastThrottled > memory {
 			cl.release()
 		}
 		cl.Busiest = max(cl.Busiest, cl.peak)
-		cl.Before = max(cl.Before, cl.load.Work)
+		cl.Before = max(cl.Before, cl.peakWork)
 		if cl.load.Throttled {
 			cl.lastThrottled = now
 		}

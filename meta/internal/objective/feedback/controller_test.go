@@ -203,6 +203,29 @@ func TestOneStallCostsLittle(t *testing.T) {
 	})
 }
 
+func TestAFewLateRequestsInTwoStepsCostLittle(t *testing.T) {
+	c, now, ceiling := New(0, []layout.Class{high}), time.Duration(0), int64(full*mib)
+	step := func(late int64) {
+		now += qos.ReportInterval
+		load := qos.Load{Work: ceiling, Busiest: ceiling, Throttled: true}
+		for _, given := range c.Report(now, Report{Counts: []Count{{Requests: 50, Late: late}}, Loads: map[layout.Class]qos.Load{high: load}}) {
+			ceiling = given.Work
+		}
+	}
+	for _, late := range []int64{0, 20, 0, 0, 0, 0} {
+		step(late)
+	}
+	if ceiling != full*mib {
+		t.Fatalf("one stall has slowed the class to %d MiB/s", ceiling/mib)
+	}
+	for _, late := range []int64{2, 2, 2, 0} {
+		step(late)
+	}
+	if ceiling == full*mib || ceiling < 0.7*full*mib {
+		t.Errorf("six late requests leave %d of %g MiB/s", ceiling/mib, full)
+	}
+}
+
 func TestANewLeaderContinuesFromTheServersCeilings(t *testing.T) {
 	eachRate(t, func(c *cell) {
 		c.run(20 * time.Second)

@@ -56,15 +56,15 @@ func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests)
 // stepOutcome says whether a step has missed the objective, and how badly.
 type stepOutcome struct {
 	missed bool
-	// excess is the ratio of late to tolerated requests. It is 0 unless more than one was late,
-	// because a single request says nothing about a ratio.
+	// excess is the ratio of late to tolerated requests, less one standard deviation of their count.
+	// Two late requests among fifty are often chance, and must not cause a deep cut.
 	excess float64
 }
 
 func (s sample) outcome() stepOutcome {
 	outcome := stepOutcome{missed: s.late > s.tolerated()}
 	if s.late > 1 {
-		outcome.excess = s.late / s.tolerated()
+		outcome.excess = (s.late - math.Sqrt(s.late)) / s.tolerated()
 	}
 	return outcome
 }
