@@ -11,7 +11,7 @@ import (
 
 func TestTheTrainingBenchmarksReportTheirResults(t *testing.T) {
 	for command, positive := range map[string]string{
-		"train --model unet3d --seconds 0.01":                     "au_alone au_mixed uncached_mib_per_s checkpoint_mib_per_s inference_p99_us",
+		"train --model unet3d --seconds 0.01":                     "au_alone au_mixed uncached_mib_per_s checkpoint_mib_per_s inference_p99_us inference_alone_p99_us",
 		"train --model RetinaNet --accelerators 2 --seconds 0.01": "au_alone au_mixed compute_s files",
 		"checkpoint --ranks 3 --repeat 2":                         "save_mib_per_s load_mib_per_s bytes",
 	} {

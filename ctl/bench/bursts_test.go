@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -16,7 +15,7 @@ import (
 
 var (
 	qosRuns  = flag.Int("qos.runs", 5, "number of runs whose median BenchmarkBursts and BenchmarkTrain report")
-	qosDepth = flag.Int("qos.depth", 1, "number of inference reads that BenchmarkBursts may have in flight")
+	qosDepth = flag.Int("qos.depth", 32, "number of inference reads that BenchmarkBursts may have in flight")
 	qosPause = flag.Duration("qos.pause", 3*time.Second, "pause between two bursts of BenchmarkBursts")
 )
 
@@ -48,12 +47,14 @@ type window struct {
 
 // medianWindow returns the median of each figure.
 func medianWindow(windows []window) window {
-	median := func(figure func(window) float64) float64 {
-		slices.SortFunc(windows, func(a, b window) int { return cmp.Compare(figure(a), figure(b)) })
-		return figure(windows[len(windows)/2])
+	var p99s, rates []float64
+	for _, w := range windows {
+		p99s, rates = append(p99s, w.p99), append(rates, w.rate)
 	}
-	return window{median(func(w window) float64 { return w.p99 }), median(func(w window) float64 { return w.rate })}
+	return window{median(p99s), median(rates)}
 }
+
+func median(figures []float64) float64 { return slices.Sorted(slices.Values(figures))[len(figures)/2] }
 
 func (w window) String() string { return fmt.Sprintf("%.1f ms at %.0f MiB/s", w.p99, w.rate) }
 

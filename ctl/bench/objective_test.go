@@ -196,34 +196,36 @@ func BenchmarkIdleProtection(b *testing.B) {
 	b.ReportMetric(sums[true]/sums[false], "of-unprotected")
 }
 
-// BenchmarkTrain runs `strake bench train` at default settings, and then without enforcement but with fixed
-// limits on checkpoints.
+// BenchmarkTrain runs `strake bench train` at default settings, and reports the median of each figure.
+//
+//	go test ./ctl/bench -run '^$' -bench Train -benchtime 1x -timeout 0 -v
 func BenchmarkTrain(b *testing.B) {
 	binary, err := cluster.Build(b.Context(), b.TempDir())
 	succeed(b, err)
 	for _, model := range []string{"unet3d", "retinanet"} {
-		for _, limit := range []int64{0, 200, 100, 50} {
-			b.Run(fmt.Sprintf("%s/limit-%d", model, limit), func(b *testing.B) {
-				succeed(b, InTemporaryCell(b.Context(), Options{Binary: binary, Chunkds: 6, Dir: b.TempDir(), Seconds: *qosSeconds, Repeat: 1, Clients: 1, Metas: 1, Size: cases.GiB}, func(cell train.Cell) error {
-					trainIn(b, cell, model, limit)
-					return nil
-				}))
-			})
-		}
+		b.Run(model, func(b *testing.B) {
+			figures := map[string][]float64{}
+			for range *qosRuns {
+				r := trainOnce(b, binary, model)
+				run := map[string]float64{"utilization": r.AUMixed, "p99-ms": r.InferenceP99US / 1000,
+					"alone-p99-ms": r.InferenceAloneP99US / 1000, "checkpoint-MiB/s": r.Checkpoint}
+				b.Log(run)
+				for name, figure := range run {
+					figures[name] = append(figures[name], figure)
+				}
+			}
+			for name, runs := range figures {
+				b.ReportMetric(median(runs), name)
+			}
+		})
 	}
 }
 
-func trainIn(b *testing.B, cell train.Cell, model string, limit int64) {
-	conn, err := client.Dial(b.Context(), client.Config{Addresses: cell.Address})
-	succeed(b, err)
-	defer conn.Close()
-	if p := (&promises{bench: bench{target: &target{cell: conn}}}); limit > 0 {
-		p.set(b, "inference", func(c *client.Class) { c.Enforce = false })
-		p.set(b, "checkpoint", func(c *client.Class) { c.Limit.Bytes = limit * cases.MiB })
-	}
-	r, err := train.Run(b.Context(), cell, train.Options{Model: model, Ranks: 1, Size: 2 * cases.GiB, Seconds: *qosSeconds, Progress: func(string) {}})
-	succeed(b, err)
-	b.ReportMetric(r.AUMixed, "utilization")
-	b.ReportMetric(r.InferenceP99US/1000, "p99-ms")
-	b.ReportMetric(r.Checkpoint, "checkpoint-MiB/s")
+func trainOnce(b *testing.B, binary, model string) (result *train.Result) {
+	o := Options{Binary: binary, Chunkds: 6, Dir: b.TempDir(), Seconds: *qosSeconds, Repeat: 1, Clients: 1, Metas: 1, Size: cases.GiB}
+	succeed(b, InTemporaryCell(b.Context(), o, func(cell train.Cell) (err error) {
+		result, err = train.Run(b.Context(), cell, train.Options{Model: model, Ranks: 1, Size: 2 * cases.GiB, Seconds: *qosSeconds, Progress: func(string) {}})
+		return err
+	}))
+	return result
 }

@@ -51,10 +51,10 @@ func BenchmarkShapedLink(b *testing.B) {
 		dscp           uint32
 	}{
 		{name: "alone"},
-		{name: "unprotected", saves: true},
-		{name: "marks", saves: true, dscp: af41},
-		{name: "enforcement", saves: true, enforce: true},
 		{name: "both", saves: true, dscp: af41, enforce: true},
+		{name: "marks", saves: true, dscp: af41}, // The cell forgets what it has learned while it does not enforce.
+		{name: "unprotected", saves: true},
+		{name: "enforcement", saves: true, enforce: true},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			class, err := cell.Class(b.Context(), "inference")
@@ -72,6 +72,11 @@ func BenchmarkShapedLink(b *testing.B) {
 			b.ReportMetric(latencies[len(latencies)/2].Seconds()*1000, "p50-ms")
 			b.ReportMetric(latencies[len(latencies)*99/100].Seconds()*1000, "p99-ms")
 			b.ReportMetric(0, "ns/op")
+			enforcements, err := cell.Enforcements(b.Context())
+			must(b, err)
+			for _, e := range enforcements {
+				b.Logf("enforcement is %s, and %.1f%% of the recent reads were late", e.State, 100*e.Late)
+			}
 		})
 	}
 }
