@@ -138,10 +138,11 @@ func (c *conn) recordOutcome(r *request, err error) {
 }
 
 // countProtected counts a request of n bytes if its class's objective is enforced. If the request has met
-// that so far, its reply asks the client to check it too.
+// that so far, its reply asks the client to check it too. A request of a tenant that waits for its own limit does not
+// count, because slowing other classes would not help it.
 func (c *conn) countProtected(r *request, n int, now time.Time, refused bool) {
 	goal := c.srv.slos[r.Class].goal.Load()
-	if goal == nil || !goal.Enforce {
+	if goal == nil || !goal.Enforce || r.reply.Throttled {
 		return
 	}
 	var requests, late int64
@@ -153,6 +154,6 @@ func (c *conn) countProtected(r *request, n int, now time.Time, refused bool) {
 		requests, r.reply.Objective = 1, goal.P99
 	}
 	if requests > 0 || r.Late > 0 {
-		c.srv.protected.Add(r.Class, cmp.Or(r.Tenant, layout.DefaultTenantID), requests, late, int64(r.Late))
+		c.srv.protected.Add(r.Class, cmp.Or(r.Tenant, layout.DefaultTenantID), goal.P99, requests, late, int64(r.Late))
 	}
 }

@@ -179,6 +179,59 @@ func TestABurstAfterALongPauseAndAChangeOfLeaderIsSlowedFromItsStart(t *testing.
 	})
 }
 
+// trainBesideInference starts training on a bus that is never crowded, and returns its rate in parts of that without inference.
+func trainBesideInference(t *testing.T, infer func(cell *client.Cell, volume string) (stop func())) float64 {
+	bus := &sharedBus{}
+	bus.roomy.Store(true)
+	cell := startOn(t, bus).Dial()
+	name := filled(t, cell, "v")
+	ctx, stop := context.WithCancel(t.Context())
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer stop()
+	rate := readUntil(ctx, &group, open(t, cell, name, client.OpenOptions{}), 1, func(n int64) int64 { return n * 37 * jobPiece })
+	alone := rate(time.Second)
+	defer infer(cell, name)()
+	return rate(time.Second) / alone
+}
+
+func TestACorrectedObjectiveDoesNotKeepTheCeilingsOfAnImpossibleOne(t *testing.T) {
+	long(t)
+	bubble(t, func(t *testing.T) {
+		part := trainBesideInference(t, func(cell *client.Cell, volume string) func() {
+			v := open(t, cell, volume, client.OpenOptions{Class: "inference"})
+			ctx, stop := context.WithCancel(t.Context())
+			var group sync.WaitGroup
+			readUntil(ctx, &group, v, 1, func(n int64) int64 { time.Sleep(200 * time.Millisecond); return n * 37 * jobPiece })
+			changeClass(t, cell, "inference", func(c *client.Class) { c.SLO, c.Enforce = 50*time.Microsecond, true })
+			for list := []client.Enforcement{{}}; len(list[0].Slowed) == 0 || list[0].Slowed[0].Rate > list[0].Slowed[0].Before/2; {
+				time.Sleep(100 * time.Millisecond)
+				list = got[[]client.Enforcement](t)(cell.Enforcements(ctx))
+			}
+			changeClass(t, cell, "inference", func(c *client.Class) { c.SLO = time.Second })
+			time.Sleep(slow * 4 * time.Second)
+			return func() { stop(); group.Wait() }
+		})
+		wantRatio(t, "training's rate", part, 0.9, 1.1)
+	})
+}
+
+func TestATenantThatWaitsForItsOwnLimitSlowsNoOtherClass(t *testing.T) {
+	long(t)
+	bubble(t, func(t *testing.T) {
+		part := trainBesideInference(t, func(cell *client.Cell, volume string) func() {
+			changeClass(t, cell, "inference", func(c *client.Class) { c.SLO, c.Enforce, c.Limit.Bytes = 50*time.Millisecond, true, 2*mib })
+			time.Sleep(slow * 2 * time.Second)
+			ctx, stop := context.WithCancel(t.Context())
+			var group sync.WaitGroup
+			readUntil(ctx, &group, open(t, cell, volume, client.OpenOptions{Class: "inference"}), 16, func(n int64) int64 { return n * 37 * jobPiece })
+			time.Sleep(2 * time.Second)
+			return func() { stop(); group.Wait() }
+		})
+		wantRatio(t, "training's rate", part, 0.9, 1.1)
+	})
+}
+
 func TestAReaderThatMovesFromDeviceToDeviceGetsItsLimit(t *testing.T) {
 	long(t)
 	bubble(t, func(t *testing.T) {

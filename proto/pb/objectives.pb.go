@@ -148,8 +148,9 @@ type LatencyCount struct {
 	Class         uint32                 `protobuf:"varint,1,opt,name=class,proto3" json:"class,omitempty"`
 	Tenant        uint32                 `protobuf:"varint,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Requests      int64                  `protobuf:"varint,3,opt,name=requests,proto3" json:"requests,omitempty"`
-	Late          int64                  `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`                               // by the server's clock
-	ClientLate    int64                  `protobuf:"varint,5,opt,name=client_late,json=clientLate,proto3" json:"client_late,omitempty"` // others, by their clients' clocks
+	Late          int64                  `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`                                  // by the server's clock
+	ClientLate    int64                  `protobuf:"varint,5,opt,name=client_late,json=clientLate,proto3" json:"client_late,omitempty"`    // others, by their clients' clocks
+	ObjectiveNs   int64                  `protobuf:"varint,6,opt,name=objective_ns,json=objectiveNs,proto3" json:"objective_ns,omitempty"` // that they were measured against; 0 from releases before 0.4.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -215,6 +216,13 @@ func (x *LatencyCount) GetLate() int64 {
 func (x *LatencyCount) GetClientLate() int64 {
 	if x != nil {
 		return x.ClientLate
+	}
+	return 0
+}
+
+func (x *LatencyCount) GetObjectiveNs() int64 {
+	if x != nil {
+		return x.ObjectiveNs
 	}
 	return 0
 }
@@ -301,8 +309,9 @@ type Ceiling struct {
 	Class         uint32                 `protobuf:"varint,1,opt,name=class,proto3" json:"class,omitempty"`
 	Protected     uint32                 `protobuf:"varint,2,opt,name=protected,proto3" json:"protected,omitempty"` // the class that it is slowed for
 	Work          int64                  `protobuf:"varint,3,opt,name=work,proto3" json:"work,omitempty"`
-	Busiest       int64                  `protobuf:"varint,4,opt,name=busiest,proto3" json:"busiest,omitempty"` // before it was slowed
-	Before        int64                  `protobuf:"varint,5,opt,name=before,proto3" json:"before,omitempty"`   // its work in the cell then
+	Busiest       int64                  `protobuf:"varint,4,opt,name=busiest,proto3" json:"busiest,omitempty"`                            // before it was slowed
+	Before        int64                  `protobuf:"varint,5,opt,name=before,proto3" json:"before,omitempty"`                              // its work in the cell then
+	ObjectiveNs   int64                  `protobuf:"varint,6,opt,name=objective_ns,json=objectiveNs,proto3" json:"objective_ns,omitempty"` // that it was found for; 0 from releases before 0.4.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -368,6 +377,13 @@ func (x *Ceiling) GetBusiest() int64 {
 func (x *Ceiling) GetBefore() int64 {
 	if x != nil {
 		return x.Before
+	}
+	return 0
+}
+
+func (x *Ceiling) GetObjectiveNs() int64 {
+	if x != nil {
+		return x.ObjectiveNs
 	}
 	return 0
 }
@@ -661,26 +677,28 @@ const file_objectives_proto_rawDesc = "" +
 	"\bceilings\x18\x04 \x03(\v2\x12.strake.v1.CeilingR\bceilings\"n\n" +
 	"\x12ReportLatencyReply\x12.\n" +
 	"\bceilings\x18\x01 \x03(\v2\x12.strake.v1.CeilingR\bceilings\x12(\n" +
-	"\x06guards\x18\x02 \x03(\v2\x10.strake.v1.GuardR\x06guards\"\x8d\x01\n" +
+	"\x06guards\x18\x02 \x03(\v2\x10.strake.v1.GuardR\x06guards\"\xb0\x01\n" +
 	"\fLatencyCount\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\rR\x05class\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\rR\x06tenant\x12\x1a\n" +
 	"\brequests\x18\x03 \x01(\x03R\brequests\x12\x12\n" +
 	"\x04late\x18\x04 \x01(\x03R\x04late\x12\x1f\n" +
 	"\vclient_late\x18\x05 \x01(\x03R\n" +
-	"clientLate\"\x87\x01\n" +
+	"clientLate\x12!\n" +
+	"\fobjective_ns\x18\x06 \x01(\x03R\vobjectiveNs\"\x87\x01\n" +
 	"\tClassLoad\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\rR\x05class\x12\x12\n" +
 	"\x04work\x18\x02 \x01(\x03R\x04work\x12\x18\n" +
 	"\abusiest\x18\x03 \x01(\x03R\abusiest\x12\x1c\n" +
 	"\tthrottled\x18\x04 \x01(\bR\tthrottled\x12\x18\n" +
-	"\awritten\x18\x05 \x01(\x03R\awritten\"\x83\x01\n" +
+	"\awritten\x18\x05 \x01(\x03R\awritten\"\xa6\x01\n" +
 	"\aCeiling\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\rR\x05class\x12\x1c\n" +
 	"\tprotected\x18\x02 \x01(\rR\tprotected\x12\x12\n" +
 	"\x04work\x18\x03 \x01(\x03R\x04work\x12\x18\n" +
 	"\abusiest\x18\x04 \x01(\x03R\abusiest\x12\x16\n" +
-	"\x06before\x18\x05 \x01(\x03R\x06before\"d\n" +
+	"\x06before\x18\x05 \x01(\x03R\x06before\x12!\n" +
+	"\fobjective_ns\x18\x06 \x01(\x03R\vobjectiveNs\"d\n" +
 	"\x05Guard\x12\x1c\n" +
 	"\tprotected\x18\x01 \x01(\rR\tprotected\x12\x14\n" +
 	"\x05lower\x18\x02 \x03(\rR\x05lower\x12'\n" +

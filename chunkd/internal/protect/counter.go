@@ -18,8 +18,9 @@ const (
 )
 
 type flow struct {
-	class  layout.Class
-	tenant layout.TenantID
+	class     layout.Class
+	tenant    layout.TenantID
+	objective time.Duration
 }
 
 type count struct {
@@ -34,8 +35,8 @@ type Counter struct {
 	counts map[flow]count // guarded by mu
 }
 
-// Add counts requests, those of them that were late at the server, and earlier ones that a client found late.
-func (c *Counter) Add(class layout.Class, tenant layout.TenantID, requests, late, clientLate int64) {
+// Add counts requests, those of them that missed an objective at the server, and earlier ones that a client found late.
+func (c *Counter) Add(class layout.Class, tenant layout.TenantID, objective time.Duration, requests, late, clientLate int64) {
 	if c == nil {
 		return
 	}
@@ -44,8 +45,9 @@ func (c *Counter) Add(class layout.Class, tenant layout.TenantID, requests, late
 	if c.counts == nil {
 		c.counts = map[flow]count{}
 	}
-	if n, known := c.counts[flow{class, tenant}]; known || len(c.counts) < maxFlows {
-		c.counts[flow{class, tenant}] = count{requests: n.requests + requests, late: n.late + late, clientLate: n.clientLate + clientLate}
+	f := flow{class, tenant, objective}
+	if n, known := c.counts[f]; known || len(c.counts) < maxFlows {
+		c.counts[f] = count{requests: n.requests + requests, late: n.late + late, clientLate: n.clientLate + clientLate}
 	}
 }
 
@@ -70,7 +72,8 @@ func (c *Counter) take(now time.Time) []*pb.LatencyCount {
 
 func (c *Counter) list() (list []*pb.LatencyCount) {
 	for f, n := range c.counts {
-		list = append(list, &pb.LatencyCount{Class: uint32(f.class), Tenant: uint32(f.tenant), Requests: n.requests, Late: n.late, ClientLate: n.clientLate})
+		list = append(list, &pb.LatencyCount{Class: uint32(f.class), Tenant: uint32(f.tenant), ObjectiveNs: int64(f.objective),
+			Requests: n.requests, Late: n.late, ClientLate: n.clientLate})
 	}
 	return list
 }

@@ -81,7 +81,7 @@ func (s *server) repeat(work func(context.Context)) (stop func()) {
 func (s *server) infer() (stop func()) {
 	defer time.Sleep(3 * qos.ReportInterval)
 	return s.repeat(func(context.Context) {
-		s.counter.Add(inference, 1, 1, s.late.Load(), s.clientLate.Load())
+		s.counter.Add(inference, 1, time.Millisecond, 1, s.late.Load(), s.clientLate.Load())
 		time.Sleep(10 * time.Millisecond)
 	})
 }

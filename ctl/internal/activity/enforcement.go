@@ -35,7 +35,7 @@ func EnforcementNotes(e client.Enforcement) (notes []string) {
 		notes = append(notes, fmt.Sprintf("the objective of %s is out of reach: %.1f%% of its recent requests were late at a server or a client, and other classes are slowed only as far as "+
 			"that helps; check its clients and their network, or raise --slo", e.Class, 100*e.Late))
 	case e.State == qos.Watching && e.Late > sloMissed:
-		notes = append(notes, fmt.Sprintf("%.1f%% of the recent requests of %s were late, and no class of lower weight has work to slow", 100*e.Late, e.Class))
+		notes = append(notes, fmt.Sprintf("%.1f%% of the recent requests of %s were late at a server or a client, and no class is slowed for it now", 100*e.Late, e.Class))
 	}
 	for _, s := range e.Slowed {
 		notes = append(notes, SlowdownText(s, e.Class))

@@ -111,7 +111,7 @@ func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (
 	now := s.now()
 	reply := &pb.ReportLatencyReply{}
 	for number, p := range s.protected {
-		report := reportOn(number, r)
+		report := reportOn(p.class, r)
 		if len(report.Counts) == 0 {
 			continue
 		}
@@ -120,11 +120,12 @@ func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (
 		}
 		for _, c := range p.controller.Report(now, report) {
 			reply.Ceilings = append(reply.Ceilings, &pb.Ceiling{
-				Class:     uint32(c.Class),
-				Protected: uint32(number),
-				Work:      c.Work,
-				Busiest:   c.Busiest,
-				Before:    c.Before,
+				Class:       uint32(c.Class),
+				Protected:   uint32(number),
+				Work:        c.Work,
+				Busiest:     c.Busiest,
+				Before:      c.Before,
+				ObjectiveNs: int64(p.class.SLO.P99),
 			})
 		}
 		reply.Guards = append(reply.Guards, p.guard())
@@ -155,11 +156,15 @@ func (s *Service) announceIfOutOfReach(now time.Duration, p *protected) {
 		"class "+p.class.Name+" misses its objective of "+p.class.SLO.P99.String()+" however far the other classes are slowed")
 }
 
-// reportOn returns the part of a request that concerns one protected class.
-func reportOn(class layout.Class, r *pb.ReportLatencyRequest) feedback.Report {
+// reportOn returns the part of a request that concerns one protected class. It leaves out what was counted
+// or learned under an earlier objective.
+func reportOn(class qos.Class, r *pb.ReportLatencyRequest) feedback.Report {
+	concerns := func(number uint32, objective int64) bool {
+		return number == uint32(class.Number) && (objective == 0 || objective == int64(class.SLO.P99))
+	}
 	report := feedback.Report{Server: layout.ServerID(r.GetServer()), Loads: map[layout.Class]qos.Load{}}
 	for _, count := range r.GetCounts() {
-		if count.GetClass() != uint32(class) {
+		if !concerns(count.GetClass(), count.GetObjectiveNs()) {
 			continue
 		}
 		report.Counts = append(report.Counts, feedback.Count{
@@ -173,7 +178,7 @@ func reportOn(class layout.Class, r *pb.ReportLatencyRequest) feedback.Report {
 		report.Loads[layout.Class(load.Class)] = qos.Load{Work: load.Work, Busiest: load.Busiest, Throttled: load.Throttled, Written: load.Written}
 	}
 	for _, ceiling := range r.GetCeilings() {
-		if ceiling.GetProtected() != uint32(class) {
+		if !concerns(ceiling.GetProtected(), ceiling.GetObjectiveNs()) {
 			continue
 		}
 		report.Ceilings = append(report.Ceilings, feedback.Ceiling{

@@ -21,7 +21,8 @@ func (a *app) sloCommand() *cobra.Command {
 requests that met it over 5 minutes and over an hour, and the burn rate: how many times faster
 than allowed the error budget (1 %) is spent. Latency is measured at the chunk servers, from
 receipt to reply. Requests that fail, or are rejected for a deadline or a full queue, count as late.
-For an enforced objective, it also shows which classes are being slowed, and by how much.`,
+For an enforced objective, it also shows which classes are being slowed, and by how much. Those
+lines also count the requests that only their clients found late.`,
 		Example: "  strake slo\n  strake slo -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {

@@ -52,11 +52,11 @@ type Controller struct {
 	serverDebt float64
 	// confirmed says that the servers' own clocks have shown a miss since slowing began. That lowers the floors.
 	confirmed bool
-	// timelyRun counts the requests since the last step that had a late one, or in which no class waited for its ceiling.
+	// timelyRun counts the requests since the last step that had a late one, in the steps in which a class waited for its ceiling.
 	timelyRun float64
 	// previous is the outcome of the last step that was not skipped.
 	previous stepOutcome
-	// recent counts the requests of all tenants, and decays with each step. Only Status uses it.
+	// recent counts the requests of all tenants, and decays with time. Only Status uses it.
 	recent tally
 }
 
@@ -175,7 +175,7 @@ func (c *Controller) Status(now time.Duration) Status {
 		}
 	}
 	for _, cl := range c.lower {
-		if cl.slowed() && now-cl.lastThrottled <= reportTTL {
+		if cl.slowed() && cl.load.Work > 0 && now-cl.lastThrottled <= reportTTL {
 			status.Slowed = append(status.Slowed, Slowdown{Class: cl.Class, Work: cl.load.Work, Before: cl.Before})
 		}
 	}

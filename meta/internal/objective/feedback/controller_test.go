@@ -192,6 +192,15 @@ func TestACeilingThatIsFarTooLowRecoversInSeconds(t *testing.T) {
 	})
 }
 
+func TestATrickleOfTimelyRequestsDoesNotHoldACeilingDown(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		c.run(20 * time.Second)
+		c.requests = 0
+		c.run(40 * time.Second)
+		c.want("the rate", c.run(time.Second).least[high], full, full)
+	})
+}
+
 func TestOneStallCostsLittle(t *testing.T) {
 	eachRate(t, func(c *cell) {
 		c.tenants[0] = constant(0)

@@ -23,6 +23,9 @@ const (
 	confirmAt = 1.5
 	// calmRun is the number of timely requests in a row that shows that there is room to spare.
 	calmRun = 3 / budget
+	// minStepRun is the least that a step without a late request adds to a run. A trickle of requests therefore
+	// holds a ceiling down for only half a minute.
+	minStepRun = 5
 )
 
 // A change of a ceiling is the natural logarithm of the factor by which it moves: -0.1 lowers it by about a tenth.
@@ -39,8 +42,6 @@ const (
 	steepness = 0.45
 	// largeCut is the cut from which the controller waits for the effect before it acts again.
 	largeCut = 0.3
-	// drift is the least raise in a step, so that a trickle of requests cannot hold a ceiling down.
-	drift = 0.002
 )
 
 // sample is the requests of one step, summed over the tenants that count.
@@ -90,9 +91,9 @@ func (c *Controller) step(now time.Duration) {
 
 // steer moves the ceilings according to the requests of one step.
 func (c *Controller) steer(now time.Duration, requests sample) {
-	c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally)
-	if !slices.ContainsFunc(c.lower, (*class).throttled) { // Requests that are on time during a pause say nothing about the next burst.
-		c.timelyRun = 0
+	// Requests that are on time during a pause say nothing about the next burst.
+	if requests.late > 0 || slices.ContainsFunc(c.lower, (*class).throttled) {
+		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally)
 	}
 	c.debt = clamp(c.debt+min(requests.late-requests.tolerated(), stepDebt), engageAt)
 	change := c.change(requests)
@@ -116,7 +117,7 @@ func (c *Controller) change(requests sample) float64 {
 	// The divisor keeps the change from growing with the number of requests.
 	proportional := gain * (requests.budgeted - requests.late) / max(1, 2*requests.budgeted)
 	if proportional >= 0 {
-		return max(proportional, drift)
+		return proportional
 	}
 	if !c.previous.missed {
 		return max(proportional, -firstCut)
@@ -143,5 +144,5 @@ func extendTimelyRun(run float64, step tally) float64 {
 	if step.late > 0 {
 		return 0
 	}
-	return run + step.requests
+	return run + max(step.requests, minStepRun)
 }

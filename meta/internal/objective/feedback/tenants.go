@@ -2,10 +2,12 @@ package feedback
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 	maxBackoff   = 16 * time.Minute
 	// hopeless is the baseline from which a tenant's requests are ignored altogether.
 	hopeless = 0.1
-	// decay is the share of Controller.recent that remains after a step.
+	// decay is the share of Controller.recent that remains after a qos.ReportInterval.
 	decay = 0.98
 )
 
@@ -81,7 +83,9 @@ func (t *tenant) budget() float64 {
 
 // judge updates the verdict at the end of a step. atFloor says that no class could be slowed further during that step.
 func (t *tenant) judge(now time.Duration, atFloor bool) {
-	t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep)
+	if now-t.lastReport <= reportTTL { // An inactive tenant keeps its verdict.
+		t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep)
+	}
 	recovered := t.outOfReach() && t.timelyRun > calmRun && !atFloor
 	if now >= t.verdictEnd || recovered {
 		t.baseline = 0
@@ -116,7 +120,8 @@ func (t *tenant) endTrial() {
 // tenants are active, it releases all classes. settled says that the step ran with the current ceilings.
 func (c *Controller) endTenantSteps(now time.Duration, settled bool) (sum sample) {
 	atFloor := settled && c.exhausted()
-	c.recent = tally{requests: c.recent.requests * decay, late: c.recent.late * decay}
+	kept := math.Pow(decay, float64(now-c.lastStep)/float64(qos.ReportInterval))
+	c.recent = tally{requests: c.recent.requests * kept, late: c.recent.late * kept}
 	var anyIgnored, anyCounted bool
 	// The order is fixed because it affects how the sums are rounded.
 	for _, id := range slices.Sorted(maps.Keys(c.tenants)) {
