@@ -54,8 +54,8 @@ type Controller struct {
 	confirmed bool
 	// timelyRun counts the requests since the last step that had a late one, in the steps in which a class waited for its ceiling.
 	timelyRun float64
-	// previous is the outcome of the last step that was not skipped.
-	previous stepOutcome
+	// previous has the outcomes of the last steps that were not skipped, the older one first.
+	previous [stallSteps]stepOutcome
 	// recent counts the requests of all tenants, and decays with time. Only Status uses it.
 	recent tally
 }

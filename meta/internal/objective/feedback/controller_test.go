@@ -201,6 +201,25 @@ func TestATrickleOfTimelyRequestsDoesNotHoldACeilingDown(t *testing.T) {
 	})
 }
 
+// The servers report at different times, so one stall of the whole machine shows in two steps.
+func TestStallsOfTheMachineDoNotDriveACeilingDown(t *testing.T) {
+	c, ceiling := New(0, []layout.Class{high}), int64(full*mib)
+	for step := 1; step <= 300; step++ {
+		count := Count{Requests: 100}
+		if step <= 3 || step%9 < 2 { // a real miss at first, and then stalls that make 0.7% of the requests late
+			count.Late = 3
+		}
+		loads := map[layout.Class]qos.Load{high: {Work: ceiling, Busiest: ceiling, Throttled: true}}
+		ceiling = full * mib
+		for _, given := range c.Report(time.Duration(step)*qos.ReportInterval, Report{Counts: []Count{count}, Loads: loads}) {
+			ceiling = min(ceiling, given.Work)
+		}
+		if ceiling < full*mib/3 {
+			t.Fatalf("after %d steps, the class is down to %d of %g MiB/s", step, ceiling/mib, full)
+		}
+	}
+}
+
 func TestOneStallCostsLittle(t *testing.T) {
 	eachRate(t, func(c *cell) {
 		c.tenants[0] = constant(0)

@@ -17,8 +17,11 @@ const (
 	budget = 0.004
 	// engageAt is the debt, in late requests, at which one more class may be slowed.
 	engageAt = 3
-	// stepDebt is the most that one step adds to the debt. One stall can make any number of requests late, and must not slow a class.
-	stepDebt = engageAt - 1
+	// stallSteps is the number of steps in which one stall can show, because the servers report at different times.
+	// A miss counts as lasting only if it is longer.
+	stallSteps = 2
+	// stepDebt is the most that one step adds to the debt. A stall can make any number of requests late, and must not slow a class.
+	stepDebt = (engageAt - 0.2) / stallSteps
 	// confirmAt is the debt by the servers' own clocks at which a miss counts as confirmed.
 	confirmAt = 1.5
 	// calmRun is the number of timely requests in a row that shows that there is room to spare.
@@ -34,11 +37,11 @@ const (
 	gain = 0.1
 	// maxRaise is the largest raise, however long the run is.
 	maxRaise = 0.4
-	// firstCut is the largest cut after a step that met the objective. It is small because a single stall makes many requests late.
-	firstCut = 0.15
-	// maxCut is the largest cut after a step that missed it.
+	// firstCut is the largest cut until a miss counts as lasting. It is small because a single stall makes many requests late.
+	firstCut = 0.12
+	// maxCut is the largest cut for a lasting miss.
 	maxCut = 1.1
-	// steepness is the cut for each factor of e by which two steps in a row have missed the objective.
+	// steepness is the cut for each factor of e by which a lasting miss exceeds the objective.
 	steepness = 0.45
 	// largeCut is the cut from which the controller waits for the effect before it acts again.
 	largeCut = 0.3
@@ -97,7 +100,7 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 	}
 	c.debt = clamp(c.debt+min(requests.late-requests.tolerated(), stepDebt), engageAt)
 	change := c.change(requests)
-	c.previous = requests.outcome()
+	c.previous = [stallSteps]stepOutcome{c.previous[1], requests.outcome()}
 
 	switch {
 	case c.debt == 0 && !c.slowing():
@@ -119,11 +122,11 @@ func (c *Controller) change(requests sample) float64 {
 	if proportional >= 0 {
 		return proportional
 	}
-	if !c.previous.missed {
+	if !c.previous[0].missed || !c.previous[1].missed {
 		return max(proportional, -firstCut)
 	}
-	// The miss persists. The milder of the two steps sets the cut, so that one stall cannot cause a deep one.
-	excess := max(1, min(requests.outcome().excess, c.previous.excess))
+	// The miss lasts. The mildest of its steps sets the cut, so that one stall cannot cause a deep one.
+	excess := max(1, min(requests.outcome().excess, c.previous[0].excess, c.previous[1].excess))
 	steep := -steepness * math.Log(excess)
 	return max(min(proportional, steep), -maxCut)
 }
