@@ -42,7 +42,8 @@ func TestFullCellRefusesWritesAndNothingElse(t *testing.T) {
 	t.Logf("%d MiB fitted", 4*written)
 	for _, s := range c.Chunkds {
 		used := blocksBelow(t, filepath.Join(c.Dir(), s.Name))
-		if most := capacity - layout.ForData.Kept(capacity); used > most {
+		const lastRecords = 256 << 10 // The index still grows after the last write was admitted, and may use the reserve.
+		if most := capacity - layout.ForData.Kept(capacity) + lastRecords; used > most {
 			t.Errorf("%s holds %d bytes, of %d data may fill %d", s.Name, used, capacity, most)
 		}
 	}
