@@ -168,7 +168,8 @@ func (j *job) measure(ctx context.Context, r *Result, epochBytes float64) error 
 	if err != nil {
 		return err
 	}
-	if r.InferenceAloneP99US, err = j.inferenceAlone(ctx, int64(epochBytes)); err != nil {
+	r.InferenceAloneP99US, err = j.inferenceAlone(ctx, int64(epochBytes))
+	if err != nil {
 		return err
 	}
 	var mixed timing
