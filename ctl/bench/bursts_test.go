@@ -112,7 +112,9 @@ func (s *scene) bestLimit(bound float64) (best window) {
 	for i, limit := range s.bulk.limits {
 		s.set(s.b, s.bulk.class, func(c *client.Class) { c.Limit.Bytes = limit * cases.MiB })
 		s.read(1) // the limit reaches the servers
-		got := medianWindow(s.burst(slices.Repeat([]float64{2}, 1+*qosRuns)...)[1:])
+		// The windows are as long as the settled ones. In shorter ones, the median would hide the machine's stalls.
+		lengths := append([]float64{1}, slices.Repeat([]float64{*qosSeconds}, *qosRuns)...)
+		got := medianWindow(s.burst(lengths...)[1:])
 		s.b.Logf("limit %d: %v", limit, got)
 		if i > 0 && got.p99 > bound {
 			break
