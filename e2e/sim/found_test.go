@@ -60,6 +60,7 @@ var found = []struct {
 	{330, "a flatten that fitted failed at once, on a report of the room that was about to rise"},
 	{54006062, "after one compaction had found no room, all later ones took a single segment, and each wrote new maps"},
 	{54010240, "the checker expected a flatten to succeed for which the cell had no room"},
+	{57016394, "the checker counted the room of a lost server as free, and so expected a flatten to fit"},
 }
 
 func TestAPinThatOutlivesItsHandleIsReleased(t *testing.T) {

@@ -68,11 +68,13 @@ func (s *Sim) withParity(id layout.VolumeID, bytes int64) int64 {
 }
 
 // cannotFit reports whether so many more bytes of a volume exceed all the free space of a full cell, wherever that is.
+// Each server has an equal share of the room, and that of a lost server is gone with it.
 func (s *Sim) cannotFit(id layout.VolumeID, bytes int64) bool {
-	free := int64(s.room)
+	share := int64(s.room) / int64(len(s.chunks))
+	var free int64
 	for _, c := range s.chunks {
 		if !c.lost {
-			free -= int64(c.stored())
+			free += share - int64(c.stored())
 		}
 	}
 	return s.habits.full && s.withParity(id, bytes) > free
