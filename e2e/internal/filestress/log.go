@@ -138,7 +138,7 @@ func placeRecords(records []logRecord, log []byte) (fault string) {
 		}
 		switch {
 		case r == nil:
-			return fmt.Sprintf("no new record begins at %d", offset)
+			return fmt.Sprintf("no new record begins at %d: %s", offset, describeRest(missing, log[offset:]))
 		case !bytes.HasPrefix(log[offset:], r.content()):
 			return fmt.Sprintf("record %x of %d bytes at %d is not whole; its flags were %#o", r.ID, r.Length, offset, r.Flags)
 		case r.Time.End < lastStart:
@@ -152,6 +152,23 @@ func placeRecords(records []logRecord, log []byte) (fault string) {
 		return fmt.Sprintf("%d records are missing", len(missing))
 	}
 	return ""
+}
+
+// describeRest says where records appear in the part of a log that follows a fault, which tells a lost record from a divided one.
+func describeRest(missing map[uint32]*logRecord, rest []byte) string {
+	var b strings.Builder
+	zeros := len(rest) - len(bytes.TrimLeft(rest, "\x00"))
+	fmt.Fprintf(&b, "the log has %x there, and begins with %d zeros", rest[:min(16, len(rest))], zeros)
+	next := len(rest)
+	for _, r := range missing {
+		if at := bytes.Index(rest, r.content()); at >= 0 {
+			next = min(next, at)
+			continue
+		}
+		fmt.Fprintf(&b, "; record %x of %d bytes, with flags %#o, is nowhere whole", r.ID, r.Length, r.Flags)
+	}
+	fmt.Fprintf(&b, "; the next whole record follows after %d bytes", next)
+	return b.String()
 }
 
 func (t logTail) check(records []logRecord, log []byte) (fault string) {

@@ -75,6 +75,7 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 			out.Nlink = 0
 		}
 		out.SetTimeout(f.inodes.described(a))
+		f.reportSize(ctx, a)
 		return nil
 	})
 }
@@ -121,6 +122,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		}
 		if err == nil {
 			f.inodes.described(a)
+			f.inodes.resized(a)
 			out.Attr = f.attributes(a) // without a lifetime, because it does not know whether the file has a name
 		}
 		return err

@@ -44,6 +44,7 @@ func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ life
 	}
 	in := c.give(name, a)
 	in.namedUntil = time.Now().Add(c.cacheNames)
+	in.kernelSize = a.Size
 	return lifetimes{name: left, attributes: min(left, c.reportFound(in, a))}, true
 }
 

@@ -27,9 +27,14 @@
 //	K10 A read takes its pages first, and looks at the size then. If the file grows meanwhile by other means than a write
 //	    into those pages, the read returns the zeros that follow the old end in its page, even if that page was dropped.
 //	K11 It writes a mapped page back only up to the size that it holds. Since Linux 6.17, it also zeroes the rest of that page.
+//	K12 After it has applied a reply that changes the size, it zeroes the rest of the last page. Except for SETATTR, it does so
+//	    without the inode's lock. If a write has put bytes there meanwhile, they may reach the mount as zeros.
 //
 // No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
 // extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.
+// M16 leaves two cases of K12, because only a reply can lower a size, and the mount cannot see when a thread has applied one.
+// One is a write that races with another node's truncation to the middle of a page. The other is a thread that stalls
+// between the two steps of K12 for as long as another takes to open the file and write.
 //
 // # What the mount guarantees
 //
@@ -64,9 +69,10 @@
 //	M14 A file that a database uses as shared memory is open for writing, or locked, on one node at a time.
 //	M15 If names may be cached, an open for which the kernel may have made no lookup makes one itself. Unless that finds the same
 //	    file unchanged, the open restarts, and the kernel then looks the whole path up again. So M3 still holds for every open.
+//	M16 While a descriptor can write through the pages, no reply raises the kernel's size. A refresh does that before the reply.
 //
 // inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, overtaking.go M10, append.go M11,
-// refresh.go M12, the node's copies.go M13, databases.go M14, and cachednames.go M15. The kernel checks permissions, and serves
-// pipes and sockets. It also keeps the locks of directories, and all locks if the node does not share them. A snapshot needs none
-// of these rules: see snapshot.go.
+// refresh.go M12, the node's copies.go M13, databases.go M14, cachednames.go M15, and growth.go M16. The kernel checks
+// permissions, and serves pipes and sockets. It also keeps the locks of directories, and all locks if the node does not share them.
+// A snapshot needs none of these rules: see snapshot.go.
 package mount

@@ -59,6 +59,8 @@ type inode struct {
 	// These are the values that changes had when the mount last invalidated the attributes, when the kernel last had the
 	// exact size, and when it last dropped the pages.
 	invalidatedAt, sizeAt, pagesAt uint64
+	// kernelSize is the size that the kernel has, unless it has discarded the last reply.
+	kernelSize uint64
 	// leased says that attributes got a lifetime since the last change, and staleLease that older ones may still have one.
 	leased, staleLease bool
 

@@ -11,8 +11,9 @@ import (
 )
 
 // describe fills the reply to a request that finds or creates a name.
-func (f *fileSystem) describe(at place, a node.Attr, out *fuse.EntryOut) {
+func (f *fileSystem) describe(ctx context.Context, at place, a node.Attr, out *fuse.EntryOut) {
 	f.fillEntry(at, a, f.inodes.found(f.nameAt(at), a), out)
+	f.reportSize(ctx, a)
 }
 
 func (f *fileSystem) fillEntry(at place, a node.Attr, l lifetimes, out *fuse.EntryOut) {
@@ -28,7 +29,7 @@ func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, g
 	return f.requests.Run(in, func(ctx context.Context) error {
 		a, err := get(ctx)
 		if err == nil {
-			f.describe(place{in.NodeId, name}, a, out)
+			f.describe(ctx, place{in.NodeId, name}, a, out)
 		}
 		return err
 	})
@@ -52,6 +53,7 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 	case fuse.EIO, fuse.EINTR: // the cell has not answered, which says nothing about the name
 		if a, ok := f.inodes.recall(f.nameAt(at)); ok {
 			f.fillEntry(at, a, lifetimes{}, out)
+			f.reportSize(context.Background(), a)
 			return fuse.OK
 		}
 	}

@@ -173,7 +173,7 @@ func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, o
 			return err
 		}
 		a, _ := h.Attr()
-		f.describe(at, a, &out.EntryOut)
+		f.describe(ctx, at, a, &out.EntryOut)
 		f.register(ctx, h, &out.OpenOut)
 		return nil
 	})

@@ -167,6 +167,7 @@ func (f *fileSystem) raiseSize(in *inode) {
 	defer close(raised)
 	if a.Size > 0 {
 		notifyWithin(context.Background(), raiseWait, func() { f.server.InodeNotifyStoreCache(uint64(a.Inode), int64(a.Size-1), unreadable()) })
+		c.extended(in, a.Size)
 	}
 }
 

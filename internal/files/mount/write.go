@@ -17,6 +17,7 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		f.writeBack(h, data, in.Offset)
 		return uint32(len(data)), fuse.OK
 	}
+	f.inodes.extended(h.inode, in.Offset+uint64(len(data)))
 	var n int
 	status := f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
 		if in.Flags&syscall.O_DIRECT != 0 || h.direct {
@@ -110,6 +111,7 @@ func (f *fileSystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 		if in.Mode != 0 {
 			return nil
 		}
+		f.inodes.extended(h.inode, in.Offset+in.Length)
 		return h.Extend(ctx, in.Offset+in.Length)
 	})
 }
