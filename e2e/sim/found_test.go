@@ -61,6 +61,8 @@ var found = []struct {
 	{54006062, "after one compaction had found no room, all later ones took a single segment, and each wrote new maps"},
 	{54010240, "the checker expected a flatten to succeed for which the cell had no room"},
 	{57016394, "the checker counted the room of a lost server as free, and so expected a flatten to fit"},
+	{59000522, "the checker added up the free space of uneven servers, and so expected a flatten to fit"},
+	{59014040, "a compaction freed a map segment whose seal the writer had not seen confirmed: its next root listed it, and the writer ended"},
 }
 
 func TestAPinThatOutlivesItsHandleIsReleased(t *testing.T) {

@@ -45,6 +45,9 @@ type memCell struct {
 	holding  bool
 	barriers []layout.Seq // the answers
 	last     layout.Seq   // of the last release
+	retired  []uint64     // as roots have asked
+	// losesSealReplies makes a seal seem to fail after it is recorded.
+	losesSealReplies bool
 }
 
 type unitKey struct {
@@ -87,6 +90,9 @@ func (c *memCell) SealSegments(_ context.Context, q *pb.SealSegmentsRequest, _ .
 	for _, s := range q.Seals {
 		c.segments[s.Segment-1].Seal = s
 	}
+	if c.losesSealReplies {
+		return nil, errs.New(errs.Unavailable, "", "the reply was lost")
+	}
 	return &pb.SealSegmentsReply{}, nil
 }
 
@@ -100,6 +106,7 @@ func (c *memCell) GetSegments(_ context.Context, q *pb.GetSegmentsRequest, _ ...
 
 func (c *memCell) RecordRoot(_ context.Context, q *pb.RecordRootRequest, _ ...grpc.CallOption) (*pb.RecordRootReply, error) {
 	c.root = q.Root
+	c.retired = append(c.retired, q.Retired...)
 	return &pb.RecordRootReply{}, nil
 }
 

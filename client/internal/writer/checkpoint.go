@@ -2,6 +2,7 @@ package writer
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"strake/client/internal/extent"
@@ -154,6 +155,9 @@ func (w *Writer) recordRoot(ctx context.Context, c *extent.Checkpoint, amend fun
 	for _, s := range w.pages.lists {
 		request.MapLists = append(request.MapLists, session.SealToPB(s))
 	}
+	sealing := func(id uint64) bool { return w.sealing(layout.SegmentID(id)) } // A later root retires those.
+	request.Retired = slices.DeleteFunc(request.Retired, sealing)
+	request.RetiredMap = slices.DeleteFunc(request.RetiredMap, sealing)
 	w.m.Unlock()
 	if amend != nil {
 		amend(request)

@@ -30,6 +30,9 @@ type Compaction struct {
 // If ctx ends first, it continues, because the writer must learn the outcome.
 func (w *Writer) Compact(ctx context.Context, c *Compaction) error {
 	return w.detached(ctx, func() error {
+		if err := w.awaitSeals(w.ctx, slices.Concat(c.Released, c.ReleasedPages)); err != nil {
+			return err
+		}
 		if err := w.acquireCheckpointSlot(w.ctx); err != nil {
 			return err
 		}

@@ -113,9 +113,19 @@ func (w *Writer) Seal(ctx context.Context, ids []layout.SegmentID) error {
 	if err := w.flushCut(ctx); err != nil {
 		return err
 	}
+	return w.awaitSeals(ctx, ids)
+}
+
+func (w *Writer) awaitSeals(ctx context.Context, ids []layout.SegmentID) error {
 	return w.waitUntil(ctx, "segments to be sealed", func() (bool, error) {
-		return !slices.ContainsFunc(ids, w.core.Sealing) && (w.pages.ended != nil || !slices.ContainsFunc(ids, w.maps.Sealing)), nil
+		return !slices.ContainsFunc(ids, w.sealing), nil
 	}, nil)
+}
+
+// sealing reports whether the writer has yet to learn that a segment's seal is recorded. Until then it repeats the seal, which
+// the metadata service would refuse if the segment had been freed. The caller holds the lock.
+func (w *Writer) sealing(id layout.SegmentID) bool {
+	return w.core.Sealing(id) || w.pages.ended == nil && w.maps.Sealing(id)
 }
 
 // CloseCold seals the segment that relocated blocks go to.

@@ -193,3 +193,27 @@ func TestOnlyRequestsFromBeforeATimeoutKeepAServerAvoided(t *testing.T) {
 		})
 	}
 }
+
+func TestARootRetiresASegmentOnlyOnceItsSealIsConfirmed(t *testing.T) {
+	c, ctx, first := newMemCell(), t.Context(), []layout.SegmentID{1}
+	c.losesSealReplies = true
+	w := c.open(t, 1)
+	mustWrite(t, w, 0, layout.BlockSize, 1)
+	check(t, w.Checkpoint(ctx))
+	w.Vacate(first)
+	mustWrite(t, w, 0, layout.BlockSize, 2)
+	check(t, w.Checkpoint(ctx))
+	if len(c.retired) > 0 {
+		t.Fatalf("a root retired the segments %v, although the writer still repeats their seals", c.retired)
+	}
+
+	c.mu.Lock()
+	c.losesSealReplies = false
+	c.mu.Unlock()
+	check(t, w.Seal(ctx, first))
+	mustWrite(t, w, 0, layout.BlockSize, 3)
+	check(t, w.Checkpoint(ctx))
+	if !slices.Contains(c.retired, 1) {
+		t.Errorf("after the seal, roots have retired only the segments %v", c.retired)
+	}
+}
