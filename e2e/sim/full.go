@@ -67,17 +67,21 @@ func (s *Sim) withParity(id layout.VolumeID, bytes int64) int64 {
 	return bytes * (k + int64(v.Geometry.M)) / k
 }
 
-// cannotFit reports whether so many more bytes of a volume exceed all the free space of a full cell, wherever that is.
-// Each server has an equal share of the room, and that of a lost server is gone with it.
+// cannotFit reports whether a full cell lacks the room for so many more bytes of a volume. Each server has an equal share of
+// the room, and that of a lost server is gone with it. A server takes at most one shard of each segment, however much it has free.
 func (s *Sim) cannotFit(id layout.VolumeID, bytes int64) bool {
+	v, _ := s.meta.view().Volume(id)
 	share := int64(s.room) / int64(len(s.chunks))
-	var free int64
+	k := int64(s.widest(v.Geometry))
+	shardBytes := (bytes + k - 1) / k
+	var usable int64
 	for _, c := range s.chunks {
 		if !c.lost {
-			free += share - int64(c.stored())
+			free := share - int64(c.store.Usage().Reserved)
+			usable += min(max(0, free), shardBytes)
 		}
 	}
-	return s.habits.full && s.withParity(id, bytes) > free
+	return s.habits.full && s.withParity(id, bytes) > usable
 }
 
 // checkWhatFits overwrites one volume after the other, and leaves each open with its garbage. A
