@@ -280,6 +280,25 @@ func TestAnObjectiveOutOfReachIsGivenUp(t *testing.T) {
 	}
 }
 
+// Deleting a checkpoint can make requests late for some seconds, however slow the next one is.
+func TestADisturbanceOfSecondsDoesNotEndTheProtectionForAMinute(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		c.wanted[high] = 1
+		c.run(10 * time.Second)
+		c.wanted[high] = full
+		c.run(10 * time.Second)
+		c.tenants[0] = constant(0.2)
+		for range 50 {
+			if !c.OutOfReach() {
+				c.run(qos.ReportInterval)
+			}
+		}
+		c.tenants[0] = crowded
+		c.run(8 * time.Second)
+		c.want("the late share", c.run(20*time.Second).late, 0, allowed)
+	})
+}
+
 func TestATenantThatIsAlwaysLateDoesNotEndTheProtectionOfOthers(t *testing.T) {
 	eachRate(t, func(c *cell) {
 		c.tenants = append(c.tenants, constant(1))

@@ -17,6 +17,9 @@ const (
 	// The first verdict holds for firstBackoff. Each further one holds four times as long, up to maxBackoff.
 	firstBackoff = time.Minute
 	maxBackoff   = 16 * time.Minute
+	// briefVerdict replaces that for a tenant that has kept the objective since its last verdict. What makes it late is new,
+	// and may pass in seconds. The lower classes then speed up, and a tenant that they make late would not show a recovery.
+	briefVerdict = 3 * time.Second
 	// hopeless is the baseline from which a tenant's requests are ignored altogether.
 	hopeless = 0.1
 	// decay is the share of Controller.recent that remains after a qos.ReportInterval.
@@ -59,8 +62,10 @@ type tenant struct {
 
 	// baseline is the share of late requests that slowing cannot remove. It is 0 while no verdict holds.
 	baseline float64
-	// verdictEnd is when the last verdict expires, and backoff for how long it was given.
+	// verdictEnd is when the last verdict expires, and backoff the length of the last one that was not brief.
 	verdictEnd, backoff time.Duration
+	// keptObjective says that it has had a calm run since that verdict.
+	keptObjective bool
 }
 
 // ignored reports whether so many of the tenant's requests are late in any case that they say nothing about the ceilings.
@@ -86,6 +91,7 @@ func (t *tenant) judge(now time.Duration, atFloor bool) {
 	if now-t.lastReport <= reportTTL { // An inactive tenant keeps its verdict.
 		t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep)
 	}
+	t.keptObjective = t.keptObjective || t.timelyRun > calmRun
 	recovered := t.outOfReach() && t.timelyRun > calmRun && !atFloor
 	if now >= t.verdictEnd || recovered {
 		t.baseline = 0
@@ -104,11 +110,22 @@ func (t *tenant) judge(now time.Duration, atFloor bool) {
 		return
 	}
 	if share := t.trial.lateShare(); share > t.budget() {
-		t.baseline = share
-		t.backoff = min(max(firstBackoff, 4*t.backoff), maxBackoff)
-		t.verdictEnd = now + t.backoff
+		t.excuse(now, share)
 	}
 	t.endTrial()
+}
+
+// excuse gives the verdict that slowing cannot remove a share of late requests.
+func (t *tenant) excuse(now time.Duration, share float64) {
+	t.baseline = share
+	isNew := t.keptObjective && t.outOfReach()
+	t.keptObjective = false
+	if isNew {
+		t.verdictEnd = now + briefVerdict
+		return
+	}
+	t.backoff = min(max(firstBackoff, 4*t.backoff), maxBackoff)
+	t.verdictEnd = now + t.backoff
 }
 
 func (t *tenant) endTrial() {
