@@ -14,6 +14,15 @@ BUILD_RDMA = CGO_ENABLED=1 $(GO) build -trimpath -tags $(RDMA_TAGS) $(LDFLAGS_GO
 HAS_VERBS  = pkg-config --static --exists libibverbs 2>/dev/null && command -v gcc >/dev/null
 NO_VERBS   = the RDMA binary needs: apt-get install gcc pkgconf libibverbs-dev
 BINARY     = bin/strake$(if $(filter 1,$(RDMA)),-rdma)
+# RDMA=dynamic links the machine's libibverbs, which can load a vendor's driver. Packages and images lack that library.
+ifeq ($(RDMA),dynamic)
+RDMA_TAGS := $(RDMA_TAGS),strake_rdma_dynamic
+HAS_VERBS  = pkg-config --exists libibverbs 2>/dev/null && command -v gcc >/dev/null
+BINARY     = bin/strake-rdma-dynamic
+ifneq ($(filter dist wheel image image-csi,$(MAKECMDGOALS)),)
+$(error RDMA=dynamic is only for the targets build and install)
+endif
+endif
 # Of ARCHES, the one for which `make dist` can link C.
 RDMA_ARCH  = $(if $(filter 0,$(RDMA)),,$(filter $(shell $(GO) env GOHOSTARCH),$(ARCHES)))
 GENERATE = CGO_ENABLED=0 $(GO) run -trimpath ./ctl/generate
@@ -50,8 +59,8 @@ COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compos
 
 ##@ Build
 
-build: ## the static binary bin/strake; with RDMA=1, bin/strake-rdma
-ifeq ($(RDMA),1)
+build: ## the static binary bin/strake; with RDMA=1, bin/strake-rdma; with RDMA=dynamic, bin/strake-rdma-dynamic
+ifneq ($(filter 1 dynamic,$(RDMA)),)
 	@$(HAS_VERBS) || { echo "$(NO_VERBS)" >&2; exit 1; }
 	$(BUILD_RDMA) -o $(BINARY) ./cmd/strake
 else
@@ -140,6 +149,7 @@ lint-shell: ## shellcheck on every shell script
 lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the code that only it has
 	$(MAKE) build RDMA=1
 	CGO_ENABLED=1 $(GO) vet -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
+	CGO_ENABLED=1 $(GO) build -tags $(RDMA_TAGS),strake_rdma_dynamic ./internal/network/rdma/verbs
 	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 
 race: ## `make test` under the race detector; in two halves: [CLOCK=fake|real]

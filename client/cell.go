@@ -75,6 +75,7 @@ type Config struct {
 	// RDMA is "auto", "require" or "off". It needs the build tag strake_rdma. RDMADevice, NAME[:PORT[:GID]], overrides the
 	// device on TCP's route. RDMAMemory bounds the bytes that the process's connections lock.
 	// Defaults: STRAKE_RDMA, STRAKE_RDMA_DEVICE and STRAKE_RDMA_MEMORY, or else auto, none and 2 GiB.
+	// STRAKE_RDMA_PKEY overrides the InfiniBand partition.
 	RDMA, RDMADevice string
 	RDMAMemory       int64
 	// RDMAFallback, if there is no Logger, is told once for each reason why connections cannot use RDMA. It must not block.

@@ -17,7 +17,7 @@ type TransportInfo struct {
 
 // RDMACause says why RDMA is not used.
 type RDMACause struct {
-	Reason string `json:"reason"` // not-offered, not-built, off, loopback, no-device, memory, no-path, timeout, failed
+	Reason string `json:"reason"` // not-offered, not-built, off, loopback, no-device, no-driver, memory, no-path, timeout, failed
 	Detail string `json:"detail"`
 	Peer   string `json:"peer,omitempty"` // of the latest connection
 	Open   uint32 `json:"open,omitempty"` // connections

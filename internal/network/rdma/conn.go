@@ -25,6 +25,7 @@ const linger = 3 * time.Second
 //
 // Locks, in this order: in.copying, out.copying, mu. None is held while waiting for the peer.
 type Conn struct {
+	port     verbs.Port
 	queue    verbs.Queue
 	memory   []byte
 	released chan struct{} // closed when the queue and the TCP connection are
@@ -49,8 +50,8 @@ type direction struct {
 	timer    *time.Timer
 }
 
-func newConn(queue verbs.Queue, release func()) *Conn {
-	c := &Conn{queue: queue, memory: queue.Memory(), state: flow.New(), released: make(chan struct{})}
+func newConn(port verbs.Port, queue verbs.Queue, release func()) *Conn {
+	c := &Conn{port: port, queue: queue, memory: queue.Memory(), state: flow.New(), released: make(chan struct{})}
 	c.in.changed.L, c.out.changed.L = &c.mu, &c.mu
 	c.post()
 	go func() {

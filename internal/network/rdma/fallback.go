@@ -17,6 +17,7 @@ const (
 	TurnedOff  Reason = "off"
 	Loopback   Reason = "loopback" // both ends are on one machine
 	NoDevice   Reason = "no-device"
+	NoDriver   Reason = "no-driver" // libibverbs does not know the adapter, or its kernel driver
 	NoMemory   Reason = "memory"
 	NoPath     Reason = "no-path"
 	TimedOut   Reason = "timeout" // the negotiation took longer than a client waits for a connection
@@ -29,10 +30,12 @@ var hints = map[Reason]string{
 	TurnedOff:  "restart it with --rdma auto",
 	Loopback:   "use --rdma auto, or have the server listen on the address of an RDMA interface",
 	NoDevice:   "check `rdma link`; name a device that is not on TCP's route with --rdma-device; in a container, pass /dev/infiniband",
+	NoDriver:   "install the adapter vendor's library for libibverbs, and build strake with `make build RDMA=dynamic` (docs/rdma.md)",
 	NoMemory:   "raise the limit that is named: `ulimit -l unlimited`, LimitMEMLOCK=infinity in a unit, or --rdma-memory",
-	NoPath:     "check that both GIDs are on one network, and that every switch passes UDP port 4791 and the interfaces' MTU",
-	TimedOut:   "nothing if a machine was overloaded, because RDMA is tried again; if it persists, check that both GIDs are on one network",
-	Failed:     "see the kernel's log: dmesg",
+	NoPath: "check that both GIDs are on one network; on RoCE, that every switch passes UDP port 4791 and the interfaces' MTU; " +
+		"on InfiniBand, that both ends use one partition (--rdma-pkey), and that one is a full member",
+	TimedOut: "nothing if a machine was overloaded, because RDMA is tried again; if it persists, check that both GIDs are on one network",
+	Failed:   "see the kernel's log: dmesg",
 }
 
 // Hint says what to do about it.
@@ -64,8 +67,6 @@ func (f *Fallback) at(end string) *Fallback {
 func ClientSilent() *Fallback {
 	return fallback(NotOffered, "the client has no RDMA support, or has it off")
 }
-
-// ServerSilent: see ClientSilent.
 
 // Refusal is the error of a connection that who accepts only with RDMA.
 func (f *Fallback) Refusal(who string) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"net"
 	"net/netip"
 	"os"
 	"sync"
@@ -28,7 +29,8 @@ const (
 
 // Adapters are a machine's RDMA devices.
 type Adapters struct {
-	Sysfs  fs.FS // /sys/class/infiniband
+	Root   fs.FS                          // the root directory, for /sys and /dev
+	IPoIB  func(netip.Addr) net.Interface // the IP-over-InfiniBand interface with an address, or the zero value
 	Open   func(verbs.Port) (verbs.Queue, error)
 	locked atomic.Int64 // bytes of all queues that are open
 }
@@ -38,7 +40,7 @@ var machine = func() *Adapters {
 	if !verbs.Built {
 		return nil
 	}
-	return &Adapters{Sysfs: os.DirFS("/sys/class/infiniband"), Open: verbs.Open}
+	return &Adapters{Root: os.DirFS("/"), IPoIB: ipoibInterface, Open: verbs.Open}
 }()
 
 // Host makes the RDMA connections of a client or a server. A nil Host makes none.
@@ -108,10 +110,10 @@ func (h *Host) Port(local netip.Addr) (verbs.Port, *Fallback) {
 	local = local.Unmap().WithZone("")
 	h.searching.Lock()
 	defer h.searching.Unlock()
-	devices := sysfs{h.adapters.Sysfs}
+	devices := sysfs{h.adapters.Root}
 	s, known := h.ports[local]
 	if !known || s.why == nil && !devices.usable(s.port) || s.why != nil && time.Since(s.at) >= searchEvery {
-		s.port, s.why = devices.find(h.settings.Device, local)
+		s.port, s.why = devices.find(h.settings, local, devices.ipoib(h.adapters.IPoIB(local)))
 		s.at = time.Now()
 		h.ports[local] = s
 	}
@@ -146,19 +148,23 @@ func (h *Host) open(local netip.Addr) (*Conn, *Fallback) {
 	queue, err := h.adapters.Open(port)
 	if err != nil {
 		release()
-		return nil, explain(port, err)
+		return nil, h.explain(port, err)
 	}
-	return newConn(queue, release), nil
+	return newConn(port, queue, release), nil
 }
 
-func explain(port verbs.Port, err error) *Fallback {
+// explain says why a queue pair could not be opened.
+func (h *Host) explain(port verbs.Port, err error) *Fallback {
+	abi := sysfs{h.adapters.Root}.kernelABI(port.Device)
 	var limit unix.Rlimit
 	limited := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) == nil && limit.Cur != unix.RLIM_INFINITY
 	switch {
 	case limited && (errors.Is(err, unix.ENOMEM) || errors.Is(err, unix.EPERM) && limit.Cur == 0):
 		return fallback(NoMemory, "the process may lock only %s of memory, and each connection needs %s", layout.SizeText(limit.Cur), layout.SizeText(flow.Bytes))
+	case errors.Is(err, unix.ENODEV) && abi != "":
+		return fallback(NoDriver, "libibverbs has no driver for %s, whose kernel driver has ABI version %s", port.Device, abi)
 	case errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENOSYS), errors.Is(err, unix.ENOENT), errors.Is(err, fs.ErrPermission):
-		return fallback(NoDevice, "%s is missing from /dev/infiniband, is not accessible, or has no driver in this program (%v)", port.Device, err)
+		return fallback(NoDevice, "%s is missing from /dev/infiniband, or is not accessible (%v)", port.Device, err)
 	}
 	return fallback(Failed, "%s: %v", port, err)
 }

@@ -125,7 +125,7 @@ func (h *Host) offer(l Link, server string, retry bool) (c *Conn, answer message
 	}
 	answer.Fallback = cmp.Or(offer.Fallback, answer.Fallback)
 	if err == nil && answer.Fallback == nil {
-		answer.Fallback = c.connect(*answer.Endpoint, answer.DSCP)
+		answer.Fallback = c.connect(h.settings, *answer.Endpoint, answer.DSCP)
 		if answer.Fallback == nil {
 			answer.Fallback = c.probe(*answer.Endpoint)
 		}
@@ -161,7 +161,7 @@ func (h *Host) Answer(l Link, dscp uint8) (c *Conn, why *Fallback, err error) {
 	if answer.Fallback == nil {
 		c, answer = h.prepare(l, "server")
 		if c != nil {
-			answer.Fallback = c.connect(*offer.Endpoint, dscp)
+			answer.Fallback = c.connect(h.settings, *offer.Endpoint, dscp)
 		}
 	}
 	answer.DSCP, answer.Required = dscp, h.Requires()
@@ -180,17 +180,22 @@ func (h *Host) Answer(l Link, dscp uint8) (c *Conn, why *Fallback, err error) {
 	return nil, why, err
 }
 
-func (c *Conn) connect(peer verbs.Endpoint, dscp uint8) *Fallback {
+func (c *Conn) connect(s Settings, peer verbs.Endpoint, dscp uint8) *Fallback {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dscp = dscp
-	if err := c.queue.Connect(peer, dscp); err != nil {
-		return fallback(NoPath, "%s cannot reach %s: %v", c.queue.Endpoint().GID, peer.GID, err)
+	own := c.queue.Endpoint()
+	if onEthernet(own) != onEthernet(peer) {
+		return fallback(NoPath, "%s cannot reach %s: one is on InfiniBand, and the other on Ethernet", own.GID, peer.GID)
+	}
+	err := c.queue.Connect(s.choosePath(c.port, own, peer, dscp))
+	if err != nil {
+		return fallback(NoPath, "%s cannot reach %s: %v", own.GID, peer.GID, err)
 	}
 	return nil
 }
 
-// probe sends packets of the full MTU there and back. A wrong GID or MTU shows no other way.
+// probe sends packets of the full MTU there and back. A wrong GID, MTU or partition shows no other way.
 func (c *Conn) probe(peer verbs.Endpoint) *Fallback {
 	out, back := make([]byte, probeBytes), make([]byte, probeBytes)
 	rand.Read(out)
@@ -201,7 +206,7 @@ func (c *Conn) probe(peer verbs.Endpoint) *Fallback {
 		_, err = io.ReadFull(c, back)
 	}
 	if own := c.queue.Endpoint(); err != nil || !bytes.Equal(out, back) {
-		return fallback(NoPath, "test packets of %d bytes from %s to %s did not come back", min(own.MTU, peer.MTU), own.GID, peer.GID)
+		return fallback(NoPath, "test packets of %d bytes from %s to %s did not come back%s", min(own.MTU, peer.MTU), own.GID, peer.GID, partitionTrouble(own, peer))
 	}
 	return nil
 }

@@ -29,7 +29,8 @@ const Install = "install the package strake-rdma, or build it with `make build R
 type Settings struct {
 	Mode   Mode
 	Device Device
-	Memory int64 // the most that the buffers of this process's connections may lock, in bytes
+	Memory int64  // the most that the buffers of this process's connections may lock, in bytes
+	PKey   uint16 // the InfiniBand partition; 0: that of TCP's interface
 }
 
 // Device overrides the choice of a port. The zero value chooses by the route.
@@ -40,9 +41,9 @@ type Device struct {
 	HasGID bool
 }
 
-// Parse reads the values of --rdma, --rdma-device and --rdma-memory. Empty ones mean the default.
+// Parse reads the values of --rdma, --rdma-device, --rdma-memory and --rdma-pkey. Empty ones mean the default.
 // Error: InvalidArgument.
-func Parse(mode, device, memory string) (s Settings, err error) {
+func Parse(mode, device, memory, pkey string) (s Settings, err error) {
 	s.Mode = Mode(strings.ToLower(strings.TrimSpace(mode)))
 	switch s.Mode {
 	case Auto, Require, Off:
@@ -56,6 +57,10 @@ func Parse(mode, device, memory string) (s Settings, err error) {
 		return s, errs.New(errs.InvalidArgument, "", "rdma is %q", mode).WithHint("use auto (RDMA where it works, else TCP), require or off")
 	}
 	if s.Device, err = parseDevice(strings.TrimSpace(device)); err != nil {
+		return s, err
+	}
+	s.PKey, err = parsePKey(strings.TrimSpace(pkey))
+	if err != nil {
 		return s, err
 	}
 	s.Memory = DefaultMemory
@@ -93,4 +98,23 @@ func parseDevice(text string) (d Device, err error) {
 		}
 	}
 	return d, nil
+}
+
+// parsePKey takes a partition key as sysfs prints it. It also takes a decimal number, which is what 0x8001
+// becomes in a configuration file if it has no quotes.
+func parsePKey(text string) (uint16, error) {
+	if text == "" || strings.EqualFold(text, "auto") {
+		return 0, nil
+	}
+	digits, hexadecimal := strings.CutPrefix(strings.ToLower(text), "0x")
+	base := 10
+	if hexadecimal {
+		base = 16
+	}
+	key, err := strconv.ParseUint(digits, base, 16)
+	if err != nil || key&^fullMember == 0 {
+		return 0, errs.New(errs.InvalidArgument, "", "rdma-pkey is %q", text).
+			WithHint("give a partition key such as 0x8001, not its index; see /sys/class/infiniband/*/ports/*/pkeys")
+	}
+	return uint16(key), nil
 }

@@ -13,18 +13,18 @@ import (
 )
 
 func TestSettingsAsPeopleTypeThem(t *testing.T) {
-	for in, want := range map[[3]string]Settings{
-		{"", "", ""}:                       {Auto, Device{}, DefaultMemory},
-		{" Require\r", "mlx5_0 ", "1 GiB"}: {Require, Device{Name: "mlx5_0"}, 1 << 30},
-		{"false", "mlx5_0/2", ""}:          {Off, Device{Name: "mlx5_0", Port: 2}, DefaultMemory},
-		{"AUTO", "mlx5_0:1:0", "64M"}:      {Auto, Device{"mlx5_0", 1, 0, true}, 64 << 20},
+	for in, want := range map[[4]string]Settings{
+		{"", "", ""}: {Auto, Device{}, DefaultMemory, 0},
+		{" Require\r", "mlx5_0 ", "1 GiB", " 0X800a"}: {Require, Device{Name: "mlx5_0"}, 1 << 30, 0x800a},
+		{"false", "mlx5_0/2", "", "32769"}:            {Off, Device{Name: "mlx5_0", Port: 2}, DefaultMemory, 0x8001},
+		{"AUTO", "mlx5_0:1:0", "64M", "auto"}:         {Auto, Device{"mlx5_0", 1, 0, true}, 64 << 20, 0},
 	} {
-		if got, err := Parse(in[0], in[1], in[2]); got != want || err != nil {
+		if got, err := Parse(in[0], in[1], in[2], in[3]); got != want || err != nil {
 			t.Errorf("%q: %+v, %v", in, got, err)
 		}
 	}
-	for _, in := range [][3]string{{"on"}, {"", "a,b"}, {"", ":1"}, {"", "a:0"}, {"", "a:1:x"}, {"", "a:1:256"}, {"", "a:1:2:3"}, {"", "", "1MiB"}, {"", "", "much"}} {
-		if _, err := Parse(in[0], in[1], in[2]); !errors.Is(err, errs.InvalidArgument) {
+	for _, in := range [][4]string{{3: "0"}, {3: "0x8000"}, {3: "0x18001"}, {3: "ffff"}, {3: "-1"}, {"on"}, {"", "a,b"}, {"", ":1"}, {"", "a:0"}, {"", "a:1:x"}, {"", "a:1:256"}, {"", "a:1:2:3"}, {"", "", "1MiB"}, {"", "", "much"}} {
+		if _, err := Parse(in[0], in[1], in[2], in[3]); !errors.Is(err, errs.InvalidArgument) {
 			t.Errorf("%q: %v", in, err)
 		}
 	}
@@ -34,7 +34,9 @@ func TestSettingsAsPeopleTypeThem(t *testing.T) {
 func gpuNode() sysfs {
 	files := fstest.MapFS{}
 	port := func(device, state, link string, gids ...string) {
-		put := func(name, text string) { files[device+"/ports/1/"+name] = &fstest.MapFile{Data: []byte(text + "\n")} }
+		put := func(name, text string) {
+			files[devicesDir+"/"+device+"/ports/1/"+name] = &fstest.MapFile{Data: []byte(text + "\n")}
+		}
 		put("state", state)
 		put("link_layer", link)
 		for i, gid := range append(gids, "::", "fe80::") {
@@ -66,7 +68,7 @@ func TestThePortComesFromTheRouteOrTheSetting(t *testing.T) {
 	} {
 		d, _ := parseDevice(c.device)
 		local, _ := netip.ParseAddr(c.local)
-		port, why := gpuNode().find(d, local)
+		port, why := gpuNode().find(Settings{Device: d}, local, ipoib{})
 		if why == nil && port.String() != c.want || why != nil && !strings.Contains(why.Detail, c.want) {
 			t.Errorf("%+v: %v, %v", c, port, why)
 		}

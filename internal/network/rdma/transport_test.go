@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // hosts returns a client's and a server's host, which both require RDMA.
 func hosts(t testing.TB) (client, server *rdma.Host) {
-	s, err := rdma.Parse("require", *device, "")
+	s, err := rdma.Parse("require", *device, "", "")
 	must(t, err)
 	if *device == "" {
 		f := new(rdmatest.Fabric)

@@ -127,6 +127,7 @@ Import a directory:                   tar c DIR | strake volume import demo -`,
 	flags.String("rdma", "", "RDMA for data connections: auto (where it works, else TCP), require or off; needs strake-rdma (default auto; STRAKE_RDMA)")
 	flags.String("rdma-device", "", "RDMA device, as NAME[:PORT[:GID]] (default: the one on TCP's route; STRAKE_RDMA_DEVICE)")
 	flags.String("rdma-memory", "", "most memory that RDMA connections lock, 2.1 MiB each (default 2GiB; STRAKE_RDMA_MEMORY)")
+	flags.String("rdma-pkey", "", "InfiniBand partition key, such as 0x8001 (default: that of TCP's interface; STRAKE_RDMA_PKEY)")
 	flags.String("config", "", "configuration file (default "+defaultConfig+"; STRAKE_CONFIG)")
 	flags.StringVar(&a.trace, "trace", "", "record this command's volume reads and writes in a file")
 	root.AddCommand(a.configCommand())

@@ -27,7 +27,7 @@ const (
 )
 
 var (
-	rdmaKeys   = []string{"rdma", "rdma-device", "rdma-memory"}
+	rdmaKeys   = []string{"rdma", "rdma-device", "rdma-memory", "rdma-pkey"}
 	globalKeys = append([]string{"cell", "class", "tenant", "credentials", "trusted-fabric"}, rdmaKeys...)
 )
 
@@ -174,7 +174,8 @@ func (c *config) chooseRDMA(flags *pflag.FlagSet, getenv func(string) string, fi
 		return c.choose(flags, getenv, key, strings.Join(texts(inFile), ","), otherwise)
 	}
 	c.RDMA, err = rdma.Parse(choose("rdma", file.RDMA, string(rdma.Auto)), choose("rdma-device", file.RDMADevice, ""),
-		choose("rdma-memory", file.RDMAMemory, strings.ReplaceAll(layout.SizeText(rdma.DefaultMemory), " ", "")))
+		choose("rdma-memory", file.RDMAMemory, strings.ReplaceAll(layout.SizeText(rdma.DefaultMemory), " ", "")),
+		choose("rdma-pkey", file.RDMAPKey, ""))
 	var sources []string
 	for _, key := range rdmaKeys {
 		if c.from[key] == "default" {

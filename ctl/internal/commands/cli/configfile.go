@@ -29,6 +29,7 @@ type fileValues struct {
 	RDMA          any            `toml:"rdma"`
 	RDMADevice    any            `toml:"rdma-device"`
 	RDMAMemory    any            `toml:"rdma-memory"`
+	RDMAPKey      any            `toml:"rdma-pkey"`
 	Meta          map[string]any `toml:"meta"`
 	Chunkd        map[string]any `toml:"chunkd"`
 	Agent         map[string]any `toml:"agent"`

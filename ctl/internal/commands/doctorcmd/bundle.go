@@ -172,7 +172,7 @@ func (a *app) reportItems(cmd *cobra.Command, e *doctor.Exam, r report) []suppor
 // commandItem is the JSON output of a command that is run with this command's global flags.
 func (a *app) commandItem(cmd *cobra.Command, dir, line string) support.Item {
 	args := append(strings.Fields(line), "-o", "json")
-	for _, name := range []string{"cell", "config", "credentials", "trusted-fabric", "rdma", "rdma-device", "rdma-memory"} {
+	for _, name := range []string{"cell", "config", "credentials", "trusted-fabric", "rdma", "rdma-device", "rdma-memory", "rdma-pkey"} {
 		if f := cmd.Flags().Lookup(name); f.Changed {
 			args = append(args, "--"+name+"="+f.Value.String())
 		}

@@ -3,8 +3,9 @@ package rdmatest
 import (
 	"errors"
 	"sync"
-	"testing/fstest"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"strake/internal/network/rdma"
 	"strake/internal/network/rdma/flow"
@@ -16,22 +17,12 @@ const retryTimeout = 2 * time.Second
 
 // Fabric connects adapters. The zero value is ready.
 type Fabric struct {
-	mu     sync.Mutex
-	queues []*queue
-	cut    bool
-	bytes  map[uint8]int // by DSCP
-}
-
-// Device is the name of every adapter.
-const Device = "test0"
-
-// Adapters returns those of a new machine. A host must name the Device, because its address is on loopback.
-func (f *Fabric) Adapters() *rdma.Adapters {
-	sysfs := fstest.MapFS{}
-	for name, text := range map[string]string{"state": "4: ACTIVE", "link_layer": "Ethernet", "gids/0": "::ffff:127.0.0.1", "gid_attrs/types/0": "RoCE v2"} {
-		sysfs[Device+"/ports/1/"+name] = &fstest.MapFile{Data: []byte(text)}
-	}
-	return &rdma.Adapters{Sysfs: sysfs, Open: f.open}
+	mu       sync.Mutex
+	queues   []*queue
+	cut      bool
+	machines uint16
+	bytes    map[uint8]int // by DSCP
+	levels   [16]int       // bytes by service level
 }
 
 // Host returns a host on a new machine.
@@ -55,6 +46,14 @@ func (f *Fabric) Bytes(dscp uint8) int {
 	return f.bytes[dscp]
 }
 
+// BytesAtLevel returns how much data has been delivered with a service level. On Ethernet that is the
+// priority, because the adapters do not trust the DSCP, as mlx5 does not by default.
+func (f *Fabric) BytesAtLevel(level uint8) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.levels[level]
+}
+
 // Open counts the queues that have not been closed.
 func (f *Fabric) Open() (n int) {
 	f.mu.Lock()
@@ -67,16 +66,19 @@ func (f *Fabric) Open() (n int) {
 	return n
 }
 
-func (f *Fabric) open(port verbs.Port) (verbs.Queue, error) {
+func (f *Fabric) open(a Adapter, lid uint16, port verbs.Port) verbs.Queue {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	q := &queue{fabric: f, memory: make([]byte, flow.Bytes), event: make(chan struct{}, 1), interrupted: make(chan struct{}),
+	q := &queue{fabric: f, adapter: a, memory: make([]byte, flow.Bytes), event: make(chan struct{}, 1), interrupted: make(chan struct{}),
 		own: verbs.Endpoint{GID: port.GID, Pair: uint32(len(f.queues)), MTU: 4096}}
+	if a.infiniBand() {
+		q.own.LID, q.own.NeedsGRH, q.own.PKey = lid, a.NeedsGRH, port.PKey
+	}
 	f.queues = append(f.queues, q)
 	if f.bytes == nil {
 		f.bytes = map[uint8]int{}
 	}
-	return q, nil
+	return q
 }
 
 // queue is guarded by the fabric's mutex.
@@ -84,7 +86,8 @@ type queue struct {
 	fabric      *Fabric
 	own         verbs.Endpoint
 	peer        *queue
-	dscp        uint8
+	adapter     Adapter
+	path        verbs.Path
 	memory      []byte
 	receives    []int
 	done        []verbs.Completion
@@ -98,10 +101,13 @@ func (q *queue) Memory() []byte           { return q.memory }
 func (q *queue) Endpoint() verbs.Endpoint { return q.own }
 func (q *queue) Interrupt()               { close(q.interrupted) }
 
-func (q *queue) Connect(peer verbs.Endpoint, dscp uint8) error {
+func (q *queue) Connect(path verbs.Path) error {
 	q.fabric.mu.Lock()
 	defer q.fabric.mu.Unlock()
-	q.peer, q.dscp = q.fabric.queues[peer.Pair], dscp
+	if !q.adapter.accepts(path) {
+		return unix.EINVAL
+	}
+	q.peer, q.path = q.fabric.queues[path.Peer.Pair], path
 	return nil
 }
 
@@ -111,13 +117,15 @@ func (q *queue) Post(work flow.Work) error {
 	q.receives = append(q.receives, work.Receives...)
 	for _, s := range work.Sends {
 		to := q.peer
-		if q.lost == nil && (q.fabric.cut || to.memory == nil) {
+		if q.lost == nil && (q.fabric.cut || to.memory == nil || !q.reaches(to)) {
 			q.lost = time.AfterFunc(retryTimeout, q.giveUp)
 		}
 		if q.lost != nil {
 			return nil
 		}
-		q.fabric.bytes[q.dscp] += copy(to.memory[to.receives[0]:], q.memory[s.Data.Offset:][:s.Data.Length])
+		n := copy(to.memory[to.receives[0]:], q.memory[s.Data.Offset:][:s.Data.Length])
+		q.fabric.bytes[q.path.DSCP] += n
+		q.fabric.levels[q.path.ServiceLevel] += n
 		to.receives = to.receives[1:]
 		to.done, q.done = append(to.done, verbs.Completion{Length: s.Data.Length, Credits: s.Credits}), append(q.done, verbs.Completion{Sends: 1})
 		to.notify()

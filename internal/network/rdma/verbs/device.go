@@ -3,8 +3,10 @@
 package verbs
 
 // #cgo CFLAGS: -Wall -Werror
-// #cgo LDFLAGS: -static
-// #cgo pkg-config: --static libibverbs
+// #cgo !strake_rdma_dynamic CFLAGS: -DRDMA_STATIC_PROVIDERS=all
+// #cgo !strake_rdma_dynamic LDFLAGS: -static
+// #cgo !strake_rdma_dynamic pkg-config: --static libibverbs
+// #cgo strake_rdma_dynamic LDFLAGS: -libverbs
 // #include <stdlib.h>
 // #include "pair.h"
 import "C"

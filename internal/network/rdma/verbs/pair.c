@@ -54,7 +54,7 @@ int pair_query_port(struct ibv_pd *pd, uint8_t port, struct ibv_port_attr *attr)
 	return ibv_query_port(pd->context, port, attr);
 }
 
-int pair_create(struct pair *p, struct ibv_pd *pd, uint8_t port, void *memory, size_t bytes, int depth)
+int pair_create(struct pair *p, struct ibv_pd *pd, uint8_t port, uint16_t pkey_index, void *memory, size_t bytes, int depth)
 {
 	errno = 0;
 	if (!(p->mr = ibv_reg_mr(pd, memory, bytes, IBV_ACCESS_LOCAL_WRITE)) ||
@@ -72,7 +72,7 @@ int pair_create(struct pair *p, struct ibv_pd *pd, uint8_t port, void *memory, s
 	};
 	if (!(p->qp = ibv_create_qp(pd, &init)))
 		return failure();
-	struct ibv_qp_attr attr = {.qp_state = IBV_QPS_INIT, .port_num = port};
+	struct ibv_qp_attr attr = {.qp_state = IBV_QPS_INIT, .pkey_index = pkey_index, .port_num = port};
 	int err = ibv_modify_qp(p->qp, &attr, IBV_QP_STATE | IBV_QP_PKEY_INDEX | IBV_QP_PORT | IBV_QP_ACCESS_FLAGS);
 	return err ? err : ibv_req_notify_cq(p->cq, 0);
 }
@@ -97,17 +97,20 @@ int pair_connect(struct pair *p, const struct pair_route *route)
 		.dest_qp_num = route->qp,
 		.rq_psn = route->psn,
 		.min_rnr_timer = RNR_TIMER,
+		.pkey_index = route->pkey_index,
 		.ah_attr = {
-			.is_global = route->lid == 0, // InfiniBand routes by LID within a subnet
+			.is_global = route->global,
 			.grh = {.sgid_index = route->gid_index, .hop_limit = HOP_LIMIT, .traffic_class = route->traffic_class},
 			.dlid = route->lid,
+			.sl = route->service_level,
 			.port_num = route->port,
 		},
 	};
 	memcpy(attr.ah_attr.grh.dgid.raw, route->gid, sizeof route->gid);
 	int err = ibv_modify_qp(p->qp, &attr,
 				IBV_QP_STATE | IBV_QP_AV | IBV_QP_PATH_MTU | IBV_QP_DEST_QPN | IBV_QP_RQ_PSN |
-				IBV_QP_MAX_DEST_RD_ATOMIC | IBV_QP_MIN_RNR_TIMER);
+				IBV_QP_MAX_DEST_RD_ATOMIC | IBV_QP_MIN_RNR_TIMER |
+				(route->change_pkey ? IBV_QP_PKEY_INDEX : 0));
 	if (err)
 		return err;
 	attr = (struct ibv_qp_attr){

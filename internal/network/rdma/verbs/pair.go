@@ -76,13 +76,16 @@ func (p *pair) create() (err error) {
 	if err := unix.Madvise(p.memory, unix.MADV_DONTFORK); err != nil {
 		return os.NewSyscallError("madvise", err)
 	}
-	errno := C.pair_create(&p.c.pair, p.device.pd, C.uint8_t(p.port.Number), unsafe.Pointer(&p.memory[0]), flow.Bytes, C.int(max(flow.Sends, flow.Receives)))
+	errno := C.pair_create(&p.c.pair, p.device.pd, C.uint8_t(p.port.Number), C.uint16_t(p.port.PKeyIndex),
+		unsafe.Pointer(&p.memory[0]), flow.Bytes, C.int(max(flow.Sends, flow.Receives)))
 	if err := check("register memory and create a queue pair", errno); err != nil {
 		return err
 	}
 	p.local = Endpoint{GID: p.port.GID, Pair: uint32(p.c.pair.qp.qp_num), Sequence: rand.Uint32N(1 << 24), MTU: 128 << attr.active_mtu}
 	if attr.link_layer != C.IBV_LINK_LAYER_ETHERNET {
 		p.local.LID = uint16(attr.lid)
+		p.local.NeedsGRH = attr.flags&C.IBV_QPF_GRH_REQUIRED != 0
+		p.local.PKey = p.port.PKey
 	}
 	return p.watch()
 }
@@ -103,10 +106,13 @@ func (p *pair) watch() error {
 func (p *pair) Memory() []byte     { return p.memory }
 func (p *pair) Endpoint() Endpoint { return p.local }
 
-func (p *pair) Connect(peer Endpoint, dscp uint8) error {
+func (p *pair) Connect(path Path) error {
+	peer := path.Peer
 	route := C.struct_pair_route{qp: C.uint32_t(peer.Pair), psn: C.uint32_t(peer.Sequence), own_psn: C.uint32_t(p.local.Sequence),
 		mtu: C.uint32_t(bits.Len(uint(min(peer.MTU, p.local.MTU))) - 8), // IBV_MTU_256 is 1
-		lid: C.uint16_t(peer.LID), port: C.uint8_t(p.port.Number), gid_index: C.uint8_t(p.port.GIDIndex), traffic_class: C.uint8_t(dscp << 2)}
+		lid: C.uint16_t(peer.LID), port: C.uint8_t(p.port.Number), gid_index: C.uint8_t(p.port.GIDIndex), traffic_class: C.uint8_t(path.DSCP << 2),
+		service_level: C.uint8_t(path.ServiceLevel), global: C.bool(path.Global),
+		pkey_index: C.uint16_t(path.PKeyIndex), change_pkey: C.bool(path.PKeyIndex != p.port.PKeyIndex)}
 	for i, b := range peer.GID.As16() {
 		route.gid[i] = C.uint8_t(b)
 	}

@@ -1,9 +1,9 @@
 // The calls into libibverbs that fill unions or use its inline functions. Those that return an int
 // return 0 or an errno, unless they say otherwise.
 
+#include <stdbool.h>
 #include <stdint.h>
 
-#define RDMA_STATIC_PROVIDERS all
 #include <infiniband/verbs.h>
 
 // The most work requests in one post, and completions in one poll.
@@ -29,15 +29,17 @@ struct pair_completion {
 struct pair_route {
 	uint8_t gid[16];
 	uint32_t qp, psn, own_psn, mtu;
-	uint16_t lid;
-	uint8_t port, gid_index, traffic_class;
+	uint16_t lid, pkey_index;
+	uint8_t port, gid_index, traffic_class, service_level;
+	bool global;      // send a global route header
+	bool change_pkey; // pkey_index is not the one that pair_create was given
 };
 
 int pair_open_device(const char *name, struct ibv_pd **pd);
 void pair_close_device(struct ibv_pd *pd);
 int pair_query_port(struct ibv_pd *pd, uint8_t port, struct ibv_port_attr *attr);
 // After an error the caller must still call pair_destroy.
-int pair_create(struct pair *p, struct ibv_pd *pd, uint8_t port, void *memory, size_t bytes, int depth);
+int pair_create(struct pair *p, struct ibv_pd *pd, uint8_t port, uint16_t pkey_index, void *memory, size_t bytes, int depth);
 void pair_destroy(struct pair *p);
 int pair_connect(struct pair *p, const struct pair_route *route);
 // Posts the first `receives` buffers as receives, and the next `sends` as sends.

@@ -13,6 +13,9 @@ type Port struct {
 	Number   int
 	GIDIndex int
 	GID      netip.Addr
+	// PKey is the entry at PKeyIndex in the port's table of InfiniBand partition keys. Both are 0 on Ethernet.
+	PKey      uint16
+	PKeyIndex int
 }
 
 // String returns DEVICE:PORT:GID.
@@ -25,6 +28,19 @@ type Endpoint struct {
 	Pair     uint32     `json:"qp"`
 	Sequence uint32     `json:"psn"`
 	MTU      int        `json:"mtu"` // bytes of payload in a packet
+
+	// Release 0.3.0 neither sends nor reads the fields below.
+	NeedsGRH bool   `json:"grh,omitempty"`  // an InfiniBand port that works only with a global route header
+	PKey     uint16 `json:"pkey,omitempty"` // Port.PKey
+}
+
+// Path says how a queue pair sends to its peer. It cannot be changed later.
+type Path struct {
+	Peer         Endpoint
+	Global       bool // packets have a global route header, which on RoCE v2 is the IP header
+	DSCP         uint8
+	ServiceLevel uint8 // on Ethernet, the priority
+	PKeyIndex    int   // replaces that of the Port
 }
 
 // Completion is either Sends sends that the peer has acknowledged, or one received message.
@@ -35,8 +51,8 @@ type Queue interface {
 	// Memory is flow.Bytes long, and valid until Close.
 	Memory() []byte
 	Endpoint() Endpoint
-	// Connect makes the queue pair ready to send, with a DSCP that cannot be changed later.
-	Connect(peer Endpoint, dscp uint8) error
+	// Connect makes the queue pair ready to send.
+	Connect(path Path) error
 	Post(work flow.Work) error
 	// Poll appends all completions to list. An error comes after those, and is final.
 	Poll(list []Completion) ([]Completion, error)
