@@ -35,11 +35,18 @@ type Cell struct {
 	Leader      error    // why the leader did not report the status
 	Trouble     []string // the problems in the status
 	Unprotected bool     // no class has an enforced latency objective
+	Classes     []Class  // empty if they could not be listed
 
 	Servers    []Server // chunk servers that are up
 	ServersErr error
 
 	id layout.CellID
+}
+
+// Class is a QoS class.
+type Class struct {
+	Name string
+	DSCP uint8 // 0: unmarked
 }
 
 // Member is a metadata server.
@@ -87,7 +94,7 @@ func AskCell(ctx context.Context, address string, policy network.Policy) Cell {
 		c.askLeader(ctx, meta)
 		c.dialServers(ctx, meta, policy)
 		c.probeRDMA(ctx, policy)
-		c.askObjectives(ctx, meta)
+		c.askClasses(ctx, meta)
 	}
 	return c
 }
@@ -170,7 +177,7 @@ func (c *Cell) dialServers(ctx context.Context, meta *rpc.Meta, policy network.P
 	_ = group.Wait()
 }
 
-func (c *Cell) askObjectives(ctx context.Context, meta *rpc.Meta) {
+func (c *Cell) askClasses(ctx context.Context, meta *rpc.Meta) {
 	if c.ServersErr != nil { // there is no leader, or the credentials could not change a class
 		return
 	}
@@ -178,6 +185,9 @@ func (c *Cell) askObjectives(ctx context.Context, meta *rpc.Meta) {
 	defer cancel()
 	reply, err := pb.NewMetaClient(meta.Leader()).ListClasses(ctx, &pb.ListClassesRequest{})
 	c.Unprotected = err == nil && !slices.ContainsFunc(reply.GetClasses(), (*pb.QosClass).GetEnforce)
+	for _, class := range reply.GetClasses() {
+		c.Classes = append(c.Classes, Class{Name: class.Name, DSCP: uint8(class.Dscp)})
+	}
 }
 
 func dial(ctx context.Context, policy network.Policy, addresses ...string) error {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"os"
 	"path/filepath"
@@ -130,9 +131,24 @@ var networkFaults = []fault{
 	}},
 	{"warning rdma", "mlx5_0/1 (Ethernet) is not active", func(m *fake) { m.put(ibPort+"/state", "1: DOWN") }},
 	{"ok pfc", "no interface carries RoCE", func(m *fake) { m.put(ibPort+"/link_layer", "InfiniBand") }},
-	{"warning pfc", "without PFC", func(m *fake) { m.PFC = func(string) (uint8, error) { return 0, nil } }},
-	{"warning pfc", "priority 0", func(m *fake) { m.PFC = func(string) (uint8, error) { return 0xff, nil } }},
-	{"unchecked pfc", "does not report", func(m *fake) { m.PFC = func(string) (uint8, error) { return 0, errNoPFC } }},
+	{"warning pfc", "without PFC", func(m *fake) { m.setDCB(0, nil) }},
+	{"warning pfc", "priority 0", func(m *fake) { m.setDCB(0xff, nil) }},
+	{"warning pfc", "dcb app replace dev ens1 dscp-prio 26:3", func(m *fake) { m.setDCB(1<<3, nil) }},
+	{"warning pfc", "dscp-prio 34:4", func(m *fake) { m.setDCB(1<<4, map[uint8]uint8{26: 3}) }},
+	{"unchecked pfc", "only on a VLAN", func(m *fake) {
+		m.setDCB(1<<3, nil)
+		m.put(ens1+"/upper_ens1.7/uevent", "DEVTYPE=vlan")
+	}},
+	{"warning pfc", "ens1: background; mark each of them: strake class set background --dscp 26", func(m *fake) {
+		m.useRDMA(Class{"training", 26}, Class{"background", 0})
+	}},
+	{"warning pfc", "strake class set training --dscp 40", func(m *fake) {
+		m.setDCB(1<<3, map[uint8]uint8{26: 1, 40: 3})
+		m.useRDMA(Class{"training", 26})
+	}},
+	{"ok pfc", "every class", func(m *fake) { m.useRDMA(Class{"training", 26}) }},
+	{"unchecked pfc", "classes' marks", func(m *fake) { m.useRDMA() }},
+	{"unchecked pfc", "does not report", func(m *fake) { m.DCB = func(string) (DCB, error) { return DCB{}, errNoPFC } }},
 	{"warning ecn", "enable/3", func(m *fake) { m.put(ens1+"/ecn/roce_np/enable/3", "0") }},
 	{"unchecked ecn", "DCQCN", func(m *fake) { m.remove(ens1 + "/ecn") }},
 	{"unchecked ecn", "dctcp", func(m *fake) { m.put("/proc/sys/net/ipv4/tcp_congestion_control", "dctcp") }},
@@ -197,18 +213,23 @@ func FuzzDecodePFC(f *testing.F) {
 	e.Nested(dcbAttrIEEE, func(e *netlink.AttributeEncoder) error {
 		e.Bytes(1, make([]byte, 59))
 		e.Bytes(dcbAttrIEEEPFC, append([]byte{8, 1 << 3}, make([]byte, 134)...))
+		e.Nested(dcbAttrAppTable, func(e *netlink.AttributeEncoder) error {
+			e.Bytes(dcbAttrApp, binary.NativeEndian.AppendUint16([]byte{dcbSelectorDSCP, 3}, 26))
+			e.Bytes(dcbAttrApp, binary.NativeEndian.AppendUint16([]byte{3, 5}, 4791)) // a UDP port
+			return nil
+		})
 		return nil
 	})
 	body, err := e.Encode()
 	reply := append(make([]byte, dcbHeader), body...)
-	if mask, bad := decodePFC(reply); mask != 1<<3 || errors.Join(err, bad) != nil {
-		f.Fatalf("got %b, %v, %v", mask, err, bad)
+	if dcb, bad := decodeDCB(reply); dcb.PFC != 1<<3 || len(dcb.Priorities) != 1 || dcb.Priorities[26] != 3 || errors.Join(err, bad) != nil {
+		f.Fatalf("got %+v, %v, %v", dcb, err, bad)
 	}
 	f.Add(reply)
 	f.Add(reply[:2])
 	f.Fuzz(func(t *testing.T, reply []byte) {
-		if mask, err := decodePFC(reply); err != nil && mask != 0 {
-			t.Errorf("mask %b with the error %v", mask, err)
+		if dcb, err := decodeDCB(reply); err != nil && dcb.PFC != 0 {
+			t.Errorf("mask %b with the error %v", dcb.PFC, err)
 		}
 	})
 }

@@ -107,7 +107,8 @@ func (e *Exam) checkPFC(_ context.Context, f *findings) {
 	ports := e.rocePorts()
 	for _, p := range ports {
 		const enable = "enable it for RoCE's priority alone, here and on the switches; for priority 3: dcb pfc set dev %s prio-pfc all:off 3:on"
-		switch mask, err := e.PFC(p.netdev); {
+		dcb, err := e.DCB(p.netdev)
+		switch mask := dcb.PFC; {
 		case err != nil:
 			f.add(Unchecked, "%s does not report its PFC settings: %v", p.netdev, err).fix("check with the adapter vendor's tool")
 		case mask == 0:
@@ -116,6 +117,7 @@ func (e *Exam) checkPFC(_ context.Context, f *findings) {
 			f.add(Warning, "%s has PFC on priority 0, so a pause also stops unmarked TCP traffic", p.netdev).fix(enable, p.netdev)
 		default:
 			f.add(OK, "%s has PFC on priority %s", p.netdev, strings.Join(priorities(mask), ", "))
+			e.checkMarks(f, p.netdev, dcb)
 		}
 	}
 	if len(ports) == 0 {
@@ -148,8 +150,8 @@ func (e *Exam) checkECN(_ context.Context, f *findings) {
 				on |= 1 << prio
 			}
 		}
-		lossless, _ := e.PFC(p.netdev) // checkPFC reports the error
-		if off := append(priorities(lossless&^on), "PRIORITY"); on == 0 || len(off) > 1 {
+		dcb, _ := e.DCB(p.netdev) // checkPFC reports the error
+		if off := append(priorities(dcb.PFC&^on), "PRIORITY"); on == 0 || len(off) > 1 {
 			f.add(Warning, "RoCE on %s ignores ECN, so congestion ends in pauses or drops", p.netdev).
 				fix("echo 1 | tee %s/roce_{rp,np}/enable/%s", dir, off[0])
 		} else {

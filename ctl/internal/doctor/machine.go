@@ -28,14 +28,14 @@ type Machine struct {
 	ClockSynced func() (bool, error)
 	TryEngine   func(vfs.EngineKind) error
 	Usage       func(dir string) (vfs.Usage, error)
-	Addresses   func() ([]netip.Addr, error)                   // of its interfaces
-	PFC         func(netdev string) (enabled uint8, err error) // a bit for each priority
-	QEMU        func(context.Context) string                   // what QEMU says of its version; empty or nil without it
+	Addresses   func() ([]netip.Addr, error) // of its interfaces
+	DCB         func(netdev string) (DCB, error)
+	QEMU        func(context.Context) string // what QEMU says of its version; empty or nil without it
 }
 
 // ThisMachine returns the machine that the program runs on.
 func ThisMachine() Machine {
-	m := Machine{Arch: runtime.GOARCH, Now: time.Now, ClockSynced: clockSynced, Addresses: localAddresses, PFC: readPFC, QEMU: qemuVersion}
+	m := Machine{Arch: runtime.GOARCH, Now: time.Now, ClockSynced: clockSynced, Addresses: localAddresses, DCB: readDCB, QEMU: qemuVersion}
 	m.TryEngine = func(kind vfs.EngineKind) error {
 		_, err := vfs.NewEngine(kind)
 		return err

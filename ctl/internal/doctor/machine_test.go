@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"strake/internal/network/rdma"
+	"strake/internal/network/rdma/rdmatest"
 	"strake/internal/vfs"
 )
 
@@ -45,8 +47,7 @@ func newFake(t *testing.T) *fake {
 		ClockSynced: func() (bool, error) { return true, nil },
 		TryEngine:   func(vfs.EngineKind) error { return nil },
 		Usage:       func(string) (vfs.Usage, error) { return vfs.Usage{Total: 100 << 30, Free: 50 << 30}, nil },
-		Addresses:   func() ([]netip.Addr, error) { return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil },
-		PFC:         func(string) (uint8, error) { return 1 << 3, nil }},
+		Addresses:   func() ([]netip.Addr, error) { return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil }},
 		Services: []Service{{Role: Meta, Dirs: []string{"/mnt/raft log/meta"}, Listen: []string{"127.0.0.1:7400"}},
 			{Role: Chunk, Dirs: []string{"/mnt/a"}, Listen: []string{"127.0.0.1:7410"}, Engine: "auto"}, {Role: Gateway}},
 		Cell: Cell{Chosen: true, Members: []Member{{Address: "a:7400", Version: "v2", Margin: time.Millisecond}},
@@ -68,6 +69,7 @@ func newFake(t *testing.T) *fake {
 	m.link("/sys/dev/block/259:1", "../../devices/pci/nvme0n1/nvme0n1p1")
 	m.link("/sys/dev/block/259:9", "../../devices/pci/nvme1n1")
 	m.setLimits(1, "1048576", "unlimited")
+	m.setDCB(1<<3, map[uint8]uint8{26: 3})
 	m.listen()
 	return m
 }
@@ -101,6 +103,16 @@ func (m *fake) listen(ports ...int) {
 		table += fmt.Sprintf("\n%4d: 00000000:%04X 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 %d 1 0 100 0 0 10 0", i, port, 100+i)
 	}
 	m.put("/proc/net/tcp", table)
+}
+
+func (m *fake) setDCB(pfc uint8, priorities map[uint8]uint8) {
+	m.DCB = func(string) (DCB, error) { return DCB{PFC: pfc, Priorities: priorities}, nil }
+}
+
+// useRDMA makes the program use RDMA, in a cell with some classes.
+func (m *fake) useRDMA(classes ...Class) {
+	m.RDMA = new(rdmatest.Fabric).Host(rdma.Settings{})
+	m.Cell.Classes = classes
 }
 
 // asNode makes it a GPU node whose agent is not running.
