@@ -25,7 +25,7 @@ install_go() {
 
 # The programs that the tests of many packages use. A part that is not listed below gets all of them.
 common_tools=(qemu-img:qemu-utils nbdcopy:libnbd-bin fio:fio mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs losetup:mount
-  blkdiscard:util-linux unshare:util-linux flock:util-linux promtool:prometheus useradd:passwd dpkg-deb:dpkg
+  blkdiscard:util-linux unshare:util-linux flock:util-linux pgrep:procps promtool:prometheus useradd:passwd dpkg-deb:dpkg
   xz:xz-utils zstd:zstd bzip2:bzip2 age:age pkg-config:pkgconf python3:python3 ip:iproute2 iptables:iptables
   fusermount3:fuse3 rsync:rsync openssl:openssl systemd-analyze:systemd)
 

@@ -8,6 +8,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/hidden"
 	"strake/internal/iotimeout"
 	"strake/internal/task"
 	wire "strake/proto/agent"
@@ -36,7 +37,12 @@ type Shared struct {
 	timedOut atomic.Bool
 	// reporter holds the connection for stall reports, or nil, unless a report is in progress. Close closes it.
 	reporter chan *Conn
+
+	contentID
 }
+
+// contentID lets strake's own command check that a mount's next process reads the same content.
+type contentID = hidden.Value[string]
 
 // lane is a connection with the dataset open and a buffer registered.
 type lane struct {
@@ -57,6 +63,7 @@ func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 		return nil, err
 	}
 	s.size, s.open.ExpectID = l.handle.Size, l.handle.ID
+	*hidden.In(&s.contentID) = l.handle.ID
 	s.agent = l.conn.Agent
 	s.idle <- l
 	return s, nil

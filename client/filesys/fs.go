@@ -19,8 +19,11 @@ import (
 	"strake/client/filesys/internal/nodecache"
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/mount"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
+	"strake/internal/fusemount"
+	"strake/internal/hidden"
 	"strake/internal/layout"
 	"strake/internal/task"
 )
@@ -36,7 +39,12 @@ type Options struct {
 	Salvage bool
 	// NodeCache, if not nil, reads files through the cache of an agent on this machine, whenever there is one.
 	NodeCache *NodeCache
+
+	connection
 }
+
+// connection lets strake's own command have other processes take the FS's mount over.
+type connection = hidden.Value[*fusemount.Connection]
 
 // NodeCache says which agent's cache to use.
 type NodeCache struct {
@@ -54,6 +62,9 @@ type FS struct {
 	name   string
 	log    *slog.Logger
 	cache  *nodecache.Cache // may be nil
+	// These are nil unless other processes can take its mount over.
+	connection  *fusemount.Connection
+	inheritance *mount.Inheritance
 }
 
 // Open opens a file system, or for reading its snapshot NAME@SNAPSHOT. The Cell must stay open until Close.
@@ -79,6 +90,11 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 		f.cache = nodecache.New(cell, agent.Options{Socket: o.NodeCache.Socket, Cell: o.NodeCache.Addresses, AnyCell: true, SkipPrivate: true,
 			Job: cmp.Or(cell.Job(), "mount"), Class: o.Class}, f.log)
 		cfg.Cache = f.cache
+	}
+	f.connection = *hidden.In(&o.connection)
+	f.inheritance, err = mount.Inherit(f.connection, &cfg)
+	if err != nil {
+		return nil, err
 	}
 	f.walker.FS, err = node.Open(ctx, cfg)
 	if err != nil {

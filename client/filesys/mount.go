@@ -34,8 +34,10 @@ type Mount struct{ m *fusemount.Mount }
 // Mount mounts the file system on dir, which it creates if necessary, and returns when the mount works. Without
 // root it needs fusermount3. The FS must stay open until Done.
 func (f *FS) Mount(dir string, o MountOptions) (*Mount, error) {
+	options := fusemount.Options{Name: f.name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: f.log, Writable: !o.ReadOnly,
+		Connection: f.connection}
 	m, err := mount.Start(f.walker.FS, dir, mount.Options{Timeout: o.Timeout, Stalls: f.cell, OnlyUser: o.OnlyUser, CacheNames: o.CacheNames,
-		Options: fusemount.Options{Name: f.name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: f.log, Writable: !o.ReadOnly}})
+		Options: options, Inheritance: f.inheritance})
 	if err != nil {
 		return nil, err
 	}

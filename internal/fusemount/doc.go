@@ -1,3 +1,14 @@
-// Package fusemount has what the mounts of datasets and of file systems share: mounting and unmounting, the
-// timeout and the errors of a request, and read-ahead.
+// Package fusemount has what the mounts of datasets and of file systems share: mounting and unmounting, the server that
+// reads the kernel's requests, the timeout and the errors of a request, and read-ahead.
+//
+// # Taking a mount over
+//
+// A mount lasts as long as any process has its device open, so another process can serve it: see [Connection]. Package takeover
+// starts those processes.
+//
+// The kernel hands each request out once, and before Linux 6.9 cannot be asked to do so again. So the server reads requests into
+// shared memory, where they stay until they are answered. The next process asks the kernel which of them it still waits for. It
+// serves those again that do no harm twice, and fails the others with EIO. That works on every kernel.
+//
+// [Connection.Suspend] lets all requests finish first, except the waits for locks, which the next process repeats.
 package fusemount

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -23,8 +21,6 @@ const (
 	MaxRequest = 1 << 20
 	// maxBackground is how many read-ahead requests the kernel keeps in flight.
 	maxBackground = 64
-	// maxInflightBytes bounds the buffers of all requests.
-	maxInflightBytes = 256 << 20
 	// defaultReadAhead is small, because the kernel also reads that much around each page fault.
 	defaultReadAhead = 256 << 10
 	// userReadAhead is the kernel's limit, which only root can lift.
@@ -46,6 +42,8 @@ type Options struct {
 	CheckModes bool
 	// Locks makes the kernel pass flock and fcntl locks on, instead of keeping them itself.
 	Locks bool
+	// Connection, if not nil, lets other processes take the mount over.
+	Connection *Connection
 }
 
 // Check refuses options that Start would.
@@ -62,58 +60,56 @@ type Mount struct {
 	done chan struct{}
 }
 
-// Start mounts fs on dir, which it creates if necessary, and returns when the mount works. It calls ended
-// once, after the last request and before Done is closed, or when it fails.
+// Start mounts fs on dir, which it creates if necessary, and returns when the mount works. With a connection that was inherited,
+// it serves that mount instead. It calls ended once, after the last request and before Done is closed, or when it fails.
 func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, error) {
-	op := "mount on " + dir
+	c := cmp.Or(o.Connection, &Connection{})
+	inherited := c.takeovers > 0
 	err := o.Check()
-	if err == nil {
-		dir, err = prepare(dir)
+	if err == nil && !inherited {
+		err = c.mount(dir, o)
 	}
 	if err != nil {
 		ended()
-		return nil, errs.Wrap(err, "%s", op)
+		return nil, errs.Wrap(err, "mount on %s", dir)
 	}
-	server, err := fuse.NewServer(fs, dir, mountOptions(o))
-	if err != nil {
+	m := &Mount{dir: c.dir, done: make(chan struct{})}
+	c.server = newServer(fs, c, o)
+	if err := c.server.shakeHands(); err != nil {
+		c.close()
 		ended()
-		return nil, errs.New(errs.Unavailable, op, "%s", strings.TrimSpace(err.Error())).
-			WithHint("it needs /dev/fuse, and either root or fusermount3 (package fuse3) and a directory that you own; " +
-				"without root, --allow-other needs user_allow_other in /etc/fuse.conf")
+		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "mount on %s", dir)
 	}
-	closeDeviceOnExec()
-	m := &Mount{dir: dir, done: make(chan struct{})}
+	if connected, ok := fs.(Connected); ok {
+		connected.Connect(c.server.kernel)
+	}
+	c.server.start(inherited)
 	go func() {
-		defer close(m.done)
-		defer ended()
-		server.Serve()
+		<-c.server.done
+		if o.Connection == nil { // Otherwise its owner may be handing its files to another process.
+			c.close()
+		}
+		ended()
+		close(m.done)
 	}()
-	if err := server.WaitMount(); err != nil {
-		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "%s", op)
+	if inherited {
+		return m, nil
 	}
-	if err := setReadAhead(dir, cmp.Or(o.ReadAhead, defaultReadAhead)); err != nil && o.ReadAhead > userReadAhead {
+	if err := declinePolling(m.dir); err != nil {
+		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "mount on %s", dir)
+	}
+	if err := setReadAhead(m.dir, cmp.Or(o.ReadAhead, defaultReadAhead)); err != nil && o.ReadAhead > userReadAhead {
 		o.Logger.Warn("the read-ahead stays at 128 KiB: raising it needs root and a writable /sys", "err", err)
 	}
 	return m, nil
 }
 
-// closeDeviceOnExec keeps child processes from inheriting /dev/fuse, which go-fuse allows when it mounts as root.
-// A child that held it would keep the mount alive after this process has ended, and all its users would hang.
-func closeDeviceOnExec() {
-	descriptors, _ := os.ReadDir("/proc/self/fd")
-	for _, d := range descriptors {
-		target, _ := os.Readlink("/proc/self/fd/" + d.Name())
-		if fd, err := strconv.Atoi(d.Name()); err == nil && target == "/dev/fuse" {
-			unix.CloseOnExec(fd)
-		}
-	}
-}
-
-func mountOptions(o Options) *fuse.MountOptions {
+// protocolOptions returns what the mount asks of the kernel in their handshake. That happens once, so a mount that an earlier
+// release has made keeps what that release has asked for.
+func protocolOptions(o Options) *fuse.MountOptions {
 	m := &fuse.MountOptions{
-		Name: "strake", FsName: o.Name, AllowOther: o.AllowOther, DirectMount: true, DirectMountFlags: unix.MS_NOSUID | unix.MS_NODEV,
-		MaxWrite: MaxRequest, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
-		DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: !o.Mutable, DisableReadDirPlus: o.Mutable && !o.CachesNames,
+		Name: subtype, MaxWrite: MaxRequest, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground,
+		EnableSymlinkCaching: true, ExplicitDataCacheControl: !o.Mutable, DisableReadDirPlus: o.Mutable && !o.CachesNames,
 		ExtraCapabilities: fuse.CAP_ASYNC_DIO, DisabledCapabilities: fuse.CAP_PASSTHROUGH | fuse.CAP_ATOMIC_O_TRUNC,
 		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn), EnableLocks: o.Locks,
 	}
@@ -125,12 +121,6 @@ func mountOptions(o Options) *fuse.MountOptions {
 	}
 	if o.Writable {
 		m.ExtraCapabilities |= fuse.CAP_DIRECT_IO_ALLOW_MMAP
-	}
-	if !o.Writable {
-		m.Options, m.DirectMountFlags = append(m.Options, "ro"), m.DirectMountFlags|unix.MS_RDONLY
-	}
-	if o.AllowOther || o.CheckModes {
-		m.Options = append(m.Options, "default_permissions")
 	}
 	return m
 }
@@ -183,16 +173,5 @@ func (m *Mount) Unmount() error {
 		return nil
 	default:
 	}
-	err := unix.Unmount(m.dir, unix.MNT_DETACH)
-	if err == unix.EPERM {
-		helper, missing := exec.LookPath("fusermount3")
-		if missing != nil {
-			helper = "fusermount"
-		}
-		var out []byte
-		if out, err = exec.Command(helper, "-u", "-z", m.dir).CombinedOutput(); err != nil {
-			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(out)))
-		}
-	}
-	return errs.As(err, errs.Unavailable, "unmount %s", m.dir)
+	return errs.As(unmount(m.dir), errs.Unavailable, "unmount %s", m.dir)
 }

@@ -12,10 +12,7 @@ type reply struct {
 
 func (r *reply) Size() int { return r.size }
 
-// Slices is what go-fuse prefers to Bytes. It calls Done after it has written them.
-func (r *reply) Slices() ([][]byte, fuse.Status) { return r.parts, fuse.OK }
-
-// Bytes must copy, because go-fuse may use its result after Done.
+// Bytes makes a copy, which the server does without.
 func (r *reply) Bytes(buf []byte) ([]byte, fuse.Status) {
 	buf = buf[:0]
 	for _, p := range r.parts {

@@ -38,6 +38,9 @@ func Killed(thread uint32) bool {
 	return st.flags&flagExiting != 0 && endedBySignal(thread, st)
 }
 
+// Ending reports whether a thread has been killed or is exiting, but is not gone yet.
+func Ending(thread uint32) bool { return fateOf(thread) != running }
+
 func fateOf(thread uint32) fate {
 	status := statusOf(thread)
 	st := statIfExiting(thread, status)

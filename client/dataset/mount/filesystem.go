@@ -38,9 +38,8 @@ func newFileSystem(ctx context.Context, v view, o Options) *fileSystem {
 		owner: fuse.Owner{Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid())}}
 }
 
-func (f *fileSystem) Init(s *fuse.Server) {
-	f.noOpen = s.KernelSettings().Flags64()&fuse.CAP_NO_OPEN_SUPPORT != 0
-}
+// Connect implements fusemount.Connected.
+func (f *fileSystem) Connect(k *fusemount.Kernel) { f.noOpen = k.Offers(fuse.CAP_NO_OPEN_SUPPORT) }
 
 func (f *fileSystem) attributes(e dataset.Entry) fuse.Attr {
 	mode, size := uint32(syscall.S_IFREG), uint64(e.Size)

@@ -8,6 +8,7 @@ import (
 	"strake/client/dataset"
 	"strake/internal/errs"
 	"strake/internal/fusemount"
+	"strake/internal/hidden"
 )
 
 // Options configure Start.
@@ -32,7 +33,12 @@ type Options struct {
 	Logger *slog.Logger
 	// Stalls, if not nil, receives the time in which at least one request was waiting.
 	Stalls interface{ ReportStall(time.Duration) }
+
+	connection
 }
+
+// connection lets strake's own command have other processes take the mount over.
+type connection = hidden.Value[*fusemount.Connection]
 
 // Mount is a mounted dataset.
 type Mount struct{ m *fusemount.Mount }
@@ -48,7 +54,8 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	fs := newFileSystem(context.Background(), v, o)
-	m, err := fusemount.Start(fs, dir, fusemount.Options{Name: o.Name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: o.Logger}, fs.requests.Close)
+	options := fusemount.Options{Name: o.Name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: o.Logger, Connection: *hidden.In(&o.connection)}
+	m, err := fusemount.Start(fs, dir, options, fs.requests.Close)
 	if err != nil {
 		return nil, err
 	}

@@ -103,6 +103,7 @@ func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Att
 
 func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
+		defer f.recordFileByNumber(f.ids.inode(in.NodeId))
 		var a node.Attr
 		r, some := changesOf(f.ids.inode(in.NodeId), in)
 		size, resize := in.GetSize()

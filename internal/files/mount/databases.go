@@ -70,7 +70,7 @@ func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
 			return err
 		}
 	}
-	return h.guard(ctx, locks.Group, true, node.WaitBriefly)
+	return f.guard(ctx, h, locks.Group, true, node.WaitBriefly)
 }
 
 // isSharedMemory reports whether a name is that of a database's shared memory. Ordinary lock files can have the same suffixes,
@@ -88,10 +88,11 @@ func (f *fileSystem) isSharedMemory(ctx context.Context, name entryName) (bool, 
 }
 
 // guard takes a lock that lasts as long as the handle.
-func (h *handle) guard(ctx context.Context, kind locks.Kind, exclusive bool, wait node.Wait) error {
+func (f *fileSystem) guard(ctx context.Context, h *handle, kind locks.Kind, exclusive bool, wait node.Wait) error {
 	l := locks.Whole(kind, h.number, exclusive)
 	l.PID = fusemount.ProcessOf(h.opener)
-	return h.Lock(ctx, l, program{locker: l.PID, opener: l.PID}, wait)
+	defer f.recordLocks(h)
+	return h.Lock(ctx, l, f.holderOf(h, l), wait)
 }
 
 // openLMDBLock returns a handle that can write the lock file of a data file, or nil.
@@ -114,7 +115,7 @@ func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
 	if err := f.takeSharedMemory(ctx, h, node.NoWait); err != syscall.EAGAIN {
 		return err
 	}
-	if err := reader.guard(ctx, locks.Group, false, node.WaitBriefly); err != nil {
+	if err := f.guard(ctx, reader, locks.Group, false, node.WaitBriefly); err != nil {
 		return err
 	}
 	if err := f.catchUp(ctx, reader); err != nil {
@@ -126,7 +127,7 @@ func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
 // takeSharedMemory keeps a file to this node. The program may have opened the database's other files while another node
 // still wrote them, and takes no further lock on those.
 func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.Wait) error {
-	if err := h.guard(ctx, locks.OneNode, true, wait); err != nil {
+	if err := f.guard(ctx, h, locks.OneNode, true, wait); err != nil {
 		return err
 	}
 	for _, other := range f.protected(h) {

@@ -52,14 +52,24 @@ func (f *fileSystem) ReleaseDir(in *fuse.ReleaseIn) {
 func (f *fileSystem) FsyncDir(<-chan struct{}, *fuse.FsyncIn) fuse.Status { return fuse.OK }
 
 // directory returns the directory of a request. One that is read from its start is listed anew.
-func (f *fileSystem) directory(in *fuse.ReadIn) *directory {
+//
+// An offset that a process gave out before its crash means nothing, unless the directory cannot change. The listing then
+// fails, because it could otherwise leave names out.
+func (f *fileSystem) directory(in *fuse.ReadIn) (_ *directory, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	d := f.dirs[in.Fh]
-	if in.Offset == 0 {
+	d, known := f.dirs[in.Fh]
+	if !known && in.Offset > 0 && !f.fs.ReadOnly() {
+		return nil, false
+	}
+	if !known {
+		d = &directory{inode: f.ids.inode(in.NodeId)}
+		f.dirs[in.Fh] = d
+	}
+	if in.Offset == 0 || !known {
 		d.cut(0)
 	}
-	return d
+	return d, true
 }
 
 // cut forgets the entries from an offset on, so that they are listed again.
@@ -95,7 +105,10 @@ func (d *directory) entry(offset uint64) fuse.DirEntry {
 }
 
 func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	d := f.directory(in)
+	d, ok := f.directory(in)
+	if !ok {
+		return fuse.EIO
+	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		if err := d.fill(ctx, f.fs, in.Offset, false); err != nil {
 			return err
@@ -123,7 +136,10 @@ func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.D
 // nothing in, the kernel gets only the name.
 func (f *fileSystem) listWithAttributes(in *fuse.ReadIn, out *fuse.DirEntryList, lifetime time.Duration,
 	describe func(e node.Entry, left time.Duration, out *fuse.EntryOut)) fuse.Status {
-	d := f.directory(in)
+	d, ok := f.directory(in)
+	if !ok {
+		return fuse.EIO
+	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		// A page from before one of the node's own changes would bring back what that has replaced.
 		usable := d.last.attributes && d.last.ownChanges == f.fs.OwnChanges() && time.Since(d.last.at) < lifetime/2

@@ -75,4 +75,10 @@
 // refresh.go M12, the node's copies.go M13, databases.go M14, cachednames.go M15, and growth.go M16. The kernel checks
 // permissions, and serves pipes and sockets. It also keeps the locks of directories, and all locks if the node does not share them.
 // A snapshot needs none of these rules: see snapshot.go.
+//
+// # Other processes
+//
+// Another process can take the mount over. For a planned restart, suspend.go hands it all that the mount knows, so the rules go on
+// holding. For a crash, records.go keeps a ledger of the open files, which says who has lost changes or locks. The next process
+// knows nothing of the other inodes, and counts each as changed behind the kernel when it first meets it.
 package mount

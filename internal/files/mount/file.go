@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"maps"
+	"slices"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -16,6 +18,13 @@ func (f *fileSystem) handle(number uint64) *handle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.handles[number]
+}
+
+// allHandles returns the files that the kernel has open, in the order of their opens.
+func (f *fileSystem) allHandles() []*handle {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.SortedFunc(maps.Values(f.handles), func(a, b *handle) int { return cmp.Compare(a.number, b.number) })
 }
 
 // withContent serves a request that reads or changes the content of an open file.
@@ -88,11 +97,17 @@ func (f *fileSystem) flushContent(in *fuse.FlushIn) fuse.Status {
 			return fuse.OK
 		}
 	}
-	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error { return h.Flush(ctx) })
+	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error {
+		defer f.recordFile(h.inode)
+		return h.Flush(ctx)
+	})
 }
 
 func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error { return h.Sync(ctx) })
+	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error {
+		defer f.recordFile(h.inode)
+		return h.Sync(ctx)
+	})
 }
 
 // Release commits what a shared map wrote after the last close. No program waits for it, so only the node's log
@@ -103,6 +118,9 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	delete(f.handles, in.Fh)
 	delete(f.killed, in.Fh)
 	f.mu.Unlock()
+	if h == nil { // An earlier process has closed it, and crashed before its reply.
+		return
+	}
 
 	ctx := context.Background()
 	_ = h.MayClose(ctx, true) // these fail only with their context
@@ -117,4 +135,5 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 		_ = h.Close(ctx)
 	}
 	f.inodes.closed(h, exclusive)
+	f.recordClose(h)
 }

@@ -19,6 +19,9 @@ import (
 // last knew. df and the tools that manage mounts must work during an outage.
 const statTimeout = time.Second
 
+// numberBits is the room that each process of a mount has for the numbers of its handles and aliases.
+const numberBits = 40
+
 // MaxCacheNames bounds Options.CacheNames.
 const MaxCacheNames = time.Hour
 
@@ -31,6 +34,8 @@ type Options struct {
 	CacheNames time.Duration
 	// OnlyUser, if not nil, closes the top directory to all but root and that user.
 	OnlyUser *uint32
+	// Inheritance is what Inherit has returned for the Connection.
+	Inheritance *Inheritance
 }
 
 // fileSystem answers the kernel's requests.
@@ -38,7 +43,7 @@ type fileSystem struct {
 	fuse.RawFileSystem
 	fs       *node.FS
 	requests *fusemount.Requests
-	server   *fuse.Server
+	kernel   *fusemount.Kernel
 	onlyUser *uint32
 	root     atomic.Pointer[node.Attr] // as last seen
 
@@ -47,6 +52,8 @@ type fileSystem struct {
 	restarts      restarts
 	lastLookups   lastLookups
 	writeBackRoom *semaphore.Weighted // in bytes
+	background    background
+	records       *records // nil unless another process can take the mount over
 
 	mu      sync.Mutex // guards all below
 	last    uint64     // the number of the newest handle or directory
@@ -72,6 +79,10 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 	if fs.ReadOnly() {
 		return fusemount.Start(newSnapshot(f), dir, o.Options, f.ended)
 	}
+	if err := f.inherit(o); err != nil {
+		f.ended()
+		return nil, errs.Wrap(err, "mount on %s", dir)
+	}
 	return fusemount.Start(f, dir, o.Options, f.ended)
 }
 
@@ -89,20 +100,31 @@ func newFileSystem(fs *node.FS, o Options) *fileSystem {
 		dirs:          map[uint64]*directory{},
 	}
 	f.inodes = newInodes(f.invalidateAttributes, o.CacheNames)
+	// The kernel may still use the numbers that earlier processes have given it.
+	f.last = o.Connection.Takeovers() << numberBits
+	f.ids.aliases = f.last
 	return f
 }
 
-func (f *fileSystem) Init(s *fuse.Server) { f.server = s }
+// Connect implements fusemount.Connected.
+func (f *fileSystem) Connect(k *fusemount.Kernel) {
+	f.kernel = k
+	f.refreshWrittenFiles()
+	if f.records != nil {
+		f.records.start(f.recordWrittenFiles)
+	}
+}
 
 func (f *fileSystem) invalidateAttributes(inode files.Inode) {
 	const onlyAttributes = -1 // as an offset
 	for _, id := range f.ids.all(inode) {
-		f.server.InodeNotify(id, onlyAttributes, 0)
+		f.kernel.Invalidate(id, onlyAttributes, 0)
 	}
 }
 
 // ended runs after the last request.
 func (f *fileSystem) ended() {
+	f.records.stop()
 	f.restarts.close()
 	f.requests.Close()
 }

@@ -25,6 +25,8 @@ type inodes struct {
 	// no lock that a request could hold, so it runs under mu, and no reply can overtake it.
 	invalidate func(number files.Inode)
 	cacheNames time.Duration // see Options
+	// afterCrash says that the kernel may hold inodes that a process has given it whose knowledge is lost.
+	afterCrash bool
 
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
@@ -72,6 +74,9 @@ type inode struct {
 	// unlocked is closed when all locks that programs have released so far are gone. It may be nil.
 	unlocked chan struct{}
 
+	// recorded is its record in the ledger, which it has while there are writers.
+	recorded *node.Exposure
+
 	refreshes
 	appends
 }
@@ -87,7 +92,23 @@ func (c *inodes) held(number files.Inode) *inode {
 	if in := c.byNumber[number]; in != nil {
 		return in
 	}
-	return &inode{attr: node.Attr{Inode: number}}
+	in := c.newInode(node.Attr{Inode: number})
+	if c.afterCrash && number != 0 {
+		in.lookups = unknownLookups
+		c.byNumber[number] = in
+	}
+	return in
+}
+
+// unknownLookups keeps an inode for good, because the mount cannot tell when the kernel has forgotten it.
+const unknownLookups = 1 << 62
+
+// newInode returns an inode that is new to the mount. After a crash, the kernel may have any version of it.
+func (c *inodes) newInode(a node.Attr) *inode {
+	if c.afterCrash {
+		return &inode{attr: a, changes: 1, staleLease: true, refreshes: refreshes{fills: 1}}
+	}
+	return &inode{attr: a}
 }
 
 // found records the reply to a request that finds or creates a name.
@@ -104,7 +125,7 @@ func (c *inodes) found(name entryName, a node.Attr) (l lifetimes) {
 func (c *inodes) give(name entryName, a node.Attr) *inode {
 	in := c.byNumber[a.Inode]
 	if in == nil {
-		in = &inode{attr: a}
+		in = c.newInode(a)
 		c.byNumber[a.Inode] = in
 	}
 	in.lookups++
@@ -145,7 +166,7 @@ func (in *inode) observe(a node.Attr) (newest bool) {
 	in.noteHiddenChanges()
 	newest = a.Version >= in.attr.Version
 	switch {
-	case in.attr.Mode == 0: // the top directory, of which the kernel has no attributes yet
+	case in.attr.Mode == 0: // the top directory, of which the kernel has no attributes yet, or an inode from before a crash
 	case in.exclusiveWriter() != nil: // every change comes through the kernel
 	case newest && differ(in.attr, a):
 		in.noteChange()

@@ -112,12 +112,18 @@ func (f *fileSystem) lock(ctx context.Context, h *handle, l locks.Lock, wait nod
 			return err
 		}
 	}
+	defer f.recordLocks(h)
+	return h.Lock(ctx, l, f.holderOf(h, l), wait)
+}
+
+// holderOf returns the program that takes a lock through a handle.
+func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
 	holder := program{locker: l.PID, opener: l.PID}
 	if l.Kind == locks.Flock {
 		holder.opener = h.opener
 		holder.inherited = func(thread uint32) bool { return f.inodes.mayHaveInherited(h, thread) }
 	}
-	return h.Lock(ctx, l, holder, wait)
+	return holder
 }
 
 // finishLock shows a program that has got a lock what the last holder wrote. If that fails, it takes the lock back, unless the
@@ -138,7 +144,7 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 	done := make(chan struct{})
 	earlier := f.inodes.queueUnlock(h, done)
 	var err error // may be read once done is closed
-	go func() {
+	f.background.run(func() {
 		defer close(done)
 		ctx := context.Background()
 		_ = await(ctx, earlier)
@@ -146,7 +152,8 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 			_ = f.writeBackMaps(ctx, h) // It fails only with its context.
 		}
 		err = h.Unlock(ctx, l)
-	}()
+		f.recordLocks(h)
+	})
 	if waitErr := await(ctx, done); waitErr != nil {
 		return waitErr
 	}

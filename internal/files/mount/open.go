@@ -31,6 +31,8 @@ type handle struct {
 	// The rest is guarded by inodes.mu.
 	opening   bool // no request has come with the handle yet
 	lossNoted bool // the inode has counted the loss of the handle's writes as a change
+	// recorded is its record in the ledger. It is nil until the open has succeeded, and after the close.
+	recorded *handleRecord
 }
 
 // accessOf returns the part of an open's flags that says what the descriptor can do.
@@ -73,6 +75,10 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, 
 	access := accessOf(in.Flags)
 	if r := f.restarts.take(in.Pid, f.ids.inode(in.NodeId), name.name, access); r != nil {
 		return f.finishRestart(ctx, r, seen)
+	}
+	if seen.Mode == 0 { // A process that has crashed since has looked it up.
+		f.restarts.add(in.Pid, &restart{flags: access, ahead: openedAhead{inode: seen.Inode}})
+		return nil, syscall.ESTALE
 	}
 	current, err := f.verifyCached(ctx, name, seen)
 	if err != nil {
@@ -227,7 +233,7 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 	f.last++
 	h.number = f.last
 	f.mu.Unlock()
-	if f.fs.TakesTurns() && accessOf(flags) == syscall.O_RDWR {
+	if f.tracksCopies(flags) {
 		h.TrackCopies()
 	}
 	if err := f.guardOpen(ctx, h); err != nil {
@@ -235,6 +241,11 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 		return nil, err
 	}
 	return h, nil
+}
+
+// tracksCopies reports whether a descriptor can have a shared map whose pages other nodes write too.
+func (f *fileSystem) tracksCopies(flags uint32) bool {
+	return f.fs.TakesTurns() && accessOf(flags) == syscall.O_RDWR
 }
 
 // register gives the kernel a handle.
@@ -252,6 +263,7 @@ func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut)
 	if !h.Writable() && !f.fs.SharesLocks() { // Otherwise its close ends locks.
 		out.OpenFlags |= fuse.FOPEN_NOFLUSH
 	}
+	f.recordOpen(h)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.handles[h.number] = h

@@ -127,7 +127,7 @@ func (f *fileSystem) dropOvertakenPages(ctx context.Context, h *handle, in *fuse
 
 // firstLocked returns the offset from which the kernel may keep the pages of a write locked until its reply.
 func (f *fileSystem) firstLocked(written byteRange) uint64 {
-	if f.server.KernelSettings().Minor < unlocksPagesSince {
+	if f.kernel.Minor() < unlocksPagesSince {
 		return written.from
 	}
 	pageSize := uint64(os.Getpagesize())
@@ -143,5 +143,5 @@ func (f *fileSystem) dropPages(ctx context.Context, id uint64, r byteRange, wait
 	if r.empty() {
 		return
 	}
-	notifyWithin(ctx, wait, func() { f.server.InodeNotify(id, int64(r.from), int64(r.to-r.from)) })
+	f.notifyWithin(ctx, wait, func() { f.kernel.Invalidate(id, int64(r.from), int64(r.to-r.from)) })
 }

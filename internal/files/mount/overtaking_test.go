@@ -118,7 +118,7 @@ func TestAPageThatIsReadAgainDuringAWriteDoesNotHideOrUndoIt(t *testing.T) {
 			run("m[:]") // The kernel now has the pages, so the write leaves none of them locked.
 
 			mount.before <- func(in *fuse.WriteIn) {
-				mount.server.InodeNotify(in.NodeId, 0, 0) // as another process's stat or open can
+				mount.kernel.Invalidate(in.NodeId, 0, 0) // as another process's stat or open can
 				run(test.during)
 			}
 			written := bytes.Repeat([]byte("n"), test.length)

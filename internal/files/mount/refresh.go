@@ -84,9 +84,16 @@ func (f *fileSystem) refreshSoon(h *handle) {
 		defer c.mu.Unlock()
 		in.scheduled = false
 		if in.needsRefresh() {
-			f.startRefresh(in)
+			f.background.unlessStopped(func() { f.startRefresh(in) })
 		}
 	})
+}
+
+// refreshWrittenFiles makes up for the refreshes that did not happen while no process served the mount.
+func (f *fileSystem) refreshWrittenFiles() {
+	for _, h := range f.allHandles() {
+		f.refreshSoon(h)
+	}
 }
 
 func (in *inode) needsRefresh() bool {
@@ -105,10 +112,10 @@ func (f *fileSystem) startRefresh(in *inode) {
 	}
 	earlier, done := in.refreshed, make(chan struct{})
 	in.refreshed, in.queued = done, true
-	go func() {
+	f.background.run(func() {
 		_ = await(context.Background(), earlier)
 		f.runRefresh(in, done)
-	}()
+	})
 }
 
 func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
@@ -126,7 +133,7 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	c.revoke(in)
 	c.mu.Unlock()
 
-	f.server.InodeNotify(id, 0, 0)
+	f.kernel.Invalidate(id, 0, 0)
 	f.raiseSize(in)
 
 	c.mu.Lock()
@@ -166,18 +173,18 @@ func (f *fileSystem) raiseSize(in *inode) {
 	c.mu.Unlock()
 	defer close(raised)
 	if a.Size > 0 {
-		notifyWithin(context.Background(), raiseWait, func() { f.server.InodeNotifyStoreCache(uint64(a.Inode), int64(a.Size-1), unreadable()) })
+		f.notifyWithin(context.Background(), raiseWait, func() { f.kernel.Store(uint64(a.Inode), a.Size-1, unreadable()) })
 		c.extended(in, a.Size)
 	}
 }
 
 // notifyWithin makes a notification that may block, and waits for it for some time.
-func notifyWithin(ctx context.Context, wait time.Duration, notify func()) {
+func (f *fileSystem) notifyWithin(ctx context.Context, wait time.Duration, notify func()) {
 	done := make(chan struct{})
-	go func() {
+	f.background.run(func() {
 		defer close(done)
 		notify()
-	}()
+	})
 	task.WaitFor(ctx, task.Real, done, wait)
 }
 

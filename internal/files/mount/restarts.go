@@ -144,13 +144,24 @@ func (rs *restarts) take(thread uint32, inode files.Inode, name string, flags in
 	return nil
 }
 
-// close ends all restarts.
-func (rs *restarts) close() {
+// takeAll ends all restarts, and returns them by their threads.
+func (rs *restarts) takeAll() map[uint32][]*restart {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for thread, list := range rs.pending {
-		for _, r := range slices.Clone(list) {
-			rs.remove(thread, r)
+	all := rs.pending
+	rs.pending = map[uint32][]*restart{}
+	for _, list := range all {
+		for _, r := range list {
+			r.expiry.Stop()
+		}
+	}
+	return all
+}
+
+// close ends all restarts, and closes their files.
+func (rs *restarts) close() {
+	for _, list := range rs.takeAll() {
+		for _, r := range list {
 			if r.ahead.handle != nil {
 				_ = r.ahead.handle.Close(context.Background())
 			}

@@ -31,6 +31,7 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		return err
 	})
 	f.refreshSoon(h)
+	f.recordFile(h.inode)
 	if status != fuse.OK && n > 0 && n < len(data) { // the kernel must learn how far the file has grown
 		status = fuse.OK
 	}
@@ -112,6 +113,7 @@ func (f *fileSystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 			return nil
 		}
 		f.inodes.extended(h.inode, in.Offset+in.Length)
+		defer f.recordFile(h.inode)
 		return h.Extend(ctx, in.Offset+in.Length)
 	})
 }

@@ -22,7 +22,8 @@ func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 	data = slices.Clone(data)
 	done := make(chan struct{})
 	earlier := f.inodes.queue(h, done)
-	go func() {
+	f.recordFile(h.inode)
+	f.background.run(func() {
 		defer f.writeBackRoom.Release(bytes)
 		defer close(done)
 		_ = await(context.Background(), earlier)
@@ -31,7 +32,7 @@ func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 			h.Fail(err)
 		}
 		f.refreshSoon(h)
-	}()
+	})
 }
 
 // queue makes later requests wait for done, and returns what they had to wait for so far, or nil.

@@ -17,6 +17,8 @@
 // and hands it over on request, after a commit (turn.go). Any other node takes it at the open, and keeps it until the close.
 // Advisory locks are the programs' own, and independent of that (advisory.go).
 //
+// Another process can continue a node's work: see suspend.go and resume.go.
+//
 // # Locking
 //
 // FS.mu guards the state of the FS, its files and its volumes, and nothing blocks under it. A file's

@@ -55,6 +55,9 @@ func (f *file) drain(ctx context.Context) error {
 	}
 	f.dropped = nil
 	for _, v := range f.wrote { // A volume that has stopped may have lost writes that it had acknowledged.
+		if v.handle == nil { // An earlier process has written and flushed it.
+			continue
+		}
 		if err := v.handle.Err(); err != nil {
 			f.fail(errs.Wrap(err, "write inode %d", f.inode))
 		}

@@ -20,7 +20,7 @@ import (
 	"strake/internal/task"
 )
 
-// Config configures Open. All fields but the flags and Cache are required.
+// Config configures Open. All fields but the flags, Cache and Predecessor are required.
 type Config struct {
 	RT    task.Runtime
 	Log   *slog.Logger
@@ -37,6 +37,8 @@ type Config struct {
 	NoWait bool
 	// Cache is asked first for the data of files that the node does not write.
 	Cache Cache
+	// Predecessor, if not nil, is the process whose live file system the node continues.
+	Predecessor *Predecessor
 }
 
 // FS is an open file system. It is safe for concurrent use.
@@ -48,6 +50,7 @@ type FS struct {
 	snapshot *names.View  // the index in the node's own memory; nil for a live file system
 	pinned   files.Volume // the snapshot's handle, which keeps its data
 	salvaged *salvaged    // nil without Config.Salvage
+	resumed  []*Handle    // those of a predecessor that was suspended
 
 	ctx   context.Context // ends with Close
 	stop  context.CancelFunc

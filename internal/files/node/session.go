@@ -39,12 +39,25 @@ func (fs *FS) connect(ctx context.Context) (files.Session, error) {
 // openFirstSession also decides whether the node shares its locks. It does so only if every chunk server that may run the
 // name server knows them, because the kernel cannot go back to its own locks while the file system is mounted.
 func (fs *FS) openFirstSession(ctx context.Context, info *filespb.FileSystem) error {
+	if before := fs.cfg.Predecessor; before != nil {
+		return fs.continueSession(ctx, before)
+	}
 	share := AllowsSharedLocks(info)
 	reply, err := fs.openSession(ctx, share)
 	if share && errs.KindOf(err) == errs.Version { // The leader has taken an old server for a new one.
 		reply, err = fs.openSession(ctx, false)
 	}
 	fs.shared = reply.GetSharesLocks()
+	return err
+}
+
+// continueSession takes over a predecessor's session, or opens one like it after a crash.
+func (fs *FS) continueSession(ctx context.Context, before *Predecessor) error {
+	fs.shared = before.SharedLocks
+	if before.Suspended != nil {
+		fs.resume(before.Suspended)
+	}
+	_, err := fs.connect(ctx)
 	return err
 }
 

@@ -26,6 +26,7 @@ func Commands(shared *cli.App) []*cobra.Command {
 		cli.Group("dataset", "import and read versioned trees of files",
 			a.importCommand(), a.listCommand(), a.showCommand(), a.catCommand(), a.verifyCommand(), a.removeCommand()),
 		a.mountCommand(),
+		a.remountCommand(),
 	}
 }
 
@@ -70,6 +71,12 @@ func nameAndPath(args []string) (name, path string, err error) {
 
 // withDataset opens a dataset directly in the cell and runs f.
 func (a *app) withDataset(ctx context.Context, name, class string, f func(context.Context, *client.Cell, *dataset.Dataset) error) error {
+	return a.withDatasetVolume(ctx, name, class, func(ctx context.Context, cell *client.Cell, _ *client.Volume, d *dataset.Dataset) error {
+		return f(ctx, cell, d)
+	})
+}
+
+func (a *app) withDatasetVolume(ctx context.Context, name, class string, f func(context.Context, *client.Cell, *client.Volume, *dataset.Dataset) error) error {
 	volume, _, _ := strings.Cut(name, "@")
 	return a.WithVolume(ctx, "open dataset", volume, func(ctx context.Context, cell *client.Cell) error {
 		vol, err := cell.Open(ctx, name, client.OpenOptions{Class: class})
@@ -81,7 +88,7 @@ func (a *app) withDataset(ctx context.Context, name, class string, f func(contex
 		if err != nil {
 			return err
 		}
-		return f(ctx, cell, d)
+		return f(ctx, cell, vol, d)
 	})
 }
 

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -19,8 +17,10 @@ import (
 	"strake/client/dataset"
 	"strake/client/dataset/mount"
 	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/takeover"
 	"strake/internal/errs"
 	filesmount "strake/internal/files/mount"
+	"strake/internal/hidden"
 	"strake/internal/iotimeout"
 )
 
@@ -33,7 +33,10 @@ If an agent for the cell is running, a dataset is read through it and shares the
 It reads from the cell directly if there is none, if that is some program's private agent,
 or if the agent has neither a cache nor metrics and the user's own rights are enough.
 A file system is read through the node cache whenever there is one.
-During an outage programs wait, unless --io-timeout is given.`
+During an outage programs wait, unless --io-timeout is given.
+
+A mount in the background has a standby process, which takes over if the mount's process
+crashes. "strake remount" upgrades a mount while it is in use.`
 
 type mountOptions struct {
 	name, root, dir, class         string
@@ -42,7 +45,8 @@ type mountOptions struct {
 	foreground, direct, allowOther bool
 	readOnly, salvage              bool
 
-	user mountUser
+	user    mountUser
+	process *takeover.Process // nil if no other process can take the mount over
 }
 
 // mounted is the result of strake mount.
@@ -91,7 +95,7 @@ func (a *app) mountCommand() *cobra.Command {
 			if !o.foreground && !cli.InBackground() {
 				return a.StartBackground(cmd.Context())
 			}
-			return a.mount(cmd.Context(), o)
+			return a.runMount(cmd.Context(), o)
 		},
 	}
 	f := c.Flags()
@@ -118,7 +122,7 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 	session, cancel := context.WithCancel(ctx)
 	defer cancel()
 	opening, opened := ctx, func() bool { return true }
-	if o.timeout > 0 {
+	if o.timeout > 0 && !o.takesOver() {
 		var stop func()
 		opening, stop = iotimeout.With(ctx, o.timeout)
 		defer stop()
@@ -126,7 +130,10 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		opened = context.AfterFunc(opening, cancel)
 	}
 	serving := false
-	serveDataset := func(d *dataset.Dataset, from source, direct bool) error {
+	serveDataset := func(d *dataset.Dataset, content string, from source, direct bool) error {
+		if err := o.verify(content); err != nil {
+			return err
+		}
 		_, viaAgent := from.(*agent.Shared)
 		top, err := d.Resolve(opening, o.root)
 		if serving = err == nil && opened(); !serving {
@@ -156,9 +163,12 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 // source is the agent or the cell that a mount reads from.
 type source interface{ ReportStall(time.Duration) }
 
+// serveFunc serves a dataset. content is the same for two datasets only if they have the same bytes.
+type serveFunc func(_ *dataset.Dataset, content string, _ source, direct bool) error
+
 // openForMount opens the dataset through an agent if there is one, and runs f. ctx bounds the
 // opening through an agent, and session a direct connection.
-func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(_ *dataset.Dataset, _ source, direct bool) error) error {
+func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serveFunc) error {
 	if !o.direct && !a.Tracing() { // only its own client can be traced
 		volume, _, _ := strings.Cut(o.name, "@")
 		if err := a.FindCell(ctx, volume); err != nil {
@@ -170,21 +180,22 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(
 		case err == nil: // the process ends with the mount, which closes the connections
 			if d, cell := a.aroundAgent(ctx, shared, o.name); d != nil {
 				defer a.Release(session, cell.Close)
-				return f(d, shared, true)
+				return f(d, *hidden.In(shared), shared, true)
 			}
 			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
 			if err != nil {
 				return err
 			}
 			a.WarnOfAgentsRDMA()
-			return f(d, shared, false)
+			return f(d, *hidden.In(shared), shared, false)
 		case !errors.Is(err, agent.ErrNoAgent):
 			return err
 		}
 	}
 	a.WaitForServers = true
-	return a.withDataset(session, o.name, o.class, func(_ context.Context, cell *client.Cell, d *dataset.Dataset) error {
-		return f(d, cell, true)
+	return a.withDatasetVolume(session, o.name, o.class, func(_ context.Context, cell *client.Cell, vol *client.Volume, d *dataset.Dataset) error {
+		at := vol.Position()
+		return f(d, fmt.Sprintf("%s-%d-%d-%d", cell.ID(), at.Volume, at.Seq, vol.Size()), cell, true) // An agent names it so too.
 	})
 }
 
@@ -219,47 +230,15 @@ func (a *app) serve(ctx context.Context, d *dataset.Dataset, from source, o moun
 	log := a.Logger().With("dataset", o.name)
 	var m *mount.Mount
 	ownerOnly := o.user.ids != nil && !o.allowOther
+	options := mount.Options{Name: source, Root: o.root, Timeout: o.timeout, ReadAhead: int64(o.readAhead),
+		AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log, Stalls: from}
+	*hidden.In(&options) = o.connection()
 	err := o.user.asRoot(func() (err error) {
-		m, err = mount.Start(d, o.dir, mount.Options{Name: source, Root: o.root, Timeout: o.timeout, ReadAhead: int64(o.readAhead),
-			AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log, Stalls: from})
+		m, err = mount.Start(d, o.dir, options)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	return a.keepMounted(ctx, m, source, o, result)
-}
-
-// mountPoint is a mount that works.
-type mountPoint interface {
-	Dir() string
-	Done() <-chan struct{}
-	Unmount() error
-}
-
-// keepMounted reports a mount, and returns when it is unmounted or a signal arrives.
-func (a *app) keepMounted(ctx context.Context, m mountPoint, source string, o mountOptions, result mounted) error {
-	result.Dir = m.Dir()
-	if cli.InBackground() {
-		result.Log = logPath()
-	}
-	err := a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "mounted %s on %s\n", source, m.Dir()) })
-	if err := errors.Join(err, cli.AnnounceReady(result.Log)); err != nil {
-		a.Logger().Warn("reporting the mount failed", "err", err)
-	}
-	select {
-	case <-m.Done():
-		return nil
-	case <-ctx.Done():
-		return o.user.asRoot(m.Unmount)
-	}
-}
-
-// logPath returns the file that this user's background mounts log to.
-func logPath() string {
-	dir, err := os.UserCacheDir()
-	if dir = filepath.Join(dir, "strake"); err != nil || os.MkdirAll(dir, 0o700) != nil {
-		return os.DevNull
-	}
-	return filepath.Join(dir, "mount.log")
 }

@@ -3,6 +3,7 @@ package datasetcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"strake/client/filesys"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/hidden"
 	"strake/internal/layout"
 )
 
@@ -47,7 +49,11 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		case o.root != "":
 			return cli.Usagef("a file system is mounted whole: leave out /%s", o.root)
 		}
+		if err := verifyFileSystem(session, cell, info.ID, o); err != nil {
+			return err
+		}
 		options := filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)}
+		*hidden.In(&options) = o.connection()
 		if !o.direct && !a.Tracing() { // only its own client can be traced
 			options.NodeCache = &filesys.NodeCache{Addresses: a.Config.Cell}
 		}
@@ -67,6 +73,19 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		return notDataset
 	}
 	return err
+}
+
+// verifyFileSystem checks that the mount's name still stands for the file system or snapshot that its first process has opened.
+func verifyFileSystem(ctx context.Context, cell *client.Cell, id uint64, o mountOptions) error {
+	content := fmt.Sprintf("%s-%d", cell.ID(), id)
+	if strings.Contains(o.name, "@") && o.process != nil {
+		snapshot, err := cell.Snapshot(ctx, o.name)
+		if err != nil {
+			return err
+		}
+		content += fmt.Sprintf("@%d", snapshot.ID)
+	}
+	return o.verify(content)
 }
 
 func isVolume(ctx context.Context, cell *client.Cell, name string) bool {

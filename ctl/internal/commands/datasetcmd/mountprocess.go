@@ -1,0 +1,102 @@
+package datasetcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/takeover"
+	"strake/internal/fusemount"
+)
+
+// runMount is the process of a mount, or one that the mount has started to take it over.
+func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
+	// With --salvage, another process might recover different files. With --trace, it would overwrite the trace.
+	if !o.salvage && !a.Tracing() {
+		options := takeover.Options{Logger: a.Logger(), Version: a.Program.Version}
+		if cli.InBackground() {
+			options.Log = logPath
+		}
+		o.process, err = takeover.Join(ctx, options)
+	}
+	if err == nil {
+		err = a.mount(ctx, o)
+	}
+	if errors.Is(err, takeover.ErrDone) {
+		return nil
+	}
+	return err
+}
+
+// connection returns what lets other processes take the mount over, or nil.
+func (o *mountOptions) connection() *fusemount.Connection {
+	if o.process == nil {
+		return nil
+	}
+	return o.process.Connection
+}
+
+// verify is takeover.Process.Verify for a mount that may have no such process.
+func (o *mountOptions) verify(content string) error {
+	if o.process == nil {
+		return nil
+	}
+	return o.process.Verify(content)
+}
+
+// takesOver reports whether the mount exists already. Its programs would lose it for good if this process gave up.
+func (o *mountOptions) takesOver() bool { return o.process != nil && o.process.TakesOver() }
+
+// mountPoint is a mount that works.
+type mountPoint interface {
+	Dir() string
+	Done() <-chan struct{}
+	Unmount() error
+}
+
+// keepMounted reports a mount, and returns when it is unmounted or a signal arrives.
+func (a *app) keepMounted(ctx context.Context, m mountPoint, source string, o mountOptions, result mounted) error {
+	stop := func() {}
+	if o.process != nil {
+		stop = o.process.Keep(ctx)
+	}
+	if !o.takesOver() {
+		a.announce(m, source, result)
+	}
+	select {
+	case <-m.Done():
+		stop()
+		return nil
+	case <-ctx.Done():
+		stop()
+		return o.user.asRoot(m.Unmount)
+	}
+}
+
+func (a *app) announce(m mountPoint, source string, result mounted) {
+	result.Dir = m.Dir()
+	if cli.InBackground() {
+		result.Log = logPath()
+	}
+	err := a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "mounted %s on %s\n", source, m.Dir()) })
+	if err := errors.Join(err, cli.AnnounceReady(result.Log)); err != nil {
+		a.Logger().Warn("reporting the mount failed", "err", err)
+	}
+}
+
+// logPath returns the file that this user's background mounts log to.
+func logPath() string {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return os.DevNull
+	}
+	dir := filepath.Join(cache, "strake")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return os.DevNull
+	}
+	return filepath.Join(dir, "mount.log")
+}

@@ -1,0 +1,119 @@
+package datasetcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/takeover"
+	"strake/internal/errs"
+)
+
+const remountHelp = `Replace the process of a mount by this program, as after an upgrade. Programs that use the mount
+see a short pause, and keep their open files, maps and locks. The mount keeps its flags and its
+process ID, and reads the configuration and the certificate again.
+
+The mount first checks that this program can open what is mounted. If it cannot, the mount goes on
+as before. Root can restart any mount, and other users their own.`
+
+// remounted is one result of strake remount.
+type remounted struct {
+	Name    string `json:"name"`
+	Dir     string `json:"dir"`
+	PID     int    `json:"pid,omitempty"`
+	Version string `json:"version,omitempty"`
+	Error   string `json:"error,omitempty"`
+}
+
+func (a *app) remountCommand() *cobra.Command {
+	var all bool
+	c := &cobra.Command{
+		Use: "remount DIR... | --all", Short: "restart or upgrade mounts under the programs that use them", Long: remountHelp,
+		Example: "  strake remount /mnt/runs\n  strake remount --all", Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, dirs []string) error {
+			if all == (len(dirs) > 0) {
+				return cli.Usagef("name the directories of the mounts, or give --all")
+			}
+			mounts, err := selectMounts(dirs)
+			if err != nil {
+				return err
+			}
+			return a.remount(cmd.Context(), mounts)
+		},
+	}
+	c.Flags().BoolVar(&all, "all", false, "restart all mounts on this machine, or without root your own")
+	return c
+}
+
+// selectMounts returns the mounts on some directories, or without any all that the user may restart. It returns each once, even if it
+// is on several directories.
+func selectMounts(dirs []string) (selected []takeover.Mount, _ error) {
+	mounts, err := takeover.Mounts()
+	if err != nil {
+		return nil, err
+	}
+	add := func(m takeover.Mount) {
+		if !slices.ContainsFunc(selected, func(other takeover.Mount) bool { return other.Device == m.Device }) {
+			selected = append(selected, m)
+		}
+	}
+	for _, m := range mounts {
+		if len(dirs) == 0 && (os.Geteuid() == 0 || m.User == os.Geteuid()) {
+			add(m)
+		}
+	}
+	for _, dir := range dirs {
+		m, found := takeover.At(mounts, mountPointOf(dir))
+		if !found {
+			return nil, errs.New(errs.NotFound, "remount "+dir, "no dataset or file system is mounted there").WithHint("`findmnt -t fuse.strake` lists the mounts")
+		}
+		add(m)
+	}
+	return selected, nil
+}
+
+// mountPointOf returns a directory as the mount table would name it. Even root cannot look into another user's mount.
+func mountPointOf(dir string) string {
+	dir, _ = filepath.Abs(dir) // If that fails, no mount is found.
+	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+		return resolved
+	}
+	if parent, err := filepath.EvalSymlinks(filepath.Dir(dir)); err == nil {
+		return filepath.Join(parent, filepath.Base(dir))
+	}
+	return dir
+}
+
+// remount restarts one mount after the other, also after one has failed.
+func (a *app) remount(ctx context.Context, mounts []takeover.Mount) error {
+	program, err := os.Executable()
+	if err != nil {
+		return errs.As(err, errs.Unavailable, "find the strake program")
+	}
+	results := []remounted{}
+	for _, m := range mounts {
+		r := remounted{Name: m.Name, Dir: m.Dir}
+		r.PID, r.Version, err = takeover.Restart(ctx, m, program)
+		if ctx.Err() != nil {
+			return err
+		}
+		if err != nil {
+			r.Error, a.Exit = err.Error(), cli.ExitFailed
+			a.PrintError(errs.Wrap(err, "remount %s", m.Dir), a.JSON())
+		} else if !a.JSON() {
+			fmt.Fprintf(a.Out, "restarted %s on %s with strake %s\n", r.Name, r.Dir, r.Version)
+		}
+		results = append(results, r)
+	}
+	return a.Print(results, func(w io.Writer) {
+		if len(results) == 0 {
+			fmt.Fprintln(w, "nothing is mounted")
+		}
+	})
+}

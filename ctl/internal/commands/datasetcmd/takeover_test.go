@@ -1,0 +1,43 @@
+package datasetcmd
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"strake/internal/skiptest"
+)
+
+func TestAMountOutlivesItsProcess(t *testing.T) {
+	needFUSE(t)
+	for _, program := range []string{"python3", "flock", "pgrep"} {
+		if _, err := exec.LookPath(program); err != nil {
+			skiptest.Missing(t, "%v", err)
+		}
+	}
+	scenes, err := filepath.Abs("testdata/takeover.py")
+	must(t, err)
+	for _, scene := range []string{
+		"restart_keeps_files_maps_and_locks", "restarts_under_load", "restart_of_a_cache", "upgrade",
+		"crash_of_read_only_mounts", "crash_of_a_file_system", "crash_during_requests", "crashes_without_end", "unmounting_ends_the_standby",
+	} {
+		t.Run(scene, func(t *testing.T) {
+			if scene == "crash_of_a_file_system" {
+				skiptest.Long(t, "it waits for a session to expire")
+			}
+			setUp(t, nil)
+			work, err := os.Getwd()
+			must(t, err)
+			t.Cleanup(func() {
+				for _, dir := range []string{"a", "b", "c"} {
+					exec.Command("fusermount3", "-uz", filepath.Join(work, dir)).Run()
+				}
+				if log, _ := os.ReadFile(logPath()); t.Failed() {
+					t.Logf("the mounts have logged:\n%s", log)
+				}
+			})
+			shell(t, makeSource+"strake fs create runs --size 1GiB; python3 '"+scenes+"' "+scene)
+		})
+	}
+}

@@ -1,0 +1,306 @@
+"""Scenes in which a mount's process is replaced under a program. The first argument names one.
+
+The cell has the file system "runs" and the dataset "ds@v1", which was imported from the directory "src".
+"""
+
+import errno
+import fcntl
+import json
+import mmap
+import os
+import select
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+import time
+
+
+def strake(*args, program="strake", check=True):
+    return subprocess.run([program, *args, "-o", "json"], check=check, stdout=subprocess.PIPE, stderr=None if check else subprocess.PIPE)
+
+
+def mount(name, directory, *flags):
+    return json.loads(strake("mount", name, directory, *flags).stdout)["pid"]
+
+
+def remount(directory, **options):
+    return json.loads(strake("remount", directory, **options).stdout)[0]["pid"]
+
+
+def read(path):
+    with open(path, "rb") as file:
+        return file.read()
+
+
+def write(path, data):
+    with open(path, "wb") as file:
+        file.write(data)
+
+
+def until(condition):
+    while not (result := condition()):
+        time.sleep(0.01)
+    return result
+
+
+def standby_of(pid):
+    def children():
+        found = subprocess.run(["pgrep", "-P", str(pid)], stdout=subprocess.PIPE).stdout.split()
+        return found and int(found[0])
+
+    return until(children)
+
+
+def kill(pid):
+    """Kills a process, and waits until it has exited."""
+    process = os.pidfd_open(pid)
+    os.kill(pid, signal.SIGKILL)
+    select.select([process], [], [])
+    os.close(process)
+
+
+def crash(pid):
+    """Kills a mount's process, and returns that of its standby."""
+    standby = standby_of(pid)
+    kill(pid)
+    return standby
+
+
+def error_of(call, *args):
+    try:
+        call(*args)
+    except OSError as error:
+        return error.errno
+    return 0
+
+
+def is_locked(path):
+    return subprocess.run(["flock", "-n", path, "true"]).returncode != 0
+
+
+def await_request(pid):
+    """Waits until a process or thread has sent a request, and sleeps."""
+    until(lambda: read(f"/proc/{pid}/wchan") in (b"request_wait_answer", b"fuse_simple_request", b"__fuse_simple_request"))
+
+
+def restart_keeps_files_maps_and_locks():
+    pid = mount("runs", "a")
+    mount("runs", "b")
+    log = os.open("a/log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    os.write(log, b"before ")
+    scratch, content = os.open("a/scratch", os.O_RDWR | os.O_CREAT | os.O_DIRECT), mmap.mmap(-1, 1 << 20)
+    os.unlink("a/scratch")
+    content.write(os.urandom(len(content)))
+    os.write(scratch, content)
+    write("a/mapped", b"." * 4096)
+    mapped_file = os.open("a/mapped", os.O_RDWR)
+    mapped = mmap.mmap(mapped_file, 4096)
+    mapped[:3] = b"old"
+    write("b/replaced", b"first version")
+    replaced = os.open("a/replaced", os.O_RDONLY)
+    os.unlink("b/replaced")
+    lock = os.open("a/lock", os.O_RDWR | os.O_CREAT)
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    os.mkdir("a/many")
+    names = sorted(f"{number:0200}" for number in range(300))
+    for name in names:
+        write("a/many/" + name, b"")
+    listing = os.scandir("a/many")
+    listed = [next(listing).name]
+    waiter = subprocess.Popen(["flock", "a/lock", "true"])
+    quitter = subprocess.Popen(["flock", "a/lock", "true"])
+    until(lambda: all(str(p.pid).encode() in strake("fs", "locks", "runs").stdout for p in (waiter, quitter)))
+
+    assert remount("a") == pid
+    assert remount("a") == pid
+
+    os.write(log, b"after")
+    os.close(log)
+    assert read("b/log") == b"before after"
+    os.pwrite(scratch, content, len(content))
+    again = mmap.mmap(-1, 2 * len(content))
+    assert os.preadv(scratch, [again], 0) == len(again) and again[:] == content[:] * 2
+    os.close(scratch)
+    mapped[3:6] = b"new"
+    mapped.flush()
+    assert read("b/mapped")[:7] == b"oldnew."
+    assert os.read(replaced, 100) == b"first version"
+    assert sorted(listed + [entry.name for entry in listing]) == names
+    assert is_locked("b/lock") and waiter.poll() is None
+    quitter.terminate()
+    assert quitter.wait() == -signal.SIGTERM
+    os.close(lock)
+    assert waiter.wait() == 0
+    assert subprocess.run(["flock", "b/lock", "true"]).returncode == 0
+    strake("fs", "check", "runs", "--data")
+
+
+def restarts_under_load():
+    mount("runs", "a", "--cache-names", "1s")
+    mount("runs", "b")
+    write("a/counter", b"0")
+    stop, rounds, errors = threading.Event(), [0] * 4, []
+
+    def work(worker):
+        top = "ab"[worker % 2]
+        try:
+            while not stop.is_set():
+                with open(top + "/log", "ab", buffering=0) as log, open(top + "/counter", "r+b", buffering=0) as counter:
+                    log.write(b"%d\n" % worker)
+                    fcntl.flock(counter, fcntl.LOCK_EX)
+                    os.pwrite(counter.fileno(), b"%d" % (int(counter.read()) + 1), 0)
+                data = os.urandom(100_000)
+                write(f"{top}/{worker}.new", data)
+                os.rename(f"{top}/{worker}.new", f"{top}/{worker}")
+                assert read(f"{top}/{worker}") == data
+                rounds[worker] += 1
+        except BaseException as error:
+            errors.append(error)
+
+    threads = [threading.Thread(target=work, args=(worker,)) for worker in range(len(rounds))]
+    for thread in threads:
+        thread.start()
+    try:
+        for directory in "abab":
+            before = list(rounds)
+            until(lambda: errors or all(now > then for now, then in zip(rounds, before)))
+            remount(directory)
+    finally:
+        stop.set()
+    for thread in threads:
+        thread.join()
+    assert not errors, errors
+    assert int(read("b/counter")) == sum(rounds)
+    assert [read("b/log").split().count(b"%d" % worker) for worker in range(len(rounds))] == rounds
+
+
+def restart_of_a_cache():
+    strake("fs", "create", "cache", "--size", "64MiB", "--cache")
+    mount("cache", "a")
+    mount("cache", "b")
+    with open("a/object", "wb", buffering=0) as file:
+        file.write(b"one half, ")
+        remount("a")
+        assert not os.path.exists("b/object")
+        file.write(b"and the other")
+    assert read("b/object") == b"one half, and the other"
+
+
+def upgrade():
+    pid = mount("ds@v1", "a")
+    shutil.copy(shutil.which("strake"), "newer")
+    with open("a/weights", "rb") as weights:
+        assert remount("a", program="./newer") == pid
+        assert os.readlink(f"/proc/{pid}/exe") == os.path.abspath("newer")
+        assert weights.read() == read("src/weights")
+
+    strake("tag", "rm", "ds@v1", "--yes")
+    write("src/train/cat/1.jpg", b"purr\n")
+    strake("dataset", "import", "ds@v1", "src")
+    refused = strake("remount", "a", check=False)
+    assert refused.returncode == 1 and b"something else" in refused.stderr, refused
+    assert read("a/train/cat/1.jpg") == b"meow\n"
+    assert b"not-found" in strake("remount", "src", check=False).stderr
+
+
+def crash_of_read_only_mounts():
+    mount("runs", "a")
+    shutil.copytree("src", "a/src")
+    strake("snapshot", "create", "runs@monday")
+    for name, top, source in (("ds@v1", "b", "b"), ("runs@monday", "c", "c/src")):
+        pid = mount(name, top)
+        with open(source + "/weights", "rb") as weights:
+            pid = crash(pid)
+            assert weights.read() == read("src/weights")
+        pid = crash(pid)
+        assert read(source + "/train/dog/1.jpg") == b"woof\n"
+        assert remount(top) == pid
+
+
+def crash_of_a_file_system():
+    pid = mount("runs", "a")
+    mount("runs", "b")
+    write("a/input", b"input")
+    reader = os.open("a/input", os.O_RDONLY)
+    synced = os.open("a/synced", os.O_WRONLY | os.O_CREAT)
+    os.write(synced, b"synced")
+    os.fsync(synced)
+    lock = os.open("a/lock", os.O_RDWR | os.O_CREAT)
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    waiter = subprocess.Popen(["flock", "a/lock", "true"])
+    until(lambda: str(waiter.pid).encode() in strake("fs", "locks", "runs").stdout)
+    unsynced = os.open("a/unsynced", os.O_WRONLY | os.O_CREAT)
+    standby_of(pid)
+    os.write(unsynced, b"lost")
+
+    crash(pid)
+
+    assert os.read(reader, 100) == b"input"
+    stored = read("a/unsynced")
+    assert stored == read("b/unsynced")
+    if stored != b"lost":  # A slow machine may have committed it.
+        assert error_of(os.write, unsynced, b"more") == errno.EIO
+        assert error_of(os.rename, "a/unsynced", "a/published") == errno.EIO
+        assert error_of(os.close, unsynced) == errno.EIO
+    assert error_of(write, "a/new", b"under a lost lock") == errno.EIO
+    error_of(os.close, lock)
+    until(lambda: error_of(write, "a/new", b"new") == 0)  # The kernel reports the last close a moment later.
+    assert read("b/new") == b"new"
+    os.write(synced, b" and more")
+    os.close(synced)
+    assert read("b/synced") == b"synced and more"
+    assert waiter.wait() == 0
+    strake("fs", "check", "runs", "--data")
+
+
+def crash_during_requests():
+    """The second mount stops while it has a file's turn, so that a write through the first has to wait."""
+    pid, other = mount("runs", "a"), mount("runs", "b")
+    write("a/log", b"")
+    writer = subprocess.Popen(["bash", "-c", "exec 3>>a/log; echo open; read; echo line >&3"],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    writer.stdout.readline()
+    standby_of(pid)
+    with open("b/log", "ab", buffering=0) as log:
+        log.write(b"first\n")
+        os.kill(other, signal.SIGSTOP)
+        until(lambda: all(b"\nState:\tT" in read(f"/proc/{other}/task/{thread}/status") for thread in os.listdir(f"/proc/{other}/task")))
+        try:
+            writer.stdin.write(b"go\n")
+            writer.stdin.flush()
+            await_request(writer.pid)
+            os.stat("a/log")  # The mount reads requests in order, so it has the write by now.
+            kill(pid)  # A child would wait for the second mount, when it closes the log.
+        finally:
+            os.kill(other, signal.SIGCONT)
+    failed = writer.wait() != 0  # It may have waited for another request than the write, which is repeated.
+    assert failed == (b"Input/output error" in writer.stderr.read())
+    assert read("a/log") == (b"first\n" if failed else b"first\nline\n")
+
+
+def crashes_without_end():
+    pid = mount("ds@v1", "a")
+    first = standby_of(pid)
+    kill(first)
+    until(lambda: standby_of(pid) != first)
+    for _ in range(4):
+        pid = crash(pid)
+        os.statvfs("a")
+    crash(pid)
+    until(lambda: error_of(os.statvfs, "a") == errno.ENOTCONN)
+
+
+def unmounting_ends_the_standby():
+    for end in (lambda pid: subprocess.run(["fusermount3", "-u", "a"], check=True), lambda pid: os.kill(pid, signal.SIGTERM)):
+        pid = mount("runs", "a")
+        remount("a")
+        processes = [os.pidfd_open(pid), os.pidfd_open(standby_of(pid))]
+        end(pid)
+        for process in processes:
+            select.select([process], [], [])
+        assert not os.path.ismount("a")
+
+
+globals()[sys.argv[1]]()

@@ -1,0 +1,195 @@
+package takeover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+	"strake/internal/fusemount"
+)
+
+// roleVariable holds the orders of a process that a mount has started.
+const roleVariable = "_STRAKE_MOUNT_ROLE"
+
+type role string
+
+const (
+	first     role = ""
+	trial     role = "trial"
+	successor role = "successor"
+	standby   role = "standby"
+)
+
+// orders tell a process what to do. They are a format: later releases must read what this one has written.
+type orders struct {
+	Role role `json:"role"`
+	// Content identifies what is mounted, and Device the mount itself.
+	Content string `json:"content"`
+	Device  string `json:"device"`
+	// WorkDir is where the command was started, for the relative paths in its arguments and its environment.
+	WorkDir string `json:"work_dir"`
+	// Peer is the process ID of a standby's mount, or that of a successor's standby.
+	Peer int `json:"peer,omitempty"`
+
+	// The rest are descriptors.
+	Connection []int `json:"connection,omitempty"`
+	// Lifeline is a pipe that ends when the mount's process does. A standby has the end for reading, and a successor the other.
+	Lifeline int `json:"lifeline,omitempty"`
+	// Requester is the socket of the command that waits for a successor.
+	Requester int `json:"requester,omitempty"`
+}
+
+// ErrDone says that the process has done its part without serving the mount, and should exit.
+var ErrDone = errors.New("the process is no longer needed")
+
+// Options configure Join.
+type Options struct {
+	Logger  *slog.Logger
+	Version string
+	// Log returns the file to which a mount in the background logs. Only such a mount has a standby, and for any other it is nil.
+	Log func() string
+}
+
+// Process is this process's part in a mount.
+type Process struct {
+	// Connection is for the mount. It is nil in a trial.
+	Connection *fusemount.Connection
+
+	options Options
+	orders  orders
+
+	// replacing is held while the standby or the process itself is being replaced, and guards the field below.
+	replacing sync.Mutex
+	standby   *child // nil while there is none
+}
+
+// Join finds the role of the process. In a standby, it returns when the mount's process has crashed, or with ErrDone when ctx ends.
+func Join(ctx context.Context, o Options) (*Process, error) {
+	p := &Process{options: o}
+	if text := os.Getenv(roleVariable); text != "" {
+		if err := errors.Join(os.Unsetenv(roleVariable), json.Unmarshal([]byte(text), &p.orders)); err != nil {
+			return nil, errs.As(err, errs.Version, "read %s", roleVariable)
+		}
+	}
+	for _, fd := range append([]int{p.orders.Lifeline, p.orders.Requester}, p.orders.Connection...) {
+		if fd > unix.Stderr {
+			unix.CloseOnExec(fd)
+		}
+	}
+	var err error
+	switch p.orders.Role {
+	case first:
+		p.orders.WorkDir, _ = os.Getwd() // Without one, only absolute paths can have worked.
+		p.Connection, err = fusemount.NewConnection()
+	case successor:
+		p.Connection, err = fusemount.Inherit(p.orders.Connection)
+	case standby:
+		err = p.standBy(ctx)
+	}
+	return p, err
+}
+
+// First reports whether the process makes the mount. Any other finds it there, and no user waits for its output.
+func (p *Process) First() bool { return p.orders.Role == first }
+
+// TakesOver reports whether programs are waiting for this process to serve them.
+func (p *Process) TakesOver() bool { return p.orders.Role == successor || p.orders.Role == standby }
+
+// Verify takes an ID of what the process has opened, before it serves that. The kernel keeps the names and pages that it has, so a
+// mount can never show anything else. A trial that passes gets ErrDone.
+func (p *Process) Verify(content string) error {
+	switch {
+	case p.First():
+		p.orders.Content = content
+	case content != p.orders.Content:
+		return errs.New(errs.Conflict, "", "the name now stands for something else than what is mounted").WithHint("unmount it, and mount it again")
+	case p.orders.Role == trial:
+		return ErrDone
+	}
+	return nil
+}
+
+// Keep protects a mount that works, until stop is called.
+func (p *Process) Keep(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var tasks sync.WaitGroup
+	if p.orders.Role == successor {
+		p.dismissFormerStandby()
+	}
+	if p.First() {
+		p.orders.Device = deviceOf(p.Connection.Dir())
+	}
+	if p.options.Log != nil {
+		running := p.replaceStandby()
+		tasks.Go(func() { p.keepStandby(ctx, running) })
+	}
+	listener := p.listen()
+	tasks.Go(func() { p.serveRequests(ctx, listener) })
+	if p.TakesOver() && p.options.Log != nil {
+		_ = os.Chdir("/") // The working directory must not keep a file system busy.
+	}
+	if p.orders.Role == successor {
+		p.confirm()
+	}
+	return func() {
+		cancel()
+		tasks.Wait()
+	}
+}
+
+// ordersFor returns the orders for another process, without its descriptors.
+func (p *Process) ordersFor(r role) orders {
+	return orders{Role: r, Content: p.orders.Content, Device: p.orders.Device, WorkDir: p.orders.WorkDir}
+}
+
+// environment returns that of a process with some orders.
+func (o orders) environment() []string {
+	text, _ := json.Marshal(o) // Its types cannot fail.
+	return append(slices.Clone(os.Environ()), roleVariable+"="+string(text))
+}
+
+// workDir returns the directory in which another process should start. It must not be in the mount, which no process may be serving.
+func (p *Process) workDir() string {
+	dir := p.orders.WorkDir
+	if dir == "" || strings.HasPrefix(dir+"/", p.Connection.Dir()+"/") {
+		return "/"
+	}
+	if _, err := os.Stat(dir); err != nil {
+		return "/"
+	}
+	return dir
+}
+
+// asOriginalUser runs a step as the user who has started the mount. That is root if root has mounted for another user. Only the
+// step's thread changes its user, so the mount's own work gains no rights meanwhile.
+func asOriginalUser(step func() error) error {
+	actual, effective, original := unix.Getresuid()
+	if effective == original {
+		return step()
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := setThreadUsers(original, original, original); err != nil {
+		return err
+	}
+	return errors.Join(step(), setThreadUsers(actual, effective, original))
+}
+
+func setThreadUsers(actual, effective, saved int) error {
+	if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(actual), uintptr(effective), uintptr(saved)); errno != 0 {
+		return os.NewSyscallError("setresuid", errno)
+	}
+	return nil
+}
+
+// ownProgram reaches the running program even if an upgrade has removed its file.
+const ownProgram = "/proc/self/exe"

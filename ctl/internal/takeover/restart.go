@@ -1,0 +1,127 @@
+package takeover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+	"strake/internal/fusemount"
+)
+
+// A connection to a mount's socket carries one request and one reply. Either end may be of a later release, so their fields keep their
+// meaning, and unknown ones are ignored.
+
+type request struct {
+	Program string `json:"program"`
+}
+
+type reply struct {
+	PID     int    `json:"pid,omitempty"`
+	Version string `json:"version,omitempty"`
+	// Refusal is the message of an error, or empty.
+	Refusal string    `json:"refusal,omitempty"`
+	Kind    errs.Kind `json:"kind,omitempty"`
+	Hint    string    `json:"hint,omitempty"`
+}
+
+func refusalOf(err error) reply {
+	return reply{Refusal: err.Error(), Kind: errs.KindOf(err), Hint: errs.HintOf(err)}
+}
+
+// addressOf returns the socket of the mount with a device number. It is abstract, so it ends with its process.
+func addressOf(device string) *net.UnixAddr {
+	return &net.UnixAddr{Net: "unix", Name: "@strake/mount/" + device}
+}
+
+// userOf returns the user at the other end of a socket.
+func userOf(conn *net.UnixConn) (int, error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	var peer *unix.Ucred
+	controlErr := raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if err := errors.Join(controlErr, err); err != nil {
+		return 0, err
+	}
+	return int(peer.Uid), nil
+}
+
+// Mount is an entry of the mount table.
+type Mount struct {
+	Name, Dir string
+	// Device is its device number, which its bind mounts share.
+	Device string
+	// User is who has mounted it.
+	User int
+}
+
+// unescape undoes what the kernel does to the texts in the mount table.
+var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\043`, "#", `\134`, `\`).Replace
+
+// Mounts returns the mounts of datasets and file systems, oldest first. It asks none of them, so it never waits.
+func Mounts() (list []Mount, _ error) {
+	table, err := procfs.GetMounts()
+	if err != nil {
+		return nil, errs.As(err, errs.Unavailable, "read the mount table")
+	}
+	for _, entry := range table {
+		if entry.FSType == fusemount.Type {
+			user, _ := strconv.Atoi(entry.SuperOptions["user_id"]) // Every FUSE mount has it.
+			list = append(list, Mount{Name: unescape(entry.Source), Dir: unescape(entry.MountPoint), Device: entry.MajorMinorVer, User: user})
+		}
+	}
+	return list, nil
+}
+
+// At returns the newest of some mounts that is on a directory.
+func At(list []Mount, dir string) (_ Mount, found bool) {
+	for _, m := range slices.Backward(list) {
+		if m.Dir == dir {
+			return m, true
+		}
+	}
+	return Mount{}, false
+}
+
+// deviceOf returns the device number of the mount on a directory, or "" if that has just been unmounted.
+func deviceOf(dir string) string {
+	list, _ := Mounts()
+	m, _ := At(list, dir)
+	return m.Device
+}
+
+// Restart has a mount execute a program, and returns its process ID and the program's version once it serves again.
+func Restart(ctx context.Context, m Mount, program string) (pid int, version string, _ error) {
+	conn, err := net.DialUnix("unix", nil, addressOf(m.Device))
+	if err != nil {
+		return 0, "", errs.New(errs.Unavailable, "", "no process answers for it").WithHint("unmount it, and mount it again; " +
+			"a mount cannot restart if its process has ended, is older than release 0.4.0, runs in another container, or has --trace or --salvage")
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if server, err := userOf(conn); err != nil || server != m.User && m.User != 0 { // Root can mount for any user.
+		return 0, "", errs.New(errs.PermissionDenied, "", "a process of another user answers for it")
+	}
+	_ = json.NewEncoder(conn).Encode(request{program}) // A mount that refuses the user does not read it.
+	var r reply
+	err = json.NewDecoder(conn).Decode(&r)
+	switch {
+	case ctx.Err() != nil:
+		return 0, "", errs.Wrap(ctx.Err(), "wait for the restart, which goes on")
+	case err != nil:
+		return 0, "", errs.New(errs.Unavailable, "", "its process has ended during the restart").
+			WithHint("a mount in the background goes on with its former program; the mount's log has the cause")
+	case r.Refusal != "":
+		return 0, "", &errs.Error{Kind: r.Kind, Message: r.Refusal, Hint: r.Hint}
+	}
+	return r.PID, r.Version, nil
+}

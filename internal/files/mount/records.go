@@ -1,0 +1,261 @@
+package mount
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"strake/internal/files"
+	"strake/internal/files/locks"
+	"strake/internal/files/node"
+	"strake/internal/fusemount/ledger"
+	"strake/internal/task"
+)
+
+// The ledger tells the process after a crash which files are open, and who has lost something. A change or a lock is recorded before
+// its request is answered. That it is gone may be recorded later, which at worst fails a descriptor that has lost nothing.
+
+// The keys in the ledger. Those that end in a slash are followed by a number.
+const (
+	sharedLocksKey = "shares-locks"
+	suspendedKey   = "suspended"
+	handleKeys     = "handle/"
+	fileKeys       = "file/"
+)
+
+const (
+	// recordInterval is how soon the ledger learns of a commit that no program has waited for.
+	recordInterval = time.Second
+	// adoptionsAtOnce bounds the files that are being opened again after a crash.
+	adoptionsAtOnce = 16
+)
+
+func keyOf(prefix string, number uint64) string { return prefix + strconv.FormatUint(number, 10) }
+
+// handleRecord describes an open file. It is a format: later releases must read what this one has written.
+type handleRecord struct {
+	Number        uint64
+	Inode, Dir    files.Inode
+	Name          []byte // It need not be UTF-8.
+	Opener, Flags uint32
+	Direct        bool         `json:",omitempty"`
+	SharedMemory  bool         `json:",omitempty"`
+	Owners        []locks.Lock `json:",omitempty"`
+}
+
+func recordOf(h *handle) *handleRecord {
+	return &handleRecord{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
+		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners()}
+}
+
+// records is a mount's ledger, with the task that keeps that up to date.
+type records struct {
+	*ledger.Ledger
+	cancel  context.CancelFunc // nil until start
+	running sync.WaitGroup
+}
+
+func (r *records) start(update func()) {
+	var ctx context.Context
+	ctx, r.cancel = context.WithCancel(context.Background())
+	r.running.Go(func() {
+		for task.Real.Sleep(ctx, recordInterval) == nil {
+			update()
+		}
+	})
+}
+
+// stop ends the task, if there is one. r may be nil.
+func (r *records) stop() {
+	if r != nil && r.cancel != nil {
+		r.cancel()
+		r.running.Wait()
+	}
+}
+
+// put records a value, or with nil removes it. It fails only if the machine has no memory left. The process must then end
+// before it answers the request, because the next one would take a file for safe that is not.
+func (r *records) put(key string, value any) {
+	var err error
+	if value == nil {
+		err = r.Put(key, nil)
+	} else {
+		err = r.PutJSON(key, value)
+	}
+	if err != nil {
+		go panic(err) // A request's own panic would be recovered.
+		select {}
+	}
+}
+
+func (f *fileSystem) recordOpen(h *handle) {
+	if f.records == nil {
+		return
+	}
+	f.inodes.mu.Lock()
+	defer f.inodes.mu.Unlock()
+	f.recordExposure(h.inode)
+	h.recorded = recordOf(h)
+	f.records.put(keyOf(handleKeys, h.number), h.recorded)
+}
+
+func (f *fileSystem) recordClose(h *handle) {
+	if f.records == nil {
+		return
+	}
+	f.inodes.mu.Lock()
+	defer f.inodes.mu.Unlock()
+	h.recorded = nil
+	f.records.put(keyOf(handleKeys, h.number), nil)
+	f.recordExposure(h.inode)
+}
+
+// recordLocks must follow a change of the locks of a handle's file. A process can release through one handle what it has locked
+// through another.
+func (f *fileSystem) recordLocks(h *handle) {
+	if f.records == nil {
+		return
+	}
+	f.inodes.mu.Lock()
+	defer f.inodes.mu.Unlock()
+	if h.recorded == nil {
+		return
+	}
+	for _, other := range h.inode.handles {
+		mayDiffer := other == h || other.recorded != nil && len(other.recorded.Owners) > 0
+		if mayDiffer && !slices.Equal(other.Owners(), other.recorded.Owners) {
+			other.recorded = recordOf(other)
+			f.records.put(keyOf(handleKeys, other.number), other.recorded)
+		}
+	}
+	f.recordExposure(h.inode) // An unlock commits the file.
+}
+
+// recordFile must follow a change of a file, and should follow its commit.
+func (f *fileSystem) recordFile(in *inode) {
+	if f.records == nil {
+		return
+	}
+	f.inodes.mu.Lock()
+	defer f.inodes.mu.Unlock()
+	f.recordExposure(in)
+}
+
+func (f *fileSystem) recordFileByNumber(number files.Inode) {
+	f.inodes.mu.Lock()
+	in := f.inodes.held(number)
+	f.inodes.mu.Unlock()
+	f.recordFile(in)
+}
+
+func (f *fileSystem) recordWrittenFiles() {
+	f.mu.Lock()
+	var written []*inode
+	for _, h := range f.handles {
+		if h.Writable() {
+			written = append(written, h.inode)
+		}
+	}
+	f.mu.Unlock()
+	for _, in := range written {
+		f.recordFile(in)
+	}
+}
+
+// recordExposure brings the record of a file up to date. The caller holds inodes.mu.
+func (f *fileSystem) recordExposure(in *inode) {
+	if len(in.writers) == 0 {
+		if in.recorded != nil {
+			in.recorded = nil
+			f.records.put(keyOf(fileKeys, uint64(in.attr.Inode)), nil)
+		}
+		return
+	}
+	exposure := node.Exposure{Uncommitted: true}
+	if isOver(in.writtenBack) { // Until then, the node may know nothing of pages that the mount has accepted.
+		exposure = in.writers[0].Exposure()
+	}
+	if in.recorded == nil || *in.recorded != exposure {
+		in.recorded = new(exposure)
+		f.records.put(keyOf(fileKeys, uint64(in.attr.Inode)), in.recorded)
+	}
+}
+
+// isOver reports whether a channel is closed or nil.
+func isOver(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	default:
+		return done == nil
+	}
+}
+
+// adoptOrphans opens the files again that a process had open when it crashed.
+func (f *fileSystem) adoptOrphans() error {
+	f.inodes.afterCrash = true
+	keys := f.records.Keys(handleKeys)
+	list, opened := make([]handleRecord, len(keys)), make([]*node.Handle, len(keys))
+	var group errgroup.Group
+	group.SetLimit(adoptionsAtOnce)
+	for i, key := range keys {
+		group.Go(func() (err error) {
+			opened[i], err = f.adoptOrphan(key, &list[i])
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for i := range list {
+		in := f.inodes.held(list[i].Inode)
+		h := f.restoreHandle(&list[i], opened[i], in)
+		f.inodes.setName(in, h.name)
+		if a, _ := h.Attr(); a.Mode != 0 {
+			in.attr = a
+		}
+		if h.Writable() && h.Err() != nil { // The kernel's size includes what was lost, and only a reply can lower it.
+			in.kernelSize = math.MaxUint64
+		}
+	}
+	return nil
+}
+
+func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, error) {
+	if _, err := f.records.GetJSON(key, r); err != nil {
+		return nil, err
+	}
+	access := accessOf(r.Flags)
+	o := node.Orphan{Inode: r.Inode, Write: access != syscall.O_RDONLY, Tracks: f.tracksCopies(r.Flags), Owners: r.Owners,
+		Exposure: node.Exposure{Uncommitted: true}}
+	var recorded node.Exposure
+	found, err := f.records.GetJSON(keyOf(fileKeys, uint64(r.Inode)), &recorded)
+	if err != nil {
+		return nil, err
+	}
+	if found {
+		o.Exposure = recorded
+	}
+	return f.fs.Adopt(context.Background(), o)
+}
+
+// restoreHandle registers a handle of an earlier process, before the first request.
+func (f *fileSystem) restoreHandle(r *handleRecord, opened *node.Handle, in *inode) *handle {
+	h := &handle{Handle: opened, number: r.Number, opener: r.Opener, name: entryName{r.Dir, string(r.Name)}, flags: r.Flags, inode: in,
+		direct: r.Direct, recorded: r}
+	h.sharedMemory.Store(r.SharedMemory)
+	h.SetPrograms(func(l locks.Lock) node.Program { return f.holderOf(h, l) })
+	f.handles[h.number] = h
+	in.handles = append(in.handles, h)
+	if h.Writable() {
+		in.writers = append(in.writers, h)
+		in.recorded = &node.Exposure{Version: math.MaxUint64} // That equals no exposure, so the next one is recorded.
+	}
+	return h
+}

@@ -1,0 +1,260 @@
+package mount
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"math"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/node"
+	"strake/internal/fusemount"
+)
+
+// idleWait is how long a paused mount waits for its background work, which may itself wait for a request.
+const idleWait = 200 * time.Millisecond
+
+// suspended is all that a mount knows, between two processes. It is a format: later releases must read what this one has written.
+type suspended struct {
+	Node        *node.Suspended // has the handles of Handles, and then those of the Restarts that have one
+	AfterCrash  bool
+	Inodes      []suspendedInode
+	Held        []suspendedHeldDirectory
+	Handles     []suspendedHandle
+	Restarts    []suspendedRestart
+	Directories map[uint64]suspendedDirectory
+}
+
+type suspendedInode struct {
+	Attr                                        node.Attr
+	Dir                                         files.Inode
+	Name, Target                                string
+	Lookups, KernelSize, NextAppend             uint64
+	Changes, Reloads                            uint64
+	InvalidatedAt, SizeAt, PagesAt, RefreshedAt uint64
+	NamedUntil, DescribedAt, ChangedAt          time.Time
+	HasName, HadXattrs, Leased, StaleLease      bool
+	MayHavePages, WasRead                       bool
+}
+
+type suspendedHeldDirectory struct {
+	ID, Parent, Lookups uint64
+	Inode               files.Inode
+	Name                string
+	HasPlace            bool
+}
+
+type suspendedHandle struct {
+	Record                     handleRecord
+	PagesAt                    uint64
+	Opening, LossNoted, Killed bool
+}
+
+type suspendedRestart struct {
+	Thread     uint32
+	Name       string
+	Flags      int
+	Inode, Dir files.Inode
+	Changes    uint64
+	HasHandle  bool
+}
+
+type suspendedDirectory struct {
+	Inode   files.Inode
+	Entries []node.Entry
+	More    bool
+}
+
+// Suspend implements fusemount.Suspender.
+func (f *fileSystem) Suspend(ctx context.Context) error {
+	for deadline := time.Now().Add(idleWait); !f.background.stopIfIdle(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			return fusemount.ErrNotIdle
+		}
+	}
+	pending := f.restarts.takeAll()
+	s, handles := f.describeState(pending)
+	var err error
+	s.Node, err = f.fs.Suspend(ctx, handles)
+	if err != nil {
+		f.carryOn(pending)
+		if err == node.ErrMidAppend {
+			return fusemount.ErrNotIdle
+		}
+		return errs.Wrap(err, "commit the open files")
+	}
+	f.recordWrittenFiles()
+	f.records.stop()
+	// The node has stopped, so there is no way back. Without the state, the next process goes on as after a crash.
+	var encoded bytes.Buffer
+	if gob.NewEncoder(&encoded).Encode(s) == nil {
+		_ = f.records.Put(suspendedKey, encoded.Bytes())
+	}
+	return nil
+}
+
+// carryOn undoes the beginning of Suspend.
+func (f *fileSystem) carryOn(pending map[uint32][]*restart) {
+	for thread, list := range pending {
+		for _, r := range list {
+			f.restarts.add(thread, r)
+		}
+	}
+	f.background.restart()
+	f.refreshWrittenFiles()
+}
+
+func (f *fileSystem) describeState(pending map[uint32][]*restart) (s suspended, handles []*node.Handle) {
+	open := f.allHandles()
+	c := f.inodes
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s = suspended{AfterCrash: c.afterCrash, Held: f.ids.describe(), Directories: map[uint64]suspendedDirectory{}}
+	for _, in := range c.byNumber {
+		s.Inodes = append(s.Inodes, in.describe(c.byName[in.name] == in))
+	}
+	for _, h := range open {
+		s.Handles = append(s.Handles, suspendedHandle{*recordOf(h), h.pagesAt, h.opening, h.lossNoted, f.killed[h.number]})
+		handles = append(handles, h.Handle)
+	}
+	for thread, list := range pending {
+		for _, r := range list {
+			a := r.ahead
+			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.name, r.flags, a.inode, a.dir, a.changes, a.handle != nil})
+			if a.handle != nil {
+				handles = append(handles, a.handle)
+			}
+		}
+	}
+	for number, d := range f.dirs {
+		s.Directories[number] = suspendedDirectory{d.inode, d.entries, d.more}
+	}
+	return s, handles
+}
+
+func (in *inode) describe(hasName bool) suspendedInode {
+	return suspendedInode{
+		Attr: in.attr, Dir: in.name.dir, Name: in.name.name, Target: in.target, HasName: hasName,
+		Lookups: in.lookups, KernelSize: in.kernelSize, NextAppend: in.nextAppend, Changes: in.changes, Reloads: in.reloads,
+		InvalidatedAt: in.invalidatedAt, SizeAt: in.sizeAt, PagesAt: in.pagesAt, RefreshedAt: in.refreshedAt,
+		NamedUntil: in.namedUntil, DescribedAt: in.describedAt, ChangedAt: in.changedAt,
+		HadXattrs: in.hadXattrs, Leased: in.leased, StaleLease: in.staleLease,
+		MayHavePages: in.fills != in.droppedFills, WasRead: len(in.reads) > 0,
+	}
+}
+
+func (s *suspendedInode) resume() *inode {
+	in := &inode{
+		attr: s.Attr, name: entryName{s.Dir, s.Name}, target: s.Target,
+		lookups: s.Lookups, kernelSize: s.KernelSize, changes: s.Changes, reloads: s.Reloads,
+		invalidatedAt: s.InvalidatedAt, sizeAt: s.SizeAt, pagesAt: s.PagesAt,
+		namedUntil: s.NamedUntil, describedAt: s.DescribedAt, changedAt: s.ChangedAt,
+		hadXattrs: s.HadXattrs, leased: s.Leased, staleLease: s.StaleLease,
+		refreshes: refreshes{refreshedAt: s.RefreshedAt}, appends: appends{nextAppend: s.NextAppend},
+	}
+	if s.MayHavePages {
+		in.fills = 1
+	}
+	if s.WasRead {
+		in.reads = []pageRead{{byteRange: byteRange{0, math.MaxInt64}}}
+	}
+	return in
+}
+
+func (n *nodeIDs) describe() (list []suspendedHeldDirectory) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, d := range n.byID {
+		list = append(list, suspendedHeldDirectory{d.id, d.place.parent, d.lookups, d.inode, d.place.name, n.byPlace[d.place] == d})
+	}
+	return list
+}
+
+func (n *nodeIDs) resume(list []suspendedHeldDirectory) {
+	for _, s := range list {
+		d := &heldDirectory{id: s.ID, inode: s.Inode, place: place{s.Parent, s.Name}, lookups: s.Lookups}
+		n.byID[d.id] = d
+		n.byInode[d.inode] = append(n.byInode[d.inode], d)
+		if s.HasPlace {
+			n.byPlace[d.place] = d
+		}
+	}
+}
+
+// Inheritance is what an earlier process of a file system's mount has left.
+type Inheritance struct {
+	state *suspended // nil after a crash
+}
+
+// Inherit prepares the node of a mount that an earlier process has served. It returns nil for any other connection, and for none.
+// A suspended state serves only once: if this process fails too, the next one goes on as after a crash.
+func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
+	if c.Takeovers() == 0 || cfg.Name.Snapshot != "" {
+		return nil, nil
+	}
+	cfg.Predecessor = &node.Predecessor{}
+	if _, err := c.Ledger.GetJSON(sharedLocksKey, &cfg.Predecessor.SharedLocks); err != nil {
+		return nil, err
+	}
+	encoded := c.Ledger.Get(suspendedKey)
+	if encoded == nil {
+		return &Inheritance{}, nil
+	}
+	var s suspended
+	if err := gob.NewDecoder(bytes.NewReader(encoded)).Decode(&s); err != nil {
+		return nil, errs.As(err, errs.Version, "read the state of the mount's last process")
+	}
+	cfg.Predecessor.Suspended = s.Node
+	return &Inheritance{&s}, c.Ledger.Put(suspendedKey, nil)
+}
+
+// inherit begins the ledger, or continues from it. It runs before the first request.
+func (f *fileSystem) inherit(o Options) error {
+	if o.Connection == nil {
+		return nil
+	}
+	f.records = &records{Ledger: o.Connection.Ledger}
+	switch {
+	case o.Inheritance == nil:
+		return f.records.PutJSON(sharedLocksKey, f.fs.SharesLocks())
+	case o.Inheritance.state == nil:
+		return f.adoptOrphans()
+	}
+	f.resume(o.Inheritance.state)
+	o.Inheritance.state = nil // It may be large.
+	return nil
+}
+
+func (f *fileSystem) resume(s *suspended) {
+	c := f.inodes
+	c.afterCrash = s.AfterCrash
+	for i := range s.Inodes {
+		in := s.Inodes[i].resume()
+		c.byNumber[in.attr.Inode] = in
+		if s.Inodes[i].HasName {
+			c.byName[in.name] = in
+		}
+	}
+	f.ids.resume(s.Held)
+	opened := f.fs.Resumed()
+	for _, saved := range s.Handles {
+		h := f.restoreHandle(&saved.Record, opened[0], c.held(saved.Record.Inode))
+		h.pagesAt, h.opening, h.lossNoted = saved.PagesAt, saved.Opening, saved.LossNoted
+		if saved.Killed {
+			f.killed[h.number] = true
+		}
+		opened = opened[1:]
+	}
+	for _, saved := range s.Restarts {
+		r := &restart{name: saved.Name, flags: saved.Flags, ahead: openedAhead{inode: saved.Inode, dir: saved.Dir, changes: saved.Changes}}
+		if saved.HasHandle {
+			r.ahead.handle, opened = opened[0], opened[1:]
+		}
+		f.restarts.add(saved.Thread, r)
+	}
+	for number, d := range s.Directories {
+		f.dirs[number] = &directory{inode: d.Inode, entries: d.Entries, more: d.More}
+	}
+}

@@ -1,0 +1,217 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"syscall"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/locks"
+	"strake/internal/task"
+)
+
+// This file has the two ways in which a node continues the work of another process: from its Suspended state, or in a new
+// session after its crash.
+
+// Predecessor describes the process whose work a node continues.
+type Predecessor struct {
+	// SharedLocks is what its SharesLocks has returned. A mount cannot change that.
+	SharedLocks bool
+	// Suspended is nil if it has crashed.
+	Suspended *Suspended
+}
+
+// ProgramOf returns the holder of a lock that was taken in an earlier process.
+type ProgramOf func(locks.Lock) Program
+
+// resume takes over a session and its files, before any task runs.
+func (fs *FS) resume(s *Suspended) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.session, fs.lastNumber, fs.clock = s.Session, s.LastNumber, s.Clock
+	maps.Copy(fs.positions, s.Positions)
+	for _, saved := range s.Files {
+		fs.hold(saved.Attr.Inode).resume(saved)
+	}
+	for _, saved := range s.Handles {
+		fs.resumed = append(fs.resumed, fs.hold(saved.Inode).resumeHandle(saved))
+	}
+	for _, saved := range s.Files {
+		fs.files[saved.Attr.Inode].drop()
+	}
+}
+
+func (f *file) resume(s suspendedFile) {
+	fs := f.fs
+	f.attr, f.extents = s.Attr, resumeExtents(s.Extents)
+	f.stale, f.newest, f.owned, f.reloads = s.Stale, s.Newest, s.Owned, s.Reloads
+	f.locked, f.stage, f.isNew = s.Locked, s.Stage, s.IsNew
+	f.removed, f.changed = s.Removed, s.Changed
+	if s.Loaded {
+		f.renew()
+	}
+	f.markCommitted()
+	if f.removed { // A loss must not return to extents that it gives up.
+		f.committed = commit{forked: true}
+	}
+	for _, number := range s.Wrote { // The heartbeats keep such a volume for the session, but it is only read.
+		if fs.own[number] == nil {
+			fs.own[number] = &volume{number: number, lost: true}
+		}
+		fs.own[number].users++
+		f.wrote = append(f.wrote, fs.own[number])
+	}
+	f.copies = copies{last: s.LastCopy, patches: map[uint64][]patch{}}
+	for _, l := range s.Layers {
+		f.copies.layers = append(f.copies.layers, layer{l.Number, l.Version, resumeExtents(l.Extents)})
+	}
+	for _, p := range s.Patches {
+		f.copies.patches[p.Block] = append(f.copies.patches[p.Block], patch{p.Number, p.At, p.Data, p.Doubtful})
+	}
+	if s.HasLockTable { // Its maintenance has the name server store what is held, in place of any claim.
+		f.locks = &lockTable{fs: fs, file: fs.hold(f.inode), storing: task.NewSemaphore(fs.cfg.RT, 1), held: s.Held, lost: s.Lost}
+		if fs.session != 0 {
+			f.locks.stored = anything()
+		}
+		for i := range f.locks.held {
+			f.locks.held[i].Closing = false
+		}
+	}
+}
+
+func resumeExtents(described []suspendedExtent) (list extents) {
+	for _, e := range described {
+		list = append(list, extent{e.Block, e.Count, e.Volume, e.Address, e.Dirty})
+	}
+	return list
+}
+
+// resumeHandle returns a handle that takes over one reference. The caller holds mu.
+func (f *file) resumeHandle(s suspendedHandle) *Handle {
+	h := &Handle{f: f}
+	if s.Write {
+		h = f.addWriter()
+	}
+	if s.Failed {
+		h.failAlone(errs.New(errs.LeaseLost, "", "changes of the file were lost before the mount was restarted").WithHint("open the file again"))
+	}
+	if s.Tracks {
+		h.tracks = true
+		f.copies.trackers++
+	}
+	for _, l := range s.Owners {
+		f.locks.owners = append(f.locks.owners, grant{l, holder{handle: h}})
+	}
+	return h
+}
+
+// failAlone makes a handle that can write fail from now on, but not the file's other handles. The caller holds mu.
+func (h *Handle) failAlone(why error) {
+	h.losses = -1 // No file has that count.
+	h.f.lastLoss = why
+	h.f.failedWriters++
+}
+
+// Resumed returns the handles that the predecessor has given to Suspend, in their order. The caller must pass each to SetPrograms.
+func (fs *FS) Resumed() []*Handle { return fs.resumed }
+
+// SetPrograms names the holders of the locks that a handle has from an earlier process.
+func (h *Handle) SetPrograms(of ProgramOf) {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	table := h.f.locks
+	if table == nil {
+		return
+	}
+	for i, g := range table.owners {
+		if g.handle == h {
+			table.owners[i].program = of(g.Lock)
+		}
+	}
+	if len(table.lost) > 0 {
+		h.f.fs.findLosers()
+	}
+}
+
+// Exposure is what a crash would cost a file's writers.
+type Exposure struct {
+	// Uncommitted says that they would lose changes, or have lost some.
+	Uncommitted bool
+	// Version is otherwise the one that their copies of its blocks have.
+	Version files.Clock
+}
+
+// Exposure returns that of the handle's file.
+func (h *Handle) Exposure() Exposure {
+	f := h.f
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	copiesDiffer := len(f.copies.layers) > 0 || len(f.copies.patches) > 0
+	if f.changed || f.unsettled != nil || f.failedWriters > 0 || copiesDiffer {
+		return Exposure{Uncommitted: true}
+	}
+	return Exposure{Version: f.attr.Version}
+}
+
+// Owners is Locks that also counts the locks that were lost, and names the processes.
+func (h *Handle) Owners() (list []locks.Lock) {
+	h.f.fs.mu.Lock()
+	defer h.f.fs.mu.Unlock()
+	table := h.f.locks
+	if table == nil {
+		return nil
+	}
+	for _, g := range table.owners {
+		if g.handle != h {
+			continue
+		}
+		lostExclusive := slices.ContainsFunc(table.lost, func(l locks.Lock) bool { return l.Exclusive && l.SameOwner(g.Lock) })
+		l := locks.Whole(g.Kind, g.Owner, table.holdsExclusive(g.Lock) || lostExclusive)
+		l.PID = g.PID
+		list = append(list, l)
+	}
+	return list
+}
+
+// Orphan describes a handle of a process that has crashed.
+type Orphan struct {
+	Inode         files.Inode
+	Write, Tracks bool
+	Exposure      Exposure     // as last recorded
+	Owners        []locks.Lock // likewise
+}
+
+// Adopt opens an orphan's file again. A handle that has lost changes fails from the start, and its locks count as lost with their
+// session (F10). If the file has been removed, its reads fail. The caller must pass the handle to SetPrograms.
+func (fs *FS) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
+	fs.mu.Lock()
+	f := fs.hold(o.Inode)
+	f.attr.Inode = o.Inode
+	loaded := f.loaded()
+	fs.mu.Unlock()
+	if !loaded {
+		err := f.fetch(ctx)
+		if _, refused := err.(syscall.Errno); err != nil && !refused {
+			f.unhold()
+			return nil, err
+		}
+	}
+	if len(o.Owners) > 0 {
+		defer f.useLocks().done()
+	}
+
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	h := f.resumeHandle(suspendedHandle{Write: o.Write, Tracks: o.Tracks, Owners: o.Owners})
+	if len(o.Owners) > 0 {
+		f.locks.lost = append(f.locks.lost, o.Owners...)
+	}
+	// The write-back of an old copy would undo what other nodes have written since. A node that does not take turns has lost its write lock.
+	copiesAreOld := o.Tracks && f.attr.Version != o.Exposure.Version
+	if o.Write && (o.Exposure.Uncommitted || copiesAreOld || !f.loaded() || !fs.TakesTurns()) {
+		h.failAlone(errs.New(errs.LeaseLost, "", "the file was being written when the mount's process crashed").WithHint("open the file again"))
+	}
+	return h, nil
+}

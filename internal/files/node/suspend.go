@@ -1,0 +1,216 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locks"
+)
+
+// A node can move to another process with its session, so that its programs keep their files and locks. The name server sees only a
+// pause in the heartbeats. The types below are a format: later releases must read what this one has written.
+
+// Suspended is the state of a node between two processes.
+type Suspended struct {
+	Session    files.Session
+	LastNumber uint64
+	Clock      files.Clock
+	Positions  map[files.VolumeNumber]files.Position
+	Files      []suspendedFile
+	Handles    []suspendedHandle // in the order in which Suspend was given them
+}
+
+type suspendedFile struct {
+	Attr          Attr
+	Extents       []suspendedExtent
+	Loaded, Stale bool
+	Newest, Owned files.Clock
+	Reloads       uint64
+	Locked        bool
+	Stage         filespb.Commit_Stage
+	IsNew         bool
+	// A file that is Removed cannot be committed, and keeps its changes in the volumes that it Wrote.
+	Removed, Changed bool
+	Wrote            []files.VolumeNumber
+
+	LastCopy uint64
+	Layers   []suspendedLayer
+	Patches  []suspendedPatch
+
+	HasLockTable bool
+	Held, Lost   locks.Set
+}
+
+type suspendedExtent struct {
+	Block, Count uint64
+	Volume       files.VolumeNumber
+	Address      files.Address
+	Dirty        bool
+}
+
+type suspendedLayer struct {
+	Number  uint64
+	Version files.Clock
+	Extents []suspendedExtent
+}
+
+type suspendedPatch struct {
+	Block, Number uint64
+	At            int
+	Data          []byte
+	Doubtful      bool
+}
+
+type suspendedHandle struct {
+	Inode                 files.Inode
+	Write, Tracks, Failed bool
+	// Owners has the last lock of each owner that has taken some through the handle.
+	Owners []locks.Lock
+}
+
+// ErrMidAppend says that the rest of an append may be on its way, and must not let another node's come first.
+var ErrMidAppend = errors.New("an append is not complete")
+
+// Suspend commits all files, and ends the FS without ending its session. It takes all handles that should stay open. No other call
+// may be in progress, and none may follow unless Suspend fails. The FS then works as before.
+func (fs *FS) Suspend(ctx context.Context, handles []*Handle) (*Suspended, error) {
+	if fs.isMidAppend() {
+		return nil, ErrMidAppend
+	}
+	open := fs.openFiles()
+	err := forEach(ctx, fs.cfg.RT, len(open), func(ctx context.Context, i int) error {
+		_ = open[i].commitAndWait(ctx, filespb.Commit_WRITING) // The handles get the error of a loss.
+		return ctx.Err()
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := fs.flushOwnVolumes(ctx); err != nil {
+		return nil, err
+	}
+	if err := fs.endChanges(ctx); err != nil {
+		return nil, err
+	}
+	fs.stop()
+	fs.tasks.Close()
+	s := fs.describe(handles)
+	fs.closeVolumes(ctx) // The next process must find their leases free.
+	return s, nil
+}
+
+func (fs *FS) isMidAppend() bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for _, f := range fs.files {
+		if f.piece > 0 && f.piece <= bulkPiece && fs.cfg.RT.Now().Sub(f.changedAt) < pieceWait {
+			return true
+		}
+	}
+	return false
+}
+
+// flushOwnVolumes makes the changes of removed files durable, and records how far a reader must follow their volumes.
+func (fs *FS) flushOwnVolumes(ctx context.Context) error {
+	var used []*volume
+	fs.mu.Lock()
+	for _, v := range sortedValues(fs.own) {
+		if v.usable() {
+			v.users++
+			used = append(used, v)
+		}
+	}
+	fs.mu.Unlock()
+	defer fs.releaseAll(used...)
+	for _, v := range used {
+		at := v.handle.Position()
+		if err := v.handle.Flush(ctx); err != nil {
+			return err
+		}
+		fs.mu.Lock()
+		fs.learn([]*filespb.VolumePosition{{Volume: uint64(v.number), Epoch: at.Epoch, Seq: at.Seq}})
+		fs.mu.Unlock()
+	}
+	return nil
+}
+
+// endChanges waits for the numbered requests in flight, and lets no other begin. One that arrived late could undo a change of the
+// next process.
+func (fs *FS) endChanges(ctx context.Context) error {
+	for taken := range files.Slots {
+		if err := fs.slots.Acquire(ctx); err != nil {
+			for range taken {
+				fs.slots.Release()
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+func (fs *FS) describe(handles []*Handle) *Suspended {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	s := &Suspended{Session: fs.session, LastNumber: fs.lastNumber, Clock: fs.clock, Positions: fs.positions}
+	needed := map[*file]bool{}
+	for _, h := range handles {
+		needed[h.f] = true
+		s.Handles = append(s.Handles, h.describe())
+	}
+	for _, f := range sortedValues(fs.files) {
+		if needed[f] || f.locks != nil { // The name server may have a claim, which the next process must give up.
+			s.Files = append(s.Files, f.describe())
+		}
+	}
+	return s
+}
+
+func (h *Handle) describe() suspendedHandle {
+	failed := h.write && (h.failed() || h.f.unsettled != nil)
+	s := suspendedHandle{Inode: h.f.inode, Write: h.write, Tracks: h.tracks, Failed: failed}
+	if h.f.locks == nil {
+		return s
+	}
+	for _, g := range h.f.locks.owners {
+		if g.handle == h {
+			s.Owners = append(s.Owners, g.Lock)
+		}
+	}
+	return s
+}
+
+func (f *file) describe() suspendedFile {
+	if f.unsettled != nil { // The session has expired since the commits.
+		f.revert()
+	}
+	s := suspendedFile{
+		Attr: f.attr, Extents: describeExtents(f.extents), Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
+		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed, LastCopy: f.copies.last,
+		// A node that takes turns gives its files up, because the next process would not know which of them were asked for.
+		Locked: f.locked && !f.fs.TakesTurns(),
+	}
+	s.Attr.Inode = f.inode
+	for _, v := range f.wrote {
+		s.Wrote = append(s.Wrote, v.number)
+	}
+	for _, l := range f.copies.layers {
+		s.Layers = append(s.Layers, suspendedLayer{l.number, l.version, describeExtents(l.extents)})
+	}
+	for block, list := range f.copies.patches {
+		for _, p := range list {
+			s.Patches = append(s.Patches, suspendedPatch{block, p.number, p.at, p.data, p.doubtful})
+		}
+	}
+	if f.locks != nil {
+		s.HasLockTable, s.Held, s.Lost = true, f.locks.held, f.locks.lost
+	}
+	return s
+}
+
+func describeExtents(list extents) (described []suspendedExtent) {
+	for _, e := range list {
+		described = append(described, suspendedExtent{e.block, e.count, e.volume, e.address, e.dirty})
+	}
+	return described
+}

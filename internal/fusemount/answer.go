@@ -1,0 +1,179 @@
+package fusemount
+
+import (
+	"runtime/debug"
+	"slices"
+	"sync"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// The kinds of requests that the server tells apart.
+const (
+	opLookup      = 1
+	opForget      = 2
+	opGetAttr     = 3
+	opReadlink    = 5
+	opOpen        = 14
+	opRead        = 15
+	opStatFs      = 17
+	opRelease     = 18
+	opFsync       = 20
+	opGetXattr    = 22
+	opListXattr   = 23
+	opFlush       = 25
+	opOpenDir     = 27
+	opReadDir     = 28
+	opReleaseDir  = 29
+	opFsyncDir    = 30
+	opGetLk       = 31
+	opSetLk       = 32
+	opSetLkw      = 33
+	opAccess      = 34
+	opInterrupt   = 36
+	opIoctl       = 39
+	opPoll        = 40
+	opBatchForget = 42
+	opReadDirPlus = 44
+	opLseek       = 46
+	opStatx       = 52
+)
+
+// repeatable lists the requests that do no harm if they are served twice.
+var repeatable = []uint32{
+	opLookup, opGetAttr, opStatx, opReadlink, opAccess, opStatFs, opGetXattr, opListXattr,
+	opOpen, opRead, opLseek, opPoll, opFlush, opFsync, opRelease, opGetLk, opSetLk, opSetLkw,
+	opOpenDir, opReadDir, opReadDirPlus, opFsyncDir, opReleaseDir,
+}
+
+const (
+	// maxTakeovers is how many processes try to answer a request. It may be what has ended them.
+	maxTakeovers = 2
+	// maxReplyHeader bounds the part of a reply whose size the request does not give. The longest is a symbolic link's target.
+	maxReplyHeader = 8192
+)
+
+func isForget(request []byte) bool {
+	opcode := copyOf[fuse.InHeader](request).Opcode
+	return opcode == opForget || opcode == opBatchForget
+}
+
+// answer serves a request. It reports false if a pause has ended that, so that it must be served again.
+func (s *server) answer(request []byte) (answered bool) {
+	header := copyOf[fuse.InHeader](request)
+	switch header.Opcode {
+	case opRead:
+		s.answerRead(copyOf[fuse.ReadIn](request))
+	case opSetLkw:
+		return s.answerLockWait(copyOf[fuse.LkIn](request))
+	case opInterrupt:
+		s.interrupt(copyOf[fuse.InterruptIn](request).Unique)
+	case opIoctl: // No file system has any, and the reply could have any size.
+		s.kernel.reply(header.Unique, fuse.ENOSYS)
+	default:
+		s.answerByProtocol(header, request)
+	}
+	return true
+}
+
+// answerAgain is answer for a request that an earlier process, or this one before a pause, may have begun to serve.
+func (s *server) answerAgain(from slot) (answered bool) {
+	header := copyOf[fuse.InHeader](from.request())
+	if header.Opcode == opInterrupt || !s.kernel.awaits(header.Unique) {
+		return true
+	}
+	takeovers := from.countTakeover()
+	isWhole := from.length() == len(from.request())
+	if isWhole && takeovers <= maxTakeovers && slices.Contains(repeatable, header.Opcode) {
+		return s.answer(from.request())
+	}
+	s.log.Warn("a request fails because the mount's process ended while serving it", "opcode", header.Opcode, "pid", header.Pid)
+	s.kernel.reply(header.Unique, fuse.EIO)
+	return true
+}
+
+func (s *server) answerByProtocol(header *fuse.InHeader, request []byte) {
+	size := maxReplyHeader
+	switch header.Opcode {
+	case opReadDir, opReadDirPlus:
+		size += int(copyOf[fuse.ReadIn](request).Size)
+	case opGetXattr, opListXattr:
+		size += int(copyOf[fuse.GetXAttrIn](request).Size)
+	}
+	reply := getBuffer(size)
+	defer putBuffer(reply)
+	n, status := s.protocol.HandleRequest([][]byte{request}, [][]byte{*reply})
+	switch {
+	case status != fuse.OK:
+		s.kernel.reply(header.Unique, status)
+	case n > 0:
+		_ = s.kernel.write((*reply)[:n]) // The kernel may have given up the request.
+	}
+}
+
+// answerRead hands the file system's own buffers to the kernel, which go-fuse would first copy.
+func (s *server) answerRead(in *fuse.ReadIn) {
+	defer s.surviveAPanic(in.Unique)
+	buffer := getBuffer(int(in.Size))
+	defer putBuffer(buffer)
+	result, status := s.fs.Read(nil, in, *buffer)
+	if status != fuse.OK {
+		s.kernel.reply(in.Unique, status)
+		return
+	}
+	defer result.Done()
+	if prefetched, ok := result.(*reply); ok {
+		s.kernel.reply(in.Unique, fuse.OK, prefetched.parts...)
+		return
+	}
+	data, status := result.Bytes(*buffer)
+	s.kernel.reply(in.Unique, status, data)
+}
+
+// surviveAPanic fails a request whose handler has panicked, as go-fuse does for those that it serves. It must be deferred.
+func (s *server) surviveAPanic(unique uint64) {
+	if cause := recover(); cause != nil {
+		s.log.Error("a request has caused a panic", "cause", cause, "stack", string(debug.Stack()))
+		s.kernel.reply(unique, fuse.EIO)
+	}
+}
+
+// lockWait is a request that waits for a lock. Only those are ended by a signal. Its flags are guarded by server.mu.
+type lockWait struct {
+	cancel      func()
+	interrupted bool // by a signal
+	parked      bool // by a pause
+}
+
+func (s *server) answerLockWait(in *fuse.LkIn) (answered bool) {
+	canceled := make(chan struct{})
+	wait := &lockWait{cancel: sync.OnceFunc(func() { close(canceled) })}
+	s.mu.Lock()
+	if s.paused || s.ended {
+		s.mu.Unlock()
+		return false
+	}
+	s.waits[in.Unique] = wait
+	s.mu.Unlock()
+	s.kernel.awaits(in.Unique) // Another worker may have read an interrupt before the wait was known.
+
+	status := s.fs.SetLkw(canceled, in)
+
+	s.mu.Lock()
+	delete(s.waits, in.Unique)
+	mustRepeat := status == fuse.EINTR && wait.parked && !wait.interrupted
+	s.mu.Unlock()
+	if !mustRepeat {
+		s.kernel.reply(in.Unique, status)
+	}
+	return !mustRepeat
+}
+
+func (s *server) interrupt(unique uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if wait := s.waits[unique]; wait != nil {
+		wait.interrupted = true
+		wait.cancel()
+	}
+}

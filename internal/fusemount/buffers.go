@@ -1,0 +1,30 @@
+package fusemount
+
+import (
+	"math/bits"
+	"sync"
+)
+
+// leastBufferBits makes the smallest buffer a page.
+const leastBufferBits = 12
+
+// bufferPools holds buffers by the logarithm of their capacity. The largest takes a reply of MaxRequest bytes with its header.
+var bufferPools [22]sync.Pool
+
+// getBuffer returns a buffer of some length, with any content.
+func getBuffer(length int) *[]byte {
+	class := bits.Len(uint(max(length, 1<<leastBufferBits) - 1))
+	buffer, ok := bufferPools[class].Get().(*[]byte)
+	if !ok {
+		buffer = new(make([]byte, 1<<class))
+	}
+	*buffer = (*buffer)[:length]
+	return buffer
+}
+
+func putBuffer(buffer *[]byte) { bufferPools[bits.Len(uint(cap(*buffer)-1))].Put(buffer) }
+
+// inputBytes is what the kernel requires of a buffer for requests: room for the largest write with its header.
+const inputBytes = MaxRequest + 1<<leastBufferBits
+
+var inputPool = sync.Pool{New: func() any { return new([inputBytes]byte) }}

@@ -1,0 +1,111 @@
+package fusemount
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+	"strake/internal/fusemount/ledger"
+)
+
+// Connection is all that a process needs to take a mount over from another: the kernel's device, the requests in progress, and a
+// ledger for the rest. The mount lasts as long as any process has the connection's files open. One connection serves one Start,
+// and its files stay open until the process ends.
+type Connection struct {
+	// Ledger is nil in a connection that no other process can take over.
+	Ledger *ledger.Ledger
+
+	device *os.File // nil until the first mount
+	slots  *slots
+	server *server // nil until Start
+	// takeovers counts the processes that have served the mount before this one.
+	takeovers uint64
+	dir       string
+}
+
+// The connection's own keys in the ledger.
+const (
+	takeoversKey = "takeovers"
+	dirKey       = "directory"
+)
+
+// NewConnection returns a connection for a new mount that other processes can take over.
+func NewConnection() (*Connection, error) {
+	first, firstErr := sharedFile("strake-ledger")
+	second, secondErr := sharedFile("strake-ledger")
+	if err := errors.Join(firstErr, secondErr); err != nil {
+		return nil, err
+	}
+	l, err := ledger.Open(first, second)
+	return &Connection{Ledger: l}, err
+}
+
+// Files returns what Inherit needs. The mount must have started.
+func (c *Connection) Files() []*os.File {
+	return append([]*os.File{c.device, c.slots.file}, c.Ledger.Files()...)
+}
+
+// Inherit takes over the descriptors of another process's Files. That process must no longer serve the mount.
+func Inherit(descriptors []int) (*Connection, error) {
+	if len(descriptors) != 4 {
+		return nil, errs.New(errs.Version, "", "the mount's last process has left %d descriptors instead of 4", len(descriptors))
+	}
+	var files []*os.File
+	for _, fd := range descriptors {
+		if err := unix.SetNonblock(fd, false); err != nil { // A pause has set that.
+			return nil, os.NewSyscallError("fcntl", err)
+		}
+		files = append(files, os.NewFile(uintptr(fd), "inherited"))
+	}
+	requests, slotsErr := mapSlots(files[1])
+	l, ledgerErr := ledger.Open(files[2], files[3])
+	if err := errors.Join(slotsErr, ledgerErr); err != nil {
+		return nil, err
+	}
+	c := &Connection{Ledger: l, device: files[0], slots: requests, dir: string(l.Get(dirKey))}
+	if _, err := l.GetJSON(takeoversKey, &c.takeovers); err != nil {
+		return nil, err
+	}
+	c.takeovers++
+	return c, l.PutJSON(takeoversKey, c.takeovers)
+}
+
+// Takeovers returns how many processes have served the mount before this one. c may be nil.
+func (c *Connection) Takeovers() uint64 {
+	if c == nil {
+		return 0
+	}
+	return c.takeovers
+}
+
+// Dir returns the absolute path of the mount point, once there is one.
+func (c *Connection) Dir() string { return c.dir }
+
+// mount makes a new mount.
+func (c *Connection) mount(dir string, o Options) (err error) {
+	c.dir, err = prepare(dir)
+	if err != nil {
+		return err
+	}
+	if c.Ledger != nil {
+		if err := c.Ledger.Put(dirKey, []byte(c.dir)); err != nil {
+			return err
+		}
+	}
+	c.slots, err = newSlots()
+	if err != nil {
+		return err
+	}
+	c.device, err = mountDevice(c.dir, o)
+	if err != nil {
+		return errors.Join(err, c.slots.close())
+	}
+	return nil
+}
+
+// close releases all but the ledger, after the last request.
+func (c *Connection) close() {
+	_ = errors.Join(c.device.Close(), c.slots.close()) // Nothing depends on either.
+}

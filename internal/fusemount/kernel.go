@@ -1,0 +1,84 @@
+package fusemount
+
+import (
+	"os"
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// Kernel is the other end of a mount. It is safe for concurrent use, and does nothing once the mount has ended.
+type Kernel struct {
+	device   *os.File
+	settings fuse.InitIn
+}
+
+// Connected is a file system that needs its Kernel. It gets that before the first request.
+type Connected interface{ Connect(*Kernel) }
+
+// Offers reports whether the kernel has one of the capabilities fuse.CAP_*.
+func (k *Kernel) Offers(capability uint64) bool { return k.settings.Flags64()&capability != 0 }
+
+// Minor returns the minor version of the kernel's protocol.
+func (k *Kernel) Minor() uint32 { return k.settings.Minor }
+
+// Invalidate makes the kernel drop a node's attributes, and unless offset is negative the pages of a range. A length of 0 reaches
+// to the end. It waits for pages that are locked.
+func (k *Kernel) Invalidate(node uint64, offset, length int64) {
+	body := fuse.NotifyInvalInodeOut{Ino: node, Off: offset, Length: length}
+	_ = k.send(0, -fuse.NOTIFY_INVAL_INODE, bytesOf(&body)) // The kernel may have forgotten the node.
+}
+
+// Store has the kernel put bytes into a node's pages.
+func (k *Kernel) Store(node, offset uint64, data []byte) {
+	body := fuse.NotifyStoreOut{Nodeid: node, Offset: offset, Size: uint32(len(data))}
+	_ = k.send(0, -fuse.NOTIFY_STORE_CACHE, bytesOf(&body), data) // The kernel may have forgotten the node.
+}
+
+// reply answers a request. The kernel refuses that if it has given up the request, which is no concern of the mount's.
+func (k *Kernel) reply(unique uint64, status fuse.Status, parts ...[]byte) {
+	_ = k.send(unique, -int32(status), parts...)
+}
+
+// awaits reports whether the kernel still waits for the reply to a request. If a signal has interrupted that request, the
+// kernel then says so once more.
+func (k *Kernel) awaits(unique uint64) bool {
+	const interruptBit = 1
+	err := k.send(unique|interruptBit, -int32(fuse.EAGAIN))
+	return err == nil || err == unix.EINVAL // The latter says that it was not interrupted.
+}
+
+// send writes one message. That of a notification has the number 0, and its kind as the status.
+func (k *Kernel) send(unique uint64, status int32, parts ...[]byte) error {
+	header := &fuse.OutHeader{Length: outHeaderBytes, Status: status, Unique: unique}
+	for _, part := range parts {
+		header.Length += uint32(len(part))
+	}
+	return k.write(append([][]byte{bytesOf(header)}, parts...)...)
+}
+
+func (k *Kernel) write(parts ...[]byte) (writeErr error) {
+	conn, err := k.device.SyscallConn()
+	if err != nil {
+		return err
+	}
+	if err := conn.Control(func(fd uintptr) { _, writeErr = unix.Writev(int(fd), parts) }); err != nil {
+		return err
+	}
+	return writeErr
+}
+
+const outHeaderBytes = uint32(unsafe.Sizeof(fuse.OutHeader{}))
+
+// bytesOf returns the memory of one of the protocol's structures.
+func bytesOf[T any](message *T) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(message)), unsafe.Sizeof(*message))
+}
+
+// copyOf returns the structure at the start of a request. Fields that an older kernel does not send are zero.
+func copyOf[T any](request []byte) *T {
+	message := new(T)
+	copy(bytesOf(message), request)
+	return message
+}

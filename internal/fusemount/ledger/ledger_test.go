@@ -1,0 +1,82 @@
+package ledger
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newLedger(t *testing.T) *Ledger {
+	var files []*os.File
+	for _, name := range []string{"first", "second"} {
+		file, err := os.Create(filepath.Join(t.TempDir(), name))
+		must(t, err)
+		t.Cleanup(func() { file.Close() })
+		files = append(files, file)
+	}
+	l, err := Open(files[0], files[1])
+	must(t, err)
+	return l
+}
+
+func reopen(t *testing.T, l *Ledger) *Ledger {
+	next, err := Open(l.spare, l.log)
+	must(t, err)
+	return next
+}
+
+func TestTheNextProcessFindsTheLastValuesAndTheLogStaysShort(t *testing.T) {
+	l, want, random := newLedger(t), map[string][]byte{}, rand.New(rand.NewPCG(1, 1))
+	for i := range 5000 {
+		key, value := fmt.Sprint(random.IntN(20)), bytes.Repeat([]byte{byte(i)}, 1000*random.IntN(4))
+		must(t, l.Put(key, value))
+		want[key] = value
+		if len(value) == 0 {
+			delete(want, key)
+		}
+		if l.end > 2*slack {
+			t.Fatalf("the log has %d bytes", l.end)
+		}
+		if i%1700 == 1699 {
+			l = reopen(t, l)
+		}
+		if !maps.EqualFunc(l.values, want, bytes.Equal) {
+			t.Fatalf("the values are wrong after %d changes", i)
+		}
+	}
+}
+
+func TestARecordThatACrashHasCutIsIgnored(t *testing.T) {
+	for missing := 1; missing <= len(appendRecord(nil, "key", []byte("new"))); missing++ {
+		l := newLedger(t)
+		must(t, l.Put("key", []byte("old")))
+		must(t, l.Put("key", []byte("new")))
+		must(t, l.log.Truncate(int64(l.end-missing)))
+		l = reopen(t, l)
+		must(t, l.Put("other", []byte("value")))
+		if l = reopen(t, l); string(l.Get("key")) != "old" || string(l.Get("other")) != "value" {
+			t.Errorf("without its last %d bytes, the ledger has %q", missing, l.values)
+		}
+	}
+}
+
+func TestARewriteThatACrashHasCutIsIgnored(t *testing.T) {
+	l := newLedger(t)
+	must(t, l.Put("key", []byte("value")))
+	_, err := l.spare.WriteAt(appendRecord(nil, "some", []byte("values")), generationBytes)
+	must(t, err)
+	if keys := reopen(t, l).Keys(""); len(keys) != 1 || keys[0] != "key" {
+		t.Errorf("the ledger has the keys %q", keys)
+	}
+}

@@ -1,0 +1,217 @@
+package fusemount
+
+import (
+	"log/slog"
+	"runtime"
+	"sync"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// maxInputs bounds the buffers of the requests that are too large for a slot, to 256 MiB.
+const maxInputs = 256
+
+// server reads the kernel's requests, and has a file system answer them. The server of go-fuse cannot do that for a mount that
+// another process takes over: it begins with the kernel's first request, cannot pause, and loses the requests that it has read.
+//
+// A worker reads a request and answers it itself, which saves a switch of threads. Before it answers, it starts another
+// worker unless one is reading.
+type server struct {
+	fs       fuse.RawFileSystem
+	protocol *fuse.ProtocolServer
+	kernel   *Kernel
+	device   int // stays open until done is closed
+	slots    *slots
+	log      *slog.Logger
+	// done is closed when the mount has ended, and all workers with it.
+	done       chan struct{}
+	maxReaders int
+
+	mu      sync.Mutex // guards all below
+	free    []int      // slots; the last one is used next, so that few are ever touched
+	workers int
+	readers int // the workers that wait for a request
+	inputs  int // the workers that have a buffer for one
+	paused  bool
+	ended   bool
+	waits   map[uint64]*lockWait // by the number of their request
+	parked  []int                // the slots of the waits that a pause has ended
+}
+
+func newServer(fs fuse.RawFileSystem, c *Connection, o Options) *server {
+	const leastReaders, mostReaders = 3, 16
+	return &server{
+		fs:         fs,
+		protocol:   fuse.NewProtocolServer(fs, protocolOptions(o)),
+		kernel:     &Kernel{device: c.device},
+		device:     int(c.device.Fd()),
+		slots:      c.slots,
+		log:        o.Logger,
+		done:       make(chan struct{}),
+		maxReaders: min(max(leastReaders, runtime.GOMAXPROCS(0)+1), mostReaders),
+		waits:      map[uint64]*lockWait{},
+	}
+}
+
+// shakeHands answers the kernel's first request. If an earlier process has done that, it only learns the settings from it.
+func (s *server) shakeHands() error {
+	first := s.slots.at(initSlot)
+	isNew := first.length() == 0
+	if isNew {
+		input := inputPool.Get().(*[inputBytes]byte)
+		defer inputPool.Put(input)
+		if _, err := s.read(first, input); err != nil {
+			return err
+		}
+	}
+	s.kernel.settings = *copyOf[fuse.InitIn](first.request())
+	reply := make([]byte, maxReplyHeader)
+	n, _ := s.protocol.HandleRequest([][]byte{first.request()}, [][]byte{reply})
+	if status := copyOf[fuse.OutHeader](reply).Status; status != 0 {
+		return unix.Errno(-status)
+	}
+	if !isNew {
+		return nil
+	}
+	return s.kernel.write(reply[:n])
+}
+
+// start serves the requests that earlier processes have left unanswered, and new ones.
+func (s *server) start(inherited bool) {
+	var unanswered []int
+	for index := slotCount - 1; index > initSlot; index-- {
+		if inherited && s.slots.at(index).length() > 0 {
+			unanswered = append(unanswered, index)
+		} else {
+			s.free = append(s.free, index)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.run(unanswered)
+}
+
+// run starts a worker for new requests, and one for each slot that has an old one. The caller holds mu.
+func (s *server) run(unanswered []int) {
+	s.workers += 1 + len(unanswered)
+	for _, index := range unanswered {
+		go func() {
+			s.finish(index, s.answerAgain(s.slots.at(index)))
+			s.work()
+		}()
+	}
+	go s.work()
+}
+
+// work is a worker that has been counted.
+func (s *server) work() {
+	for {
+		index, ok := s.beginRead()
+		if !ok {
+			return
+		}
+		s.serveNext(index)
+	}
+}
+
+// beginRead returns a slot for the next request. If the worker is not needed, it counts that as ended. A worker that finds no room
+// is not needed either, because the one that frees some reads next.
+func (s *server) beginRead() (index int, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	full := len(s.free) == 0 || s.inputs == maxInputs
+	if s.paused || s.ended || full || s.readers == s.maxReaders {
+		s.workers--
+		if s.ended && s.workers == 0 {
+			close(s.done)
+		}
+		return 0, false
+	}
+	s.readers++
+	s.inputs++
+	last := len(s.free) - 1
+	index, s.free = s.free[last], s.free[:last]
+	return index, true
+}
+
+func (s *server) serveNext(index int) {
+	input := inputPool.Get().(*[inputBytes]byte)
+	request, err := s.read(s.slots.at(index), input)
+	s.endRead(request, err)
+	if len(request) > len(s.slots.at(index).room()) {
+		defer s.releaseInput(input)
+	} else {
+		s.releaseInput(input)
+	}
+	s.finish(index, err != nil || s.answer(request))
+}
+
+// read returns the next request. It lies in the slot if it fits there, and otherwise in the buffer.
+func (s *server) read(into slot, input *[inputBytes]byte) (request []byte, err error) {
+	head := into.room()
+	n, err := unix.Readv(s.device, [][]byte{head, input[len(head):]})
+	for err == unix.EINTR {
+		n, err = unix.Readv(s.device, [][]byte{head, input[len(head):]})
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case n <= len(head):
+		return head[:n], nil
+	}
+	copy(input[:], head)
+	return input[:n], nil
+}
+
+func (s *server) endRead(request []byte, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.readers--
+	switch err {
+	case nil:
+		if s.readers == 0 && !isForget(request) { // The kernel sends those without waiting, as fast as they are read.
+			s.workers++
+			go s.work()
+		}
+	case unix.EAGAIN, unix.ENOENT: // The server has paused, or the kernel has withdrawn the request.
+	case unix.ENODEV, unix.ECONNABORTED:
+		s.end()
+	default:
+		s.log.Error("reading the kernel's requests failed", "err", err)
+		s.end()
+	}
+}
+
+// end makes all workers end after their requests. The caller holds mu.
+func (s *server) end() {
+	s.ended = true
+	for _, wait := range s.waits {
+		wait.cancel()
+	}
+}
+
+func (s *server) releaseInput(input *[inputBytes]byte) {
+	inputPool.Put(input)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inputs--
+}
+
+// finish frees a slot, unless its request is still to be answered.
+func (s *server) finish(index int, answered bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	request := s.slots.at(index)
+	switch {
+	case answered || s.ended:
+		request.empty()
+		s.free = append(s.free, index)
+	case s.paused:
+		request.resetTakeovers()
+		s.parked = append(s.parked, index)
+	default: // The pause is over already.
+		request.resetTakeovers()
+		s.run([]int{index})
+	}
+}
