@@ -19,7 +19,7 @@ func TestAMountOutlivesItsProcess(t *testing.T) {
 	scenes, err := filepath.Abs("testdata/takeover.py")
 	must(t, err)
 	for _, scene := range []string{
-		"restart_keeps_files_maps_and_locks", "restarts_under_load", "restart_of_a_cache", "upgrade",
+		"restart_keeps_files_maps_and_locks", "restarts_under_load", "restart_of_a_cache", "upgrade", "failed_upgrade",
 		"crash_of_read_only_mounts", "crash_of_a_file_system", "crash_during_requests", "crashes_without_end", "unmounting_ends_the_standby",
 	} {
 		t.Run(scene, func(t *testing.T) {

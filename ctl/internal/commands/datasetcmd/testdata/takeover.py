@@ -11,6 +11,7 @@ import os
 import select
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -18,7 +19,8 @@ import time
 
 
 def strake(*args, program="strake", check=True):
-    return subprocess.run([program, *args, "-o", "json"], check=check, stdout=subprocess.PIPE, stderr=None if check else subprocess.PIPE)
+    stderr = None if check else subprocess.PIPE
+    return subprocess.run([program, *args, "-o", "json"], check=check, stdout=subprocess.PIPE, stderr=stderr)
 
 
 def mount(name, directory, *flags):
@@ -80,9 +82,9 @@ def is_locked(path):
     return subprocess.run(["flock", "-n", path, "true"]).returncode != 0
 
 
-def await_request(pid):
-    """Waits until a process or thread has sent a request, and sleeps."""
-    until(lambda: read(f"/proc/{pid}/wchan") in (b"request_wait_answer", b"fuse_simple_request", b"__fuse_simple_request"))
+def await_output(pid):
+    """Waits until a process sleeps in a system call on its standard output."""
+    until(lambda: read(f"/proc/{pid}/syscall").split()[1:2] == [b"0x1"])
 
 
 def restart_keeps_files_maps_and_locks():
@@ -147,8 +149,9 @@ def restarts_under_load():
         top = "ab"[worker % 2]
         try:
             while not stop.is_set():
-                with open(top + "/log", "ab", buffering=0) as log, open(top + "/counter", "r+b", buffering=0) as counter:
+                with open(top + "/log", "ab", buffering=0) as log:
                     log.write(b"%d\n" % worker)
+                with open(top + "/counter", "r+b", buffering=0) as counter:
                     fcntl.flock(counter, fcntl.LOCK_EX)
                     os.pwrite(counter.fileno(), b"%d" % (int(counter.read()) + 1), 0)
                 data = os.urandom(100_000)
@@ -203,6 +206,24 @@ def upgrade():
     assert refused.returncode == 1 and b"something else" in refused.stderr, refused
     assert read("a/train/cat/1.jpg") == b"meow\n"
     assert b"not-found" in strake("remount", "src", check=False).stderr
+
+
+def failed_upgrade():
+    """The program true passes its trial, and then exits instead of serving the mount."""
+    pid = mount("runs", "a")
+    mount("runs", "b")
+    standby = standby_of(pid)
+    with open("a/file", "wb", buffering=0) as file, socket.socket(socket.AF_UNIX) as request:
+        file.write(b"before ")
+        fcntl.flock(file, fcntl.LOCK_EX)
+        device = os.stat("a").st_dev
+        request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
+        request.sendall(json.dumps({"program": shutil.which("true")}).encode())
+        assert request.recv(100) == b""
+        file.write(b"after")
+        assert is_locked("b/file")
+    assert read("b/file") == b"before after"
+    standby_of(standby)
 
 
 def crash_of_read_only_mounts():
@@ -266,11 +287,12 @@ def crash_during_requests():
     with open("b/log", "ab", buffering=0) as log:
         log.write(b"first\n")
         os.kill(other, signal.SIGSTOP)
-        until(lambda: all(b"\nState:\tT" in read(f"/proc/{other}/task/{thread}/status") for thread in os.listdir(f"/proc/{other}/task")))
+        threads = f"/proc/{other}/task"
+        until(lambda: all(b"\nState:\tT" in read(f"{threads}/{thread}/status") for thread in os.listdir(threads)))
         try:
             writer.stdin.write(b"go\n")
             writer.stdin.flush()
-            await_request(writer.pid)
+            await_output(writer.pid)
             os.stat("a/log")  # The mount reads requests in order, so it has the write by now.
             kill(pid)  # A child would wait for the second mount, when it closes the log.
         finally:
@@ -293,11 +315,11 @@ def crashes_without_end():
 
 
 def unmounting_ends_the_standby():
-    for end in (lambda pid: subprocess.run(["fusermount3", "-u", "a"], check=True), lambda pid: os.kill(pid, signal.SIGTERM)):
+    for command in ("fusermount3 -u a", "kill {}"):
         pid = mount("runs", "a")
         remount("a")
         processes = [os.pidfd_open(pid), os.pidfd_open(standby_of(pid))]
-        end(pid)
+        subprocess.run(command.format(pid), shell=True, check=True)
         for process in processes:
             select.select([process], [], [])
         assert not os.path.ismount("a")
