@@ -80,7 +80,8 @@ func (d *device) survey(cfg *Config) (err error) {
 	}
 	d.depth = cfg.Tuning.QueueDepth
 	if st := (unix.Stat_t{}); cfg.Emulate == "" && unix.Stat(d.dir, &st) == nil {
-		d.depth, d.disk = cmp.Or(d.depth, sizing.QueueDepth(os.DirFS("/"), st.Dev)), disk.Find(os.DirFS("/"), st.Dev)
+		d.disk = disk.Find(os.DirFS("/"), st.Dev)
+		d.depth = cmp.Or(d.depth, sizing.QueueDepth(d.disk.Requests))
 	}
 	d.depth = cmp.Or(d.depth, sched.DefaultWidth)
 	d.engine, err = cfg.Tuning.newEngine()

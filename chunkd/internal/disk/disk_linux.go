@@ -6,12 +6,20 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 )
 
-const sectorBytes = 512
+const (
+	sectorBytes = 512
+	// devices has a directory for each block device, which is named after its number.
+	devices = "sys/dev/block/"
+	// maxLayers bounds the layers of device mapper and RAID above a disk.
+	maxLayers = 8
+)
 
 // The indexes of Work.
 const (
@@ -28,23 +36,43 @@ type Work [4]float64
 type Disk struct {
 	ID         string // unique among machines; empty if unknown
 	WriteCache bool   // it has a volatile one, which a sync must flush
+	Requests   int    // how many the kernel queues for it; 0 if unknown
 	root       fs.FS
 	stat       string
 }
 
 // Find returns the disk of a device number. root is the machine's root directory.
 func Find(root fs.FS, device uint64) Disk {
-	number := fmt.Sprintf("%d:%d", unix.Major(device), unix.Minor(device))
-	dir := "sys/dev/block/" + number
-	if target, err := fs.ReadLink(root, dir); err == nil && readText(root, dir+"/partition") != "" {
-		dir = path.Join(path.Dir(dir), target, "..")
-		number = readText(root, dir+"/dev")
-	}
+	number := diskBelow(root, fmt.Sprintf("%d:%d", unix.Major(device), unix.Minor(device)), maxLayers)
+	dir := devices + number
 	d := Disk{root: root, stat: dir + "/stat", WriteCache: readText(root, dir+"/queue/write_cache") == "write back"}
+	d.Requests, _ = strconv.Atoi(readText(root, dir+"/queue/nr_requests")) // A stacked device may have no queue.
 	if boot := readText(root, "proc/sys/kernel/random/boot_id"); boot != "" && number != "" {
 		d.ID = boot + "/" + number
 	}
 	return d
+}
+
+// diskBelow returns the number of the disk that holds a partition, or a stacked device such as those of dm-crypt and LVM.
+// A device that spans several disks counts as a disk itself.
+func diskBelow(root fs.FS, number string, layers int) string {
+	dir := devices + number
+	if target, err := fs.ReadLink(root, dir); err == nil && readText(root, dir+"/partition") != "" {
+		number = readText(root, path.Join(devices, target, "../dev"))
+		dir = devices + number
+	}
+	lower, _ := fs.ReadDir(root, dir+"/slaves") // A disk has none.
+	if len(lower) == 0 || layers == 0 {
+		return number
+	}
+	var disks []string
+	for _, entry := range lower {
+		disks = append(disks, diskBelow(root, readText(root, path.Join(dir, "slaves", entry.Name(), "dev")), layers-1))
+	}
+	if len(slices.Compact(disks)) > 1 || disks[0] == "" {
+		return number
+	}
+	return disks[0]
 }
 
 // Totals returns what the disk has done so far, or zero if the kernel does not count it.

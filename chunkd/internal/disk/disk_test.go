@@ -2,6 +2,7 @@ package disk
 
 import (
 	"io/fs"
+	"path"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -26,6 +27,41 @@ func TestAPartitionBelongsToItsDisk(t *testing.T) {
 	}
 	if d := Find(root, unix.Mkdev(0, 7)); d.ID != "boot/0:7" || d.WriteCache || d.Totals() != (Work{}) {
 		t.Errorf("a file system without a block device is %s, totals %v", d.ID, d.Totals())
+	}
+}
+
+func TestAMappedDeviceBelongsToTheOneDiskBelowIt(t *testing.T) {
+	root := fstest.MapFS{"proc/sys/kernel/random/boot_id": {Data: []byte("boot\n")}}
+	add := func(dir, number string, below ...string) {
+		root["sys/dev/block/"+number] = &fstest.MapFile{Data: []byte("../../" + dir), Mode: fs.ModeSymlink}
+		root["sys/"+dir+"/dev"] = &fstest.MapFile{Data: []byte(number + "\n")}
+		for _, lower := range below {
+			root["sys/"+dir+"/slaves/"+path.Base(lower)] = &fstest.MapFile{Data: []byte("../../" + lower), Mode: fs.ModeSymlink}
+		}
+	}
+	add("nvme0n1", "259:0")
+	add("nvme0n1/p1", "259:1")
+	add("nvme0n1/p2", "259:2")
+	add("nvme1n1", "259:3")
+	root["sys/nvme0n1/p1/partition"] = &fstest.MapFile{Data: []byte("1\n")}
+	root["sys/nvme0n1/p2/partition"] = &fstest.MapFile{Data: []byte("2\n")}
+	root["sys/nvme0n1/queue/nr_requests"] = &fstest.MapFile{Data: []byte("1023\n")}
+	add("dm-0", "253:0", "nvme0n1/p1")
+	add("dm-1", "253:1", "dm-0", "nvme0n1/p2")
+	add("dm-2", "253:2", "nvme0n1", "nvme1n1")
+	add("dm-3", "253:3", "dm-2")
+	for minor, want := range []struct {
+		what, id string
+		requests int
+	}{
+		{"an encrypted partition", "boot/259:0", 1023},
+		{"a logical volume on two parts of one disk", "boot/259:0", 1023},
+		{"a stripe over two disks", "boot/253:2", 0},
+		{"an encrypted stripe", "boot/253:2", 0},
+	} {
+		if d := Find(root, unix.Mkdev(253, uint32(minor))); d.ID != want.id || d.Requests != want.requests {
+			t.Errorf("%s is on %s with %d requests, want %s with %d", want.what, d.ID, d.Requests, want.id, want.requests)
+		}
 	}
 }
 

@@ -7,8 +7,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // The default queue depth stays within these bounds. The scheduler finds the best depth below it.
@@ -52,16 +50,8 @@ func groupLimit(root fs.FS) int64 {
 	return lowest
 }
 
-// QueueDepth is the default depth for the block device with the given number: what the kernel
-// queues for it.
-func QueueDepth(root fs.FS, device uint64) int {
-	dir := fmt.Sprintf("sys/dev/block/%d:%d", unix.Major(device), unix.Minor(device))
-	depth, ok := readNumber(root, dir+"/queue/nr_requests")
-	if target, err := fs.ReadLink(root, dir); !ok && err == nil { // a partition lies in its disk's directory
-		depth, _ = readNumber(root, path.Join(path.Dir(dir), target, "../queue/nr_requests"))
-	}
-	return int(min(max(depth, leastDepth), mostDepth))
-}
+// QueueDepth is the default depth for a disk for which the kernel queues some requests, or 0 if that is unknown.
+func QueueDepth(requests int) int { return min(max(requests, leastDepth), mostDepth) }
 
 func readNumber(root fs.FS, name string) (int64, bool) {
 	text, err := fs.ReadFile(root, name)

@@ -3,15 +3,12 @@ package sizing
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
-
-	"golang.org/x/sys/unix"
 
 	"strake/chunkd/store"
 	"strake/internal/errs"
@@ -112,18 +109,9 @@ func TestUsableMemoryFollowsTheMachineAndTheControlGroup(t *testing.T) {
 }
 
 func TestQueueDepthFollowsTheDrive(t *testing.T) {
-	link := func(to string) *fstest.MapFile { return &fstest.MapFile{Mode: fs.ModeSymlink, Data: []byte(to)} }
-	root := fstest.MapFS{
-		"sys/devices/a/queue/nr_requests": text("256\n"),
-		"sys/devices/a/a1/partition":      text("1\n"),
-		"sys/devices/b/queue/nr_requests": text("1023\n"),
-		"sys/dev/block/8:0":               link("../../devices/a"),
-		"sys/dev/block/8:1":               link("../../devices/a/a1"),
-		"sys/dev/block/8:2":               link("../../devices/b"),
-	}
-	for minor, want := range []int{256, 256, mostDepth, leastDepth} {
-		if got := QueueDepth(root, unix.Mkdev(8, uint32(minor))); got != want {
-			t.Errorf("device 8:%d: depth %d, want %d", minor, got, want)
+	for requests, want := range map[int]int{256: 256, 1023: mostDepth, 0: leastDepth} {
+		if got := QueueDepth(requests); got != want {
+			t.Errorf("a disk with %d requests: depth %d, want %d", requests, got, want)
 		}
 	}
 }
