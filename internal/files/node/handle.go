@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"io"
+	"syscall"
 
 	"strake/internal/errs"
 	"strake/internal/files"
@@ -35,7 +36,7 @@ func (h *Handle) Attr() (attr Attr, generation uint64) {
 }
 
 // ReadAt reads len(p) bytes, or fewer at the end of the file. It fails with ESTALE if the data was freed
-// while the node had no session.
+// while the node had no session. A reader of a cache gets ENOENT instead, also for data that the cell has lost.
 func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) {
 	return h.read(ctx, p, off, false)
 }
@@ -53,12 +54,22 @@ func (h *Handle) ReadCopy(ctx context.Context, p []byte, off uint64) (int, error
 func (h *Handle) read(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
 	n, err := h.f.read(ctx, p, off, asCopy)
 	if h.f.fs.cache && files.Damaged(err) {
+		h.f.fs.cfg.Log.Warn("a file of the cache cannot be read, and is removed", "inode", h.f.inode, "err", err)
 		h.f.evict(ctx)
 	}
 	if lost := h.Err(); lost != nil { // The bytes may lack the handle's own writes.
 		return 0, lost
 	}
+	if h.isMiss(err) {
+		return 0, syscall.ENOENT
+	}
 	return n, err
+}
+
+// isMiss reports whether the error of a read means that a cache no longer has the file. The reader is then told what a
+// later open would tell it, because some inference engines survive no other error. Only a read can find most damage.
+func (h *Handle) isMiss(err error) bool {
+	return h.f.fs.cache && !h.write && (files.Damaged(err) || err == syscall.ESTALE)
 }
 
 // Reloads returns a number that rises whenever the open file takes another node's changes.

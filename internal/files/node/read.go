@@ -78,7 +78,7 @@ func (f *file) missing(ctx context.Context) error {
 // evict has a cache remove a file that cannot be read. Its users would otherwise find it again and again, and never replace it.
 func (f *file) evict(ctx context.Context) {
 	r := &filespb.Request{Op: &filespb.Request_Evict{Evict: &filespb.Evict{Inode: uint64(f.inode)}}}
-	_, _ = f.fs.call(ctx, r, nil) // The reader gets the error of its read, and the next one tries again.
+	_, _ = f.fs.call(ctx, r, nil) // The read fails in any case, and the next one tries again.
 }
 
 // readWritten reads a file that is open for writing.
