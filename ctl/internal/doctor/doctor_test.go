@@ -107,8 +107,12 @@ var kernelFaults = []fault{
 	{"warning gpudirect", "no RDMA port", func(m *fake) { m.asNode(); m.remove("/sys/class/infiniband") }},
 	{"warning gpudirect", "IOMMU", func(m *fake) { m.asNode(); m.put(gpu0+"/iommu_group/type", "DMA-FQ") }},
 	{"ok gpudirect", "ready", func(m *fake) { m.asNode(); m.put(gpu0+"/iommu_group/type", "DMA-FQ"); m.Arch = "arm64" }},
-	{"warning gpudirect", "allow_compat_mode", func(m *fake) { m.asNode(); m.put(cufileConfig, `// "allow_compat_mode": false`) }},
-	{"ok gpudirect", "ready", func(m *fake) { m.asNode(); m.put(cufileConfig, "{\r\n \"allow_compat_mode\" : false,\r\n}") }},
+	{"ok gpudirect", "ready", func(m *fake) { m.asNode(); m.put(cufileConfig, `{"allow_compat_mode": true}`) }},
+	{"ok gpudirect", "ready", func(m *fake) { m.asNode(); m.put(cufileConfig, `// "allow_compat_mode": false`) }},
+	{"warning gpudirect", "set allow_compat_mode to true", func(m *fake) {
+		m.asNode()
+		m.put(cufileConfig, "{\r\n \"allow_compat_mode\" : false,\r\n}")
+	}},
 	{"ok gpudirect", "no NVIDIA GPU", func(m *fake) { m.asNode(); m.put(gpu0+"/class", "0x068000") }},
 	{"unchecked gpudirect", "gdscheck", (*fake).asNode},
 	{"warning agent", "systemctl enable", (*fake).asNode},

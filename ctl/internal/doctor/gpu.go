@@ -24,8 +24,8 @@ func (m Machine) GPUs() []string {
 	})
 }
 
-// checkGPUDirect checks what GPUDirect Storage needs. strake works without it, so nothing
-// here is a Problem.
+// checkGPUDirect checks what GPUDirect Storage needs for volumes, and that cuFile may copy, which is its only way to
+// read a mount. strake works without cuFile, so nothing here is a Problem.
 func (e *Exam) checkGPUDirect(_ context.Context, f *findings) {
 	gpus := e.GPUs()
 	switch {
@@ -38,18 +38,19 @@ func (e *Exam) checkGPUDirect(_ context.Context, f *findings) {
 		f.add(Warning, "the NVIDIA driver is not loaded").fix("install it, and check with nvidia-smi")
 	}
 	if e.module("nvidia_fs") != moduleLoaded {
-		f.add(Warning, "nvidia_fs is not loaded, so cuFile copies through host memory").fix("if you use cuFile, install GPUDirect Storage, then: modprobe nvidia_fs")
+		f.add(Warning, "nvidia_fs is not loaded, so cuFile copies through host memory").fix("if you use cuFile on volumes, install GPUDirect Storage, then: modprobe nvidia_fs")
 	}
 	if !slices.ContainsFunc(e.rdmaPorts(), func(p rdmaPort) bool { return p.active }) {
-		f.add(Warning, "no RDMA port is active, and only NVMe/RDMA gives a direct path to the GPU").fix("if you use cuFile, see \"GPUDirect Storage\" in docs/nvme.md")
+		f.add(Warning, "no RDMA port is active, and only NVMe/RDMA gives a direct path to the GPU").fix("if you use cuFile on volumes, see \"GPUDirect Storage\" in docs/nvme.md")
 	}
 	translated := func(gpu string) bool { return strings.HasPrefix(e.read(pciDir, gpu, "iommu_group/type"), "DMA") }
 	if e.Arch == "amd64" && slices.ContainsFunc(gpus, translated) { // NVIDIA's Arm systems need the IOMMU
 		f.add(Warning, "the IOMMU translates the GPUs' DMA, which slows or breaks the direct path").
-			fix("if you use cuFile, boot with amd_iommu=off or intel_iommu=off; some platforms also support iommu=pt")
+			fix("if you use cuFile on volumes, boot with amd_iommu=off or intel_iommu=off; some platforms also support iommu=pt")
 	}
-	if e.exists(cufileConfig) && !compatOff.MatchString(e.read(cufileConfig)) {
-		f.add(Warning, "cuFile falls back to copying without an error").fix("set allow_compat_mode to false in %s", cufileConfig)
+	if compatOff.MatchString(e.read(cufileConfig)) {
+		f.add(Warning, "cuFile may not copy through host memory, so it cannot read the files of a strake mount").
+			fix("if you use cuFile on a mount, set allow_compat_mode to true in %s", cufileConfig)
 	}
 	if len(f.list) == 0 {
 		f.add(OK, "the NVIDIA driver, nvidia_fs, an RDMA port and the IOMMU are ready")
