@@ -1,0 +1,116 @@
+{{- /* These templates apply the values to an object of the base. They change .object in place, and print nothing. */ -}}
+
+{{- define "strake.object" }}
+  {{- $object := .object }}
+  {{- $release := .root.Release }}
+  {{- $labels := dict "app.kubernetes.io/instance" $release.Name "app.kubernetes.io/managed-by" $release.Service }}
+  {{- $_ := merge $object.metadata (dict "labels" $labels) }}
+  {{- if not (has $object.kind (list "CSIDriver" "StorageClass" "ClusterRole" "ClusterRoleBinding")) }}
+    {{- $_ = set $object.metadata "namespace" $release.Namespace }}
+  {{- end }}
+  {{- range $object.subjects }}
+    {{- $_ = set . "namespace" $release.Namespace }}
+  {{- end }}
+
+  {{- /* Running pods need these to keep their mounts, and to unmount them, after an uninstall. */}}
+  {{- if or (has $object.kind (list "DaemonSet" "CSIDriver")) (and (eq $object.kind "ConfigMap") .root.Values.csi.enabled) }}
+    {{- $_ = merge $object.metadata (dict "annotations" (dict "helm.sh/resource-policy" "keep")) }}
+  {{- end }}
+
+  {{- if eq $object.kind "ConfigMap" }}
+    {{- $_ = mergeOverwrite $object.data (include "strake.config" .root | fromJson) }}
+  {{- else if eq $object.kind "StorageClass" }}
+    {{- include "strake.storageClass" . }}
+  {{- else if has $object.kind (list "StatefulSet" "Deployment" "DaemonSet") }}
+    {{- include "strake.workload" . }}
+  {{- end }}
+  {{- if eq $object.metadata.name "strake-csi-launcher" }}
+    {{- include "strake.launcherHook" . }}
+  {{- end }}
+{{- end }}
+
+{{- define "strake.storageClass" }}
+  {{- $values := .root.Values.storageClass }}
+  {{- $_ := set .object.metadata "name" $values.name }}
+  {{- if $values.default }}
+    {{- $_ = merge .object.metadata (dict "annotations" (dict "storageclass.kubernetes.io/is-default-class" "true")) }}
+  {{- end }}
+  {{- if ne $values.reclaimPolicy "Delete" }}
+    {{- $_ = set .object "reclaimPolicy" $values.reclaimPolicy }}
+  {{- end }}
+  {{- if ne $values.volumeBindingMode "Immediate" }}
+    {{- $_ = set .object "volumeBindingMode" $values.volumeBindingMode }}
+  {{- end }}
+  {{- include "strake.put" (list .object "parameters" (include "strake.strings" $values.parameters | fromJson)) }}
+  {{- include "strake.put" (list .object "mountOptions" $values.mountOptions) }}
+{{- end }}
+
+{{- define "strake.workload" }}
+  {{- $all := .root.Values }}
+  {{- $spec := .object.spec }}
+  {{- $component := get .object.metadata.labels "app.kubernetes.io/component" }}
+  {{- $key := get (dict "csi-controller" "controller" "csi-node" "nodePlugin" "csi-launcher" "launcher") $component | default $component }}
+  {{- $values := get $all $key }}
+  {{- $placement := ternary $all.nodes $values (eq .object.kind "DaemonSet") }}
+  {{- include "strake.pod" (dict "root" .root "template" $spec.template "values" $values "placement" $placement) }}
+  {{- if hasKey $spec "replicas" }}
+    {{- $_ := set $spec "replicas" (int $values.replicas) }}
+  {{- end }}
+  {{- range $spec.volumeClaimTemplates }}
+    {{- $_ := set .spec.resources.requests "storage" (trimSuffix "B" $values.storage.size) }}
+    {{- include "strake.put" (list .spec "storageClassName" $values.storage.className) }}
+  {{- end }}
+
+  {{- $pod := $spec.template.spec }}
+  {{- $main := first $pod.containers }}
+  {{- if eq $key "meta" }}
+    {{- include "strake.setFlag" (list $main "--bootstrap" (toString (int $values.replicas))) }}
+  {{- else if eq $key "chunkd" }}
+    {{- include "strake.setEnv" (list $main "STRAKE_CHUNKD_DOMAIN" $values.failureDomain) }}
+  {{- else if eq $key "agent" }}
+    {{- include "strake.agent" (dict "pod" $pod "values" $values) }}
+  {{- else if has $key (list "controller" "nodePlugin") }}
+    {{- include "strake.tenants" (dict "container" $main "values" $all.tenants) }}
+  {{- end }}
+  {{- include "strake.containers" (dict "root" .root "pod" $pod "values" $values) }}
+{{- end }}
+
+{{- define "strake.tenants" }}
+  {{- $args := .container.args }}
+  {{- range $namespace, $tenant := include "strake.strings" .values.byNamespace | fromJson }}
+    {{- $args = append $args (printf "--namespace-tenant=%s=%s" $namespace $tenant) }}
+  {{- end }}
+  {{- range .values.shared }}
+    {{- $args = append $args (print "--shared-tenant=" .) }}
+  {{- end }}
+  {{- range .values.backup }}
+    {{- $args = append $args (print "--backup-tenant=" .) }}
+  {{- end }}
+  {{- $_ := set .container "args" $args }}
+{{- end }}
+
+{{- define "strake.agent" }}
+  {{- $agent := first .pod.containers }}
+  {{- range $name, $values := pick .values "cache" "buffer" }}
+    {{- $prefix := print "STRAKE_AGENT_" (upper $name) }}
+    {{- if $values.enabled }}
+      {{- include "strake.setEnv" (list $agent (print $prefix "_SIZE") $values.size) }}
+      {{- range $.pod.volumes }}
+        {{- if eq .name $name }}
+          {{- $_ := set .hostPath "path" (clean $values.hostPath) }}
+        {{- end }}
+      {{- end }}
+    {{- else }}
+      {{- include "strake.setFlag" (list $agent (printf "--%s-dir" $name) "") }}
+      {{- include "strake.remove" (list $agent "env" (print $prefix "_DIR")) }}
+      {{- include "strake.remove" (list $agent "env" (print $prefix "_SIZE")) }}
+      {{- include "strake.remove" (list $agent "volumeMounts" $name) }}
+      {{- include "strake.remove" (list $.pod "volumes" $name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- /* strake.config prints the ConfigMap's data as JSON. */ -}}
+{{- define "strake.config" }}
+  {{- set (include "strake.strings" .Values.config | fromJson) "STRAKE_CELL" .Values.cell.address | toJson }}
+{{- end }}

@@ -1,0 +1,29 @@
+{{- /*
+The chart defines no object itself. It reads the manifests that base/kustomization.yaml lists,
+applies the values to them, and compares the result with the cluster before it prints anything.
+
+The Namespace is left out, because uninstalling it would delete the servers' claims.
+*/ -}}
+{{- include "strake.checkValues" . }}
+{{- $objects := list }}
+{{- range $file := without (.Files.Get "base/kustomization.yaml" | fromYaml).resources "csi/namespace.yaml" }}
+  {{- $part := ternary $.Values.csi $.Values.cell (hasPrefix "csi/" $file) }}
+  {{- if or $part.enabled (eq $file "config.yaml") }}
+    {{- $text := $.Files.Get (print "base/" $file) | replace "/var/lib/kubelet" (clean $.Values.csi.kubeletDir) }}
+    {{- range splitList "\n---\n" $text }}
+      {{- $object := fromYaml . }}
+      {{- if or (ne $object.kind "StorageClass") $.Values.storageClass.create }}
+        {{- include "strake.object" (dict "root" $ "object" $object) }}
+        {{- $objects = append $objects $object }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- if not $objects }}
+  {{- fail "The chart's directory base is missing. It is a link to deploy/kubernetes, so copy the chart with `helm package` or `cp -rL`." }}
+{{- end }}
+{{- include "strake.checkCluster" (dict "root" . "objects" $objects) }}
+{{- range $objects }}
+---
+{{ toYaml . }}
+{{- end }}
