@@ -1,6 +1,7 @@
 package feedback
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -35,6 +36,7 @@ type class struct {
 	// lastThrottled is when its requests last waited for the ceiling, or the ceiling was cut or adopted.
 	lastThrottled time.Duration
 	lastCut       time.Duration
+	descent       descent
 }
 
 func (cl *class) slowed() bool { return cl.Work > 0 }
@@ -147,8 +149,8 @@ func (c *Controller) suspect(now time.Duration) *class {
 	return nil
 }
 
-// cut multiplies the suspect's ceiling by a factor below 1.
-func (c *Controller) cut(now time.Duration, factor float64, large bool) {
+// cut multiplies the suspect's ceiling by a factor below 1. isSteep says that the miss lasts, and is clearly beyond the objective.
+func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool) {
 	cl := c.suspect(now)
 	// Slowing one more class takes the full debt, so that a few late requests by chance do not cause it.
 	if cl == nil || !cl.slowed() && c.debt < engageAt {
@@ -160,7 +162,16 @@ func (c *Controller) cut(now time.Duration, factor float64, large bool) {
 	if large {
 		c.settledAt = now + settleTime
 	}
-	cl.Work = max(c.floor(cl), int64(float64(cl.level())*factor))
+	level, lowered := cl.level(), max(c.floor(cl), int64(float64(cl.level())*factor))
+	switch softFloor := cl.descent.softFloor(now); {
+	case isSteep:
+		cl.descent = descent{}
+	case softFloor > 0:
+		lowered = max(lowered, min(softFloor, cmp.Or(cl.Work, softFloor)))
+	case !cl.slowed():
+		cl.descent = descent{from: level}
+	}
+	cl.Work = lowered
 	cl.lastThrottled = now
 	cl.lastCut = now
 }

@@ -2,6 +2,7 @@ package feedback
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -357,5 +358,27 @@ func TestTrainingIsNotSlowedForACheckpointThatHasNotSlowedDownYet(t *testing.T) 
 			}
 			writes = append(writes, allowed)
 		}
+	}
+}
+
+func TestAMildMissThatTheLoadCausesIsCorrected(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		c.wanted[high] = 1.4 * knee
+		c.run(20 * time.Second)
+		c.want("the late share", c.run(10*time.Minute).late, 0, allowed)
+	})
+}
+
+// On a busy machine, nearly 1% of the requests can be late at any rate. Slowing must not creep down to the floor for those.
+func TestSlowingThatDoesNotHelpIsUndone(t *testing.T) {
+	for _, share := range []float64{0.007, 0.009} {
+		eachRate(t, func(c *cell) {
+			c.tenants[0] = constant(share)
+			c.want(fmt.Sprint("the rate at first, with a late share of ", share), c.run(30 * time.Second).mean[high], 0.6*full, full+1)
+			c.want(fmt.Sprint("the rate, with a late share of ", share), c.run(10 * time.Minute).mean[high], 0.8*full, full+1)
+			c.tenants[0] = crowded
+			c.run(3 * time.Second)
+			c.want("the late share once the load is the cause", c.run(20*time.Second).late, 0, 2*allowed)
+		})
 	}
 }

@@ -17,13 +17,15 @@
 // Each chunk server also has a guard of its own (chunkd/internal/protect), which acts until this loop has caught up.
 //
 // controller.go collects the reports, step.go decides whether to slow down or speed up and by how much,
-// ceilings.go applies that to a class, and tenants.go finds the tenants that slowing does not help.
+// ceilings.go applies that to a class, descent.go undoes a slowing that has not helped, and tenants.go finds the tenants that
+// slowing does not help.
 //
 // # Invariants
 //
 //   - A class is slowed only while the classes of lower weight are at their floors, or too small to be the cause.
 //   - A class that is too small to be the cause is not slowed.
 //   - No ceiling is below its floor. The floor is high unless the servers themselves have measured a miss.
+//   - A mild miss does not keep lowering a ceiling if the lower ceiling has as many late requests as the higher one.
 //   - A tenant that still misses the objective with every class at its floor stops holding them there.
 //   - Ceilings apply only on servers at which the objective was missed.
 //   - A ceiling does not change while its class pauses, so the next burst starts at it.

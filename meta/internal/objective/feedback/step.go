@@ -99,7 +99,7 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally)
 	}
 	c.debt = clamp(c.debt+min(requests.late-requests.tolerated(), stepDebt), engageAt)
-	change := c.change(requests)
+	change, isSteep := c.change(requests), c.lastingExcess(requests) > steepExcess
 	c.previous = [stallSteps]stepOutcome{c.previous[1], requests.outcome()}
 
 	switch {
@@ -108,7 +108,12 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 	case change >= 0:
 		c.raise(math.Exp(change))
 	default:
-		c.cut(now, math.Exp(change), change <= -largeCut)
+		c.cut(now, math.Exp(change), change <= -largeCut, isSteep)
+	}
+	for _, cl := range c.lower {
+		if cl.slowed() && cl.load.Work > 0 {
+			cl.judgeDescent(now, requests.tally)
+		}
 	}
 }
 
@@ -125,10 +130,13 @@ func (c *Controller) change(requests sample) float64 {
 	if !c.previous[0].missed || !c.previous[1].missed {
 		return max(proportional, -firstCut)
 	}
-	// The miss lasts. The mildest of its steps sets the cut, so that one stall cannot cause a deep one.
-	excess := max(1, min(requests.outcome().excess, c.previous[0].excess, c.previous[1].excess))
-	steep := -steepness * math.Log(excess)
+	steep := -steepness * math.Log(max(1, c.lastingExcess(requests)))
 	return max(min(proportional, steep), -maxCut)
+}
+
+// lastingExcess returns the excess of the mildest of the last steps, so that one stall cannot cause a deep cut.
+func (c *Controller) lastingExcess(requests sample) float64 {
+	return min(requests.outcome().excess, c.previous[0].excess, c.previous[1].excess)
 }
 
 // standDown forgets where and how the objective was missed, once it is met with no class slowed.
