@@ -18,6 +18,7 @@ import (
 	"strake/client/internal/session"
 	"strake/client/internal/volume"
 	"strake/internal/layout"
+	"strake/internal/leaderlink"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
 	"strake/internal/yield"
@@ -149,6 +150,7 @@ func (c Config) withDefaults() Config {
 type Cell struct {
 	*admin.Client // the administrative methods, such as CreateVolume and Status
 	fileLink
+	leaderLink
 
 	cfg     Config
 	session *session.Session
@@ -157,6 +159,9 @@ type Cell struct {
 
 	rdmaWorks *atomic.Bool // see checkRDMA
 }
+
+// leaderLink has an unexported name, so that embedding it adds no field to the API.
+type leaderLink = leaderlink.Link
 
 // Dial connects to a cell and opens a session there. It fails within 5 s when no
 // metadata server answers; the error names the address tried and the reason.
@@ -178,6 +183,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.leaderLink = leaderlink.New(c.session.Conn.Leader())
 	c.keepCredentials(ctx)
 	t := cfg.transport
 	if t == nil {

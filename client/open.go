@@ -6,6 +6,8 @@ import (
 	"strake/client/internal/volume"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/leaderlink"
+	"strake/internal/opspb"
 	"strake/proto/pb"
 )
 
@@ -34,7 +36,7 @@ type OpenOptions struct {
 
 // Open opens a volume, or a snapshot (volume@snapshot) for reading. If the previous
 // writer did not close the volume, opening it for writing recovers it first; every
-// flushed write is preserved.
+// flushed write is preserved. Reading a standby's replica opens its newest step.
 //
 // Errors: ErrNotFound, ErrLeaseHeld (names the holder), ErrUndecided (names the server
 // and shard that must come back), ErrUnavailable. If ctx ends before the metadata
@@ -80,6 +82,9 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 		h, o.salvage.Cut, err = c.volumes.OpenDamaged(ctx, n, flow)
 	default:
 		h, err = c.volumes.OpenReader(ctx, n, flow)
+		if errs.KindOf(err) == errs.ReadOnly {
+			h, err = c.openNewestStep(ctx, n, flow, err)
+		}
 	}
 	if err == nil && !o.Write && o.Resume != nil {
 		err = h.ResumeReader(ctx, volume.Position(*o.Resume))
@@ -88,6 +93,15 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 		return nil, errs.Wrap(err, "%s", op)
 	}
 	return &Volume{c, h}, nil
+}
+
+// openNewestStep opens what the name of a standby's replica stands for, or else returns the refusal to open the volume itself.
+func (c *Cell) openNewestStep(ctx context.Context, n layout.VolumeName, flow volume.Flow, refusal error) (*volume.Handle, error) {
+	replica, _ := opspb.NewStandbysClient(leaderlink.Of(c)).GetReplica(ctx, &opspb.GetReplicaRequest{Tenant: n.Tenant, Volume: n.Volume})
+	if replica.GetNewest() == nil {
+		return nil, refusal
+	}
+	return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Name: replica.Newest.Snapshot}, flow)
 }
 
 // OpenSnapshot opens a snapshot or a tag for reading, as `volume@name` or, for a tag,

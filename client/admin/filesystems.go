@@ -38,7 +38,7 @@ type FileSystemInfo struct {
 	Health      string `json:"health"`       // as in VolumeInfo
 	// Format is 2 if it can hold hard links, pipes, sockets and extended attributes, and otherwise 1.
 	Format int `json:"format"`
-	// State is serving, starting, restoring or failing. The fields below are those of the name server's last report.
+	// State is serving, starting, restoring, standby or failing. The fields below are those of the name server's last report.
 	State     string `json:"state"`
 	Problem   string `json:"problem,omitempty"`
 	Server    uint64 `json:"server"` // the chunk server that runs the name server
@@ -58,6 +58,8 @@ func (c *Client) fileSystemInfo(fs *filespb.FileSystem) FileSystemInfo {
 	}
 	if info.Problem != "" {
 		info.State = "failing"
+	} else if fs.Standby {
+		info.State = "standby"
 	} else if fs.Restoring {
 		info.State = "restoring"
 	} else if s.GetReady() {

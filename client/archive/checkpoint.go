@@ -75,6 +75,12 @@ func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cel
 				"to undo that, remove it and restore it into another run with --as", about.Step, run, latest.Step)
 		}
 	}
+	return saveCheckpoint(ctx, r, m, metadata, cell, run, o)
+}
+
+// saveCheckpoint replaces a checkpoint of the same step.
+func saveCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, metadata []byte, cell *client.Cell, run string, o RestoreOptions) error {
+	about := m.Checkpoint
 	save, err := checkpoint.Begin(ctx, cell, run, about.Step)
 	if err != nil {
 		return err

@@ -39,10 +39,13 @@ type RestoreOptions struct {
 	Progress Progress
 	// SkipRemoved makes RestoreAll leave out the volumes that had been removed.
 	SkipRemoved bool
+	// Full copies all data, and shares none with the volume's other snapshots.
+	Full bool
 }
 
 // Restore copies an archive into a cell. If the volume does not exist, it is created with the
-// snapshot's content and the archived settings. If it does, it gains the snapshot and is otherwise unchanged. A checkpoint
+// snapshot's content and the archived settings. If it does, it gains the snapshot and is otherwise unchanged. If it has a
+// snapshot with the content of another archive, only the difference is copied, and the two share the other blocks. A checkpoint
 // is saved under its run and step, and becomes the run's most recent. A file system's archive needs a
 // name that is new, or an empty file system. The result has the restored name.
 //
@@ -105,6 +108,9 @@ func (j *restorer) restore(ctx context.Context) (result Result, err error) {
 	if err = j.run(ctx); err == nil && errors.Is(absent, errs.NotFound) {
 		j.restoreReservation(ctx)
 	}
+	if j.shares {
+		result.Transferred = j.written
+	}
 	return result, err
 }
 
@@ -120,6 +126,8 @@ type restorer struct {
 	o        RestoreOptions
 
 	staging bool     // the target is an evicted tag
+	shares  bool     // the scratch volume is a clone of a base
+	written int64    // to that clone, in bytes
 	dropped []string // archived settings that the cell has refused
 }
 
@@ -128,8 +136,15 @@ func scratchName(to layout.VolumeName, digest string, size int64) string {
 	return layout.VolumeName{Tenant: to.Tenant, Volume: fmt.Sprintf("%s%.40s.%x", layout.ScratchPrefix, to.Volume, job[:6])}.String()
 }
 
-func (j *restorer) scratch() string {
-	return scratchName(j.to, j.manifest.Images[0].Digest.String(), j.manifest.Images[0].Size)
+func (j *restorer) scratch() string { return j.scratchFor(j.shares) }
+
+// scratchFor gives a clone another name, because a full restore would take it for its own unfinished work.
+func (j *restorer) scratchFor(shares bool) string {
+	job := j.manifest.Images[0].Digest.String()
+	if shares {
+		job += " on a base"
+	}
+	return scratchName(j.to, job, j.manifest.Images[0].Size)
 }
 
 // check reports whether the target has the archive's data, and fails if it may have other data.
@@ -194,12 +209,17 @@ func (j *restorer) run(ctx context.Context) error {
 	}
 	switch errs.KindOf(err) {
 	case errs.OK, errs.NoSpace, errs.Corrupt, errs.AlreadyExists, errs.InvalidArgument: // the next attempt would not get further
-		_ = j.cell.RemoveVolume(ctx, j.scratch(), true) // it is usually gone
+		for _, shares := range []bool{false, true} {
+			if _, absent := j.cell.Volume(ctx, j.scratchFor(shares)); absent == nil {
+				_ = j.cell.RemoveVolume(ctx, j.scratchFor(shares), true) // Another process may be using it.
+			}
+		}
 	}
 	return err
 }
 
 func (j *restorer) attempt(ctx context.Context) error {
+	j.chooseScratch(ctx)
 	complete, err := j.cell.Snapshot(ctx, j.scratch()+completeSuffix)
 	if errors.Is(err, errs.NotFound) {
 		complete, err = j.fill(ctx)
@@ -210,7 +230,7 @@ func (j *restorer) attempt(ctx context.Context) error {
 	case j.staging && complete.Kind == format.KindTag && !complete.Ready:
 		return errRetry // the cell accepts only data whose digest it has computed itself
 	}
-	return orRetry(j.cell.AdoptSnapshot(ctx, complete.ID, j.to.String(), j.staging))
+	return orRetry(j.adopt(ctx, complete.ID))
 }
 
 // watchScratch estimates the progress of another process from its scratch volume.
@@ -223,8 +243,11 @@ func watchScratch(ctx context.Context, cell *client.Cell, scratch string, total 
 	}
 }
 
-// createScratch creates the scratch volume, and reports whether it will become a new volume.
+// createScratch creates the scratch volume, and reports whether it will become a new volume. A clone only gets its size.
 func (j *restorer) createScratch(ctx context.Context, size int64) (isNew bool, _ error) {
+	if j.shares {
+		return false, orRetry(resize(ctx, j.cell, j.scratch(), size))
+	}
 	create := func(o client.VolumeOptions) error {
 		o.Size, o.Overcommit = size, true
 		_, err := j.cell.CreateVolume(ctx, j.scratch(), o)
@@ -260,7 +283,13 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 	if complete, err = j.cell.Snapshot(ctx, j.scratch()+completeSuffix); !errors.Is(err, errs.NotFound) {
 		return complete, err
 	}
-	if err := transfer.Download(ctx, j.repo, image, j.read, vol, (&meter{report: j.o.Progress, phase: "restoring", total: image.Content}).add); err != nil {
+	progress := (&meter{report: j.o.Progress, phase: "restoring", total: image.Content}).add
+	if j.shares {
+		err = j.update(ctx, vol, progress)
+	} else {
+		err = transfer.Download(ctx, j.repo, image, j.read, vol, progress)
+	}
+	if err != nil {
 		return complete, err
 	}
 	if isNew {

@@ -38,6 +38,7 @@ func (s *Store) Salvage(ctx context.Context, cell *client.Cell, name string, o R
 }
 
 func (s *Store) salvage(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (Salvaged, error) {
+	o.Full = true
 	job, err := s.newRestorer(ctx, cell, name, o)
 	if err != nil {
 		return Salvaged{}, err

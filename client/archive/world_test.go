@@ -178,6 +178,9 @@ type world struct {
 	store   *archive.Store
 
 	jobsUseBucket bool // the chunk servers find the bucket in memory under any URL
+	// jobRequest, if set, sees each request of a job with the file of its credentials, and may refuse it. jobBytes counts what they move.
+	jobRequest atomic.Pointer[func(credentials, request string) error]
+	jobBytes   atomic.Int64
 }
 
 // bucketJobs runs the jobs of a chunk server on the world's bucket.
@@ -192,8 +195,12 @@ func (b bucketJobs) RunArchiveJob(ctx context.Context, r *pb.RunArchiveJobReques
 		return nil, err
 	}
 	defer cell.Close()
+	objects := &process{bucket: b.w.bucket}
+	defer func() { b.w.jobBytes.Add(objects.moved) }()
 	return job.Runner{Open: func(p client.Policy) (store *archive.Store, err error) {
-		objects := &process{bucket: b.w.bucket}
+		if see := b.w.jobRequest.Load(); see != nil {
+			objects.before = func(request string) error { return (*see)(p.CredentialsFile, request) }
+		}
 		if strings.HasPrefix(p.URL, "s3://missing/") {
 			objects.before = func(string) error { return errs.New(errs.NotFound, "", "there is no such bucket") }
 		}

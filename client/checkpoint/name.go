@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"crypto/rand"
-	"crypto/sha256"
 	"fmt"
 	"strings"
 
@@ -26,9 +25,6 @@ const (
 	bufferedSuffix  = "@buffered"
 	heldSuffix      = "@held"
 	dataSuffix      = "@data"
-
-	// keyLength is the length of a shortened run name. Shorter names are used as they are.
-	keyLength = 24
 )
 
 // run is the parsed name of a training run.
@@ -59,12 +55,7 @@ func parseRun(op, tenant, name string) (run, error) {
 
 // prefix is the start of the names of the run's volumes, tenant included.
 func (r run) prefix() string {
-	key := r.Volume
-	if len(key) >= keyLength {
-		sum := sha256.Sum256([]byte(key))
-		key = fmt.Sprintf("%s-%x", key[:keyLength-11], sum[:5])
-	}
-	return layout.VolumeName{Tenant: r.Tenant, Volume: "ckpt." + key}.In(r.caller)
+	return layout.VolumeName{Tenant: r.Tenant, Volume: layout.CheckpointStem(r.Volume)}.In(r.caller)
 }
 
 func (r run) newID(step int64) string {

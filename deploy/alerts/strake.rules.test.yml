@@ -15,6 +15,25 @@ tests:
             exp_annotations: {summary: "the newest archive of late is 2h 0m 0s old", action: "strake policy ls", runbook_url: "docs/runbook.md#strakearchiveold"}
   - interval: 1m
     input_series:
+      - {series: 'strake_standby_lag_seconds{volume="late"}', values: '7200x20'}
+      - {series: 'strake_standby_interval_seconds{volume="late"}', values: '600x20'}
+      - {series: 'strake_standby_lag_seconds{volume="daily"}', values: '90000x20'}
+      - {series: 'strake_standby_interval_seconds{volume="daily"}', values: '86700x20'}
+      - {series: 'strake_standby_failing{volume="late"}', values: '1x20'}
+      - {series: 'strake_standby_failing{volume="daily"}', values: '1x5 0x15'}
+    alert_rule_test:
+      - alertname: StrakeStandbyBehind
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: page, volume: late}
+            exp_annotations: {summary: "the replica of late is 2h 0m 0s behind", action: "strake standby ls", runbook_url: "docs/runbook.md#strakestandbybehind"}
+      - alertname: StrakeStandbyFailing
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: ticket, volume: late}
+            exp_annotations: {summary: "the standby of late keeps failing", action: "strake standby ls", runbook_url: "docs/runbook.md#strakestandbyfailing"}
+  - interval: 1m
+    input_series:
       - {series: 'strake_cell_segments{cell="a",state="lost"}', values: '0 0 2x70'}
       - {series: 'strake_cell_segments{cell="b",state="lost"}', values: '0x72'}
     alert_rule_test:

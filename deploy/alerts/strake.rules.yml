@@ -178,6 +178,22 @@ groups:
           summary: "the policy of {{ $labels.volume }} keeps failing"
           action: "strake policy ls"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakepolicyfailing'
+      - alert: StrakeStandbyBehind
+        expr: strake_standby_lag_seconds > 3 * strake_standby_interval_seconds + 900
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "the replica of {{ $labels.volume }} is {{ $value | humanizeDuration }} behind"
+          action: "strake standby ls"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakestandbybehind'
+      - alert: StrakeStandbyFailing
+        expr: strake_standby_failing == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the standby of {{ $labels.volume }} keeps failing"
+          action: "strake standby ls"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakestandbyfailing'
   - name: strake-devices
     rules:
       - alert: StrakeRefuses

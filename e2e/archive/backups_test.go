@@ -17,10 +17,16 @@ import (
 
 // manual returns the strake commands of the first shell block under a heading of docs/archives.md.
 func (s *site) manual(heading string, replace ...string) (lines []string) {
-	text, err := os.ReadFile("../../docs/archives.md")
+	return s.blockOf("archives.md", heading, 0, replace...)
+}
+
+// blockOf returns the strake commands of a page's shell block, which it counts from 0 after a heading.
+func (s *site) blockOf(page, heading string, n int, replace ...string) (lines []string) {
+	text, err := os.ReadFile("../../docs/" + page)
 	s.must(err)
-	block := regexp.MustCompile("(?s)# " + heading + "\n.*?```sh\n(.*?)```").FindSubmatch(text)[1]
-	for line := range strings.Lines(strings.NewReplacer(append(replace, "s3://backup/cell1", store)...).Replace(string(block))) {
+	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
+	block := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)[n][1]
+	for line := range strings.Lines(strings.NewReplacer(append(replace, "s3://backup/cell1", store)...).Replace(block)) {
 		lines = append(lines, strings.TrimPrefix(strings.Split(line, "#")[0], "strake "))
 	}
 	return lines

@@ -1,6 +1,8 @@
 package layout
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -32,6 +34,16 @@ func IsScheduledSnapshot(name string) bool {
 
 // CheckpointPrefix starts the names of the volumes that hold checkpoints.
 const CheckpointPrefix = "ckpt."
+
+// CheckpointStem returns the start of the names of a run's volumes. It abbreviates a long name.
+func CheckpointStem(run string) string {
+	const abbreviated = 24
+	if len(run) >= abbreviated {
+		sum := sha256.Sum256([]byte(run))
+		run = fmt.Sprintf("%s-%x", run[:abbreviated-11], sum[:5])
+	}
+	return CheckpointPrefix + run
+}
 
 // ReservedFor says which part of strake finds its volumes by names like this one, or returns "".
 func ReservedFor(name string) string {

@@ -131,6 +131,17 @@ var methods = map[string]Policy{
 	"Space/ReserveSpace":            {meta, users, OwnVolume, audited},
 	"Space/SetCellSettings":         {meta, admins, Refused, audited},
 
+	"Standbys/BeginStep":      {meta, chunk, Refused, routine},
+	"Standbys/EndStep":        {meta, chunk, Refused, routine},
+	"Standbys/GetReplica":     {meta, users, OwnVolume, reading},
+	"Standbys/GetStandbyJob":  {meta, chunk, Refused, reading},
+	"Standbys/ListStandbys":   {meta, members, Refused, reading},
+	"Standbys/PromoteStandby": {meta, admins, Refused, lasting},
+	"Standbys/RemoveStandby":  {meta, admins, Refused, lasting},
+	"Standbys/ReportOffers":   {meta, chunk, Refused, routine},
+	"Standbys/ReportSource":   {meta, chunk, Refused, routine},
+	"Standbys/SetStandby":     {meta, admins, Refused, lasting},
+
 	"Tenants/CreateTenant":   {meta, admins, Refused, audited},
 	"Tenants/GetTenant":      {meta, users, OwnTenant, reading},
 	"Tenants/ListAudit":      {meta, admins | identity.Client, OwnTenant, reading},

@@ -14,11 +14,11 @@ import (
 	"strake/meta/internal/tenancy"
 )
 
-// guarded confines a handler to the caller's tenant, and records its calls in the audit log.
+// guarded confines a handler to the caller's tenant, protects replicas, and records its calls in the audit log.
 func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
 		before := s.store.View()
-		reply, err := tenancy.Guard(ctx, s.store, method, req, handle)
+		reply, err := tenancy.Guard(ctx, s.store, method, req, s.tiering.Standbys.Guard(handle))
 		return reply, s.audit.Record(ctx, before, tenancy.LogOf(ctx, before), method, req, err)
 	}
 }

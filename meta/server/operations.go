@@ -13,6 +13,7 @@ import (
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/maintenance"
 	"strake/meta/internal/space"
+	"strake/meta/internal/standby"
 	"strake/meta/internal/tiering"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
@@ -40,6 +41,7 @@ func (o operations) RenameVolume(ctx context.Context, r *opspb.RenameVolumeReque
 			}
 			tx.Also = state.RenameVolume{Volume: state.VolumeRef{ID: v.ID}, Name: r.GetNewName()}
 			space.Rename(tx, &v, r.GetNewName())
+			standby.Rename(tx, &v, r.GetNewName())
 			reply.Warnings = tiering.Rename(tx, &v, r.GetNewName())
 			return annotation.Rename(tx, &v, r.GetNewName())
 		})

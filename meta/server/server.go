@@ -109,7 +109,7 @@ func New(opts Options) *Server {
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1),
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
 	s.names = nameservers.New(l, s.status)
-	s.status.Policies, s.status.NameServers = s.tiering, s.names
+	s.status.Policies, s.status.Standbys, s.status.NameServers = s.tiering, s.tiering.Standbys, s.names
 	l.Space.CachesCanGiveWay = s.names.GiveWay
 	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
 	return s
@@ -148,7 +148,7 @@ func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied
 // Figures returns the server's metrics.
 func (s *Server) Figures() prometheus.Collector {
 	all := prometheus.NewRegistry()
-	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.tiering.Metrics(), s.names.Metrics())
+	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.tiering.Metrics(), s.tiering.Standbys.Metrics(), s.names.Metrics())
 	return all
 }
 

@@ -26,6 +26,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterIssuerServer(to, s.issuer)
 	opspb.RegisterAccessServer(to, s.issuer)
 	opspb.RegisterOperationsServer(to, operations{s: s})
+	opspb.RegisterStandbysServer(to, s.tiering.Standbys)
 	opspb.RegisterWitnessServer(to, witness{s: s})
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, archives{s.tiering, s})

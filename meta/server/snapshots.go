@@ -72,8 +72,28 @@ func (s *Server) ListSnapshots(ctx context.Context, r *pb.ListSnapshotsRequest) 
 	if r.GetSpace() {
 		s.addFreed(view, reply.Snapshots)
 		s.status.MarkLost(view, v.ID, reply.Snapshots...)
+		s.markBases(ctx, view, reply.Snapshots)
 	}
 	return reply, nil
+}
+
+// maxRestoreDepth bounds the snapshots that a restored one stands on, because those keep their blocks for as long as it exists.
+const maxRestoreDepth = 16
+
+// markBases says which snapshots a restore may build on. Until every member can adopt a clone, there are none.
+func (s *Server) markBases(ctx context.Context, view *state.View, list []*pb.Snapshot) {
+	if len(list) == 0 || s.store.CheckVersion(ctx, state.AdoptSnapshot{Digest: "00"}) != nil {
+		return
+	}
+	for _, out := range list {
+		branch, _ := view.Volume(layout.VolumeID(out.Volume))
+		depth := 1
+		for ; branch.Origin != 0 && depth <= maxRestoreDepth; depth++ {
+			origin, _ := view.SnapshotByID(branch.Origin)
+			branch, _ = view.Volume(origin.Volume)
+		}
+		out.TakesRestores = depth <= maxRestoreDepth
+	}
 }
 
 // addFreed adds what removing each snapshot would free. It scans each branch once.

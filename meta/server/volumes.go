@@ -7,6 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/layout"
+	"strake/meta/internal/standby"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -45,6 +46,9 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	create := s.proposeVolume
 	if r.GetReserveSpace() {
 		create = s.createReserved
+	}
+	if standby.Creates(ctx, r.GetName()) {
+		create = s.tiering.Standbys.Create
 	}
 	cmd := state.CreateVolume{
 		ID: state.CommandID(r.GetCommand()), Tenant: r.GetTenant(), Name: r.GetName(), SizeBytes: r.GetSizeBytes(),

@@ -74,7 +74,7 @@ func samples() []Command {
 		MarkBadParity{ID: 1, Segment: 2},
 		EvictTag{Tag: 1, Epoch: 2, Archive: Eviction{URL: "s3://b/", Digest: bytes.Repeat([]byte{7}, DigestBytes)}},
 		CancelEviction{Tag: 1, Epoch: 2},
-		AdoptSnapshot{Snapshot: 1, Volume: "v", Name: "s", Stage: true},
+		AdoptSnapshot{Snapshot: 1, Volume: "v", Name: "s", Stage: true, Digest: "00"},
 		MoveVolume{Volume: ref, Tier: layout.Warm, Overcommit: true},
 		SetGeometry{Volume: ref, K: 4, M: 2, Overcommit: true},
 		RenameVolume{Volume: ref, Name: "w"},

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"encoding/hex"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -28,6 +29,9 @@ type AdoptSnapshot struct {
 	Volume   string            `cbor:"2,keyasint,omitempty" since:"9"`
 	Name     string            `cbor:"3,keyasint,omitempty" since:"9"`
 	Stage    bool              `cbor:"4,keyasint,omitempty" since:"9"`
+	// Digest is recorded as Frozen.Restored. With it, the scratch volume may be a clone. It is hexadecimal, so that the command stays
+	// comparable.
+	Digest string `cbor:"5,keyasint,omitempty" since:"11"`
 }
 
 func (EvictTag) since() uint32       { return 9 }
@@ -37,6 +41,10 @@ func (AdoptSnapshot) since() uint32  { return 9 }
 func (c EvictTag) check() error       { return c.Archive.Check() }
 func (c CancelEviction) check() error { return nil }
 func (c AdoptSnapshot) check() error {
+	digest, err := hex.DecodeString(c.Digest)
+	if c.Digest != "" && (err != nil || len(digest) != DigestBytes || c.Stage) {
+		return errs.New(errs.InvalidArgument, "adopt snapshot", "a digest has %d bytes, and does not go with staging", DigestBytes)
+	}
 	return errs.As(cmp.Or(layout.CheckName("volume", c.Volume), layout.CheckName("snapshot", c.Name)), errs.InvalidArgument, "adopt snapshot")
 }
 
@@ -71,7 +79,7 @@ func (c CancelEviction) apply(t *machine, r *Result) error {
 }
 
 func (c AdoptSnapshot) apply(t *machine, r *Result) error {
-	f, scratch, err := t.Adoptable(c.Snapshot)
+	f, scratch, err := t.Adoptable(c.Snapshot, c.Digest != "")
 	if err != nil {
 		return err
 	}
@@ -95,7 +103,11 @@ func (c AdoptSnapshot) apply(t *machine, r *Result) error {
 		t.MakeBranch(scratch, head)
 	}
 	f.Family, f.Name = scratch.FamilyID(), c.Name
+	if c.Digest != "" {
+		f.Restored, _ = hex.DecodeString(c.Digest) // check has decoded it
+	}
 	t.PutSnapshot(f)
+	t.SpareOriginTag(scratch.ID)
 	r.emit(SnapshotCreated{Snapshot: f.ID, Volume: scratch.ID, Seq: f.Seq})
 	return nil
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"encoding/hex"
 	"fmt"
 	"math/rand"
 	"testing"
@@ -23,7 +24,13 @@ func (g *commander) tiering(v *View) Command {
 	case f.Kind == TagSnapshot && f.Digest == nil:
 		return MarkTagReady{Snapshot: f.ID, Digest: digest, DigestV2: digest}
 	case layout.IsScratchVolume(vol.Name):
-		return AdoptSnapshot{Snapshot: f.ID, Volume: fmt.Sprint("v", g.rnd.Intn(6)), Name: fmt.Sprint("s", g.rnd.Intn(2)), Stage: g.rnd.Intn(3) > 0}
+		adopt := AdoptSnapshot{Snapshot: f.ID, Volume: fmt.Sprint("v", g.rnd.Intn(6)), Name: fmt.Sprint("s", g.rnd.Intn(2)), Stage: g.rnd.Intn(3) > 0}
+		if vol.Origin != 0 {
+			adopt.Name, adopt.Stage, adopt.Digest = fmt.Sprint("s", g.rnd.Intn(8)), false, hex.EncodeToString(digest)
+		}
+		return adopt
+	case g.rnd.Intn(6) == 0:
+		return CloneVolume{ID: g.id, Volume: VolumeRef{ID: vol.ID}, Snapshot: f.Name, Name: layout.ScratchPrefix + "y"}
 	case g.rnd.Intn(3) == 0:
 		return CreateVolume{ID: g.id, Name: layout.ScratchPrefix + "x", SizeBytes: 1 << 20}
 	case g.rnd.Intn(4) == 0:
@@ -48,6 +55,9 @@ func TestEvictionAndAdoptionKeepTheInvariants(t *testing.T) {
 			}
 			if adopt, _ := cmd.(AdoptSnapshot); r.Err == nil && !r.Repeat {
 				done[fmt.Sprint(cmd.Type(), adopt.Stage)]++
+				if adopt.Digest != "" {
+					done["adopt a clone"]++
+				}
 			}
 		}
 		written := snapshotBytes(t, s)
@@ -55,7 +65,7 @@ func TestEvictionAndAdoptionKeepTheInvariants(t *testing.T) {
 			t.Fatalf("seed %d: the state does not survive a snapshot: %v", seed, err)
 		}
 	}
-	for _, step := range []string{fmt.Sprint(TypeEvictTag, false), fmt.Sprint(TypeCancelEviction, false), fmt.Sprint(TypeAdoptSnapshot, false), fmt.Sprint(TypeAdoptSnapshot, true)} {
+	for _, step := range []string{"adopt a clone", fmt.Sprint(TypeEvictTag, false), fmt.Sprint(TypeCancelEviction, false), fmt.Sprint(TypeAdoptSnapshot, false), fmt.Sprint(TypeAdoptSnapshot, true)} {
 		if done[step] == 0 {
 			t.Errorf("no history has the step %q", step)
 		}

@@ -237,7 +237,8 @@ type AdoptSnapshotRequest struct {
 	Snapshot      uint64                 `protobuf:"varint,2,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
 	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	Stage         bool                   `protobuf:"varint,5,opt,name=stage,proto3" json:"stage,omitempty"` // the name must be that of an evicted tag
+	Stage         bool                   `protobuf:"varint,5,opt,name=stage,proto3" json:"stage,omitempty"`  // the name must be that of an evicted tag
+	Digest        []byte                 `protobuf:"bytes,6,opt,name=digest,proto3" json:"digest,omitempty"` // of the archive; with it, the scratch volume may be a clone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -305,6 +306,13 @@ func (x *AdoptSnapshotRequest) GetStage() bool {
 		return x.Stage
 	}
 	return false
+}
+
+func (x *AdoptSnapshotRequest) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
 }
 
 type AdoptSnapshotReply struct {
@@ -1064,6 +1072,7 @@ type RunArchiveJobRequest struct {
 	Selective     bool    `protobuf:"varint,6,opt,name=selective,proto3" json:"selective,omitempty"`
 	ListVolumes   *Policy `protobuf:"bytes,7,opt,name=list_volumes,json=listVolumes,proto3" json:"list_volumes,omitempty"` // if set, only bring the volume lists in this policy's store up to date
 	Review        bool    `protobuf:"varint,8,opt,name=review,proto3" json:"review,omitempty"`                             // remove the archives whose date has come instead, and see whether the store is encrypted
+	StandbyJob    uint64  `protobuf:"varint,9,opt,name=standby_job,json=standbyJob,proto3" json:"standby_job,omitempty"`   // if set, do what the leader says about this token instead
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1152,6 +1161,13 @@ func (x *RunArchiveJobRequest) GetReview() bool {
 		return x.Review
 	}
 	return false
+}
+
+func (x *RunArchiveJobRequest) GetStandbyJob() uint64 {
+	if x != nil {
+		return x.StandbyJob
+	}
+	return 0
 }
 
 type RunArchiveJobReply struct {
@@ -1270,13 +1286,14 @@ const file_archive_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03tag\x18\x02 \x01(\x04R\x03tag\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"\x15\n" +
-	"\x13CancelEvictionReply\"\x8c\x01\n" +
+	"\x13CancelEvictionReply\"\xa4\x01\n" +
 	"\x14AdoptSnapshotRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
-	"\x05stage\x18\x05 \x01(\bR\x05stage\"\x14\n" +
+	"\x05stage\x18\x05 \x01(\bR\x05stage\x12\x16\n" +
+	"\x06digest\x18\x06 \x01(\fR\x06digest\"\x14\n" +
 	"\x12AdoptSnapshotReply\"T\n" +
 	"\x0eStagingRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
@@ -1341,7 +1358,7 @@ const file_archive_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\"B\n" +
 	"\x11ListPoliciesReply\x12-\n" +
-	"\bpolicies\x18\x01 \x03(\v2\x11.strake.v1.PolicyR\bpolicies\"\x91\x02\n" +
+	"\bpolicies\x18\x01 \x03(\v2\x11.strake.v1.PolicyR\bpolicies\"\xb2\x02\n" +
 	"\x14RunArchiveJobRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\tR\x05stage\x12+\n" +
@@ -1350,7 +1367,9 @@ const file_archive_proto_rawDesc = "" +
 	"\bextended\x18\x05 \x01(\bR\bextended\x12\x1c\n" +
 	"\tselective\x18\x06 \x01(\bR\tselective\x124\n" +
 	"\flist_volumes\x18\a \x01(\v2\x11.strake.v1.PolicyR\vlistVolumes\x12\x16\n" +
-	"\x06review\x18\b \x01(\bR\x06review\"\xba\x02\n" +
+	"\x06review\x18\b \x01(\bR\x06review\x12\x1f\n" +
+	"\vstandby_job\x18\t \x01(\x04R\n" +
+	"standbyJob\"\xba\x02\n" +
 	"\x12RunArchiveJobReply\x12#\n" +
 	"\rarchived_unix\x18\x01 \x01(\x04R\farchivedUnix\x120\n" +
 	"\afailure\x18\x02 \x01(\v2\x16.strake.v1.ErrorDetailR\afailure\x12\x1a\n" +

@@ -5171,7 +5171,9 @@ type Snapshot struct {
 	EvictedUrl     string                 `protobuf:"bytes,30,opt,name=evicted_url,json=evictedUrl,proto3" json:"evicted_url,omitempty"`              // of a tag whose data is not on flash: the store that has it
 	EvictedDigest  []byte                 `protobuf:"bytes,31,opt,name=evicted_digest,json=evictedDigest,proto3" json:"evicted_digest,omitempty"`     // with evicted_url: the archive's version 2 digest
 	EvictionEpoch  uint64                 `protobuf:"varint,32,opt,name=eviction_epoch,json=evictionEpoch,proto3" json:"eviction_epoch,omitempty"`
-	Lost           bool                   `protobuf:"varint,33,opt,name=lost,proto3" json:"lost,omitempty"` // it needs a segment that has lost more shards than parity covers; set with frees_bytes
+	Lost           bool                   `protobuf:"varint,33,opt,name=lost,proto3" json:"lost,omitempty"`                                          // it needs a segment that has lost more shards than parity covers; set with frees_bytes
+	RestoredDigest []byte                 `protobuf:"bytes,34,opt,name=restored_digest,json=restoredDigest,proto3" json:"restored_digest,omitempty"` // the version 2 digest of the archive that it was restored from, as the restore has claimed
+	TakesRestores  bool                   `protobuf:"varint,35,opt,name=takes_restores,json=takesRestores,proto3" json:"takes_restores,omitempty"`   // a restore may build on it; set with frees_bytes by ListSnapshots
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5377,6 +5379,20 @@ func (x *Snapshot) GetEvictionEpoch() uint64 {
 func (x *Snapshot) GetLost() bool {
 	if x != nil {
 		return x.Lost
+	}
+	return false
+}
+
+func (x *Snapshot) GetRestoredDigest() []byte {
+	if x != nil {
+		return x.RestoredDigest
+	}
+	return nil
+}
+
+func (x *Snapshot) GetTakesRestores() bool {
+	if x != nil {
+		return x.TakesRestores
 	}
 	return false
 }
@@ -12105,7 +12121,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\x04R\x02id\"\\\n" +
 	"\x13UndeleteVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
-	"\bwarnings\x18F \x03(\tR\bwarnings\"\xa5\x05\n" +
+	"\bwarnings\x18F \x03(\tR\bwarnings\"\xf5\x05\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x16\n" +
@@ -12137,7 +12153,9 @@ const file_meta_proto_rawDesc = "" +
 	"evictedUrl\x12%\n" +
 	"\x0eevicted_digest\x18\x1f \x01(\fR\revictedDigest\x12%\n" +
 	"\x0eeviction_epoch\x18  \x01(\x04R\revictionEpoch\x12\x12\n" +
-	"\x04lost\x18! \x01(\bR\x04lost\"\xce\x01\n" +
+	"\x04lost\x18! \x01(\bR\x04lost\x12'\n" +
+	"\x0frestored_digest\x18\" \x01(\fR\x0erestoredDigest\x12%\n" +
+	"\x0etakes_restores\x18# \x01(\bR\rtakesRestores\"\xce\x01\n" +
 	"\x16CreateSnapshotsRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12<\n" +
 	"\x05items\x18\x02 \x03(\v2&.strake.v1.CreateSnapshotsRequest.ItemR\x05items\x12\x10\n" +

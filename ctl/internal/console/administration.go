@@ -9,7 +9,9 @@ import (
 	"strake/client"
 	"strake/client/checkpoint"
 	"strake/ctl/internal/console/watch"
+	"strake/ctl/internal/standbys"
 	"strake/internal/layout"
+	"strake/internal/opspb"
 	"strake/internal/retention"
 )
 
@@ -89,6 +91,17 @@ func backsUp(p client.Policy) bool { return p.URL != "" && (p.Every > 0 || p.Tag
 type backupLists struct {
 	paged[backup]
 	Uncovered paged[client.VolumeInfo]
+	Replicas  paged[standbys.Replica]
+}
+
+// replicaRows returns the replicas that match the filter: those that fail, and then those with the largest lag.
+func replicaRows(p *page) []standbys.Replica {
+	rows := filter(p.Standbys.Value.Replicas, func(r standbys.Replica) bool { return p.matches(r.Name, r.State) })
+	lagOf := func(r standbys.Replica) time.Duration { return *cmp.Or(r.Lag, new(time.Duration)) }
+	slices.SortStableFunc(rows, func(a, b standbys.Replica) int {
+		return cmp.Or(trueFirst(a.Problem != "", b.Problem != ""), cmp.Compare(lagOf(b), lagOf(a)))
+	})
+	return rows
 }
 
 func backupsView(p *page) any {
@@ -103,6 +116,9 @@ func backupsView(p *page) any {
 	for _, fs := range p.FileSystems.Value {
 		covered[fs.Name] = covered[fs.Name] || fs.Cache // A cache can have no policy.
 	}
+	for _, r := range p.Standbys.Value.Replicas {
+		covered[r.Name] = covered[r.Name] || r.Kind != "" && r.State != opspb.ReplicaPromoted // Nor can a replica.
+	}
 	slices.SortStableFunc(rows, func(a, b backup) int {
 		return cmp.Or(trueFirst(a.Tone == "bad", b.Tone == "bad"), trueFirst(a.Tone == "warn", b.Tone == "warn"))
 	})
@@ -110,7 +126,7 @@ func backupsView(p *page) any {
 		n, _ := layout.ParseVolumeName(v.Name)
 		return p.Policies.Known() && !covered[v.Name] && layout.ReservedFor(n.Volume) == "" && p.matches(v.Name)
 	})
-	return backupLists{paginate(p, "page", pageRows, rows), paginate(p, "uncovered", pageRows, uncovered)}
+	return backupLists{paginate(p, "page", pageRows, rows), paginate(p, "uncovered", pageRows, uncovered), paginate(p, "replicas", pageRows, replicaRows(p))}
 }
 
 type checkpointList struct {

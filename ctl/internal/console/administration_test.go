@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 
 	"strake/client"
 	"strake/client/checkpoint"
+	"strake/ctl/internal/standbys"
 	"strake/e2e/inprocess"
 	"strake/internal/identity"
 )
@@ -72,6 +74,22 @@ func TestBackupsShowTheirAgeAndTheLateOnesFirst(t *testing.T) {
 		f.Cell.Policies.Value = append(f.Cell.Policies.Value, client.Policy{Volume: "w", EvictAfter: time.Hour, URL: "s3://b/"})
 		got := textOf(request(f.site(t), "GET", "/backups").Body.String())
 		if !strings.Contains(got, "v1 late 5 h 0 min 1 h 0 min 2 2, 7 yearly s3://b/ – v0 ok 20 min") || !strings.Contains(got, "w no backups") {
+			t.Error(got)
+		}
+	})
+}
+
+func TestReplicasShowTheirLagAndTheFailingOnesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixed{}
+		f.Cell.Standbys.Value.Standbys = []standbys.Standby{{Pattern: "vision/*", URL: "s3://b/", Every: 5 * time.Minute}}
+		f.Cell.Standbys.Value.Replicas = []standbys.Replica{
+			{Name: "near", Kind: "volume", State: "following", Step: "tuesday", Lag: new(7 * time.Minute)},
+			{Name: "far", Kind: "volume", State: "following", Step: "monday", Lag: new(5 * time.Hour)},
+			{Name: "broken", State: standbys.Failing, Problem: "<the key is missing>"},
+		}
+		got := textOf(request(f.site(t), "GET", "/backups").Body.String())
+		if !regexp.MustCompile(`follows s3://b/ .*broken failing .*the key is missing.* far volume following 5 h 0 min monday .*near volume following 7 min`).MatchString(got) {
 			t.Error(got)
 		}
 	})

@@ -52,7 +52,11 @@ type FileSystem struct {
 	// The highest format version that the index may use. Leaders of release 0.3.0 send 0.
 	Format uint32 `protobuf:"varint,21,opt,name=format,proto3" json:"format,omitempty"`
 	// The chunk servers whose release knows neither shared locks nor format version 2.
-	OldServers    []uint64 `protobuf:"varint,22,rep,packed,name=old_servers,json=oldServers,proto3" json:"old_servers,omitempty"`
+	OldServers []uint64 `protobuf:"varint,22,rep,packed,name=old_servers,json=oldServers,proto3" json:"old_servers,omitempty"`
+	// Standby says that it is a standby's replica. Only its snapshots can be opened, of which standby_step is the newest, or empty.
+	// Restoring is set too, which keeps the nodes of earlier releases out, and the server has no secret.
+	Standby       bool   `protobuf:"varint,23,opt,name=standby,proto3" json:"standby,omitempty"`
+	StandbyStep   string `protobuf:"bytes,24,opt,name=standby_step,json=standbyStep,proto3" json:"standby_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,6 +243,20 @@ func (x *FileSystem) GetOldServers() []uint64 {
 		return x.OldServers
 	}
 	return nil
+}
+
+func (x *FileSystem) GetStandby() bool {
+	if x != nil {
+		return x.Standby
+	}
+	return false
+}
+
+func (x *FileSystem) GetStandbyStep() string {
+	if x != nil {
+		return x.StandbyStep
+	}
+	return ""
 }
 
 // NameServer is what a name server last reported.
@@ -732,6 +750,7 @@ type ReportFileSystemRequest struct {
 	Floor uint64 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`
 	// HeldBySnapshots is sent only after a reply with takes_held, because leaders of release 0.3.0 refuse it.
 	Held          *HeldBySnapshots `protobuf:"bytes,5,opt,name=held,proto3" json:"held,omitempty"`
+	IsSetBack     bool             `protobuf:"varint,6,opt,name=is_set_back,json=isSetBack,proto3" json:"is_set_back,omitempty"` // it has done what set_back_to asked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -799,6 +818,13 @@ func (x *ReportFileSystemRequest) GetHeld() *HeldBySnapshots {
 		return x.Held
 	}
 	return nil
+}
+
+func (x *ReportFileSystemRequest) GetIsSetBack() bool {
+	if x != nil {
+		return x.IsSetBack
+	}
+	return false
 }
 
 // HeldBySnapshots is the data of files that only snapshots have, in bytes without parity.
@@ -869,8 +895,10 @@ type ReportFileSystemReply struct {
 	TakesHeld       bool     `protobuf:"varint,9,opt,name=takes_held,json=takesHeld,proto3" json:"takes_held,omitempty"`
 	Format          uint32   `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`                        // as in FileSystem
 	IndexFull       bool     `protobuf:"varint,11,opt,name=index_full,json=indexFull,proto3" json:"index_full,omitempty"` // the room that the index has left is needed for removing files
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// If not empty, the server must give the file system the content of this snapshot, its newest, before it serves.
+	SetBackTo     string `protobuf:"bytes,12,opt,name=set_back_to,json=setBackTo,proto3" json:"set_back_to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportFileSystemReply) Reset() {
@@ -978,6 +1006,13 @@ func (x *ReportFileSystemReply) GetIndexFull() bool {
 		return x.IndexFull
 	}
 	return false
+}
+
+func (x *ReportFileSystemReply) GetSetBackTo() string {
+	if x != nil {
+		return x.SetBackTo
+	}
+	return ""
 }
 
 type IndexSnapshot struct {
@@ -1140,7 +1175,7 @@ var File_filesystems_proto protoreflect.FileDescriptor
 
 const file_filesystems_proto_rawDesc = "" +
 	"\n" +
-	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\x97\x05\n" +
+	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\xd4\x05\n" +
 	"\n" +
 	"FileSystem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -1167,7 +1202,9 @@ const file_filesystems_proto_rawDesc = "" +
 	"\tunchecked\x18\x14 \x01(\x04R\tunchecked\x12\x16\n" +
 	"\x06format\x18\x15 \x01(\rR\x06format\x12\x1f\n" +
 	"\vold_servers\x18\x16 \x03(\x04R\n" +
-	"oldServersB\x10\n" +
+	"oldServers\x12\x18\n" +
+	"\astandby\x18\x17 \x01(\bR\astandby\x12!\n" +
+	"\fstandby_step\x18\x18 \x01(\tR\vstandbyStepB\x10\n" +
 	"\x0e_backed_up_seq\"\xb1\x02\n" +
 	"\n" +
 	"NameServer\x12\x16\n" +
@@ -1204,20 +1241,21 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\x18\n" +
-	"\x16UpgradeFileSystemReply\"\xc0\x01\n" +
+	"\x16UpgradeFileSystemReply\"\xe0\x01\n" +
 	"\x17ReportFileSystemRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
 	"\x06server\x18\x03 \x01(\v2\x1b.strake.files.v1.NameServerR\x06server\x12\x14\n" +
 	"\x05floor\x18\x04 \x01(\x04R\x05floor\x124\n" +
-	"\x04held\x18\x05 \x01(\v2 .strake.files.v1.HeldBySnapshotsR\x04held\"\xa4\x01\n" +
+	"\x04held\x18\x05 \x01(\v2 .strake.files.v1.HeldBySnapshotsR\x04held\x12\x1e\n" +
+	"\vis_set_back\x18\x06 \x01(\bR\tisSetBack\"\xa4\x01\n" +
 	"\x0fHeldBySnapshots\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12A\n" +
 	"\x05alone\x18\x02 \x03(\v2+.strake.files.v1.HeldBySnapshots.AloneEntryR\x05alone\x1a8\n" +
 	"\n" +
 	"AloneEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x97\x03\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xb7\x03\n" +
 	"\x15ReportFileSystemReply\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x04R\tsizeBytes\x12\x14\n" +
@@ -1233,7 +1271,8 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06format\x18\n" +
 	" \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
-	"index_full\x18\v \x01(\bR\tindexFull\"E\n" +
+	"index_full\x18\v \x01(\bR\tindexFull\x12\x1e\n" +
+	"\vset_back_to\x18\f \x01(\tR\tsetBackTo\"E\n" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +

@@ -29,7 +29,7 @@ type Config struct {
 	Owner string            // names the node in messages
 	// Frozen reads the file system as it is now, like a snapshot. Until Close, no garbage is freed.
 	Frozen bool
-	// Restoring opens it even if the restore of an archive has yet to finish.
+	// Restoring opens it even if the restore of an archive has yet to finish, or it is a standby's replica.
 	Restoring bool
 	// Salvage reads what is left of a damaged index, like a snapshot. It needs no name server, and changes nothing.
 	Salvage bool
@@ -90,13 +90,21 @@ type Usage struct{ Blocks, Used, Names uint64 }
 
 func usageOf(r *filespb.Reply) Usage { return Usage{r.Size, r.Used, r.Names} }
 
-// Open opens a file system or its snapshot. Errors: NotFound, Busy, Version, and those of ctx.
+// Open opens a file system or its snapshot. The name of a standby's replica stands for its newest step.
+// Errors: NotFound, Busy, Version, and those of ctx.
 func Open(ctx context.Context, cfg Config) (*FS, error) {
 	info, err := cfg.Cell.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Tenant: cfg.Name.Tenant, Volume: cfg.Name.Volume})
 	if err != nil {
 		return nil, errs.Wrap(err, "open file system %s", cfg.Name)
 	}
-	if info.Restoring && !cfg.Restoring {
+	switch {
+	case cfg.Restoring:
+	case info.Standby && info.StandbyStep == "":
+		return nil, errs.New(errs.Busy, "open file system "+cfg.Name.String(), "it is a standby's replica, and its first step has not arrived").
+			WithHint("`strake standby ls` shows its state")
+	case info.Standby:
+		cfg.Name.Snapshot = cmp.Or(cfg.Name.Snapshot, info.StandbyStep)
+	case info.Restoring:
 		return nil, errs.New(errs.Busy, "open file system "+cfg.Name.String(), "its restore has not finished").
 			WithHint("wait for `strake archive restore`, or run it again if it was interrupted")
 	}

@@ -97,6 +97,9 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 	if s.state != nil {
 		s.applyReport()
 	}
+	if s.state != nil && reply.SetBackTo != "" { // Only a server that starts can do that.
+		s.stop(errs.New(errs.Canceled, "", "the file system must return to a snapshot"))
+	}
 	return reply, nil
 }
 

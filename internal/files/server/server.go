@@ -117,10 +117,16 @@ func (s *Server) close(v files.Volume) {
 func (s *Server) start(index files.Volume) error {
 	fenced := s.cfg.RT.Now()
 	// The first report also shows that the name still means the volume with this ID.
-	if _, err := s.report(s.ctx, 0); err != nil {
+	first, err := s.report(s.ctx, 0)
+	if err != nil {
 		return err
 	}
 	s.every(tick, s.reportIfDue())
+	if first.SetBackTo != "" {
+		if err := s.setBack(index, first.SetBackTo); err != nil {
+			return errs.Wrap(err, "return to the snapshot %s", first.SetBackTo)
+		}
+	}
 	j, tree, err := journal.Open(s.ctx, index)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/meta/internal/annotation"
+	"strake/meta/internal/standby"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -44,6 +45,7 @@ func (c *Controller) describe(view *state.View, v *state.Volume) *filespb.FileSy
 		K: out.Geometry.GetK(), M: out.Geometry.GetM(), Class: out.ClassName, Tier: v.Tier.String(), Snapshots: out.Snapshots,
 		StoredBytes: out.StoredBytes, DataVolumes: uint64(len(view.DataVolumes(v.ID))), Health: out.Health}
 	fs.Restoring = strings.HasPrefix(annotation.Value(view, v, files.RestoreAnnotation), files.Restoring)
+	standby.Describe(view, v, fs)
 	if report := c.Server(v); report != nil {
 		server, _ := view.Server(layout.ServerID(report.Server))
 		fs.Server = proto.CloneOf(report)
@@ -146,6 +148,10 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 	if host, _ := view.Server(layout.ServerID(r.GetServer().GetServer())); !host.Up { // nodes probably cannot reach it
 		return nil, errs.New(errs.LeaseLost, "", "the name server's chunk server is down")
 	}
+	setBackTo, err := standby.Reset(ctx, c.store, view, v, r.GetIsSetBack())
+	if err != nil {
+		return nil, err
+	}
 	c.with(v.ID, func(fs *fileSystem) {
 		if v.Epoch >= fs.epoch {
 			fs.report, fs.epoch, fs.server = r.GetServer(), v.Epoch, layout.ServerID(r.GetServer().GetServer())
@@ -153,7 +159,7 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 		}
 	})
 	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache, TakesHeld: true, Format: c.format(view, v)}
-	reply.IndexFull = c.leader.Space.IndexFull(view, v)
+	reply.IndexFull, reply.SetBackTo = c.leader.Space.IndexFull(view, v), setBackTo
 	c.addDamage(view, v, reply)
 	if v.FileSystem.Cache && r.GetServer().GetReady() {
 		reply.CacheLimitBytes = c.cacheLimit(view, v, r.GetServer().GetUsedBytes())

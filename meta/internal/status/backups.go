@@ -8,7 +8,18 @@ type Policies interface {
 	Health(view *state.View, failing func(tenant, volume, cause string)) (warnings []string)
 }
 
+// Standbys is the service of the standbys.
+type Standbys interface {
+	// Warnings describes those that fail or are behind.
+	Warnings(view *state.View) []string
+}
+
 func (rp *Reporter) checkBackups(view *state.View, c *conditions) {
+	if rp.Standbys != nil {
+		for _, text := range rp.Standbys.Warnings(view) {
+			c.warning(kindStandbyBehind, "%s\nsee the lag of each replica: strake standby ls", text)
+		}
+	}
 	if rp.Policies == nil {
 		return
 	}

@@ -34,6 +34,7 @@ const (
 	kindEmergencyReserve   = "emergency_reserve"
 	kindServerReplaced     = "server_replaced"
 	kindPolicyIncomplete   = "policy_incomplete"
+	kindStandbyBehind      = "standby_behind"
 	kindFilesNearlyFull    = "files_nearly_full"
 	kindFilesUnchecked     = "files_unchecked"
 	kindLocksNotShared     = "locks_not_shared"
@@ -51,7 +52,7 @@ var (
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites}
+		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites, kindStandbyBehind}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -24,6 +24,7 @@ const (
 type Reporter struct {
 	*leader.Leader
 	Policies    Policies    // set before the first report; nil: none
+	Standbys    Standbys    // likewise
 	NameServers NameServers // may be nil
 	surveyor    surveyor
 	summary     fleet.Summary[*overview]

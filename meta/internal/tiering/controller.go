@@ -14,6 +14,7 @@ import (
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/leader"
+	"strake/meta/internal/standby"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -30,6 +31,9 @@ var retryDelay = task.Backoff{First: time.Second, Max: 5 * time.Minute}
 // Controller implements pb.ArchivesServer. It is safe for concurrent use.
 type Controller struct {
 	pb.UnimplementedArchivesServer
+	// Standbys decides about the jobs of standbys, which the controller runs with its own.
+	Standbys *standby.Service
+
 	leader *leader.Leader
 	store  *consensus.Store
 	rt     task.Runtime
@@ -59,6 +63,8 @@ const (
 	stagingJob
 	verifyJob
 	storeJob
+	listingJob
+	stepJob
 )
 
 // job is what this term knows of recurring work.
@@ -76,7 +82,9 @@ type job struct {
 
 // New returns a Controller. It is idle until Run.
 func New(l *leader.Leader) *Controller {
-	return &Controller{leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{},
+	standbys := standby.New(l)
+	standbys.PolicyStores = policyStores
+	return &Controller{Standbys: standbys, leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{},
 		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}}
 }
 
@@ -112,9 +120,11 @@ func (c *Controller) Run(ctx context.Context) {
 			}
 		}
 		c.startStoreJobs(ctx, running, view)
+		c.startStandbys(ctx, running, view)
 		c.dropUnwanted(view)
 	}
 	_ = running.Wait() // jobs keep their errors
+	c.Standbys.EndTerm()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.jobs)
@@ -269,7 +279,7 @@ func (c *Controller) start(ctx context.Context, running *task.Group, view *state
 
 func (c *Controller) finish(key jobKey, j *job, err error) {
 	if err != nil && errs.KindOf(err) != errs.Canceled {
-		c.store.Log.Warn("policy or staging job failed", "job", key.key, "server", j.server, "err", err)
+		c.store.Log.Warn("job with a store failed", "job", key.key, "server", j.server, "err", err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,5 +1,6 @@
 // Package tiering is the leader's controller for policies and staging. It takes the scheduled
-// snapshots, records when tags are read, and has chunk servers do all work with object stores.
+// snapshots, records when tags are read, and has chunk servers do all work with object stores. That includes the jobs
+// of package standby.
 //
 // Policies, requests to stage and the times of reads are replicated tables, and the schedule
 // follows from the snapshots that exist, so a new leader simply continues. A job may therefore

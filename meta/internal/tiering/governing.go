@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/standby"
 	"strake/meta/state"
 	"strake/meta/state/table"
 )
@@ -34,6 +35,8 @@ func wantedFor(view *state.View, patterns []policy, v *state.Volume) policy {
 	own, isParked := parked.Get(view, familyKey(v.FamilyID()))
 	switch {
 	case stored.isPattern(): // a run has the name
+		return policy{}
+	case standby.IsReplica(view, v):
 		return policy{}
 	case stored.isFor(v) && stored.From == "":
 		return stored

@@ -54,6 +54,8 @@ func (c *Controller) announce(key jobKey, j *job, err error) {
 	case key.kind == stagingJob && err != nil:
 		c.leader.Journal.Add("staging-failed", fmt.Sprintf("snapshot %s: %s", key.key, oneLine(err)))
 	case key.kind == stagingJob:
+	case key.kind == listingJob || key.kind == stepJob:
+		c.announceStandbyJob(key, err)
 	case key.kind == storeJob:
 		c.announceStoreJob(key, err)
 	case err != nil:

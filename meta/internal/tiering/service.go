@@ -6,6 +6,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/standby"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -37,6 +38,9 @@ type setting struct {
 
 func (s *setting) put(tx *consensus.Tx) error {
 	op := "set the policy of " + s.name()
+	if err := standby.CheckStore(tx.View, s.URL, s.Endpoint); err != nil {
+		return err
+	}
 	old, exists := policies.Get(tx, s.key())
 	s.before = patternsOf(tx.View)
 	switch {
@@ -68,6 +72,8 @@ func (p policy) admittedVolume(view *state.View) (state.Volume, error) {
 	case err != nil:
 	case v.IsData():
 		err = v.NotInFileSystem("set a policy")
+	case standby.IsReplica(view, &v):
+		err = errs.New(errs.ReadOnly, "set the policy of "+p.name(), "it is a standby's replica").WithHint("use a pattern, which covers it once it is promoted")
 	case v.FileSystem.Cache:
 		err = errs.New(errs.InvalidArgument, "set the policy of "+p.name(), "a cache has no snapshots")
 	case v.IsIndex() && p.EvictAfter != 0:

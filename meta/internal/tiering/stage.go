@@ -3,6 +3,7 @@ package tiering
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"fmt"
 
 	"strake/internal/errs"
@@ -73,7 +74,8 @@ func (c *Controller) AdoptSnapshot(ctx context.Context, r *pb.AdoptSnapshotReque
 	if err := c.ownTag(ctx, r.GetTenant(), r.GetSnapshot()); err != nil {
 		return nil, err
 	}
-	err := c.store.Do(ctx, state.AdoptSnapshot{Snapshot: layout.SnapshotID(r.GetSnapshot()), Volume: r.GetVolume(), Name: r.GetName(), Stage: r.GetStage()})
+	err := c.store.Do(ctx, state.AdoptSnapshot{Snapshot: layout.SnapshotID(r.GetSnapshot()), Volume: r.GetVolume(), Name: r.GetName(), Stage: r.GetStage(),
+		Digest: hex.EncodeToString(r.GetDigest())})
 	if f, missing := c.store.View().FindSnapshot(state.VolumeRef{Tenant: r.GetTenant(), Name: r.GetVolume()}, r.GetName()); err == nil && missing == nil {
 		c.noteRead(f.ID) // a tag that was just staged is not idle
 	}

@@ -137,7 +137,7 @@ func SnapshotOut(view *state.View, f *state.Frozen) *pb.Snapshot {
 	return &pb.Snapshot{Id: uint64(f.ID), Volume: uint64(f.Volume), Tenant: v.Tenant, VolumeName: v.Name, Name: f.Name,
 		Kind: f.Kind.String(), Seq: uint64(f.Seq), Epoch: uint64(f.Epoch), SizeBytes: size, AtUnix: f.AtUnix,
 		Holds: f.Holds, Digest: f.Digest, Blocks: f.Blocks, DigestV2: f.DigestV2, BlocksV2: f.BlocksV2,
-		EvictedUrl: f.Evicted.URL, EvictedDigest: f.Evicted.Digest, EvictionEpoch: f.EvictionEpoch,
+		EvictedUrl: f.Evicted.URL, EvictedDigest: f.Evicted.Digest, EvictionEpoch: f.EvictionEpoch, RestoredDigest: f.Restored,
 		RootNumber: uint64(f.Root.Number), Covers: uint64(f.Root.Covers)}
 }
 

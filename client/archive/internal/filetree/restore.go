@@ -52,21 +52,13 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 	links := hardLinks{first: map[uint64]item{}}
 	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
 		for i := 0; i < len(dirs); i++ {
-			for _, e := range r.entries(dirs[i].attr.Inode) {
+			for _, e := range entries(r.From, dirs[i].attr.Inode) {
 				it := item{dirs[i].dir, string(e.Name), dirs[i].path + "/" + string(e.Name), e.Attr}
-				var err error
-				switch kind := it.attr.Mode & syscall.S_IFMT; {
-				case links.isFurtherName(it): // It is made below.
-				case kind == syscall.S_IFDIR:
-					it.dir, err = r.directory(ctx, it)
-					dirs = append(dirs, it)
-				case kind == syscall.S_IFREG:
-					err = r.file(ctx, p, it)
-				default:
-					err = p.Go(func(ctx context.Context, _ []byte) error { return it.wrap(r.special(ctx, it)) }, nil)
-				}
-				if err != nil {
+				if err := r.create(ctx, p, &it, &links); err != nil {
 					return err
+				}
+				if isDirectory(it.attr) {
+					dirs = append(dirs, it)
 				}
 			}
 		}
@@ -92,6 +84,20 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 	})
 }
 
+// create makes an item, or starts the jobs that do. The item of a directory gets its own inode as dir.
+func (r *Restorer) create(ctx context.Context, p *pipeline.Pipeline, it *item, links *hardLinks) (err error) {
+	switch special := *it; {
+	case links.isFurtherName(*it): // addNames makes it.
+	case isDirectory(it.attr):
+		it.dir, err = r.directory(ctx, *it)
+	case kindOf(it.attr) == syscall.S_IFREG:
+		err = r.file(ctx, p, *it)
+	default:
+		err = p.Go(func(ctx context.Context, _ []byte) error { return special.wrap(r.special(ctx, special)) }, nil)
+	}
+	return err
+}
+
 // wrap gives an error the item's path.
 func (it item) wrap(err error) error {
 	if err == syscall.ENOSPC {
@@ -100,30 +106,9 @@ func (it item) wrap(err error) error {
 	return errs.Wrap(err, "%q", it.path)
 }
 
-// entries lists a directory in the order of creation, which is mostly that of the data.
-func (r *Restorer) entries(dir uint64) (list []*filespb.Entry) {
-	for request := (&filespb.List{Dir: dir, Attributes: true}); ; request.After = list[len(list)-1].Name {
-		reply := r.From.Read(&filespb.Request{Op: &filespb.Request_List{List: request}})
-		list = append(list, reply.Entries...)
-		if !reply.More {
-			break
-		}
-	}
-	list = slices.DeleteFunc(list, func(e *filespb.Entry) bool { return e.Attr == nil })
-	slices.SortFunc(list, func(a, b *filespb.Entry) int { return cmp.Compare(a.Inode, b.Inode) })
-	return list
-}
-
-func (r *Restorer) xattrs(a *filespb.Attr) []*filespb.Xattr {
-	if !a.HasXattrs {
-		return nil
-	}
-	return r.From.Read(&filespb.Request{Op: &filespb.Request_GetXattrs{GetXattrs: &filespb.GetXattrs{Inode: a.Inode}}}).Xattrs
-}
-
 // setAttributes sets the time last, because that marks a file as complete.
 func (r *Restorer) setAttributes(ctx context.Context, inode files.Inode, a *filespb.Attr) error {
-	for _, xattr := range r.xattrs(a) {
+	for _, xattr := range xattrs(r.From, a) {
 		if _, err := r.To.SetXattr(ctx, &filespb.SetXattr{Inode: uint64(inode), Xattr: xattr}); err != nil {
 			return err
 		}
@@ -146,7 +131,7 @@ func (r *Restorer) special(ctx context.Context, it item) error {
 	switch {
 	case err != syscall.ENOENT:
 	case it.attr.Mode&syscall.S_IFMT == syscall.S_IFLNK:
-		a, err = r.To.Symlink(ctx, it.dir, it.name, string(r.target(it.attr.Inode)), it.attr.Uid, it.attr.Gid)
+		a, err = r.To.Symlink(ctx, it.dir, it.name, string(target(r.From, it.attr.Inode)), it.attr.Uid, it.attr.Gid)
 	default:
 		a, err = r.To.Mknod(ctx, it.dir, it.name, it.attr.Mode, it.attr.Uid, it.attr.Gid)
 	}
@@ -162,9 +147,12 @@ type piece struct {
 	off, address, n uint64 // bytes
 }
 
-func (r *Restorer) pieces(a *filespb.Attr) (list []piece) {
-	for _, e := range r.From.Extents(files.Inode(a.Inode)).Extents {
-		start, end := e.Block*files.BlockSize, min((e.Block+e.Count)*files.BlockSize, a.Size)
+func (r *Restorer) pieces(a *filespb.Attr) []piece { return piecesOf(extents(r.From, a), a.Size) }
+
+// piecesOf splits the extents of a file with a size.
+func piecesOf(extents []*filespb.Extent, size uint64) (list []piece) {
+	for _, e := range extents {
+		start, end := e.Block*files.BlockSize, min((e.Block+e.Count)*files.BlockSize, size)
 		for at := start; at < end; at += pieceBytes {
 			list = append(list, piece{e.Volume, at, e.Address*files.BlockSize + at - start, min(pieceBytes, end-at)})
 		}

@@ -61,6 +61,20 @@ func Open(ctx context.Context, cell *client.Cell, id uint64, snapshot layout.Vol
 	return s, nil
 }
 
+// ReadIndex returns the present index of a file system.
+func ReadIndex(ctx context.Context, cell *client.Cell, name layout.VolumeName) (*names.View, error) {
+	index, err := files.OpenPlain(ctx, cell, name.Tenant+"/"+name.Volume, files.OpenOptions{})
+	if err != nil {
+		return nil, err
+	}
+	defer index.CloseContext(ctx) // It is only read.
+	tree, err := journal.Read(ctx, indexReader{index})
+	if err != nil {
+		return nil, err
+	}
+	return names.NewView(tree, names.Settings{}), nil
+}
+
 // indexReader implements journal.Reader.
 type indexReader struct{ volume *client.Volume }
 

@@ -48,7 +48,7 @@ func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) (lost []string, _ 
 
 // tarDirectory goes depth first, because tar sets a directory's time when it leaves it.
 func (r *Restorer) tarDirectory(p *pipeline.Pipeline, out *tarWriter, links *hardLinks, dir uint64, path string) error {
-	for _, e := range r.entries(dir) {
+	for _, e := range entries(r.From, dir) {
 		it := item{path: path + string(e.Name), attr: e.Attr}
 		if it.attr.Mode&syscall.S_IFMT == syscall.S_IFSOCK {
 			continue
@@ -82,21 +82,17 @@ func (r *Restorer) tarHeader(it item, links *hardLinks) *tar.Header {
 	case syscall.S_IFDIR:
 		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
 	case syscall.S_IFLNK:
-		h.Typeflag, h.Linkname = tar.TypeSymlink, string(r.target(a.Inode))
+		h.Typeflag, h.Linkname = tar.TypeSymlink, string(target(r.From, a.Inode))
 	case syscall.S_IFIFO:
 		h.Typeflag = tar.TypeFifo
 	default:
 		h.Size = int64(a.Size)
 	}
-	for _, xattr := range r.xattrs(a) {
+	for _, xattr := range xattrs(r.From, a) {
 		escape := strings.NewReplacer("%", "%25", "=", "%3D") // as GNU tar does, because "=" ends a record's key
 		h.PAXRecords[xattrRecord+escape.Replace(string(xattr.Name))] = string(xattr.Value)
 	}
 	return h
-}
-
-func (r *Restorer) target(link uint64) []byte {
-	return r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: link}}}).Target
 }
 
 func (r *Restorer) tarFile(p *pipeline.Pipeline, out *tarWriter, h *tar.Header, it item) error {

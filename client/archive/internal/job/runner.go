@@ -23,6 +23,8 @@ func (j Runner) Run(ctx context.Context, cell *client.Cell, r *pb.RunArchiveJobR
 	var err error
 	reply := &pb.RunArchiveJobReply{}
 	switch {
+	case r.GetStandbyJob() != 0:
+		err = archive.RunStandbyJob(ctx, cell, r.GetStandbyJob(), j.Open)
 	case r.GetInspect() != nil:
 		err = j.inspect(ctx, cell, r.GetInspect(), reply)
 	case r.GetListVolumes() != nil:

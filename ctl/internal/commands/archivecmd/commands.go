@@ -26,6 +26,7 @@ func Commands(shared *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		cli.Group("archive", "copy snapshots, tags and checkpoints to an S3 store and back", a.create(), a.list(), a.verify(), a.restore(), a.cat(), a.remove(), a.expire(), a.keygen()),
 		cli.Group("policy", "have the cell snapshot, archive and evict by itself", a.policySet(), a.policyList(), a.policyRemove()),
+		a.standbyCommand(),
 		a.stage(),
 	}
 }

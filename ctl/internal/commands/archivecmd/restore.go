@@ -88,6 +88,7 @@ func (a *app) restore() *cobra.Command {
 	})
 	c.Flags().BoolVar(&all, "all", false, "restore each volume's newest archive, and all tags and checkpoints")
 	c.Flags().BoolVar(&o.SkipRemoved, "skip-removed", false, "with --all: leave out the volumes that had been removed")
+	c.Flags().BoolVar(&o.Full, "full", false, "copy all data, and share none with the volume's other snapshots")
 	c.Flags().StringVar(&policiesTo, "policies-to", "", "with --all: the store that the restored policies archive to (default: this one)")
 	c.Flags().StringVar(&file, "to-file", "", "write to this file or device, or - for standard output, instead of a cell")
 	c.Flags().BoolVar(&force, "force", false, "with --to-file: overwrite an existing file")
@@ -101,9 +102,12 @@ func (a *app) restore() *cobra.Command {
 }
 
 func printRestored(w io.Writer, r archive.Result) {
-	if r.Existed {
+	switch {
+	case r.Existed:
 		fmt.Fprintf(w, "the cell already has %s, with the same data\n", r.Name)
-	} else {
+	case r.Transferred < r.Content:
+		fmt.Fprintf(w, "restored %s: %s of data, of which %s had to be copied\n", r.Name, sizeText(r.Content), sizeText(r.Transferred))
+	default:
 		fmt.Fprintf(w, "restored %s: %s of data\n", r.Name, sizeText(r.Content))
 	}
 	printWarning(w, r)

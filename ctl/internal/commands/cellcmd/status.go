@@ -13,6 +13,7 @@ import (
 	"strake/ctl/internal/commands/cacmd"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/commands/qoscmd"
+	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -42,7 +43,12 @@ Exit codes:
 					return err
 				}
 				a.Exit = healthExit[s.Health]
-				return a.Print(s, func(w io.Writer) { statusText(w, s) })
+				shown := shownStatus{CellStatus: s}
+				if s.Tenant == "" {
+					list, _ := standbys.Read(ctx, cell) // The status has its warnings either way.
+					shown.Standby = list.Summary()
+				}
+				return a.Print(shown, func(w io.Writer) { statusText(w, shown) })
 			})
 			if lost := a.noQuorum(cmd.Context(), err); lost != nil {
 				a.PrintError(lost, a.JSON())
@@ -66,7 +72,27 @@ func (a *app) noQuorum(ctx context.Context, err error) error {
 	return &errs.Error{Op: lost.Error(), Kind: errs.Unavailable, Cause: err, Hint: errs.HintOf(lost)}
 }
 
-func statusText(w io.Writer, s client.CellStatus) {
+// shownStatus is the result of strake status.
+type shownStatus struct {
+	client.CellStatus
+	Standby *standbys.Summary `json:"standby,omitempty"`
+}
+
+func standbyText(s *standbys.Summary) string {
+	if s == nil {
+		return ""
+	}
+	text := layout.CountText(s.Replicas, "replica", "replicas")
+	if s.Incomplete > 0 {
+		text += fmt.Sprintf(", %d without a step so far", s.Incomplete)
+	}
+	if s.Furthest != "" {
+		text += fmt.Sprintf("; the largest lag is %s, of %s", s.Lag, s.Furthest)
+	}
+	return text
+}
+
+func statusText(w io.Writer, s shownStatus) {
 	space := fmt.Sprintf("%s used, %s reserved by open segments and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))
 	scope := ""
 	if s.Tenant != "" {
@@ -86,6 +112,7 @@ func statusText(w io.Writer, s client.CellStatus) {
 		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
 		{"space", space}, {"guaranteed", guaranteed},
 		{"a server down", s.Overwrites},
+		{"standby", standbyText(s.Standby)},
 	})
 	tierTable(w, s.Tiers)
 	fmt.Fprintln(w)

@@ -14,7 +14,7 @@ var helpGroups = []struct {
 	{"Volumes", []string{"volume", "snapshot", "tag", "checkpoint"}},
 	{"Block devices and exports", []string{"attach", "detach", "nbd", "nvme"}},
 	{"File systems, datasets and the node cache", []string{"fs", "dataset", "mount", "remount", "prefetch", "cache"}},
-	{"Object storage", []string{"archive", "stage", "policy"}},
+	{"Object storage", []string{"archive", "stage", "policy", "standby"}},
 	{"Monitoring", []string{"status", "health", "events", "explain", "top", "console"}},
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub", "doctor", "support"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},

@@ -74,7 +74,8 @@ func (t *Tables) Evictable(id layout.SnapshotID, epoch uint64, to Eviction) (f *
 	case t.Pinned.Owns(uint64(id)):
 		err = errs.New(errs.Busy, op, "it is open").WithHint("stop its readers and unmount it")
 	case t.Branches.Owns(uint64(id)):
-		err = errs.New(errs.Busy, op, "a volume was cloned from it, or rolled back to it").WithHint("remove that volume, or run `strake volume flatten`")
+		err = errs.New(errs.Busy, op, "a volume was cloned from it or rolled back to it, or a restored snapshot builds on it").
+			WithHint("remove that, or run `strake volume flatten` for a volume")
 	}
 	return f, head, err
 }
@@ -104,7 +105,7 @@ func (t *Tables) MakeBranch(v, head *Volume) {
 }
 
 // Adoptable returns copies of a snapshot and of its volume, if nothing else depends on the volume.
-func (t *Tables) Adoptable(id layout.SnapshotID) (*Frozen, *Volume, error) {
+func (t *Tables) Adoptable(id layout.SnapshotID, mayBeClone bool) (*Frozen, *Volume, error) {
 	const op = "adopt snapshot"
 	f := t.SnapshotOf(id)
 	if f == nil || f.Removed || t.Volume(f.Volume).Removed {
@@ -116,10 +117,29 @@ func (t *Tables) Adoptable(id layout.SnapshotID) (*Frozen, *Volume, error) {
 		return nil, nil, errs.New(errs.NotFound, op, "snapshot %d is not that of a restore, or already adopted", id)
 	case v.Holder != 0 || v.Unsealed > 0:
 		return nil, nil, errs.New(errs.Busy, op, "%s is still being written", v.FullName()).WithHint("retry shortly")
-	case v.Family != 0 || v.Origin != 0 || t.SnapshotTree.BySeq.First(v.ID, 0, id) != 0 || t.Branches.Owns(uint64(id)):
+	case v.Family != 0 || v.Origin != 0 && !mayBeClone || t.SnapshotTree.BySeq.First(v.ID, 0, id) != 0 || t.Branches.Owns(uint64(id)):
 		return nil, nil, errs.New(errs.Conflict, op, "%s has been used for something else", v.FullName()).WithHint("remove it with `strake volume rm`")
 	}
 	return f, v, nil
+}
+
+// SpareOriginTag moves a branch that stands on a tag to a hidden copy of that tag, so that the tag can still be evicted. It does
+// nothing unless the tag is the newest snapshot of its own branch, because the copy must not lie before another (I12).
+func (t *Tables) SpareOriginTag(branch layout.VolumeID) {
+	v := t.Volume(branch)
+	origin := t.SnapshotOf(v.Origin)
+	if origin == nil || origin.Kind != TagSnapshot || origin.Removed {
+		return
+	}
+	if newest := t.Newest(origin.Volume); newest.Seq != origin.Seq || newest.Root.Number != origin.Root.Number {
+		return
+	}
+	t.Last.Snapshot++
+	hidden := &Frozen{ID: t.Last.Snapshot, Family: origin.Family, Name: origin.Name, SizeBytes: origin.SizeBytes, AtUnix: origin.AtUnix, Removed: true}
+	hidden.takePlace(origin)
+	t.PutSnapshot(hidden)
+	v.Origin = hidden.ID
+	t.PutVolume(v)
 }
 
 // Stage gives an evicted tag the data of a scratch volume's snapshot f, which the caller then

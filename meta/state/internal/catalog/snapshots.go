@@ -65,6 +65,9 @@ type Frozen struct {
 	Compacted []byte `cbor:"32,keyasint,omitempty" since:"10"`
 	// LastCopy is the highest ID of a segment that Compacted may refer to.
 	LastCopy layout.SegmentID `cbor:"33,keyasint,omitempty" since:"10"`
+
+	// Restored is the version 2 digest of the archive that it was restored from. The cell has not computed it.
+	Restored []byte `cbor:"34,keyasint,omitempty" since:"11"`
 }
 
 // Map returns the root from which a reader loads the snapshot, and the cuts after it.

@@ -1,0 +1,431 @@
+package archive_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"strake/client"
+	"strake/client/archive"
+	"strake/client/checkpoint"
+	"strake/e2e/inprocess"
+	"strake/internal/errs"
+	"strake/internal/leaderlink"
+	"strake/internal/opspb"
+	"strake/internal/skiptest"
+)
+
+const (
+	mib        = 1 << 20
+	checkEvery = 2 * time.Second
+)
+
+// sites are two cells with one bucket. The embedded one is the source.
+type sites struct {
+	*world
+	second   *world
+	settings *opspb.Standby
+}
+
+func onTwoSites(t *testing.T, o inprocess.Options, test func(s *sites)) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := &bucket{objects: map[string][]byte{}}
+		s := &sites{world: &world{T: t, bucket: shared, jobsUseBucket: true}, second: &world{T: t, bucket: shared, jobsUseBucket: true}}
+		s.store, s.second.store = s.newStore(), s.newStore()
+		s.newCell(inprocess.Options{})
+		s.second.newCell(o)
+		s.settings = &opspb.Standby{Pattern: "*/*", Url: "s3://bucket/p/", CredentialsFile: "/keys", EveryNs: int64(checkEvery), Keep: 2}
+		s.onRequest(func(string) error { return nil })
+		test(s)
+	})
+}
+
+// onRequest lets a function see the requests of the second cell's jobs, none of which may change the store.
+func (s *sites) onRequest(see func(request string) error) {
+	s.second.jobRequest.Store(new(func(_, request string) error {
+		if strings.HasPrefix(request, "PUT p/") || strings.HasPrefix(request, "DELETE p/") {
+			s.Errorf("the second cell has sent %s", request)
+		}
+		return see(request)
+	}))
+}
+
+// allowDownloads makes the second cell's jobs fail from their nth request for data on, until the test changes that.
+func (s *sites) allowDownloads(n int) (refused *atomic.Bool) {
+	var count atomic.Int64
+	refused = new(atomic.Bool)
+	s.onRequest(func(request string) error {
+		if strings.HasPrefix(request, "GET") && strings.Contains(request, "/data/") && count.Add(1) > int64(n) {
+			refused.Store(true)
+			return errKilled
+		}
+		return nil
+	})
+	return refused
+}
+
+func (s *sites) standbys() opspb.StandbysClient {
+	return opspb.NewStandbysClient(leaderlink.Of(s.second.cell))
+}
+
+// follow sets the standby, which also retries its jobs at once.
+func (s *sites) follow() {
+	s.Helper()
+	s.must(second(s.standbys().SetStandby(s.Context(), s.settings)))
+}
+
+func (s *sites) replica(name string) *opspb.Replica {
+	list, _ := s.standbys().ListStandbys(s.Context(), &opspb.StandbyPattern{})
+	for _, r := range list.GetReplicas() {
+		if r.Name == name {
+			return r
+		}
+	}
+	return nil
+}
+
+func (s *sites) await(name, what string, ok func(*opspb.Replica) bool) *opspb.Replica {
+	s.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); !ok(s.replica(name)); time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			s.Fatalf("%s never %s: %v", name, what, s.replica(name))
+		}
+	}
+	return s.replica(name)
+}
+
+// awaitStep waits until a step has arrived, and its job has ended.
+func (s *sites) awaitStep(name string) {
+	s.Helper()
+	volume, snapshot, _ := strings.Cut(name, "@")
+	s.await(volume, "gets "+snapshot, func(r *opspb.Replica) bool { return r.GetNewest().GetSnapshot() == snapshot })
+	time.Sleep(time.Second)
+}
+
+func (s *sites) awaitProblem(name, text string) {
+	s.Helper()
+	s.await(name, "fails with "+text, func(r *opspb.Replica) bool { return strings.Contains(r.GetProblem(), text) })
+}
+
+// promote returns the step to which a replica has returned.
+func (s *sites) promote(name string) string {
+	s.Helper()
+	s.must(second(s.standbys().PromoteStandby(s.Context(), &opspb.StandbyPattern{Pattern: name})))
+	return s.await(name, "is promoted", func(r *opspb.Replica) bool { return r.GetState() == opspb.ReplicaPromoted }).Newest.Snapshot
+}
+
+func (w *world) wantSnapshots(volume string, want ...string) {
+	w.Helper()
+	list, _, err := w.cell.Snapshots(w.Context(), volume, 0, 0, false)
+	w.must(err)
+	var got []string
+	for _, snapshot := range list {
+		got = append(got, strings.TrimPrefix(snapshot.Name, volume+"@"))
+	}
+	if !slices.Equal(got, want) {
+		w.Fatalf("%s has the snapshots %v, want %v", volume, got, want)
+	}
+}
+
+func (s *sites) removeArchives(names ...string) {
+	s.Helper()
+	for _, name := range names {
+		s.must(second(s.store.Remove(s.Context(), name, archive.RemoveOptions{})))
+	}
+}
+
+func TestAStandbyFollowsAVolumeThroughAllThatItsSourceDoes(t *testing.T) {
+	onTwoSites(t, inprocess.Options{TLS: true}, func(s *sites) {
+		ctx := s.Context()
+		s.follow()
+		step := func(name string, mostBytes int64) {
+			s.Helper()
+			before := s.second.jobBytes.Load()
+			s.archived(name)
+			s.awaitStep(name)
+			volume, _, _ := strings.Cut(name, "@")
+			s.second.wantContent(volume, s.content(name))
+			if moved := s.second.jobBytes.Load() - before; moved > mostBytes {
+				t.Errorf("%s took %d bytes from the store, want at most %d", name, moved, mostBytes)
+			}
+		}
+		s.change("v", 12*mib, writes{0: random(1, 9*mib)})
+		step("v@first", 10*mib)
+		s.change("v", 12*mib, writes{block: random(2, block), 8 * mib: nil})
+		step("v@changed", mib/8)
+		s.change("v", 4*mib, nil)
+		step("v@shrunk", mib/4)
+		s.change("v", 20*mib, writes{19 * mib: random(3, block)})
+		step("v@grown", mib/8)
+		s.second.wantSnapshots("v", "shrunk", "grown")
+
+		_, _, err := s.cell.RollbackVolume(ctx, "v@shrunk", false)
+		s.must(err)
+		step("v@rolled-back", mib/8)
+		s.change("v", 4*mib, writes{0: random(4, block)})
+		s.removeArchives("v@first", "v@changed", "v@shrunk", "v@grown", "v@rolled-back")
+		s.awaitProblem("v", "no longer has archives")
+		s.second.wantSnapshots("v", "grown", "rolled-back")
+		step("v@without-a-base", mib/2)
+
+		s.rename("v", "w")
+		step("w@renamed", mib/8)
+		s.second.wantSnapshots("w", "without-a-base", "renamed")
+		s.second.wantError(s.second.cell.RemoveVolume(ctx, "w", false), client.ErrReadOnly, "standby promote w")
+		s.must(s.cell.RemoveVolume(ctx, "w", true))
+		s.must(s.store.RecordVolumes(ctx, s.cell, ""))
+		s.await("w", "notes the removal", func(r *opspb.Replica) bool { return r.Gone != "" && r.IntervalNs == 0 })
+		s.must(s.second.cell.RemoveVolume(ctx, "w", true))
+		time.Sleep(3 * checkEvery)
+		if got := s.second.volumes(); len(got) > 0 || s.replica("w") != nil {
+			t.Errorf("the second cell has %v and the replica %v", got, s.replica("w"))
+		}
+	})
+}
+
+func TestUsersReadAndCloneAReplicaButCannotChangeIt(t *testing.T) {
+	onTwoSites(t, inprocess.Options{TLS: true}, func(s *sites) {
+		ctx, there := s.Context(), s.second
+		tag := s.tag("vision/d@v1", mib, writes{0: random(1, mib)})
+		s.change("vision/d", mib, writes{0: random(2, block)})
+		s.archived("vision/d@later")
+		s.change("vision/own", mib, nil)
+		s.archived("vision/own@1")
+		there.change("vision/own", mib, writes{0: random(3, block)})
+		own := there.content("vision/own")
+		s.follow()
+		s.awaitStep("d@later")
+		s.create("vision/d@v1") // A policy archives a tag only once it has its digest.
+		there.servers.Eventually("the tag arrives", func() error { return second(there.cell.Snapshot(ctx, "vision/d@v1")) })
+		there.wantData("vision/d@v1", tag.Digest)
+		there.wantContent("vision/d", s.content("vision/d@later"))
+		s.awaitProblem("own", "of its own named vision/own")
+		there.wantContent("vision/own", own)
+
+		user := there.dialAs("vision")
+		s.must(second(user.CloneVolume(ctx, "d@later", "drill")))
+		_, _, rollback := user.RollbackVolume(ctx, "d@v1", true)
+		for _, err := range []error{
+			rollback, second(user.Open(ctx, "d", client.OpenOptions{Write: true, Force: true})), second(user.CreateSnapshots(ctx, "d@mine")),
+			second(user.ResizeVolume(ctx, "d", 2*mib, false)), second(user.RenameVolume(ctx, "d", "e")), user.RemoveVolume(ctx, "d", true),
+		} {
+			there.wantError(err, client.ErrReadOnly, "vision/d@later")
+		}
+		there.wantError(user.RemoveSnapshot(ctx, "d@later"), client.ErrBusy, "needs this step")
+		there.wantError(there.cell.SetPolicy(ctx, client.Policy{Volume: "vision/d", Every: time.Hour, Keep: 1}), client.ErrReadOnly, "replica")
+		s.must(there.cell.SetPolicy(ctx, client.Policy{Volume: "vision/d*", Every: checkEvery, Keep: 1}))
+		time.Sleep(4 * checkEvery)
+		there.wantSnapshots("vision/d", "later", "v1")
+
+		s.must(second(s.standbys().PromoteStandby(ctx, &opspb.StandbyPattern{Pattern: "*/*"})))
+		s.await("d", "is promoted", func(r *opspb.Replica) bool { return r.State == opspb.ReplicaPromoted })
+		there.wantContent("vision/d", s.content("vision/d@later"))
+		there.change("vision/d", mib, writes{0: random(4, block)})
+		there.servers.Eventually("the pattern covers it", func() error { return second(there.cell.Policy(ctx, "vision/d")) })
+		followed := client.Policy{Volume: "*/*", Every: time.Hour, Keep: 1, URL: s.settings.Url, CredentialsFile: "/keys"}
+		there.wantError(there.cell.SetPolicy(ctx, followed), client.ErrConflict, "never writes there")
+	})
+}
+
+// Each round interrupts a step at another download. The source then moves on, and sometimes prunes what the standby was working from.
+func TestAnInterruptedStepOfAVolumeIsNeverSeen(t *testing.T) {
+	onTwoSites(t, inprocess.Options{}, func(s *sites) {
+		round := func(name string, seed byte) []byte {
+			s.change("v", 17*mib, writes{int64(seed%2) * block: random(seed, block), 8*mib + int64(seed%3)*block: random(seed+1, block), 16 * mib: random(seed+2, block)})
+			s.archived(name)
+			return s.content(name)
+		}
+		whole := round("v@0", 0)
+		s.follow()
+		s.awaitStep("v@0")
+		for n := range 7 {
+			refused := s.allowDownloads(n + 1)
+			round(fmt.Sprint("v@lost-", n), byte(10*n+3))
+			s.awaitProblem("v", "killed")
+			if s.second.wantContent("v", whole); !refused.Load() {
+				t.Fatal("the step was not interrupted")
+			}
+			name := fmt.Sprint("v@", n+1)
+			whole = round(name, byte(10*n+7))
+			if n%3 > 0 {
+				s.removeArchives([]string{fmt.Sprint("v@lost-", n), fmt.Sprint("v@", n)}[n%3-1])
+			}
+			s.allowDownloads(1 << 30)
+			s.follow()
+			s.awaitStep(name)
+			s.second.wantContent("v", whole)
+		}
+		s.allowDownloads(6)
+		round("v@last", 200)
+		s.awaitProblem("v", "killed")
+		expect := s.promote("v")
+		s.second.wantContent("v", whole)
+		s.second.wantSnapshots("v", "6", expect)
+		s.second.change("v", 17*mib, writes{0: random(1, block)})
+	})
+}
+
+// A job that hangs keeps its lease and its buffers. It must do no harm when it wakes after its successor, or after the promotion.
+func TestAJobThatOutlivesItsLeaderChangesNothing(t *testing.T) {
+	onTwoSites(t, inprocess.Options{Metas: 3}, func(s *sites) {
+		s.change("v", mib, writes{0: random(1, block)})
+		s.archived("v@1")
+		s.follow()
+		s.awaitStep("v@1")
+		hangs, wake := new(atomic.Bool), make(chan struct{})
+		s.onRequest(func(request string) error {
+			if strings.Contains(request, "/data/") && hangs.CompareAndSwap(false, true) {
+				<-wake
+			}
+			return nil
+		})
+		s.change("v", mib, writes{0: random(2, block)})
+		s.archived("v@2")
+		s.await("v", "begins a step", func(*opspb.Replica) bool { return hangs.Load() })
+		s.change("v", mib, writes{0: random(3, block)})
+		s.archived("v@3")
+		for _, m := range s.second.servers.Metas { // One of them is the leader.
+			s.must(m.Stop())
+			time.Sleep(2 * time.Second)
+			m.Start()
+			time.Sleep(2 * time.Second)
+		}
+		s.awaitStep("v@3")
+		s.promote("v")
+		close(wake)
+		time.Sleep(time.Minute)
+		s.second.wantContent("v", s.content("v@3"))
+		s.second.wantSnapshots("v", "1", "3")
+	})
+}
+
+func TestAStandbySaysWhatKeepsItFromAStep(t *testing.T) {
+	onTwoSites(t, inprocess.Options{}, func(s *sites) {
+		ctx, first, rotated := s.Context(), s.keyFile(), s.keyFile()
+		s.store = s.storeWithKey(first)
+		s.change("vision/v", 8*mib, writes{0: random(1, mib)})
+		s.archived("vision/v@1")
+		_, err := s.second.cell.CreateTenant(ctx, "vision", client.TenantChange{QuotaBytes: new(uint64(mib))})
+		s.must(err)
+		s.follow()
+		s.awaitProblem("v", "--encryption-key")
+		s.settings.KeyFile = first
+		s.follow()
+		s.awaitProblem("v", "--quota-bytes")
+		s.must(second(s.second.cell.SetTenant(ctx, "vision", client.TenantChange{QuotaBytes: new(uint64(0))})))
+		s.awaitStep("v@1")
+
+		s.store = s.storeWithKey(rotated)
+		s.change("vision/v", 8*mib, writes{0: random(2, block)})
+		s.must(second(s.cell.CreateSnapshots(ctx, "vision/v@2")))
+		s.must(second(s.store.Create(ctx, s.cell, "vision/v@2", archive.CreateOptions{Full: true})))
+		s.awaitProblem("v", "after a change of key")
+		key, err := os.ReadFile(rotated)
+		s.must(errors.Join(err, os.WriteFile(first, key, 0o600)))
+		s.awaitStep("v@2")
+		s.second.wantContent("vision/v", s.content("vision/v@2"))
+
+		s.onRequest(func(string) error { return errKilled })
+		before := s.bucket.keys("/data/")
+		s.change("vision/v", 8*mib, writes{0: random(3, block)})
+		s.archived("vision/v@3")
+		for _, key := range without(s.bucket.keys("/data/"), before) {
+			s.bucket.set(key, flipLastByte(s.bucket.snapshot()[key]))
+		}
+		s.allowDownloads(1 << 30)
+		s.follow()
+		s.awaitProblem("v", "--full")
+		status, err := s.second.cell.Status(ctx)
+		if s.must(err); !strings.Contains(strings.Join(status.Warnings, "\n"), "the standby fails for 1 name, such as vision/v") {
+			t.Errorf("the status has the warnings %q", status.Warnings)
+		}
+		s.second.wantContent("vision/v", s.content("vision/v@2"))
+	})
+}
+
+func TestAFullCellKeepsItsLastStep(t *testing.T) {
+	skiptest.Long(t, "it fills a cell")
+	onTwoSites(t, inprocess.Options{DiskBytes: 128 * mib}, func(s *sites) {
+		s.change("v", 256*mib, writes{0: random(1, mib)})
+		s.archived("v@small")
+		s.follow()
+		s.awaitStep("v@small")
+		s.change("v", 256*mib, writes{0: random(2, 256*mib)})
+		s.archived("v@large")
+		s.awaitProblem("v", "keep fewer steps")
+		s.promote("v")
+		s.second.wantContent("v", s.content("v@small"))
+		s.second.servers.Within(5*time.Minute, "the space of the unfinished step is free", func() error {
+			vol, err := s.second.cell.Open(s.Context(), "v", client.OpenOptions{Write: true})
+			if err != nil {
+				return err
+			}
+			return errors.Join(second(vol.WriteAt(random(3, 4*mib), 0)), vol.Close())
+		})
+	})
+}
+
+func TestAStandbyKeepsTheNewestCheckpointsOfARun(t *testing.T) {
+	onTwoSites(t, inprocess.Options{TLS: true}, func(s *sites) {
+		ctx := s.Context()
+		const run = "run-with-a-name-that-is-abbreviated"
+		s.second.saveStep("local", 7, 7)
+		s.saveStep("local", 8, 8)
+		s.must(second(s.store.CreateCheckpoint(ctx, s.cell, "local", 8, archive.CreateOptions{})))
+		s.follow()
+		for step := range int64(4) {
+			s.saveStep(run, step, byte(step))
+			s.must(second(s.store.CreateCheckpoint(ctx, s.cell, run, step, archive.CreateOptions{})))
+			s.awaitStep(fmt.Sprint(run, "@step-", step))
+		}
+		s.awaitProblem("local", "a run of its own")
+		list, err := checkpoint.List(ctx, s.second.cell, "")
+		s.must(err)
+		var steps []int64
+		for _, c := range list {
+			steps = append(steps, c.Step)
+		}
+		if slices.Sort(steps); !slices.Equal(steps, []int64{2, 3, 7}) {
+			t.Errorf("the second cell has the steps %v", steps)
+		}
+		result, err := s.store.Restore(ctx, s.second.cell, run+"@step-3", archive.RestoreOptions{})
+		if s.must(err); !result.Existed {
+			t.Error("the checkpoint differs from its archive")
+		}
+		if _, err := checkpoint.Begin(ctx, s.second.cell, run, 4); errs.KindOf(err) != errs.ReadOnly {
+			t.Errorf("saving to the replica: %v", err)
+		}
+		s.promote(run)
+		s.second.saveStep(run, 4, 4)
+	})
+}
+
+func TestTheLagIsTheAgeOfTheNewestStepOfASchedule(t *testing.T) {
+	onTwoSites(t, inprocess.Options{}, func(s *sites) {
+		s.change("scheduled", mib, writes{0: random(1, block)})
+		s.tag("dataset@v1", mib, writes{0: random(2, block)})
+		s.create("dataset@v1")
+		s.must(s.cell.SetPolicy(s.Context(), client.Policy{Volume: "scheduled", Every: time.Minute, Keep: 1, URL: s.settings.Url, CredentialsFile: "/keys"}))
+		s.settings.EveryNs = int64(time.Minute)
+		s.follow()
+		r := s.await("scheduled", "has a step", func(r *opspb.Replica) bool { return r.GetNewest() != nil })
+		s.must(s.cell.RemovePolicy(s.Context(), "scheduled"))
+		time.Sleep(12 * time.Minute)
+		if lag := time.Duration(s.replica("scheduled").LagNs); lag < 11*time.Minute || time.Duration(r.IntervalNs) != 2*time.Minute {
+			t.Errorf("the lag is %v, and the interval %v", lag, time.Duration(r.IntervalNs))
+		}
+		if lag := time.Duration(s.replica("dataset").LagNs); lag > 2*time.Minute {
+			t.Errorf("a dataset that has all its tags has a lag of %v", lag)
+		}
+		status, err := s.second.cell.Status(s.Context())
+		if s.must(err); !strings.Contains(strings.Join(status.Warnings, "\n"), "behind for 1 replica: scheduled has a lag of 1") {
+			t.Errorf("the status has the warnings %q", status.Warnings)
+		}
+	})
+}

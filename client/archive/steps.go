@@ -1,0 +1,258 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"strake/client"
+	"strake/client/archive/internal/filetree"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/settings"
+	"strake/client/archive/internal/transfer"
+	"strake/client/checkpoint"
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/names"
+	"strake/internal/files/node"
+	"strake/internal/opspb"
+	"strake/internal/task"
+)
+
+// This file has the steps of a standby. Each gives a replica the content of one archive.
+
+// resetTimeout bounds the wait for a file system to drop a step that was interrupted.
+const resetTimeout = 5 * time.Minute
+
+// archived is a manifest with the directory that has its objects.
+type archived struct {
+	repo repo.Repo
+	*format.Manifest
+}
+
+func (a archived) image() transfer.Stored { return transfer.Stored{Repo: a.repo, Image: a.Images[0]} }
+
+// stepOf returns what a listing says about the step to an archive.
+func stepOf(a Info) *opspb.Step {
+	s := &opspb.Step{Archive: a.Name, Snapshot: a.name().Snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.origin.Cell, SourceSnapshot: a.origin.Snapshot}
+	if policies := settings.Decode([]byte(a.settings)).Policies; len(policies) > 0 && policies[0].URL != "" && a.Kind != format.KindCheckpoint {
+		s.SourceEveryNs = int64(policies[0].Every)
+	}
+	return s
+}
+
+func (f *follower) load(ctx context.Context, name string) (archived, error) {
+	n, record, err := f.store.lookUp(ctx, name)
+	if errors.Is(err, errs.Unauthenticated) {
+		err = &errs.Error{Kind: errs.Unauthenticated, Cause: err,
+			Hint: "put the source's key file on every chunk server, and name it with `strake standby create --encryption-key`; after a change of key, add the new line there too"}
+	}
+	return archived{f.store.repo(n), record.Manifest}, err
+}
+
+// loadEarlier returns the archives of a replica's base and of its unfinished steps, or none if one of them is gone or has lost its key.
+func (f *follower) loadEarlier(ctx context.Context, r *opspb.Replica) (list []archived, _ error) {
+	if r.Base == nil {
+		return nil, nil
+	}
+	for _, step := range append([]*opspb.Step{r.Base}, r.Unfinished...) {
+		a, err := f.load(ctx, step.Archive)
+		if errs.KindOf(err).Retryable() {
+			return nil, err
+		}
+		if err != nil || a.Images[0].Digest.String() != step.Digest {
+			return nil, nil
+		}
+		list = append(list, a)
+	}
+	return list, nil
+}
+
+// takeStep creates the replica if there is none. present has the names of its snapshots.
+func (f *follower) takeStep(ctx context.Context, info Info, present map[string]bool) error {
+	a, err := f.load(ctx, info.Name)
+	if err != nil {
+		return err
+	}
+	if err := f.createReplica(ctx, a); err != nil {
+		return err
+	}
+	step := stepOf(info)
+	step.Digest, step.Snapshot = a.Images[0].Digest.String(), freeName(info, present)
+	before, err := f.begin(ctx, &opspb.StepRequest{Step: step})
+	if err != nil {
+		return err
+	}
+	earlier, err := f.loadEarlier(ctx, before)
+	if err != nil {
+		return err
+	}
+	if a.FileSystem != nil {
+		err = f.updateFileSystem(ctx, a, earlier)
+	} else {
+		err = f.updateVolume(ctx, a, earlier)
+	}
+	if err != nil {
+		return err
+	}
+	freeze := f.cell.CreateSnapshots
+	if a.Kind == format.KindTag {
+		freeze = f.cell.CreateTags
+	}
+	_, err = freeze(ctx, f.name.String()+"@"+step.Snapshot)
+	return err
+}
+
+func (f *follower) createReplica(ctx context.Context, a archived) error {
+	name := f.name.String()
+	r, err := f.leader.GetReplica(ctx, &opspb.GetReplicaRequest{Tenant: f.name.Tenant, Volume: f.name.Volume})
+	if err == nil && (r.Kind == opspb.ReplicaOfFileSystem) != (a.FileSystem != nil) {
+		return errs.New(errs.Conflict, "", "the replica is a %s, and the source's name now has another kind", r.Kind).
+			WithHint("run `strake standby promote %s`, and then rename or remove it", name)
+	}
+	if !errors.Is(err, errs.NotFound) {
+		return err
+	}
+	err = (&restorer{manifest: a.Manifest}).createAsArchived(func(o client.VolumeOptions) (err error) {
+		if a.FileSystem != nil {
+			_, err = f.cell.CreateFileSystem(ctx, name, client.FileSystemOptions{Size: a.FileSystem.Size, K: o.K, M: o.M, Tier: o.Tier, Class: o.Class, Overcommit: true})
+			return err
+		}
+		o.Size, o.Overcommit = a.Images[0].Size, true
+		_, err = f.cell.CreateVolume(ctx, name, o)
+		return err
+	})
+	if errors.Is(err, errs.AlreadyExists) {
+		return errs.New(errs.AlreadyExists, "", "this cell has a volume or file system of its own named %s, which stays as it is", name).WithHint("rename or remove that")
+	}
+	return err
+}
+
+// begin records a step, and returns the replica as it was before.
+func (f *follower) begin(ctx context.Context, request *opspb.StepRequest) (*opspb.Replica, error) {
+	waiting, cancel := context.WithTimeout(ctx, resetTimeout)
+	defer cancel()
+	for {
+		before, err := f.leader.BeginStep(ctx, request)
+		if !errors.Is(err, errs.Busy) || task.Real.Sleep(waiting, pollInterval) != nil {
+			return before, err
+		}
+	}
+}
+
+func (f *follower) updateVolume(ctx context.Context, a archived, earlier []archived) error {
+	if err := resize(ctx, f.cell, f.name.String(), a.Images[0].Size); err != nil {
+		return err
+	}
+	vol, err := f.cell.Open(ctx, f.name.String(), client.OpenOptions{Write: true, Force: true}) // That fences an earlier job.
+	if err != nil {
+		return err
+	}
+	u := &transfer.Update{To: a.image(), Volume: vol, Progress: func(int64) {}}
+	for _, was := range earlier {
+		u.Was = append(u.Was, was.image())
+	}
+	_, err = u.Run(ctx)
+	return closeVolume(ctx, vol, err)
+}
+
+func (f *follower) updateFileSystem(ctx context.Context, a archived, earlier []archived) error {
+	if len(earlier) > 0 && earlier[0].Images[0].Digest == a.Images[0].Digest && earlier[0].FileSystem.Size == a.FileSystem.Size {
+		return nil
+	}
+	index, err := readIndex(ctx, a.repo, a.Manifest)
+	if err != nil {
+		return err
+	}
+	blocks := &transfer.Blocks{Repo: a.repo, Images: a.Images}
+	u := &filetree.Updater{Restorer: filetree.Restorer{From: index, Read: blocks.Read, Progress: func(int64) {}}, Matches: blocks.Matches}
+	u.Load = func(ctx context.Context) (*names.View, error) { return filetree.ReadIndex(ctx, f.cell, f.name) }
+	if len(earlier) > 0 && isSameFileSystem(earlier[0].Origin, a.Origin) {
+		u.Base, err = readIndex(ctx, earlier[0].repo, earlier[0].Manifest)
+		if err != nil && !repo.IsUnreadable(err) {
+			return err
+		}
+	}
+	if err := resize(ctx, f.cell, f.name.String(), max(a.FileSystem.Size, int64(index.UsedBytes()))); err != nil {
+		return err
+	}
+	u.To, err = node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: jobCell{files.CellOf(f.cell), f.token},
+		Name: f.name, Owner: "the standby", Restoring: true})
+	if err != nil {
+		return err
+	}
+	err = u.Run(ctx)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	defer cancel()
+	_ = u.To.Close(closing) // After a success, all files are committed.
+	return err
+}
+
+// isSameFileSystem reports whether two snapshots give the same meaning to inode numbers and addresses.
+func isSameFileSystem(a, b format.Origin) bool { return a.Cell == b.Cell && a.Volume == b.Volume }
+
+// jobCell gives the token to the calls with which a node finds its name server, so that a job without a valid one cannot.
+type jobCell struct {
+	files.Cell
+	token uint64
+}
+
+func (c jobCell) Meta() filespb.FileSystemsClient { return jobLeader{c.Cell.Meta(), c.token} }
+
+type jobLeader struct {
+	filespb.FileSystemsClient
+	token uint64
+}
+
+func (l jobLeader) GetFileSystem(ctx context.Context, r *filespb.GetFileSystemRequest, options ...grpc.CallOption) (*filespb.FileSystem, error) {
+	return l.FileSystemsClient.GetFileSystem(opspb.AsStandbyJob(ctx, l.token), r, options...)
+}
+
+// followRun saves the run's newest checkpoint, and removes those beyond the number that the standby keeps.
+func (f *follower) followRun(ctx context.Context, h *holding, run *opspb.Replica) error {
+	newer := slices.DeleteFunc(slices.Clone(h.archives), func(a Info) bool { return a.Kind != format.KindCheckpoint || !stepOf(a).IsAfter(run.GetNewest()) })
+	slices.SortStableFunc(newer, newestFirst)
+	var failure error
+	for _, info := range newer[:min(len(newer), maxFallbacks)] {
+		err := errs.Wrap(f.saveCheckpoint(ctx, info), "copy %s", info.Name)
+		failure = cmp.Or(failure, err)
+		if !repo.IsUnreadable(err) {
+			break
+		}
+	}
+	if run == nil { // If the job has begun one, that has a single checkpoint. Any other run is not the standby's.
+		return failure
+	}
+	_, err := checkpoint.PruneWith(ctx, f.cell, f.name.String(), checkpoint.PruneOptions{Keep: f.keep, Now: true})
+	if errors.Is(err, errs.NotFound) {
+		err = nil
+	}
+	return cmp.Or(failure, err)
+}
+
+func (f *follower) saveCheckpoint(ctx context.Context, info Info) error {
+	a, err := f.load(ctx, info.Name)
+	if err != nil {
+		return err
+	}
+	request := &opspb.StepRequest{Run: true, Step: stepOf(info)}
+	request.Step.Snapshot = stepName(a.Checkpoint.Step)
+	if _, err := f.begin(ctx, request); err != nil {
+		return err
+	}
+	metadata, err := readMetadata(ctx, a.repo, a.Manifest)
+	if err == nil {
+		err = saveCheckpoint(ctx, a.repo, a.Manifest, metadata, f.cell, f.name.String(), RestoreOptions{Class: backgroundClass})
+	}
+	if err == nil {
+		_, err = f.leader.EndStep(ctx, request)
+	}
+	return err
+}

@@ -1,0 +1,107 @@
+package archivecmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/standbys"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/opspb"
+)
+
+// promotionTimeout is how long the command waits. The cell goes on by itself after that.
+const promotionTimeout = 2 * time.Minute
+
+const promoteHelp = `Make the replicas that match a pattern writable, each with the content of its newest step, and end the
+standbys within that pattern. A step that has not fully arrived is dropped. The command needs neither
+the store nor the other cell, and prints the moment to which each replica returns.
+
+It does not fence the other cell. If that still runs, stop its jobs first.
+
+A narrower pattern promotes only some replicas, and the standby goes on with the others.`
+
+const notFenced = "the other cell is not fenced: if it still runs, stop its jobs, because what they write does not arrive here any more"
+
+func (a *app) standbyPromote() *cobra.Command {
+	return &cobra.Command{
+		Use: "promote PATTERN", Short: "make replicas writable, after a disaster or for a move", Long: promoteHelp, Args: cli.ExactArgs(1),
+		Example: "  strake standby promote 'vision/*'\n  strake standby promote vision/train",
+		RunE: func(c *cobra.Command, args []string) error {
+			p, err := a.standbyPattern(args[0])
+			if err != nil {
+				return err
+			}
+			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error { return a.promote(ctx, cell, p) })
+		},
+	}
+}
+
+func isPromoting(r standbys.Replica) bool { return r.State == opspb.ReplicaPromoting }
+
+func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
+	op := "promote " + p.String()
+	reply, err := standbys.Client(cell).PromoteStandby(ctx, patternRequest(p))
+	if err != nil {
+		return a.adminHint(errs.Wrap(err, "%s", op))
+	}
+	replicas := standbys.ListOf(reply).Replicas
+	if len(replicas) == 0 {
+		return errs.New(errs.NotFound, op, "no replica matches, so nothing was changed").WithHint("list them with `strake standby ls`")
+	}
+	notes := a.NewNotes()
+	notes.Add(notFenced)
+	if slices.ContainsFunc(replicas, isPromoting) {
+		notes.Add("waiting for the replicas that drop an unfinished step")
+		now, err := awaitStandbys(ctx, cell, promotionTimeout, func(list standbys.List) bool { return !slices.ContainsFunc(matchingReplicas(list, p), isPromoting) })
+		if err != nil {
+			return errs.Wrap(err, "%s: wait for the promotion, which goes on", op)
+		}
+		for _, later := range now.Replicas {
+			if i := slices.IndexFunc(replicas, func(r standbys.Replica) bool { return r.Name == later.Name && r.Kind == later.Kind }); i >= 0 {
+				replicas[i] = later
+			}
+		}
+	}
+	err = a.Print(map[string]any{"replicas": replicas, "fenced": false}, func(w io.Writer) { printPromotion(w, replicas) })
+	if err != nil {
+		return err
+	}
+	left := slices.DeleteFunc(slices.Clone(replicas), func(r standbys.Replica) bool { return r.State == opspb.ReplicaPromoted })
+	if len(left) > 0 {
+		return errs.New(errs.Conflict, op, "%d of %s could not be promoted, such as %s", len(left), layout.CountText(len(replicas), "replica", "replicas"), left[0].Name).
+			WithHint("the cell finishes those that are promoting by itself; for one without a step, run `strake standby create` again, and promote it when it has one")
+	}
+	return nil
+}
+
+func printPromotion(w io.Writer, replicas []standbys.Replica) {
+	for _, r := range replicas {
+		switch {
+		case r.State == opspb.ReplicaPromoted:
+			age := max(time.Since(r.Moment), 0).Truncate(time.Second)
+			fmt.Fprintf(w, "promoted the %s %s: it is as of %s UTC, %s ago (%s)\n", kindText(r.Kind), r.Name, timeText(r.Moment), age, r.Step)
+		case isPromoting(r):
+			fmt.Fprintf(w, "%s is still returning to %s; see `strake status`\n", r.Name, r.Step)
+		default:
+			fmt.Fprintf(w, "%s is not promoted, because no step of it has arrived\n", r.Name)
+		}
+		if r.Problem != "" {
+			cli.Hanging(w, "  ", r.Problem)
+		}
+	}
+}
+
+func kindText(kind string) string {
+	if kind == opspb.ReplicaOfFileSystem {
+		return "file system"
+	}
+	return kind
+}

@@ -1,0 +1,129 @@
+// Package standbys describes a cell's standbys and replicas, for the commands and the console.
+package standbys
+
+import (
+	"context"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/leaderlink"
+	"strake/internal/opspb"
+)
+
+// Standby is a pattern that a cell follows in a store.
+type Standby struct {
+	Pattern         string        `json:"pattern"`
+	URL             string        `json:"url"`
+	Endpoint        string        `json:"endpoint,omitempty"`
+	Region          string        `json:"region,omitempty"`
+	Profile         string        `json:"profile,omitempty"`
+	CredentialsFile string        `json:"credentials_file"`
+	KeyFile         string        `json:"key_file,omitempty"`
+	Every           time.Duration `json:"every_ns"`
+	Keep            int           `json:"keep"`
+	// CheckedAt is when the cell last listed the store, and Names how many that match it found there.
+	CheckedAt time.Time `json:"checked_at,omitzero"`
+	Names     int       `json:"names"`
+	Problem   string    `json:"problem,omitempty"`
+}
+
+// Replica is a cell's copy of a volume, a file system or a run.
+type Replica struct {
+	Name  string `json:"name"`
+	Kind  string `json:"kind,omitempty"`
+	State string `json:"state"` // as in opspb.Replica, or failing
+	// Step is the newest snapshot, tag or checkpoint that has arrived, and Moment is when its source took it.
+	Step   string    `json:"step,omitempty"`
+	Moment time.Time `json:"moment,omitzero"`
+	// Lag is nil unless further steps are expected.
+	Lag     *time.Duration `json:"lag_ns,omitempty"`
+	Note    string         `json:"note,omitempty"`
+	Problem string         `json:"problem,omitempty"`
+}
+
+// Failing is the State of a replica whose last job has failed.
+const Failing = "failing"
+
+// List is all that a cell says about its standbys.
+type List struct {
+	Standbys []Standby `json:"standbys"`
+	Replicas []Replica `json:"replicas"`
+}
+
+// Client returns the client of a cell's service.
+func Client(cell *client.Cell) opspb.StandbysClient {
+	return opspb.NewStandbysClient(leaderlink.Of(cell))
+}
+
+// Read asks a cell. One of an earlier release has no standbys.
+func Read(ctx context.Context, cell *client.Cell) (List, error) {
+	reply, err := Client(cell).ListStandbys(ctx, &opspb.StandbyPattern{})
+	if errs.KindOf(err) == errs.Version {
+		err = nil
+	}
+	return ListOf(reply), errs.Wrap(err, "list the standbys")
+}
+
+// ListOf converts a reply, which may be nil.
+func ListOf(reply *opspb.StandbyReply) List {
+	list := List{Standbys: []Standby{}, Replicas: []Replica{}}
+	for _, s := range reply.GetStandbys() {
+		pattern, _ := layout.ParsePattern(s.Pattern) // It is the cell's.
+		standby := Standby{Pattern: pattern.String(), URL: s.Url, Endpoint: s.Endpoint, Region: s.Region, Profile: s.Profile, CredentialsFile: s.CredentialsFile,
+			KeyFile: s.KeyFile, Every: time.Duration(s.EveryNs), Keep: int(s.Keep), Names: int(s.Offers), Problem: s.Problem}
+		if s.CheckedUnix != 0 {
+			standby.CheckedAt = time.Unix(s.CheckedUnix, 0).UTC()
+		}
+		list.Standbys = append(list.Standbys, standby)
+	}
+	for _, r := range reply.GetReplicas() {
+		list.Replicas = append(list.Replicas, replicaOf(r))
+	}
+	return list
+}
+
+func replicaOf(r *opspb.Replica) Replica {
+	out := Replica{Name: layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}.String(), Kind: r.Kind, State: r.State, Note: r.Gone, Problem: r.Problem}
+	if r.Newest != nil {
+		out.Step, out.Moment = r.Newest.Snapshot, time.Unix(0, r.Newest.TakenUnixNs).UTC()
+	}
+	if r.IntervalNs > 0 {
+		out.Lag = new(time.Duration(r.LagNs).Truncate(time.Second))
+	}
+	if r.Problem != "" && (r.State == opspb.ReplicaCopying || r.State == opspb.ReplicaFollowing) {
+		out.State = Failing
+	}
+	return out
+}
+
+// Summary is a List in short.
+type Summary struct {
+	Replicas int `json:"replicas"` // that are not promoted
+	// Incomplete counts those of which no step has arrived.
+	Incomplete int           `json:"incomplete"`
+	Furthest   string        `json:"furthest_behind,omitempty"`
+	Lag        time.Duration `json:"largest_lag_ns"`
+}
+
+// Summary returns nil for a cell that has neither standbys nor replicas.
+func (l List) Summary() *Summary {
+	s := &Summary{}
+	for _, r := range l.Replicas {
+		if r.State == opspb.ReplicaPromoted {
+			continue
+		}
+		s.Replicas++
+		if r.Step == "" {
+			s.Incomplete++
+		}
+		if r.Lag != nil && (s.Furthest == "" || *r.Lag > s.Lag) {
+			s.Furthest, s.Lag = r.Name, *r.Lag
+		}
+	}
+	if s.Replicas == 0 && len(l.Standbys) == 0 {
+		return nil
+	}
+	return s
+}

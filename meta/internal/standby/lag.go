@@ -1,0 +1,170 @@
+package standby
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/opspb"
+	"strake/meta/state"
+)
+
+// A replica is behind when its lag exceeds behindIntervals of the usual one, and leastBehind.
+const (
+	behindIntervals = 3
+	leastBehind     = 10 * time.Minute
+)
+
+func compareNames(a, b layout.VolumeName) int {
+	return cmp.Or(strings.Compare(a.Tenant, b.Tenant), strings.Compare(a.Volume, b.Volume))
+}
+
+func nameOf(r *opspb.Replica) layout.VolumeName {
+	return layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}
+}
+
+func problemText(err error) string {
+	if err == nil {
+		return ""
+	}
+	if hint := errs.HintOf(err); hint != "" {
+		return bounded(err.Error() + "; try: " + hint)
+	}
+	return bounded(err.Error())
+}
+
+// describe returns the standbys and the replicas, with the names whose first step has not begun.
+func (s *Service) describe(view *state.View) *opspb.StandbyReply {
+	list, reply := standbysOf(view), &opspb.StandbyReply{}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, sb := range list {
+		out := sb.message()
+		if found := s.scans[sb.key()]; found.setting == sb.Setting {
+			out.CheckedUnix, out.Offers, out.Problem = max(found.at.Unix(), 0), uint64(len(found.offers)), problemText(found.err)
+		}
+		reply.Standbys = append(reply.Standbys, out)
+	}
+	hasRow := map[layout.VolumeName]bool{}
+	for _, r := range all(view) {
+		hasRow[r.name()] = true
+		out := r.message()
+		out.Base, out.Unfinished, out.Problem = nil, nil, problemText(s.stalls[r.key()])
+		if r.Phase == following {
+			s.addLag(out, list)
+		}
+		reply.Replicas = append(reply.Replicas, out)
+	}
+	for _, n := range s.names(view, list) {
+		o := s.outcomes[n]
+		if hasNothingToCopy := o != nil && o.err == nil; !hasRow[n] && !hasNothingToCopy {
+			out := replica{Tenant: n.Tenant, Name: n.Volume}.message()
+			s.addLag(out, list)
+			reply.Replicas = append(reply.Replicas, out)
+		}
+	}
+	slices.SortStableFunc(reply.Replicas, func(a, b *opspb.Replica) int { return compareNames(nameOf(a), nameOf(b)) })
+	return reply
+}
+
+// addLag completes a replica that is not promoted. If its source is archived on a schedule, its lag is the age of its newest step.
+// Otherwise an old step may well be the source's newest, so the lag counts from the last time at which that was known. The caller holds mu.
+func (s *Service) addLag(r *opspb.Replica, list standbyList) {
+	sb, covered := list.governing(nameOf(r))
+	if !covered {
+		r.State = opspb.ReplicaStopped
+		return
+	}
+	o := cmp.Or(s.outcomes[nameOf(r)], &outcome{})
+	r.Problem = problemText(o.err)
+	if r.Gone != "" || r.Newest == nil {
+		return
+	}
+	since := time.Unix(0, r.Newest.TakenUnixNs)
+	if r.Newest.SourceEveryNs == 0 {
+		since = cmp.Or(o.upToDate, s.began, s.now())
+	}
+	r.LagNs, r.IntervalNs = int64(max(s.now().Sub(since), 0)), int64(sb.Every)+r.Newest.SourceEveryNs
+}
+
+// Warnings describes the standbys that fail or are behind, with one sentence for each kind of trouble.
+func (s *Service) Warnings(view *state.View) (warnings []string) {
+	described := s.describe(view)
+	for _, sb := range described.Standbys {
+		if sb.Problem != "" {
+			warnings = append(warnings, fmt.Sprintf("the standby of %s cannot list its store: %s", sb.Pattern, sb.Problem))
+		}
+	}
+	var failing, behind []*opspb.Replica
+	for _, r := range described.Replicas {
+		if r.Problem != "" {
+			failing = append(failing, r)
+		} else if r.LagNs > max(behindIntervals*r.IntervalNs, int64(leastBehind)) {
+			behind = append(behind, r)
+		}
+	}
+	if len(failing) > 0 {
+		warnings = append(warnings, fmt.Sprintf("the standby fails for %s, such as %s: %s", layout.CountText(len(failing), "name", "names"), nameOf(failing[0]), failing[0].Problem))
+	}
+	if len(behind) > 0 {
+		worst := slices.MaxFunc(behind, func(a, b *opspb.Replica) int { return cmp.Compare(a.LagNs, b.LagNs) })
+		warnings = append(warnings, fmt.Sprintf("the standby is behind for %s: %s has a lag of %s",
+			layout.CountText(len(behind), "replica", "replicas"), nameOf(worst), layout.DurationText(time.Duration(worst.LagNs))))
+	}
+	return warnings
+}
+
+// metrics exports the state of the replicas, on the leader.
+type metrics struct {
+	s                      *Service
+	lag, interval, failing *prometheus.Desc
+}
+
+// Metrics returns the collector of the service's metrics.
+func (s *Service) Metrics() prometheus.Collector {
+	desc := func(name, help string) *prometheus.Desc {
+		return prometheus.NewDesc("strake_standby_"+name, help, []string{"volume", "kind"}, nil)
+	}
+	return metrics{s: s,
+		lag:      desc("lag_seconds", "How far a replica is behind its source."),
+		interval: desc("interval_seconds", "The lag that is usual for a replica: the period of its standby, plus that of its source's policy."),
+		failing:  desc("failing", "1 if the last job for a replica failed, else 0. The kind standby stands for the listing of a pattern's store."),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (m metrics) Describe(ch chan<- *prometheus.Desc) {
+	ch <- m.lag
+	ch <- m.interval
+	ch <- m.failing
+}
+
+// Collect implements prometheus.Collector.
+func (m metrics) Collect(ch chan<- prometheus.Metric) {
+	if !m.s.leader.Leading() {
+		return
+	}
+	described := m.s.describe(m.s.store.View())
+	isSet := func(problem string) float64 { return float64(min(len(problem), 1)) }
+	for _, sb := range described.Standbys {
+		ch <- prometheus.MustNewConstMetric(m.failing, prometheus.GaugeValue, isSet(sb.Problem), sb.Pattern, "standby")
+	}
+	for _, r := range described.Replicas {
+		gauge := func(d *prometheus.Desc, v float64) {
+			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, nameOf(r).String(), r.Kind)
+		}
+		if r.State != opspb.ReplicaPromoted {
+			gauge(m.failing, isSet(r.Problem))
+		}
+		if r.IntervalNs > 0 {
+			gauge(m.lag, time.Duration(r.LagNs).Seconds())
+			gauge(m.interval, time.Duration(r.IntervalNs).Seconds())
+		}
+	}
+}

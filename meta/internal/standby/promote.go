@@ -1,0 +1,150 @@
+package standby
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/opspb"
+	"strake/meta/internal/consensus"
+	"strake/meta/state"
+)
+
+// PromoteStandby implements opspb.StandbysServer. Once a replica is marked, Maintain finishes its promotion, whatever becomes of the caller.
+func (s *Service) PromoteStandby(ctx context.Context, request *opspb.StandbyPattern) (*opspb.StandbyReply, error) {
+	p, err := patternIn(request.GetPattern())
+	if err != nil {
+		return nil, err
+	}
+	reply := &opspb.StandbyReply{}
+	view, err := s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	before := matching(s.describe(view).Replicas, p)
+	if len(before) == 0 {
+		return reply, nil
+	}
+	err = s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		for _, old := range standbysOf(tx.View) {
+			// Taken as a name, a pattern matches another only if that is at least as wide, or has ? where it has *.
+			isWithin := p.Matches(layout.VolumeName{Tenant: old.Tenant, Volume: old.Volume})
+			if isWithin {
+				standbys.Delete(tx, old.key())
+				reply.Standbys = append(reply.Standbys, old.message())
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		s.revoke(p.Matches) // A step that is about to end still counts.
+		err = s.changeAll(ctx, p, markForPromotion)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range all(s.store.View()) {
+		if r.Phase == promoting && p.Matches(r.name()) {
+			s.finishPromotion(ctx, r)
+		}
+	}
+	reply.Replicas = withUncopied(matching(s.describe(s.store.View()).Replicas, p), before)
+	return reply, nil
+}
+
+func markForPromotion(tx *consensus.Tx, r replica) {
+	switch {
+	case r.Phase != following:
+	case r.Newest.exists():
+		r.Phase = promoting
+		replicas.Put(tx, r.key(), r)
+	case r.isRun(): // It has no checkpoint, so its name is free again.
+		replicas.Delete(tx, r.key())
+	}
+}
+
+// withUncopied adds the names that the store offered before a promotion, and of which the cell has nothing.
+func withUncopied(list, before []*opspb.Replica) []*opspb.Replica {
+	listed := map[string]bool{}
+	for _, r := range list {
+		listed[keyOf(r.Tenant, r.Name)] = true
+	}
+	for _, r := range before {
+		if !listed[keyOf(r.Tenant, r.Name)] {
+			r.State = opspb.ReplicaStopped
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// finishPromotion goes as far as it can without waiting, and remembers why it has stopped.
+func (s *Service) finishPromotion(ctx context.Context, r replica) {
+	s.revoke(func(n layout.VolumeName) bool { return n == r.name() })
+	var err error
+	for more := true; more && err == nil; {
+		more, err = s.advancePromotion(ctx, r.key())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.stalls, r.key())
+	if err != nil {
+		s.stalls[r.key()] = err
+	}
+}
+
+// advancePromotion makes the next change that a promotion needs, and reports whether another can follow at once.
+func (s *Service) advancePromotion(ctx context.Context, key string) (more bool, _ error) {
+	var done *replica
+	err := s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		r, ok := find(tx.View, key)
+		if !ok || r.Phase != promoting {
+			return nil
+		}
+		v, _ := r.volume(tx.View)
+		switch leftover := snapshotOfRollback(tx.View, r); {
+		case !r.isAtNewest() && v.IsIndex():
+			r.requestReset(tx, &v)
+			return nil
+		case !r.isAtNewest() && v.Holder != 0:
+			if holder, _ := tx.Session(v.Holder); !layout.IsRecovery(holder.Owner) {
+				tx.Also = state.ExpireSession{Session: v.Holder}
+			}
+			return nil
+		case !r.isAtNewest():
+			tx.Also = state.RollbackVolume{Volume: state.VolumeRef{ID: v.ID}, Snapshot: r.Newest.Snapshot, AtUnix: uint64(s.now().Unix())}
+			r.Base, r.Unfinished, more = r.Newest, nil, true
+		case leftover != "":
+			tx.Also, more = state.RemoveSnapshot{Volume: state.VolumeRef{ID: v.ID}, Name: leftover}, true
+		default:
+			r.Phase, done = promoted, &r
+		}
+		replicas.Put(tx, key, r)
+		return nil
+	})
+	if err == nil && done != nil {
+		taken := time.Unix(0, done.Newest.TakenUnixNano).UTC().Format(time.RFC3339)
+		s.leader.Journal.Add("standby-promoted", fmt.Sprintf("%s is promoted, with its content of %s", done.name(), taken))
+	}
+	return more, errs.Wrap(err, "return to the newest step")
+}
+
+// snapshotOfRollback returns the name of a snapshot in which a rollback has saved part of a step, or "".
+func snapshotOfRollback(view *state.View, r replica) string {
+	if r.isRun() {
+		return ""
+	}
+	for after, more := layout.SnapshotID(0), true; more; {
+		var page []state.Frozen
+		page, more = view.Snapshots(r.Family, after, state.MaxPage)
+		for _, f := range page {
+			if f.Kind == state.AutomaticSnapshot {
+				return f.Name
+			}
+			after = f.ID
+		}
+	}
+	return ""
+}

@@ -1,0 +1,195 @@
+package standby
+
+import (
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/opspb"
+	"strake/meta/internal/consensus"
+	"strake/meta/state"
+	"strake/meta/state/table"
+)
+
+// maxUnfinished bounds the steps that a replica remembers. Beyond it, the next step compares all of the volume.
+const maxUnfinished = 8
+
+// replicas are keyed by TENANT/VOLUME. The key of a run has the start of the names of its volumes instead, which no other volume can have.
+const replicas table.Table[replica] = "replicas"
+
+type phase uint8
+
+const (
+	following phase = iota
+	promoting
+	promoted
+)
+
+type replica struct {
+	Tenant string `cbor:"1,keyasint,omitempty" since:"11"`
+	Name   string `cbor:"2,keyasint,omitempty" since:"11"`
+	Kind   string `cbor:"3,keyasint,omitempty" since:"11"` // as in opspb.Replica
+	// Family identifies its volume. It is 0 for a run, and from the volume's creation until the next change of the row.
+	Family layout.VolumeID `cbor:"4,keyasint,omitempty" since:"11"`
+	Phase  phase           `cbor:"5,keyasint,omitempty" since:"11"`
+
+	// These are as in opspb.Replica, once settle has looked for the snapshot of the last unfinished step.
+	Newest     step   `cbor:"6,keyasint,omitempty" since:"11"`
+	Base       step   `cbor:"7,keyasint,omitempty" since:"11"`
+	Unfinished []step `cbor:"8,keyasint,omitempty" since:"11"`
+	Gone       string `cbor:"9,keyasint,omitempty" since:"11"`
+
+	// ResetFrom, unless it is 0, is the first epoch of a file system's index whose name server may go on. That first returns to the newest step.
+	ResetFrom layout.Epoch `cbor:"10,keyasint,omitempty" since:"11"`
+}
+
+// step is opspb.Step. The zero value is none.
+type step struct {
+	Archive        string        `cbor:"1,keyasint,omitempty" since:"11"`
+	Digest         string        `cbor:"2,keyasint,omitempty" since:"11"`
+	Snapshot       string        `cbor:"3,keyasint,omitempty" since:"11"`
+	TakenUnixNano  int64         `cbor:"4,keyasint,omitempty" since:"11"`
+	SourceCell     string        `cbor:"5,keyasint,omitempty" since:"11"`
+	SourceSnapshot uint64        `cbor:"6,keyasint,omitempty" since:"11"`
+	SourceEvery    time.Duration `cbor:"7,keyasint,omitempty" since:"11"`
+}
+
+func stepIn(s *opspb.Step) (step, error) {
+	if layout.CheckName("", s.GetSnapshot()) != nil || max(len(s.GetArchive()), len(s.GetDigest()), len(s.GetSourceCell())) > maxText {
+		return step{}, errs.New(errs.InvalidArgument, "", "the step is malformed")
+	}
+	return step{s.Archive, s.Digest, s.Snapshot, s.TakenUnixNs, s.SourceCell, s.SourceSnapshot, time.Duration(s.SourceEveryNs)}, nil
+}
+
+func (s step) exists() bool { return s.Snapshot != "" }
+
+func (s step) message() *opspb.Step {
+	if !s.exists() {
+		return nil
+	}
+	return &opspb.Step{Archive: s.Archive, Digest: s.Digest, Snapshot: s.Snapshot, TakenUnixNs: s.TakenUnixNano, SourceCell: s.SourceCell,
+		SourceSnapshot: s.SourceSnapshot, SourceEveryNs: int64(s.SourceEvery)}
+}
+
+func (r replica) isRun() bool             { return r.Kind == opspb.ReplicaOfRun }
+func (r replica) name() layout.VolumeName { return layout.VolumeName{Tenant: r.Tenant, Volume: r.Name} }
+
+func (r replica) key() string {
+	if r.isRun() {
+		return runKey(r.name())
+	}
+	return keyOf(r.Tenant, r.Name)
+}
+
+func runKey(run layout.VolumeName) string {
+	return keyOf(run.Tenant, layout.CheckpointStem(run.Volume))
+}
+
+// volume returns the replica's volume, unless that is removed.
+func (r replica) volume(view *state.View) (state.Volume, bool) {
+	v, ok := view.VolumeByName(r.Tenant, r.Name)
+	return v, ok && !r.isRun() && (r.Family == 0 || r.Family == v.FamilyID())
+}
+
+// find returns the replica with a key, settled. One whose volume is removed counts as none.
+func find(view *state.View, key string) (replica, bool) {
+	r, ok := replicas.Get(view, key)
+	if !ok || r.isRun() {
+		return r, ok
+	}
+	v, ok := r.volume(view)
+	if !ok {
+		return replica{}, false
+	}
+	r.Family = v.FamilyID()
+	r.settle(view, &v)
+	return r, true
+}
+
+// settle completes the last unfinished step, if its snapshot exists.
+func (r *replica) settle(view *state.View, v *state.Volume) {
+	if len(r.Unfinished) == 0 {
+		return
+	}
+	last := r.Unfinished[len(r.Unfinished)-1]
+	if _, err := view.FindSnapshot(state.VolumeRef{ID: v.ID}, last.Snapshot); err == nil {
+		r.complete(last)
+	}
+}
+
+func (r *replica) complete(s step) {
+	r.Base, r.Unfinished = s, nil
+	if s.message().IsAfter(r.Newest.message()) || !r.Newest.exists() {
+		r.Newest = s
+	}
+}
+
+// begin adds an unfinished step, as the last one.
+func (r *replica) begin(s step) {
+	var others []step
+	for _, other := range r.Unfinished {
+		if other.Digest != s.Digest {
+			others = append(others, other)
+		}
+	}
+	if len(others) >= maxUnfinished {
+		r.Base, others = step{}, nil
+	}
+	r.Unfinished = append(others, s)
+}
+
+// isAtNewest reports whether the volume has the content of the newest step.
+func (r replica) isAtNewest() bool { return r.isRun() || len(r.Unfinished) == 0 && r.Base == r.Newest }
+
+// of returns the replica that a volume is, unless that has been promoted.
+func of(view *state.View, v *state.Volume) (replica, bool) {
+	r, ok := find(view, keyOf(v.Tenant, v.Name))
+	return r, ok && r.Phase != promoted && r.Family == v.FamilyID()
+}
+
+// IsReplica reports whether a volume is a replica that has not been promoted.
+func IsReplica(view *state.View, v *state.Volume) bool {
+	_, ok := of(view, v)
+	return ok
+}
+
+// Rename makes a replica's row follow its volume. That of a promoted one is dropped.
+func Rename(tx *consensus.Tx, v *state.Volume, name string) {
+	r, ok := find(tx.View, keyOf(v.Tenant, v.Name))
+	if !ok {
+		return
+	}
+	replicas.Delete(tx, r.key())
+	if r.Phase != promoted {
+		r.Name = name
+		replicas.Put(tx, r.key(), r)
+	}
+}
+
+// all returns the replicas, settled.
+func all(view *state.View) (list []replica) {
+	for key := range replicas.All(view, "") {
+		if r, ok := find(view, key); ok {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+func (r replica) message() *opspb.Replica {
+	out := &opspb.Replica{Tenant: r.Tenant, Name: r.Name, Kind: r.Kind, Newest: r.Newest.message(), Base: r.Base.message(), Gone: r.Gone}
+	for _, s := range r.Unfinished {
+		out.Unfinished = append(out.Unfinished, s.message())
+	}
+	switch {
+	case r.Phase == promoted:
+		out.State = opspb.ReplicaPromoted
+	case r.Phase == promoting:
+		out.State = opspb.ReplicaPromoting
+	case r.Newest.exists():
+		out.State = opspb.ReplicaFollowing
+	default:
+		out.State = opspb.ReplicaCopying
+	}
+	return out
+}

@@ -1,0 +1,196 @@
+package standby
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/opspb"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/leader"
+	"strake/meta/state"
+)
+
+// maxBatch bounds the rows that one update changes.
+const maxBatch = 256
+
+// Service implements opspb.StandbysServer. It is safe for concurrent use.
+type Service struct {
+	opspb.UnimplementedStandbysServer
+	// PolicyStores returns the URL and the endpoint of each store to which a policy writes. Set it before the first call.
+	PolicyStores func(*state.View) [][2]string
+
+	leader *leader.Leader
+	store  *consensus.Store
+
+	// mu guards the rest, which lasts for a term.
+	mu       sync.Mutex
+	began    time.Time // when this term first looked for jobs
+	running  map[uint64]*running
+	scans    map[string]scan                // by the key of the standby
+	outcomes map[layout.VolumeName]*outcome // of the last job for each name
+	stalls   map[string]error               // why promotions cannot finish, by the key of the replica
+}
+
+// New returns a Service.
+func New(l *leader.Leader) *Service {
+	s := &Service{leader: l, store: l.Store, running: map[uint64]*running{}}
+	s.EndTerm()
+	return s
+}
+
+// EndTerm forgets what the jobs of a term have found. All of them must have ended.
+func (s *Service) EndTerm() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.began, s.scans, s.outcomes, s.stalls = time.Time{}, map[string]scan{}, map[layout.VolumeName]*outcome{}, map[string]error{}
+}
+
+// SetStandby implements opspb.StandbysServer.
+func (s *Service) SetStandby(ctx context.Context, r *opspb.Standby) (*opspb.StandbyReply, error) {
+	set, err := standbyIn(r)
+	if err != nil {
+		return nil, err
+	}
+	set.Setting = s.store.Runtime.Uint64()
+	if _, exists := standbys.Get(s.store.View(), set.key()); !exists { // A volume that was promoted before is now in the way.
+		if err := s.forgetPromotions(ctx, set.pattern()); err != nil {
+			return nil, err
+		}
+	}
+	return &opspb.StandbyReply{}, s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		_, exists := standbys.Get(tx, set.key())
+		storeKey := set.Store.URL + " " + set.Store.Endpoint
+		_, isKnown := followedStores.Get(tx, storeKey)
+		switch {
+		case !exists && standbys.Count(tx, "") >= maxStandbys:
+			return errs.New(errs.TooLarge, "", "a cell has at most %d standbys", maxStandbys).WithHint("use wider patterns")
+		case !isKnown && followedStores.Count(tx, "") >= maxStores:
+			return errs.New(errs.TooLarge, "", "a cell can follow at most %d stores in its life", maxStores)
+		case slices.ContainsFunc(s.PolicyStores(tx.View), func(p [2]string) bool { return set.Store.mayBe(p[0], p[1]) }):
+			return errs.New(errs.Conflict, "", "a policy of this cell writes to %s", set.Store.URL).
+				WithHint("create the standby in the other cell, or name that cell's prefix")
+		}
+		standbys.Put(tx, set.key(), set)
+		followedStores.Put(tx, storeKey, set.Store)
+		return nil
+	})
+}
+
+// RemoveStandby implements opspb.StandbysServer.
+func (s *Service) RemoveStandby(ctx context.Context, r *opspb.StandbyPattern) (*opspb.StandbyReply, error) {
+	p, err := patternIn(r.GetPattern())
+	if err != nil {
+		return nil, err
+	}
+	reply := &opspb.StandbyReply{}
+	err = s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		if old, exists := standbys.Get(tx, keyOf(p.Tenant, p.Volume)); exists {
+			standbys.Delete(tx, old.key())
+			reply.Standbys = []*opspb.Standby{old.message()}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	reply.Replicas = matching(s.describe(s.store.View()).Replicas, p)
+	return reply, s.forgetPromotions(ctx, p)
+}
+
+// forgetPromotions deletes the rows of promoted replicas that match a pattern, and that no standby covers.
+func (s *Service) forgetPromotions(ctx context.Context, p layout.Pattern) error {
+	return s.changeAll(ctx, p, func(tx *consensus.Tx, r replica) {
+		if _, covered := standbysOf(tx.View).governing(r.name()); r.Phase == promoted && !covered {
+			replicas.Delete(tx, r.key())
+		}
+	})
+}
+
+// changeAll visits the replicas that match a pattern, in as many updates as that takes.
+func (s *Service) changeAll(ctx context.Context, p layout.Pattern, change func(*consensus.Tx, replica)) error {
+	view, err := s.store.Read(ctx)
+	if err != nil {
+		return err
+	}
+	list := slices.DeleteFunc(all(view), func(r replica) bool { return !p.Matches(r.name()) })
+	for batch := range slices.Chunk(list, maxBatch) {
+		err := s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+			for _, earlier := range batch {
+				if r, ok := find(tx.View, earlier.key()); ok {
+					change(tx, r)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func matching(list []*opspb.Replica, p layout.Pattern) []*opspb.Replica {
+	return slices.DeleteFunc(list, func(r *opspb.Replica) bool { return !p.Matches(layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}) })
+}
+
+// ListStandbys implements opspb.StandbysServer.
+func (s *Service) ListStandbys(ctx context.Context, _ *opspb.StandbyPattern) (*opspb.StandbyReply, error) {
+	view, err := s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.describe(view), nil
+}
+
+// GetReplica implements opspb.StandbysServer.
+func (s *Service) GetReplica(ctx context.Context, request *opspb.GetReplicaRequest) (*opspb.Replica, error) {
+	view, err := s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, ok := find(view, keyOf(request.GetTenant(), request.GetVolume()))
+	if !ok || r.Phase == promoted {
+		return nil, errs.New(errs.NotFound, "", "%s is no replica", request.GetVolume())
+	}
+	out := r.message()
+	out.Base, out.Unfinished = nil, nil
+	return out, nil
+}
+
+// Maintain finishes promotions, and deletes the rows of volumes that are gone for good. The leader calls it at intervals.
+func (s *Service) Maintain(ctx context.Context) error {
+	view := s.store.View()
+	var stale []string
+	for key, r := range replicas.All(view, "") {
+		if r.isStale(view) && len(stale) < maxBatch {
+			stale = append(stale, key)
+		}
+		if r.Phase == promoting {
+			s.finishPromotion(ctx, r)
+		}
+	}
+	if len(stale) == 0 {
+		return nil
+	}
+	return s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		for _, key := range stale {
+			if r, ok := replicas.Get(tx, key); ok && r.isStale(tx.View) {
+				replicas.Delete(tx, key)
+			}
+		}
+		return nil
+	})
+}
+
+// isStale reports whether a row's volume is gone. One that can be undeleted keeps its row, because it may hold part of a step.
+func (r replica) isStale(view *state.View) bool {
+	if _, exists := r.volume(view); exists || r.isRun() {
+		return false
+	}
+	v, known := view.Volume(r.Family) // Only a promotion rolls a replica back, and so gives it another ID.
+	return r.Phase == promoted || !known || v.Purged
+}
