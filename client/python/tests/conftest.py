@@ -5,13 +5,19 @@ import itertools
 import multiprocessing
 import os
 import random
+import socket
 import tempfile
+from pathlib import Path
 
 import pytest
 
 import strake
 from local_cell import command, daemon, first_result, local_cell, wait_until
 
+# These tests need packages of Debian unstable. `make test-programs` runs them.
+collect_ignore = ["programs"]
+
+CHECKOUT = Path(__file__).parents[3]
 DATA = random.Random(0).randbytes(3 << 20)
 FILES = {
     "README": b"first line\nsecond line\n",
@@ -99,6 +105,15 @@ def mounted(name):
         first_result(process)
         assert os.path.ismount(point)
         yield point
+
+
+@contextlib.contextmanager
+def reserved_port():
+    """A server can listen on the port, because the socket that holds it does not."""
+    with socket.socket() as holder:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{holder.getsockname()[1]}"
 
 
 class OwnAgent:

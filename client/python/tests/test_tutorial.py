@@ -4,16 +4,14 @@ import contextlib
 import os
 import re
 import shutil
-import signal
-import socket
 import subprocess
 import sys
 import urllib.request
-from pathlib import Path
 
+from conftest import CHECKOUT, reserved_port
 from local_cell import BINARY, command, wait_until
+from terminal import Terminal
 
-CHECKOUT = Path(__file__).parents[3]
 # What differs from run to run: times, addresses, paths and fractions.
 VARYING = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|127\.0\.0\.1:\d+|/\S*/strake-tutorial|\d+\.\d+"
 # The root that these tests run in has no program that unmounts.
@@ -38,39 +36,6 @@ def matches(shown, output):
     return re.fullmatch("".join(lines), "".join(comparable(line) + "\n" for line in output.splitlines()))
 
 
-@contextlib.contextmanager
-def reserved_port():
-    """A server can listen on the port, because the socket that holds it does not."""
-    with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        yield f"127.0.0.1:{holder.getsockname()[1]}"
-
-
-class Terminal:
-    def __init__(self, directory, environment):
-        self.shell = subprocess.Popen(
-            ["bash"], cwd=directory, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, start_new_session=True)
-
-    def type(self, line):
-        """Return the exit code and the output of a command."""
-        print(f'{{ {line}\n}} </dev/null; echo "@exit $?"', file=self.shell.stdin, flush=True)
-        output = ""
-        for text in self.shell.stdout:
-            before, ended, code = text.partition("@exit ")
-            if not re.match(r"bash: line \d+: +\d+ Killed", before):  # the shell's own report of a job
-                output += before
-            if ended:
-                return int(code), output
-        raise EOFError(output)
-
-    def close(self):
-        self.type(UNMOUNT)
-        os.killpg(self.shell.pid, signal.SIGKILL)
-        self.shell.communicate()
-
-
 def test_the_tutorial(tmp_path):
     checkout = tmp_path / "checkout"
     shutil.copytree(CHECKOUT / "examples", checkout / "examples")
@@ -88,6 +53,7 @@ def test_the_tutorial(tmp_path):
             name: value for name, value in os.environ.items() if not name.startswith(("STRAKE_", "PYTHONPATH"))}
         environment.update(HOME=str(tmp_path), STRAKE_CELL=cell, STRAKE_DEV_LISTEN=cell, PIP_NO_INDEX="1")
         terminal = stack.enter_context(contextlib.closing(Terminal(checkout, environment)))
+        stack.callback(terminal.type, UNMOUNT)
 
         for typed, shown in steps((CHECKOUT / "docs/tutorial.md").read_text()):
             for printed, used in changes.items():
