@@ -38,6 +38,8 @@ type Config struct {
 	Driver   string // of block devices; "" picks the best available one
 	Host     attach.Host
 	Launcher launcher.Launcher
+	// Program is the file that the node plugin offers to its launcher, or "".
+	Program string
 	// Dial connects the node plugin, when a call first needs the cell.
 	Dial func(context.Context) (*client.Cell, error)
 	// CellFile keeps the cell's ID across restarts and reboots.
@@ -63,6 +65,9 @@ func Serve(ctx context.Context, l net.Listener, cfg Config) error {
 		defer n.disconnect()
 		defer server.Stop() // waits for the calls
 		spec.RegisterNodeServer(server, n)
+		if cfg.Program != "" {
+			tasks.Go(func() { launcher.Offer(ctx, cfg.Launcher, cfg.Program, cfg.Logger) })
+		}
 	}
 	tasks.Go(func() {
 		<-ctx.Done()

@@ -193,3 +193,10 @@ func setThreadUsers(actual, effective, saved int) error {
 
 // ownProgram reaches the running program even if an upgrade has removed its file.
 const ownProgram = "/proc/self/exe"
+
+// isRunning reports whether a path leads to the file of the running program.
+func isRunning(path string) bool {
+	named, namedErr := os.Stat(path)
+	running, runningErr := os.Stat(ownProgram)
+	return namedErr == nil && runningErr == nil && os.SameFile(named, running)
+}

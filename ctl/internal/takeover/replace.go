@@ -52,12 +52,17 @@ func (p *Process) serveRequests(ctx context.Context, listener *net.UnixListener)
 			_ = task.Real.Sleep(ctx, listenInterval) // The loop looks at ctx.
 			continue
 		}
-		err = p.serveRequest(ctx, conn) // It does not return if it succeeds.
-		p.options.Logger.Warn("the mount was not restarted", "dir", p.Connection.Dir(), "err", err)
-		_ = errors.Join(json.NewEncoder(conn).Encode(refusalOf(err)), conn.Close()) // The command may have left.
+		answer := reply{Result: Result{PID: os.Getpid(), Version: p.options.Version, Unchanged: true}}
+		err = p.serveRequest(ctx, conn)
+		if err != nil {
+			p.options.Logger.Warn("the mount was not restarted", "dir", p.Connection.Dir(), "err", err)
+			answer = refusalOf(err)
+		}
+		_ = errors.Join(json.NewEncoder(conn).Encode(answer), conn.Close()) // The command may have left.
 	}
 }
 
+// serveRequest does not return if it restarts the mount. It returns nil if there is no need to.
 func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	peer, err := userOf(conn)
 	if err != nil {
@@ -66,9 +71,12 @@ func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	if _, _, original := unix.Getresuid(); peer != 0 && peer != original {
 		return errs.New(errs.PermissionDenied, "", "only root and the user who has mounted it may restart it")
 	}
-	var r request
+	var r Request
 	if err := errors.Join(conn.SetReadDeadline(time.Now().Add(requestTimeout)), json.NewDecoder(conn).Decode(&r)); err != nil {
 		return errs.As(err, errs.InvalidArgument, "read the request")
+	}
+	if r.IfOutdated && isRunning(r.Program) {
+		return nil
 	}
 	if err := p.try(ctx, r.Program); err != nil {
 		return err
@@ -180,5 +188,5 @@ func closeAll(descriptors []int) {
 func (p *Process) confirm() {
 	requester := os.NewFile(uintptr(p.orders.Requester), "requester")
 	defer requester.Close()
-	_ = json.NewEncoder(requester).Encode(reply{PID: os.Getpid(), Version: p.options.Version}) // The command may have left.
+	_ = json.NewEncoder(requester).Encode(reply{Result: Result{PID: os.Getpid(), Version: p.options.Version}}) // The command may have left.
 }

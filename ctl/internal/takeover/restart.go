@@ -19,13 +19,23 @@ import (
 // A connection to a mount's socket carries one request and one reply. Either end may be of a later release, so their fields keep their
 // meaning, and unknown ones are ignored.
 
-type request struct {
+// Request asks a mount to execute a program.
+type Request struct {
 	Program string `json:"program"`
+	// IfOutdated leaves a mount alone that already runs the program's file.
+	IfOutdated bool `json:"if_outdated,omitempty"`
+}
+
+// Result describes the process that serves a mount after a Request.
+type Result struct {
+	PID     int    `json:"pid,omitempty"`
+	Version string `json:"version,omitempty"`
+	// Unchanged says that the mount was not outdated.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 type reply struct {
-	PID     int    `json:"pid,omitempty"`
-	Version string `json:"version,omitempty"`
+	Result
 	// Refusal is the message of an error, or empty.
 	Refusal string    `json:"refusal,omitempty"`
 	Kind    errs.Kind `json:"kind,omitempty"`
@@ -99,29 +109,29 @@ func deviceOf(dir string) string {
 	return m.Device
 }
 
-// Restart has a mount execute a program, and returns its process ID and the program's version once it serves again.
-func Restart(ctx context.Context, m Mount, program string) (pid int, version string, _ error) {
+// Restart sends a request to a mount, and returns once that serves again.
+func Restart(ctx context.Context, m Mount, request Request) (Result, error) {
 	conn, err := net.DialUnix("unix", nil, addressOf(m.Device))
 	if err != nil {
-		return 0, "", errs.New(errs.Unavailable, "", "no process answers for it").WithHint("unmount it, and mount it again; " +
+		return Result{}, errs.New(errs.Unavailable, "", "no process answers for it").WithHint("unmount it, and mount it again; " +
 			"a mount cannot restart if its process has ended, is older than release 0.4.0, runs in another container, or has --trace or --salvage")
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if server, err := userOf(conn); err != nil || server != m.User && m.User != 0 { // Root can mount for any user.
-		return 0, "", errs.New(errs.PermissionDenied, "", "a process of another user answers for it")
+		return Result{}, errs.New(errs.PermissionDenied, "", "a process of another user answers for it")
 	}
-	_ = json.NewEncoder(conn).Encode(request{program}) // A mount that refuses the user does not read it.
+	_ = json.NewEncoder(conn).Encode(request) // A mount that refuses the user does not read it.
 	var r reply
 	err = json.NewDecoder(conn).Decode(&r)
 	switch {
 	case ctx.Err() != nil:
-		return 0, "", errs.Wrap(ctx.Err(), "wait for the restart, which goes on")
+		return Result{}, errs.Wrap(ctx.Err(), "wait for the restart, which goes on")
 	case err != nil:
-		return 0, "", errs.New(errs.Unavailable, "", "its process has ended during the restart").
+		return Result{}, errs.New(errs.Unavailable, "", "its process has ended during the restart").
 			WithHint("a mount in the background goes on with its former program; the mount's log has the cause")
 	case r.Refusal != "":
-		return 0, "", &errs.Error{Kind: r.Kind, Message: r.Refusal, Hint: r.Hint}
+		return Result{}, &errs.Error{Kind: r.Kind, Message: r.Refusal, Hint: r.Hint}
 	}
-	return r.PID, r.Version, nil
+	return r.Result, nil
 }

@@ -84,9 +84,7 @@ func (p *Process) startStandby() (*child, error) {
 // taken that path, it returns ownProgram: the other may be of an earlier release.
 func installedProgram() string {
 	path, err := os.Executable()
-	installed, installedErr := os.Stat(path)
-	running, runningErr := os.Stat(ownProgram)
-	if errors.Join(err, installedErr, runningErr) != nil || !os.SameFile(installed, running) {
+	if err != nil || !isRunning(path) {
 		return ownProgram
 	}
 	return path

@@ -5,7 +5,8 @@ metadata:
   name: strake-csi-launcher
   labels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-launcher}
 spec:
-  # Replacing this pod ends those daemons: drain the node, then delete the pod.
+  # Replacing this pod ends those daemons: drain the node, then delete the pod. An upgrade does not
+  # need that, because the daemons get their program from the node plugin.
   updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-launcher}
@@ -25,7 +26,7 @@ spec:
       containers:
         - name: launcher
           image: strake-csi:latest
-          args: [csi, launcher, --socket, /run/strake/launcher.sock, --credentials, /etc/strake/credentials]
+          args: [csi, launcher, --socket, /run/strake/launcher.sock, --program, /var/lib/strake/strake, --credentials, /etc/strake/credentials]
           env:
             - {name: XDG_CACHE_HOME, value: /run} # puts mount.log into /run/strake
           envFrom:
@@ -39,10 +40,12 @@ spec:
             - {name: dev, mountPath: /dev}
             - {name: run, mountPath: /run/strake}
             - {name: agent, mountPath: /run/strake-agent}
+            - {name: program, mountPath: /var/lib/strake}
             - {name: credentials, mountPath: /etc/strake/credentials, readOnly: true}
       volumes:
         - {name: kubelet, hostPath: {path: /var/lib/kubelet, type: Directory}}
         - {name: dev, hostPath: {path: /dev, type: Directory}}
         - {name: run, hostPath: {path: /run/strake-csi, type: DirectoryOrCreate}}
         - {name: agent, hostPath: {path: /run/strake-agent, type: DirectoryOrCreate}}
+        - {name: program, emptyDir: {}}
         - {name: credentials, secret: {secretName: strake-node, defaultMode: 0400}}

@@ -52,9 +52,12 @@ programs of util-linux, e2fsprogs and xfsprogs. deploy/kubernetes has the manife
 			cfg.Version, cfg.Logger, cfg.Host = a.Program.Version, a.Logger(), attach.Local(a.Logger())
 			cfg.Launcher = launcher.Remote(socketPath(socket))
 			if socket == "" {
-				if cfg.Launcher, err = launcher.Self(cmd, a.Logger()); err != nil {
-					return err
-				}
+				cfg.Launcher, err = launcher.Self(cmd, a.Logger())
+			} else {
+				cfg.Program = "/proc/self/exe"
+			}
+			if err != nil {
+				return err
 			}
 			return a.serve(cmd.Context(), cfg, endpoint, badConfig())
 		},
@@ -125,15 +128,21 @@ func checkConfig(cfg csi.Config) error {
 }
 
 func (a *app) launcherCommand() *cobra.Command {
-	var socket string
+	var socket, program string
 	c := &cobra.Command{
 		Use: "launcher", Short: "start a node's attach and mount daemons for the node plugin", Args: cli.ExactArgs(0),
 		Long: `Start the daemons that serve a node's devices and datasets when the node plugin asks, and
 resume devices whose daemon has died. It runs in a pod of its own, so that the node plugin can
-restart or be upgraded while pods use their volumes. It needs root.`,
+restart or be upgraded while pods use their volumes. It needs root.
+
+With --program, each node plugin that starts puts its own program into that file. The launcher
+then starts new daemons from it, and restarts its mounts with it under the running pods.`,
 		Example: "  strake csi launcher --socket /run/strake/launcher.sock",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			local, err := launcher.Self(cmd, a.Logger())
+			if err == nil && program != "" {
+				local, err = local.Upgradable(program)
+			}
 			if err != nil {
 				return err
 			}
@@ -150,6 +159,7 @@ restart or be upgraded while pods use their volumes. It needs root.`,
 		},
 	}
 	c.Flags().StringVar(&socket, "socket", "/run/strake/launcher.sock", "Unix socket to listen on")
+	c.Flags().StringVar(&program, "program", "", "file in which to keep the node plugin's program (default: the daemons run the launcher's own)")
 	return c
 }
 

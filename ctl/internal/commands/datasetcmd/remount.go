@@ -24,15 +24,14 @@ as before. Root can restart any mount, and other users their own.`
 
 // remounted is one result of strake remount.
 type remounted struct {
-	Name    string `json:"name"`
-	Dir     string `json:"dir"`
-	PID     int    `json:"pid,omitempty"`
-	Version string `json:"version,omitempty"`
-	Error   string `json:"error,omitempty"`
+	Name string `json:"name"`
+	Dir  string `json:"dir"`
+	takeover.Result
+	Error string `json:"error,omitempty"`
 }
 
 func (a *app) remountCommand() *cobra.Command {
-	var all bool
+	var all, outdated bool
 	c := &cobra.Command{
 		Use: "remount DIR... | --all", Short: "restart or upgrade mounts under the programs that use them", Long: remountHelp,
 		Example: "  strake remount /mnt/runs\n  strake remount --all", Args: cobra.ArbitraryArgs,
@@ -44,10 +43,11 @@ func (a *app) remountCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.remount(cmd.Context(), mounts)
+			return a.remount(cmd.Context(), mounts, outdated)
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "restart all mounts on this machine, or without root your own")
+	c.Flags().BoolVar(&outdated, "outdated", false, "leave a mount alone if it runs this program already")
 	return c
 }
 
@@ -91,7 +91,7 @@ func mountPointOf(dir string) string {
 }
 
 // remount restarts one mount after the other, also after one has failed.
-func (a *app) remount(ctx context.Context, mounts []takeover.Mount) error {
+func (a *app) remount(ctx context.Context, mounts []takeover.Mount, outdated bool) error {
 	program, err := os.Executable()
 	if err != nil {
 		return errs.As(err, errs.Unavailable, "find the strake program")
@@ -99,14 +99,18 @@ func (a *app) remount(ctx context.Context, mounts []takeover.Mount) error {
 	results := []remounted{}
 	for _, m := range mounts {
 		r := remounted{Name: m.Name, Dir: m.Dir}
-		r.PID, r.Version, err = takeover.Restart(ctx, m, program)
+		r.Result, err = takeover.Restart(ctx, m, takeover.Request{Program: program, IfOutdated: outdated})
 		if ctx.Err() != nil {
 			return err
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			r.Error, a.Exit = err.Error(), cli.ExitFailed
 			a.PrintError(errs.Wrap(err, "remount %s", m.Dir), a.JSON())
-		} else if !a.JSON() {
+		case a.JSON():
+		case r.Unchanged:
+			fmt.Fprintf(a.Out, "%s on %s runs this program already\n", r.Name, r.Dir)
+		default:
 			fmt.Fprintf(a.Out, "restarted %s on %s with strake %s\n", r.Name, r.Dir, r.Version)
 		}
 		results = append(results, r)

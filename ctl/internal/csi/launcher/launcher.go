@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"io"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -27,11 +28,12 @@ const (
 
 // The verbs of a Request.
 const (
-	Attach = "attach"
-	Mount  = "mount"
+	Attach  = "attach"
+	Mount   = "mount"
+	Upgrade = "upgrade"
 )
 
-// Request asks for a daemon. A launcher can be older than its node plugin, so fields keep
+// Request asks for a daemon, or for another program for the daemons. A launcher can be older than its node plugin, so fields keep
 // their meaning, and unknown ones are ignored.
 type Request struct {
 	Verb     string `json:"verb"`
@@ -47,6 +49,10 @@ type Request struct {
 
 	CacheNames time.Duration `json:"cache_names_ns,omitempty"` // for Mount
 	ReadAhead  int64         `json:"read_ahead,omitempty"`     // for Mount
+
+	// For Upgrade, Program has ProgramSize bytes.
+	ProgramSize int64     `json:"program_size,omitempty"`
+	Program     io.Reader `json:"-"`
 }
 
 // Launcher starts daemons.
@@ -61,6 +67,8 @@ type Local struct {
 	Flags   []string // given to every command, to select the cell
 	Logger  *slog.Logger
 	Env     []string // added to this process's environment
+
+	upgradable bool
 }
 
 // Self returns a launcher that runs this program with the global flags of cmd that select the cell.
@@ -92,24 +100,34 @@ func (l Local) Launch(ctx context.Context, r Request) error {
 		}
 		return l.run(ctx, "attach", append(args, "--", r.Name)...)
 	case Mount:
-		args := []string{class, job}
-		if r.CacheNames > 0 {
-			args = append(args, "--cache-names="+r.CacheNames.String())
-		}
-		if r.ReadAhead > 0 {
-			args = append(args, "--read-ahead="+strconv.FormatInt(r.ReadAhead, 10))
-		}
-		err := l.run(ctx, "mount", append(args, "--", r.Name, r.Dir)...)
-		if err == nil && r.Prefetch {
-			go func() { // it ends by itself, and reads work without it
-				if err := l.run(context.WithoutCancel(ctx), "prefetch", class, job, "--", r.Name); err != nil {
-					l.Logger.Warn("prefetch failed", "dataset", r.Name, "err", err)
-				}
-			}()
-		}
-		return err
+		return l.mount(ctx, r, class, job)
+	case Upgrade:
+		return l.upgrade(ctx, r.Program)
 	}
 	return errs.New(errs.InvalidArgument, "launch a daemon", "unknown verb %q", r.Verb)
+}
+
+func (l Local) mount(ctx context.Context, r Request, classFlag, jobFlag string) error {
+	args := []string{classFlag, jobFlag}
+	if r.CacheNames > 0 {
+		args = append(args, "--cache-names="+r.CacheNames.String())
+	}
+	if r.ReadAhead > 0 {
+		args = append(args, "--read-ahead="+strconv.FormatInt(r.ReadAhead, 10))
+	}
+	program, _ := os.Stat(l.Program) // If that fails, so does the command.
+	if err := l.run(ctx, "mount", append(args, "--", r.Name, r.Dir)...); err != nil {
+		return err
+	}
+	l.catchUp(ctx, r.Dir, program)
+	if r.Prefetch {
+		go func() { // It ends by itself, and reads work without it.
+			if err := l.run(context.WithoutCancel(ctx), "prefetch", classFlag, jobFlag, "--", r.Name); err != nil {
+				l.Logger.Warn("prefetch failed", "dataset", r.Name, "err", err)
+			}
+		}()
+	}
+	return nil
 }
 
 // Command prepares a strake command that prints JSON, and is interrupted when ctx ends.

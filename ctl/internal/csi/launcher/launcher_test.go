@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -63,5 +64,66 @@ func TestOnlyPausedDevicesAreResumed(t *testing.T) {
 	got, err := os.ReadFile(local.Program + ".fifo")
 	if want := "attach --output=json --cell=c --class= --job= --driver= -- paused\n"; err != nil || string(got) != want {
 		t.Errorf("ran %q (%v), want %q", got, err, want)
+	}
+}
+
+// serving returns the remote end of a launcher.
+func serving(t *testing.T, l Launcher) Remote {
+	socket := filepath.Join(t.TempDir(), "s")
+	listener, err := net.Listen("unix", socket)
+	check(t, err)
+	background(t, func(ctx context.Context) { Serve(ctx, listener, l) })
+	return Remote(socket)
+}
+
+func TestOnlyAWholeProgramThatRunsReplacesTheLaunchers(t *testing.T) {
+	dir := t.TempDir()
+	logged := func(release string) string { return `echo ` + release + ` "$1" >>` + dir + "/calls\n" }
+	local, err := scripted(t, logged("old")).Upgradable(filepath.Join(dir, "strake"))
+	check(t, err)
+	remote := serving(t, local)
+	offer := func(script string, missing int64) error {
+		program := "#!/bin/sh\n" + script
+		return remote.Launch(t.Context(), Request{Verb: Upgrade, Program: strings.NewReader(program), ProgramSize: int64(len(program)) + missing})
+	}
+	check(t, offer(logged("old"), 0))
+	if offer(logged("cut"), 1) == nil || offer("exit 1", 0) == nil {
+		t.Error("a truncated or a failing program was accepted")
+	}
+	check(t, offer(logged("new"), 0))
+	installed, err := os.Stat(local.Program)
+	check(t, err)
+	check(t, offer(logged("new"), 0))
+	if again, _ := os.Stat(local.Program); !os.SameFile(installed, again) {
+		t.Error("the same program has replaced itself, so all mounts would restart")
+	}
+	restarted, err := scripted(t, logged("old")).Upgradable(local.Program)
+	check(t, err)
+	check(t, restarted.Launch(t.Context(), Request{Verb: Mount}))
+
+	calls, err := os.ReadFile(dir + "/calls")
+	if want := "old remount\nnew version\nnew remount\nnew remount\nnew mount\n"; err != nil || string(calls) != want {
+		t.Errorf("the calls were %q (%v), want %q", calls, err, want)
+	}
+}
+
+func TestANodePluginStopsOfferingToALauncherThatTakesNoProgram(t *testing.T) {
+	large := filepath.Join(t.TempDir(), "large")
+	check(t, os.WriteFile(large, make([]byte, 8<<20), 0o755))
+	var log strings.Builder
+	Offer(t.Context(), serving(t, scripted(t, "")), large, slog.New(slog.NewTextHandler(&log, nil)))
+	if !strings.Contains(log.String(), "without --program") {
+		t.Errorf("it has logged %q", &log)
+	}
+}
+
+func TestAMountThatBeginsDuringAnUpgradeGetsTheNewProgram(t *testing.T) {
+	dir := t.TempDir()
+	check(t, os.WriteFile(dir+"/new", []byte("#!/bin/sh\necho \"$@\" >"+dir+"/call\n"), 0o755))
+	local, err := scripted(t, `mv `+dir+`/new "$0"`).Upgradable(filepath.Join(dir, "strake"))
+	check(t, err)
+	check(t, local.Launch(t.Context(), Request{Verb: Mount, Dir: "/pod"}))
+	if call, err := os.ReadFile(dir + "/call"); err != nil || !strings.HasSuffix(string(call), "--outdated -- /pod\n") {
+		t.Errorf("the new program has run with %q (%v)", call, err)
 	}
 }

@@ -1,6 +1,8 @@
 package launcher
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -10,8 +12,8 @@ import (
 	"strake/internal/errs"
 )
 
-// A connection carries one Request and one errs.JSON, which is empty on success. A client
-// that closes its end cancels the request.
+// A connection carries one Request on a line, the bytes of its program if it has one, and in reply one errs.JSON, which is empty on
+// success. A client that closes its end cancels the request.
 
 // maxMessage bounds a request or a reply, in bytes.
 const maxMessage = 64 << 10
@@ -27,14 +29,28 @@ func (path Remote) Launch(ctx context.Context, r Request) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	sendErr := send(conn.(*net.UnixConn), r) // A launcher that refuses a program does not read it.
 	var reply errs.JSON
-	if err = json.NewEncoder(conn).Encode(r); err == nil {
-		err = json.NewDecoder(io.LimitReader(conn, maxMessage)).Decode(&reply)
+	err = json.NewDecoder(io.LimitReader(conn, maxMessage)).Decode(&reply)
+	if err != nil {
+		return errs.As(cmp.Or(sendErr, err), errs.Unavailable, "wait for the launcher")
 	}
-	if err != nil || reply.Error.Message == "" {
-		return errs.As(err, errs.Unavailable, "wait for the launcher")
+	if reply.Error.Message == "" {
+		return nil
 	}
 	return errorOf(reply)
+}
+
+// send writes a request. If that fails, it ends the stream, so that the launcher does not wait for the rest.
+func send(conn *net.UnixConn, r Request) error {
+	err := json.NewEncoder(conn).Encode(r)
+	if err == nil && r.Program != nil {
+		_, err = io.CopyN(conn, r.Program, r.ProgramSize)
+	}
+	if err != nil {
+		_ = conn.CloseWrite() // It may have ended already.
+	}
+	return err
 }
 
 // Serve passes the requests from a listener to l, until ctx ends.
@@ -59,12 +75,22 @@ func answer(ctx context.Context, conn net.Conn, l Launcher) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { conn.Close() })
+	stream := bufio.NewReaderSize(conn, maxMessage)
+	line, err := stream.ReadSlice('\n')
 	var r Request
-	if json.NewDecoder(io.LimitReader(conn, maxMessage)).Decode(&r) != nil {
+	if err != nil || json.Unmarshal(line, &r) != nil {
 		return
 	}
+	program, received := io.Pipe()
+	defer program.Close()
+	r.Program = program
 	go func() {
-		io.Copy(io.Discard, conn)
+		_, err := io.CopyN(received, stream, r.ProgramSize)
+		if err == io.EOF {
+			err = io.ErrUnexpectedEOF
+		}
+		received.CloseWithError(err)
+		io.Copy(io.Discard, stream)
 		cancel()
 	}()
 	var reply errs.JSON
