@@ -46,9 +46,9 @@ func RunStandbyJob(ctx context.Context, cell *client.Cell, token uint64, open fu
 	f := &follower{store: store, cell: cell.ForJob("", backgroundClass), leader: leader, token: token, name: name, pattern: pattern,
 		keep: int(from.Keep), replica: job.Volume}
 	err = f.follow(ctx, job.Run)
-	if errs.KindOf(err) == errs.NoSpace { // The usual hint is about a volume that users can write.
+	if errs.KindOf(err) == errs.NoSpace && errs.ReasonOf(err) != errs.OverQuota { // The usual hint is about a volume that users can write.
 		err = &errs.Error{Kind: errs.NoSpace, Cause: err,
-			Hint: "add devices, delete other data, raise the tenant's quota, or keep fewer steps with `strake standby create --keep`; the replica keeps its newest step"}
+			Hint: "add devices, delete other data, or keep fewer steps with `strake standby create --keep`"}
 	}
 	return err
 }
@@ -210,7 +210,7 @@ func newestFirst(a, b Info) int {
 	return 0
 }
 
-// prune removes the steps beyond those that the standby keeps, and returns the names of all snapshots and tags that it has found.
+// prune removes the steps beyond those that the standby keeps, unless they are being read. It returns the names of all snapshots and tags that it has found.
 func (f *follower) prune(ctx context.Context) (present map[string]bool, _ error) {
 	present = map[string]bool{}
 	if _, err := f.leader.GetReplica(ctx, &opspb.GetReplicaRequest{Tenant: f.name.Tenant, Volume: f.name.Volume}); errors.Is(err, errs.NotFound) {
@@ -235,7 +235,8 @@ func (f *follower) prune(ctx context.Context) (present map[string]bool, _ error)
 		after = next
 	}
 	for _, name := range steps[:max(len(steps)-f.keep, 0)] {
-		if err := f.cell.RemoveSnapshot(ctx, name); err != nil && !errors.Is(err, errs.NotFound) {
+		err := f.cell.RemoveSnapshot(ctx, name)
+		if err != nil && !errors.Is(err, errs.NotFound) && !errors.Is(err, errs.Busy) {
 			return nil, errs.Wrap(err, "remove an old step")
 		}
 	}

@@ -213,11 +213,18 @@ func TestUsersReadAndCloneAReplicaButCannotChangeIt(t *testing.T) {
 		_, _, rollback := user.RollbackVolume(ctx, "d@v1", true)
 		for _, err := range []error{
 			rollback, second(user.Open(ctx, "d", client.OpenOptions{Write: true, Force: true})), second(user.CreateSnapshots(ctx, "d@mine")),
-			second(user.ResizeVolume(ctx, "d", 2*mib, false)), second(user.RenameVolume(ctx, "d", "e")), user.RemoveVolume(ctx, "d", true),
+			second(user.ResizeVolume(ctx, "d", 2*mib, false)), second(user.RenameVolume(ctx, "d", "e")),
 		} {
 			there.wantError(err, client.ErrReadOnly, "vision/d@later")
 		}
+		there.wantError(user.RemoveVolume(ctx, "d", true), client.ErrReadOnly, "standby promote vision/d")
 		there.wantError(user.RemoveSnapshot(ctx, "d@later"), client.ErrBusy, "needs this step")
+		for tenant, want := range map[string]int{"vision": 2, "speech": 0} {
+			list, err := opspb.NewStandbysClient(leaderlink.Of(there.dialAs(tenant))).ListStandbys(ctx, &opspb.StandbyPattern{})
+			if s.must(err); len(list.Replicas) != want || len(list.Standbys) > 0 || strings.Contains(list.String(), "chunk server") {
+				t.Errorf("%s should see %d replicas and nothing of the store, and sees %v", tenant, want, list)
+			}
+		}
 		there.wantError(there.cell.SetPolicy(ctx, client.Policy{Volume: "vision/d", Every: time.Hour, Keep: 1}), client.ErrReadOnly, "replica")
 		s.must(there.cell.SetPolicy(ctx, client.Policy{Volume: "vision/d*", Every: checkEvery, Keep: 1}))
 		time.Sleep(4 * checkEvery)
@@ -325,7 +332,7 @@ func TestAStandbySaysWhatKeepsItFromAStep(t *testing.T) {
 		s.change("vision/v", 8*mib, writes{0: random(2, block)})
 		s.must(second(s.cell.CreateSnapshots(ctx, "vision/v@2")))
 		s.must(second(s.store.Create(ctx, s.cell, "vision/v@2", archive.CreateOptions{Full: true})))
-		s.awaitProblem("v", "after a change of key")
+		s.awaitProblem("v", "add its line")
 		key, err := os.ReadFile(rotated)
 		s.must(errors.Join(err, os.WriteFile(first, key, 0o600)))
 		s.awaitStep("v@2")
@@ -401,8 +408,49 @@ func TestAStandbyKeepsTheNewestCheckpointsOfARun(t *testing.T) {
 		if _, err := checkpoint.Begin(ctx, s.second.cell, run, 4); errs.KindOf(err) != errs.ReadOnly {
 			t.Errorf("saving to the replica: %v", err)
 		}
+		if _, err := checkpoint.PruneWith(ctx, s.second.cell, run, checkpoint.PruneOptions{Keep: 1, Now: true}); errs.KindOf(err) != errs.ReadOnly {
+			t.Errorf("pruning the replica: %v", err)
+		}
 		s.promote(run)
 		s.second.saveStep(run, 4, 4)
+	})
+}
+
+func TestARunWithoutCheckpointsIsNoReplica(t *testing.T) {
+	onTwoSites(t, inprocess.Options{}, func(s *sites) {
+		ctx := s.Context()
+		s.saveStep("run", 1, 1)
+		s.must(second(s.store.CreateCheckpoint(ctx, s.cell, "run", 1, archive.CreateOptions{})))
+		s.follow()
+		s.awaitStep("run@step-1")
+		s.must(second(s.standbys().RemoveStandby(ctx, &opspb.StandbyPattern{Pattern: s.settings.Pattern})))
+		s.must(second(checkpoint.RemoveWith(ctx, s.second.cell, "run", 1, checkpoint.RemoveOptions{Now: true})))
+		if r := s.replica("run"); r != nil {
+			t.Errorf("the cell still lists %v", r)
+		}
+		s.follow()
+		s.second.servers.Eventually("the checkpoint is copied again", func() error { return second(checkpoint.Open(ctx, s.second.cell, "run", 1)) })
+	})
+}
+
+func TestAStepStaysWhileItIsRead(t *testing.T) {
+	onTwoSites(t, inprocess.Options{}, func(s *sites) {
+		step := func(n int) {
+			s.change("v", mib, writes{0: random(byte(n), block)})
+			s.archived(fmt.Sprint("v@", n))
+			s.awaitStep(fmt.Sprint("v@", n))
+		}
+		s.follow()
+		step(1)
+		reader, err := s.second.cell.Open(s.Context(), "v", client.OpenOptions{})
+		s.must(err)
+		for n := 2; n <= 4; n++ {
+			step(n)
+		}
+		s.second.wantSnapshots("v", "1", "3", "4")
+		s.must(reader.Close())
+		step(5)
+		s.second.wantSnapshots("v", "4", "5")
 	})
 }
 

@@ -52,7 +52,7 @@ func (f *follower) load(ctx context.Context, name string) (archived, error) {
 	n, record, err := f.store.lookUp(ctx, name)
 	if errors.Is(err, errs.Unauthenticated) {
 		err = &errs.Error{Kind: errs.Unauthenticated, Cause: err,
-			Hint: "put the source's key file on every chunk server, and name it with `strake standby create --encryption-key`; after a change of key, add the new line there too"}
+			Hint: errs.HintOf(err) + "; that is a flag of `strake standby create`, and the file must be on every chunk server"}
 	}
 	return archived{f.store.repo(n), record.Manifest}, err
 }

@@ -135,7 +135,7 @@ var methods = map[string]Policy{
 	"Standbys/EndStep":        {meta, chunk, Refused, routine},
 	"Standbys/GetReplica":     {meta, users, OwnVolume, reading},
 	"Standbys/GetStandbyJob":  {meta, chunk, Refused, reading},
-	"Standbys/ListStandbys":   {meta, members, Refused, reading},
+	"Standbys/ListStandbys":   {meta, members, Allowed, reading},
 	"Standbys/PromoteStandby": {meta, admins, Refused, lasting},
 	"Standbys/RemoveStandby":  {meta, admins, Refused, lasting},
 	"Standbys/ReportOffers":   {meta, chunk, Refused, routine},

@@ -118,6 +118,9 @@ func (p *Process) Verify(content string) error {
 	return nil
 }
 
+// Content returns what the mount's first process has given to Verify.
+func (p *Process) Content() string { return p.orders.Content }
+
 // Keep protects a mount that works, until stop is called.
 func (p *Process) Keep(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)

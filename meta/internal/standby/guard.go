@@ -118,8 +118,11 @@ func (u use) replica(view *state.View) (replica, bool) {
 func (u use) checkJob(view *state.View, job Job) error {
 	r, isReplica := u.replica(view)
 	v, missing := view.Resolve(u.volume)
-	switch {
-	case isReplica && r.Phase == following && r.name() == job.name:
+	switch isOwn := isReplica && r.Phase == following && r.name() == job.name; {
+	case isOwn && u.action == removesSnapshot && !r.isRun() && u.isSnapshotOpen(view):
+		// Its reader holds the data anyway, and a mount needs the name to outlive its process.
+		return errs.New(errs.Busy, "", "the step %s is being read", u.snapshot)
+	case isOwn:
 		return nil
 	case u.action == creates && keyOf(u.volume.Tenant, u.volume.Name) == job.Key:
 		return nil
@@ -127,6 +130,12 @@ func (u use) checkJob(view *state.View, job Job) error {
 		return nil
 	}
 	return errs.New(errs.PermissionDenied, "", "the job for %s may change only its own replica", job.name)
+}
+
+func (u use) isSnapshotOpen(view *state.View) bool {
+	f, err := view.FindSnapshot(u.volume, u.snapshot)
+	_, isOpen := view.StandOn(f.ID)
+	return err == nil && isOpen
 }
 
 func (u use) checkUser(view *state.View) error {
@@ -139,28 +148,34 @@ func (u use) checkUser(view *state.View) error {
 	switch {
 	case r.Phase == promoting:
 		return errs.New(errs.Busy, "", "%s is being promoted", name).WithHint("try again in a few seconds; `strake standby ls` shows its state")
-	case r.isRun():
+	case r.isRun() && u.action == creates:
 		return errs.New(errs.ReadOnly, "", "the run %s is a standby's replica", name).WithHint("save under another name; %s", promote)
+	case r.isRun() || u.action == removes:
+		return errs.New(errs.ReadOnly, "", "%s is a standby's replica", name).
+			WithHint("the standby removes old steps itself; to remove more, an administrator first runs `strake standby promote %s`", name)
 	case u.action == removesSnapshot:
 		return errs.New(errs.Busy, "", "the standby needs this step of %s", name).WithHint("the standby removes its old steps itself")
 	case !r.Newest.exists():
 		return errs.New(errs.ReadOnly, "", "%s is a standby's replica, and its first step has not arrived", name).WithHint("`strake standby ls` shows its state")
 	}
-	return errs.New(errs.ReadOnly, "", "%s is a standby's replica", name).WithHint("read or clone its newest step, %s@%s; %s", name, r.Newest.Snapshot, promote)
+	return errs.New(errs.ReadOnly, "", "%s is a standby's replica", name).WithHint("work on a copy of its newest step, %s@%s; %s", name, r.Newest.Snapshot, promote)
 }
 
 // isAllowed reports whether a replica lets anybody but its job use it so.
 func (u use) isAllowed(view *state.View, r replica) bool {
-	if r.isRun() {
-		return u.action != creates
-	}
-	switch u.action {
-	case looks, creates: // The name is taken, and the command says so.
+	_, covered := standbysOf(view).governing(r.name())
+	switch {
+	case r.isRun() && u.action == creates:
+		return false
+	case r.isRun() && (u.action == reads || !covered):
 		return true
-	case removes:
-		_, covered := standbysOf(view).governing(r.name())
+	case u.action == looks || u.action == creates: // The name is taken, and the command says so.
+		return true
+	case u.action == removes:
 		return r.Phase == following && (!covered || r.Gone != "")
-	case removesSnapshot:
+	case u.action == removesSnapshot && r.isRun():
+		return false
+	case u.action == removesSnapshot:
 		return u.snapshot != r.Newest.Snapshot && u.snapshot != r.Base.Snapshot
 	}
 	session, _ := view.Session(layout.SessionID(u.session))

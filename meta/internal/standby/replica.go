@@ -91,11 +91,14 @@ func (r replica) volume(view *state.View) (state.Volume, bool) {
 	return v, ok && !r.isRun() && (r.Family == 0 || r.Family == v.FamilyID())
 }
 
-// find returns the replica with a key, settled. One whose volume is removed counts as none.
+// find returns the replica with a key, settled. One whose volume or checkpoints are removed counts as none.
 func find(view *state.View, key string) (replica, bool) {
 	r, ok := replicas.Get(view, key)
-	if !ok || r.isRun() {
-		return r, ok
+	switch {
+	case !ok || r.isEmptiedRun(view):
+		return replica{}, false
+	case r.isRun():
+		return r, true
 	}
 	v, ok := r.volume(view)
 	if !ok {
@@ -104,6 +107,11 @@ func find(view *state.View, key string) (replica, bool) {
 	r.Family = v.FamilyID()
 	r.settle(view, &v)
 	return r, true
+}
+
+// isEmptiedRun reports whether a run has had checkpoints, and all of them are removed.
+func (r replica) isEmptiedRun(view *state.View) bool {
+	return r.isRun() && r.Newest.exists() && !hasCheckpoints(view, r.name())
 }
 
 // settle completes the last unfinished step, if its snapshot exists.

@@ -11,6 +11,7 @@ import (
 	"strake/internal/opspb"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/leader"
+	"strake/meta/internal/tenancy"
 	"strake/meta/state"
 )
 
@@ -143,7 +144,21 @@ func (s *Service) ListStandbys(ctx context.Context, _ *opspb.StandbyPattern) (*o
 	if err != nil {
 		return nil, err
 	}
+	if tenant := tenancy.Of(ctx); tenant != "" {
+		return viewOfTenant(s.describe(view), tenant), nil
+	}
 	return s.describe(view), nil
+}
+
+// viewOfTenant keeps a tenant's own replicas, without what concerns the store and the servers.
+func viewOfTenant(whole *opspb.StandbyReply, tenant string) *opspb.StandbyReply {
+	own := slices.DeleteFunc(whole.Replicas, func(r *opspb.Replica) bool { return r.Tenant != tenant })
+	for _, r := range own {
+		if r.Problem != "" {
+			r.Problem = "its last step has failed; an administrator can see why"
+		}
+	}
+	return &opspb.StandbyReply{Replicas: own}
 }
 
 // GetReplica implements opspb.StandbysServer.
@@ -189,7 +204,7 @@ func (s *Service) Maintain(ctx context.Context) error {
 // isStale reports whether a row's volume is gone. One that can be undeleted keeps its row, because it may hold part of a step.
 func (r replica) isStale(view *state.View) bool {
 	if _, exists := r.volume(view); exists || r.isRun() {
-		return false
+		return r.isEmptiedRun(view)
 	}
 	v, known := view.Volume(r.Family) // Only a promotion rolls a replica back, and so gives it another ID.
 	return r.Phase == promoted || !known || v.Purged

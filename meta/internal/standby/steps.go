@@ -106,10 +106,11 @@ func (s *Service) change(ctx context.Context, isRun bool, change func(*consensus
 }
 
 func hasCheckpoints(view *state.View, run layout.VolumeName) bool {
+	const pageSize = 4 // The first volume nearly always decides.
 	stem := runKey(run)
 	for after, more := stem+".s", true; more; {
 		var page []state.Volume
-		page, more = view.Volumes(run.Tenant, after, 0)
+		page, more = view.Volumes(run.Tenant, after, pageSize)
 		for _, v := range page {
 			after = keyOf(v.Tenant, v.Name)
 			if !strings.HasPrefix(after, stem+".s") {

@@ -12,6 +12,8 @@ import (
 	"strake/client/filesys"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
 	"strake/internal/hidden"
 	"strake/internal/layout"
 )
@@ -49,7 +51,8 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		case o.root != "":
 			return cli.Usagef("a file system is mounted whole: leave out /%s", o.root)
 		}
-		if err := verifyFileSystem(session, cell, info.ID, o); err != nil {
+		name, err := resolveFileSystem(session, cell, info, o)
+		if err != nil {
 			return err
 		}
 		options := filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)}
@@ -57,7 +60,7 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		if !o.direct && !a.Tracing() { // only its own client can be traced
 			options.NodeCache = &filesys.NodeCache{Addresses: a.Config.Cell}
 		}
-		fs, err := filesys.Open(session, cell, o.name, options)
+		fs, err := filesys.Open(session, cell, name, options)
 		if err != nil {
 			return err
 		}
@@ -75,17 +78,47 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 	return err
 }
 
-// verifyFileSystem checks that the mount's name still stands for the file system or snapshot that its first process has opened.
-func verifyFileSystem(ctx context.Context, cell *client.Cell, id uint64, o mountOptions) error {
-	content := fmt.Sprintf("%s-%d", cell.ID(), id)
-	if strings.Contains(o.name, "@") && o.process != nil {
-		snapshot, err := cell.Snapshot(ctx, o.name)
+// resolveFileSystem returns the name to open. It checks that this still stands for the file system or snapshot that the mount's first
+// process has opened.
+func resolveFileSystem(ctx context.Context, cell *client.Cell, info client.FileSystemInfo, o mountOptions) (string, error) {
+	if o.process == nil {
+		return o.name, nil
+	}
+	step, err := stepToMount(ctx, cell, info, o)
+	if err != nil {
+		return "", err
+	}
+	name, content := o.name, fmt.Sprintf("%s-%d", cell.ID(), info.ID)
+	if step != "" {
+		name += "@" + step
+	}
+	if strings.Contains(name, "@") {
+		snapshot, err := cell.Snapshot(ctx, name)
 		if err != nil {
-			return err
+			return "", err
 		}
 		content += fmt.Sprintf("@%d", snapshot.ID)
 	}
-	return o.verify(content)
+	if step != "" {
+		content += stepMark + step
+	}
+	return name, o.verify(content)
+}
+
+// stepMark comes before the name of a step in the ID of what is mounted.
+const stepMark = " step "
+
+// stepToMount returns the step that the name of a standby's replica stood for when it was mounted, or "" for any other name.
+func stepToMount(ctx context.Context, cell *client.Cell, info client.FileSystemInfo, o mountOptions) (string, error) {
+	if !o.process.First() {
+		_, step, _ := strings.Cut(o.process.Content(), stepMark)
+		return step, nil
+	}
+	if strings.Contains(o.name, "@") {
+		return "", nil
+	}
+	fs, err := files.CellOf(cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: info.ID})
+	return fs.GetStandbyStep(), err
 }
 
 func isVolume(ctx context.Context, cell *client.Cell, name string) bool {
