@@ -4,5 +4,4 @@ description: A distributed block service and file system for GPU clusters, with 
 type: application
 version: 0.4.0
 appVersion: 0.4.0
-kubeVersion: ">=1.34.0-0"
 keywords: [storage, csi, gpu]
