@@ -36,10 +36,12 @@ deb() { # deb ARCH PACKAGE
   deploy/package/install.sh "bin/linux-$1/$2" "$share" /usr "$root"
   gzip -9n "$root"/usr/share/man/man1/*
   mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
+  install -D -m 644 deploy/package/needrestart.conf "$root/etc/needrestart/conf.d/strake.conf"
   kib=$(($(find "$root" -type f -exec cat {} + | wc -c) / 1024))
   mkdir "$root/DEBIAN"
   sed "s/@VERSION@/$version/; s/@ARCH@/$1/; s/@SIZE@/$kib/" "deploy/package/control${2#strake}" >"$root/DEBIAN/control"
   install -m 755 deploy/package/postinst deploy/package/prerm deploy/package/postrm "$root/DEBIAN"
+  echo /etc/needrestart/conf.d/strake.conf >"$root/DEBIAN/conffiles"
   (cd "$root" && find usr -type f | sort | xargs md5sum) >"$root/DEBIAN/md5sums"
   normalize "$root"
   dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$stage/out/$2_${version}_$1.deb" >/dev/null

@@ -18,6 +18,7 @@ put 755 "$binary" bin/strake
 put 644 deploy/package/sysusers.conf lib/sysusers.d/strake.conf
 put 644 deploy/udev/61-strake.rules lib/udev/rules.d/61-strake.rules
 put 644 deploy/package/strake.toml share/strake/strake.toml
+put 644 deploy/package/needrestart.conf share/strake/needrestart.conf
 put 644 deploy/alerts/strake.rules.yml share/strake/strake.rules.yml
 for file in deploy/dashboards/*.json; do
   put 644 "$file" "share/strake/dashboards/${file##*/}"

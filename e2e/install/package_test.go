@@ -62,14 +62,19 @@ func TestPackagesAreReproducibleAndInstall(t *testing.T) {
 		echo '# edited' >>root/etc/strake/strake.toml
 		` + dpkg + `--install dist/strake_*_$ARCH.deb
 		grep '^# edited' root/etc/strake/strake.toml
+		mkdir -p root/etc/systemd/system/multi-user.target.wants
+		touch root/etc/systemd/system/multi-user.target.wants/strake-mount@runs.service
 		` + dpkg + `--install dist/strake-rdma_*_$ARCH.deb # in place of strake
 		` + dpkg + `--purge strake
 		grep '^# edited' root/etc/strake/strake.toml
+		cmp root/etc/needrestart/conf.d/strake.conf root/usr/share/strake/needrestart.conf
 		grep -q libnl root/usr/share/doc/strake/THIRD_PARTY_NOTICES_RDMA
 		root/usr/bin/strake version --rdma require
 		` + dpkg + `--purge strake-rdma
 		test ! -e root/usr/bin/strake
 		test ! -e root/etc/strake
+		test ! -e root/etc/needrestart/conf.d/strake.conf
+		test ! -e root/etc/systemd/system/multi-user.target.wants/strake-mount@runs.service
 		test -e root/var/lib/strake/data`)
 }
 

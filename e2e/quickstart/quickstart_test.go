@@ -255,7 +255,7 @@ func TestUnitsAreInOrder(t *testing.T) {
 		skiptest.Missing(t, "no systemd-analyze")
 	}
 	units, err := filepath.Glob("../../deploy/systemd/*.service")
-	if err != nil || len(units) != 4 {
+	if err != nil || len(units) != 5 {
 		t.Fatalf("units %v, %v", units, err)
 	}
 	dir := t.TempDir()
@@ -267,7 +267,7 @@ func TestUnitsAreInOrder(t *testing.T) {
 		check(t, os.WriteFile(filepath.Join(dir, filepath.Base(u)), []byte(text), 0o644))
 	}
 	out, err := exec.Command("systemd-analyze", "verify", "--man=no", filepath.Join(dir, "strake-meta.service"), filepath.Join(dir, "strake-chunkd.service"),
-		filepath.Join(dir, "strake-attach@.service"), filepath.Join(dir, "strake-agent.service")).CombinedOutput()
+		filepath.Join(dir, "strake-attach@.service"), filepath.Join(dir, "strake-mount@.service"), filepath.Join(dir, "strake-agent.service")).CombinedOutput()
 	for line := range strings.Lines(string(out)) {
 		if strings.Contains(line, dir) || strings.Contains(line, "strake-") {
 			t.Errorf("systemd: %s", line)
