@@ -97,14 +97,21 @@ func (f *follower) followVolume(ctx context.Context, found map[string]*holding) 
 		}
 		gone = "renamed to " + newName + " in the source cell"
 	}
-	if len(archives) > 0 { // If another volume has taken the name, the replica follows that.
-		gone = ""
-		if archives[len(archives)-1].Removed {
+	stranger := ""
+	if len(archives) > 0 {
+		newest := archives[len(archives)-1]
+		gone, stranger = "", strangerIn(newest, f.replica)
+		if newest.Removed {
 			gone = "removed in the source cell"
 		}
+		archives = slices.DeleteFunc(slices.Clone(archives), func(a Info) bool { return strangerIn(a, f.replica) != "" })
 	}
 	var err error
 	switch {
+	case stranger != "":
+		gone = "its name now has archives of " + stranger
+		err = errs.New(errs.Conflict, "", "%s in %s; the replica keeps its steps", gone, f.store.URL()).
+			WithHint("check the standby's --from; if it is right, copy what you still need and remove the replica, and the standby follows the new source")
 	case f.replica == nil && (len(archives) == 0 || gone != "" || f.awaitsRename(ctx, found)):
 		return nil
 	case len(archives) > 0:

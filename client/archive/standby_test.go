@@ -16,6 +16,7 @@ import (
 	"strake/client/checkpoint"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/leaderlink"
 	"strake/internal/opspb"
 	"strake/internal/skiptest"
@@ -430,6 +431,55 @@ func TestARunWithoutCheckpointsIsNoReplica(t *testing.T) {
 		}
 		s.follow()
 		s.second.servers.Eventually("the checkpoint is copied again", func() error { return second(checkpoint.Open(ctx, s.second.cell, "run", 1)) })
+	})
+}
+
+func TestAReplicaNeverTakesTheDataOfAnotherVolume(t *testing.T) {
+	for name, replace := range map[string]func(*sites){
+		"the name is used again": func(s *sites) { s.must(s.cell.RemoveVolume(s.Context(), "v", true)) },
+		"the store is another cell's": func(s *sites) {
+			s.removeArchives("v@1", "run@step-1")
+			s.newCell(inprocess.Options{})
+			s.saveStep("run", 2, 2)
+			s.must(second(s.store.CreateCheckpoint(s.Context(), s.cell, "run", 2, archive.CreateOptions{SharedPrefix: true})))
+			s.awaitProblem("run", "another cell")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onTwoSites(t, inprocess.Options{}, func(s *sites) {
+				s.change("v", mib, writes{0: random(1, block)})
+				s.archived("v@1")
+				s.saveStep("run", 1, 1)
+				s.must(second(s.store.CreateCheckpoint(s.Context(), s.cell, "run", 1, archive.CreateOptions{})))
+				want := s.content("v@1")
+				s.follow()
+				s.awaitStep("v@1")
+				s.awaitStep("run@step-1")
+
+				replace(s)
+				s.change("v", mib, writes{0: random(2, block)})
+				s.archived("v@2")
+				s.awaitProblem("v", "remove the replica")
+				s.second.wantContent("v", want)
+				s.must(s.second.cell.RemoveVolume(s.Context(), "v", true))
+				s.awaitStep("v@2")
+			})
+		})
+	}
+}
+
+func TestAPolicyTakesNoStepForItsOwnSnapshot(t *testing.T) {
+	onTwoSites(t, inprocess.Options{}, func(s *sites) {
+		s.change("v", mib, writes{0: random(1, block)})
+		step := layout.ScheduledSnapshot(time.Now().Truncate(time.Hour))
+		s.archived("v@" + step)
+		s.follow()
+		s.awaitStep("v@" + step)
+		s.promote("v")
+		s.second.change("v", mib, writes{0: random(2, block)})
+		s.must(s.second.cell.SetPolicy(s.Context(), client.Policy{Volume: "v", Every: time.Hour, Keep: 1}))
+		time.Sleep(time.Minute)
+		s.second.wantSnapshots("v", step, layout.ScheduledSnapshot(time.Now().Truncate(time.Hour).Add(time.Second)))
 	})
 }
 

@@ -41,11 +41,25 @@ func (a archived) image() transfer.Stored { return transfer.Stored{Repo: a.repo,
 
 // stepOf returns what a listing says about the step to an archive.
 func stepOf(a Info) *opspb.Step {
-	s := &opspb.Step{Archive: a.Name, Snapshot: a.name().Snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.origin.Cell, SourceSnapshot: a.origin.Snapshot}
+	s := &opspb.Step{Archive: a.Name, Snapshot: a.name().Snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.origin.Cell, SourceSnapshot: a.origin.Snapshot,
+		SourceFamily: a.origin.Family}
 	if policies := settings.Decode([]byte(a.settings)).Policies; len(policies) > 0 && policies[0].URL != "" && a.Kind != format.KindCheckpoint {
 		s.SourceEveryNs = int64(policies[0].Every)
 	}
 	return s
+}
+
+// strangerIn says what else than a replica's source has made an archive, or returns "".
+func strangerIn(a Info, r *opspb.Replica) string {
+	has := r.GetNewest()
+	switch {
+	case has == nil:
+	case a.origin.Cell != has.SourceCell:
+		return "another cell"
+	case a.Kind != format.KindCheckpoint && a.origin.Family != has.SourceFamily && min(a.origin.Family, has.SourceFamily) != 0:
+		return "another volume"
+	}
+	return ""
 }
 
 func (f *follower) load(ctx context.Context, name string) (archived, error) {
@@ -219,6 +233,10 @@ func (l jobLeader) GetFileSystem(ctx context.Context, r *filespb.GetFileSystemRe
 func (f *follower) followRun(ctx context.Context, h *holding, run *opspb.Replica) error {
 	newer := slices.DeleteFunc(slices.Clone(h.archives), func(a Info) bool { return a.Kind != format.KindCheckpoint || !stepOf(a).IsAfter(run.GetNewest()) })
 	slices.SortStableFunc(newer, newestFirst)
+	if len(newer) > 0 && strangerIn(newer[0], run) != "" {
+		return errs.New(errs.Conflict, "", "the checkpoints in %s now come from another cell; the replica keeps those that it has", f.store.URL()).
+			WithHint("check the standby's --from; if it is right, run `strake standby promote %s`, remove the checkpoints, and create the standby again", f.name)
+	}
 	var failure error
 	for _, info := range newer[:min(len(newer), maxFallbacks)] {
 		err := errs.Wrap(f.saveCheckpoint(ctx, info), "copy %s", info.Name)

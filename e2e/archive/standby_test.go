@@ -210,7 +210,7 @@ func TestTheStandbyRunbook(t *testing.T) {
 	second.follow("If both cells were written", 0, "STEP", step)
 	second.wantOutput("volume export vision/train-cell1 -", volume)
 	second.run("volume rm vision/train-cell1 --now --yes")
-	second.refused("policy set vision/* --every 1h --keep 1 --to "+store+" --s3-credentials "+second.credentials, "conflict", "prefix")
+	second.refused("policy set vision/* --every 1h --keep 1 --to "+store+" --s3-credentials "+second.credentials, "conflict", "has been a standby")
 	second.follow("Take over after a disaster", 0)
 
 	moveBack(first, second, min(ofVolume, ofFile))
@@ -229,8 +229,8 @@ func moveBack(first, second *site, rounds uint64) {
 	swapped := []string{"s3://backup/cell1", store + "2"}
 	second.follow("Move without losing anything", 0, swapped...)
 	first.follow("Move without losing anything", 1, swapped...)
-	first.awaitStep(journalVolume, contains("move"))
-	first.awaitStep(journalFiles, contains("move"))
+	first.awaitStep(journalVolume, contains("move-1"))
+	first.awaitStep(journalFiles, contains("move-1"))
 	// The old volumes may have more snapshots than the policy keeps, because those were waiting to be archived.
 	first.follow("Take over after a disaster", 0, "s3://backup/cell2", store+" --yes")
 	if volume, file := first.journal(); !bytes.Equal(volume, wantVolume) || !bytes.Equal(file, wantFile) {

@@ -262,6 +262,7 @@ type Step struct {
 	SourceCell     string                 `protobuf:"bytes,5,opt,name=source_cell,json=sourceCell,proto3" json:"source_cell,omitempty"`
 	SourceSnapshot uint64                 `protobuf:"varint,6,opt,name=source_snapshot,json=sourceSnapshot,proto3" json:"source_snapshot,omitempty"`
 	SourceEveryNs  int64                  `protobuf:"varint,7,opt,name=source_every_ns,json=sourceEveryNs,proto3" json:"source_every_ns,omitempty"` // the period of the policy that archives the source, or 0
+	SourceFamily   uint64                 `protobuf:"varint,8,opt,name=source_family,json=sourceFamily,proto3" json:"source_family,omitempty"`      // identifies the source volume in its cell; 0 if the archive does not say
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -341,6 +342,13 @@ func (x *Step) GetSourceSnapshot() uint64 {
 func (x *Step) GetSourceEveryNs() int64 {
 	if x != nil {
 		return x.SourceEveryNs
+	}
+	return 0
+}
+
+func (x *Step) GetSourceFamily() uint64 {
+	if x != nil {
+		return x.SourceFamily
 	}
 	return 0
 }
@@ -789,7 +797,7 @@ const file_standbys_proto_rawDesc = "" +
 	"\apattern\x18\x01 \x01(\tR\apattern\"v\n" +
 	"\fStandbyReply\x122\n" +
 	"\bstandbys\x18\x01 \x03(\v2\x16.strake.ops.v1.StandbyR\bstandbys\x122\n" +
-	"\breplicas\x18\x02 \x03(\v2\x16.strake.ops.v1.ReplicaR\breplicas\"\xea\x01\n" +
+	"\breplicas\x18\x02 \x03(\v2\x16.strake.ops.v1.ReplicaR\breplicas\"\x8f\x02\n" +
 	"\x04Step\x12\x18\n" +
 	"\aarchive\x18\x01 \x01(\tR\aarchive\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1a\n" +
@@ -798,7 +806,8 @@ const file_standbys_proto_rawDesc = "" +
 	"\vsource_cell\x18\x05 \x01(\tR\n" +
 	"sourceCell\x12'\n" +
 	"\x0fsource_snapshot\x18\x06 \x01(\x04R\x0esourceSnapshot\x12&\n" +
-	"\x0fsource_every_ns\x18\a \x01(\x03R\rsourceEveryNs\"\xd0\x02\n" +
+	"\x0fsource_every_ns\x18\a \x01(\x03R\rsourceEveryNs\x12#\n" +
+	"\rsource_family\x18\b \x01(\x04R\fsourceFamily\"\xd0\x02\n" +
 	"\aReplica\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +

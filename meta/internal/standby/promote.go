@@ -120,6 +120,9 @@ func (s *Service) advancePromotion(ctx context.Context, key string) (more bool, 
 			tx.Also, more = state.RemoveSnapshot{Volume: state.VolumeRef{ID: v.ID}, Name: leftover}, true
 		default:
 			r.Phase, done = promoted, &r
+			if !r.isRun() {
+				s.DisownSnapshots(tx, r.Family) // The steps have the names that the source's policy gave them.
+			}
 		}
 		replicas.Put(tx, key, r)
 		return nil

@@ -52,13 +52,14 @@ type step struct {
 	SourceCell     string        `cbor:"5,keyasint,omitempty" since:"11"`
 	SourceSnapshot uint64        `cbor:"6,keyasint,omitempty" since:"11"`
 	SourceEvery    time.Duration `cbor:"7,keyasint,omitempty" since:"11"`
+	SourceFamily   uint64        `cbor:"8,keyasint,omitempty" since:"11"`
 }
 
 func stepIn(s *opspb.Step) (step, error) {
 	if layout.CheckName("", s.GetSnapshot()) != nil || max(len(s.GetArchive()), len(s.GetDigest()), len(s.GetSourceCell())) > maxText {
 		return step{}, errs.New(errs.InvalidArgument, "", "the step is malformed")
 	}
-	return step{s.Archive, s.Digest, s.Snapshot, s.TakenUnixNs, s.SourceCell, s.SourceSnapshot, time.Duration(s.SourceEveryNs)}, nil
+	return step{s.Archive, s.Digest, s.Snapshot, s.TakenUnixNs, s.SourceCell, s.SourceSnapshot, time.Duration(s.SourceEveryNs), s.SourceFamily}, nil
 }
 
 func (s step) exists() bool { return s.Snapshot != "" }
@@ -68,7 +69,7 @@ func (s step) message() *opspb.Step {
 		return nil
 	}
 	return &opspb.Step{Archive: s.Archive, Digest: s.Digest, Snapshot: s.Snapshot, TakenUnixNs: s.TakenUnixNano, SourceCell: s.SourceCell,
-		SourceSnapshot: s.SourceSnapshot, SourceEveryNs: int64(s.SourceEvery)}
+		SourceSnapshot: s.SourceSnapshot, SourceEveryNs: int64(s.SourceEvery), SourceFamily: s.SourceFamily}
 }
 
 func (r replica) isRun() bool             { return r.Kind == opspb.ReplicaOfRun }

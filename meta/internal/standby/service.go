@@ -21,8 +21,10 @@ const maxBatch = 256
 // Service implements opspb.StandbysServer. It is safe for concurrent use.
 type Service struct {
 	opspb.UnimplementedStandbysServer
-	// PolicyStores returns the URL and the endpoint of each store to which a policy writes. Set it before the first call.
-	PolicyStores func(*state.View) [][2]string
+	// PolicyStores returns the URL and the endpoint of each store to which a policy writes. DisownSnapshots keeps policies from taking
+	// a volume's present snapshots for their own. Set both before the first call.
+	PolicyStores    func(*state.View) [][2]string
+	DisownSnapshots func(_ *consensus.Tx, family layout.VolumeID)
 
 	leader *leader.Leader
 	store  *consensus.Store

@@ -83,7 +83,7 @@ type job struct {
 // New returns a Controller. It is idle until Run.
 func New(l *leader.Leader) *Controller {
 	standbys := standby.New(l)
-	standbys.PolicyStores = policyStores
+	standbys.PolicyStores, standbys.DisownSnapshots = policyStores, disownSnapshots
 	return &Controller{Standbys: standbys, leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{},
 		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}}
 }

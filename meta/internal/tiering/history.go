@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/retention"
+	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
 )
@@ -94,6 +95,15 @@ func historyOf(view *state.View, v *state.Volume, had policy) history {
 		}
 	}
 	return h
+}
+
+// disownSnapshots records that no policy has taken a volume's snapshots, whatever their names are.
+func disownSnapshots(tx *consensus.Tx, family layout.VolumeID) {
+	h := storedHistory(tx.View, familyKey(family))
+	for f := range snapshotsOfFamily(tx.View, family) {
+		h.Checked = max(h.Checked, f.ID)
+	}
+	histories.Put(tx, familyKey(family), h)
 }
 
 // add records the snapshot of the period that begins at start.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/meta/internal/standby"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -20,6 +21,9 @@ func (c *Controller) GetPolicyStore(ctx context.Context, r *pb.SetPolicyRequest)
 	}
 	view, err := c.store.Read(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := standby.CheckStore(view, set.URL, set.Endpoint); err != nil {
 		return nil, err
 	}
 	set.before = patternsOf(view)
