@@ -47,6 +47,8 @@ type mountOptions struct {
 
 	user    mountUser
 	process *takeover.Process // nil if no other process can take the mount over
+	// found is called when the process has found what is mounted, before it touches what an earlier process has left.
+	found func()
 }
 
 // mounted is the result of strake mount.
@@ -115,9 +117,6 @@ func (a *app) mountCommand() *cobra.Command {
 
 // mount opens the dataset within the timeout, and serves it.
 func (a *app) mount(ctx context.Context, o mountOptions) error {
-	if err := o.user.become(); err != nil {
-		return err
-	}
 	// The context of a direct connection also serves the mount, so it cannot have a deadline.
 	session, cancel := context.WithCancel(ctx)
 	defer cancel()

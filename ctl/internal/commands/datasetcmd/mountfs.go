@@ -72,7 +72,7 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		defer cancel()
 		return errors.Join(err, fs.Close(closing))
 	})
-	if !reached && snapshot != "" {
+	if !reached && snapshot != "" && !o.takesOver() {
 		return notDataset
 	}
 	return err

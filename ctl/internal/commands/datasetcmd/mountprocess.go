@@ -7,10 +7,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/takeover"
+	"strake/internal/errs"
 	"strake/internal/fusemount"
+	"strake/internal/task"
 )
 
 // runMount is the process of a mount, or one that the mount has started to take it over.
@@ -24,12 +27,34 @@ func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 		o.process, err = takeover.Join(ctx, options)
 	}
 	if err == nil {
-		err = a.mount(ctx, o)
+		err = o.user.become()
+	}
+	if err == nil {
+		err = a.mountWhenReachable(ctx, o)
 	}
 	if errors.Is(err, takeover.ErrDone) {
 		return nil
 	}
 	return err
+}
+
+// mountWhenReachable is mount, but a process that takes over waits for a cell that is down. A first connection would give up.
+func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
+	found := false
+	o.found = func() { found = true }
+	backoff := task.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
+	for try := 1; ; try++ {
+		err := a.mount(ctx, o)
+		if err == nil || found || !o.takesOver() || errs.KindOf(err) != errs.Unavailable {
+			return err
+		}
+		if try == 1 {
+			a.Logger().Warn("the mount waits for the cell", "dir", o.connection().Dir(), "err", err)
+		}
+		if task.Real.Sleep(ctx, backoff.Delay(try)) != nil {
+			return err
+		}
+	}
 }
 
 // connection returns what lets other processes take the mount over, or nil.
@@ -42,6 +67,7 @@ func (o *mountOptions) connection() *fusemount.Connection {
 
 // verify is takeover.Process.Verify for a mount that may have no such process.
 func (o *mountOptions) verify(content string) error {
+	o.found()
 	if o.process == nil {
 		return nil
 	}
