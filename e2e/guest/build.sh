@@ -7,8 +7,8 @@
 #   kernel        the uncompressed kernel
 #   base.cpio     a shell, kernel modules, nvme-cli and file system tools
 #   fio.cpio      fio and the libraries that only fio needs
-#   files.cpio    Python and LMDB's tools, for the tests of mounts
-#   systemd.cpio  systemd and udev, with Debian's units and rules
+#   files.cpio    Python, LMDB's tools and fusermount3, for the tests of mounts
+#   systemd.cpio  systemd, udev and cryptsetup, with Debian's units and rules
 #
 # It needs current package lists (apt-get update), cpio, xz and zstd, and returns at
 # once if DIR is up to date. GUEST_KERNEL names another kernel package, and
@@ -25,11 +25,12 @@ kernel_package=${GUEST_KERNEL:-linux-image-6.12-amd64}
 kernel_suite=${GUEST_KERNEL_SUITE:-}
 
 packages=(busybox-static bash coreutils diffutils kmod util-linux mount e2fsprogs xfsprogs
-  nvme-cli iproute2 fio systemd udev findutils python3 lmdb-utils)
+  nvme-cli iproute2 fio systemd udev findutils python3 lmdb-utils fuse3 procps cryptsetup-bin dmsetup grep libc-bin)
 # BusyBox provides every other common command.
 programs=(bash kmod cat cp dd sha256sum sync cmp find blkdiscard blockdev fstrim mount umount
-  e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv unshare)
-modules=(virtio_pci virtio_net virtio_console virtio_rng configfs
+  e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv unshare grep stat install)
+modules=(virtio_pci virtio_net virtio_console virtio_rng virtio_blk configfs
+  nvme dm_crypt xts ecb aesni_intel
   ublk_drv nbd loop fuse nvme_tcp nvme_rdma nvmet nvmet_tcp nvmet_rdma rdma_rxe
   ext4 xfs crc32_generic crc32c_generic crc32c_intel hmac sha256_generic sha512_generic dh_generic)
 
@@ -122,15 +123,18 @@ build_systemd() {
   local root=$work/systemd name
   mkdir -p "$root"/{etc,usr/lib}
   cp -a "$tree"/usr/lib/{systemd,udev,sysusers.d} "$root/usr/lib/"
-  for name in systemctl journalctl udevadm systemd-{escape,sysusers,tmpfiles} fsck; do add_program "$root" "$name"; done
-  for name in systemd systemd-{journald,fsck,shutdown}; do add_libraries "$root" "$tree/usr/lib/systemd/$name"; done
+  for name in systemctl journalctl udevadm systemd-{escape,sysusers,tmpfiles} fsck getent cryptsetup dmsetup chattr; do
+    add_program "$root" "$name"
+  done
+  for name in systemd systemd-{journald,fsck,shutdown,cryptsetup}; do add_libraries "$root" "$tree/usr/lib/systemd/$name"; done
   ln -s e2fsck "$root/usr/bin/fsck.ext4"
   echo ID=debian >"$root/etc/os-release"
 }
 
 build_files() {
   local root=$work/files name
-  for name in python3 mdb_load mdb_stat; do add_program "$root" "$name"; done
+  for name in python3 mdb_load mdb_stat flock pgrep fusermount3; do add_program "$root" "$name"; done
+  chmod u+s "$root/usr/bin/fusermount3"
   cp -a "$tree"/usr/lib/python3.* "$root/usr/lib/"
 }
 

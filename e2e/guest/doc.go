@@ -3,7 +3,8 @@
 //
 // build.sh makes the kernel and the initramfs from Debian packages. init.sh is the
 // guest's first process, and runs the scripts that Machine.Run sends. steps.sh holds the
-// shell functions that those scripts share. The cell runs on the host's loopback, except in the RDMA tests.
+// shell functions that those scripts share. The cell runs on the host's loopback, except in the tests of RDMA
+// and of encryption.
 //
 // `make test-kernel` runs the tests; SHORT=1 selects the part for CI.
 package guest

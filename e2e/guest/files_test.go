@@ -51,4 +51,5 @@ func TestMounts(t *testing.T) {
 	t.Run("signals and outages", m.script(`
 		filesystems.test -test.run 'CanBeTerminated|ThreadedProgram|NestedMount'`))
 	t.Run("the mount of a dataset", m.script(`dataset.test`))
+	t.Run("takeovers", m.takeovers)
 }

@@ -3,6 +3,7 @@
 # control port, one after another, and ends each one's output with its exit status.
 # After a script has created /run/boot-systemd it hands over to systemd, whose
 # service `/init serve` reports the end of that script and runs the later ones.
+# If a script has mounted a disk on /new, that becomes the root, and lasts through a reboot.
 export PATH=/usr/bin HOME=/root LC_ALL=C
 
 serve() {
@@ -41,8 +42,7 @@ until compgen -G '/dev/vport*' >/dev/null; do sleep 0.05; done
 serve
 
 # systemd's sandboxes need a root that is not the initramfs.
-mkdir /new
-mount -t tmpfs -o mode=755 root /new
-cp -a /{bin,etc,init,lib,lib64,mnt,root,sbin,steps.sh,tmp,usr} /new
+[[ -d /new ]] || mount --mkdir -t tmpfs -o mode=755 root /new
+[[ -e /new/init ]] || cp -a /{bin,etc,init,lib,lib64,mnt,root,sbin,steps.sh,tmp,usr} /new
 mkdir -p /new/{dev,proc,run,sys,var/tmp}
 exec switch_root /new /usr/lib/systemd/systemd

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -28,6 +29,10 @@ type Options struct {
 	Cable *os.File
 	// Number distinguishes the machines on a cable, from 1.
 	Number int
+	// SystemDisk is a file that becomes /dev/vda; "" for none.
+	SystemDisk string
+	// Drives are files that become NVMe drives, in any order.
+	Drives []string
 }
 
 // Machine is a running guest. It runs one script at a time.
@@ -88,6 +93,13 @@ func qemuArgs(o Options) []string {
 		args = append(args, "-netdev", "socket,id=cable,fd=4",
 			"-device", fmt.Sprintf("virtio-net-pci,netdev=cable,romfile=,mac=52:54:00:00:01:%02x", o.Number))
 	}
+	if o.SystemDisk != "" {
+		args = append(args, "-drive", "if=virtio,format=raw,cache=unsafe,file="+o.SystemDisk)
+	}
+	for i, file := range o.Drives {
+		args = append(args, "-drive", fmt.Sprintf("if=none,id=drive%d,format=raw,cache=unsafe,discard=unmap,file=%s", i, file),
+			"-device", fmt.Sprintf("nvme,drive=drive%d,serial=drive%[1]d", i))
+	}
 	return args
 }
 
@@ -124,6 +136,16 @@ func (m *Machine) result(ctx context.Context) (string, error) {
 			return text, nil
 		}
 	}
+}
+
+// ShutDown has the machine's systemd shut it down, and waits for the end of that.
+func (m *Machine) ShutDown(ctx context.Context) error {
+	if _, err := m.Run(ctx, "systemctl --no-block reboot"); m.hung { // The script may be killed before it ends.
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = m.control.SetReadDeadline(time.Now()) })()
+	_, err := io.Copy(io.Discard, m.output) // QEMU exits instead of rebooting.
+	return err
 }
 
 // PowerOff stops the machine at once, as a power failure would. It may be called again.

@@ -87,6 +87,17 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// codeBlocks returns the blocks of one language on a page of the manual.
+func codeBlocks(t *testing.T, page, language string) (blocks []string) {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/" + page)
+	must(t, err)
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
+		blocks = append(blocks, match[1])
+	}
+	return blocks
+}
+
 // step is one of several checks that share a machine and build on each other.
 type step struct {
 	name  string

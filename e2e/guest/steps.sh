@@ -240,8 +240,34 @@ no_io_errors() {
   if dmesg | grep -E "(error, dev|error on dev) $1|EXT4-fs error"; then fail "the kernel has logged I/O errors"; fi
 }
 
+# prepare_systemd sets up what systemd needs, and has it take over when the script ends.
+prepare_systemd() {
+  mkdir -p /usr/local/bin /etc/systemd/{system,network}
+  ln -s /usr/bin/strake /usr/local/bin/strake
+  cat >/etc/systemd/system/control.service <<END
+[Unit]
+DefaultDependencies=no
+[Service]
+ExecStart=/init serve
+IgnoreSIGPIPE=no
+[Install]
+WantedBy=sysinit.target
+END
+  echo 2c1d1f4e6a5b4c1b9d3e000000000001 >/etc/machine-id
+  ln -s /dev/null /etc/systemd/network/99-default.link # eth0 keeps its name
+  systemd-sysusers
+  systemctl --root=/ enable control.service remote-fs.target
+  systemctl --root=/ mask getty.target systemd-{logind,firstboot}.service
+  touch /run/boot-systemd
+}
+
+# property NAME UNIT... prints a property of systemd's units.
+property() { systemctl show --value -p "$@"; }
+
+is_mounted() { grep -q " $1 fuse.strake " /proc/mounts; }
+
 # diagnose prints what explains a failure.
 diagnose() {
-  tail -n 15 /tmp/*.log /run/strake/*/log /run/strake/*/*/log 2>/dev/null || true
+  tail -n 15 /tmp/*.log /run/strake/*/log /run/strake/*/*/log {/root,/tmp/user}/.cache/strake/mount.log 2>/dev/null || true
   if [[ -d /run/systemd/system ]]; then journalctl --no-pager -n 150; systemctl --no-pager list-jobs; fi
 }

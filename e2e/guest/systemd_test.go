@@ -19,10 +19,7 @@ func TestSystemd(t *testing.T) {
 	manual, err := os.ReadFile("../../docs/attach.md")
 	must(t, err)
 	m.set("FSTAB", string(regexp.MustCompile(`(?m)^\S+ +/mnt/train +ext4 .*$`).Find(manual)))
-	m.install(t, "systemd/*", "/usr/local/lib/systemd/system")
-	m.install(t, "udev/*", "/usr/local/lib/udev/rules.d")
-	m.install(t, "package/sysusers.conf", "/usr/lib/sysusers.d")
-	m.install(t, "package/strake.toml", "/etc/strake")
+	m.installPackage(t)
 	runSteps(t,
 		step{name: "Boot", run: m.script(bootSystemd)},
 		step{name: "Mount", run: m.script(mountAtBoot)},
@@ -32,9 +29,17 @@ func TestSystemd(t *testing.T) {
 	)
 }
 
-// install copies the files of deploy that match a pattern to a directory of the guest.
+// installPackage puts the units and the other files of the package into the guest.
+func (m *machine) installPackage(t *testing.T) {
+	m.install(t, "deploy/systemd/*", "/usr/local/lib/systemd/system")
+	m.install(t, "deploy/udev/*", "/usr/local/lib/udev/rules.d")
+	m.install(t, "deploy/package/sysusers.conf", "/usr/lib/sysusers.d")
+	m.install(t, "deploy/package/strake.toml", "/etc/strake")
+}
+
+// install copies the files of the source tree that match a pattern to a directory of the guest.
 func (m *machine) install(t *testing.T, pattern, dir string) {
-	files, err := filepath.Glob("../../deploy/" + pattern)
+	files, err := filepath.Glob("../../" + pattern)
 	must(t, err)
 	script := "mkdir -p " + dir
 	for _, file := range files {
@@ -47,8 +52,7 @@ func (m *machine) install(t *testing.T, pattern, dir string) {
 
 // Each volume is named after its driver. The network is down at boot, so the cell answers late.
 const bootSystemd = `
-mkdir -p /usr/local/bin /etc/strake/attach /etc/systemd/{system,network}
-ln -s /usr/bin/strake /usr/local/bin/strake
+mkdir -p /etc/strake/attach
 for v in ublk nbd; do
 	strake volume create $v --size 64MiB
 	mkfs.ext4 -q -L $v "$(attach $v --driver $v)"
@@ -56,22 +60,9 @@ for v in ublk nbd; do
 	printf 'STRAKE_CELL=%s\nOPTIONS=--driver %s\n' "$STRAKE_CELL" $v >/etc/strake/attach/$v.conf
 	echo "${FSTAB//train/$v}" >>/etc/fstab
 done
-cat >/etc/systemd/system/control.service <<END
-[Unit]
-DefaultDependencies=no
-[Service]
-ExecStart=/init serve
-IgnoreSIGPIPE=no
-[Install]
-WantedBy=sysinit.target
-END
-echo 2c1d1f4e6a5b4c1b9d3e000000000001 >/etc/machine-id
-ln -s /dev/null /etc/systemd/network/99-default.link # eth0 keeps its name
-systemd-sysusers
-systemctl --root=/ enable control.service remote-fs.target strake-attach@{ublk,nbd}.service
-systemctl --root=/ mask getty.target systemd-{logind,firstboot}.service
+prepare_systemd
+systemctl --root=/ enable strake-attach@{ublk,nbd}.service
 ip link set eth0 down
-touch /run/boot-systemd
 `
 
 const mountAtBoot = `
@@ -92,7 +83,6 @@ done
 
 const restartUnderMount = `
 dmesg -c >/dev/null
-property() { systemctl show --value -p "$@"; }
 replaced() { [[ $(property MainPID $unit) != "$pid" ]] && systemctl is-active $unit; }
 for v in ublk nbd; do
 	unit=strake-attach@$v mounted=$(property InvocationID mnt-$v.mount)

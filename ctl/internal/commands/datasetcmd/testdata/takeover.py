@@ -325,4 +325,5 @@ def unmounting_ends_the_standby():
         assert not os.path.ismount("a")
 
 
-globals()[sys.argv[1]]()
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()
