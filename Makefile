@@ -183,6 +183,9 @@ test-processes: ## cells of real processes on loopback, the quick start and `str
 test-python: build ## flake8, mypy, the Python tests and the examples: [SUITE=unstable]
 	e2e/python/root.sh e2e/python/test.sh
 
+test-programs: build ## Hugging Face's Trainer and llama.cpp from Debian unstable, on mounts: [RUN=pattern]
+	SUITE=unstable e2e/python/root.sh e2e/python/programs.sh $(if $(RUN),-k '$(RUN)')
+
 python-root: ## build and cache the Debian root with PyTorch that test-python and bench-python use: [SUITE=unstable]
 	e2e/python/root.sh
 
@@ -194,10 +197,20 @@ test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing,
 	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
 
 test-manifests: ## the Kubernetes manifests against the API's types, without a cluster
-	$(GO) -C deploy/kubernetes/check test ./...
+	$(GO) -C deploy/kubernetes/check test .
+
+test-helm: ## the Helm chart against kustomize, and its values, with the real Helm, which it builds
+	$(GO) -C deploy/helm/tool tool -n helm >/dev/null
+	$(GO) -C deploy/kubernetes/check test -count=1 ./chart
 
 test-kubernetes: ## the manifests, a claim and a snapshot on a real kube-apiserver, which it builds; needs kubectl
 	$(GO) test ./e2e/csi -count=1 -timeout 90m -v -run TestKubernetes -args -kubernetes
+	$(GO) test ./e2e/helm -count=1 -timeout 90m -v -args -kubernetes
+
+test-kubelet: ## the manifests and the Helm chart in a cluster of three real kubelets, which it builds; needs root: [RUN=test]
+	e2e/kubelet/build.sh bin/kubelet
+	$(GO) test ./e2e/kubelet -count=1 -timeout 90m -v -exec $(abspath e2e/kubelet/inside.sh) $(if $(RUN),-run '$(RUN)') \
+		-args -built=$(abspath bin/kubelet) -logs=$(abspath bin/kubelet/logs)
 
 test-slurm: build ## the Slurm integration with a real slurmctld, slurmd and munge; needs root: [RUN=test]
 	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null

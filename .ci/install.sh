@@ -36,6 +36,7 @@ install_tools() { # install_tools PART
     generate | demo | seeds | sim | simfiles | tester | crash | racebuild | fuzzbuild | fuzz) ;;
     shell) need shellcheck:shellcheck ;;
     manifests) go -C deploy/kubernetes/check mod download ;;
+    helm) go -C deploy/kubernetes/check mod download && go -C deploy/helm/tool mod download ;;
     rdma) need_verbs ;;
     packages) need "${common_tools[@]}" && need_verbs ;;
     archive | compat) need "${common_tools[@]}" && go -C e2e/archive/versitygw mod download ;;
