@@ -28,7 +28,7 @@ packages=(busybox-static bash coreutils diffutils kmod util-linux mount e2fsprog
   nvme-cli iproute2 fio systemd udev findutils python3 lmdb-utils fuse3 procps cryptsetup-bin dmsetup grep libc-bin)
 # BusyBox provides every other common command.
 programs=(bash kmod cat cp dd sha256sum sync cmp find blkdiscard blockdev fstrim mount umount
-  e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv unshare grep stat install)
+  e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv unshare grep stat install seq)
 modules=(virtio_pci virtio_net virtio_console virtio_rng virtio_blk configfs
   nvme dm_crypt xts ecb aesni_intel
   ublk_drv nbd loop fuse nvme_tcp nvme_rdma nvmet nvmet_tcp nvmet_rdma rdma_rxe

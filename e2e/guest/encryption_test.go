@@ -3,6 +3,8 @@ package guest_test
 import (
 	"bytes"
 	"context"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -84,20 +86,34 @@ func (m *machine) shutDown(t *testing.T) {
 // searchDisks reads the disks as someone would who has taken them.
 func searchDisks(t *testing.T, disks guest.Options) {
 	for _, path := range append([]string{disks.SystemDisk}, disks.Drives...) {
-		file, err := os.Open(path)
-		must(t, err)
-		content, err := unix.Mmap(int(file.Fd()), 0, diskBytes, unix.PROT_READ, unix.MAP_SHARED)
-		must(t, err)
+		content := writtenParts(t, path)
 		for _, marker := range markers {
-			if at := bytes.Index(content, []byte(marker)); at >= 0 {
-				t.Errorf("%s has %q at byte %d", path, marker, at)
+			if bytes.Contains(content, []byte(marker)) {
+				t.Errorf("%q is readable on %s", marker, path)
 			}
 		}
 		if path == disks.SystemDisk && !bytes.Contains(content, []byte(plainMarker)) {
 			t.Errorf("the search does not find %q on the system disk", plainMarker)
 		}
-		must(t, unix.Munmap(content))
-		must(t, file.Close())
+	}
+}
+
+// writtenParts returns the content of a file without its holes.
+func writtenParts(t *testing.T, path string) []byte {
+	file, err := os.Open(path)
+	must(t, err)
+	defer file.Close()
+	var content bytes.Buffer
+	for end := int64(0); ; {
+		start, err := file.Seek(end, unix.SEEK_DATA)
+		if errors.Is(err, unix.ENXIO) {
+			return content.Bytes()
+		}
+		must(t, err)
+		end, err = file.Seek(start, unix.SEEK_HOLE)
+		must(t, err)
+		_, err = content.ReadFrom(io.NewSectionReader(file, start, end-start))
+		must(t, err)
 	}
 }
 
@@ -156,12 +172,12 @@ within 20 grep -rqF $IN_DATASET /srv/strake/agent/cache
 ls -d /srv/strake/agent/buffer/buffer-*
 `
 
-// QEMU's drives queue more than the 512 requests that a chunk server takes at most, and have a write cache.
+// QEMU's drives have a write cache, and a longer queue than a chunk server assumes of an unknown disk.
 const seeThroughDMCrypt = `
 strake doctor >/run/doctor || fail "$(cat /run/doctor)"
 grep 'nvme0n1, below /srv/strake/meta, has a volatile write cache' /run/doctor || fail "$(cat /run/doctor)"
 grep 'nvme1n1, below /srv/strake/device0, has a volatile write cache' /run/doctor || fail "$(cat /run/doctor)"
-journalctl -u strake-chunkd | grep 'device sized' | grep -E 'queue_depth.{1,2}512'
+journalctl -u strake-chunkd | grep 'device sized' | grep " queue_depth=$(cat /sys/block/nvme1n1/queue/nr_requests) "
 fstrim /srv/strake/device0
 `
 
