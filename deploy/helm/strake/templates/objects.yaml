@@ -4,6 +4,9 @@ applies the values to them, and compares the result with the cluster before it p
 
 The Namespace is left out, because uninstalling it would delete the servers' claims.
 */ -}}
+{{- if not (.Files.Get "base/kustomization.yaml") }}
+  {{- fail "The chart's directory base is missing. It is a link to deploy/kubernetes, so copy the chart with `helm package` or `cp -rL`." }}
+{{- end }}
 {{- include "strake.checkValues" . }}
 {{- $objects := list }}
 {{- range $file := without (.Files.Get "base/kustomization.yaml" | fromYaml).resources "csi/namespace.yaml" }}
@@ -18,9 +21,6 @@ The Namespace is left out, because uninstalling it would delete the servers' cla
       {{- end }}
     {{- end }}
   {{- end }}
-{{- end }}
-{{- if not $objects }}
-  {{- fail "The chart's directory base is missing. It is a link to deploy/kubernetes, so copy the chart with `helm package` or `cp -rL`." }}
 {{- end }}
 {{- include "strake.checkCluster" (dict "root" . "objects" $objects) }}
 {{- range $objects }}

@@ -93,6 +93,16 @@ func TestAPackageWorksWithoutTheRepository(t *testing.T) {
 	compare(t, decode(t, text), kustomize(t, repository+"/deploy/kubernetes"))
 }
 
+func TestACopyWithoutTheBaseSaysWhatIsMissing(t *testing.T) {
+	dir := t.TempDir()
+	check(t, os.CopyFS(dir, os.DirFS(chart)))
+	check(t, os.Remove(dir+"/base"))
+	_, err := helm(t, "template", dir)
+	if err == nil || !strings.Contains(err.Error(), "directory base is missing") {
+		t.Errorf("got %v, want an error that names the directory", err)
+	}
+}
+
 func TestTheManualsValuesAreAccepted(t *testing.T) {
 	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(read(t, repository+"/docs/helm.md"), -1)
 	if len(examples) == 0 {
