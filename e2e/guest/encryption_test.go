@@ -138,12 +138,13 @@ within 200 systemctl is-active multi-user.target
 udevadm settle
 `
 
-// A volume needs two chunk servers.
+// A volume needs two chunk servers. Like the first, the second stops after the mount.
 const addSecondServer = `
 encrypt_drive /dev/nvme3n1 device1
 sed 's|chunkd serve|& --device /srv/strake/device1 --listen 127.0.0.1:7411 --domain zone/rack/second|' \
 	/usr/local/lib/systemd/system/strake-chunkd.service >/etc/systemd/system/second.service
 use_drive second device1
+printf '[Unit]\nBefore=strake-mount@runs.service\n' >/etc/systemd/system/second.service.d/order.conf
 systemctl enable --now second
 `
 
