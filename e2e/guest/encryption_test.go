@@ -217,7 +217,7 @@ for name in meta device0 device1 agent; do within 100 has_failed $name; done
 for unit in "${units[@]}"; do refused "dependency" systemctl start $unit; done
 expect "when the services last started" "$(property ExecMainStartTimestampMonotonic "${units[@]}" | xargs)" "0 0 0"
 refused "not permitted" strake meta serve
-refused "not permitted" strake chunkd serve
+refused "not permitted" touch /srv/strake/device0/file
 expect "the bare directories" "$(find /srv/strake -mindepth 2)" ""
 `
 
