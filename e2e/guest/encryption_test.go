@@ -178,7 +178,8 @@ const seeThroughDMCrypt = `
 strake doctor >/run/doctor || fail "$(cat /run/doctor)"
 grep 'nvme0n1, below /srv/strake/meta, has a volatile write cache' /run/doctor || fail "$(cat /run/doctor)"
 grep 'nvme1n1, below /srv/strake/device0, has a volatile write cache' /run/doctor || fail "$(cat /run/doctor)"
-journalctl -u strake-chunkd | grep 'device sized' | grep " queue_depth=$(cat /sys/block/nvme1n1/queue/nr_requests) "
+requests=$(cat /sys/block/nvme1n1/queue/nr_requests) largest=512
+journalctl -u strake-chunkd | grep 'device sized' | grep " queue_depth=$((requests < largest ? requests : largest)) "
 fstrim /srv/strake/device0
 `
 
