@@ -57,6 +57,8 @@ type Options struct {
 	Version string
 	// Log returns the file to which a mount in the background logs. Only such a mount has a standby, and for any other it is nil.
 	Log func() string
+	// StandbyEnv has further variables for a standby.
+	StandbyEnv []string
 }
 
 // Process is this process's part in a mount.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -127,6 +128,8 @@ func Restart(ctx context.Context, m Mount, request Request) (Result, error) {
 	switch {
 	case ctx.Err() != nil:
 		return Result{}, errs.Wrap(ctx.Err(), "wait for the restart, which goes on")
+	case errors.Is(err, syscall.ECONNRESET): // The mount has not read the request.
+		return Result{}, errs.New(errs.Busy, "", "its process was being replaced, by another restart or after a crash").WithHint("run the command again")
 	case err != nil:
 		return Result{}, errs.New(errs.Unavailable, "", "its process has ended during the restart").
 			WithHint("a mount in the background goes on with its former program; the mount's log has the cause")

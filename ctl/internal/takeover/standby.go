@@ -68,7 +68,7 @@ func (p *Process) startStandby() (*child, error) {
 	for i := range p.Connection.Files() {
 		o.Connection = append(o.Connection, o.Lifeline+1+i)
 	}
-	cmd.Env = o.environment()
+	cmd.Env = append(o.environment(), p.options.StandbyEnv...)
 	if err := asOriginalUser(cmd.Start); err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}

@@ -48,6 +48,7 @@ type config struct {
 	RDMA          rdma.Settings
 
 	file string            // the file that was read, empty when there is none
+	text string            // its content
 	from map[string]string // setting -> flag, variable, file or "default"
 	all  map[string]string // setting -> value
 }
@@ -105,7 +106,13 @@ func (c *config) read(flags *pflag.FlagSet, getenv func(string) string) (fileVal
 	if f := flags.Lookup("config"); f != nil && f.Changed {
 		path, asked = f.Value.String(), true
 	}
-	values, unknown, err := readConfigFile(path)
+	var values fileValues
+	var unknown []string
+	var err error
+	c.text, err = configText(path, getenv)
+	if err == nil {
+		values, unknown, err = decodeConfig(c.text)
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !asked:
 		return values, nil

@@ -40,14 +40,10 @@ func (f fileValues) section(name string) map[string]any {
 	return map[string]map[string]any{"meta": f.Meta, "chunkd": f.Chunkd, "agent": f.Agent, "dev": f.Dev}[name]
 }
 
-// readConfigFile returns a file's values, and the keys outside the daemons' tables that
+// decodeConfig returns a file's values, and the keys outside the daemons' tables that
 // mean nothing.
-func readConfigFile(path string) (values fileValues, unknown []string, err error) {
-	raw, err := readSmallFile(path)
-	if err != nil {
-		return values, nil, err
-	}
-	meta, err := toml.Decode(plainText(raw), &values)
+func decodeConfig(text string) (values fileValues, unknown []string, err error) {
+	meta, err := toml.Decode(text, &values)
 	if syntax := (toml.ParseError{}); errors.As(err, &syntax) {
 		return values, nil, badValue(err, `the file is TOML in UTF-8; text, sizes and durations need straight quotes: capacity = "10G"`)
 	}

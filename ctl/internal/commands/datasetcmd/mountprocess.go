@@ -20,7 +20,7 @@ import (
 func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 	// With --salvage, another process might recover different files. With --trace, it would overwrite the trace.
 	if !o.salvage && !a.Tracing() {
-		options := takeover.Options{Logger: a.Logger(), Version: a.Program.Version}
+		options := takeover.Options{Logger: a.Logger(), Version: a.Program.Version, StandbyEnv: a.PassConfigOn()}
 		if cli.InBackground() {
 			options.Log = logPath
 		}

@@ -71,7 +71,7 @@ func selectMounts(dirs []string) (selected []takeover.Mount, _ error) {
 	for _, dir := range dirs {
 		m, found := takeover.At(mounts, mountPointOf(dir))
 		if !found {
-			return nil, errs.New(errs.NotFound, "remount "+dir, "no dataset or file system is mounted there").WithHint("`findmnt -t fuse.strake` lists the mounts")
+			return nil, errs.New(errs.NotFound, "remount "+dir, "no dataset or file system is mounted there, so no mount was restarted").WithHint("`findmnt -t fuse.strake` lists the mounts")
 		}
 		add(m)
 	}

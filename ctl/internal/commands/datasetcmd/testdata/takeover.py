@@ -314,6 +314,17 @@ def crashes_without_end():
     until(lambda: error_of(os.statvfs, "a") == errno.ENOTCONN)
 
 
+def crashes_with_a_broken_configuration():
+    write("config.toml", b"# It has no settings.\n")
+    pid = mount("ds@v1", "a", "--config", "config.toml")
+    names = sorted(os.listdir("a"))
+    write("config.toml", b"cell = ")
+    for _ in range(2):
+        pid = crash(pid)
+        assert strake("remount", "a", check=False).returncode != 0, "a restart reads the file again"
+    assert sorted(os.listdir("a")) == names
+
+
 def unmounting_ends_the_standby():
     for command in ("fusermount3 -u a", "kill {}"):
         pid = mount("runs", "a")
