@@ -29,6 +29,16 @@
     {{- end }}
   {{- end }}
 
+  {{- if and $v.csi.enabled (contains "@" $v.image.tag) (not $v.csiImage.tag) }}
+    {{- fail "image.tag has a digest, which the image strake-csi cannot share. Set csiImage.tag too." }}
+  {{- end }}
+  {{- if and $v.cell.enabled (lt (int $v.chunkd.replicas) 2) }}
+    {{- fail "chunkd.replicas must be at least 2, because a volume needs two chunk servers." }}
+  {{- end }}
+  {{- if regexMatch "[$][^(]" $v.chunkd.failureDomain }}
+    {{- fail (printf "chunkd.failureDomain is %s, but Kubernetes replaces only variables in round brackets, such as $(POD_NAME)." $v.chunkd.failureDomain) }}
+  {{- end }}
+
   {{- if and $v.cell.enabled $v.csi.enabled $v.storageClass.create }}
     {{- range $key, $server := pick $v "meta" "chunkd" }}
       {{- $class := $server.storage.className | default "" }}

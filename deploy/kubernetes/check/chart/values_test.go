@@ -197,12 +197,15 @@ extraVolumeMounts: [{name: etcd, mountPath: /etc/etcd}]`)
 
 func TestMistakesAreRefusedWithTheirPlace(t *testing.T) {
 	for values, want := range map[string]string{
-		"chunkd: {replica: 3}":                       "'/chunkd': additional properties 'replica' not allowed",
-		"chunkserver: {}":                            "'chunkserver' not allowed",
-		"chunkd: {replicas: 0}":                      "'/chunkd/replicas': minimum",
-		"chunkd: {replicas: null}":                   "replicas",
-		"meta: {replicas: 2}":                        "'/meta/replicas': value must be one of 1, 3, 5",
-		`cell: {enabled: "false"}`:                   "'/cell/enabled': got string, want boolean",
+		"chunkd: {replica: 3}":     "'/chunkd': additional properties 'replica' not allowed",
+		"chunkserver: {}":          "'chunkserver' not allowed",
+		"chunkd: {replicas: 0}":    "'/chunkd/replicas': minimum",
+		"chunkd: {replicas: null}": "replicas",
+		"meta: {replicas: 2}":      "'/meta/replicas': value must be one of 1, 3, 5",
+		`cell: {enabled: "false"}`: "'/cell/enabled': got string, want boolean",
+		"image: {tag: v1@sha256:" + strings.Repeat("ab", 32) + "}": "Set csiImage.tag too",
+		"chunkd: {replicas: 1}":                      "at least 2",
+		"chunkd: {failureDomain: 'a/b/${POD_NAME}'}": "round brackets",
 		"image: {tag: 1.10}":                         "'/image/tag': got number, want string",
 		"image: {repository: 'a/strake:v1'}":         "Put the tag or digest into image.tag",
 		"chunkd: {storage: {size: 100}}":             "chunkd.storage.size is 100. Write a positive number and a unit",
