@@ -44,6 +44,6 @@ func TestStagingNeedsNoMoreStoredQuotaThanBefore(t *testing.T) {
 			w.Errorf("charged %+v after staging, and %+v before: %v", after.Charged, before.Charged, err)
 		}
 		// Copies are free of charge only up to the quota once more.
-		w.wantError(second(w.store.Restore(ctx, w.cell, "lab/v@t", archive.RestoreOptions{As: "lab/v@again"})), errs.NoSpace, "quota")
+		w.wantError(second(w.store.Restore(ctx, w.cell, "lab/v@t", archive.RestoreOptions{As: "lab/v@again", Full: true})), errs.NoSpace, "quota")
 	})
 }
