@@ -83,6 +83,9 @@ func (c *Connection) Takeovers() uint64 {
 // Dir returns the absolute path of the mount point, once there is one.
 func (c *Connection) Dir() string { return c.dir }
 
+// Unmount removes a mount that no process serves.
+func (c *Connection) Unmount() error { return unmount(c.dir) }
+
 // mount makes a new mount.
 func (c *Connection) mount(dir string, o Options) (err error) {
 	c.dir, err = prepare(dir)

@@ -123,6 +123,21 @@ func (p *Process) Verify(content string) error {
 // Content returns what the mount's first process has given to Verify.
 func (p *Process) Content() string { return p.orders.Content }
 
+// KeepWaiting gives a standby to a process that has taken over and cannot serve yet. Call stop before Keep.
+func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
+	if p.orders.Role != standby { // A successor still has its former standby.
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var keeper sync.WaitGroup
+	running := p.replaceStandby()
+	keeper.Go(func() { p.keepStandby(ctx, running) })
+	return func() {
+		cancel()
+		keeper.Wait()
+	}
+}
+
 // Keep protects a mount that works, until stop is called.
 func (p *Process) Keep(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)

@@ -40,20 +40,27 @@ func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 
 // mountWhenReachable is mount, but a process that takes over waits for a cell that is down. A first connection would give up.
 func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
-	found := false
-	o.found = func() { found = true }
+	found, stopWaiting := false, func() {}
+	defer func() { stopWaiting() }()
+	o.found = func() {
+		found = true
+		stopWaiting()
+	}
 	backoff := task.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
 	for try := 1; ; try++ {
 		err := a.mount(ctx, o)
-		if err == nil || found || !o.takesOver() || errs.KindOf(err) != errs.Unavailable {
+		switch {
+		case err == nil || found || !o.takesOver():
 			return err
-		}
-		if try == 1 {
+		case ctx.Err() != nil: // A signal ends the mount, as at any other time.
+			return o.user.asRoot(o.connection().Unmount)
+		case errs.KindOf(err) != errs.Unavailable:
+			return err
+		case try == 1:
 			a.Logger().Warn("the mount waits for the cell", "dir", o.connection().Dir(), "err", err)
+			stopWaiting = o.process.KeepWaiting(ctx)
 		}
-		if task.Real.Sleep(ctx, backoff.Delay(try)) != nil {
-			return err
-		}
+		_ = task.Real.Sleep(ctx, backoff.Delay(try)) // The next attempt notices a signal.
 	}
 }
 

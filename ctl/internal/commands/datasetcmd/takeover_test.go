@@ -21,7 +21,7 @@ func TestAMountOutlivesItsProcess(t *testing.T) {
 	for _, scene := range []string{
 		"restart_keeps_files_maps_and_locks", "restarts_under_load", "restart_of_a_cache", "upgrade", "failed_upgrade",
 		"crash_of_read_only_mounts", "crash_of_a_file_system", "crash_during_requests", "crashes_without_end", "unmounting_ends_the_standby",
-		"crashes_with_a_broken_configuration",
+		"crashes_with_a_broken_configuration", "crashes_during_an_outage",
 	} {
 		t.Run(scene, func(t *testing.T) {
 			if scene == "crash_of_a_file_system" {

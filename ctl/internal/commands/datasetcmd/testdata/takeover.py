@@ -3,6 +3,7 @@
 The cell has the file system "runs" and the dataset "ds@v1", which was imported from the directory "src".
 """
 
+import contextlib
 import errno
 import fcntl
 import json
@@ -323,6 +324,39 @@ def crashes_with_a_broken_configuration():
         pid = crash(pid)
         assert strake("remount", "a", check=False).returncode != 0, "a restart reads the file again"
     assert sorted(os.listdir("a")) == names
+
+
+def forward_to_the_cell():
+    """Returns a listening socket through which the cell can be reached until it is shut down."""
+    host, port = os.environ["STRAKE_CELL"].split(",")[0].rsplit(":", 1)
+    listener = socket.create_server(("127.0.0.1", 0))
+
+    def copy(source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                target.sendall(data)
+
+    def accept():
+        with contextlib.suppress(OSError):
+            while True:
+                ends = listener.accept()[0], socket.create_connection((host, int(port)))
+                for direction in (ends, ends[::-1]):
+                    threading.Thread(target=copy, args=direction, daemon=True).start()
+
+    threading.Thread(target=accept, daemon=True).start()
+    return listener
+
+
+def crashes_during_an_outage():
+    listener = forward_to_the_cell()
+    pid = mount("runs", "a", "--cell", f"127.0.0.1:{listener.getsockname()[1]}")
+    listener.shutdown(socket.SHUT_RDWR)
+    pid = crash(crash(pid))
+    processes = [os.pidfd_open(pid), os.pidfd_open(standby_of(pid))]
+    os.kill(pid, signal.SIGTERM)
+    for process in processes:
+        select.select([process], [], [])
+    assert os.path.abspath("a").encode() not in read("/proc/mounts")
 
 
 def unmounting_ends_the_standby():
