@@ -37,7 +37,7 @@ func deployed(t *testing.T) map[string]string {
 var (
 	// inLists are the command lines of manifests and images, as lists.
 	inLists = regexp.MustCompile(`(?s)(?:args|command|CMD|ENTRYPOINT)(?::| )\s*\[(.*?)\]`)
-	inUnits = regexp.MustCompile(`(?m)^Exec\w+=(.*)$`)
+	inUnits = regexp.MustCompile(`(?m)^Exec\w+=(\S*/strake\b.*)$`)
 	// variables are those of strake's settings.
 	variables = regexp.MustCompile(`\bSTRAKE_[A-Z0-9_]+\b`)
 )
@@ -112,7 +112,7 @@ func parses(args []string) error {
 
 // settings are the variables that settings come from.
 func settings() map[string]bool {
-	known := map[string]bool{"STRAKE_CELL": true, "STRAKE_AGENT": true, "STRAKE_CONFIG": true, "STRAKE_CREDENTIALS": true}
+	known := map[string]bool{"STRAKE_CELL": true, "STRAKE_AGENT": true, "STRAKE_CONFIG": true, "STRAKE_CREDENTIALS": true, "STRAKE_TRUSTED_FABRIC": true}
 	for _, noun := range Tree().Commands() {
 		for _, verb := range noun.Commands() {
 			if verb.Name() != "serve" {

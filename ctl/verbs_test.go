@@ -197,6 +197,7 @@ var verbs = []string{
 	"class ls", "class show", "class set", "class add", "class rm",
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
 	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "archive expire", "archive keygen", "stage", "policy set", "policy ls", "policy rm",
+	"standby create", "standby ls", "standby promote", "standby rm",
 	"ca init", "ca issue", "ca renew", "ca show", "ca token", "ca revoke", "ca revoked", "ca rotate", "login", "server join",
 	"checkpoint ls", "checkpoint rm", "checkpoint hold", "checkpoint release", "checkpoint export", "checkpoint undelete",
 	"access ls", "access rm", "login ls", "login use", "login rm",
