@@ -1,6 +1,7 @@
 package filesystems
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -99,6 +100,22 @@ func TestLostDataOutsideACacheIsNotReportedAsAMissingFile(t *testing.T) {
 		_, err := w.node().load("model")
 		if !files.Damaged(err) || errors.Is(err, os.ErrNotExist) {
 			w.t.Errorf("the read fails with %v, and should report the damage", err)
+		}
+	})
+}
+
+// A mount opens a file for writing first, and truncates it afterwards. By then the blocks belong to the file's new inode.
+func TestAReaderOfACacheKeepsItsVersionWhileTheFileIsWrittenAgain(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{Cache: true}, func(w *world) {
+		a, b, old := w.node(), w.node(), pattern(1, 8*mib)
+		b.save("page", old)
+		reader := a.open("page", os.O_RDONLY)
+		must(w.t, b.open("page", os.O_WRONLY).Close(w.ctx))
+		writer := b.open("page", os.O_WRONLY)
+		must(w.t, errors.Join(writer.Truncate(w.ctx, 0), writer.Close(w.ctx)))
+		time.Sleep(2 * time.Minute) // fake time
+		if got, err := a.readAll(reader); err != nil || !bytes.Equal(got, old) {
+			w.t.Errorf("the reader gets %d bytes and %v", len(got), err)
 		}
 	})
 }

@@ -173,6 +173,8 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 		s.askHolder(files.Inode(r.GetOpen().Inode), reply.Holder)
 	case reply.Holder != nil:
 		reply.Holder.Silent = s.isSilent(files.Session(reply.Holder.Session))
+	case r.GetOpen() != nil && reply.GetAttr().GetInode() > r.GetOpen().Inode:
+		s.renumbered[files.Inode(r.GetOpen().Inode)] = renumbering{to: files.Inode(reply.Attr.Inode), clock: files.Clock(reply.Attr.Version)}
 	}
 	s.wakeWaiters()
 	return reply, nil

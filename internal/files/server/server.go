@@ -64,6 +64,7 @@ type Server struct {
 	next        chan struct{} // closed when the changes that no batch has taken yet are durable
 	flushing    chan struct{} // closed when the batch in flight is durable; nil if there is none
 	sessions    map[files.Session]*session
+	renumbered  renumberings
 	queues      map[files.Inode]*queue
 	directories directoryLeases
 	validUntil  time.Time                      // no other name server serves before this time
@@ -82,6 +83,7 @@ func New(ctx context.Context, cfg Config) *Server {
 		confirming: task.NewSemaphore(cfg.RT, 1),
 		next:       make(chan struct{}),
 		sessions:   map[files.Session]*session{},
+		renumbered: renumberings{},
 		queues:     map[files.Inode]*queue{},
 	}
 	s.ctx, s.stop = context.WithCancelCause(ctx)

@@ -99,6 +99,7 @@ func (s *Server) holders(clock files.Clock) *names.Holders {
 			h.Open[file] = append(h.Open[file], version)
 		}
 	}
+	s.renumbered.extend(h)
 	return h
 }
 
