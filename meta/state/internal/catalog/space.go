@@ -54,7 +54,7 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 	if v.t.InUse(f.ID) {
 		return 0, 0
 	}
-	now = v.Holds(f)
+	now = v.Holds(f) + v.heldBelow(f)
 	newest, of := v.t.Newest(f.Volume), layout.Seq(0)
 	vol, ok := v.t.Volumes.Get(f.Volume)
 	if !ok || vol.Purged || newest == nil || newest.ID != f.ID {
@@ -64,6 +64,23 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 		of = before.Seq
 	}
 	return now, v.uncleaned(vol, of, f.Seq)
+}
+
+// heldBelow returns what the hidden snapshots hold that would go with f. The last snapshot of a branch without a head is all that
+// keeps that branch's origin.
+func (v *View) heldBelow(f *Frozen) uint64 {
+	branch, ok := v.t.Volumes.Get(f.Volume)
+	if !ok || !branch.Purged || v.t.newestExcept(f.Volume, f.ID) != nil {
+		return 0
+	}
+	origin, ok := v.t.Snapshots.Get(branch.Origin)
+	if !ok || !origin.Removed {
+		return 0
+	}
+	if branches, isRead := v.StandOn(origin.ID); isRead || len(branches) > 1 {
+		return 0
+	}
+	return v.Holds(origin) + v.heldBelow(origin)
 }
 
 // Holds returns the bytes, including parity, that f needs and that neither the head nor another snapshot of
