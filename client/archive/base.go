@@ -142,8 +142,12 @@ func (j *restorer) adopt(ctx context.Context, snapshot uint64) error {
 	if !j.staging {
 		request := &pb.AdoptSnapshotRequest{Tenant: j.to.Tenant, Snapshot: snapshot, Volume: j.to.Volume, Name: j.to.Snapshot, Digest: j.manifest.Images[0].Digest[:]}
 		_, err := pb.NewArchivesClient(leaderlink.Of(j.cell)).AdoptSnapshot(ctx, request)
-		if j.shares || !errors.Is(err, errs.Version) { // A metadata server of an earlier release cannot record it.
+		if !errors.Is(err, errs.Version) { // That comes if a metadata server may be of an earlier release.
 			return err
+		}
+		if j.shares { // Only a full copy can be adopted without a digest.
+			j.o.Full = true
+			return errRetry
 		}
 	}
 	return j.cell.AdoptSnapshot(ctx, snapshot, j.to.String(), j.staging)

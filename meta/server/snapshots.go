@@ -82,7 +82,7 @@ const maxRestoreDepth = 16
 
 // markBases says which snapshots a restore may build on. Until every member can adopt a clone, there are none.
 func (s *Server) markBases(ctx context.Context, view *state.View, list []*pb.Snapshot) {
-	if len(list) == 0 || s.store.CheckVersion(ctx, state.AdoptSnapshot{Digest: "00"}) != nil {
+	if len(list) == 0 || !s.store.Knows(ctx, state.AdoptSnapshot{Digest: "00"}) {
 		return
 	}
 	for _, out := range list {

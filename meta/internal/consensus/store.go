@@ -107,6 +107,14 @@ func (s *Store) CheckVersion(ctx context.Context, cmd state.Command) error {
 	return nil
 }
 
+// Knows reports whether every member is known to accept a command. It is for callers that can do without that command, and so does
+// not wait long for a member that is down.
+func (s *Store) Knows(ctx context.Context, cmd state.Command) bool {
+	ctx, cancel := s.Runtime.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return s.CheckVersion(ctx, cmd) == nil
+}
+
 // formRetry is the delay between two attempts to record the cell.
 const formRetry = 100 * time.Millisecond
 

@@ -74,8 +74,12 @@ func (c *Controller) AdoptSnapshot(ctx context.Context, r *pb.AdoptSnapshotReque
 	if err := c.ownTag(ctx, r.GetTenant(), r.GetSnapshot()); err != nil {
 		return nil, err
 	}
-	err := c.store.Do(ctx, state.AdoptSnapshot{Snapshot: layout.SnapshotID(r.GetSnapshot()), Volume: r.GetVolume(), Name: r.GetName(), Stage: r.GetStage(),
-		Digest: hex.EncodeToString(r.GetDigest())})
+	adopt := state.AdoptSnapshot{Snapshot: layout.SnapshotID(r.GetSnapshot()), Volume: r.GetVolume(), Name: r.GetName(), Stage: r.GetStage(),
+		Digest: hex.EncodeToString(r.GetDigest())}
+	if adopt.Digest != "" && !c.store.Knows(ctx, adopt) { // A restore must not wait for a member that is down. It goes on without a digest.
+		return nil, errs.New(errs.Version, "adopt snapshot", "a metadata server is older or unreachable, so the cell cannot record a digest")
+	}
+	err := c.store.Do(ctx, adopt)
 	if f, missing := c.store.View().FindSnapshot(state.VolumeRef{Tenant: r.GetTenant(), Name: r.GetVolume()}, r.GetName()); err == nil && missing == nil {
 		c.noteRead(f.ID) // a tag that was just staged is not idle
 	}
