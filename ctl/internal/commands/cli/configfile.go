@@ -112,3 +112,30 @@ func variableText(value string) string {
 	}
 	return value
 }
+
+// A process that stands in for another must start with that one's configuration, whatever has become of the file since.
+const (
+	inheritedVariable = "STRAKE_INHERITED_CONFIG"
+	// inheritedMark comes before the content, which may be empty.
+	inheritedMark = "file:"
+	// maxInherited is well below the kernel's limit for one variable. A larger file is read again.
+	maxInherited = 64 << 10
+)
+
+// configText returns the content that this process has inherited, or else that of the file.
+func configText(path string, getenv func(string) string) (string, error) {
+	if text, isInherited := strings.CutPrefix(getenv(inheritedVariable), inheritedMark); isInherited {
+		return text, nil
+	}
+	raw, err := readSmallFile(path)
+	return plainText(raw), err
+}
+
+// PassConfigOn returns the variables that give a child this process's configuration. Other children read the file.
+func (a *App) PassConfigOn() []string {
+	_ = os.Unsetenv(inheritedVariable) // It cannot fail for this name.
+	if len(a.Config.text) > maxInherited || strings.ContainsRune(a.Config.text, 0) {
+		return nil
+	}
+	return []string{inheritedVariable + "=" + inheritedMark + a.Config.text}
+}
