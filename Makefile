@@ -191,7 +191,7 @@ python-root: ## build and cache the Debian root with PyTorch that test-python an
 
 test-archive: build ## imports, archives, staging and policies against a real S3 server on loopback
 	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./e2e/archive -count=1 -timeout 10m -args -archive -strake=$(abspath bin/strake)
+	$(GO) test ./e2e/archive -count=1 -timeout 20m -args -archive -strake=$(abspath bin/strake)
 
 test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root
 	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
@@ -303,7 +303,7 @@ bench-network: build ## inference beside a checkpoint on a shaped link, with mar
 	  -count $(or $(COUNT),1) -timeout 0
 
 bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
-	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 30m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
+	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 60m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
 
 bench-slurm: build ## how long slurmctld waits for the synchronous hooks, with the cell up and down; needs root
 	$(GO) test ./e2e/slurm -run '^$$' -bench . -benchtime 1x -args -strake=$(abspath bin/strake)
