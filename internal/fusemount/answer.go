@@ -16,6 +16,7 @@ const (
 	opReadlink    = 5
 	opOpen        = 14
 	opRead        = 15
+	opWrite       = 16
 	opStatFs      = 17
 	opRelease     = 18
 	opFsync       = 20
@@ -33,6 +34,7 @@ const (
 	opInterrupt   = 36
 	opIoctl       = 39
 	opPoll        = 40
+	opNotifyReply = 41
 	opBatchForget = 42
 	opReadDirPlus = 44
 	opLseek       = 46
@@ -68,6 +70,8 @@ func (s *server) answer(request []byte) (answered bool) {
 		return s.answerLockWait(copyOf[fuse.LkIn](request))
 	case opInterrupt:
 		s.interrupt(copyOf[fuse.InterruptIn](request).Unique)
+	case opNotifyReply:
+		s.kernel.arrivals.deliver(header.Unique, retrievedData(request))
 	case opIoctl: // No file system has any, and the reply could have any size.
 		s.kernel.reply(header.Unique, fuse.ENOSYS)
 	default:

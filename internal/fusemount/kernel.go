@@ -12,6 +12,7 @@ import (
 type Kernel struct {
 	device   *os.File
 	settings fuse.InitIn
+	arrivals *arrivals
 }
 
 // Connected is a file system that needs its Kernel. It gets that before the first request.

@@ -84,6 +84,7 @@ func (s *server) pause() {
 		return
 	}
 	s.paused = true
+	s.kernel.arrivals.setStopped(true)
 	_ = unix.SetNonblock(s.device, true) // It fails only for a descriptor that is closed.
 	for _, wait := range s.waits {
 		wait.parked = true
@@ -98,6 +99,7 @@ func (s *server) resume() {
 		return
 	}
 	s.paused = false
+	s.kernel.arrivals.setStopped(false)
 	_ = unix.SetNonblock(s.device, false) // It fails only for a descriptor that is closed.
 	s.run(s.parked)
 	s.parked = nil

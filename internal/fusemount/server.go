@@ -9,8 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxInputs bounds the buffers of the requests that are too large for a slot, to 256 MiB.
-const maxInputs = 256
+const (
+	// maxInputs bounds the buffers of the requests that are too large for a slot, to 256 MiB.
+	maxInputs = 256
+	// These bound the number of workers that may wait for a request.
+	leastReaders, mostReaders = 3, 16
+)
 
 // server reads the kernel's requests, and has a file system answer them. The server of go-fuse cannot do that for a mount that
 // another process takes over: it begins with the kernel's first request, cannot pause, and loses the requests that it has read.
@@ -40,11 +44,10 @@ type server struct {
 }
 
 func newServer(fs fuse.RawFileSystem, c *Connection, o Options) *server {
-	const leastReaders, mostReaders = 3, 16
 	return &server{
 		fs:         fs,
 		protocol:   fuse.NewProtocolServer(fs, protocolOptions(o)),
-		kernel:     &Kernel{device: c.device},
+		kernel:     &Kernel{device: c.device, arrivals: newArrivals()},
 		device:     int(c.device.Fd()),
 		slots:      c.slots,
 		log:        o.Logger,
@@ -137,14 +140,23 @@ func (s *server) beginRead() (index int, ok bool) {
 
 func (s *server) serveNext(index int) {
 	input := inputPool.Get().(*[inputBytes]byte)
+	s.kernel.arrivals.beginRead(index)
 	request, err := s.read(s.slots.at(index), input)
+	writesBack := isWriteBack(request)
+	if !writesBack {
+		s.kernel.arrivals.settle(index)
+	}
 	s.endRead(request, err)
 	if len(request) > len(s.slots.at(index).room()) {
 		defer s.releaseInput(input)
 	} else {
 		s.releaseInput(input)
 	}
-	s.finish(index, err != nil || s.answer(request))
+	answered := err != nil || s.answer(request)
+	if writesBack {
+		s.kernel.arrivals.settle(index)
+	}
+	s.finish(index, answered)
 }
 
 // read returns the next request. It lies in the slot if it fits there, and otherwise in the buffer.
@@ -186,6 +198,7 @@ func (s *server) endRead(request []byte, err error) {
 // end makes all workers end after their requests. The caller holds mu.
 func (s *server) end() {
 	s.ended = true
+	s.kernel.arrivals.setStopped(true)
 	for _, wait := range s.waits {
 		wait.cancel()
 	}

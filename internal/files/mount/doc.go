@@ -29,12 +29,17 @@
 //	K11 It writes a mapped page back only up to the size that it holds. Since Linux 6.17, it also zeroes the rest of that page.
 //	K12 After it has applied a reply that changes the size, it zeroes the rest of the last page. Except for SETATTR, it does so
 //	    without the inode's lock. If a write has put bytes there meanwhile, they may reach the mount as zeros.
+//	K13 Before Linux 6.16, it writes back a copy of a mapped page, and can drop the page before the mount has that request. It
+//	    reads the page again, and sends a write to it, only after the reply.
 //
 // No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
 // extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.
 // M16 leaves two cases of K12, because only a reply can lower a size, and the mount cannot see when a thread has applied one.
 // One is a write that races with another node's truncation to the middle of a page. The other is a thread that stalls
 // between the two steps of K12 for as long as another takes to open the file and write.
+// For K13 the mount waits until it has read all that is in the kernel's queue, and the node keeps its records of dropped pages for ten
+// more seconds. That wait misses a write-back that the kernel holds outside its queue, during a truncation, an fsync or a full window of
+// read-ahead, and it ends early for a restart. Such a write-back can then follow an unlock, or undo a write that a read has overtaken.
 //
 // # What the mount guarantees
 //

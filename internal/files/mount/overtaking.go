@@ -1,11 +1,14 @@
 package mount
 
 import (
+	"bytes"
 	"context"
 	"os"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"strake/internal/task"
 )
 
 // A read can overtake a write (K8). The kernel copies a write into its pages and unlocks them before the mount has it. If it
@@ -15,10 +18,11 @@ import (
 
 const (
 	// The kernel cannot drop a page that the write itself keeps locked, so the mount bounds its wait. unlockedWait is for the
-	// pages that are known to be unlocked, and only guards against a deadlock. doubtfulWait is for the others. A write
-	// that takes that long has almost always locked the page, and a locked page cannot have been read again.
+	// pages that are known to be unlocked, and only guards against a deadlock. doubtfulWait is for the others.
 	unlockedWait = time.Second
 	doubtfulWait = 5 * time.Millisecond
+	// overtakenWait guards against a deadlock while a page may lack a write. It is far longer than any delay of a busy machine.
+	overtakenWait = 30 * time.Second
 	// unlocksPagesSince is the version of FUSE from which a write is known to keep only its last page locked, and only if it
 	// writes a part of that. Older kernels may keep all.
 	unlocksPagesSince = 34
@@ -86,7 +90,7 @@ func (c *inodes) takeReads(h *handle) []pageRead {
 // has waited for. If an old page is written back on its way out, that undoes the write, which is then repeated.
 func (f *fileSystem) finishWrite(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte, writtenBack <-chan struct{}) error {
 	for range maxRewrites {
-		overtaken := f.dropOvertakenPages(ctx, h, in)
+		overtaken := f.dropOvertakenPages(ctx, h, in, data)
 		latest := f.inodes.used(h)
 		if !overtaken || latest == writtenBack {
 			return nil
@@ -103,7 +107,7 @@ func (f *fileSystem) finishWrite(ctx context.Context, h *handle, in *fuse.WriteI
 }
 
 // dropOvertakenPages reports whether any read may have overtaken the write.
-func (f *fileSystem) dropOvertakenPages(ctx context.Context, h *handle, in *fuse.WriteIn) bool {
+func (f *fileSystem) dropOvertakenPages(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) bool {
 	reads := f.inodes.takeReads(h)
 	if len(reads) == 0 {
 		return false
@@ -120,9 +124,43 @@ func (f *fileSystem) dropOvertakenPages(ctx context.Context, h *handle, in *fuse
 		unlocked = unlocked.spanning(both.within(byteRange{written.from, lockedFrom}))
 		doubtful = doubtful.spanning(both.within(byteRange{lockedFrom, written.to}))
 	}
-	f.dropPages(ctx, in.NodeId, unlocked, unlockedWait)
-	f.dropPages(ctx, in.NodeId, doubtful, doubtfulWait)
-	return !unlocked.empty() || !doubtful.empty()
+	f.dropPages(ctx, in.NodeId, unlocked, overtakenWait)
+	if !doubtful.empty() {
+		f.dropDoubtfulPages(ctx, in.NodeId, doubtful, data[doubtful.from-in.Offset:doubtful.to-in.Offset])
+	}
+	overtaken := !unlocked.empty() || !doubtful.empty()
+	if overtaken {
+		f.kernel.AwaitWriteBacks() // K13
+	}
+	return overtaken
+}
+
+// dropDoubtfulPages has the kernel drop pages that a write may keep locked. A locked page goes only after the write's reply, but it has
+// the written bytes. So the wait ends when the pages are gone, or are seen to have those.
+func (f *fileSystem) dropDoubtfulPages(ctx context.Context, id uint64, r byteRange, written []byte) {
+	ctx, cancel := context.WithTimeout(ctx, overtakenWait)
+	defer cancel()
+	dropped := f.startNotifying(func() { f.kernel.Invalidate(id, int64(r.from), int64(r.to-r.from)) })
+	for ctx.Err() == nil {
+		if task.WaitFor(ctx, task.Real, dropped, doubtfulWait) || f.pagesAgree(id, r.from, written) {
+			return
+		}
+	}
+}
+
+// pagesAgree reports whether the kernel has some bytes at an offset, in all pages that it holds there. It also reports that
+// if it cannot find out, because the mount is pausing or has ended.
+func (f *fileSystem) pagesAgree(id, offset uint64, want []byte) bool {
+	pageSize := uint64(os.Getpagesize())
+	for len(want) > 0 {
+		length := min(uint64(len(want)), pageSize-offset%pageSize)
+		held, _ := f.kernel.Retrieve(id, offset, uint32(length))
+		if !bytes.HasPrefix(want, held) {
+			return false
+		}
+		offset, want = offset+length, want[length:]
+	}
+	return true
 }
 
 // firstLocked returns the offset from which the kernel may keep the pages of a write locked until its reply.

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
@@ -21,15 +22,19 @@ import (
 	"strake/internal/task"
 )
 
-// slowWrites runs a function between the arrival of a program's write and its handling.
+// slowWrites runs a function between the arrival of a write and its handling.
 type slowWrites struct {
 	*fileSystem
-	before chan func(*fuse.WriteIn)
+	before          chan func(*fuse.WriteIn) // for a program's write
+	beforeWriteBack chan func()
 }
 
 func (s slowWrites) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
 	if in.WriteFlags&fuse.WRITE_CACHE == 0 && len(s.before) > 0 {
 		(<-s.before)(in)
+	}
+	if in.WriteFlags&fuse.WRITE_CACHE != 0 && len(s.beforeWriteBack) > 0 {
+		(<-s.beforeWriteBack)()
 	}
 	return s.fileSystem.Write(cancel, in, data)
 }
@@ -49,8 +54,8 @@ func mountWithSlowWrites(t *testing.T) (dir string, s slowWrites) {
 	name := layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}
 	fs, err := node.Open(t.Context(), node.Config{RT: task.Real, Log: quiet, Cell: filestest.New(t, 1<<20), Name: name})
 	must(t, err)
-	options := Options{Options: fusemount.Options{Name: "fs", Logger: quiet, Mutable: true, Writable: true}}
-	s = slowWrites{newFileSystem(fs, options), make(chan func(*fuse.WriteIn), 1)}
+	options := Options{Options: fusemount.Options{Name: "fs", Logger: quiet, Mutable: true, Writable: true, Locks: true}}
+	s = slowWrites{newFileSystem(fs, options), make(chan func(*fuse.WriteIn), 1), make(chan func(), 1)}
 	m, err := fusemount.Start(s, t.TempDir(), options.Options, s.ended)
 	must(t, err)
 	t.Cleanup(func() {
@@ -68,7 +73,7 @@ func mapper(t *testing.T, path string) (run func(statement string) string) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		skiptest.Missing(t, "%v", err)
 	}
-	const script = `import mmap, sys
+	const script = `import ctypes, fcntl, mmap, sys
 f = open(sys.argv[1], "r+b")
 m = mmap.mmap(f.fileno(), 0)
 for line in sys.stdin:
@@ -134,5 +139,90 @@ func TestAPageThatIsReadAgainDuringAWriteDoesNotHideOrUndoIt(t *testing.T) {
 				t.Errorf("the file has %d of the %d new bytes: %v", bytes.Count(got, []byte("n")), test.length, err)
 			}
 		})
+	}
+}
+
+// startWriteBack has the kernel write the mapper's pages back, as its own threads do from time to time. It does not wait.
+const startWriteBack = "ctypes.CDLL(None).sync_file_range(f.fileno(), ctypes.c_int64(0), ctypes.c_int64(0), 2)"
+
+// holdWriteBack delays the next write-back until release is called. A correct mount waits for that write-back first, so it
+// also ends by itself. handled is closed just before the mount gets it.
+func (s slowWrites) holdWriteBack(t *testing.T) (release func(), handled <-chan struct{}) {
+	released, done := make(chan struct{}), make(chan struct{})
+	s.beforeWriteBack <- func() {
+		task.WaitFor(t.Context(), task.Real, released, 200*time.Millisecond)
+		close(done)
+	}
+	return func() { close(released) }, done
+}
+
+// mappedFile returns the path of a new file of one page, which a mapper has read.
+func mappedFile(t *testing.T, dir string) (path string, run func(statement string) string) {
+	path = dir + "/f"
+	must(t, os.WriteFile(path, bytes.Repeat([]byte("o"), os.Getpagesize()), 0o644))
+	run = mapper(t, path)
+	run("m[:]")
+	return path, run
+}
+
+// The next two tests could fail only before Linux 6.16 (K13).
+
+func TestALateWriteBackOfAnOldPageDoesNotUndoAWrite(t *testing.T) {
+	dir, mount := mountWithSlowWrites(t)
+	path, run := mappedFile(t, dir)
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(t, err)
+	defer f.Close()
+	release, _ := mount.holdWriteBack(t)
+	mount.before <- func(in *fuse.WriteIn) {
+		mount.kernel.Invalidate(in.NodeId, 0, 0)
+		run("m[0] = ord('m'); " + startWriteBack)
+	}
+	_, err = f.WriteAt([]byte("w"), 1)
+	must(t, err)
+	release()
+	if got := run(`print(m[:3].decode(), end=""); m.flush()`); got != "mwo" {
+		t.Errorf("the file begins with %q", got)
+	}
+}
+
+func TestAnUnlockWaitsForAWriteBackThatHasBegun(t *testing.T) {
+	dir, mount := mountWithSlowWrites(t)
+	_, run := mappedFile(t, dir)
+	run("fcntl.lockf(f, fcntl.LOCK_EX)")
+	release, handled := mount.holdWriteBack(t)
+	defer release()
+	run("m[0] = ord('m'); " + startWriteBack + "; fcntl.lockf(f, fcntl.LOCK_UN)")
+	select {
+	case <-handled:
+	default:
+		t.Error("the lock was released before the mount had the store")
+	}
+	run("m.flush()")
+}
+
+func TestAWriteWaitsForAnOldPageThatIsSlowToDrop(t *testing.T) {
+	dir, mount := mountWithSlowWrites(t)
+	path, run := mappedFile(t, dir)
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(t, err)
+	defer f.Close()
+	release, _ := mount.holdWriteBack(t) // The page cannot go before it is written back.
+	mount.before <- func(in *fuse.WriteIn) {
+		mount.kernel.Invalidate(in.NodeId, 0, 0)
+		run("m[0] = ord('m')")
+		// The mount now takes the read for one that the kernel has sent before the write, as it can after a delay.
+		mount.inodes.mu.Lock()
+		defer mount.inodes.mu.Unlock()
+		reads := mount.inodes.held(mount.ids.inode(in.NodeId)).reads
+		for i := range reads {
+			reads[i].unique = 0
+		}
+	}
+	_, err = f.WriteAt([]byte("w"), 1)
+	must(t, err)
+	release()
+	if got := run(`print(m[:3].decode(), end=""); m.flush()`); got != "mwo" {
+		t.Errorf("the file begins with %q", got)
 	}
 }

@@ -128,13 +128,16 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 		return
 	}
 	h, id, changes, fills := in.handles[0], uint64(in.attr.Inode), in.changes, in.fills
-	_, _, mark := h.Copies()
+	tracked, _, mark := h.Copies()
 	in.refreshedAt = changes
 	c.revoke(in)
 	c.mu.Unlock()
 
 	f.kernel.Invalidate(id, 0, 0)
 	f.raiseSize(in)
+	if tracked {
+		f.kernel.AwaitWriteBacks() // K13
+	}
 
 	c.mu.Lock()
 	in.pagesAt = max(in.pagesAt, changes)
@@ -180,12 +183,17 @@ func (f *fileSystem) raiseSize(in *inode) {
 
 // notifyWithin makes a notification that may block, and waits for it for some time.
 func (f *fileSystem) notifyWithin(ctx context.Context, wait time.Duration, notify func()) {
+	task.WaitFor(ctx, task.Real, f.startNotifying(notify), wait)
+}
+
+// startNotifying makes a notification in the background, and returns a channel that is closed after it.
+func (f *fileSystem) startNotifying(notify func()) <-chan struct{} {
 	done := make(chan struct{})
 	f.background.run(func() {
 		defer close(done)
 		notify()
 	})
-	task.WaitFor(ctx, task.Real, done, wait)
+	return done
 }
 
 // awaitRaise must precede the reply to a truncation. A raise that began earlier may have the old size, and must not follow that reply.

@@ -17,7 +17,7 @@ import (
 //
 // A copy equals the file's block, except as recorded here. The node need not keep the old bytes: a block is never overwritten
 // in place (F1), so it keeps the old extents, and its heartbeats list their version. The caller drops its copies soon after
-// the file has changed, which ends these records.
+// the file has changed. Their records end a little later, because the last write-back of a copy can arrive after that.
 //
 // A store of the value that a copy already held leaves no trace. So a store over another node's newer bytes may be found only in part.
 // The node makes that rare by giving out new copies, and fails the write-back where it finds such a store.
@@ -27,12 +27,18 @@ const (
 	wordBytes = 8
 	// A new copy is made without asking the name server for a tenth of the time that the file has been seen unchanged, within these bounds.
 	minTrust, maxTrust = 2 * time.Millisecond, time.Second
+	// lateWriteBack is the least time for which the node keeps the records of copies that were dropped. Such a copy's last
+	// write-back may still be on its way.
+	lateWriteBack = 10 * time.Second
 )
 
 // copies describes the blocks whose copies differ from the file. It is guarded by FS.mu.
 type copies struct {
 	trackers int    // the handles through which copies can be changed; without any, nothing is recorded
 	last     uint64 // numbers the layers and the patches
+	// dropped is the number up to which the records are of copies that were dropped. It had the value expiring at expiringSince.
+	dropped, expiring uint64
+	expiringSince     time.Time
 	// layers holds what other nodes have replaced, oldest first. A copy has the oldest layer that covers it.
 	layers []layer
 	// patches holds, by block, the bytes that went into a copy on top of its layer, or on top of the file's block.
@@ -79,14 +85,43 @@ func (h *Handle) Copies() (tracked, outdated bool, mark uint64) {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
 	c := &h.f.copies
-	return c.trackers > 0, len(c.layers) > 0 || len(c.patches) > 0, c.last
+	return c.trackers > 0, c.outdated(), c.last
 }
 
-// CopiesDropped says that the caller has written back and dropped all copies that it had when Copies returned a mark.
+// outdated reports whether any copy that was not dropped may differ from the file.
+func (c *copies) outdated() bool {
+	if c.last == c.dropped {
+		return false
+	}
+	for _, list := range c.patches {
+		if c.isHeld(list) {
+			return true
+		}
+	}
+	return len(c.layers) > 0 && c.layers[len(c.layers)-1].number > c.dropped
+}
+
+// isHeld reports whether any of a block's patches is of a copy that was not dropped.
+func (c *copies) isHeld(patches []patch) bool {
+	return slices.ContainsFunc(patches, func(p patch) bool { return p.number > c.dropped })
+}
+
+// CopiesDropped says that the caller has dropped all copies that it had when Copies returned a mark.
 func (h *Handle) CopiesDropped(mark uint64) {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
 	c := &h.f.copies
+	c.dropped = max(c.dropped, mark)
+	c.layers = slices.DeleteFunc(c.layers, func(l layer) bool { return l.number <= mark && len(l.extents) == 0 })
+}
+
+// expire forgets the copies that were dropped more than lateWriteBack ago. The caller holds mu, and calls it regularly.
+func (c *copies) expire(now time.Time) {
+	if now.Sub(c.expiringSince) < lateWriteBack {
+		return
+	}
+	mark := c.expiring
+	c.expiring, c.expiringSince = c.dropped, now
 	c.layers = slices.DeleteFunc(c.layers, func(l layer) bool { return l.number <= mark })
 	for block, list := range c.patches {
 		c.patches[block] = slices.DeleteFunc(list, func(p patch) bool { return p.number <= mark })
@@ -140,13 +175,21 @@ func (c *copies) patch(block uint64, at int, data []byte) {
 }
 
 func (c *copies) hasLayer(from, to uint64) bool {
-	return slices.ContainsFunc(c.layers, func(l layer) bool {
-		first, end := l.extents.overlapping(from, to)
-		return first < end
-	})
+	return slices.ContainsFunc(c.layers, func(l layer) bool { return l.covers(from, to) })
 }
 
-// differ reports whether any copy in a range of blocks may differ from the file.
+func (l layer) covers(from, to uint64) bool {
+	first, end := l.extents.overlapping(from, to)
+	return first < end
+}
+
+// heldCopyDiffers reports whether a block may have a copy that differs from the file, and was not dropped.
+func (c *copies) heldCopyDiffers(block uint64) bool {
+	hasLayer := slices.ContainsFunc(c.layers, func(l layer) bool { return l.number > c.dropped && l.covers(block, block+1) })
+	return hasLayer || c.isHeld(c.patches[block])
+}
+
+// differ reports whether any copy in a range of blocks may differ from the file, even one that was dropped.
 func (c *copies) differ(from, to uint64) bool {
 	for block := from; block < to && len(c.patches) > 0; block++ {
 		if len(c.patches[block]) > 0 {
@@ -185,7 +228,7 @@ func (c *copies) wrote(p []byte, off uint64) {
 	forEachBlock(p, off, func(block uint64, at int, part []byte) {
 		if len(part) == files.BlockSize {
 			c.renewed(block, block+1)
-		} else if c.differ(block, block+1) {
+		} else if c.heldCopyDiffers(block) {
 			c.patch(block, at, part)
 		}
 	})
@@ -216,7 +259,7 @@ func (f *file) mayBeCut(end uint64) {
 	defer f.fs.mu.Unlock()
 	c, block, at := &f.copies, end/files.BlockSize, int(end%files.BlockSize)
 	shared := c.trackers > 0 && f.reloads > 0 // Otherwise the caller knows the size.
-	if shared && at > 0 && (end < f.attr.Size || c.differ(block, block+1)) {
+	if shared && at > 0 && (end < f.attr.Size || c.heldCopyDiffers(block)) {
 		c.patch(block, at, make([]byte, files.BlockSize-at))
 		c.patches[block][len(c.patches[block])-1].doubtful = true
 	}
@@ -263,7 +306,7 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	forEachBlock(p, off, func(block uint64, at int, part []byte) {
-		if f.copies.differ(block, block+1) {
+		if f.copies.heldCopyDiffers(block) {
 			f.copies.patch(block, at, part)
 		}
 	})

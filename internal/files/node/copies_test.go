@@ -141,3 +141,44 @@ func TestAMergeInventsNoValue(t *testing.T) {
 		}
 	})
 }
+
+func TestACopyThatIsWrittenBackAfterItWasDroppedUndoesNothing(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		ctx := t.Context()
+		c, fill := filledElsewhere(t, cell)
+		late := c.page(0)
+		fill()
+		must(t, c.h.Refresh(ctx))
+		clear(c.pages)
+		c.dropAll()
+		if _, outdated, _ := c.h.Copies(); outdated {
+			t.Error("copies that were dropped still count as outdated")
+		}
+		time.Sleep(lateWriteBack / 2) // Garbage that no copy needs is freed meanwhile.
+		must(t, c.h.WriteBack(ctx, late, 0))
+		if got := c.page(0); bytes.Count(got, []byte{0xff}) != files.BlockSize {
+			t.Errorf("only %d of the other node's bytes are left", bytes.Count(got, []byte{0xff}))
+		}
+	})
+}
+
+func TestDroppedCopiesSoonHoldNoVersion(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		c, fill := filledElsewhere(t, cell)
+		c.page(0)
+		fill()
+		must(t, c.h.Refresh(t.Context()))
+		clear(c.pages)
+		c.dropAll()
+		_, err := c.h.WriteAt(t.Context(), []byte{1}, 0)
+		must(t, err)
+		if _, outdated, _ := c.h.Copies(); outdated {
+			t.Error("a write into a block without a copy asks for another refresh")
+		}
+		time.Sleep(2 * (lateWriteBack + maintainInterval))
+		_, beat := c.h.f.fs.needs()
+		if versions := len(beat.Open) / 2; versions != 1 {
+			t.Errorf("the node still holds %d versions", versions)
+		}
+	})
+}

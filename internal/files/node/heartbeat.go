@@ -118,7 +118,7 @@ func (fs *FS) startDiscarding(ranges []*filespb.Range) {
 	})
 }
 
-// maintain is the task that commits old changes, tidies the tables of locks, and closes idle volumes.
+// maintain is the task that commits old changes, tidies the tables of locks and the records of copies, and closes idle volumes.
 func (fs *FS) maintain() {
 	for fs.cfg.RT.Sleep(fs.ctx, maintainInterval) == nil {
 		fs.mu.Lock()
@@ -130,6 +130,7 @@ func (fs *FS) maintain() {
 			if f.locks != nil {
 				f.locks.maintain(now)
 			}
+			f.copies.expire(now)
 		}
 		fs.closeIdleVolumes(now)
 		fs.mu.Unlock()

@@ -148,8 +148,7 @@ func (h *Handle) Exposure() Exposure {
 	f := h.f
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	copiesDiffer := len(f.copies.layers) > 0 || len(f.copies.patches) > 0
-	if f.changed || f.unsettled != nil || f.failedWriters > 0 || copiesDiffer {
+	if f.changed || f.unsettled != nil || f.failedWriters > 0 || f.copies.outdated() {
 		return Exposure{Uncommitted: true}
 	}
 	return Exposure{Version: f.attr.Version}

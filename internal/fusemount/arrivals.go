@@ -1,0 +1,141 @@
+package fusemount
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// The kernel keeps its requests in one queue, but several workers read them, and any worker can be held up. So a file system
+// cannot tell by itself that it has seen all earlier requests. This file finds that out with a notification that the kernel
+// answers through the same queue.
+
+// arrivalPolling spaces the rounds of a wait for a worker that is held up.
+const arrivalPolling = time.Millisecond
+
+// arrivals tracks the requests on their way to the file system. It is safe for concurrent use.
+type arrivals struct {
+	mu sync.Mutex // guards all below
+	// reads numbers the workers' reads of the device.
+	reads uint64
+	// pending has the number of each read, by its slot, that has or may have a write-back that is still unanswered.
+	pending map[int]uint64
+	// retrievals has those who wait for the kernel's answer to a notification, by its number.
+	retrievals map[uint64]chan []byte
+	stopped    bool // No worker is reading.
+}
+
+func newArrivals() *arrivals {
+	return &arrivals{pending: map[int]uint64{}, retrievals: map[uint64]chan []byte{}}
+}
+
+// Retrieve returns what the kernel's pages hold in a range of a node, up to the first page that it lacks, or to the file's end.
+// It waits for no lock of a page. It reports false if the node is forgotten, or the mount has paused or ended.
+func (k *Kernel) Retrieve(node, offset uint64, length uint32) (data []byte, ok bool) {
+	// The highest bit sets the number apart from those of requests, and chance from those of earlier processes.
+	number := rand.Uint64() | 1<<63
+	answer := k.arrivals.expect(number)
+	body := fuse.NotifyRetrieveOut{NotifyUnique: number, Nodeid: node, Offset: offset, Size: length}
+	err := k.send(0, -fuse.NOTIFY_RETRIEVE_CACHE, bytesOf(&body))
+	if err != nil {
+		k.arrivals.deliver(number, nil)
+		return nil, false
+	}
+	data, ok = <-answer
+	return data, ok
+}
+
+// AwaitWriteBacks waits until the file system has answered each write-back of mapped pages that is in the kernel's queue now.
+// It returns early if the mount pauses or ends.
+func (k *Kernel) AwaitWriteBacks() {
+	_, ok := k.Retrieve(fuse.FUSE_ROOT_ID, 0, 0)
+	// Workers have now taken all earlier requests from the queue. A worker that is still reading may have one of those, or
+	// be idle. Each further answer wakes the worker that has been idle for the longest time.
+	last := k.arrivals.lastRead()
+	for round := 0; ok && k.arrivals.isPending(last); round++ {
+		if round > mostReaders {
+			time.Sleep(arrivalPolling)
+		}
+		_, ok = k.Retrieve(fuse.FUSE_ROOT_ID, 0, 0)
+	}
+}
+
+// beginRead must precede a worker's read into a slot.
+func (a *arrivals) beginRead(slot int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.reads++
+	a.pending[slot] = a.reads
+}
+
+// settle says that the request in a slot is answered, or is no write-back.
+func (a *arrivals) settle(slot int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.pending, slot)
+}
+
+func (a *arrivals) lastRead() uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.reads
+}
+
+// isPending reports whether any read up to the given one is not settled.
+func (a *arrivals) isPending(last uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, read := range a.pending {
+		if read <= last {
+			return true
+		}
+	}
+	return false
+}
+
+// expect returns a channel that gets the answer to a notification, or is closed if no worker will read that.
+func (a *arrivals) expect(number uint64) <-chan []byte {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	answer := make(chan []byte, 1)
+	if a.stopped {
+		close(answer)
+	} else {
+		a.retrievals[number] = answer
+	}
+	return answer
+}
+
+// deliver hands the data in an answer to whoever still waits for it.
+func (a *arrivals) deliver(number uint64, data []byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if answer := a.retrievals[number]; answer != nil {
+		answer <- slices.Clone(data)
+		delete(a.retrievals, number)
+	}
+}
+
+// setStopped says whether the workers have stopped reading. That ends all waits.
+func (a *arrivals) setStopped(stopped bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.stopped = stopped
+	for _, answer := range a.retrievals {
+		close(answer)
+	}
+	clear(a.retrievals)
+}
+
+// retrievedData returns the data in the kernel's answer to Retrieve.
+func retrievedData(request []byte) []byte { return request[unsafe.Sizeof(fuse.NotifyRetrieveIn{}):] }
+
+// isWriteBack reports whether a request has pages of a shared map.
+func isWriteBack(request []byte) bool {
+	in := copyOf[fuse.WriteIn](request)
+	return in.Opcode == opWrite && in.WriteFlags&fuse.WRITE_CACHE != 0
+}
