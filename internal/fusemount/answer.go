@@ -63,6 +63,9 @@ func isForget(request []byte) bool {
 // answer serves a request. It reports false if a pause has ended that, so that it must be served again.
 func (s *server) answer(request []byte) (answered bool) {
 	header := copyOf[fuse.InHeader](request)
+	if s.interim.turn(header) != nil && s.answerInterim(header, request) {
+		return true
+	}
 	switch header.Opcode {
 	case opRead:
 		s.answerRead(copyOf[fuse.ReadIn](request))
@@ -111,6 +114,7 @@ func (s *server) answerByProtocol(header *fuse.InHeader, request []byte) {
 	case status != fuse.OK:
 		s.kernel.reply(header.Unique, status)
 	case n > 0:
+		s.remember(header, (*reply)[:n])
 		_ = s.kernel.write((*reply)[:n]) // The kernel may have given up the request.
 	}
 }
@@ -161,7 +165,10 @@ func (s *server) answerLockWait(in *fuse.LkIn) (answered bool) {
 	s.mu.Unlock()
 	s.kernel.awaits(in.Unique) // Another worker may have read an interrupt before the wait was known.
 
-	status := s.fs.SetLkw(canceled, in)
+	status := fuse.EINTR
+	if s.interim.awaitTurn(&in.InHeader, canceled) {
+		status = s.fs.SetLkw(canceled, in)
+	}
 
 	s.mu.Lock()
 	delete(s.waits, in.Unique)

@@ -19,16 +19,19 @@ type Connection struct {
 
 	device *os.File // nil until the first mount
 	slots  *slots
-	server *server // nil until Start
+	server *server // nil until Start or ServeInterim
 	// takeovers counts the processes that have served the mount before this one.
 	takeovers uint64
 	dir       string
+	// entry is the mount's in the mount table. It is zero if the table could not be read.
+	entry tableEntry
 }
 
 // The connection's own keys in the ledger.
 const (
 	takeoversKey = "takeovers"
 	dirKey       = "directory"
+	entryKey     = "table-entry"
 )
 
 // NewConnection returns a connection for a new mount that other processes can take over.
@@ -68,6 +71,9 @@ func Inherit(descriptors []int) (*Connection, error) {
 	if _, err := l.GetJSON(takeoversKey, &c.takeovers); err != nil {
 		return nil, err
 	}
+	if _, err := l.GetJSON(entryKey, &c.entry); err != nil {
+		return nil, err
+	}
 	c.takeovers++
 	return c, l.PutJSON(takeoversKey, c.takeovers)
 }
@@ -83,8 +89,17 @@ func (c *Connection) Takeovers() uint64 {
 // Dir returns the absolute path of the mount point, once there is one.
 func (c *Connection) Dir() string { return c.dir }
 
-// Unmount removes a mount that no process serves.
-func (c *Connection) Unmount() error { return unmount(c.dir) }
+// Unmount removes the mount from the directory tree, if it is still there. A directory above it may have been renamed.
+func (c *Connection) Unmount() error {
+	if c.server.hasEnded() { // Another mount may have its numbers by now.
+		return nil
+	}
+	dir, mounted := c.entry.locate(c.dir)
+	if !mounted {
+		return nil
+	}
+	return unmount(dir)
+}
 
 // mount makes a new mount.
 func (c *Connection) mount(dir string, o Options) (err error) {
@@ -104,6 +119,10 @@ func (c *Connection) mount(dir string, o Options) (err error) {
 	c.device, err = mountDevice(c.dir, o)
 	if err != nil {
 		return errors.Join(err, c.slots.close())
+	}
+	c.entry = entryAt(c.dir)
+	if c.Ledger != nil {
+		_ = c.Ledger.PutJSON(entryKey, c.entry) // Without it, later processes unmount by the first path.
 	}
 	return nil
 }

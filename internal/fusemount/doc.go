@@ -10,5 +10,8 @@
 // shared memory, where they stay until they are answered. The next process asks the kernel which of them it still waits for. It
 // serves those again that do no harm twice, and fails the others with EIO. That works on every kernel.
 //
+// The next process may have to wait for the cell before it has a file system. [Connection.ServeInterim] runs the server meanwhile, so
+// that requests end by the same rules as in any outage.
+//
 // [Connection.Suspend] lets all requests finish first, except the waits for locks, which the next process repeats.
 package fusemount

@@ -13,6 +13,8 @@ type Kernel struct {
 	device   *os.File
 	settings fuse.InitIn
 	arrivals *arrivals
+	// backlogServed is closed when the file system has the write-backs that an interim has answered. It is nil without one.
+	backlogServed <-chan struct{}
 }
 
 // Connected is a file system that needs its Kernel. It gets that before the first request.

@@ -56,12 +56,12 @@ func (o Options) Check() error {
 
 // Mount is a mounted file system.
 type Mount struct {
-	dir  string
-	done chan struct{}
+	connection *Connection
+	done       chan struct{}
 }
 
 // Start mounts fs on dir, which it creates if necessary, and returns when the mount works. With a connection that was inherited,
-// it serves that mount instead. It calls ended once, after the last request and before Done is closed, or when it fails.
+// it serves that mount in place of its interim. It calls ended once, after the last request and before Done is closed, or when it fails.
 func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, error) {
 	c := cmp.Or(o.Connection, &Connection{})
 	inherited := c.takeovers > 0
@@ -73,17 +73,27 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 		ended()
 		return nil, errs.Wrap(err, "mount on %s", dir)
 	}
-	m := &Mount{dir: c.dir, done: make(chan struct{})}
-	c.server = newServer(fs, c, o)
+	m := &Mount{connection: c, done: make(chan struct{})}
+	if !inherited {
+		c.server = newServer(c, o.Logger)
+	}
+	c.server.fs, c.server.protocol = fs, fuse.NewProtocolServer(fs, protocolOptions(o))
 	if err := c.server.shakeHands(); err != nil {
-		c.close()
+		if !inherited { // Otherwise the interim uses its files.
+			c.close()
+		}
 		ended()
 		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "mount on %s", dir)
 	}
 	if connected, ok := fs.(Connected); ok {
 		connected.Connect(c.server.kernel)
 	}
-	c.server.start(inherited)
+	if inherited {
+		c.server.endInterim()
+		c.server.interim.begin()
+	} else {
+		c.server.start(false)
+	}
 	go func() {
 		<-c.server.done
 		if o.Connection == nil { // Otherwise its owner may be handing its files to another process.
@@ -95,10 +105,13 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 	if inherited {
 		return m, nil
 	}
-	if err := declinePolling(m.dir); err != nil {
+	if err := declinePolling(c.dir); err != nil {
 		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "mount on %s", dir)
 	}
-	if err := setReadAhead(m.dir, cmp.Or(o.ReadAhead, defaultReadAhead)); err != nil && o.ReadAhead > userReadAhead {
+	if c.Ledger != nil {
+		_ = unix.Statfs(c.dir, new(unix.Statfs_t)) // The ledger keeps the reply for an interim.
+	}
+	if err := setReadAhead(c.dir, cmp.Or(o.ReadAhead, defaultReadAhead)); err != nil && o.ReadAhead > userReadAhead {
 		o.Logger.Warn("the read-ahead stays at 128 KiB: raising it needs root and a writable /sys", "err", err)
 	}
 	return m, nil
@@ -160,7 +173,7 @@ func setReadAhead(dir string, bytes int64) error {
 }
 
 // Dir returns the absolute path of the mount point.
-func (m *Mount) Dir() string { return m.dir }
+func (m *Mount) Dir() string { return m.connection.dir }
 
 // Done is closed when the file system is unmounted, by anyone, and its last file is closed.
 func (m *Mount) Done() <-chan struct{} { return m.done }
@@ -168,10 +181,5 @@ func (m *Mount) Done() <-chan struct{} { return m.done }
 // Unmount removes the mount from the directory tree. Files that are open stay readable; Done
 // is closed after them.
 func (m *Mount) Unmount() error {
-	select {
-	case <-m.done:
-		return nil
-	default:
-	}
-	return errs.As(unmount(m.dir), errs.Unavailable, "unmount %s", m.dir)
+	return errs.As(m.connection.Unmount(), errs.Unavailable, "unmount %s", m.Dir())
 }

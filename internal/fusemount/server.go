@@ -7,6 +7,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"strake/internal/fusemount/ledger"
 )
 
 const (
@@ -22,8 +24,11 @@ const (
 // A worker reads a request and answers it itself, which saves a switch of threads. Before it answers, it starts another
 // worker unless one is reading.
 type server struct {
+	// fs and protocol are nil until the interim is ready.
 	fs       fuse.RawFileSystem
 	protocol *fuse.ProtocolServer
+	interim  *interim       // nil in a mount's first process
+	ledger   *ledger.Ledger // nil if no other process can take over
 	kernel   *Kernel
 	device   int // stays open until done is closed
 	slots    *slots
@@ -43,14 +48,13 @@ type server struct {
 	parked  []int                // the slots of the waits that a pause has ended
 }
 
-func newServer(fs fuse.RawFileSystem, c *Connection, o Options) *server {
+func newServer(c *Connection, log *slog.Logger) *server {
 	return &server{
-		fs:         fs,
-		protocol:   fuse.NewProtocolServer(fs, protocolOptions(o)),
+		ledger:     c.Ledger,
 		kernel:     &Kernel{device: c.device, arrivals: newArrivals()},
 		device:     int(c.device.Fd()),
 		slots:      c.slots,
-		log:        o.Logger,
+		log:        log,
 		done:       make(chan struct{}),
 		maxReaders: min(max(leastReaders, runtime.GOMAXPROCS(0)+1), mostReaders),
 		waits:      map[uint64]*lockWait{},
@@ -82,6 +86,8 @@ func (s *server) shakeHands() error {
 
 // start serves the requests that earlier processes have left unanswered, and new ones.
 func (s *server) start(inherited bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	var unanswered []int
 	for index := slotCount - 1; index > initSlot; index-- {
 		if inherited && s.slots.at(index).length() > 0 {
@@ -90,8 +96,6 @@ func (s *server) start(inherited bool) {
 			s.free = append(s.free, index)
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.run(unanswered)
 }
 
@@ -198,10 +202,19 @@ func (s *server) endRead(request []byte, err error) {
 // end makes all workers end after their requests. The caller holds mu.
 func (s *server) end() {
 	s.ended = true
+	if s.interim != nil {
+		s.interim.requests.cancel()
+	}
 	s.kernel.arrivals.setStopped(true)
 	for _, wait := range s.waits {
 		wait.cancel()
 	}
+}
+
+func (s *server) hasEnded() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ended
 }
 
 func (s *server) releaseInput(input *[inputBytes]byte) {

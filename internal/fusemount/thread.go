@@ -32,8 +32,14 @@ const (
 	flagSignaled = 0x400
 )
 
+// killedThread stands for a thread that was killed, in a request that is served after it is gone. No real thread has this ID.
+const killedThread = 1<<32 - 1
+
 // Killed reports whether a thread is closing its files because a signal has ended its process.
 func Killed(thread uint32) bool {
+	if thread == killedThread {
+		return true
+	}
 	st := statIfExiting(thread, statusOf(thread))
 	return st.flags&flagExiting != 0 && endedBySignal(thread, st)
 }

@@ -68,6 +68,12 @@ type Process struct {
 
 	options Options
 	orders  orders
+	// serving is closed when the process serves the mount.
+	serving chan struct{}
+	// tasks keep the standby and answer commands, until cancel ends tasksCtx.
+	tasks    sync.WaitGroup
+	tasksCtx context.Context
+	cancel   context.CancelFunc
 
 	// replacing is held while the standby or the process itself is being replaced, and guards the field below.
 	replacing sync.Mutex
@@ -76,7 +82,7 @@ type Process struct {
 
 // Join finds the role of the process. In a standby, it returns when the mount's process has crashed, or with ErrDone when ctx ends.
 func Join(ctx context.Context, o Options) (*Process, error) {
-	p := &Process{options: o}
+	p := &Process{options: o, serving: make(chan struct{})}
 	if text := os.Getenv(roleVariable); text != "" {
 		if err := errors.Join(os.Unsetenv(roleVariable), json.Unmarshal([]byte(text), &p.orders)); err != nil {
 			return nil, errs.As(err, errs.Version, "read %s", roleVariable)
@@ -123,47 +129,70 @@ func (p *Process) Verify(content string) error {
 // Content returns what the mount's first process has given to Verify.
 func (p *Process) Content() string { return p.orders.Content }
 
-// KeepWaiting gives a standby to a process that has taken over and cannot serve yet. Call stop before Keep.
+// KeepWaiting protects a mount from the moment at which the process has taken it over, because the cell may be down. Keep continues
+// that. The caller must call stop in any case.
 func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
-	if p.orders.Role != standby { // A successor still has its former standby.
-		return func() {}
+	tasksCtx, cancel := context.WithCancel(ctx)
+	p.tasksCtx, p.cancel = tasksCtx, cancel
+	if p.orders.Role == successor { // It still has its former standby, which goes on if this program fails.
+		p.tasks.Go(func() { p.confirm(tasksCtx) })
+	} else {
+		p.protect()
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var keeper sync.WaitGroup
-	running := p.replaceStandby()
-	keeper.Go(func() { p.keepStandby(ctx, running) })
+	p.answerCommands()
 	return func() {
-		cancel()
-		keeper.Wait()
+		p.stop()
+		if p.orders.Role == successor && !p.Serves() && ctx.Err() != nil {
+			p.dismissFormerStandby()
+		}
 	}
 }
 
 // Keep protects a mount that works, until stop is called.
 func (p *Process) Keep(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var tasks sync.WaitGroup
-	if p.orders.Role == successor {
-		p.dismissFormerStandby()
-	}
-	if p.First() {
+	switch p.orders.Role {
+	case first:
+		p.tasksCtx, p.cancel = context.WithCancel(ctx)
 		p.orders.Device = deviceOf(p.Connection.Dir())
+		p.protect()
+		p.answerCommands()
+	case successor:
+		p.dismissFormerStandby()
+		p.protect()
 	}
-	if p.options.Log != nil {
-		running := p.replaceStandby()
-		tasks.Go(func() { p.keepStandby(ctx, running) })
-	}
-	listener := p.listen()
-	tasks.Go(func() { p.serveRequests(ctx, listener) })
 	if p.TakesOver() && p.options.Log != nil {
 		_ = os.Chdir("/") // The working directory must not keep a file system busy.
 	}
-	if p.orders.Role == successor {
-		p.confirm()
+	close(p.serving)
+	return p.stop
+}
+
+// Serves reports whether Keep has been called.
+func (p *Process) Serves() bool {
+	select {
+	case <-p.serving:
+		return true
+	default:
+		return false
 	}
-	return func() {
-		cancel()
-		tasks.Wait()
+}
+
+// protect keeps a standby running, if the mount is in the background.
+func (p *Process) protect() {
+	if p.options.Log != nil {
+		running := p.replaceStandby()
+		p.tasks.Go(func() { p.keepStandby(p.tasksCtx, running) })
 	}
+}
+
+func (p *Process) answerCommands() {
+	listener := p.listen()
+	p.tasks.Go(func() { p.serveRequests(p.tasksCtx, listener) })
+}
+
+func (p *Process) stop() {
+	p.cancel()
+	p.tasks.Wait()
 }
 
 // ordersFor returns the orders for another process, without its descriptors.

@@ -27,6 +27,8 @@ const (
 	suspendTimeout = 30 * time.Second
 	// requestTimeout is how long a command has to send its request.
 	requestTimeout = 5 * time.Second
+	// takeoverTimeout is how long a command waits for a process that is taking the mount over after a crash.
+	takeoverTimeout = 5 * time.Second
 	// listenInterval is how often the mount tries again to listen, while an earlier process still has its address.
 	listenInterval = 250 * time.Millisecond
 )
@@ -78,10 +80,22 @@ func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	if r.IfOutdated && isRunning(r.Program) {
 		return nil
 	}
+	if !p.awaitServing(ctx, takeoverTimeout) {
+		return errs.New(errs.Unavailable, "", "a new process has taken it over, and waits for the cell").
+			WithHint("check `strake status`, and run the command again when the cell is back")
+	}
 	if err := p.try(ctx, r.Program); err != nil {
 		return err
 	}
 	return p.replace(ctx, r.Program, conn)
+}
+
+// awaitServing reports whether the process serves the mount within some time.
+func (p *Process) awaitServing(ctx context.Context, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_ = task.Real.Wait(ctx, p.serving) // Both may have happened.
+	return p.Serves()
 }
 
 // try makes sure that a program can serve the mount.
@@ -184,9 +198,17 @@ func closeAll(descriptors []int) {
 	}
 }
 
-// confirm tells the command that has asked for this process that it serves the mount.
-func (p *Process) confirm() {
+// confirm tells the command that has asked for this process that it serves the mount, or that the cell has failed since the trial.
+func (p *Process) confirm(ctx context.Context) {
 	requester := os.NewFile(uintptr(p.orders.Requester), "requester")
 	defer requester.Close()
-	_ = json.NewEncoder(requester).Encode(reply{Result: Result{PID: os.Getpid(), Version: p.options.Version}}) // The command may have left.
+	answer := reply{Result: Result{PID: os.Getpid(), Version: p.options.Version}}
+	if !p.awaitServing(ctx, trialTimeout) {
+		if ctx.Err() != nil { // The command reports that the process has ended.
+			return
+		}
+		answer = refusalOf(errs.New(errs.Unavailable, "", "the new program has taken it over, and waits for the cell").
+			WithHint("check `strake status`; the mount goes on when the cell is back"))
+	}
+	_ = json.NewEncoder(requester).Encode(answer) // The command may have left.
 }

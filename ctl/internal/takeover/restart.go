@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/prometheus/procfs"
@@ -75,9 +74,6 @@ type Mount struct {
 	User int
 }
 
-// unescape undoes what the kernel does to the texts in the mount table.
-var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\043`, "#", `\134`, `\`).Replace
-
 // Mounts returns the mounts of datasets and file systems, oldest first. It asks none of them, so it never waits.
 func Mounts() (list []Mount, _ error) {
 	table, err := procfs.GetMounts()
@@ -87,7 +83,8 @@ func Mounts() (list []Mount, _ error) {
 	for _, entry := range table {
 		if entry.FSType == fusemount.Type {
 			user, _ := strconv.Atoi(entry.SuperOptions["user_id"]) // Every FUSE mount has it.
-			list = append(list, Mount{Name: unescape(entry.Source), Dir: unescape(entry.MountPoint), Device: entry.MajorMinorVer, User: user})
+			name, dir := fusemount.Unescape(entry.Source), fusemount.Unescape(entry.MountPoint)
+			list = append(list, Mount{Name: name, Dir: dir, Device: entry.MajorMinorVer, User: user})
 		}
 	}
 	return list, nil

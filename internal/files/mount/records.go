@@ -14,6 +14,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/locks"
 	"strake/internal/files/node"
+	"strake/internal/fusemount"
 	"strake/internal/fusemount/ledger"
 	"strake/internal/task"
 )
@@ -195,6 +196,25 @@ func isOver(done <-chan struct{}) bool {
 	default:
 		return done == nil
 	}
+}
+
+// InterimOptions returns what the ledger of an inherited mount says about its files. That of a dataset or a snapshot has no records.
+func InterimOptions(l *ledger.Ledger) (fusemount.InterimOptions, error) {
+	o := fusemount.InterimOptions{Mutable: l.Get(sharedLocksKey) != nil, Idle: map[uint64]bool{}}
+	keys := l.Keys(handleKeys)
+	list, locked := make([]handleRecord, len(keys)), map[files.Inode]bool{}
+	for i, key := range keys {
+		if _, err := l.GetJSON(key, &list[i]); err != nil {
+			return o, err
+		}
+		if len(list[i].Owners) > 0 {
+			locked[list[i].Inode] = true
+		}
+	}
+	for _, r := range list {
+		o.Idle[r.Number] = accessOf(r.Flags) == syscall.O_RDONLY && !locked[r.Inode]
+	}
+	return o, nil
 }
 
 // adoptOrphans opens the files again that a process had open when it crashed.

@@ -47,8 +47,6 @@ type mountOptions struct {
 
 	user    mountUser
 	process *takeover.Process // nil if no other process can take the mount over
-	// found is called when the process has found what is mounted, before it touches what an earlier process has left.
-	found func()
 }
 
 // mounted is the result of strake mount.

@@ -12,6 +12,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/takeover"
 	"strake/internal/errs"
+	filesmount "strake/internal/files/mount"
 	"strake/internal/fusemount"
 	"strake/internal/task"
 )
@@ -40,17 +41,20 @@ func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 
 // mountWhenReachable is mount, but a process that takes over waits for a cell that is down. A first connection would give up.
 func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
-	found, stopWaiting := false, func() {}
-	defer func() { stopWaiting() }()
-	o.found = func() {
-		found = true
-		stopWaiting()
+	if !o.takesOver() {
+		return a.mount(ctx, o)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer o.process.KeepWaiting(ctx)()
+	if err := a.serveInterim(ctx, o, cancel); err != nil {
+		return err
 	}
 	backoff := task.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
 	for try := 1; ; try++ {
 		err := a.mount(ctx, o)
 		switch {
-		case err == nil || found || !o.takesOver():
+		case err == nil || o.process.Serves():
 			return err
 		case ctx.Err() != nil: // A signal ends the mount, as at any other time.
 			return o.user.asRoot(o.connection().Unmount)
@@ -58,10 +62,24 @@ func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
 			return err
 		case try == 1:
 			a.Logger().Warn("the mount waits for the cell", "dir", o.connection().Dir(), "err", err)
-			stopWaiting = o.process.KeepWaiting(ctx)
 		}
 		_ = task.Real.Sleep(ctx, backoff.Delay(try)) // The next attempt notices a signal.
 	}
+}
+
+// serveInterim answers the kernel until the process has opened what is mounted. It calls giveUp if the mount ends before then.
+func (a *app) serveInterim(ctx context.Context, o mountOptions, giveUp func()) error {
+	options, err := filesmount.InterimOptions(o.connection().Ledger)
+	if err != nil {
+		return err
+	}
+	options.Timeout, options.Logger = o.timeout, a.Logger().With("dir", o.connection().Dir())
+	abandoned := o.connection().ServeInterim(options)
+	go func() {
+		_ = task.Real.Wait(ctx, abandoned) // If ctx ends first, there is nothing left to give up.
+		giveUp()
+	}()
+	return nil
 }
 
 // connection returns what lets other processes take the mount over, or nil.
@@ -74,7 +92,6 @@ func (o *mountOptions) connection() *fusemount.Connection {
 
 // verify is takeover.Process.Verify for a mount that may have no such process.
 func (o *mountOptions) verify(content string) error {
-	o.found()
 	if o.process == nil {
 		return nil
 	}

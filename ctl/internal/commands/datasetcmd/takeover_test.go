@@ -21,17 +21,21 @@ func TestAMountOutlivesItsProcess(t *testing.T) {
 	for _, scene := range []string{
 		"restart_keeps_files_maps_and_locks", "restarts_under_load", "restart_of_a_cache", "upgrade", "failed_upgrade",
 		"crash_of_read_only_mounts", "crash_of_a_file_system", "crash_during_requests", "crashes_without_end", "unmounting_ends_the_standby",
-		"crashes_with_a_broken_configuration", "crashes_during_an_outage",
+		"crashes_with_a_broken_configuration", "crashes_during_an_outage", "killed_programs_exit_during_an_outage", "timeouts_during_an_outage",
+		"read_only_mounts_during_an_outage", "outage_during_a_restart", "a_restart_reports_an_outage", "signal_after_a_rename",
 	} {
 		t.Run(scene, func(t *testing.T) {
 			if scene == "crash_of_a_file_system" {
 				skiptest.Long(t, "it waits for a session to expire")
 			}
+			if scene == "a_restart_reports_an_outage" {
+				skiptest.Long(t, "it waits until a restart reports the outage")
+			}
 			setUp(t, nil)
 			work, err := os.Getwd()
 			must(t, err)
 			t.Cleanup(func() {
-				for _, dir := range []string{"a", "b", "c"} {
+				for _, dir := range []string{"a", "b", "c", "parent/a", "new parent/a"} {
 					exec.Command("fusermount3", "-uz", filepath.Join(work, dir)).Run()
 				}
 				if log, _ := os.ReadFile(logPath()); t.Failed() {

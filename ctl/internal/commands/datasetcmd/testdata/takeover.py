@@ -326,47 +326,241 @@ def crashes_with_a_broken_configuration():
     assert sorted(os.listdir("a")) == names
 
 
-def forward_to_the_cell():
-    """Returns a listening socket through which the cell can be reached until it is shut down."""
-    host, port = os.environ["STRAKE_CELL"].split(",")[0].rsplit(":", 1)
-    listener = socket.create_server(("127.0.0.1", 0))
+class Link:
+    """A way to the cell that takes new connections only while it is up. Otherwise it closes them, or if it is silent ignores them."""
 
+    def __init__(self, silent=False):
+        host, port = os.environ["STRAKE_CELL"].split(",")[0].rsplit(":", 1)
+        self.cell, self.silent, self.up = (host, int(port)), silent, threading.Event()
+        self.up.set()
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.flags = "--cell", f"127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        while True:
+            client = self.listener.accept()[0]
+            if not self.silent and not self.up.is_set():
+                client.close()
+                continue
+            self.up.wait()
+            ends = client, socket.create_connection(self.cell)
+            for direction in (ends, ends[::-1]):
+                threading.Thread(target=self.copy, args=direction, daemon=True).start()
+
+    @staticmethod
     def copy(source, target):
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
                 target.sendall(data)
 
-    def accept():
-        with contextlib.suppress(OSError):
-            while True:
-                ends = listener.accept()[0], socket.create_connection((host, int(port)))
-                for direction in (ends, ends[::-1]):
-                    threading.Thread(target=copy, args=direction, daemon=True).start()
 
-    threading.Thread(target=accept, daemon=True).start()
-    return listener
+class Program:
+    """A process that runs the lines of Python that it is given."""
+
+    LOOP = """
+import fcntl, mmap, os, signal, sys
+for line in sys.stdin:
+    print(flush=True)
+    try:
+        exec(line)
+        print(0, flush=True)
+    except OSError as error:
+        print(error.errno, flush=True)
+"""
+
+    def __init__(self, line="pass"):
+        self.process = subprocess.Popen([sys.executable, "-c", self.LOOP], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        assert self.run(line) == 0
+
+    def begin(self, line):
+        self.process.stdin.write(line.encode() + b"\n")
+        self.process.stdout.readline()
+
+    def error(self):
+        return int(self.process.stdout.readline())
+
+    def run(self, line):
+        self.begin(line)
+        return self.error()
+
+    def block(self, line):
+        """Returns when the line waits for a mount."""
+        self.begin(line)
+        until(lambda: read(f"/proc/{self.process.pid}/wchan").startswith((b"request_wait_answer", b"fuse_", b"__fuse_", b"folio_wait", b"wait_on_page")))
+        return self
+
+    def end(self, number=signal.SIGKILL):
+        self.process.send_signal(number)
+        assert self.process.wait() == -number
+
+
+def await_exit(pid, cause):
+    """Calls cause, and waits until a mount's process and its standby have exited."""
+    processes = [os.pidfd_open(pid), os.pidfd_open(standby_of(pid))]
+    cause()
+    for process in processes:
+        select.select([process], [], [])
+
+
+def unmount(pid, directory):
+    await_exit(pid, lambda: subprocess.run(["fusermount3", "-u", directory], check=True))
 
 
 def crashes_during_an_outage():
-    listener = forward_to_the_cell()
-    pid = mount("runs", "a", "--cell", f"127.0.0.1:{listener.getsockname()[1]}")
-    listener.shutdown(socket.SHUT_RDWR)
+    link = Link()
+    pid, other = mount("runs", "a", *link.flags), mount("runs", "b", *link.flags)
+    link.up.clear()
     pid = crash(crash(pid))
-    processes = [os.pidfd_open(pid), os.pidfd_open(standby_of(pid))]
-    os.kill(pid, signal.SIGTERM)
-    for process in processes:
-        select.select([process], [], [])
+    await_exit(pid, lambda: os.kill(pid, signal.SIGTERM))
     assert os.path.abspath("a").encode() not in read("/proc/mounts")
+    unmount(crash(other), "b")
+
+
+def killed_programs_exit_during_an_outage():
+    link = Link()
+    pid = mount("runs", "a", *link.flags)
+    mount("runs", "b")
+    for name in ("input", "mapped", "output", "lock"):
+        write("b/" + name, b"." * 65536)
+    os.mkdir("b/directory")
+    creator = Program("os.chdir('a/directory')")
+    # The kernel sends only 64 releases and write-backs at a time.
+    reader = Program("files = [os.open('a/input', os.O_RDONLY) for _ in range(100)]")
+    mapper = Program("pages = mmap.mmap(os.open('a/mapped', os.O_RDWR), 65536); pages[:] = b'm' * 65536")
+    writer = Program("file = os.open('a/output', os.O_WRONLY)")
+    locker = Program("file = os.open('a/lock', os.O_RDONLY); signal.signal(signal.SIGUSR1, lambda *_: os.close(-1))")
+    survivor = Program("file = os.open('a/input', os.O_RDONLY)")
+    link.up.clear()
+    pid = crash(pid)
+
+    survivor.block("assert os.read(file, 3) == b'...'")
+    assert reader.run("os.close(files.pop())") == 0
+    reader.block("os.stat('a/other')").end()
+    mapper.end()
+    writer.block("os.write(file, b'never')").end(signal.SIGTERM)
+    locker.block("fcntl.flock(file, fcntl.LOCK_EX)").process.send_signal(signal.SIGUSR1)
+    assert locker.error() == errno.EBADF, "the handler has run"
+    locker.end()
+    subprocess.run(["df", "a"], check=True, stdout=subprocess.DEVNULL)
+    assert os.statvfs("a").f_blocks == os.statvfs("b").f_blocks
+    refused = strake("remount", "a", check=False)
+    assert b"unavailable" in refused.stderr and b"waits for the cell" in refused.stderr, refused
+
+    pid = crash(pid)
+    creator.block("os.mkdir('new')")
+    lister = Program("listing = os.scandir('a')").block("assert 'input' in [entry.name for entry in listing]")
+    link.up.set()
+    for program in (survivor, creator, lister):
+        assert program.error() == 0
+        program.end()
+    until(lambda: read("b/mapped") == b"m" * 65536)
+    assert read("a/output") == b"." * 65536
+    assert remount("a") == pid
+    unmount(pid, "a")
+
+
+def timeouts_during_an_outage():
+    link = Link(silent=True)
+    pid = mount("runs", "a", "--io-timeout", "3s", *link.flags)
+    mount("runs", "b")
+    write("b/mapped", b"." * 4096)
+    mapper = Program("file = os.open('a/mapped', os.O_RDWR); pages = mmap.mmap(file, 4096); pages[:3] = b'old'")
+    writer = Program("file = os.open('a/output', os.O_WRONLY | os.O_CREAT); os.write(file, b'lost')")
+    link.up.clear()
+    pid = crash(pid)
+
+    writer.begin("os.close(file)")
+    mapper.begin("pages.flush()")
+    assert error_of(os.stat, "a/other") == errno.EIO
+    assert writer.error() == errno.EIO and mapper.error() == errno.EIO
+    write("b/mapped", b"new")
+    link.up.set()
+    until(lambda: error_of(os.stat, "a/other") == errno.ENOENT)
+    assert mapper.run("os.close(file)") == errno.EIO, "its pages were older than the file"
+    assert read("b/mapped") == b"new"
+    mapper.end()
+    writer.end()
+    unmount(pid, "a")
+
+
+def read_only_mounts_during_an_outage():
+    mount("runs", "a")
+    shutil.copytree("src", "a/src")
+    strake("snapshot", "create", "runs@monday")
+    for name, top, source in (("ds@v1", "b", "b"), ("runs@monday", "c", "c/src")):
+        link = Link()
+        pid = mount(name, top, *link.flags)
+        victim, survivor = (Program(f"file = os.open('{source}/weights', os.O_RDONLY)") for _ in range(2))
+        link.up.clear()
+        pid = crash(pid)
+        assert victim.run("os.close(os.dup(file))") == 0
+        victim.block(f"os.stat('{source}/other')").end()
+        survivor.block("assert os.read(file, 300000) == open('src/weights', 'rb').read()")
+        subprocess.run(["df", top], check=True, stdout=subprocess.DEVNULL)
+        link.up.set()
+        assert survivor.error() == 0
+        survivor.end()
+        unmount(pid, top)
+
+
+def restart_into_an_outage(link, directory):
+    """Begins a restart whose program passes its trial without the cell. Returns the socket that gets the result."""
+    write("newer", b'#!/bin/sh\ncase $_STRAKE_MOUNT_ROLE in *trial*) exit;; esac\ntouch started\nexec strake "$@"\n')
+    os.chmod("newer", 0o755)
+    link.up.clear()
+    request, device = socket.socket(socket.AF_UNIX), os.stat(directory).st_dev
+    request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
+    request.sendall(json.dumps({"program": os.path.abspath("newer")}).encode())
+    until(lambda: os.path.exists("started"))
+    return request
+
+
+def outage_during_a_restart():
+    """A cache drops a file whose writer is killed."""
+    strake("fs", "create", "cache", "--size", "64MiB", "--cache")
+    link = Link()
+    pid = mount("cache", "a", *link.flags)
+    victim, survivor = (Program(f"file = os.open('a/{name}', os.O_WRONLY | os.O_CREAT); os.write(file, b'half')") for name in ("torn", "whole"))
+    with restart_into_an_outage(link, "a") as request:
+        victim.end()
+        survivor.block("os.write(file, b' and half'); os.close(file)")
+        link.up.set()
+        assert json.loads(request.recv(1000))["pid"] == pid
+    assert survivor.error() == 0
+    survivor.end()
+    remount("a")  # It waits for the releases.
+    assert os.listdir("a") == ["whole"] and read("a/whole") == b"half and half"
+    unmount(pid, "a")
+
+
+def a_restart_reports_an_outage():
+    link = Link()
+    pid = mount("ds@v1", "a", *link.flags)
+    with restart_into_an_outage(link, "a") as request:
+        assert b"waits for the cell" in request.recv(1000)
+    await_exit(pid, lambda: os.kill(pid, signal.SIGTERM))
+
+
+def signal_after_a_rename():
+    for crashes in (False, True):
+        pid = mount("ds@v1", "parent/a")
+        if crashes:
+            pid = crash(pid)
+            assert read("parent/a/train/cat/1.jpg") == b"meow\n"
+        os.rename("parent", "new parent")
+        mount("ds@v1", "parent/a")
+        await_exit(pid, lambda: os.kill(pid, signal.SIGTERM))
+        assert os.listdir("new parent/a") == []
+        subprocess.run(["fusermount3", "-u", "parent/a"], check=True)
+        shutil.rmtree("new parent")
 
 
 def unmounting_ends_the_standby():
     for command in ("fusermount3 -u a", "kill {}"):
         pid = mount("runs", "a")
         remount("a")
-        processes = [os.pidfd_open(pid), os.pidfd_open(standby_of(pid))]
-        subprocess.run(command.format(pid), shell=True, check=True)
-        for process in processes:
-            select.select([process], [], [])
+        await_exit(pid, lambda: subprocess.run(command.format(pid), shell=True, check=True))
         assert not os.path.ismount("a")
 
 
