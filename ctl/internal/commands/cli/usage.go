@@ -51,6 +51,9 @@ func positional(cmd *cobra.Command, args []string) []string {
 func unknownCommand(parent *cobra.Command, words []string) error {
 	err := errs.New(errs.InvalidArgument, "", "unknown command %q for %q", words[0], parent.CommandPath())
 	list := parent.CommandPath() + " --help lists the commands"
+	if words[0] == "umount" || words[0] == "unmount" {
+		return usageError{err.WithHint("end a mount with `umount DIR`, or without root with `fusermount3 -u DIR`")}
+	}
 	if similar := similarCommands(parent, words); len(similar) > 0 {
 		return usageError{err.WithHint("%s\n%s", didYouMean(similar), list)}
 	}
@@ -58,7 +61,7 @@ func unknownCommand(parent *cobra.Command, words []string) error {
 }
 
 // similarCommands returns the commands that words may stand for: a verb typed without its
-// noun or before it, or else a misspelled name.
+// noun or before it, a command typed after the wrong noun, or else a misspelled name.
 func similarCommands(parent *cobra.Command, words []string) (paths []string) {
 	var names, nested []string
 	for _, sub := range parent.Commands() {
@@ -76,10 +79,28 @@ func similarCommands(parent *cobra.Command, words []string) (paths []string) {
 	if len(nested) > 0 {
 		return nested
 	}
+	// A verb that many nouns have, such as show, does not tell which of them was meant.
+	if elsewhere := commandsNamed(parent.Root(), words[0]); len(elsewhere) == 1 || len(elsewhere) == 2 {
+		return elsewhere
+	}
 	for _, name := range closest(words[0], names) {
 		if path := Child(parent, name).CommandPath(); !slices.Contains(paths, path) {
 			paths = append(paths, path)
 		}
+	}
+	return paths
+}
+
+// commandsNamed returns the paths of the visible commands below parent that have a name.
+func commandsNamed(parent *cobra.Command, name string) (paths []string) {
+	for _, sub := range parent.Commands() {
+		if sub.Hidden {
+			continue
+		}
+		if sub.Name() == name {
+			paths = append(paths, sub.CommandPath())
+		}
+		paths = append(paths, commandsNamed(sub, name)...)
 	}
 	return paths
 }
