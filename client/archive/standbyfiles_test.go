@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/archive/internal/filetree"
 	"strake/e2e/inprocess"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -192,6 +193,52 @@ func TestAStepOfAFileSystemCopiesOnlyNewData(t *testing.T) {
 		s.awaitStep("jobs@3")
 		s.second.wantSnapshots("jobs", "2", "3")
 		s.second.sameTree("jobs", s.world, "jobs@3")
+	})
+}
+
+// dataStripes returns how many stripes were written to the data volumes that hold a file in the top directory.
+func (w *world) dataStripes(fileSystem, file string) (stripes uint64) {
+	w.Helper()
+	name, err := layout.ParseVolumeName(fileSystem)
+	w.must(err)
+	index, err := filetree.ReadIndex(w.Context(), w.cell, name)
+	w.must(err)
+	lookup := &filespb.Lookup{Dir: files.RootInode, Name: []byte(file)}
+	found := index.Read(&filespb.Request{Op: &filespb.Request_Lookup{Lookup: lookup}})
+	for _, position := range index.Extents(files.Inode(found.Attr.Inode)).Positions {
+		stripes += position.Seq
+	}
+	return stripes
+}
+
+// The edits fill more than one group, and end within a block.
+func TestSmallEditsOfManyFilesShareFullStripes(t *testing.T) {
+	const tiny, medium = 200, 34
+	onTwoSites(t, inprocess.Options{}, func(s *sites) {
+		s.must(second(s.cell.CreateFileSystem(s.Context(), "runs", client.FileSystemOptions{Size: 64 * mib})))
+		saveAll := func(snapshot string, data func(i int) writes) {
+			s.onNode("runs", func(on paths.Walker) {
+				for i := range tiny + medium {
+					s.save(on, fmt.Sprint(i), data(i))
+				}
+			})
+			s.archived(snapshot)
+			s.follow()
+			s.awaitStep(snapshot)
+		}
+		saveAll("runs@1", func(i int) writes { return writes{0: random(byte(i), 2*block+i)} })
+		before := s.second.dataStripes("runs", "0")
+		saveAll("runs@2", func(i int) writes {
+			if i < tiny {
+				return writes{0: random(byte(i+1), 10), 3 * block: random(byte(i+2), 1+i)}
+			}
+			return writes{block: random(byte(i+1), mib/2-i)}
+		})
+		s.second.sameTree("runs", s.world, "runs@2")
+		// The 19 MiB need five full stripes. The end of each group and of each segment adds a partial one.
+		if got := s.second.dataStripes("runs", "0") - before; got < 5 || got > 16 {
+			t.Errorf("the step has written %d stripes, want 5 to 16", got)
+		}
 	})
 }
 

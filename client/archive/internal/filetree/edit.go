@@ -132,12 +132,17 @@ func batches(list []change) (jobs [][]change) {
 	return jobs
 }
 
-// edit starts the jobs of a paired file. A small edit is one job, so that many files are committed at once.
+// edit starts the jobs of a paired file, or adds it to the group. An edit of one job includes its commit, so that many files
+// are committed at once.
 func (u *Updater) edit(ctx context.Context, p *pipeline.Pipeline, it item, local *filespb.Attr) error {
 	if u.isUnchanged(it.attr) {
 		return nil
 	}
-	jobs := batches(u.changes(it.attr, local))
+	changes := u.changes(it.attr, local)
+	if isSmall(changes) {
+		return u.addToGroup(ctx, smallEdit{item: it, inode: files.Inode(local.Inode), changes: changes})
+	}
+	jobs := batches(changes)
 	open := func(ctx context.Context) (*node.Handle, error) { return u.To.Open(ctx, files.Inode(local.Inode), true) }
 	finish := func(ctx context.Context, h *node.Handle) error {
 		return cmp.Or(h.Truncate(ctx, it.attr.Size), h.Close(ctx))

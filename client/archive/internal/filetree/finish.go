@@ -24,7 +24,7 @@ func (u *Updater) finish(ctx context.Context) error {
 	}
 	queue := []pair{{item{attr: getAttr(u.From, files.RootInode).Attr}, getAttr(result, files.RootInode).Attr}}
 	isFurtherName := map[uint64]bool{}
-	return pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) error {
+	return pipeline.Run(ctx, files.Slots, 0, func(p *pipeline.Pipeline) error {
 		for ; len(queue) > 0; queue = queue[1:] {
 			it, local := queue[0].item, queue[0].local
 			if isFurtherName[local.GetInode()] {

@@ -33,6 +33,8 @@ type Updater struct {
 	parking     files.Inode
 	parkingName string
 	isParked    map[uint64]bool // by local inode
+
+	group group // is used only on the goroutine of Run
 }
 
 // Run makes the update. After a failure, the file system is in no defined state.
@@ -204,6 +206,9 @@ func (u *Updater) addWanted(ctx context.Context) error {
 		}
 		return nil
 	})
+	if err == nil {
+		err = u.writeGroup(ctx)
+	}
 	if err != nil {
 		return err
 	}
