@@ -62,6 +62,32 @@ func (s *site) awaitStep(name string, ok func(step string) bool) string {
 	return replicasIn(out)[name].Step
 }
 
+// wantListedReplicas checks which names volume ls marks as replicas, in its table and in its JSON.
+func (s *site) wantListedReplicas(want ...string) {
+	s.Helper()
+	var inTable, inJSON []string
+	for line := range strings.Lines(s.run("volume ls")) {
+		if strings.Contains(line, "  standby  ") {
+			inTable = append(inTable, strings.Fields(line)[0])
+		}
+	}
+	var list struct {
+		Volumes []struct {
+			Name    string
+			Standby bool
+		}
+	}
+	s.must(json.Unmarshal([]byte(s.run("volume ls -o json")), &list))
+	for _, v := range list.Volumes {
+		if v.Standby {
+			inJSON = append(inJSON, v.Name)
+		}
+	}
+	if !slices.Equal(inTable, want) || !slices.Equal(inJSON, want) {
+		s.Errorf("volume ls marks %q in its table and %q in its JSON, want %q", inTable, inJSON, want)
+	}
+}
+
 // A journal is a volume and a file system that a program writes in rounds. Each round changes one block, and then
 // the round's number. So that number says what everything else must hold.
 const (
@@ -188,6 +214,7 @@ func TestTheStandbyRunbook(t *testing.T) {
 	second.follow("Use what has arrived", 0, "train.img", export)
 	second.roundsIn("the export", second.readFile(export))
 	second.refused("volume import "+journalVolume+" "+export+" --force", "read-only", "standby promote")
+	second.wantListedReplicas(journalFiles, journalVolume)
 
 	second.run("standby rm vision/*") // At one step in two seconds, the step of the drill might be pruned before it is cloned.
 	step := second.awaitStep(journalVolume, contains(""))
@@ -200,6 +227,7 @@ func TestTheStandbyRunbook(t *testing.T) {
 	second.proxy.Inject(func(*http.Request) s3test.Fault { return s3test.Drop })
 	promoted := replicasIn(second.run("standby promote vision/* -o json"))
 	written := stop()
+	second.wantListedReplicas()
 	second.proxy.Inject(onlyReads)
 	volume, file := second.journal()
 	ofVolume, ofFile := second.roundsIn("the volume", volume), second.roundsIn("the file", file)

@@ -85,6 +85,9 @@ func reasonOf(detail *ErrorDetail) errs.Reason {
 // lacksNewService reports whether gRPC has refused a service that was added after the two
 // that tell a metadata server from a chunk server.
 func lacksNewService(message string) bool {
+	if strings.HasPrefix(message, "unknown service strake.ops.v1.") {
+		return true
+	}
 	name, ok := strings.CutPrefix(message, "unknown service strake.v1.")
 	return ok && name != "Meta" && name != "Chunk"
 }

@@ -14,6 +14,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -140,7 +141,15 @@ func (a *app) volumeList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.Print(map[string]any{"volumes": cli.OrEmpty(list)}, func(w io.Writer) { volumeTable(w, list, removed) })
+				var followed standbys.List
+				if !removed { // A replica may have the name of a removed volume.
+					followed, err = standbys.Read(ctx, cell)
+				}
+				if err != nil {
+					return err
+				}
+				rows := markReplicas(list, followed.Replicas)
+				return a.Print(map[string]any{"volumes": rows}, func(w io.Writer) { volumeTable(w, rows, removed) })
 			})
 		},
 	}
@@ -149,7 +158,7 @@ func (a *app) volumeList() *cobra.Command {
 	return c
 }
 
-func volumeTable(w io.Writer, list []client.VolumeInfo, removed bool) {
+func volumeTable(w io.Writer, list []listedVolume, removed bool) {
 	switch {
 	case len(list) == 0 && removed:
 		fmt.Fprintln(w, "no removed volumes")
@@ -158,7 +167,7 @@ func volumeTable(w io.Writer, list []client.VolumeInfo, removed bool) {
 		fmt.Fprintln(w, "no volumes; create one: strake volume create NAME --size 10GiB")
 		return
 	}
-	limited := slices.ContainsFunc(list, func(v client.VolumeInfo) bool { return v.Limit != client.Rate{} })
+	limited := slices.ContainsFunc(list, func(v listedVolume) bool { return v.Limit != client.Rate{} })
 	var rows [][]string
 	for _, v := range list {
 		if removed {
@@ -166,9 +175,9 @@ func volumeTable(w io.Writer, list []client.VolumeInfo, removed bool) {
 			continue
 		}
 		row := []string{v.Name, layout.SizeText(uint64(v.Size)), fmt.Sprintf("%d+%d", v.K, v.M), v.Class,
-			v.State, liveColumn(v), layout.SizeText(v.StoredBytes), cmp.Or(v.Health, "-"), v.Tier, v.Holder}
+			v.stateColumn(), liveColumn(v.VolumeInfo), layout.SizeText(v.StoredBytes), cmp.Or(v.Health, "-"), v.Tier, v.Holder}
 		if limited {
-			row = slices.Insert(row, len(row)-1, cmp.Or(limitText(v), "-"))
+			row = slices.Insert(row, len(row)-1, cmp.Or(limitText(v.VolumeInfo), "-"))
 		}
 		rows = append(rows, row)
 	}

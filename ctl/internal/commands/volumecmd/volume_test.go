@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"strake/client"
+	"strake/ctl/internal/standbys"
+	"strake/internal/opspb"
 )
 
 // TestWhatWasNeverCountedIsNotToldAsNothing: before a volume's first map root nobody
@@ -13,7 +15,7 @@ import (
 func TestWhatWasNeverCountedIsNotToldAsNothing(t *testing.T) {
 	v := client.VolumeInfo{Name: "w", Size: 1 << 30, K: 4, M: 2, State: "idle", Origin: "v@one", StoredBytes: 1 << 20, ReservedBytes: 1 << 20}
 	var uncounted, counted bytes.Buffer
-	volumeTable(&uncounted, []client.VolumeInfo{v}, false)
+	volumeTable(&uncounted, []listedVolume{{VolumeInfo: v}}, false)
 	volumePairs(&uncounted, v)
 	flattenText(&uncounted, v, true)
 	flattenText(&uncounted, client.VolumeInfo{Name: "w", Origin: "v@one", Flattening: true}, false)
@@ -21,7 +23,7 @@ func TestWhatWasNeverCountedIsNotToldAsNothing(t *testing.T) {
 		t.Errorf("without a root:\n%s", out)
 	}
 	v.MapRoot = 1
-	volumeTable(&counted, []client.VolumeInfo{v}, false)
+	volumeTable(&counted, []listedVolume{{VolumeInfo: v}}, false)
 	volumePairs(&counted, v)
 	if out := counted.String(); strings.Count(out, "0 B") != 4 { // live, in both; garbage; shared
 		t.Errorf("with a root:\n%s", out)
@@ -44,12 +46,33 @@ func TestANarrowGeometryThatNobodyAskedForIsExplained(t *testing.T) {
 func TestTheListShowsLimitsOnlyIfAVolumeHasOne(t *testing.T) {
 	list := []client.VolumeInfo{{Name: "free"}, {Name: "slow", Limit: client.Rate{Bytes: 200 << 20, Ops: 5000}}}
 	var without, with bytes.Buffer
-	volumeTable(&without, list[:1], false)
-	volumeTable(&with, list, false)
+	volumeTable(&without, markReplicas(list[:1], nil), false)
+	volumeTable(&with, markReplicas(list, nil), false)
 	if strings.Contains(without.String(), "LIMIT") {
 		t.Errorf("without a limit:\n%s", &without)
 	}
 	if out := with.String(); !strings.Contains(out, "LIMIT") || !strings.Contains(out, limitText(list[1])) {
 		t.Errorf("with a limit:\n%s", out)
+	}
+}
+
+func TestTheListMarksOnlyReplicasThatAreNotPromoted(t *testing.T) {
+	for _, one := range []struct {
+		kind, replicaState, volumeState string
+		want                            string
+	}{
+		{opspb.ReplicaOfVolume, opspb.ReplicaFollowing, "idle", "standby"},
+		{opspb.ReplicaOfVolume, opspb.ReplicaStopped, "idle", "standby"},
+		{opspb.ReplicaOfFileSystem, opspb.ReplicaCopying, "open", "standby"},
+		{opspb.ReplicaOfVolume, opspb.ReplicaFollowing, "lost", "lost"},
+		{opspb.ReplicaOfVolume, opspb.ReplicaPromoted, "idle", "idle"},
+		{opspb.ReplicaOfRun, opspb.ReplicaFollowing, "idle", "idle"},
+		{"", standbys.Failing, "idle", "idle"},
+	} {
+		list := []client.VolumeInfo{{Name: "v", State: one.volumeState}}
+		rows := markReplicas(list, []standbys.Replica{{Name: "v", Kind: one.kind, State: one.replicaState}})
+		if got := rows[0].stateColumn(); got != one.want {
+			t.Errorf("%+v: got %s", one, got)
+		}
 	}
 }

@@ -1,0 +1,39 @@
+package volumecmd
+
+import (
+	"strake/client"
+	"strake/ctl/internal/standbys"
+	"strake/internal/opspb"
+)
+
+// listedVolume is a row of volume ls.
+type listedVolume struct {
+	client.VolumeInfo
+	// Standby says that it is a standby's replica, which cannot be written until it is promoted.
+	Standby bool `json:"standby,omitempty"`
+}
+
+// markReplicas returns the rows of a list of volumes.
+func markReplicas(list []client.VolumeInfo, replicas []standbys.Replica) []listedVolume {
+	isReplica := map[string]bool{}
+	for _, r := range replicas {
+		// A name without a kind has no replica yet, so a volume of that name is the cell's own.
+		hasVolume := r.Kind == opspb.ReplicaOfVolume || r.Kind == opspb.ReplicaOfFileSystem
+		if hasVolume && r.State != opspb.ReplicaPromoted {
+			isReplica[r.Name] = true
+		}
+	}
+	rows := make([]listedVolume, len(list))
+	for i, v := range list {
+		rows[i] = listedVolume{VolumeInfo: v, Standby: isReplica[v.Name]}
+	}
+	return rows
+}
+
+// stateColumn returns the state for the table. A state that needs attention takes precedence over the mark of a replica.
+func (v listedVolume) stateColumn() string {
+	if v.Standby && (v.State == "idle" || v.State == "open") {
+		return "standby"
+	}
+	return v.State
+}
