@@ -154,6 +154,9 @@ func (p pair) force(t *testing.T) {
 }
 
 func (p pair) powerOff(t *testing.T) {
+	// Soft-RoCE warns in __rxe_cleanup if packets of a queue pair that it destroys are still waiting for a neighbor's address.
+	// The kernel's own initiator and target show that without strake. A permanent entry leaves no packet waiting.
+	p.near.sh(t, `ip neigh replace $FAR lladdr 52:54:00:00:01:02 dev eth1 nud permanent`)
 	p.far.PowerOff()
 	p.near.sh(t, nearTakesOver)
 }
