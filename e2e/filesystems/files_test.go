@@ -13,6 +13,7 @@ import (
 	"strake/client"
 	"strake/client/filesys"
 	"strake/e2e/inprocess"
+	"strake/internal/errs"
 	"strake/internal/files/filespb"
 	"strake/internal/files/paths"
 	"strake/internal/identity"
@@ -232,6 +233,9 @@ func TestTheCellKeepsVolumeCommandsFromDamagingAFileSystem(t *testing.T) {
 		_, _, rolledBack := cell.RollbackVolume(ctx, "fs@s", true)
 		for _, err := range []error{opened, openedData, cloned, rolledBack, cell.RemoveVolume(ctx, "fs", true), cell.RemoveVolume(ctx, data, true)} {
 			fails(w.t, err, client.ErrInvalidArgument)
+		}
+		if hint := errs.HintOf(rolledBack); !strings.Contains(hint, "copy the files") {
+			w.t.Errorf("the refused rollback does not say how to go back: %q", hint)
 		}
 		if list, err := cell.Volumes(ctx, "", false); err != nil || len(list) != 1 || !list[0].FileSystem || list[0].Size != 1<<30 {
 			w.t.Fatalf("%+v, %v", list, err)

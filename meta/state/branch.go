@@ -77,6 +77,10 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 		return err
 	}
 	op := "roll back volume " + old.FullName()
+	if old.IsIndex() {
+		return errs.New(errs.InvalidArgument, op, "%s is a file system, not a plain volume", old.FullName()).
+			WithHint("a file system cannot be rolled back: mount the snapshot with `strake mount`, and copy the files from there")
+	}
 	if err := old.NotInFileSystem(op); err != nil {
 		return err
 	}
