@@ -50,12 +50,12 @@ func (k *Kernel) Retrieve(node, offset uint64, length uint32) (data []byte, ok b
 }
 
 // AwaitWriteBacks waits until the file system has answered each write-back of mapped pages that is in the kernel's queue now.
-// It returns early if the mount pauses or ends.
-func (k *Kernel) AwaitWriteBacks() {
+// node must be a regular file, because some kernels refuse Retrieve for a directory. It returns early if the mount pauses or ends.
+func (k *Kernel) AwaitWriteBacks(node uint64) {
 	if k.backlogServed != nil {
 		<-k.backlogServed
 	}
-	_, ok := k.Retrieve(fuse.FUSE_ROOT_ID, 0, 0)
+	_, ok := k.Retrieve(node, 0, 0)
 	// Workers have now taken all earlier requests from the queue. A worker that is still reading may have one of those, or
 	// be idle. Each further answer wakes the worker that has been idle for the longest time.
 	last := k.arrivals.lastRead()
@@ -63,7 +63,7 @@ func (k *Kernel) AwaitWriteBacks() {
 		if round > mostReaders {
 			time.Sleep(arrivalPolling)
 		}
-		_, ok = k.Retrieve(fuse.FUSE_ROOT_ID, 0, 0)
+		_, ok = k.Retrieve(node, 0, 0)
 	}
 }
 

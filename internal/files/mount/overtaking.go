@@ -130,7 +130,7 @@ func (f *fileSystem) dropOvertakenPages(ctx context.Context, h *handle, in *fuse
 	}
 	overtaken := !unlocked.empty() || !doubtful.empty()
 	if overtaken {
-		f.kernel.AwaitWriteBacks() // K13
+		f.kernel.AwaitWriteBacks(in.NodeId) // K13
 	}
 	return overtaken
 }

@@ -136,7 +136,7 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	f.kernel.Invalidate(id, 0, 0)
 	f.raiseSize(in)
 	if tracked {
-		f.kernel.AwaitWriteBacks() // K13
+		f.kernel.AwaitWriteBacks(id) // K13
 	}
 
 	c.mu.Lock()
