@@ -44,7 +44,7 @@ SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model
 ALL_PACKAGES  = $(shell $(GO) list ./...)
 TEST_PACKAGES = $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
 # The packages in which -short leaves out a test or makes it smaller.
-LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long|testing\.Short' . | sed 's,^\.,strake,; s,/[^/]*$$,,'),$(TEST_PACKAGES))
+LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long|testing\.Short|etcdtest\.Start' . | sed 's,^\.,strake,; s,/[^/]*$$,,'),$(TEST_PACKAGES))
 # The slowest packages whose tests run on fake time, so that CI can give them the lowest priority.
 FAKE_TIME     = $(addprefix strake/,meta e2e/inprocess client/archive client/checkpoint)
 RACE_ALL      = $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
@@ -154,6 +154,10 @@ lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the cod
 
 race: ## `make test` under the race detector; in two halves: [CLOCK=fake|real]
 	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m $(RACE_PACKAGES)
+ifneq ($(CLOCK),fake)
+	@# The tests of the watchers need etcd, which -short leaves out.
+	@CGO_ENABLED=1 $(GO) test -vet=off -race ./internal/discovery
+endif
 
 build-race: ## compile what `make race` runs
 	@CGO_ENABLED=1 $(GO) list -race -export -test $(RACE_PACKAGES) >/dev/null

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/skiptest"
 )
 
 // TestAdmissionCountsOnWhatWasCalibrated measures the emulated devices of a cell that
 // nobody used, and reserves what they were found to do, less one server.
 func TestAdmissionCountsOnWhatWasCalibrated(t *testing.T) {
+	skiptest.Long(t, "it calibrates devices on real time")
 	t.Parallel()
 	const device = 40 << 20
 	c := startUpkeepCell(t, 3, "read=60MiB,write=40MiB,iops=4000,latency=100us", nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/skiptest"
 )
 
 // prints runs a command, and checks its exit code and that it prints some words.
@@ -41,6 +42,7 @@ func overwrite(t *testing.T, v *client.Volume, content []byte, off, n int) {
 }
 
 func TestAGrownCellGetsItsSpaceBack(t *testing.T) {
+	skiptest.Long(t, "it rewrites a volume, its tag and its clone")
 	for _, writer := range []bool{false, true} {
 		t.Run(fmt.Sprint("writer=", writer), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

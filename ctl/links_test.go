@@ -7,10 +7,12 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/internal/skiptest"
 	"strake/meta"
 )
 
 func TestAdmissionCountsTheLinksWhoseSpeedIsKnown(t *testing.T) {
+	skiptest.Long(t, "it calibrates devices on real time")
 	t.Parallel()
 	const speed = 100_000 // bytes a second; the devices are emulated, so that each counts as a disk of its own
 	log := slog.New(slog.DiscardHandler)

@@ -13,6 +13,7 @@ import (
 	"strake/client/archive"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 )
 
 var seeds = flag.Int("seeds", 2, "number of random histories of policies")
@@ -24,6 +25,7 @@ var seeds = flag.Int("seeds", 2, "number of random histories of policies")
 //   - nothing on an encrypted prefix is plain;
 //   - RestoreAll gives each name the newest archived data of the volume that has it.
 func TestNoHistoryOfPoliciesLosesOrLeaksAnArchive(t *testing.T) {
+	skiptest.Long(t, "each history takes several seconds")
 	const steps = 60
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

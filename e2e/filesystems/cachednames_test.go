@@ -18,6 +18,7 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/files/filespb"
 	"strake/internal/files/mount"
+	"strake/internal/skiptest"
 )
 
 // shell runs a script in a directory. The script changes to it, because a fork may not touch this process's mount.
@@ -165,6 +166,7 @@ func TestUnpackingTakesTwoChangesOfTheIndexForEachFile(t *testing.T) {
 }
 
 func TestTheKernelKeepsAllOfASnapshot(t *testing.T) {
+	skiptest.Long(t, "it copies a tree of over a thousand files")
 	needFUSE(t)
 	c, dir := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true}), t.TempDir()
 	cell := c.Dial()

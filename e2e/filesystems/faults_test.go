@@ -18,6 +18,7 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/files"
 	"strake/internal/files/node"
+	"strake/internal/skiptest"
 )
 
 func TestAJobSeesNoErrorWhenTheNameServerOrItsHostFails(t *testing.T) {
@@ -207,6 +208,9 @@ func TestNamesAreLinearizableThroughCrashesAndLostReplies(t *testing.T) {
 func TestACacheEvictsItsOldestFiles(t *testing.T) {
 	for name, c := range map[string]struct{ size, disk, least int64 }{"at its size": {20 * mib, 0, 5}, "in a full cell": {1 << 30, 160 * mib, 1}} {
 		t.Run(name, func(t *testing.T) {
+			if c.disk != 0 {
+				skiptest.Long(t, "it fills a cell")
+			}
 			inWorld(t, inprocess.Options{Direct: true, Chunkds: 3, DiskBytes: c.disk}, client.FileSystemOptions{Size: c.size, Cache: true, Overcommit: true}, func(w *world) {
 				nodes, kept := []*peer{w.node(), w.node()}, map[int]bool{}
 				count := 12 + int(c.disk/mib/2)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestFilesCanBeRemovedFromAFullCell(t *testing.T) {
+	skiptest.Long(t, "it fills a cell")
 	inWorld(t, inprocess.Options{Direct: true, Chunkds: 3, DiskBytes: 160 * mib}, client.FileSystemOptions{Overcommit: true}, func(w *world) {
 		a, n, data := w.node(), 0, pattern(1, 8*mib)
 		var err error

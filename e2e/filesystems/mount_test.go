@@ -71,6 +71,9 @@ func testPOSIX(t *testing.T, dir string) {
 	for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
 		if notOffered[name] == "" {
 			t.Run(name, func(t *testing.T) {
+				if name == "OpenSymlinkRace" {
+					skiptest.Long(t, "it repeats a race many times")
+				}
 				must(t, os.Mkdir(filepath.Join(dir, "a", name), 0o777))
 				posixtest.All[name](t, filepath.Join(dir, "a", name))
 			})
@@ -216,6 +219,7 @@ os.execvp("true", ["true"])`
 }
 
 func TestRealProgramsCopyLinksAndAttributes(t *testing.T) {
+	skiptest.Long(t, "it starts many programs")
 	const script = `
 		set -euxo pipefail; cd "$0"
 		describe() {

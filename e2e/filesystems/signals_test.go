@@ -32,6 +32,7 @@ func eventually(check func() bool) {
 }
 
 func TestAWriterCanBeTerminatedInAnOutageAndItsDataArrivesAfterwards(t *testing.T) {
+	skiptest.Long(t, "it waits through an outage on real time")
 	const program = `
 import mmap, os, sys
 fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)

@@ -18,7 +18,11 @@ func TestMapEqualsModelThroughAnyHistory(t *testing.T) {
 		history(t, *seed)
 		return
 	}
-	for s := int64(1); s <= 24; s++ {
+	seeds := int64(24)
+	if testing.Short() {
+		seeds = 7 // one for each size of volume
+	}
+	for s := int64(1); s <= seeds; s++ {
 		if !t.Run(fmt.Sprint(s), func(t *testing.T) { history(t, s) }) {
 			t.Fatalf("replay with: go test ./client/internal/extent -run AnyHistory -seed %d", s)
 		}

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"strake/internal/skiptest"
 )
 
 const (
@@ -40,9 +42,10 @@ type Etcd struct {
 }
 
 // Start starts an etcd that ends with the test. args are added to its command
-// line; scheme is http or https, as its clients come.
+// line; scheme is http or https, as its clients come. It skips the test under -short.
 func Start(t testing.TB, scheme string, args ...string) *Etcd {
 	t.Helper()
+	skiptest.Long(t, "the first run downloads and builds etcd")
 	binary, err := Binary(t.Context())
 	if err != nil {
 		t.Fatal(err)

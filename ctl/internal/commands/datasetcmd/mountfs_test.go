@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 func TestAFileSystemFromCreationToRemoval(t *testing.T) {
@@ -41,6 +43,7 @@ func TestAFileSystemFromCreationToRemoval(t *testing.T) {
 }
 
 func TestBenchKVLoadsWhatAnotherNodeStored(t *testing.T) {
+	skiptest.Long(t, "it runs a benchmark")
 	needFUSE(t)
 	setUp(t, nil)
 	shell(t, `strake bench kv --objects 2MiB --size 64MiB --chunkds 3 --dir "$PWD" | grep "^2.0 MiB  *24 of 32 "`)

@@ -4,9 +4,21 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"strake/internal/skiptest"
+)
+
+// The scenes are functions in testdata/takeover.py. The short ones cover a restart, an upgrade and a crash.
+var (
+	shortScenes = []string{"restart_keeps_files_maps_and_locks", "upgrade", "crash_during_requests"}
+	longScenes  = []string{
+		"restarts_under_load", "restart_of_a_cache", "failed_upgrade", "crash_of_read_only_mounts", "crash_of_a_file_system",
+		"crashes_without_end", "unmounting_ends_the_standby", "crashes_with_a_broken_configuration", "crashes_during_an_outage",
+		"killed_programs_exit_during_an_outage", "timeouts_during_an_outage", "read_only_mounts_during_an_outage",
+		"outage_during_a_restart", "a_restart_reports_an_outage", "signal_after_a_rename",
+	}
 )
 
 func TestAMountOutlivesItsProcess(t *testing.T) {
@@ -18,18 +30,10 @@ func TestAMountOutlivesItsProcess(t *testing.T) {
 	}
 	scenes, err := filepath.Abs("testdata/takeover.py")
 	must(t, err)
-	for _, scene := range []string{
-		"restart_keeps_files_maps_and_locks", "restarts_under_load", "restart_of_a_cache", "upgrade", "failed_upgrade",
-		"crash_of_read_only_mounts", "crash_of_a_file_system", "crash_during_requests", "crashes_without_end", "unmounting_ends_the_standby",
-		"crashes_with_a_broken_configuration", "crashes_during_an_outage", "killed_programs_exit_during_an_outage", "timeouts_during_an_outage",
-		"read_only_mounts_during_an_outage", "outage_during_a_restart", "a_restart_reports_an_outage", "signal_after_a_rename",
-	} {
+	for _, scene := range slices.Concat(shortScenes, longScenes) {
 		t.Run(scene, func(t *testing.T) {
-			if scene == "crash_of_a_file_system" {
-				skiptest.Long(t, "it waits for a session to expire")
-			}
-			if scene == "a_restart_reports_an_outage" {
-				skiptest.Long(t, "it waits until a restart reports the outage")
+			if slices.Contains(longScenes, scene) {
+				skiptest.Long(t, "each scene starts a cell, and many wait for a timeout")
 			}
 			setUp(t, nil)
 			work, err := os.Getwd()
