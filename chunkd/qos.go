@@ -97,8 +97,11 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 			}
 			if k.tenant == 0 {
 				total = total.Plus(served)
-			} else if c.active[k] = !wanted.IsZero(); !c.own[k] && (wanted.IsZero() || c.known[k.class].Params.Limit.IsZero()) {
-				continue
+			} else {
+				c.active[k] = !wanted.IsZero()
+				if !c.own[k] && (wanted.IsZero() || c.known[k.class].Params.Limit.IsZero()) {
+					continue
+				}
 			}
 			r.Demands = append(r.Demands, &pb.ClassDemand{Device: uint64(d.Device), Class: uint32(k.class), Tenant: uint32(k.tenant), Served: rateOut(served.Plus(hits)), Wanted: rateOut(wanted),
 				Throttled: s.limitWaits > before[k].limitWaits})

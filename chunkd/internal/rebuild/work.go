@@ -50,8 +50,12 @@ func (w Work) rebuild(ctx context.Context, r *pb.RebuildShard, out *pb.RebuiltSh
 	defer t.memory.release()
 	if err = t.run(ctx); err != nil {
 		t.discard()
-	} else if out.MissingBlocks = t.missingBlocks(); out.MissingBlocks > 0 {
-		err, t.last = errs.Wrap(t.firstHole, "rebuilt except for %s", layout.CountText(out.MissingBlocks, "block", "blocks")), nil
+	} else {
+		out.MissingBlocks = t.missingBlocks()
+		if out.MissingBlocks > 0 {
+			err = errs.Wrap(t.firstHole, "rebuilt except for %s", layout.CountText(out.MissingBlocks, "block", "blocks"))
+			t.last = nil
+		}
 	}
 	if err != nil && t.last != nil && errs.KindOf(err) == errs.Unavailable {
 		err = errs.New(errs.Unavailable, "", "%v (last: %v)", err, t.last)

@@ -15,8 +15,11 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 	extra := c.running-c.extra >= c.width.allows()
 	if extra {
 		f, wait = c.urgent(now)
-	} else if f, reserved = c.pick(now); f == nil {
-		wait = max(1, c.soonest()-now)
+	} else {
+		f, reserved = c.pick(now)
+		if f == nil {
+			wait = max(1, c.soonest()-now)
+		}
 	}
 	if f == nil {
 		c.watch(now, extra)

@@ -69,7 +69,7 @@ func SeekSeq(it Iterator, key layout.ShardKey, length layout.ShardOffset, from l
 			hi = mid
 		}
 	}
-	if _, _, ok = seek(lo, from); !ok {
+	if _, _, found := seek(lo, from); !found {
 		return false, it.Error()
 	}
 	for ok = true; ok; ok = it.Next() {
