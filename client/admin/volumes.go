@@ -315,7 +315,8 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 	if v.Weakest != nil && info.Tolerance < info.M {
 		info.Weakest = fmt.Sprintf("%d+%d", v.Weakest.K, v.Weakest.M)
 	}
-	if info.FileSystem = v.FileSystemBytes != 0; info.FileSystem {
+	info.FileSystem = v.FileSystemBytes != 0
+	if info.FileSystem {
 		info.Size = int64(v.FileSystemBytes)
 	}
 	for _, l := range v.Losses {
@@ -323,7 +324,8 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 	}
 	info.LiveBytes, info.Inherited, info.GarbageBytes, info.Flattening = v.LiveBytes, v.InheritedBytes, v.GarbageBytes, v.Flattening
 	info.Snapshots, info.SnapshotBytes, info.Origin, info.FormerIDs = v.Snapshots, v.SnapshotBytes, v.OriginName, v.FormerIds
-	if info.GuaranteedBytes = v.GuaranteedBytes; v.EmergencyUntilUnix != 0 {
+	info.GuaranteedBytes = v.GuaranteedBytes
+	if v.EmergencyUntilUnix != 0 {
 		info.EmergencyUntil = time.Unix(int64(v.EmergencyUntilUnix), 0).UTC()
 	}
 	if v.RemovedAtUnix != 0 {

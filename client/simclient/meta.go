@@ -98,7 +98,8 @@ func await[R any](ctx context.Context, c *Client, send func(done func(R, error))
 			}
 		})
 	})
-	if answered = true; waitErr != nil {
+	answered = true // a reply that arrives from now on is ignored
+	if waitErr != nil {
 		err = errs.Wrap(waitErr, "wait for a reply")
 	}
 	return reply, err

@@ -70,7 +70,8 @@ func (v view) show(ctx context.Context, e dataset.Entry) (dataset.Entry, error) 
 func (v view) staysInside(link dataset.Entry) bool {
 	at := path.Dir(link.Name)
 	for part := range strings.SplitSeq("./"+link.Target, "/") {
-		if at = path.Join(at, part); !contains(v.top.Name, at) {
+		at = path.Join(at, part)
+		if !contains(v.top.Name, at) {
 			return false
 		}
 	}

@@ -82,7 +82,8 @@ func (c *Compactor) list(ctx context.Context) error {
 		}
 		c.snapshots, c.origin, c.stamp, c.covers = r.Snapshots, r.Origin, r.SnapshotsStamp, layout.Seq(r.Covers)
 		c.segments = append(c.segments, r.Segments...)
-		if after = r.Next; after == 0 {
+		after = r.Next
+		if after == 0 {
 			return nil
 		}
 	}
@@ -136,7 +137,8 @@ func (c *Compactor) holders(s *pb.HeldSegment) []*pb.HoldingSnapshot {
 func (c *Compactor) witnesses(s *pb.HeldSegment, next bool) (views []int) {
 	end := int(s.FirstHolder + s.Holders)
 	for view := int(s.FirstHolder); view < end; view++ {
-		if views = append(views, view); c.snapshots[view].Seq < s.LastSeq {
+		views = append(views, view)
+		if c.snapshots[view].Seq < s.LastSeq {
 			continue
 		}
 		if !next {

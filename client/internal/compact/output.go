@@ -115,7 +115,8 @@ type pageStripe struct {
 func (p *pageStore) Place(blocks []uint32, refs []extent.PageRef) {
 	for len(blocks) > 0 && p.err == nil {
 		var room, sum layout.BlockCount
-		if room, p.err = p.out.room(layout.BlockCount(blocks[0]), pageSeqs); p.err != nil {
+		room, p.err = p.out.room(layout.BlockCount(blocks[0]), pageSeqs)
+		if p.err != nil {
 			return
 		}
 		n := 0

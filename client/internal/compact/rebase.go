@@ -34,7 +34,8 @@ func (c *Compactor) CatchUp(ctx context.Context, version uint64, class layout.Cl
 	r.result.Rebased = true
 	err = r.finish(ctx, c.withSnapshot(ctx, c.origin, func(origin *volmap.Map, _ bool) error {
 		used, err := origin.Segments(ctx)
-		if r.origin = origin; err != nil {
+		r.origin = origin
+		if err != nil {
 			return err
 		}
 		for _, id := range used {

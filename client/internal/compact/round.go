@@ -80,7 +80,8 @@ func (c *Compactor) newRound(ctx context.Context, plan Round) *round {
 // finish records the round, or drops its segments if preparing it has failed with err.
 func (r *round) finish(ctx context.Context, err error) error {
 	r.version = 0
-	if r.avoid = slices.Concat(r.data.failed(), r.pages.failed()); err != nil {
+	r.avoid = slices.Concat(r.data.failed(), r.pages.failed())
+	if err != nil {
 		r.cfg.Writer.Drop(slices.Concat(r.data.seals, r.pages.seals))
 		return err
 	}
@@ -181,7 +182,8 @@ func (r *round) copyGroup(ctx context.Context, list []clean.Live, seqs seqRange)
 			index += uint32(e.Count)
 		}
 		err = r.data.write(r.data.current(), h, [][]byte{buf.Bytes[:blocks.Bytes()]})
-		if buf.Release(); err != nil {
+		buf.Release()
+		if err != nil {
 			return err
 		}
 		if err := clean.SameSums(batch, h); err != nil {

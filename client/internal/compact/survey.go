@@ -66,7 +66,8 @@ func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error)
 			s.InUse[layout.SegmentID(seg.Id)] = true
 		}
 		unused := max(0, int64(seg.Stored)-collect.Needs(layout.BlockCount(head[layout.SegmentID(seg.Id)]), g))
-		if stored += int64(seg.Stored); seg.Map {
+		stored += int64(seg.Stored)
+		if seg.Map {
 			pagesUnused += unused
 		} else {
 			dataUnused += unused
@@ -156,7 +157,8 @@ func (c *Compactor) measureData(ctx context.Context, head map[layout.SegmentID]u
 		for i, s := range step {
 			m := c.unmeasured(s, head)
 			traces[i].eachRun(func(run clean.Live, first, last int) {
-				if m.live += run.Count; first == last && first != c.head() {
+				m.live += run.Count
+				if first == last && first != c.head() {
 					m.exclusive[c.snapshots[first].Id] += run.Count
 				}
 			})

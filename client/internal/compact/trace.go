@@ -58,7 +58,8 @@ func (t *trace) add(ctx context.Context, m *volmap.Map, mark int32) error {
 	return m.Current(ctx, len(t.written), func(i int) extent.Extent { return t.written[i].Extent }, func(i int, part extent.Extent) {
 		spans := t.spans[i][part.Start-t.written[i].Start:][:part.Count]
 		for j := range spans {
-			if spans[j].last = mark; spans[j].first == 0 {
+			spans[j].last = mark
+			if spans[j].first == 0 {
 				spans[j].first = mark
 			}
 		}

@@ -154,7 +154,8 @@ func (c *Collector) findPoor(ctx context.Context, s *scan, info *pb.Volume) (lis
 		}
 		n := len(window)
 		window = slices.DeleteFunc(window, func(e extent.Extent) bool { return !c.segments[e.Place.Segment].unshared(held) })
-		if seen += n; !order.Poor(window) {
+		seen += n
+		if !order.Poor(window) {
 			s.extents += uint64(n)
 			continue
 		}

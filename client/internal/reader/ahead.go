@@ -119,7 +119,8 @@ func (a *readAhead) remove(i int) {
 func (a *readAhead) expire(s *Shared) {
 	for wait := aheadIdle; wait > 0 && s.rt.Sleep(s.session.Context(), wait) == nil; {
 		a.mu.Lock()
-		if wait = aheadIdle - s.rt.Now().Sub(a.lastUse); wait <= 0 {
+		wait = aheadIdle - s.rt.Now().Sub(a.lastUse)
+		if wait <= 0 {
 			a.expiring = false
 			a.removeAll()
 		}
@@ -147,13 +148,15 @@ func (rd *Reader) fetchAhead(c *aheadChunk) {
 	defer close(c.done)
 	r, ctx := newRequest(rd.Class()), rd.Shared.session.Context()
 	defer r.free()
-	if c.err = rd.Map.Resolve(ctx, &r.plan, c.r); c.err != nil {
+	c.err = rd.Map.Resolve(ctx, &r.plan, c.r)
+	if c.err != nil {
 		return
 	}
 	for _, m := range r.plan.Copies {
 		m.Buf.Release()
 	}
-	if c.err = rd.Fetch(ctx, rd.Class(), buffer.Vec{c.buf.Bytes[:c.r.Count.Bytes()]}, r.plan.Pieces); c.err != nil {
+	c.err = rd.Fetch(ctx, rd.Class(), buffer.Vec{c.buf.Bytes[:c.r.Count.Bytes()]}, r.plan.Pieces)
+	if c.err != nil {
 		return
 	}
 	c.from = slices.Clone(r.plan.Pieces)

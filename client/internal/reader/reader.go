@@ -102,7 +102,8 @@ func (rd *Reader) read(ctx context.Context, class layout.Class, off int64, bufs 
 	case off >= size:
 		return 0, io.EOF
 	}
-	if n = bufs.Size(); int64(n) > size-off {
+	n = bufs.Size()
+	if int64(n) > size-off {
 		n, eof = int(size-off), io.EOF
 	}
 	if n == 0 {

@@ -68,7 +68,8 @@ func (f *fetcher) retry(ctx context.Context, pieces []Piece, err error) error {
 			f.refreshAll(ctx)
 			continue
 		case read.RetryLater:
-			if waits++; waits == 1 {
+			waits++
+			if waits == 1 {
 				until = f.rt.Now().Add(unreachableBackoff.Timeout)
 				defer f.session.BeginWait("read "+f.reader.Name, err.Error())()
 			}

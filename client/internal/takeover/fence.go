@@ -68,7 +68,8 @@ func (r *recoverer) fence(ctx context.Context) (superseded error) {
 				r.absent[id]++
 			}
 		}
-		if cancel(); missing > 0 && grace.Over(r.rt.Now().Sub(start), r.in) {
+		cancel()
+		if missing > 0 && grace.Over(r.rt.Now().Sub(start), r.in) {
 			break
 		}
 	}

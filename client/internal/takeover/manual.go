@@ -47,7 +47,8 @@ func (m *Manager) RecoverManually(ctx context.Context, n layout.VolumeName, loss
 	if err != nil {
 		return out, err
 	}
-	if out.Plan = plan; r.in.Accept != nil && !loss.Commit {
+	out.Plan = plan
+	if r.in.Accept != nil && !loss.Commit {
 		return out, nil
 	}
 	if err := r.apply(ctx, plan); err != nil {
@@ -61,7 +62,8 @@ func (m *Manager) RecoverManually(ctx context.Context, n layout.VolumeName, loss
 // exist that no shard showed, it first reads the earlier log, none of which may be lost.
 func (r *recoverer) decideWithLoss(ctx context.Context, loss *Loss, view *pb.OpenVolumeReply) (_ recovery.Plan, err error) {
 	r.in.Flushed = 0 // what a backup has seen can be given up too
-	if r.in.Accept = &loss.After; r.in.Blind() {
+	r.in.Accept = &loss.After
+	if r.in.Blind() {
 		if r.in.Below, err = loss.Below(ctx, r.in.Covers, view); salvage.BeyondParity(err) {
 			err = errs.As(err, errs.Undecided, "an earlier part of the log is also unreachable")
 		}

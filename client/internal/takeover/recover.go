@@ -69,7 +69,8 @@ func (r *recoverer) decide(ctx context.Context) (plan recovery.Plan, err error) 
 		if err = r.allowForRestore(ctx); err != nil {
 			return false, err
 		}
-		if plan, err = recovery.Decide(r.in); r.Decided != nil {
+		plan, err = recovery.Decide(r.in)
+		if r.Decided != nil {
 			r.Decided(r.lease, &r.in, &plan, err)
 		}
 		kind := errs.KindOf(err)
@@ -104,7 +105,8 @@ func (r *recoverer) apply(ctx context.Context, plan recovery.Plan) error {
 		plan.Seals = plan.InPlace
 	default:
 		r.dropCopies(ctx, copies)
-		if err = errs.Wrap(err, "copy the log's tail"); tooFewServers {
+		err = errs.Wrap(err, "copy the log's tail")
+		if tooFewServers {
 			r.recordBlocked(ctx, err.Error())
 		}
 		return err

@@ -188,7 +188,9 @@ func (m *Map) extendInOpen(ctx context.Context, seq layout.Seq) bool {
 		if err != nil {
 			return false
 		}
-		if headers = gapless(recovery.Replay(headers, nil), applied); applied+layout.Seq(len(headers)) == seq {
+		headers = gapless(recovery.Replay(headers, nil), applied)
+		reached := applied + layout.Seq(len(headers))
+		if reached == seq {
 			maps.Copy(f.last, recovery.LastOf(headers, applied, seq))
 			f.newest = headers[len(headers)-1].Segment
 			return m.apply(headers)

@@ -53,7 +53,8 @@ func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last lay
 		}); err != nil {
 			return nil, nil, err
 		}
-		if all = append(all, slices.Concat(lists...)...); page.More {
+		all = append(all, slices.Concat(lists...)...)
+		if page.More {
 			request.After = page.Segments[len(page.Segments)-1].Id
 		} else {
 			request.Volume, request.After, last = page.OriginVolume, 0, min(last, layout.Seq(page.OriginSeq))

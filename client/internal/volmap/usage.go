@@ -92,8 +92,11 @@ func (m *Map) LiveIn(ctx context.Context, id layout.SegmentID) (live []clean.Liv
 			if len(need) == 0 {
 				live = found
 				m.evict()
-			} else if loads++; loads > PageTries {
-				return nil
+			} else {
+				loads++
+				if loads > PageTries {
+					return nil
+				}
 			}
 			return need
 		})

@@ -165,7 +165,8 @@ func (h *Handle) startWriter(g takeover.Grant) {
 		Class: h.Class, Space: g.Lease, Compactor: compactor,
 		Catalog: s.Log, Map: h.Map, Reader: &h.Reader, Writer: h.Writer, Buffers: s.cfg.Buffers, OthersReading: s.peers.OthersReading,
 		RoundDone: func(r gc.Round) {
-			if h.Stats.Cleaned.Add(uint64(r.Emptied)); s.cfg.OnRound != nil {
+			h.Stats.Cleaned.Add(uint64(r.Emptied))
+			if s.cfg.OnRound != nil {
 				s.cfg.OnRound(r)
 			}
 		}})

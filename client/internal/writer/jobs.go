@@ -89,7 +89,8 @@ func (q *jobQueue) push(j job) {
 func (q *jobQueue) next(rt task.Runtime) (j job, ok bool) {
 	for {
 		q.mu.Lock()
-		if ok = q.jobs.Len() > 0; ok {
+		ok = q.jobs.Len() > 0
+		if ok {
 			j = q.jobs.Pop()
 		}
 		stopped := q.stopped

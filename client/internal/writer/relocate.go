@@ -64,7 +64,8 @@ func (w *Writer) admitRelocation(list []clean.Live, room layout.BlockCount, buf 
 	var start layout.BlockCount // of e in buf
 	for i, e := range list {
 		for _, r := range live[i] {
-			if r.Count = min(r.Count, room-moved); r.Count == 0 {
+			r.Count = min(r.Count, room-moved)
+			if r.Count == 0 {
 				break
 			}
 			skip := layout.BlockCount(r.Start - e.Start)

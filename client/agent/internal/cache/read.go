@@ -59,7 +59,9 @@ func (c *Cache) locate(snapshot uint64, s Span, now time.Time, force bool) (i in
 func (c *Cache) Read(s Span, dst []byte) bool {
 	c.mu.Lock()
 	i, ok := c.byKey[s.Key]
-	if ok = ok && c.slots[i].valid&s.touched() == s.touched() && !time.Now().Before(c.readsResume); ok {
+	cached := ok && c.slots[i].valid&s.touched() == s.touched()
+	ok = cached && !time.Now().Before(c.readsResume)
+	if ok {
 		c.slots[i].users++
 	} else {
 		c.stats.MissBytes += int64(s.Len())

@@ -36,7 +36,8 @@ func (o Order) Poor(window []extent.Extent) bool {
 	})
 	var all, scattered, run layout.BlockCount
 	for i, e := range list {
-		if all += e.Count; o.Pack && e.Place.Shape.UnitBlocks() < o.shortRun/2 {
+		all += e.Count
+		if o.Pack && e.Place.Shape.UnitBlocks() < o.shortRun/2 {
 			scattered += e.Count
 		} else {
 			run += e.Count

@@ -51,7 +51,8 @@ func (r *Request) dropGaps() {
 
 // checkAroundGaps verifies the wanted blocks of a reply. No buffer crosses a span's end.
 func (r *Request) checkAroundGaps(crcs []byte, bufs [][]byte) (v Verdict) {
-	if v.Err = checkLength(r.bytes, crcs); v.Err != nil {
+	v.Err = checkLength(r.bytes, crcs)
+	if v.Err != nil {
 		return v
 	}
 	wanted := 0

@@ -465,7 +465,8 @@ func (o *Op) decoded(g *group, err error) {
 		return
 	}
 	g.state = decodedOK
-	if g.owner.groups--; g.owner.groups == 0 {
+	g.owner.groups--
+	if g.owner.groups == 0 {
 		o.left--
 		o.pay(g.owner)
 	}

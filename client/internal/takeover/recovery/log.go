@@ -71,7 +71,8 @@ func (l *log) end() (cut layout.Seq, blocked []Blocker) {
 			continue
 		}
 		var ok bool
-		if ok, blocked = l.seqStands(seq); !ok && planted.Is(planted.SeqGapNotCut) && l.behind(seq) > seq {
+		ok, blocked = l.seqStands(seq)
+		if !ok && planted.Is(planted.SeqGapNotCut) && l.behind(seq) > seq {
 			cut = l.behind(seq)
 			continue
 		}

@@ -13,7 +13,8 @@ func (c *Core) Waits(now time.Duration) (server layout.ServerID, wait time.Durat
 	if c.err != nil {
 		return 0, 0, false
 	}
-	if server, wait, ok = c.Blocked(now); ok {
+	server, wait, ok = c.Blocked(now)
+	if ok {
 		return server, wait, true
 	}
 	if c.need && c.pending.Len() > 0 {
