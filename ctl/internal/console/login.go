@@ -64,7 +64,8 @@ func (l *logins) check(r *http.Request) (ok bool, wait time.Duration) {
 		l.log.Warn("console login failed", "peer", from.Addr(), "attempts_left", maxFailures-a.failures)
 		return false, 0
 	}
-	if user = fmt.Sprintf("%.64s", user); user != a.user || now.Sub(a.loggedIn) >= loginWindow {
+	user = fmt.Sprintf("%.64s", user)
+	if user != a.user || now.Sub(a.loggedIn) >= loginWindow {
 		a.user, a.loggedIn = user, now
 		l.log.Info("console login", "peer", from.Addr(), "user", user)
 	}

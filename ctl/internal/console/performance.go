@@ -82,7 +82,8 @@ func (p *page) charts(span time.Duration) (list []titledChart) {
 		for _, c := range classes {
 			series = append(series, chart.Series{Name: c.Name, Color: classColor(c.Number), Values: values(points, c.Number, m.unit, m.value)})
 		}
-		if list = append(list, titledChart{m.title, m.about, chart.New(m.unit, from, to, times, series)}); p.Tenant != "" {
+		list = append(list, titledChart{m.title, m.about, chart.New(m.unit, from, to, times, series)})
+		if p.Tenant != "" {
 			break // it has no latencies
 		}
 	}

@@ -121,7 +121,8 @@ func racksOf(servers []server) (list []rack) {
 		}
 		r := &list[index[s.Rack]]
 		r.Space.add(s.Space)
-		if r.Servers++; r.Servers <= rackTiles {
+		r.Servers++
+		if r.Servers <= rackTiles {
 			r.Tiles = append(r.Tiles, s)
 		} else {
 			r.Hidden++

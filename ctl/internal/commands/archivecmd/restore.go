@@ -163,8 +163,11 @@ func (a *app) restoreAll(ctx context.Context, cell *client.Cell, store *archive.
 		bars.finish()
 		if err != nil {
 			failed.add(r.Name, err)
-		} else if restored = append(restored, r); !a.JSON() {
-			printRestored(a.Out, r)
+		} else {
+			restored = append(restored, r)
+			if !a.JSON() {
+				printRestored(a.Out, r)
+			}
 		}
 	})
 	if len(restored)+len(failed) == 0 && err != nil {

@@ -43,7 +43,8 @@ func (a *app) drain(what string) *cobra.Command {
 	var o client.DrainOptions
 	c := a.numbered("drain", what, "move all shards off a "+what+" and place no new ones on it",
 		"  strake "+what+" drain 3\n  strake rebuild status", func(ctx context.Context, cell *client.Cell, id uint64) error {
-			if o.Device = id; what == "server" {
+			o.Device = id
+			if what == "server" {
 				o.Server = id
 			}
 			devices, narrowed, err := cell.Drain(ctx, o)

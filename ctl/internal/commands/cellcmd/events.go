@@ -45,7 +45,8 @@ current leader served that call; strake audit keeps the lasting record.`,
 				if len(list) == 0 {
 					flags.HintAtTenant(ctx, a.App, cell, filter)
 				}
-				if list = list[max(0, len(list)-most):]; follow {
+				list = list[max(0, len(list)-most):]
+				if follow {
 					return cli.Follow(ctx, a.App, list, func(e client.Event) { eventLines(a.Out, []client.Event{e}) },
 						func([]client.Event) ([]client.Event, error) { return reader.next(ctx) })
 				}
@@ -71,7 +72,8 @@ func (r *eventReader) next(ctx context.Context) (list []client.Event, _ error) {
 	for {
 		page, err := r.cell.Events(ctx, r.last, eventsPage)
 		for _, e := range page {
-			if r.last = e.ID; r.filter.Matches(e.At, e.User, e.Volume) {
+			r.last = e.ID
+			if r.filter.Matches(e.At, e.User, e.Volume) {
 				list = append(list, e)
 			}
 		}

@@ -29,7 +29,9 @@ func (a *app) scrubStop() *cobra.Command {
 				list, err := cell.StopScrub(ctx)
 				if err == nil {
 					err = a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) {
-						if scrubText(w, list); !slices.ContainsFunc(list, func(d client.ScrubInfo) bool { return d.Running || d.Error != "" }) {
+						scrubText(w, list)
+						mayBeRunning := slices.ContainsFunc(list, func(d client.ScrubInfo) bool { return d.Running || d.Error != "" })
+						if !mayBeRunning {
 							fmt.Fprintln(w, "\nno scrub is running now")
 						}
 					})

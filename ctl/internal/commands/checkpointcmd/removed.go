@@ -69,8 +69,11 @@ unless you hold them.`,
 			var failure error
 			if slices.ContainsFunc(list, func(other checkpoint.Removed) bool { return other.Step == c.Step && other != c }) {
 				failure = errs.New(errs.InvalidArgument, op, "%s is one of several removed saves of step %d", c.ID, c.Step).WithHint("choose one with --id")
-			} else if failure = checkpoint.Undelete(ctx, cell, run, c.ID, replace); failure == nil {
-				steps = append(steps, c.Step)
+			} else {
+				failure = checkpoint.Undelete(ctx, cell, run, c.ID, replace)
+				if failure == nil {
+					steps = append(steps, c.Step)
+				}
 			}
 			err = errors.Join(err, failure)
 		}

@@ -89,7 +89,8 @@ func (a *app) mountCommand() *cobra.Command {
 			if o.user, err = parseMountUser(user); err != nil {
 				return err
 			}
-			if o.dir = args[1]; !cmd.Flags().Changed("allow-other") {
+			o.dir = args[1]
+			if !cmd.Flags().Changed("allow-other") {
 				o.allowOther = os.Geteuid() == 0 && user == ""
 			}
 			if !o.foreground && !cli.InBackground() {
@@ -133,7 +134,8 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		}
 		_, viaAgent := from.(*agent.Shared)
 		top, err := d.Resolve(opening, o.root)
-		if serving = err == nil && opened(); !serving {
+		serving = err == nil && opened()
+		if !serving {
 			return cmp.Or(err, opening.Err())
 		}
 		return a.serve(ctx, d, from, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, Direct: direct, PID: os.Getpid()})

@@ -64,7 +64,8 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		if err != nil {
 			return err
 		}
-		if err = session.Err(); opened() {
+		err = session.Err()
+		if opened() {
 			cached := fs.UsesNodeCache()
 			err = a.serveFileSystem(ctx, fs, o, mounted{Name: o.name, Files: int64(info.Names), Agent: cached, Direct: !cached, FileSystem: true, PID: os.Getpid()})
 		}

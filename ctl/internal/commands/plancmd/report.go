@@ -72,7 +72,8 @@ func (r *report) warnings() (list []string) {
 // fewerSegments advises how to stay within the simulated number of segments.
 func fewerSegments(c capacity.Cell) string {
 	for c.ShardLength < layout.MaxShardLength {
-		if c.ShardLength *= 2; c.Segments() <= simulatedSegments {
+		c.ShardLength *= 2
+		if c.Segments() <= simulatedSegments {
 			length := cli.Size(c.ShardLength)
 			return "form the cell with --shard-length " + length.String()
 		}

@@ -97,7 +97,9 @@ func mergeColumns(unit Unit, ends []int, series []Series) ([][]float64, axis) {
 		start := 0
 		for _, end := range ends {
 			v := unit.merge(s.Values[start:end])
-			if values[i], start = append(values[i], v), end; !math.IsNaN(v) {
+			values[i] = append(values[i], v)
+			start = end
+			if !math.IsNaN(v) {
 				low, high = min(low, v), max(high, v)
 			}
 		}
@@ -117,7 +119,8 @@ func trace(xs, values []float64, vertical axis) (path, area string) {
 			continue
 		}
 		run := "M" + strings.Join(points, "L")
-		if line.WriteString(run + "h0"); len(points) == 1 {
+		line.WriteString(run + "h0")
+		if len(points) == 1 {
 			line.WriteString("m-10 0h20") // a dot would be hard to see
 		}
 		if !vertical.log {

@@ -137,7 +137,8 @@ func check(ctx context.Context, cell *client.Cell, v client.VolumeInfo, old chec
 		c.listed = true
 	default:
 		c.Info, c.Err = readInfo(ctx, cell, c.Newest.Name)
-		if c.listed = errs.KindOf(c.Err) != errs.InvalidArgument; !c.listed {
+		c.listed = errs.KindOf(c.Err) != errs.InvalidArgument
+		if !c.listed {
 			c.Err = nil
 		}
 	}
@@ -150,7 +151,8 @@ func newestTag(ctx context.Context, cell *client.Cell, volume string) (newest cl
 		if len(tags) > 0 {
 			newest, count = tags[len(tags)-1], count+len(tags)
 		}
-		if after = next; err != nil || next == 0 {
+		after = next
+		if err != nil || next == 0 {
 			return newest, count, err
 		}
 	}

@@ -108,7 +108,8 @@ func (s *sampler) nextOfTenant(ctx context.Context) (Load, error) {
 func countSilent(servers []client.ServerFigures) (n int, _ error) {
 	for i := range servers {
 		if err := servers[i].Err; err != nil {
-			if n++; denied(err) || n == len(servers) {
+			n++
+			if denied(err) || n == len(servers) {
 				return n, err
 			}
 		}
