@@ -264,7 +264,8 @@ func (c *chunkServer) underCut(single bool, call func() error) error {
 	keep, rng := [...]int{0, 10, 50, 100}[c.s.Rand.IntN(4)], c.drawPCG()
 	c.disk.Fault.Hook(func(op vfs.Op) error {
 		if strings.HasPrefix(op.Path, prefix) && (op.Kind == vfs.OpWrite || op.Kind == vfs.OpSync) {
-			if cut.skip--; cut.skip < 0 && cut.left == nil {
+			cut.skip--
+			if cut.skip < 0 && cut.left == nil {
 				if cut.fails {
 					c.cut = nil
 					return c.fail()

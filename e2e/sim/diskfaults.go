@@ -38,7 +38,8 @@ func (s *Sim) faultDiskError() {
 	}
 	s.Note("disk will fail", uint64(c.number))
 	n := s.Rand.IntN(mostCalls)
-	if c.failing = true; s.stores.Mode == disk.ModeData {
+	c.failing = true
+	if s.stores.Mode == disk.ModeData {
 		c.disk.Fault.FailFrom(c.disk.Fault.Ops()+1+int64(n), syscall.EIO)
 	} else {
 		c.cut = &powerCut{skip: n % 4, fails: true} // other calls may be the mover's, which go at their own pace

@@ -45,9 +45,11 @@ func (s *Sim) fault() {
 	}
 	n := s.Rand.IntN(total)
 	for _, k := range kinds {
-		if n -= k.weight; n < 0 {
+		n -= k.weight
+		if n < 0 {
 			events := s.Log.Count
-			if k.do(); s.Log.Count > events {
+			k.do()
+			if s.Log.Count > events {
 				s.faulted++
 			}
 			return

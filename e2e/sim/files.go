@@ -49,7 +49,8 @@ func (s *Sim) playFiles() {
 	s.faults()
 	s.nameServerFaults()
 	s.Run(timeLimit, func() bool { return s.files.Ops >= s.opts.Ops && s.faulted >= leastFaults })
-	if s.Ops = s.files.Ops; s.Err != nil {
+	s.Ops = s.files.Ops
+	if s.Err != nil {
 		return
 	}
 	s.takeOverFiles()
@@ -58,7 +59,8 @@ func (s *Sim) playFiles() {
 	s.asChecker(func(x *workload.Script) { s.files.Finish(x.Client.Cell, s.room == 0) })
 	index := s.meta.view().FileSystems()[0]
 	empty := func() bool { return len(s.meta.view().DataVolumes(index.ID)) == 0 }
-	if s.Run(s.Now+settleLimit, empty); !empty() {
+	s.Run(s.Now+settleLimit, empty)
+	if !empty() {
 		s.Fail("F-end: an empty file system keeps %d data volumes and %d snapshots", len(s.meta.view().DataVolumes(index.ID)),
 			len(slices.Collect(s.meta.view().NewestFirst(index.ID))))
 	}
@@ -82,7 +84,8 @@ func (s *Sim) createFileSystem(g layout.Geometry) {
 	}
 	var result *state.Result
 	s.meta.submit(state.CreateVolume{ID: 1, Name: filework.Name, SizeBytes: files.IndexVolumeBytes, Geometry: g, FileSystem: fs}, func(r state.Result) { result = &r })
-	if s.Run(s.Now+time.Minute, func() bool { return result != nil }); result == nil || result.Err != nil {
+	s.Run(s.Now+time.Minute, func() bool { return result != nil })
+	if result == nil || result.Err != nil {
 		s.Fail("create the file system: %+v", result)
 	}
 	s.meta.elect(s.meta.leader) // a term that begins with a file system starts name servers
@@ -173,7 +176,8 @@ func (c *chunkServer) startNameServer(q *filespb.StartNameServerRequest) error {
 	}
 	s, n := c.s, &nameServer{secret: binary.LittleEndian.AppendUint64(nil, c.s.Rand.Uint64())}
 	s.Note("name server starts", uint64(c.number))
-	if c.names = n; s.newestHost != nil {
+	c.names = n
+	if s.newestHost != nil {
 		s.Rare("a name server replaced")
 	}
 	s.newestHost = c
@@ -210,7 +214,8 @@ type expiries struct {
 func (expiries) Enabled(context.Context, slog.Level) bool { return true }
 
 func (e expiries) Handle(_ context.Context, r slog.Record) error {
-	if e.s.Note(r.Message); r.Message == "a node's session has expired" {
+	e.s.Note(r.Message)
+	if r.Message == "a node's session has expired" {
 		r.Attrs(func(session slog.Attr) bool {
 			e.s.files.SessionExpired(session.Value.Any().(files.Session))
 			return false

@@ -175,7 +175,8 @@ func (r *metaReplica) catchUp(n int) (last state.Result) {
 			s.Fail("%v", err)
 			return last
 		}
-		if last = result.(state.Result); r.applied > s.seen {
+		last = result.(state.Result)
+		if r.applied > s.seen {
 			cmd, _ := state.Decode(entry) // Apply has decoded it
 			s.seen = r.applied
 			s.committed(cmd, &last, r.machine.View())

@@ -142,7 +142,8 @@ type cutStore struct {
 }
 
 func (s cutStore) under(call func() error) error {
-	if s.c.waitHang(s.rt); !s.rt.Alive() {
+	s.c.waitHang(s.rt)
+	if !s.rt.Alive() {
 		return errs.New(errs.Canceled, "", "the server is no more")
 	}
 	err := s.c.underCut(true, call)

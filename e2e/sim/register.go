@@ -25,7 +25,8 @@ const (
 func (c *chunkServer) ask(request proto.Message, done func(any, error)) {
 	c.s.metaCall(context.Background(), &c.Process, c.leader, request, func(r any, err error) {
 		if moved, ok := err.(simclient.NotLeader); ok {
-			if c.leader = (c.leader + 1) % metaServers; moved.Leader >= 0 {
+			c.leader = (c.leader + 1) % metaServers
+			if moved.Leader >= 0 {
 				c.leader = moved.Leader
 			}
 		}

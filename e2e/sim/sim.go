@@ -165,7 +165,8 @@ func (s *Sim) close() {
 // build makes the cell: metadata servers, chunk servers, volumes, clients.
 func (s *Sim) build() {
 	s.stores = disk.Kind{Mode: disk.Mode(s.Rand.IntN(int(disk.Modes))), Pebble: s.Chance(pebbles)}
-	if s.Blocks = smallVolume; s.Chance(100) {
+	s.Blocks = smallVolume
+	if s.Chance(100) {
 		s.Blocks = largeVolume
 	}
 	if s.Chance(linears) {
@@ -209,7 +210,8 @@ func (s *Sim) build() {
 func (s *Sim) setUp() {
 	lengths := [...]layout.ShardOffset{64 << 10, 128 << 10, 512 << 10, 2 << 20}
 	length := lengths[s.Rand.IntN(len(lengths))]
-	if s.scale = 1; length <= 128<<10 && !s.habits.full && s.Chance(smallDevices) {
+	s.scale = 1
+	if length <= 128<<10 && !s.habits.full && s.Chance(smallDevices) {
 		s.scale = 16
 	}
 	s.habits.rows = layout.Blocks(min(int64(length), layout.MaxUnit))
@@ -226,7 +228,8 @@ func (s *Sim) setUp() {
 		s.parity = min(s.parity, int(g.M))
 		return g
 	}
-	if s.parity = layout.MaxParity; s.files != nil {
+	s.parity = layout.MaxParity
+	if s.files != nil {
 		s.createFileSystem(draw())
 	} else {
 		s.createVolumes(draw)

@@ -48,7 +48,8 @@ func countUnderLocks(w *worker) {
 			f.name = rangeCounters
 		}
 		f.fd = w.openFile(f.name, unix.O_RDWR)
-		if f.mapped = w.mapFile(f.fd, counterFileBytes(0)); f.mapped == nil {
+		f.mapped = w.mapFile(f.fd, counterFileBytes(0))
+		if f.mapped == nil {
 			return
 		}
 		for left := w.rand.IntN(visitsPerSession); left >= 0; left-- {

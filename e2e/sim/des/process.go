@@ -20,7 +20,8 @@ func (p *Process) Now() time.Duration { return max(p.Loop.Now+p.Skew, p.stopped)
 
 // StopClock stops the clock and the timers for d.
 func (p *Process) StopClock(d time.Duration) {
-	if p.stopped = p.Now(); p.behind() == 0 {
+	p.stopped = p.Now()
+	if p.behind() == 0 {
 		p.Skew, p.missed = p.Skew-d, p.missed+d
 	}
 }

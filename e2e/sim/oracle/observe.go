@@ -90,7 +90,8 @@ func (o *Oracle) Committed(cmd state.Command, r *state.Result, view *state.View)
 	}
 	switch c := cmd.(type) {
 	case state.AcquireLease:
-		if o.leaseTaken(r); c.Hidden {
+		o.leaseTaken(r)
+		if c.Hidden {
 			o.Rare("a purged branch leased")
 		}
 	case state.CompactSnapshots:

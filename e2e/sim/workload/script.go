@@ -274,7 +274,8 @@ func (x *Script) Overwrite(h *oracle.History, blocks int) {
 		oracle.Fill(data, h.Stamp, first, uint64(number))
 		x.submitted(hd, from, count, false, func(done func(error)) error {
 			return v.Write(first, data, false, func(err error) {
-				if done(err); err != nil {
+				done(err)
+				if err != nil {
 					s.Fail("space: a write to volume %d that fits is refused: %v", h.ID, err)
 				}
 			})

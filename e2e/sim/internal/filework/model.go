@@ -83,7 +83,8 @@ type ack struct {
 
 func (m *Model) file(inode files.Inode) *history {
 	if m.files[inode] == nil {
-		if m.files[inode] = (&history{}); !m.Cache {
+		m.files[inode] = &history{}
+		if !m.Cache {
 			m.wrote(inode, nil)
 		}
 	}
@@ -160,7 +161,8 @@ func (m *Model) step(state, input, output any) (bool, any) {
 	case old == 0:
 		want = syscall.ENOENT
 	case c.op == lookup:
-		if names[c.name] = got.inode; old != unknownInode && old != got.inode {
+		names[c.name] = got.inode
+		if old != unknownInode && old != got.inode {
 			return false, state
 		}
 	case c.op == rename:
