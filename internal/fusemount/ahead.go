@@ -150,7 +150,8 @@ func (a *readAhead) take(ctx context.Context, key chunkKey) *chunk {
 	resume := iotimeout.Pause(ctx) // the prefetch has its own timeout, and may wait for the volume's limit
 	select {
 	case <-c.done:
-		if resume(c.err != nil); c.err == nil {
+		resume(c.err != nil)
+		if c.err == nil {
 			return c
 		}
 	case <-ctx.Done():
@@ -165,7 +166,8 @@ func (a *readAhead) release(c *chunk, read int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c.users--
-	if c.unread -= read; c.users == 0 && c.unread <= 0 {
+	c.unread -= read
+	if c.users == 0 && c.unread <= 0 {
 		delete(a.chunks, c.key)
 		a.buffers.Put(c.buf)
 	}

@@ -130,7 +130,8 @@ func ParseGeometry(text string) (g Geometry, _ error) {
 	k, m, _ := strings.Cut(text, "+")
 	data, badK := strconv.ParseUint(strings.TrimSpace(k), 10, 8)
 	parity, badM := strconv.ParseUint(strings.TrimSpace(m), 10, 8)
-	if g = (Geometry{K: uint8(data), M: uint8(parity)}); badK != nil || badM != nil || !g.Valid() {
+	g = Geometry{K: uint8(data), M: uint8(parity)}
+	if badK != nil || badM != nil || !g.Valid() {
 		return g, fmt.Errorf("%.20q is not a geometry such as 4+2, with 1 to %d data and 1 to %d parity shards", text, MaxData, MaxParity)
 	}
 	return g, nil

@@ -172,8 +172,11 @@ func (s *socket) peek() (byte, error) {
 			n, _, failed = unix.Recvfrom(int(fd), first, unix.MSG_PEEK|unix.MSG_DONTWAIT)
 			return failed != unix.EAGAIN
 		})
-	} else if n, err = s.Conn.Read(first); n == 1 {
-		s.ahead = first
+	} else {
+		n, err = s.Conn.Read(first)
+		if n == 1 {
+			s.ahead = first
+		}
 	}
 	if err == nil && n != 1 {
 		err = net.ErrClosed

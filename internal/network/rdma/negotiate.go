@@ -97,8 +97,11 @@ func (h *Host) Offer(l Link, server string, retry bool) (c *Conn, why *Fallback,
 	var answer message
 	if l.Messages == nil {
 		why = fallback(NotOffered, "the server's release has no RDMA support")
-	} else if c, answer, err = h.offer(l, server, retry); c == nil {
-		why = answer.Fallback
+	} else {
+		c, answer, err = h.offer(l, server, retry)
+		if c == nil {
+			why = answer.Fallback
+		}
 	}
 	if err != nil && why == nil {
 		return nil, nil, err
