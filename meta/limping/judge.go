@@ -153,8 +153,9 @@ func (j *Judge) compare(m Measure, others []Measure) (text string, slow, quick b
 		name string
 		of   func(Measure) time.Duration
 	}{{"reads", func(m Measure) time.Duration { return m.Read }}, {"writes", func(m Measure) time.Duration { return m.Write }}} {
-		own, median, ok := kind.of(m), time.Duration(0), false
-		if median, ok = middle(others, kind.of); own == 0 || !ok {
+		own := kind.of(m)
+		median, ok := middle(others, kind.of)
+		if own == 0 || !ok {
 			quick = quick && own < j.limits.Slow
 			continue
 		}

@@ -139,7 +139,9 @@ func (d *Device) domain(l level) domain {
 		if !more || i == l {
 			break
 		}
-		if rest, end = after, end+1; i+1 == domainLevels-1 {
+		rest = after
+		end++ // for the slash
+		if i+1 == domainLevels-1 {
 			return domain{path: d.Domain}
 		}
 	}

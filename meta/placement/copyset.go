@@ -129,7 +129,8 @@ func (sets *copysets) repair(g group, of []int, usable func(int) bool) []int {
 	fit, order := slices.DeleteFunc(slices.Clone(g.members), unusable), sets.orders[g.order]
 	for i := range order {
 		if d := order[(g.from+i)%len(order)]; usable(d) && !sharesDomain(fit, d, of) {
-			if fit = append(fit, d); len(fit) == len(g.members) {
+			fit = append(fit, d)
+			if len(fit) == len(g.members) {
 				return fit
 			}
 		}

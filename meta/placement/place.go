@@ -143,7 +143,8 @@ func (p *Placer) Spares(held uint64) bool {
 	var free uint64
 	for i := range p.c.Devices {
 		if d := &p.c.Devices[i]; d.takes() {
-			if free += d.free(layout.ForData); held < free/spareShare {
+			free += d.free(layout.ForData)
+			if held < free/spareShare {
 				return true
 			}
 		}

@@ -118,7 +118,8 @@ func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
 	for try := 0; try < substituteTries && len(fit) < substituteSample; try++ {
 		i := p.draw(rnd)
 		if len(req.Only) > 0 {
-			if i, ok = p.position(req.Only[rnd.Uint64()%uint64(len(req.Only))]); !ok {
+			i, ok = p.position(req.Only[rnd.Uint64()%uint64(len(req.Only))])
+			if !ok {
 				continue
 			}
 		}

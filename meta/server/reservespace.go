@@ -60,7 +60,8 @@ func (p spaceService) describe(ref state.VolumeRef) (*pb.VolumeSpaceReply, error
 func (s *Server) setReserved(ctx context.Context, ref state.VolumeRef, reserve bool) error {
 	return s.changeSettings(ctx, ref, func(view *state.View, v *state.Volume, settings *space.Settings) error {
 		was := settings.Reserved
-		if settings.Reserved = reserve; was || !reserve {
+		settings.Reserved = reserve
+		if was || !reserve {
 			return nil
 		}
 		if err := v.NotInFileSystem("reserve space"); err != nil {

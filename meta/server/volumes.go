@@ -107,7 +107,8 @@ func (s *Server) ListVolumes(ctx context.Context, r *pb.ListVolumesRequest) (*pb
 		if more {
 			after = page[len(page)-1].Tenant + "/" + page[len(page)-1].Name
 		}
-		if page = slices.DeleteFunc(page, func(v state.Volume) bool { return v.IsData() }); len(page) > 0 || !more {
+		page = slices.DeleteFunc(page, func(v state.Volume) bool { return v.IsData() })
+		if len(page) > 0 || !more {
 			return &pb.ListVolumesReply{Volumes: s.status.Volumes(view, page), More: more}, nil
 		}
 	}

@@ -257,7 +257,8 @@ func (a *allocation) refusal() error {
 	kind := errs.NoSpace
 	var last error
 	for _, id := range slices.Sorted(maps.Keys(a.failed)) {
-		if last = a.failed[id]; errs.KindOf(last) != errs.NoSpace {
+		last = a.failed[id]
+		if errs.KindOf(last) != errs.NoSpace {
 			kind = errs.Unavailable
 		}
 	}

@@ -136,7 +136,10 @@ func (s *Service) keep(ctx context.Context, key string, g grant) error {
 		for key, old := range grants.All(tx, "") {
 			if old.expired() {
 				grants.Delete(tx, key)
-			} else if live++; live >= maxGrants {
+				continue
+			}
+			live++
+			if live >= maxGrants {
 				return tooManyTokens()
 			}
 		}

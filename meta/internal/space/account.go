@@ -136,7 +136,9 @@ func branches(view *state.View, name string) iter.Seq[*state.Volume] {
 				var page []state.Volume
 				page, more = next(last)
 				for i := range page {
-					if last = &page[i]; (name == "" || last.Tenant == name) && !yield(last) {
+					last = &page[i]
+					wanted := name == "" || last.Tenant == name
+					if wanted && !yield(last) {
 						return
 					}
 				}

@@ -18,7 +18,8 @@ func (rp *Reporter) damage(view *state.View) (d damage) {
 
 // addHealth adds to a volume's description how missing shards affect it and its snapshots.
 func (rp *Reporter) addHealth(view *state.View, d damage, v *state.Volume, out *pb.Volume) {
-	switch rp.addLoss(view, d.lost, v, out); {
+	rp.addLoss(view, d.lost, v, out)
+	switch {
 	case len(d.lost.Of(v)) > 0:
 		out.Health = "lost"
 	case len(d.atRisk.Of(v)) > 0:

@@ -92,7 +92,8 @@ func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 			d.Total, d.Used, d.Reserved = stats.Total, stats.Used, stats.Reserved
 		}
 		dev := wire.DeviceOut(&d)
-		if dev.Note = rp.Alive.Refusal(id); dev.Note == "" && d.State == state.DeviceLimping {
+		dev.Note = rp.Alive.Refusal(id)
+		if dev.Note == "" && d.State == state.DeviceLimping {
 			_, dev.Note = rp.Slow.Slow(&d)
 		}
 		if why, _ := rp.Prober.Refusing(&d); dev.Note == "" && why != "" {

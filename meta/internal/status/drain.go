@@ -82,7 +82,9 @@ func (rp *Reporter) MayMaintain(view *state.View, server *state.Server, atRisk b
 		return errs.New(errs.Conflict, "", "%s would be unreadable while the server is down", names(view, list)).WithHint("%s", hint)
 	}
 	if list := beyond(1); len(list) > 0 && !atRisk {
-		if hint += "; or "; others == "" && len(volumesOn(view, server.Devices, func(seg *state.Segment) bool { return seg.Geometry.M == 1 })) > 0 {
+		hint += "; or "
+		singleParity := func(seg *state.Segment) bool { return seg.Geometry.M == 1 }
+		if others == "" && len(volumesOn(view, server.Devices, singleParity)) > 0 {
 			hint = "give volumes with one parity shard another with `strake volume set --k K --m 2`, "
 		}
 		return errs.New(errs.Conflict, "", "%s would have no redundancy while the server is down", names(view, list)).

@@ -33,7 +33,8 @@ func (rp *Reporter) Tenant(view *state.View, tenant string) *pb.StatusReply {
 
 	foreign := func(one condition) bool { return one.tenant != tenant }
 	more := slices.ContainsFunc(all.problems, foreign)
-	if c.problems = append(c.problems, slices.DeleteFunc(all.problems, foreign)...); more {
+	c.problems = append(c.problems, slices.DeleteFunc(all.problems, foreign)...)
+	if more {
 		c.problem("", "the cell needs an administrator's attention\nsee the health of your volumes: strake volume ls")
 	}
 	for i, p := range c.problems {

@@ -48,7 +48,8 @@ func VolumeOut(view *state.View, v *state.Volume) *pb.Volume {
 		index, _ := view.Volume(v.FileSystem.Of)
 		out.HoldsFiles = !index.FileSystem.Cache
 	}
-	if out.FileSystemBytes = v.FileSystem.Bytes; v.IsIndex() {
+	out.FileSystemBytes = v.FileSystem.Bytes
+	if v.IsIndex() {
 		for _, data := range view.DataVolumes(v.ID) {
 			out.StoredBytes, out.ReservedBytes = out.StoredBytes+data.StoredBytes, out.ReservedBytes+data.ReservedBytes
 		}

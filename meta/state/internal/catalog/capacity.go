@@ -40,7 +40,8 @@ func (t *Tables) width(tier layout.Tier) (n int, what string) {
 		usable, alive := 0, 0
 		for _, id := range s.Devices {
 			if d, _ := t.Devices.Get(id); d.State != DeviceDead {
-				if alive++; d.Tier == tier {
+				alive++
+				if d.Tier == tier {
 					usable++
 				}
 			}

@@ -220,7 +220,8 @@ func (v *View) LostWithAHost(hostOf map[layout.DeviceID]int) (segments LostSegme
 			if !ok {
 				continue
 			}
-			if shards[host]++; shards[host] > s.Geometry.M && v.Needed(s) {
+			shards[host]++
+			if shards[host] > s.Geometry.M && v.Needed(s) {
 				hosts[host], exposed = true, true
 			}
 		}

@@ -293,7 +293,8 @@ func (v *View) TagsByDigest(tenant, volume string, digest []byte) (found []Froze
 	family := layout.VolumeID(0)
 	if volume != "" {
 		of, _ := v.VolumeByName(tenant, volume)
-		if family = of.FamilyID(); family == 0 {
+		family = of.FamilyID()
+		if family == 0 {
 			return nil
 		}
 	}

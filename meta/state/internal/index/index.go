@@ -170,8 +170,11 @@ func (x Set) Equal(o Set) bool {
 		if r.gaps != "" {
 			gap, end := gapAt(r.gaps, 0)
 			r.first, r.gaps = r.first+gap, r.gaps[end:]
-		} else if more = theirs.Next(); more {
-			r = theirs.Item()
+		} else {
+			more = theirs.Next()
+			if more {
+				r = theirs.Item()
+			}
 		}
 	}
 	return !more
