@@ -1,6 +1,7 @@
 package filesystems
 
 import (
+	"errors"
 	"os"
 	"runtime"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/skiptest"
 )
@@ -17,6 +19,20 @@ import (
 // A thread whose stat finds that a file has grown zeroes the rest of the last page. Here it first has to wait for a read of that
 // page, and a write gets the page before it.
 func TestAStatThatFindsANewSizeDoesNotZeroAWrite(t *testing.T) {
+	t.Run("alone", func(t *testing.T) { raceStatAndWrite(t, func(*os.File) {}) })
+
+	// A call that fails does not raise the kernel's size, and the mount must not think that it has.
+	t.Run("after a failed fallocate", func(t *testing.T) {
+		raceStatAndWrite(t, func(f *os.File) {
+			if err := unix.Fallocate(int(f.Fd()), 0, 0, files.MaxFileBytes+1); !errors.Is(err, unix.EFBIG) {
+				t.Fatalf("got %v, want EFBIG", err)
+			}
+		})
+	})
+}
+
+// raceStatAndWrite calls prepare on the open file before another node extends it.
+func raceStatAndWrite(t *testing.T, prepare func(*os.File)) {
 	r, page := newRig(t, 0), os.Getpagesize()
 	r.appendElsewhere("file", strings.Repeat(".", page)+"first ")
 	f, err := os.OpenFile(r.dir+"/file", os.O_RDWR, 0)
@@ -25,6 +41,7 @@ func TestAStatThatFindsANewSizeDoesNotZeroAWrite(t *testing.T) {
 	lastPage, err := unix.Mmap(int(f.Fd()), int64(page), page, unix.PROT_READ, unix.MAP_SHARED)
 	must(t, err)
 	defer unix.Munmap(lastPage)
+	prepare(f)
 	r.appendElsewhere("file", "second ")
 	grownSize := page + len("first second ")
 

@@ -36,11 +36,21 @@ func (in *inode) writesThroughPages() bool {
 	return slices.ContainsFunc(in.writers, func(h *handle) bool { return !h.direct })
 }
 
-// extended records that the kernel makes a file at least so long by itself.
-func (c *inodes) extended(in *inode, size uint64) {
+// extended records that the kernel makes a file at least so long by itself. It returns the size that was recorded before.
+func (c *inodes) extended(in *inode, size uint64) (former uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	in.kernelSize = max(in.kernelSize, size)
+	former = in.kernelSize
+	in.kernelSize = max(former, size)
+	return former
+}
+
+// extendedOnlyTo takes back what extended has recorded beyond size, after a write that failed or was short.
+// A size that is too small only costs a refresh, but one that is too large would skip a refresh that is needed.
+func (c *inodes) extendedOnlyTo(in *inode, size uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in.kernelSize = min(in.kernelSize, size)
 }
 
 // resized records the reply to SETATTR, which the kernel always applies, and while no write is in flight.

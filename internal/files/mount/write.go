@@ -17,7 +17,8 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		f.writeBack(h, data, in.Offset)
 		return uint32(len(data)), fuse.OK
 	}
-	f.inodes.extended(h.inode, in.Offset+uint64(len(data)))
+	// The size is recorded first, so that a stat does not take this write for another node's and wait for a refresh.
+	formerSize := f.inodes.extended(h.inode, in.Offset+uint64(len(data)))
 	var n int
 	status := f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
 		if in.Flags&syscall.O_DIRECT != 0 || h.direct {
@@ -34,6 +35,12 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 	f.recordFile(h.inode)
 	if status != fuse.OK && n > 0 && n < len(data) { // the kernel must learn how far the file has grown
 		status = fuse.OK
+	}
+	switch {
+	case status != fuse.OK:
+		f.inodes.extendedOnlyTo(h.inode, formerSize)
+	case n < len(data):
+		f.inodes.extendedOnlyTo(h.inode, max(formerSize, in.Offset+uint64(n)))
 	}
 	return uint32(n), status
 }
@@ -112,8 +119,12 @@ func (f *fileSystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 		if in.Mode != 0 {
 			return nil
 		}
-		f.inodes.extended(h.inode, in.Offset+in.Length)
 		defer f.recordFile(h.inode)
-		return h.Extend(ctx, in.Offset+in.Length)
+		size := in.Offset + in.Length
+		if err := h.Extend(ctx, size); err != nil {
+			return err
+		}
+		f.inodes.extended(h.inode, size)
+		return nil
 	})
 }
