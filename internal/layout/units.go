@@ -1,5 +1,7 @@
 package layout
 
+import "time"
+
 // Block and byte measures. A volume's address space is counted in blocks, a
 // shard in bytes.
 type (
@@ -38,6 +40,9 @@ const (
 	MinVolumeBytes = BlockSize
 	MaxVolumeBytes = 1 << 60
 )
+
+// MaxEmergency bounds the time for which the emergency reserve is released.
+const MaxEmergency = 24 * time.Hour
 
 // Blocks gives the number of blocks that n bytes need, rounded up.
 func Blocks(n int64) BlockCount { return BlockCount((n + BlockSize - 1) / BlockSize) }

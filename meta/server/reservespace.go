@@ -15,9 +15,6 @@ import (
 	"strake/proto/pb"
 )
 
-// maxEmergency bounds the time for which the emergency reserve is released.
-const maxEmergency = 24 * time.Hour
-
 // version10 stands for any change of the tables about space, in a version check.
 var version10 = state.UpdateTables{Needs: 10}
 
@@ -34,8 +31,8 @@ func (p spaceService) ReserveSpace(ctx context.Context, r *pb.ReserveSpaceReques
 }
 
 func (p spaceService) ReleaseEmergencyReserve(ctx context.Context, r *pb.ReleaseEmergencyReserveRequest) (*pb.VolumeSpaceReply, error) {
-	if r.GetSeconds() > uint64(maxEmergency/time.Second) {
-		return nil, errs.New(errs.InvalidArgument, "", "the emergency reserve can be released for at most %s", layout.DurationText(maxEmergency))
+	if r.GetSeconds() > uint64(layout.MaxEmergency/time.Second) {
+		return nil, errs.New(errs.InvalidArgument, "", "the emergency reserve can be released for at most %s", layout.DurationText(layout.MaxEmergency))
 	}
 	ref := wire.RefIn(r.GetTenant(), r.GetName(), 0)
 	err := p.s.changeSettings(ctx, ref, func(view *state.View, v *state.Volume, s *space.Settings) error {

@@ -78,11 +78,16 @@ func errStored(op, name string, record tenant.Record, a Account) *errs.Error {
 		{a.Live, "delete files (on a disk, then run fstrim), remove volumes with --now"},
 	} {
 		if way.bytes > 0 {
-			ways = append(ways, way.text+", ")
+			ways = append(ways, way.text)
 		}
 	}
+	raise := fmt.Sprintf("have the quota raised: strake tenant set %s --quota-stored SIZE", name)
+	if len(ways) > 0 {
+		raise = "or " + raise
+	}
+	ways = append(ways, raise)
 	return errs.OverQuota.Mark(errs.New(errs.NoSpace, op, "tenant %s stores %s with parity (%v), and %s", name, layout.SizeText(a.Total()), a, limitText(record)).
-		WithHint("%sor have the quota raised: strake tenant set %s --quota-stored SIZE", strings.Join(ways, ""), name))
+		WithHint("%s", strings.Join(ways, ", ")))
 }
 
 func limitText(r tenant.Record) string {

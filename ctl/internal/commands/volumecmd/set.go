@@ -32,7 +32,8 @@ type settings struct {
 }
 
 const setHelp = `Change the settings that are given. If one of several cannot be changed, the command stops, and its
-error says which were changed and which were not.
+error says which were changed and which were not. Two commands that change one volume at the same
+time may each win for some of the settings.
 
 The class and the limits also cover the volume's snapshots and tags, and reach open handles within a
 second. A handle that was opened with a class of its own keeps that. A limit is for the reads and writes
@@ -62,13 +63,18 @@ func (a *app) volumeSet() *cobra.Command {
 				args[0] = a.AsAdministrator(args[0])
 			}
 			return a.WithVolume(cmd.Context(), "set volume", args[0], func(ctx context.Context, cell *client.Cell) error {
-				v, err := s.apply(ctx, cell, args[0], given)
-				warnings := v.Warnings
-				if err == nil && s.wait {
-					v, err = a.awaitReshape(ctx, cell, v)
-				}
-				if v.Warnings = warnings; err != nil {
+				changes := s.changes(ctx, cell, args[0], given)
+				v, err := applyChanges(changes)
+				if err != nil {
 					return err
+				}
+				if s.wait {
+					warnings := v.Warnings
+					v, err = a.awaitReshape(ctx, cell, v)
+					if err != nil {
+						return errs.Wrap(err, "changed %s", flagsText(changes))
+					}
+					v.Warnings = warnings
 				}
 				return a.Print(v, func(w io.Writer) {
 					volumePairs(w, v)
@@ -91,13 +97,17 @@ func (a *app) volumeSet() *cobra.Command {
 }
 
 func (s *settings) check(given func(flag string) bool) error {
-	switch s.class = strings.TrimSpace(s.class); {
+	s.class = strings.TrimSpace(s.class)
+	switch {
 	case !slices.ContainsFunc([]string{"class", "limit", "limit-iops", "reserve-space", "emergency-reserve", "k", "m"}, given):
 		return cli.Usagef("nothing to change: give --class, --limit, --limit-iops, --k and --m, --reserve-space or --emergency-reserve")
 	case s.class == "" && given("class"):
 		return cli.Usagef("--class is empty; `strake class ls` lists the classes")
 	case given("k") != given("m"):
 		return cli.Usagef("--k and --m must be given together, e.g. --k 4 --m 2")
+	case s.emergency < 0 || s.emergency > layout.MaxEmergency:
+		return errs.New(errs.InvalidArgument, "set volume", "invalid --emergency-reserve %v", s.emergency).
+			WithHint("give a time of up to 24h, or 0 to end the use of the reserve")
 	}
 	return checkVolume("set volume", layout.MinVolumeBytes, s.geometry.K, s.geometry.M, given("k"))
 }
@@ -180,29 +190,37 @@ func (s *settings) changes(ctx context.Context, cell *client.Cell, name string, 
 	add([]string{"emergency-reserve"}, func() (client.VolumeInfo, error) {
 		return cell.ReleaseEmergencyReserve(ctx, name, s.emergency)
 	})
-	add([]string{"reserve-space"}, func() (client.VolumeInfo, error) {
-		return cell.ReserveSpace(ctx, name, s.reserve)
-	})
+	// A reservation ends before the geometry changes, and begins after it, so that only the final combination must fit.
+	reserve := func() (client.VolumeInfo, error) { return cell.ReserveSpace(ctx, name, s.reserve) }
+	if !s.reserve {
+		add([]string{"reserve-space"}, reserve)
+	}
 	add([]string{"k", "m"}, func() (client.VolumeInfo, error) {
 		v, err := cell.SetGeometry(ctx, name, s.geometry)
 		return v, overcommitHint(err, s.geometry.Overcommit)
 	})
+	if s.reserve {
+		add([]string{"reserve-space"}, reserve)
+	}
 	return list
 }
 
-// apply makes the changes, and stops at the first that fails. It undoes nothing, because that could
-// fail too. If there are several changes, the error says what became of each.
-func (s *settings) apply(ctx context.Context, cell *client.Cell, name string, given func(flag string) bool) (v client.VolumeInfo, err error) {
-	changes := s.changes(ctx, cell, name, given)
+// applyChanges makes the changes, and stops at the first that fails. It undoes nothing, because that could
+// fail too. If several flags were given, the error says what became of each.
+func applyChanges(changes []change) (v client.VolumeInfo, err error) {
+	severalFlags := len(changes) > 1 || len(changes[0].flags) > 1
+	var warnings []string
 	for i, c := range changes {
 		v, err = c.apply()
-		if err != nil && len(changes) > 1 {
+		if err != nil && severalFlags {
 			return v, errs.Wrap(err, "%s", outcomeText(changes, i, err))
 		}
 		if err != nil {
 			return v, err
 		}
+		warnings = append(warnings, v.Warnings...)
 	}
+	v.Warnings = warnings
 	return v, nil
 }
 
