@@ -219,3 +219,19 @@ func TestSimultaneousStartsShareOnePrivateAgent(t *testing.T) {
 	expect(t, "cache show", 1, "the agent has no cache")
 	must(t, syscall.Kill(conn.Agent.PID, syscall.SIGKILL))
 }
+
+func TestASignalStopsADaemonThatWaitsForItsConfiguration(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "config")
+	must(t, syscall.Mkfifo(path, 0o600))
+	daemon := process("agent", "serve", "--config", path)
+	var stderr bytes.Buffer
+	daemon.Stderr = &stderr
+	must(t, daemon.Start())
+	pipe, err := os.OpenFile(path, os.O_WRONLY, 0) // This returns once the daemon has opened the other end.
+	must(t, err)
+	defer pipe.Close()
+	must(t, daemon.Process.Signal(syscall.SIGTERM))
+	if err := daemon.Wait(); !strings.Contains(stderr.String(), "stopped by SIGTERM") {
+		t.Errorf("the daemon ended with %v: %s", err, &stderr)
+	}
+}

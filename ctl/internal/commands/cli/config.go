@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"strake/ctl/hostio"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/layout"
@@ -58,7 +60,7 @@ type config struct {
 func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) {
 	getenv := func(name string) string { return variableText(lookup(name)) }
 	c := config{from: map[string]string{}, all: map[string]string{}}
-	values, err := c.read(cmd.Flags(), getenv)
+	values, err := c.read(cmd.Context(), cmd.Flags(), getenv)
 	// Some commands have a --tenant of their own, with another meaning. Others go on after err.
 	c.Tenant = strings.TrimSpace(c.choose(cmd.Root().PersistentFlags(), getenv, "tenant", values.Tenant, ""))
 	if err != nil {
@@ -98,7 +100,7 @@ func (c *config) ProcessClass() string {
 
 // read reads the configuration file. One that was asked for must exist; the
 // default one may be missing.
-func (c *config) read(flags *pflag.FlagSet, getenv func(string) string) (fileValues, error) {
+func (c *config) read(ctx context.Context, flags *pflag.FlagSet, getenv func(string) string) (fileValues, error) {
 	path, asked := defaultConfig, false
 	if v := getenv("STRAKE_CONFIG"); v != "" {
 		path, asked = v, true
@@ -109,11 +111,13 @@ func (c *config) read(flags *pflag.FlagSet, getenv func(string) string) (fileVal
 	var values fileValues
 	var unknown []string
 	var err error
-	c.text, err = configText(path, getenv)
+	c.text, err = hostio.Await(ctx, func() (string, error) { return configText(path, getenv) }) // It may be a pipe.
 	if err == nil {
 		values, unknown, err = decodeConfig(c.text)
 	}
 	switch {
+	case Interrupted(ctx, err):
+		return values, errs.Wrap(err, "read configuration %s", path)
 	case errors.Is(err, fs.ErrNotExist) && !asked:
 		return values, nil
 	case errors.Is(err, fs.ErrNotExist):
