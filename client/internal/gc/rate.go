@@ -75,7 +75,8 @@ func (c *Collector) wroteWithin(d time.Duration) bool {
 	return !c.writes.changed.IsZero() && now.Sub(c.writes.changed) < d
 }
 
-// limiter spreads bytes over time. Idle time earns no credit.
+// limiter spreads bytes over time. Idle time earns no credit. It is no token bucket, because it charges
+// each wait at the rate of that moment, and a bucket would pay an old debt at a new rate.
 type limiter struct{ next time.Time }
 
 // wait blocks until n more bytes are due at a rate in bytes a second.

@@ -91,7 +91,8 @@ func nextStep(s client.CellStatus, problems []finding) string {
 			break
 		}
 		if f.Advice != "" {
-			if problems[i].Advice = ""; len(problems) == 1 {
+			problems[i].Advice = "" // It is shown as the next step instead.
+			if len(problems) == 1 {
 				return f.Advice
 			}
 			return f.Text + "; " + f.Advice

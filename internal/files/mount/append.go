@@ -48,7 +48,9 @@ func (in *inode) bypassesPages(h *handle) bool {
 // for a buffered write also after a first, partial page.
 func mayContinue(in *fuse.WriteIn, direct bool) bool {
 	page, size := uint64(os.Getpagesize()), uint64(in.Size)
-	return size+page > fusemount.MaxRequest || !direct && size < page && (in.Offset+size)%page == 0
+	fillsRequest := size+page > fusemount.MaxRequest
+	endsPartialPage := !direct && size < page && (in.Offset+size)%page == 0
+	return fillsRequest || endsPartialPage
 }
 
 // appendBuffered appends a piece that the kernel has put into its pages. writtenBack is what the piece has waited for.
@@ -75,7 +77,8 @@ func (f *fileSystem) appendBuffered(ctx context.Context, h *handle, in *fuse.Wri
 
 // appendDirect appends a piece that has bypassed the kernel's pages.
 func (f *fileSystem) appendDirect(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
-	defer f.inodes.awaitEarlierPieces(ctx, h, in)()
+	done := f.inodes.awaitEarlierPieces(ctx, h, in)
+	defer done()
 	off, n, err := h.AppendPiece(ctx, node.Piece{Data: data, More: mayContinue(in, true)})
 	if err != nil {
 		return n, err

@@ -105,16 +105,18 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
 		defer f.recordFileByNumber(f.ids.inode(in.NodeId))
 		var a node.Attr
-		r, some := changesOf(f.ids.inode(in.NodeId), in)
+		r, setsAttributes := changesOf(f.ids.inode(in.NodeId), in)
 		size, resize := in.GetSize()
 		// The kernel leaves it to the mount to clear the set-user-ID bit. Before a write, it sends a request that sets nothing.
-		if in.Valid&fuse.FATTR_KILL_SUIDGID != 0 || !some && !resize {
-			some = f.addUnprivileged(r) || some
+		setsNothing := !setsAttributes && !resize
+		if in.Valid&fuse.FATTR_KILL_SUIDGID != 0 || setsNothing {
+			clearsBits := f.addUnprivileged(r)
+			setsAttributes = setsAttributes || clearsBits
 		}
 		if resize {
 			a, err = f.truncate(ctx, &in.SetAttrInCommon, size)
 		}
-		if err == nil && (some || !resize) {
+		if err == nil && (setsAttributes || !resize) {
 			a, err = f.fs.SetAttr(ctx, r)
 		}
 		if err == syscall.ESTALE { // the change came just before the removal

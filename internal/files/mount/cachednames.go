@@ -31,8 +31,9 @@ func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
 // replacing a link, and an open cannot tell which links its path has followed.
 func isLink(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFLNK }
 
-// listed is found for an entry of a listing that may be cached for so long. It reports false, and records nothing, if the
-// kernel may know more than the listing: a write through this mount changes the size without a call.
+// listed records an entry of a listing, as the method found does for a lookup. left is how much longer the kernel may cache it.
+// It reports false, and records nothing, if the kernel may know more than the listing: a write through this mount changes
+// the size without a call.
 func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ lifetimes, ok bool) {
 	if isLink(a) {
 		return lifetimes{}, false

@@ -64,7 +64,8 @@ func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
 	if lockFile == nil {
 		return nil
 	}
-	if !lockFile.sharedMemory.Swap(true) { // The database is new, and LMDB creates its lock file first.
+	wasMarked := lockFile.sharedMemory.Swap(true)
+	if !wasMarked { // The database is new, and LMDB creates its lock file first.
 		if err := f.takeSharedMemory(ctx, lockFile, node.WaitBriefly); err != nil {
 			lockFile.sharedMemory.Store(false)
 			return err

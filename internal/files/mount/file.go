@@ -68,7 +68,9 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (resul
 		tracked, _, _ := h.Copies()
 		source := content{h.Handle, in.ReadFlags&fuse.READ_LOCKOWNER == 0} // only direct reads have an owner
 		read := f.requests.Read
-		if generation == 0 || tracked || in.Flags&(syscall.O_DIRECT|syscall.O_ACCMODE) != 0 {
+		isStale := generation == 0
+		directOrWritable := in.Flags&(syscall.O_DIRECT|syscall.O_ACCMODE) != 0
+		if isStale || tracked || directOrWritable {
 			read = f.requests.ReadThrough
 		}
 		result, err = read(ctx, fusemount.File{ID: generation, Size: int64(a.Size), Source: source}, buf[:in.Size], int64(in.Offset))

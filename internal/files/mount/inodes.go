@@ -58,12 +58,14 @@ type inode struct {
 	changes   uint64
 	changedAt time.Time
 	reloads   uint64 // the node's count when the mount last looked, while there are writers
-	// These are the values that changes had when the mount last invalidated the attributes, when the kernel last had the
-	// exact size, and when it last dropped the pages.
-	invalidatedAt, sizeAt, pagesAt uint64
+	// The next three fields are not times, but earlier values of changes.
+	invalidatedAt uint64 // when the mount last invalidated the attributes
+	sizeAt        uint64 // when the kernel last had the exact size
+	pagesAt       uint64 // when the kernel last dropped the pages
 	// kernelSize is the size that the kernel has, unless it has discarded the last reply.
 	kernelSize uint64
-	// leased says that attributes got a lifetime since the last change, and staleLease that older ones may still have one.
+	// leased says that a reply since the last change has let the kernel cache the attributes.
+	// staleLease says that the kernel may still cache attributes from before that change.
 	leased, staleLease bool
 
 	handles []*handle

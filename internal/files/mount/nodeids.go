@@ -19,7 +19,7 @@ const firstAlias = 1 << 63
 // one during a lookup, which can fail (K7). Both reach the same inode, and stat shows its number for both.
 type nodeIDs struct {
 	mu      sync.Mutex // guards all below
-	aliases uint64     // how many have been handed out
+	aliases uint64     // the next alias, less firstAlias; each process of a mount starts a range of its own
 	byID    map[uint64]*heldDirectory
 	byInode map[files.Inode][]*heldDirectory
 	byPlace map[place]*heldDirectory

@@ -17,9 +17,9 @@ import (
 type handle struct {
 	*node.Handle
 	number uint64    // by which the kernel names it
-	opener uint32    // the thread
+	opener uint32    // the ID of the thread that opened the file
 	name   entryName // under which it was opened
-	flags  uint32    // of the open
+	flags  uint32    // the flags of that open
 	inode  *inode
 	// direct says that the kernel bypasses its pages for it, even without O_DIRECT.
 	direct bool
@@ -76,7 +76,8 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, 
 	if r := f.restarts.take(in.Pid, f.ids.inode(in.NodeId), name.name, access); r != nil {
 		return f.finishRestart(ctx, r, seen)
 	}
-	if seen.Mode == 0 { // A process that has crashed since has looked it up.
+	if seen.Mode == 0 {
+		// The mount has no attributes, because an earlier process answered the lookup and then crashed. Restart the open.
 		f.restarts.add(in.Pid, &restart{flags: access, ahead: openedAhead{inode: seen.Inode}})
 		return nil, syscall.ESTALE
 	}

@@ -106,6 +106,7 @@ func (f *fileSystem) carryOn(pending map[uint32][]*restart) {
 	f.refreshWrittenFiles()
 }
 
+// describeState returns what the next process needs. No request or task is running, so it reads f.killed and f.dirs without f.mu.
 func (f *fileSystem) describeState(pending map[uint32][]*restart) (s suspended, handles []*node.Handle) {
 	open := f.allHandles()
 	c := f.inodes

@@ -12,7 +12,8 @@ import (
 	"strake/internal/planted"
 )
 
-// This file has the calls for advisory locks, and locktable.go the state that they change. A lock's session is not set here.
+// This file has the calls for advisory locks, and locktable.go the state that they change.
+// The node leaves Lock.Session at 0, and the name server fills it in.
 
 // Wait says how long Lock waits for other holders.
 type Wait int
@@ -84,7 +85,10 @@ func (t *lockTable) lock(ctx context.Context, wanted grant, wait Wait) error {
 		}
 		switch {
 		case err == syscall.EBUSY && (wait != NoWait || !reply.Conflict.GetClosing()):
-		case err == syscall.EBUSY: // Its descriptors are closed one after another, but never the last.
+			// The conflict may end in a moment, so ask again.
+		case err == syscall.EBUSY:
+			// The holder's lock was still marked as closing after a whole poll, so it counts as held. That happens
+			// if the holder keeps closing descriptors of the file, but never its last one.
 			return syscall.EAGAIN
 		case err == syscall.EAGAIN && wait == WaitBriefly:
 			if err := pace.pause(ctx, reply.Holder, "inode", t.file.inode); err != nil {
@@ -111,7 +115,9 @@ func (h *Handle) TestLock(ctx context.Context, l locks.Lock) (conflict locks.Loc
 		conflict, found = locks.Conflict(slices.Values(table.held), l)
 		claimed := table.claimed
 		fs.mu.Unlock()
-		if found && !conflict.Closing || !found && claimed {
+		heldHere := found && !conflict.Closing
+		freeUnderClaim := !found && claimed
+		if heldHere || freeUnderClaim {
 			return conflict, found, nil
 		}
 		if err := table.giveUpClaim(ctx); err != nil {
@@ -133,7 +139,9 @@ func (h *Handle) TestLock(ctx context.Context, l locks.Lock) (conflict locks.Loc
 
 // CatchUp makes the handle read the newest version of which the node has heard.
 func (h *Handle) CatchUp(ctx context.Context) error {
-	if _, generation := h.Attr(); generation != 0 {
+	_, generation := h.Attr()
+	isCurrent := generation != 0
+	if isCurrent {
 		return nil
 	}
 	return h.f.fetch(ctx)

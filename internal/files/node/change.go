@@ -7,7 +7,8 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// change runs a change of the content, with busy and the file's write lock held. piece is the value for turn.piece.
+// change runs a change of the content, with busy and the file's write lock held.
+// piece is the length of an append that may continue in another call, and otherwise 0.
 func (h *Handle) change(ctx context.Context, piece int, change func() error) error {
 	f := h.f
 	if !h.write {

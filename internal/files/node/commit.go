@@ -88,7 +88,7 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 	if f.removed || !f.needsCommit(stage) {
 		return nil, f.removed
 	}
-	r = &filespb.Commit{Inode: uint64(f.inode), Keep: f.keep, Size: f.attr.Size, Stage: stage, Release: f.releasing != nil}
+	r = &filespb.Commit{Inode: uint64(f.inode), Keep: f.truncatedAt, Size: f.attr.Size, Stage: stage, Release: f.releasing != nil}
 	r.Deferred, r.Former = f.deferred.set, f.deferred.former
 	if f.touched {
 		r.Mtime = new(f.attr.Mtime)
@@ -104,7 +104,8 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 // needsCommit reports whether the name server has anything to learn at a stage. A cache shows a file only once it
 // knows that the file is closed, even if nothing was written. The caller holds mu.
 func (f *file) needsCommit(stage filespb.Commit_Stage) bool {
-	return f.changed || f.fs.cache && f.locked && stage > f.stage
+	cacheAwaitsStage := f.fs.cache && f.locked && stage > f.stage
+	return f.changed || cacheAwaitsStage
 }
 
 // flushVolumes makes the file's writes durable (F3), and returns positions that are past them.
@@ -156,7 +157,7 @@ func (f *file) clearChanges() {
 		f.fs.release(v)
 	}
 	f.grow(-f.growth)
-	f.changes = changes{keep: keepAll}
+	f.changes = changes{truncatedAt: keepAll}
 }
 
 // maintain commits a file that has been changed for a while. In a cache it only gives up overwritten blocks.

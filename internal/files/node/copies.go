@@ -36,7 +36,8 @@ const (
 type copies struct {
 	trackers int    // the handles through which copies can be changed; without any, nothing is recorded
 	last     uint64 // numbers the layers and the patches
-	// dropped is the number up to which the records are of copies that were dropped. It had the value expiring at expiringSince.
+	// The records that are numbered up to dropped belong to copies that the kernel has dropped. expiring is the value
+	// that dropped had at expiringSince. The records up to it are deleted lateWriteBack after that.
 	dropped, expiring uint64
 	expiringSince     time.Time
 	// layers holds what other nodes have replaced, oldest first. A copy has the oldest layer that covers it.
@@ -136,7 +137,9 @@ func (f *file) isDoubtful() bool {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	c := &f.copies
-	if c.trackers == 0 || f.locked || f.changed || f.removed || f.locks != nil && len(f.locks.held) > 0 {
+	holdsAdvisoryLock := f.locks != nil && len(f.locks.held) > 0
+	needsNoFetch := f.locked || f.changed || f.removed || holdsAdvisoryLock
+	if c.trackers == 0 || needsNoFetch {
 		return false
 	}
 	trust := min(max(c.confirmedAt.Sub(c.loadedAt)/10, minTrust), maxTrust)
@@ -272,7 +275,8 @@ func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
 	return h.change(ctx, 0, func() error {
 		defer f.mayBeCut(off + uint64(len(p)))
 		f.fs.mu.Lock()
-		p = p[:min(uint64(len(p)), f.attr.Size-min(f.attr.Size, off))]
+		untilEnd := f.attr.Size - min(f.attr.Size, off)
+		p = p[:min(uint64(len(p)), untilEnd)]
 		differ := f.copies.differ(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
 		f.fs.mu.Unlock()
 		if differ {
@@ -316,17 +320,18 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 // mergeWord puts into a word of the file the bytes in which a copy differs from what it held before. It fails if the two have
 // changed one byte differently, and the file alone another: the map may have stored that one too.
 func mergeWord(stored, before, copied []byte) (ok bool) {
-	var overlaps, mixes bool
+	var bothChangedAByte, onlyFileChangedAByte bool
 	for i := range stored {
 		differs := stored[i] != before[i] && stored[i] != copied[i]
 		if copied[i] == before[i] {
-			mixes = mixes || differs
+			onlyFileChangedAByte = onlyFileChangedAByte || differs
 		} else {
-			overlaps = overlaps || differs
+			bothChangedAByte = bothChangedAByte || differs
 			stored[i] = copied[i]
 		}
 	}
-	return !overlaps || !mixes
+	conflicts := bothChangedAByte && onlyFileChangedAByte
+	return !conflicts
 }
 
 // readCopied turns p, the file's bytes at an offset, into those that their copies were given. current is what those hold now.

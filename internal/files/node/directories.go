@@ -26,8 +26,9 @@ type directories struct {
 	inodes map[entryName]files.Inode
 	attrs  map[files.Inode]cachedAttr
 
-	// When the node itself sets a directory's attributes, the name server does not wait for its lease. So it uses none that one
-	// of its requests may still change, and keeps none from before setAt, the clock in the last reply to such a request.
+	// When the node itself sets a directory's attributes, the name server does not wait for the node's lease.
+	// setting lists those requests while they may still take effect, and the node ignores the cached attributes
+	// of their directories. setAt is the clock in the last reply to one. Older replies are not cached.
 	setting []pendingSet
 	setAt   files.Clock
 }

@@ -11,6 +11,14 @@
 // collect in its buffer, and go to fresh addresses in the background. If one fails, or a commit does,
 // the file returns to its last commit, and each handle that was open for writing fails from then on.
 //
+// # Terms
+//
+//   - To spill is to give a file's buffer addresses, and to start writing it to a data volume.
+//   - A grant is a range of addresses that the name server has given the node. In locktable.go, it is a lock that a program has got.
+//   - A copy is a block that the kernel holds in its page cache, and that a program may change through a map (copies.go).
+//   - A claim lets the node grant a file's advisory locks by itself, until another node asks for one.
+//   - A cache is a file system that evicts its oldest files (FS.cache). Config.Cache is the unrelated cache of data on the node.
+//
 // # Other nodes
 //
 // Only the node with a file's write lock changes the file. A node that takes turns asks for that lock at its first change,

@@ -43,7 +43,7 @@ func (f *file) failWriters(err error) {
 // drain waits for the writes in flight, and returns the unsettled loss if there is one. The caller holds busy.
 func (f *file) drain(ctx context.Context) error {
 	for f.writesInFlight() {
-		if err := f.fs.cfg.RT.Wait(ctx, f.landed); err != nil {
+		if err := f.fs.cfg.RT.Wait(ctx, f.drained); err != nil {
 			return err
 		}
 	}
@@ -68,7 +68,7 @@ func (f *file) drain(ctx context.Context) error {
 func (f *file) writesInFlight() bool {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	return f.flying > 0
+	return f.inFlight > 0
 }
 
 func (f *file) hasUnsettledLoss() bool {

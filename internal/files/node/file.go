@@ -12,7 +12,7 @@ import (
 	"strake/internal/task"
 )
 
-// keepAll is changes.keep for a file that was not truncated. It is past the last block of any file.
+// keepAll is changes.truncatedAt for a file that was not truncated. It is past the last block of any file.
 const keepAll = math.MaxUint64
 
 // manyExtents is the number from which a node asks only for the changes of a file.
@@ -25,8 +25,8 @@ type file struct {
 	// busy serializes the writes and commits, and guards the buffer.
 	busy *task.Semaphore
 	buffer
-	// landed gets a signal when the last write in flight has ended.
-	landed chan struct{}
+	// drained gets a signal when the last write in flight has ended.
+	drained chan struct{}
 
 	// The rest is guarded by fs.mu. A change of a locked file also needs busy.
 
@@ -50,9 +50,10 @@ type file struct {
 	removed bool                 // it has no name, so nothing can be committed, and no lock is needed
 
 	changes
-	dropped     extents // were written since the last commit and then replaced; their writes may be in flight
-	flying      int     // counts the writes in flight
-	maintaining bool    // a task is committing it in the background
+	// dropped holds the uncommitted extents that a later write or a truncation has replaced. Their own writes may still be in flight.
+	dropped     extents
+	inFlight    int  // counts the writes in flight
+	maintaining bool // a task is committing it in the background
 
 	failures
 	turn
@@ -69,12 +70,12 @@ type commit struct {
 
 // changes describes what has happened to a file since its last commit.
 type changes struct {
-	changed bool      // the content, the size or a deferred attribute has changed
-	since   time.Time // of the first change, or of the last commit in the background
-	touched bool      // attr.Mtime is newer than the name server's
-	keep    uint64    // the lowest block at which the file was truncated, or keepAll
-	growth  int64     // its part of FS.growth
-	spills  int       // counts the writes that were started
+	changed     bool      // the content, the size or a deferred attribute has changed
+	since       time.Time // of the first change, or of the last commit in the background
+	touched     bool      // attr.Mtime is newer than the name server's
+	truncatedAt uint64    // the lowest block at which the file was truncated, or keepAll
+	growth      int64     // its part of FS.growth
+	spills      int       // counts the writes that were started
 	// isNew says that the node has created the file, and that no descriptor of it has been closed or synced yet.
 	isNew    bool
 	deferred deferred
@@ -89,9 +90,9 @@ func (fs *FS) hold(inode files.Inode) *file {
 			fs:      fs,
 			inode:   inode,
 			busy:    task.NewSemaphore(fs.cfg.RT, 1),
-			landed:  make(chan struct{}, 1),
+			drained: make(chan struct{}, 1),
 			stale:   true,
-			changes: changes{keep: keepAll},
+			changes: changes{truncatedAt: keepAll},
 		}
 		fs.files[inode] = f
 	}

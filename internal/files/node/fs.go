@@ -44,8 +44,8 @@ type Config struct {
 // FS is an open file system. It is safe for concurrent use.
 type FS struct {
 	cfg      Config
-	id       uint64 // of the index volume
-	cache    bool
+	id       uint64       // of the index volume
+	cache    bool         // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
 	shared   bool         // the node shares its locks; it does not change after Open
 	snapshot *names.View  // the index in the node's own memory; nil for a live file system
 	pinned   files.Volume // the snapshot's handle, which keeps its data
@@ -75,8 +75,10 @@ type FS struct {
 	// The reply to such a call may be older than the commit, and arrive after the file is closed.
 	committed map[files.Inode]Attr
 
-	losers   []Program // have lost an exclusive lock; the array is never changed
-	creating int       // counts the calls in flight that create a file
+	// losers lists the programs that have lost an exclusive lock. The slice is replaced and never changed,
+	// so a reader may keep it after releasing mu.
+	losers   []Program
+	creating int // counts the calls in flight that create a file
 
 	usage       Usage     // as of the newest reply
 	growth      int64     // the blocks by which open files have grown since their commits
@@ -86,7 +88,11 @@ type FS struct {
 }
 
 // Usage describes the space of a file system.
-type Usage struct{ Blocks, Used, Names uint64 }
+type Usage struct {
+	Blocks uint64 // its size
+	Used   uint64 // the blocks in files
+	Names  uint64 // the number of names
+}
 
 func usageOf(r *filespb.Reply) Usage { return Usage{r.Size, r.Used, r.Names} }
 

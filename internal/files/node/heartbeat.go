@@ -109,7 +109,7 @@ func (fs *FS) startDiscarding(ranges []*filespb.Range) {
 		err := files.Discard(fs.ctx, fs.cfg.RT, v.handle, ranges)
 		fs.mu.Lock()
 		defer fs.mu.Unlock()
-		v.users-- // This is no use that keeps the volume from being idle.
+		v.users-- // Unlike release, this leaves lastUse alone, so that discarding does not keep the volume open.
 		fs.discarding = false
 		if err == nil && fs.session == session { // Otherwise the name server hands the ranges out again.
 			fs.discarded = append(fs.discarded, ranges...)

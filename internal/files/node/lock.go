@@ -34,7 +34,8 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 	wait := lockWaiter{fs: fs}
 	for {
 		fs.mu.Lock()
-		held, since := (f.locked || f.removed) && !f.stale, f.knownVersion()
+		held := (f.locked || f.removed) && !f.stale
+		since := f.knownVersion()
 		fs.mu.Unlock()
 		if held {
 			return nil
@@ -44,6 +45,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 		case err == nil && files.Inode(reply.Attr.Inode) != f.inode:
 			return syscall.ESTALE
 		case err == nil && reply.OnlyChanges && f.lacksExtents():
+			// The changes did not add up to the file. The next attempt asks for all extents.
 		case err != syscall.EBUSY:
 			return err
 		case fs.TakesTurns() && (reply.Holder == nil || reply.Holder.TakesTurns): // The name server has kept the node's place.

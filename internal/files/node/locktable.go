@@ -147,7 +147,7 @@ func (t *lockTable) acquire(ctx context.Context, wanted grant) error {
 	var granted, abandoned bool // guarded by mu
 	install := func(reply *filespb.Reply) {
 		if reply.Attr != nil {
-			t.fs.current(reply.Attr)
+			t.fs.current(reply.Attr) // This tells the open file of the last holder's commit.
 		}
 		granted = !abandoned && t.add(wanted) == nil
 	}

@@ -22,7 +22,7 @@ type Program interface {
 
 func errLostLock() error {
 	return errs.New(errs.LeaseLost, "", "the program's lock has ended with the node's session").
-		WithHint("the node was paused or cut off for 20 s; close the locked file, and open and lock it again")
+		WithHint("the node was paused or cut off for 20 s, or its mount's process crashed; close the locked file, and open and lock it again")
 }
 
 // lose records that the session has ended. The caller holds mu.

@@ -63,9 +63,11 @@ func (fs *FS) open(ctx context.Context, o opening) (h *Handle, err error) {
 	if recent {
 		f.load(lookup.reply)
 	}
-	// The holder of the lock has the newest version. But a cache lets no reader open a file that is being written.
 	lookedUp := recent && !f.stale && !o.reopen
-	current := lookedUp || f.exclusive() && !fs.cache || fs.ReadOnly() && f.loaded()
+	// The holder of the lock has the newest version. But a cache lets no reader open a file that is being written.
+	hasNewest := f.exclusive() && !fs.cache
+	cannotChange := fs.ReadOnly() && f.loaded()
+	current := lookedUp || hasNewest || cannotChange
 	fs.mu.Unlock()
 	defer f.unhold() // a handle has a reference of its own
 

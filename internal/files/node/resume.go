@@ -207,9 +207,11 @@ func (fs *FS) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 	if len(o.Owners) > 0 {
 		f.locks.lost = append(f.locks.lost, o.Owners...)
 	}
-	// The write-back of an old copy would undo what other nodes have written since. A node that does not take turns has lost its write lock.
+	// The write-back of an old copy would undo what other nodes have written since.
 	copiesAreOld := o.Tracks && f.attr.Version != o.Exposure.Version
-	if o.Write && (o.Exposure.Uncommitted || copiesAreOld || !f.loaded() || !fs.TakesTurns()) {
+	lostWrites := o.Exposure.Uncommitted || copiesAreOld
+	lostWriteLock := !fs.TakesTurns() // Such a node takes that lock only at an open.
+	if o.Write && (lostWrites || lostWriteLock || !f.loaded()) {
 		h.failAlone(errs.New(errs.LeaseLost, "", "the file was being written when the mount's process crashed").WithHint("open the file again"))
 	}
 	return h, nil

@@ -24,7 +24,7 @@ const (
 // spill gives the buffer addresses, and starts to write it. If it fails, the buffer stays. The caller holds busy.
 func (f *file) spill(ctx context.Context) error { return f.spillAs(ctx, false) }
 
-// spillAs is spill. A durable write saves a flush that follows it a round trip.
+// spillAs is like spill. If durable is set, it uses WriteDurable, which saves the following flush a round trip.
 func (f *file) spillAs(ctx context.Context, durable bool) error {
 	if len(f.data) == 0 {
 		f.discardBuffer()
@@ -45,12 +45,12 @@ func (f *file) spillAs(ctx context.Context, durable bool) error {
 		return err
 	}
 	data, free := f.takeBuffer()
-	f.takeOff(v, extent{block: f.start / files.BlockSize, count: blocks, volume: v.number, address: address, dirty: true})
+	f.beginWrite(v, extent{block: f.start / files.BlockSize, count: blocks, volume: v.number, address: address, dirty: true})
 	write := func() {
 		err := fs.writeVolume(v, append(data, tail...), address, durable)
 		free()
 		fs.flights.Release()
-		f.land(err)
+		f.endWrite(err)
 	}
 	started := fs.tasks.Go(write)
 	if !started {
@@ -59,13 +59,13 @@ func (f *file) spillAs(ctx context.Context, durable bool) error {
 	return nil
 }
 
-// takeOff maps an extent whose write is about to start. It takes over the caller's use of the volume.
-func (f *file) takeOff(v *volume, e extent) {
+// beginWrite maps an extent whose write is about to start. It takes over the caller's use of the volume.
+func (f *file) beginWrite(v *volume, e extent) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	f.remap(e.block, e.end(), e)
 	f.spills++
-	f.flying++
+	f.inFlight++
 	if slices.Contains(f.wrote, v) { // The file counts as one user.
 		f.fs.release(v)
 	} else {
@@ -73,16 +73,16 @@ func (f *file) takeOff(v *volume, e extent) {
 	}
 }
 
-// land records the end of a write.
-func (f *file) land(err error) {
+// endWrite records the end of a write.
+func (f *file) endWrite(err error) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	if err != nil {
 		f.fail(errs.Wrap(err, "write inode %d", f.inode))
 	}
-	f.flying--
-	if f.flying == 0 {
-		task.Notify(f.landed)
+	f.inFlight--
+	if f.inFlight == 0 {
+		task.Notify(f.drained)
 	}
 }
 

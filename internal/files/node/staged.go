@@ -67,8 +67,8 @@ func (h *Handle) WriteStaged(ctx context.Context, s *Staged, from, n, off uint64
 			return err
 		}
 		address := s.address.Plus(from / files.BlockSize)
-		f.takeOff(s.volume, extent{block: off / files.BlockSize, count: files.Blocks(n), volume: s.volume.number, address: address, dirty: true})
-		f.land(nil)
+		f.beginWrite(s.volume, extent{block: off / files.BlockSize, count: files.Blocks(n), volume: s.volume.number, address: address, dirty: true})
+		f.endWrite(nil)
 		f.noteWrite(off, end)
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()

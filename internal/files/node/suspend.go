@@ -104,7 +104,9 @@ func (fs *FS) isMidAppend() bool {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for _, f := range fs.files {
-		if f.piece > 0 && f.piece <= bulkPiece && fs.cfg.RT.Now().Sub(f.changedAt) < pieceWait {
+		awaitsNextPiece := f.piece > 0 && fs.cfg.RT.Now().Sub(f.changedAt) < pieceWait
+		isBulk := f.piece > bulkPiece
+		if awaitsNextPiece && !isBulk {
 			return true
 		}
 	}

@@ -28,7 +28,9 @@ const (
 
 // turn is what decides when a file's write lock is handed over. It is guarded by FS.mu.
 type turn struct {
-	keepers   []*Handle // have created or truncated the file
+	// keepers are the handles that have created or truncated the file, or that evacuate it.
+	// While there is one, the lock is not handed over before keptUntil.
+	keepers   []*Handle
 	keptUntil time.Time
 	changedAt time.Time // when the last change ended
 	streaming bool      // the last change followed the one before it at once
@@ -193,7 +195,8 @@ func (f *file) awaitRelease(ctx context.Context) error {
 	return f.fs.cfg.RT.Wait(ctx, releasing)
 }
 
-// noteChanged records the end of a change that had arrived at some time. piece is the value for turn.piece.
+// noteChanged records the end of a change that had arrived at some time.
+// piece is the length of an append that may continue in another call, and otherwise 0.
 func (f *file) noteChanged(arrived time.Time, piece int) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
@@ -209,7 +212,9 @@ func (f *file) noteChanged(arrived time.Time, piece int) {
 // without end must not keep it from a node that has asked. The caller holds mu.
 func (h *Handle) keep(d time.Duration) {
 	f := h.f
-	if f.asked == nil || len(f.keepers) == 0 || d > saveTime {
+	keptFromAnotherNode := f.asked != nil && len(f.keepers) > 0
+	isEvacuation := d > saveTime
+	if !keptFromAnotherNode || isEvacuation {
 		f.keptUntil = later(f.keptUntil, f.fs.cfg.RT.Now().Add(d))
 	}
 	if !slices.Contains(f.keepers, h) {

@@ -29,7 +29,7 @@ func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err erro
 		n += f.fill(p[n:], at)
 		f.noteWrite(at, off+uint64(n))
 	}
-	if f.spilledMost() {
+	if f.reachedMaxSpills() {
 		return n, f.commit(filespb.Commit_WRITING)
 	}
 	return n, nil
@@ -51,7 +51,7 @@ func (f *file) noteWrite(from, to uint64) {
 	f.touch()
 }
 
-func (f *file) spilledMost() bool {
+func (f *file) reachedMaxSpills() bool {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	return f.spills >= maxSpills
@@ -149,7 +149,7 @@ func (f *file) cut(ctx context.Context, off uint64) error {
 
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	f.keep = min(f.keep, block)
+	f.truncatedAt = min(f.truncatedAt, block)
 	unmapped := f.remap(block, keepAll, extent{})
 	f.grow(int64(files.Blocks(uint64(len(head)))) - unmapped)
 	return nil

@@ -30,7 +30,8 @@ func (fs *FS) explainFormat(err error, refusal syscall.Errno) error {
 	if err != syscall.EOPNOTSUPP && errs.KindOf(err) != errs.Version {
 		return err
 	}
-	if !fs.cache && !fs.explainedFormat.Swap(true) {
+	wasExplained := fs.explainedFormat.Swap(true)
+	if !wasExplained && !fs.cache {
 		fs.cfg.Log.Warn("the file system has no hard links, pipes, sockets or extended attributes yet", "hint", "run `strake fs upgrade "+fs.cfg.Name.String()+"`")
 	}
 	return refusal

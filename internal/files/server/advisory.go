@@ -75,8 +75,8 @@ func (q *queue) noteInterest(session files.Session, now time.Time) {
 	q.lastSession = session
 }
 
-// obstacle returns what keeps the call from its lock. It comes with EAGAIN, or with EBUSY if it may turn out to be none in a
-// moment, which even a program that does not wait for locks must wait for.
+// obstacle returns the lock that blocks the call: with EAGAIN if the conflict is certain, and with EBUSY if it may end
+// in a moment. After EBUSY, even a program that does not wait for locks must ask again.
 func (c *lockCall) obstacle(q *queue, waited time.Duration, now time.Time) (locks.Lock, syscall.Errno) {
 	if held, found := c.state.Conflict(c.file, c.wanted); found {
 		if held.Kind == locks.Claim {
@@ -89,8 +89,12 @@ func (c *lockCall) obstacle(q *queue, waited time.Duration, now time.Time) (lock
 		return held, syscall.EAGAIN
 	}
 	earlier := q.ahead(c.wanted, now)
+	if earlier == nil {
+		return locks.Lock{}, 0
+	}
+	skipsQueue := c.mode == filespb.AwaitLock_TEST || waited > passAfter || c.holdsAnother()
 	switch {
-	case earlier == nil || c.mode == filespb.AwaitLock_TEST || waited > passAfter || c.holdsAnother():
+	case skipsQueue:
 		return locks.Lock{}, 0
 	case waited <= absentAfter: // That waiter may have given up.
 		return earlier.Lock, syscall.EBUSY

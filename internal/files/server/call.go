@@ -174,6 +174,7 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	case reply.Holder != nil:
 		reply.Holder.Silent = s.isSilent(files.Session(reply.Holder.Session))
 	case r.GetOpen() != nil && reply.GetAttr().GetInode() > r.GetOpen().Inode:
+		// A cache has given the file a new inode; see renumbered.go.
 		s.renumbered[files.Inode(r.GetOpen().Inode)] = renumbering{to: files.Inode(reply.Attr.Inode), clock: files.Clock(reply.Attr.Version)}
 	}
 	s.wakeWaiters()

@@ -50,8 +50,8 @@ func (s *Server) leaseDirectories(session files.Session) (token uint64) {
 	return uint64(l.changed) + 1
 }
 
-// changeDirectoriesFor is changeDirectories for a request. One that sets attributes need not wait for its own node, which does not
-// use those meanwhile. Nodes of release 0.3.0 do, and they are the ones that share no locks.
+// changeDirectoriesFor is changeDirectories for a request. A node that shares locks ignores its cached attributes during its own
+// SetAttr, so that request need not wait for the node's lease. Nodes of release 0.3.0 share no locks, and keep using them.
 func (s *Server) changeDirectoriesFor(ctx context.Context, r *filespb.Request, change func()) error {
 	session := files.Session(r.Session)
 	guardsItself := r.GetSetAttr() != nil && s.state.SharesLocks(session)

@@ -66,8 +66,8 @@ func (s *sorter) sortAll(h *names.Holders, step func(*names.State, *names.Holder
 	}
 }
 
-// snapshots returns all snapshots below a seq that will ever exist, and others. It fails while one was
-// removed before the server could read it, and is still open.
+// snapshots lists the index's snapshots. The leader refuses new ones below floor from now on, so the list is complete up to
+// there. It fails while a snapshot that was removed before the server could read it is still open.
 func (s *sorter) snapshots(floor uint64) (list []names.Snapshot, _ error) {
 	reply, err := s.report(s.ctx, max(floor, 1))
 	if err != nil {

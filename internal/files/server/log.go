@@ -63,7 +63,7 @@ func (w *logWriter) append(clock files.Clock, entries []byte) bool {
 			return true
 		}
 		w.checkpointIfDue() // It may make room, because it lets the log be discarded.
-		if !w.mayRetry(err, spaceDelay) {
+		if !w.handleWriteResult(err, spaceDelay) {
 			return false
 		}
 	}
@@ -97,13 +97,14 @@ func (w *logWriter) checkpointIfDue() {
 	}
 	w.tasks.Go(func() {
 		defer w.checkpointing.Store(false)
-		w.mayRetry(w.journal.Checkpoint(w.ctx, view.Tree(), at), noRoomDelay) // The next batch starts another.
+		err := w.journal.Checkpoint(w.ctx, view.Tree(), at)
+		w.handleWriteResult(err, noRoomDelay) // There is no retry here, because the next batch starts another checkpoint.
 	})
 }
 
-// mayRetry handles the result of a write to the index volume. It waits after a lack of space, and ends the
-// server after any other error, because the state is then ahead of the log for good.
-func (s *Server) mayRetry(err error, delay time.Duration) bool {
+// handleWriteResult acts on the result of a write to the index volume. After a lack of space it waits, and asks for a retry.
+// After any other error it ends the server, because the state is then ahead of the log for good.
+func (s *Server) handleWriteResult(err error, delay time.Duration) (retry bool) {
 	switch errs.KindOf(err) {
 	case errs.OK:
 		return false

@@ -30,8 +30,8 @@ type queue struct {
 	polls   []*poll   // the calls in progress
 
 	usedAt      time.Time     // when a call last looked
-	lastSession files.Session // that has asked for an advisory lock
-	sharedAt    time.Time     // when another session had asked before that one
+	lastSession files.Session // the last session that has asked for an advisory lock
+	sharedAt    time.Time     // when two sessions last competed; no claim is granted for forgetAfter from then
 }
 
 // waiter is a place in a queue. It outlasts the calls that ask for its lock.
@@ -44,7 +44,7 @@ type waiter struct {
 // reaches the log in one batch with the commit before it.
 type poll struct {
 	wanted locks.Lock
-	queued bool // it is a waiter's
+	queued bool // the call has a place in the queue for an advisory lock
 	try    func(q *queue, now time.Time) (over bool)
 	over   chan struct{}
 }

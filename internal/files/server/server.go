@@ -48,7 +48,8 @@ type Server struct {
 	ready   chan struct{}
 	loadErr error
 	journal *journal.Journal
-	rewind  uint64 // see filespb.ReportFileSystemReply
+	// rewind is a plain integer, because it is a bound for clocks and volume numbers alike. See filespb.ReportFileSystemReply.
+	rewind uint64
 
 	// durable is the state as of the last flushed batch, from which reads are answered. It is nil until the index is loaded.
 	durable atomic.Pointer[names.View]

@@ -25,7 +25,7 @@ type session struct {
 	// The node has listed all that it needs of what it learned up to the clock seen. That is 0 until this
 	// server gets a heartbeat, so no garbage is freed before then.
 	seen files.Clock
-	open []uint64 // the files that it has open, as pairs of an inode and a version
+	open []uint64 // the files that it has open, as in its heartbeat: an inode, its version, the next inode, and so on
 
 	unshared bool // it may write, and does not share its locks
 	// What other nodes want of it, by inode, until its next Watch. asked gets a signal with each entry.

@@ -40,7 +40,8 @@ func (g *Governor) IndexFull(view *state.View, index *state.Volume) bool {
 // longer if that is 0. Error: Conflict if its waiting writes have used up the first part.
 func (g *Governor) Release(view *state.View, v *state.Volume, s *Settings, d time.Duration) error {
 	now := g.store.Runtime.Now()
-	if s.EmergencyAll = s.EmergencyAll && s.Emergency(now) && d > 0; d == 0 {
+	s.EmergencyAll = s.EmergencyAll && s.Emergency(now) && d > 0
+	if d == 0 {
 		s.EmergencyUntil = 0
 		return nil
 	}
@@ -64,7 +65,8 @@ func (g *Governor) WithEmergencyHint(view *state.View, id layout.VolumeID, err e
 	}
 	hint := errs.EmergencyAdvice + "strake volume set %s --emergency-reserve 1h"
 	if s, _ := VolumeSettings.Get(view, Key(&v)); s.Emergency(g.store.Runtime.Now()) {
-		if hint = "or " + secondReleaseHint; s.EmergencyAll {
+		hint = "or " + secondReleaseHint
+		if s.EmergencyAll {
 			hint = "%s has used up the emergency reserve"
 		}
 	}

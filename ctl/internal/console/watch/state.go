@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"strings"
 	"time"
 
 	"strake/client"
@@ -51,14 +50,13 @@ func (r Reading[T]) Known() bool { return !r.At.IsZero() }
 func (r Reading[T]) Denied() bool { return denied(r.Err) }
 
 // NeedsTLS reports whether the value exists only in a cell with TLS, which this is not.
-func (r Reading[T]) NeedsTLS() bool {
-	return errs.KindOf(r.Err) == errs.Unauthenticated && strings.Contains(r.Err.Error(), "needs TLS")
-}
+func (r Reading[T]) NeedsTLS() bool { return errs.ReasonOf(r.Err) == errs.NeedsTLS }
 
 func denied(err error) bool { return errs.KindOf(err) == errs.PermissionDenied }
 
 func (r *Reading[T]) update(value T, err error) {
-	if r.Err = err; err == nil {
+	r.Err = err
+	if err == nil {
 		r.Value, r.At = value, time.Now()
 	}
 }

@@ -149,7 +149,8 @@ func (c *Controller) suspect(now time.Duration) *class {
 	return nil
 }
 
-// cut multiplies the suspect's ceiling by a factor below 1. isSteep says that the miss lasts, and is clearly beyond the objective.
+// cut multiplies the suspect's ceiling by a factor below 1. large says that the controller must wait for the cut's effect.
+// isSteep says that the miss lasts, and is clearly beyond the objective.
 func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool) {
 	cl := c.suspect(now)
 	// Slowing one more class takes the full debt, so that a few late requests by chance do not cause it.
@@ -162,11 +163,13 @@ func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool)
 	if large {
 		c.settledAt = now + settleTime
 	}
-	level, lowered := cl.level(), max(c.floor(cl), int64(float64(cl.level())*factor))
+	level := cl.level()
+	lowered := max(c.floor(cl), int64(float64(level)*factor))
 	switch softFloor := cl.descent.softFloor(now); {
 	case isSteep:
 		cl.descent = descent{}
 	case softFloor > 0:
+		// Stop at the soft floor, but do not raise a ceiling that is already below it.
 		lowered = max(lowered, min(softFloor, cmp.Or(cl.Work, softFloor)))
 	case !cl.slowed():
 		cl.descent = descent{from: level}

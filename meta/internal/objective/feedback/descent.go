@@ -15,8 +15,9 @@ const (
 	// judged from judgedAt on.
 	lowerAt  = 0.75
 	judgedAt = 0.65
-	// comparedLate is how many late requests at the lower ceiling that takes. reviewedLate are enough to tell whether a miss is mild.
+	// comparedLate is how many late requests at the lower ceiling are needed to judge a descent.
 	comparedLate = 6
+	// reviewedLate is how many late requests are enough to tell whether a miss is mild.
 	reviewedLate = 24
 	// A descent has helped if no more than this part of the late share remains.
 	helpful = 0.5
@@ -26,9 +27,12 @@ const (
 
 // descent is what has happened to a class since a mild miss began to slow it. It is zero if the miss was or became worse.
 type descent struct {
-	from          int64
+	// from is the rate at which the descent began, or 0.
+	from int64
+	// higher counts the requests while the ceiling was above lowerAt times from, and lower counts the others.
 	higher, lower tally
-	sparedUntil   time.Duration
+	// Before sparedUntil, a mild miss does not lower the ceiling below from.
+	sparedUntil time.Duration
 }
 
 // softFloor returns the lowest ceiling that a mild miss may give the class, or 0.
@@ -51,12 +55,16 @@ func (cl *class) judgeDescent(now time.Duration, requests tally) {
 		d.lower.add(requests)
 	}
 	isJudged := float64(cl.Work) <= judgedAt*float64(d.from) && d.lower.late >= comparedLate
-	switch higher, lower := d.higher.lateShare(), d.lower.lateShare(); {
-	case d.higher.late >= reviewedLate && higher > mild, d.lower.late >= reviewedLate && lower > mild:
+	higher, lower := d.higher.lateShare(), d.lower.lateShare()
+	notMild := (d.higher.late >= reviewedLate && higher > mild) || (d.lower.late >= reviewedLate && lower > mild)
+	reviewedWhileSpared := d.higher.late >= reviewedLate && now < d.sparedUntil
+	didNotHelp := isJudged && lower <= mild && lower > max(budget, helpful*min(higher, allowed))
+	switch {
+	case notMild:
 		*d = descent{}
-	case d.higher.late >= reviewedLate && now < d.sparedUntil:
+	case reviewedWhileSpared:
 		d.higher = tally{}
-	case isJudged && lower <= mild && lower > max(budget, helpful*min(higher, allowed)):
+	case didNotHelp:
 		cl.Work = d.from
 		*d = descent{from: d.from, sparedUntil: now + sparedFor}
 	}
