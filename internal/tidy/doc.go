@@ -7,5 +7,6 @@
 // parsed tree to a list of complaints, each beginning with a place that an editor
 // can jump to; every rule is shown a small tree that breaks it, so that a rule
 // which no longer sees anything fails too. testdata/long.txt lists the functions
-// that were too long when they came in: lines may leave it, none may join.
+// that may be longer than the limit. Add one there if splitting it would make it
+// harder to read; never squeeze its statements together to make it fit.
 package tidy

@@ -39,7 +39,7 @@ func readLong(t *testing.T) map[string]int {
 }
 
 // ruleFunctionsAreShort: no function is longer than maxFuncLines, but for the
-// exceptions, which may only become shorter and fewer.
+// exceptions, each of which has the length that the list gives it.
 func ruleFunctionsAreShort(t *tree, exceptions map[string]int) (bad []string) {
 	seen := map[string]bool{}
 	for _, f := range t.written() {
