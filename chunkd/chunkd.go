@@ -205,6 +205,9 @@ func (s *Server) serve() {
 		pb.RegisterArchiveJobsServer(s.grpc, jobs)
 	}
 	s.stopNames = s.cfg.serveNames(s.grpc)
+	if s.stopNames == nil {
+		s.log.Info("this chunk server runs no name servers of file systems, because Config.ServeNames is not set")
+	}
 	rpc.RegisterHealth(s.grpc, s.ready)
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -7,7 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/proto/pb"
 )
 
@@ -97,7 +97,7 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 
 // openNewestStep opens what the name of a standby's replica stands for, or else returns the refusal to open the volume itself.
 func (c *Cell) openNewestStep(ctx context.Context, n layout.VolumeName, flow volume.Flow, refusal error) (*volume.Handle, error) {
-	replica, _ := opspb.NewStandbysClient(leaderlink.Of(c)).GetReplica(ctx, &opspb.GetReplicaRequest{Tenant: n.Tenant, Volume: n.Volume})
+	replica, _ := standbypb.NewStandbysClient(leaderlink.Of(c)).GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: n.Tenant, Volume: n.Volume})
 	if replica.GetNewest() == nil {
 		return nil, refusal
 	}

@@ -9,7 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/witnesspb"
 	"strake/proto/pb"
 )
 
@@ -276,6 +276,6 @@ func (c *Client) ReportArchiveRemoval(ctx context.Context, name, reason string) 
 	if err != nil {
 		return err
 	}
-	_, err = c.witness().RemoveArchive(ctx, &opspb.RemovalReport{Tenant: n.Tenant, Volume: n.Volume, Archive: n.Snapshot, Reason: reason})
+	_, err = c.witness().RemoveArchive(ctx, &witnesspb.RemovalReport{Tenant: n.Tenant, Volume: n.Volume, Archive: n.Snapshot, Reason: reason})
 	return errs.Wrap(unlessOlderCell(err), "%s", op)
 }

@@ -6,7 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/witnesspb"
 	"strake/proto/pb"
 )
 
@@ -68,7 +68,7 @@ type OpenReport struct {
 // ReportOpen records an open. It is for strake's own mounts and gateways.
 func (c *Client) ReportOpen(ctx context.Context, o OpenReport) error {
 	const op = "record an open in the audit log"
-	r := &opspb.OpenReport{Id: o.ID, Via: o.Via, User: o.User, Host: o.Host, Certificate: o.Certificate}
+	r := &witnesspb.OpenReport{Id: o.ID, Via: o.Via, User: o.User, Host: o.Host, Certificate: o.Certificate}
 	if o.ID == 0 {
 		n, err := layout.ParseVolumeNameIn(c.session.Tenant, o.Volume)
 		if err != nil {
@@ -84,8 +84,8 @@ func (c *Client) ReportOpen(ctx context.Context, o OpenReport) error {
 	return errs.Wrap(unlessOlderCell(err), op)
 }
 
-func (c *Client) witness() opspb.WitnessClient {
-	return opspb.NewWitnessClient(c.session.Conn.Leader())
+func (c *Client) witness() witnesspb.WitnessClient {
+	return witnesspb.NewWitnessClient(c.session.Conn.Leader())
 }
 
 // unlessOlderCell drops the error of a report that the cell is too old to take.

@@ -12,7 +12,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 )
 
 // maxFallbacks is how many archives a standby tries if the newest ones are damaged.
@@ -21,9 +21,9 @@ const maxFallbacks = 3
 // RunStandbyJob lists a standby's store, or brings one name's replicas up to date. Chunk servers call it with the token that the
 // metadata leader has given them. It keeps no state, and never changes the store. open is OpenPolicy.
 func RunStandbyJob(ctx context.Context, cell *client.Cell, token uint64, open func(client.Policy) (*Store, error)) error {
-	ctx = opspb.AsStandbyJob(ctx, token)
-	leader := opspb.NewStandbysClient(leaderlink.Of(cell))
-	job, err := leader.GetStandbyJob(ctx, &opspb.GetStandbyJobRequest{})
+	ctx = standbypb.AsStandbyJob(ctx, token)
+	leader := standbypb.NewStandbysClient(leaderlink.Of(cell))
+	job, err := leader.GetStandbyJob(ctx, &standbypb.GetStandbyJobRequest{})
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func RunStandbyJob(ctx context.Context, cell *client.Cell, token uint64, open fu
 	if job.Name == "" {
 		offers, err := store.root().Offers(ctx, pattern)
 		if err == nil {
-			_, err = leader.ReportOffers(ctx, &opspb.Offers{Fingerprints: offers})
+			_, err = leader.ReportOffers(ctx, &standbypb.Offers{Fingerprints: offers})
 		}
 		return err
 	}
@@ -57,15 +57,15 @@ func RunStandbyJob(ctx context.Context, cell *client.Cell, token uint64, open fu
 type follower struct {
 	store   *Store
 	cell    *client.Cell
-	leader  opspb.StandbysClient
+	leader  standbypb.StandbysClient
 	token   uint64
 	name    layout.VolumeName
 	pattern layout.Pattern
 	keep    int
-	replica *opspb.Replica // of the volume, when the job began; nil if it had none
+	replica *standbypb.Replica // of the volume, when the job began; nil if it had none
 }
 
-func (f *follower) follow(ctx context.Context, run *opspb.Replica) error {
+func (f *follower) follow(ctx context.Context, run *standbypb.Replica) error {
 	found := f.store.holdingsIn(ctx, f.store.directoriesOf(ctx, f.name))
 	var failures []error
 	for _, h := range found {
@@ -123,7 +123,7 @@ func (f *follower) followVolume(ctx context.Context, found map[string]*holding) 
 			WithHint("check the store and the source's policy, or end that with `strake standby promote %s`", f.name)
 	}
 	if gone != f.replica.GetGone() {
-		_, reportErr := f.leader.ReportSource(ctx, &opspb.SourceReport{Gone: gone})
+		_, reportErr := f.leader.ReportSource(ctx, &standbypb.SourceReport{Gone: gone})
 		err = errors.Join(err, reportErr)
 	}
 	return err
@@ -140,7 +140,7 @@ func (f *follower) renamedTo(found map[string]*holding) string {
 }
 
 // isSourceOf reports whether a holding has the volume that a replica of another name has followed.
-func isSourceOf(h *holding, r *opspb.Replica, found map[string]*holding) bool {
+func isSourceOf(h *holding, r *standbypb.Replica, found map[string]*holding) bool {
 	name := layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}.String()
 	isVacated := found[name] != nil && len(found[name].ofVolume()) == 0
 	return slices.ContainsFunc(h.ofVolume(), func(a Info) bool {
@@ -164,7 +164,7 @@ func (f *follower) awaitsRename(ctx context.Context, found map[string]*holding) 
 		if former.name == f.name || !f.pattern.Covers(former.name) {
 			continue
 		}
-		r, err := f.leader.GetReplica(ctx, &opspb.GetReplicaRequest{Tenant: former.name.Tenant, Volume: former.name.Volume})
+		r, err := f.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: former.name.Tenant, Volume: former.name.Volume})
 		if err == nil && r.Gone == "" && isSourceOf(found[f.name.String()], r, found) {
 			return true
 		}
@@ -220,7 +220,7 @@ func newestFirst(a, b Info) int {
 // prune removes the steps beyond those that the standby keeps, unless they are being read. It returns the names of all snapshots and tags that it has found.
 func (f *follower) prune(ctx context.Context) (present map[string]bool, _ error) {
 	present = map[string]bool{}
-	if _, err := f.leader.GetReplica(ctx, &opspb.GetReplicaRequest{Tenant: f.name.Tenant, Volume: f.name.Volume}); errors.Is(err, errs.NotFound) {
+	if _, err := f.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: f.name.Tenant, Volume: f.name.Volume}); errors.Is(err, errs.NotFound) {
 		return present, nil
 	}
 	var steps []string

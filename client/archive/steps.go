@@ -22,7 +22,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/files/node"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/internal/task"
 )
 
@@ -40,8 +40,8 @@ type archived struct {
 func (a archived) image() transfer.Stored { return transfer.Stored{Repo: a.repo, Image: a.Images[0]} }
 
 // stepOf returns what a listing says about the step to an archive.
-func stepOf(a Info) *opspb.Step {
-	s := &opspb.Step{Archive: a.Name, Snapshot: a.name().Snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.origin.Cell, SourceSnapshot: a.origin.Snapshot,
+func stepOf(a Info) *standbypb.Step {
+	s := &standbypb.Step{Archive: a.Name, Snapshot: a.name().Snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.origin.Cell, SourceSnapshot: a.origin.Snapshot,
 		SourceFamily: a.origin.Family}
 	if policies := settings.Decode([]byte(a.settings)).Policies; len(policies) > 0 && policies[0].URL != "" && a.Kind != format.KindCheckpoint {
 		s.SourceEveryNs = int64(policies[0].Every)
@@ -50,7 +50,7 @@ func stepOf(a Info) *opspb.Step {
 }
 
 // strangerIn says what else than a replica's source has made an archive, or returns "".
-func strangerIn(a Info, r *opspb.Replica) string {
+func strangerIn(a Info, r *standbypb.Replica) string {
 	has := r.GetNewest()
 	switch {
 	case has == nil:
@@ -72,11 +72,11 @@ func (f *follower) load(ctx context.Context, name string) (archived, error) {
 }
 
 // loadEarlier returns the archives of a replica's base and of its unfinished steps, or none if one of them is gone or has lost its key.
-func (f *follower) loadEarlier(ctx context.Context, r *opspb.Replica) (list []archived, _ error) {
+func (f *follower) loadEarlier(ctx context.Context, r *standbypb.Replica) (list []archived, _ error) {
 	if r.Base == nil {
 		return nil, nil
 	}
-	for _, step := range append([]*opspb.Step{r.Base}, r.Unfinished...) {
+	for _, step := range append([]*standbypb.Step{r.Base}, r.Unfinished...) {
 		a, err := f.load(ctx, step.Archive)
 		if errs.KindOf(err).Retryable() {
 			return nil, err
@@ -100,7 +100,7 @@ func (f *follower) takeStep(ctx context.Context, info Info, present map[string]b
 	}
 	step := stepOf(info)
 	step.Digest, step.Snapshot = a.Images[0].Digest.String(), freeName(info, present)
-	before, err := f.begin(ctx, &opspb.StepRequest{Step: step})
+	before, err := f.begin(ctx, &standbypb.StepRequest{Step: step})
 	if err != nil {
 		return err
 	}
@@ -126,8 +126,8 @@ func (f *follower) takeStep(ctx context.Context, info Info, present map[string]b
 
 func (f *follower) createReplica(ctx context.Context, a archived) error {
 	name := f.name.String()
-	r, err := f.leader.GetReplica(ctx, &opspb.GetReplicaRequest{Tenant: f.name.Tenant, Volume: f.name.Volume})
-	if err == nil && (r.Kind == opspb.ReplicaOfFileSystem) != (a.FileSystem != nil) {
+	r, err := f.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: f.name.Tenant, Volume: f.name.Volume})
+	if err == nil && (r.Kind == standbypb.ReplicaOfFileSystem) != (a.FileSystem != nil) {
 		return errs.New(errs.Conflict, "", "the replica is a %s, and the source's name now has another kind", r.Kind).
 			WithHint("run `strake standby promote %s`, and then rename or remove it", name)
 	}
@@ -150,7 +150,7 @@ func (f *follower) createReplica(ctx context.Context, a archived) error {
 }
 
 // begin records a step, and returns the replica as it was before.
-func (f *follower) begin(ctx context.Context, request *opspb.StepRequest) (*opspb.Replica, error) {
+func (f *follower) begin(ctx context.Context, request *standbypb.StepRequest) (*standbypb.Replica, error) {
 	waiting, cancel := context.WithTimeout(ctx, resetTimeout)
 	defer cancel()
 	for {
@@ -226,11 +226,11 @@ type jobLeader struct {
 }
 
 func (l jobLeader) GetFileSystem(ctx context.Context, r *filespb.GetFileSystemRequest, options ...grpc.CallOption) (*filespb.FileSystem, error) {
-	return l.FileSystemsClient.GetFileSystem(opspb.AsStandbyJob(ctx, l.token), r, options...)
+	return l.FileSystemsClient.GetFileSystem(standbypb.AsStandbyJob(ctx, l.token), r, options...)
 }
 
 // followRun saves the run's newest checkpoint, and removes those beyond the number that the standby keeps.
-func (f *follower) followRun(ctx context.Context, h *holding, run *opspb.Replica) error {
+func (f *follower) followRun(ctx context.Context, h *holding, run *standbypb.Replica) error {
 	newer := slices.DeleteFunc(slices.Clone(h.archives), func(a Info) bool { return a.Kind != format.KindCheckpoint || !stepOf(a).IsAfter(run.GetNewest()) })
 	slices.SortStableFunc(newer, newestFirst)
 	if len(newer) > 0 && strangerIn(newer[0], run) != "" {
@@ -260,7 +260,7 @@ func (f *follower) saveCheckpoint(ctx context.Context, info Info) error {
 	if err != nil {
 		return err
 	}
-	request := &opspb.StepRequest{Run: true, Step: stepOf(info)}
+	request := &standbypb.StepRequest{Run: true, Step: stepOf(info)}
 	request.Step.Snapshot = stepName(a.Checkpoint.Step)
 	if _, err := f.begin(ctx, request); err != nil {
 		return err

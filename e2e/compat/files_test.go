@@ -292,3 +292,11 @@ func takeTurnsAppending(t *testing.T, first, second mount) {
 		first, second = second, first
 	}
 }
+
+// refuseFileSystems checks that servers of a release without file systems are reported as old, and get no plain volume instead.
+func (c *cell) refuseFileSystems() {
+	for _, line := range []string{"fs create early --size 1MiB", "fs ls", "fs show base"} {
+		c.fails("version", c.current, "%s", line)
+	}
+	c.fails("not-found", c.current, "volume show early")
+}

@@ -107,6 +107,7 @@ func rollUpgrade(t *testing.T, old baseline, current build) {
 	c.verify([]string{c.current}, "base", "base@"+digest, "nested")
 	if old.release < release.Third {
 		c.readWantingRDMA("nested")
+		c.refuseFileSystems()
 	}
 	c.run(c.current, "tag verify base@v1")
 	before := c.outputs(c.old)

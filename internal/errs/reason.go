@@ -3,7 +3,8 @@ package errs
 import "errors"
 
 // Reason tells apart errors of one kind, for the callers that treat them differently. Test it with
-// errors.Is, never by the text of a message or a hint. Reasons cross the wire, so their values are frozen.
+// errors.Is, not by the text of a message or a hint. Reasons cross the wire, so their values are frozen.
+// Only an error that an earlier release sends, or that crosses the data path, has to be recognized by its wording.
 type Reason string
 
 const (
@@ -13,6 +14,8 @@ const (
 	CannotReserve Reason = "cannot-reserve"
 	// Unsecured is the PermissionDenied error of a server that would listen beyond loopback without authentication.
 	Unsecured Reason = "unsecured"
+	// NeedsTLS is the Unauthenticated error of a call that makes sense only in a cell with TLS.
+	NeedsTLS Reason = "needs-tls"
 	// NotAFile is the InvalidArgument error for a name in a dataset that is not a regular file.
 	NotAFile Reason = "not-a-file"
 )

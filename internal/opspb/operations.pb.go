@@ -676,202 +676,6 @@ func (x *SetMaintenanceReply) GetWarnings() []string {
 	return nil
 }
 
-type OpenReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Volume        string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	Id            uint64                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`                  // instead of the name
-	Via           string                 `protobuf:"bytes,4,opt,name=via,proto3" json:"via,omitempty"`                 // mount, name-server or nbd
-	User          string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`               // ROLE/NAME of the server's client; empty: the caller itself
-	Host          string                 `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`               // of that client
-	Certificate   []byte                 `protobuf:"bytes,7,opt,name=certificate,proto3" json:"certificate,omitempty"` // its chain in PEM, if the cell may not have seen it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *OpenReport) Reset() {
-	*x = OpenReport{}
-	mi := &file_operations_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *OpenReport) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*OpenReport) ProtoMessage() {}
-
-func (x *OpenReport) ProtoReflect() protoreflect.Message {
-	mi := &file_operations_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use OpenReport.ProtoReflect.Descriptor instead.
-func (*OpenReport) Descriptor() ([]byte, []int) {
-	return file_operations_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *OpenReport) GetTenant() string {
-	if x != nil {
-		return x.Tenant
-	}
-	return ""
-}
-
-func (x *OpenReport) GetVolume() string {
-	if x != nil {
-		return x.Volume
-	}
-	return ""
-}
-
-func (x *OpenReport) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *OpenReport) GetVia() string {
-	if x != nil {
-		return x.Via
-	}
-	return ""
-}
-
-func (x *OpenReport) GetUser() string {
-	if x != nil {
-		return x.User
-	}
-	return ""
-}
-
-func (x *OpenReport) GetHost() string {
-	if x != nil {
-		return x.Host
-	}
-	return ""
-}
-
-func (x *OpenReport) GetCertificate() []byte {
-	if x != nil {
-		return x.Certificate
-	}
-	return nil
-}
-
-type RemovalReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Volume        string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	Archive       string                 `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"` // the part of its name after the @
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RemovalReport) Reset() {
-	*x = RemovalReport{}
-	mi := &file_operations_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RemovalReport) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RemovalReport) ProtoMessage() {}
-
-func (x *RemovalReport) ProtoReflect() protoreflect.Message {
-	mi := &file_operations_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RemovalReport.ProtoReflect.Descriptor instead.
-func (*RemovalReport) Descriptor() ([]byte, []int) {
-	return file_operations_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *RemovalReport) GetTenant() string {
-	if x != nil {
-		return x.Tenant
-	}
-	return ""
-}
-
-func (x *RemovalReport) GetVolume() string {
-	if x != nil {
-		return x.Volume
-	}
-	return ""
-}
-
-func (x *RemovalReport) GetArchive() string {
-	if x != nil {
-		return x.Archive
-	}
-	return ""
-}
-
-func (x *RemovalReport) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-type Witnessed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Witnessed) Reset() {
-	*x = Witnessed{}
-	mi := &file_operations_proto_msgTypes[13]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Witnessed) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Witnessed) ProtoMessage() {}
-
-func (x *Witnessed) ProtoReflect() protoreflect.Message {
-	mi := &file_operations_proto_msgTypes[13]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Witnessed.ProtoReflect.Descriptor instead.
-func (*Witnessed) Descriptor() ([]byte, []int) {
-	return file_operations_proto_rawDescGZIP(), []int{13}
-}
-
 var File_operations_proto protoreflect.FileDescriptor
 
 const file_operations_proto_rawDesc = "" +
@@ -924,30 +728,11 @@ const file_operations_proto_rawDesc = "" +
 	"\x13SetMaintenanceReply\x12\x1d\n" +
 	"\n" +
 	"until_unix\x18\x01 \x01(\x03R\tuntilUnix\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xa8\x01\n" +
-	"\n" +
-	"OpenReport\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
-	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x04R\x02id\x12\x10\n" +
-	"\x03via\x18\x04 \x01(\tR\x03via\x12\x12\n" +
-	"\x04user\x18\x05 \x01(\tR\x04user\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\x12 \n" +
-	"\vcertificate\x18\a \x01(\fR\vcertificate\"q\n" +
-	"\rRemovalReport\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
-	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x18\n" +
-	"\aarchive\x18\x03 \x01(\tR\aarchive\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\v\n" +
-	"\tWitnessed2\xb7\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings2\xb7\x01\n" +
 	"\x06Access\x12N\n" +
 	"\n" +
 	"ListAccess\x12 .strake.ops.v1.ListAccessRequest\x1a\x1e.strake.ops.v1.ListAccessReply\x12]\n" +
-	"\x0fCancelJoinToken\x12%.strake.ops.v1.CancelJoinTokenRequest\x1a#.strake.ops.v1.CancelJoinTokenReply2\xe0\x01\n" +
-	"\aWitness\x12E\n" +
-	"\x0eOpenForWriting\x12\x19.strake.ops.v1.OpenReport\x1a\x18.strake.ops.v1.Witnessed\x12E\n" +
-	"\x0eOpenForReading\x12\x19.strake.ops.v1.OpenReport\x1a\x18.strake.ops.v1.Witnessed\x12G\n" +
-	"\rRemoveArchive\x12\x1c.strake.ops.v1.RemovalReport\x1a\x18.strake.ops.v1.Witnessed2\x91\x02\n" +
+	"\x0fCancelJoinToken\x12%.strake.ops.v1.CancelJoinTokenRequest\x1a#.strake.ops.v1.CancelJoinTokenReply2\x91\x02\n" +
 	"\n" +
 	"Operations\x12T\n" +
 	"\fRenameVolume\x12\".strake.ops.v1.RenameVolumeRequest\x1a .strake.ops.v1.RenameVolumeReply\x12Q\n" +
@@ -966,7 +751,7 @@ func file_operations_proto_rawDescGZIP() []byte {
 	return file_operations_proto_rawDescData
 }
 
-var file_operations_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_operations_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_operations_proto_goTypes = []any{
 	(*ListAccessRequest)(nil),      // 0: strake.ops.v1.ListAccessRequest
 	(*ListAccessReply)(nil),        // 1: strake.ops.v1.ListAccessReply
@@ -979,30 +764,21 @@ var file_operations_proto_goTypes = []any{
 	(*SetGeometryReply)(nil),       // 8: strake.ops.v1.SetGeometryReply
 	(*SetMaintenanceRequest)(nil),  // 9: strake.ops.v1.SetMaintenanceRequest
 	(*SetMaintenanceReply)(nil),    // 10: strake.ops.v1.SetMaintenanceReply
-	(*OpenReport)(nil),             // 11: strake.ops.v1.OpenReport
-	(*RemovalReport)(nil),          // 12: strake.ops.v1.RemovalReport
-	(*Witnessed)(nil),              // 13: strake.ops.v1.Witnessed
 }
 var file_operations_proto_depIdxs = []int32{
 	2,  // 0: strake.ops.v1.ListAccessReply.grants:type_name -> strake.ops.v1.Grant
 	0,  // 1: strake.ops.v1.Access.ListAccess:input_type -> strake.ops.v1.ListAccessRequest
 	3,  // 2: strake.ops.v1.Access.CancelJoinToken:input_type -> strake.ops.v1.CancelJoinTokenRequest
-	11, // 3: strake.ops.v1.Witness.OpenForWriting:input_type -> strake.ops.v1.OpenReport
-	11, // 4: strake.ops.v1.Witness.OpenForReading:input_type -> strake.ops.v1.OpenReport
-	12, // 5: strake.ops.v1.Witness.RemoveArchive:input_type -> strake.ops.v1.RemovalReport
-	5,  // 6: strake.ops.v1.Operations.RenameVolume:input_type -> strake.ops.v1.RenameVolumeRequest
-	7,  // 7: strake.ops.v1.Operations.SetGeometry:input_type -> strake.ops.v1.SetGeometryRequest
-	9,  // 8: strake.ops.v1.Operations.SetMaintenance:input_type -> strake.ops.v1.SetMaintenanceRequest
-	1,  // 9: strake.ops.v1.Access.ListAccess:output_type -> strake.ops.v1.ListAccessReply
-	4,  // 10: strake.ops.v1.Access.CancelJoinToken:output_type -> strake.ops.v1.CancelJoinTokenReply
-	13, // 11: strake.ops.v1.Witness.OpenForWriting:output_type -> strake.ops.v1.Witnessed
-	13, // 12: strake.ops.v1.Witness.OpenForReading:output_type -> strake.ops.v1.Witnessed
-	13, // 13: strake.ops.v1.Witness.RemoveArchive:output_type -> strake.ops.v1.Witnessed
-	6,  // 14: strake.ops.v1.Operations.RenameVolume:output_type -> strake.ops.v1.RenameVolumeReply
-	8,  // 15: strake.ops.v1.Operations.SetGeometry:output_type -> strake.ops.v1.SetGeometryReply
-	10, // 16: strake.ops.v1.Operations.SetMaintenance:output_type -> strake.ops.v1.SetMaintenanceReply
-	9,  // [9:17] is the sub-list for method output_type
-	1,  // [1:9] is the sub-list for method input_type
+	5,  // 3: strake.ops.v1.Operations.RenameVolume:input_type -> strake.ops.v1.RenameVolumeRequest
+	7,  // 4: strake.ops.v1.Operations.SetGeometry:input_type -> strake.ops.v1.SetGeometryRequest
+	9,  // 5: strake.ops.v1.Operations.SetMaintenance:input_type -> strake.ops.v1.SetMaintenanceRequest
+	1,  // 6: strake.ops.v1.Access.ListAccess:output_type -> strake.ops.v1.ListAccessReply
+	4,  // 7: strake.ops.v1.Access.CancelJoinToken:output_type -> strake.ops.v1.CancelJoinTokenReply
+	6,  // 8: strake.ops.v1.Operations.RenameVolume:output_type -> strake.ops.v1.RenameVolumeReply
+	8,  // 9: strake.ops.v1.Operations.SetGeometry:output_type -> strake.ops.v1.SetGeometryReply
+	10, // 10: strake.ops.v1.Operations.SetMaintenance:output_type -> strake.ops.v1.SetMaintenanceReply
+	6,  // [6:11] is the sub-list for method output_type
+	1,  // [1:6] is the sub-list for method input_type
 	1,  // [1:1] is the sub-list for extension type_name
 	1,  // [1:1] is the sub-list for extension extendee
 	0,  // [0:1] is the sub-list for field type_name
@@ -1019,9 +795,9 @@ func file_operations_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_operations_proto_rawDesc), len(file_operations_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   11,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   2,
 		},
 		GoTypes:           file_operations_proto_goTypes,
 		DependencyIndexes: file_operations_proto_depIdxs,

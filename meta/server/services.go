@@ -5,6 +5,8 @@ import (
 
 	"strake/internal/files/filespb"
 	"strake/internal/opspb"
+	"strake/internal/standbypb"
+	"strake/internal/witnesspb"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tokens"
@@ -26,8 +28,8 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterIssuerServer(to, s.issuer)
 	opspb.RegisterAccessServer(to, s.issuer)
 	opspb.RegisterOperationsServer(to, operations{s: s})
-	opspb.RegisterStandbysServer(to, s.tiering.Standbys)
-	opspb.RegisterWitnessServer(to, witness{s: s})
+	standbypb.RegisterStandbysServer(to, s.tiering.Standbys)
+	witnesspb.RegisterWitnessServer(to, witness{s: s})
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, archives{s.tiering, s})
 	filespb.RegisterFileSystemsServer(to, s.names)

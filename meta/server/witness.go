@@ -6,24 +6,24 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/witnesspb"
 	"strake/meta/internal/wire"
 )
 
 // maxReason limits the reason for the removal of an archive, in bytes.
 const maxReason = 256
 
-// witness implements opspb.WitnessServer. Its calls get into the audit log like any other.
+// witness implements witnesspb.WitnessServer. Its calls get into the audit log like any other.
 type witness struct {
-	opspb.UnimplementedWitnessServer
+	witnesspb.UnimplementedWitnessServer
 	s *Server
 }
 
-func (w witness) OpenForWriting(ctx context.Context, r *opspb.OpenReport) (*opspb.Witnessed, error) {
+func (w witness) OpenForWriting(ctx context.Context, r *witnesspb.OpenReport) (*witnesspb.Witnessed, error) {
 	return w.OpenForReading(ctx, r)
 }
 
-func (w witness) OpenForReading(ctx context.Context, r *opspb.OpenReport) (*opspb.Witnessed, error) {
+func (w witness) OpenForReading(ctx context.Context, r *witnesspb.OpenReport) (*witnesspb.Witnessed, error) {
 	view, err := w.s.store.Read(ctx)
 	if err == nil {
 		_, err = view.Resolve(wire.RefIn(r.GetTenant(), r.GetVolume(), r.GetId()))
@@ -31,14 +31,14 @@ func (w witness) OpenForReading(ctx context.Context, r *opspb.OpenReport) (*opsp
 	if err == nil && len(r.GetCertificate()) > 0 {
 		w.s.issuer.NoteChain(r.GetCertificate())
 	}
-	return &opspb.Witnessed{}, err
+	return &witnesspb.Witnessed{}, err
 }
 
-func (w witness) RemoveArchive(_ context.Context, r *opspb.RemovalReport) (*opspb.Witnessed, error) {
+func (w witness) RemoveArchive(_ context.Context, r *witnesspb.RemovalReport) (*witnesspb.Witnessed, error) {
 	n, err := layout.ParseVolumeName(cmp.Or(r.GetTenant(), layout.DefaultTenant) + "/" + r.GetVolume() + "@" + r.GetArchive())
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "")
 	}
 	w.s.leader.Journal.AddOfVolume(n, "archive-removed", n.String()+": "+wire.Clip(r.GetReason(), maxReason))
-	return &opspb.Witnessed{}, nil
+	return &witnesspb.Witnessed{}, nil
 }

@@ -19,15 +19,18 @@ import (
 	"github.com/bufbuild/protocompile"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/pluginpb"
 )
 
-// imported are the files that others may import. A plugin needs them first.
-var imported = []string{"common.proto", "meta.proto"}
+// packages are the folders of the .proto files. A file may import one from any of them.
+var packages = []string{
+	"proto/pb", "internal/files/filespb", "internal/objectivepb", "internal/opspb", "internal/standbypb", "internal/witnesspb",
+}
 
 func main() {
 	check := flag.Bool("check", false, "fail when a committed file is stale, change nothing")
-	dirs := flag.String("dir", "proto/pb,internal/files/filespb,internal/opspb", "folders of the .proto files")
+	dirs := flag.String("dir", strings.Join(packages, ","), "folders of the .proto files")
 	flag.Parse()
 	for dir := range strings.SplitSeq(*dirs, ",") {
 		if err := run(dir, *check); err != nil {
@@ -58,14 +61,12 @@ func run(dir string, check bool) error {
 
 // compile parses the .proto files into what a protoc plugin reads.
 func compile(dir string) (*pluginpb.CodeGeneratorRequest, error) {
-	all, err := fs.Glob(os.DirFS(dir), "*.proto")
+	files, err := fs.Glob(os.DirFS(dir), "*.proto")
 	if err != nil {
 		return nil, err
 	}
-	first := slices.DeleteFunc(slices.Clone(imported), func(name string) bool { return !slices.Contains(all, name) })
-	files := slices.Concat(first, slices.DeleteFunc(all, func(name string) bool { return slices.Contains(imported, name) }))
 	compiler := protocompile.Compiler{
-		Resolver:       &protocompile.SourceResolver{ImportPaths: []string{dir}},
+		Resolver:       &protocompile.SourceResolver{ImportPaths: slices.Concat([]string{dir}, packages)},
 		SourceInfoMode: protocompile.SourceInfoStandard,
 	}
 	compiled, err := compiler.Compile(context.Background(), files...)
@@ -77,9 +78,22 @@ func compile(dir string) (*pluginpb.CodeGeneratorRequest, error) {
 		Parameter:      proto.String("paths=source_relative"),
 	}
 	for _, f := range compiled {
-		request.ProtoFile = append(request.ProtoFile, protodesc.ToFileDescriptorProto(f))
+		addFile(request, f)
 	}
 	return request, nil
+}
+
+// addFile adds a file once, after the files that it imports. A plugin needs them in that order.
+func addFile(request *pluginpb.CodeGeneratorRequest, f protoreflect.FileDescriptor) {
+	for _, added := range request.ProtoFile {
+		if added.GetName() == f.Path() {
+			return
+		}
+	}
+	for i := range f.Imports().Len() {
+		addFile(request, f.Imports().Get(i).FileDescriptor)
+	}
+	request.ProtoFile = append(request.ProtoFile, protodesc.ToFileDescriptorProto(f))
 }
 
 func generate(plugin string, request *pluginpb.CodeGeneratorRequest) (*pluginpb.CodeGeneratorResponse, error) {

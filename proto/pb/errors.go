@@ -68,28 +68,27 @@ func FromStatus(err error) error {
 }
 
 // reasonOf returns the reason of a server's error. Servers before 0.4.0 send none, so theirs is
-// recognized by the hint, whose text can no longer change.
+// recognized by its wording, which can no longer change.
 func reasonOf(detail *ErrorDetail) errs.Reason {
-	if detail.Reason != nil || errs.Kind(detail.Kind) != errs.NoSpace {
-		return errs.Reason(detail.GetReason())
-	}
+	kind := errs.Kind(detail.Kind)
 	switch {
-	case strings.Contains(detail.Hint, "--quota-"):
+	case detail.Reason != nil:
+		return errs.Reason(detail.GetReason())
+	case kind == errs.NoSpace && strings.Contains(detail.Hint, "--quota-"):
 		return errs.OverQuota
-	case strings.Contains(detail.Hint, "--reserve-space"):
+	case kind == errs.NoSpace && strings.Contains(detail.Hint, "--reserve-space"):
 		return errs.CannotReserve
+	case kind == errs.Unauthenticated && strings.Contains(detail.Message, "this call needs TLS"):
+		return errs.NeedsTLS
 	}
 	return ""
 }
 
-// lacksNewService reports whether gRPC has refused a service that was added after the two
-// that tell a metadata server from a chunk server.
+// lacksNewService reports whether gRPC has refused a service that an older server of the right kind may lack.
+// The exceptions show that the server has another role, so that the caller should try another address.
 func lacksNewService(message string) bool {
-	if strings.HasPrefix(message, "unknown service strake.ops.v1.") {
-		return true
-	}
-	name, ok := strings.CutPrefix(message, "unknown service strake.v1.")
-	return ok && name != "Meta" && name != "Chunk"
+	name, ok := strings.CutPrefix(message, "unknown service strake.")
+	return ok && name != "v1.Meta" && name != "v1.Chunk" && name != "files.v1.NameServers"
 }
 
 // plain takes gRPC's words off a failure to connect: what the socket said stays.

@@ -39,7 +39,9 @@ func TestAForeignServerIsAsGoodAsNone(t *testing.T) {
 	for said, want := range map[string]errs.Kind{
 		"unknown service strake.v1.Meta":                                               errs.Unavailable,
 		"unknown service strake.v1.Tiers":                                              errs.Version,
-		"unknown service strake.ops.v1.Standbys":                                       errs.Version,
+		"unknown service strake.standby.v1.Standbys":                                   errs.Version,
+		"unknown service strake.files.v1.FileSystems":                                  errs.Version,
+		"unknown service strake.files.v1.NameServers":                                  errs.Unavailable,
 		"unexpected HTTP status code received from server: 404 (Not Found); malformed": errs.Unavailable,
 		"unknown method ListTags for service strake.v1.Meta":                           errs.Version,
 	} {

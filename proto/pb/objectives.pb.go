@@ -12,6 +12,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
+	objectivepb "strake/internal/objectivepb"
 	sync "sync"
 	unsafe "unsafe"
 )
@@ -94,7 +95,7 @@ func (x *ReportLatencyRequest) GetCeilings() []*Ceiling {
 type ReportLatencyReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ceilings      []*Ceiling             `protobuf:"bytes,1,rep,name=ceilings,proto3" json:"ceilings,omitempty"`
-	Guards        []*Guard               `protobuf:"bytes,2,rep,name=guards,proto3" json:"guards,omitempty"` // one for each protected class in the report
+	Guards        []*objectivepb.Guard   `protobuf:"bytes,2,rep,name=guards,proto3" json:"guards,omitempty"` // one for each protected class in the report
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -136,7 +137,7 @@ func (x *ReportLatencyReply) GetCeilings() []*Ceiling {
 	return nil
 }
 
-func (x *ReportLatencyReply) GetGuards() []*Guard {
+func (x *ReportLatencyReply) GetGuards() []*objectivepb.Guard {
 	if x != nil {
 		return x.Guards
 	}
@@ -388,67 +389,6 @@ func (x *Ceiling) GetObjectiveNs() int64 {
 	return 0
 }
 
-// Guard lets a chunk server slow other classes by itself, when they start and when its own requests are late.
-type Guard struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Protected      uint32                 `protobuf:"varint,1,opt,name=protected,proto3" json:"protected,omitempty"`
-	Lower          []uint32               `protobuf:"varint,2,rep,packed,name=lower,proto3" json:"lower,omitempty"`                                         // the classes that may be slowed, that of the lowest weight first
-	ExcusedTenants []uint32               `protobuf:"varint,3,rep,packed,name=excused_tenants,json=excusedTenants,proto3" json:"excused_tenants,omitempty"` // slowing does not help these, so their late requests do not count
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
-}
-
-func (x *Guard) Reset() {
-	*x = Guard{}
-	mi := &file_objectives_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Guard) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Guard) ProtoMessage() {}
-
-func (x *Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Guard.ProtoReflect.Descriptor instead.
-func (*Guard) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *Guard) GetProtected() uint32 {
-	if x != nil {
-		return x.Protected
-	}
-	return 0
-}
-
-func (x *Guard) GetLower() []uint32 {
-	if x != nil {
-		return x.Lower
-	}
-	return nil
-}
-
-func (x *Guard) GetExcusedTenants() []uint32 {
-	if x != nil {
-		return x.ExcusedTenants
-	}
-	return nil
-}
-
 type ListEnforcementsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -457,7 +397,7 @@ type ListEnforcementsRequest struct {
 
 func (x *ListEnforcementsRequest) Reset() {
 	*x = ListEnforcementsRequest{}
-	mi := &file_objectives_proto_msgTypes[6]
+	mi := &file_objectives_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +409,7 @@ func (x *ListEnforcementsRequest) String() string {
 func (*ListEnforcementsRequest) ProtoMessage() {}
 
 func (x *ListEnforcementsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[6]
+	mi := &file_objectives_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +422,7 @@ func (x *ListEnforcementsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEnforcementsRequest.ProtoReflect.Descriptor instead.
 func (*ListEnforcementsRequest) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{6}
+	return file_objectives_proto_rawDescGZIP(), []int{5}
 }
 
 type ListEnforcementsReply struct {
@@ -494,7 +434,7 @@ type ListEnforcementsReply struct {
 
 func (x *ListEnforcementsReply) Reset() {
 	*x = ListEnforcementsReply{}
-	mi := &file_objectives_proto_msgTypes[7]
+	mi := &file_objectives_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +446,7 @@ func (x *ListEnforcementsReply) String() string {
 func (*ListEnforcementsReply) ProtoMessage() {}
 
 func (x *ListEnforcementsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[7]
+	mi := &file_objectives_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +459,7 @@ func (x *ListEnforcementsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEnforcementsReply.ProtoReflect.Descriptor instead.
 func (*ListEnforcementsReply) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{7}
+	return file_objectives_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListEnforcementsReply) GetEnforcements() []*Enforcement {
@@ -541,7 +481,7 @@ type Enforcement struct {
 
 func (x *Enforcement) Reset() {
 	*x = Enforcement{}
-	mi := &file_objectives_proto_msgTypes[8]
+	mi := &file_objectives_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +493,7 @@ func (x *Enforcement) String() string {
 func (*Enforcement) ProtoMessage() {}
 
 func (x *Enforcement) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[8]
+	mi := &file_objectives_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +506,7 @@ func (x *Enforcement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforcement.ProtoReflect.Descriptor instead.
 func (*Enforcement) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{8}
+	return file_objectives_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Enforcement) GetClass() string {
@@ -609,7 +549,7 @@ type Slowdown struct {
 
 func (x *Slowdown) Reset() {
 	*x = Slowdown{}
-	mi := &file_objectives_proto_msgTypes[9]
+	mi := &file_objectives_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -621,7 +561,7 @@ func (x *Slowdown) String() string {
 func (*Slowdown) ProtoMessage() {}
 
 func (x *Slowdown) ProtoReflect() protoreflect.Message {
-	mi := &file_objectives_proto_msgTypes[9]
+	mi := &file_objectives_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -634,7 +574,7 @@ func (x *Slowdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slowdown.ProtoReflect.Descriptor instead.
 func (*Slowdown) Descriptor() ([]byte, []int) {
-	return file_objectives_proto_rawDescGZIP(), []int{9}
+	return file_objectives_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Slowdown) GetClass() string {
@@ -669,15 +609,15 @@ var File_objectives_proto protoreflect.FileDescriptor
 
 const file_objectives_proto_rawDesc = "" +
 	"\n" +
-	"\x10objectives.proto\x12\tstrake.v1\"\xbb\x01\n" +
+	"\x10objectives.proto\x12\tstrake.v1\x1a\vguard.proto\"\xbb\x01\n" +
 	"\x14ReportLatencyRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12/\n" +
 	"\x06counts\x18\x02 \x03(\v2\x17.strake.v1.LatencyCountR\x06counts\x12*\n" +
 	"\x05loads\x18\x03 \x03(\v2\x14.strake.v1.ClassLoadR\x05loads\x12.\n" +
-	"\bceilings\x18\x04 \x03(\v2\x12.strake.v1.CeilingR\bceilings\"n\n" +
+	"\bceilings\x18\x04 \x03(\v2\x12.strake.v1.CeilingR\bceilings\"x\n" +
 	"\x12ReportLatencyReply\x12.\n" +
-	"\bceilings\x18\x01 \x03(\v2\x12.strake.v1.CeilingR\bceilings\x12(\n" +
-	"\x06guards\x18\x02 \x03(\v2\x10.strake.v1.GuardR\x06guards\"\xb0\x01\n" +
+	"\bceilings\x18\x01 \x03(\v2\x12.strake.v1.CeilingR\bceilings\x122\n" +
+	"\x06guards\x18\x02 \x03(\v2\x1a.strake.objective.v1.GuardR\x06guards\"\xb0\x01\n" +
 	"\fLatencyCount\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\rR\x05class\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\rR\x06tenant\x12\x1a\n" +
@@ -698,11 +638,7 @@ const file_objectives_proto_rawDesc = "" +
 	"\x04work\x18\x03 \x01(\x03R\x04work\x12\x18\n" +
 	"\abusiest\x18\x04 \x01(\x03R\abusiest\x12\x16\n" +
 	"\x06before\x18\x05 \x01(\x03R\x06before\x12!\n" +
-	"\fobjective_ns\x18\x06 \x01(\x03R\vobjectiveNs\"d\n" +
-	"\x05Guard\x12\x1c\n" +
-	"\tprotected\x18\x01 \x01(\rR\tprotected\x12\x14\n" +
-	"\x05lower\x18\x02 \x03(\rR\x05lower\x12'\n" +
-	"\x0fexcused_tenants\x18\x03 \x03(\rR\x0eexcusedTenants\"\x19\n" +
+	"\fobjective_ns\x18\x06 \x01(\x03R\vobjectiveNs\"\x19\n" +
 	"\x17ListEnforcementsRequest\"S\n" +
 	"\x15ListEnforcementsReply\x12:\n" +
 	"\fenforcements\x18\x01 \x03(\v2\x16.strake.v1.EnforcementR\fenforcements\"z\n" +
@@ -733,31 +669,31 @@ func file_objectives_proto_rawDescGZIP() []byte {
 	return file_objectives_proto_rawDescData
 }
 
-var file_objectives_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_objectives_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_objectives_proto_goTypes = []any{
 	(*ReportLatencyRequest)(nil),    // 0: strake.v1.ReportLatencyRequest
 	(*ReportLatencyReply)(nil),      // 1: strake.v1.ReportLatencyReply
 	(*LatencyCount)(nil),            // 2: strake.v1.LatencyCount
 	(*ClassLoad)(nil),               // 3: strake.v1.ClassLoad
 	(*Ceiling)(nil),                 // 4: strake.v1.Ceiling
-	(*Guard)(nil),                   // 5: strake.v1.Guard
-	(*ListEnforcementsRequest)(nil), // 6: strake.v1.ListEnforcementsRequest
-	(*ListEnforcementsReply)(nil),   // 7: strake.v1.ListEnforcementsReply
-	(*Enforcement)(nil),             // 8: strake.v1.Enforcement
-	(*Slowdown)(nil),                // 9: strake.v1.Slowdown
+	(*ListEnforcementsRequest)(nil), // 5: strake.v1.ListEnforcementsRequest
+	(*ListEnforcementsReply)(nil),   // 6: strake.v1.ListEnforcementsReply
+	(*Enforcement)(nil),             // 7: strake.v1.Enforcement
+	(*Slowdown)(nil),                // 8: strake.v1.Slowdown
+	(*objectivepb.Guard)(nil),       // 9: strake.objective.v1.Guard
 }
 var file_objectives_proto_depIdxs = []int32{
 	2, // 0: strake.v1.ReportLatencyRequest.counts:type_name -> strake.v1.LatencyCount
 	3, // 1: strake.v1.ReportLatencyRequest.loads:type_name -> strake.v1.ClassLoad
 	4, // 2: strake.v1.ReportLatencyRequest.ceilings:type_name -> strake.v1.Ceiling
 	4, // 3: strake.v1.ReportLatencyReply.ceilings:type_name -> strake.v1.Ceiling
-	5, // 4: strake.v1.ReportLatencyReply.guards:type_name -> strake.v1.Guard
-	8, // 5: strake.v1.ListEnforcementsReply.enforcements:type_name -> strake.v1.Enforcement
-	9, // 6: strake.v1.Enforcement.slowed:type_name -> strake.v1.Slowdown
+	9, // 4: strake.v1.ReportLatencyReply.guards:type_name -> strake.objective.v1.Guard
+	7, // 5: strake.v1.ListEnforcementsReply.enforcements:type_name -> strake.v1.Enforcement
+	8, // 6: strake.v1.Enforcement.slowed:type_name -> strake.v1.Slowdown
 	0, // 7: strake.v1.Objectives.ReportLatency:input_type -> strake.v1.ReportLatencyRequest
-	6, // 8: strake.v1.Objectives.ListEnforcements:input_type -> strake.v1.ListEnforcementsRequest
+	5, // 8: strake.v1.Objectives.ListEnforcements:input_type -> strake.v1.ListEnforcementsRequest
 	1, // 9: strake.v1.Objectives.ReportLatency:output_type -> strake.v1.ReportLatencyReply
-	7, // 10: strake.v1.Objectives.ListEnforcements:output_type -> strake.v1.ListEnforcementsReply
+	6, // 10: strake.v1.Objectives.ListEnforcements:output_type -> strake.v1.ListEnforcementsReply
 	9, // [9:11] is the sub-list for method output_type
 	7, // [7:9] is the sub-list for method input_type
 	7, // [7:7] is the sub-list for extension type_name
@@ -776,7 +712,7 @@ func file_objectives_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_objectives_proto_rawDesc), len(file_objectives_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,6 +20,8 @@ import (
 	"strake/internal/network/memnet"
 	"strake/internal/opspb"
 	"strake/internal/rpcpolicy"
+	"strake/internal/standbypb"
+	"strake/internal/witnesspb"
 	"strake/proto/pb"
 )
 
@@ -37,6 +39,8 @@ func methods() (list []string) {
 	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_meta_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(filespb.File_names_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(opspb.File_operations_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(standbypb.File_standbys_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(witnesspb.File_witness_proto.Package(), add)
 	return list
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"strake/internal/layout"
+	"strake/internal/objectivepb"
 	"strake/internal/qos"
 	"strake/proto/pb"
 )
@@ -21,7 +22,7 @@ const (
 // guard protects one class on one server. It is pure: a step is the only passing of time.
 type guard struct {
 	// orders and ceilings are from the leader's last reply. orders is nil if that leader is of a release without guards.
-	orders   *pb.Guard
+	orders   *objectivepb.Guard
 	ceilings []*pb.Ceiling
 
 	allowances map[layout.Class]*allowance

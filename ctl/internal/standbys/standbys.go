@@ -9,7 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 )
 
 // Standby is a pattern that a cell follows in a store.
@@ -33,7 +33,7 @@ type Standby struct {
 type Replica struct {
 	Name  string `json:"name"`
 	Kind  string `json:"kind,omitempty"`
-	State string `json:"state"` // as in opspb.Replica, or failing
+	State string `json:"state"` // as in standbypb.Replica, or failing
 	// Step is the newest snapshot, tag or checkpoint that has arrived, and Moment is when its source took it.
 	Step   string    `json:"step,omitempty"`
 	Moment time.Time `json:"moment,omitzero"`
@@ -53,13 +53,13 @@ type List struct {
 }
 
 // Client returns the client of a cell's service.
-func Client(cell *client.Cell) opspb.StandbysClient {
-	return opspb.NewStandbysClient(leaderlink.Of(cell))
+func Client(cell *client.Cell) standbypb.StandbysClient {
+	return standbypb.NewStandbysClient(leaderlink.Of(cell))
 }
 
 // Read asks a cell. One of an earlier release has no standbys.
 func Read(ctx context.Context, cell *client.Cell) (List, error) {
-	reply, err := Client(cell).ListStandbys(ctx, &opspb.StandbyPattern{})
+	reply, err := Client(cell).ListStandbys(ctx, &standbypb.StandbyPattern{})
 	if errs.KindOf(err) == errs.Version {
 		err = nil
 	}
@@ -67,7 +67,7 @@ func Read(ctx context.Context, cell *client.Cell) (List, error) {
 }
 
 // ListOf converts a reply, which may be nil.
-func ListOf(reply *opspb.StandbyReply) List {
+func ListOf(reply *standbypb.StandbyReply) List {
 	list := List{Standbys: []Standby{}, Replicas: []Replica{}}
 	for _, s := range reply.GetStandbys() {
 		pattern, _ := layout.ParsePattern(s.Pattern) // It is the cell's.
@@ -84,7 +84,7 @@ func ListOf(reply *opspb.StandbyReply) List {
 	return list
 }
 
-func replicaOf(r *opspb.Replica) Replica {
+func replicaOf(r *standbypb.Replica) Replica {
 	out := Replica{Name: layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}.String(), Kind: r.Kind, State: r.State, Note: r.Gone, Problem: r.Problem}
 	if r.Newest != nil {
 		out.Step, out.Moment = r.Newest.Snapshot, time.Unix(0, r.Newest.TakenUnixNs).UTC()
@@ -92,7 +92,7 @@ func replicaOf(r *opspb.Replica) Replica {
 	if r.IntervalNs > 0 {
 		out.Lag = new(time.Duration(r.LagNs).Truncate(time.Second))
 	}
-	if r.Problem != "" && (r.State == opspb.ReplicaCopying || r.State == opspb.ReplicaFollowing) {
+	if r.Problem != "" && (r.State == standbypb.ReplicaCopying || r.State == standbypb.ReplicaFollowing) {
 		out.State = Failing
 	}
 	return out
@@ -111,7 +111,7 @@ type Summary struct {
 func (l List) Summary() *Summary {
 	s := &Summary{}
 	for _, r := range l.Replicas {
-		if r.State == opspb.ReplicaPromoted {
+		if r.State == standbypb.ReplicaPromoted {
 			continue
 		}
 		s.Replicas++

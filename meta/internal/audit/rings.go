@@ -11,8 +11,8 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/logfilter"
-	"strake/internal/opspb"
 	"strake/internal/rpcpolicy"
+	"strake/internal/witnesspb"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -58,8 +58,8 @@ func (c call) isRecorded() bool {
 		session, _ := c.before.Session(layout.SessionID(r.GetSession()))
 		ofTheCell := c.caller.Role == identity.Chunk && session.Janitor
 		return r.GetForce() || c.result == errs.OK && c.caller.Name != "" && !ofTheCell
-	case *opspb.OpenReport:
-		return c.method == opspb.Witness_OpenForWriting_FullMethodName && c.caller.Name != ""
+	case *witnesspb.OpenReport:
+		return c.method == witnesspb.Witness_OpenForWriting_FullMethodName && c.caller.Name != ""
 	case *pb.CloseEpochRequest:
 		return r.GetAcceptLoss()
 	case *pb.ReserveRequest:
@@ -136,7 +136,7 @@ func (c call) ring(volumes []string) string {
 	}
 	policy, _ := rpcpolicy.Of(c.method)
 	lease, opens := c.request.(*pb.AcquireLeaseRequest)
-	_, reported := c.request.(*opspb.OpenReport)
+	_, reported := c.request.(*witnesspb.OpenReport)
 	switch {
 	case c.denied:
 		return ringDenied

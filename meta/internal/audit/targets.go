@@ -12,7 +12,7 @@ import (
 
 	"strake/internal/identity"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/witnesspb"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -78,7 +78,7 @@ func volumeByID(view *state.View, request any) (state.Volume, bool) {
 		id = r.GetId()
 	case *pb.UndeleteVolumeRequest:
 		id = r.GetId()
-	case *opspb.OpenReport:
+	case *witnesspb.OpenReport:
 		id = r.GetId()
 	case interface{ GetVolume() uint64 }:
 		id = r.GetVolume()

@@ -105,8 +105,8 @@ func (s *Service) authority() (*ca.Authority, error) {
 // certified refuses a caller that the access table let through because it has no TLS.
 func certified(ctx context.Context) error {
 	if network.Caller(ctx).Peer.Leaf() == nil {
-		return errs.New(errs.Unauthenticated, "", "this call needs TLS").
-			WithHint("start the metadata servers with the credentials from `strake ca init`, and use an administrator's")
+		return errs.NeedsTLS.Mark(errs.New(errs.Unauthenticated, "", "this call needs TLS").
+			WithHint("start the metadata servers with the credentials from `strake ca init`, and use an administrator's"))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/objectivepb"
 	"strake/internal/qos"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/journal"
@@ -135,8 +136,8 @@ func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (
 }
 
 // guard tells a chunk server what it may do for the class by itself.
-func (p *protected) guard() *pb.Guard {
-	g := &pb.Guard{Protected: uint32(p.class.Number)}
+func (p *protected) guard() *objectivepb.Guard {
+	g := &objectivepb.Guard{Protected: uint32(p.class.Number)}
 	for _, class := range p.lower {
 		g.Lower = append(g.Lower, uint32(class))
 	}

@@ -9,6 +9,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -77,7 +78,7 @@ func (s *Service) Guard(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, request any) (reply any, _ error) {
 		view := s.store.View()
 		uses := usesOf(view, request)
-		if token := opspb.StandbyJobOf(ctx); token != 0 && len(uses) > 0 {
+		if token := standbypb.StandbyJobOf(ctx); token != 0 && len(uses) > 0 {
 			err := s.asJob(ctx, token, func(view *state.View, job Job) (err error) {
 				for _, u := range uses {
 					if err := u.checkJob(view, job); err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/meta/state"
 )
 
@@ -25,7 +25,7 @@ func compareNames(a, b layout.VolumeName) int {
 	return cmp.Or(strings.Compare(a.Tenant, b.Tenant), strings.Compare(a.Volume, b.Volume))
 }
 
-func nameOf(r *opspb.Replica) layout.VolumeName {
+func nameOf(r *standbypb.Replica) layout.VolumeName {
 	return layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}
 }
 
@@ -40,8 +40,8 @@ func problemText(err error) string {
 }
 
 // describe returns the standbys and the replicas, with the names whose first step has not begun.
-func (s *Service) describe(view *state.View) *opspb.StandbyReply {
-	list, reply := standbysOf(view), &opspb.StandbyReply{}
+func (s *Service) describe(view *state.View) *standbypb.StandbyReply {
+	list, reply := standbysOf(view), &standbypb.StandbyReply{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, sb := range list {
@@ -69,16 +69,16 @@ func (s *Service) describe(view *state.View) *opspb.StandbyReply {
 			reply.Replicas = append(reply.Replicas, out)
 		}
 	}
-	slices.SortStableFunc(reply.Replicas, func(a, b *opspb.Replica) int { return compareNames(nameOf(a), nameOf(b)) })
+	slices.SortStableFunc(reply.Replicas, func(a, b *standbypb.Replica) int { return compareNames(nameOf(a), nameOf(b)) })
 	return reply
 }
 
 // addLag completes a replica that is not promoted. If its source is archived on a schedule, its lag is the age of its newest step.
 // Otherwise an old step may well be the source's newest, so the lag counts from the last time at which that was known. The caller holds mu.
-func (s *Service) addLag(r *opspb.Replica, list standbyList) {
+func (s *Service) addLag(r *standbypb.Replica, list standbyList) {
 	sb, covered := list.governing(nameOf(r))
 	if !covered {
-		r.State = opspb.ReplicaStopped
+		r.State = standbypb.ReplicaStopped
 		return
 	}
 	o := cmp.Or(s.outcomes[nameOf(r)], &outcome{})
@@ -101,7 +101,7 @@ func (s *Service) Warnings(view *state.View) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("the standby of %s cannot list its store: %s", sb.Pattern, sb.Problem))
 		}
 	}
-	var failing, behind []*opspb.Replica
+	var failing, behind []*standbypb.Replica
 	for _, r := range described.Replicas {
 		if r.Problem != "" {
 			failing = append(failing, r)
@@ -113,7 +113,7 @@ func (s *Service) Warnings(view *state.View) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("the standby fails for %s, such as %s: %s", layout.CountText(len(failing), "name", "names"), nameOf(failing[0]), failing[0].Problem))
 	}
 	if len(behind) > 0 {
-		worst := slices.MaxFunc(behind, func(a, b *opspb.Replica) int { return cmp.Compare(a.LagNs, b.LagNs) })
+		worst := slices.MaxFunc(behind, func(a, b *standbypb.Replica) int { return cmp.Compare(a.LagNs, b.LagNs) })
 		warnings = append(warnings, fmt.Sprintf("the standby is behind for %s: %s has a lag of %s",
 			layout.CountText(len(behind), "replica", "replicas"), nameOf(worst), layout.DurationText(time.Duration(worst.LagNs))))
 	}
@@ -159,7 +159,7 @@ func (m metrics) Collect(ch chan<- prometheus.Metric) {
 		gauge := func(d *prometheus.Desc, v float64) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, nameOf(r).String(), r.Kind)
 		}
-		if r.State != opspb.ReplicaPromoted {
+		if r.State != standbypb.ReplicaPromoted {
 			gauge(m.failing, isSet(r.Problem))
 		}
 		if r.IntervalNs > 0 {

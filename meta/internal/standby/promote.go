@@ -7,18 +7,18 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 )
 
-// PromoteStandby implements opspb.StandbysServer. Once a replica is marked, Maintain finishes its promotion, whatever becomes of the caller.
-func (s *Service) PromoteStandby(ctx context.Context, request *opspb.StandbyPattern) (*opspb.StandbyReply, error) {
+// PromoteStandby implements standbypb.StandbysServer. Once a replica is marked, Maintain finishes its promotion, whatever becomes of the caller.
+func (s *Service) PromoteStandby(ctx context.Context, request *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
 	p, err := patternIn(request.GetPattern())
 	if err != nil {
 		return nil, err
 	}
-	reply := &opspb.StandbyReply{}
+	reply := &standbypb.StandbyReply{}
 	view, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -66,14 +66,14 @@ func markForPromotion(tx *consensus.Tx, r replica) {
 }
 
 // withUncopied adds the names that the store offered before a promotion, and of which the cell has nothing.
-func withUncopied(list, before []*opspb.Replica) []*opspb.Replica {
+func withUncopied(list, before []*standbypb.Replica) []*standbypb.Replica {
 	listed := map[string]bool{}
 	for _, r := range list {
 		listed[keyOf(r.Tenant, r.Name)] = true
 	}
 	for _, r := range before {
 		if !listed[keyOf(r.Tenant, r.Name)] {
-			r.State = opspb.ReplicaStopped
+			r.State = standbypb.ReplicaStopped
 			list = append(list, r)
 		}
 	}

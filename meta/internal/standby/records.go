@@ -9,7 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/meta/state"
 	"strake/meta/state/table"
 )
@@ -73,7 +73,7 @@ func patternIn(text string) (layout.Pattern, error) {
 	return p, errs.As(err, errs.InvalidArgument, "")
 }
 
-func standbyIn(in *opspb.Standby) (standby, error) {
+func standbyIn(in *standbypb.Standby) (standby, error) {
 	p, err := patternIn(in.GetPattern())
 	if err != nil {
 		return standby{}, err
@@ -105,8 +105,8 @@ func (s standby) check() error {
 	return errs.New(errs.InvalidArgument, "", "%s", why).WithHint("see `strake standby create --help`")
 }
 
-func (s standby) message() *opspb.Standby {
-	return &opspb.Standby{Pattern: s.key(), Url: s.Store.URL, Endpoint: s.Store.Endpoint, Region: s.Region, Profile: s.Profile,
+func (s standby) message() *standbypb.Standby {
+	return &standbypb.Standby{Pattern: s.key(), Url: s.Store.URL, Endpoint: s.Store.Endpoint, Region: s.Region, Profile: s.Profile,
 		CredentialsFile: s.Credentials, KeyFile: s.KeyFile, EveryNs: int64(s.Every), Keep: s.Keep}
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
@@ -28,12 +28,12 @@ const (
 type replica struct {
 	Tenant string `cbor:"1,keyasint,omitempty" since:"11"`
 	Name   string `cbor:"2,keyasint,omitempty" since:"11"`
-	Kind   string `cbor:"3,keyasint,omitempty" since:"11"` // as in opspb.Replica
+	Kind   string `cbor:"3,keyasint,omitempty" since:"11"` // as in standbypb.Replica
 	// Family identifies its volume. It is 0 for a run, and from the volume's creation until the next change of the row.
 	Family layout.VolumeID `cbor:"4,keyasint,omitempty" since:"11"`
 	Phase  phase           `cbor:"5,keyasint,omitempty" since:"11"`
 
-	// These are as in opspb.Replica, once settle has looked for the snapshot of the last unfinished step.
+	// These are as in standbypb.Replica, once settle has looked for the snapshot of the last unfinished step.
 	Newest     step   `cbor:"6,keyasint,omitempty" since:"11"`
 	Base       step   `cbor:"7,keyasint,omitempty" since:"11"`
 	Unfinished []step `cbor:"8,keyasint,omitempty" since:"11"`
@@ -43,7 +43,7 @@ type replica struct {
 	ResetFrom layout.Epoch `cbor:"10,keyasint,omitempty" since:"11"`
 }
 
-// step is opspb.Step. The zero value is none.
+// step is standbypb.Step. The zero value is none.
 type step struct {
 	Archive        string        `cbor:"1,keyasint,omitempty" since:"11"`
 	Digest         string        `cbor:"2,keyasint,omitempty" since:"11"`
@@ -55,7 +55,7 @@ type step struct {
 	SourceFamily   uint64        `cbor:"8,keyasint,omitempty" since:"11"`
 }
 
-func stepIn(s *opspb.Step) (step, error) {
+func stepIn(s *standbypb.Step) (step, error) {
 	if layout.CheckName("", s.GetSnapshot()) != nil || max(len(s.GetArchive()), len(s.GetDigest()), len(s.GetSourceCell())) > maxText {
 		return step{}, errs.New(errs.InvalidArgument, "", "the step is malformed")
 	}
@@ -64,15 +64,15 @@ func stepIn(s *opspb.Step) (step, error) {
 
 func (s step) exists() bool { return s.Snapshot != "" }
 
-func (s step) message() *opspb.Step {
+func (s step) message() *standbypb.Step {
 	if !s.exists() {
 		return nil
 	}
-	return &opspb.Step{Archive: s.Archive, Digest: s.Digest, Snapshot: s.Snapshot, TakenUnixNs: s.TakenUnixNano, SourceCell: s.SourceCell,
+	return &standbypb.Step{Archive: s.Archive, Digest: s.Digest, Snapshot: s.Snapshot, TakenUnixNs: s.TakenUnixNano, SourceCell: s.SourceCell,
 		SourceSnapshot: s.SourceSnapshot, SourceEveryNs: int64(s.SourceEvery), SourceFamily: s.SourceFamily}
 }
 
-func (r replica) isRun() bool             { return r.Kind == opspb.ReplicaOfRun }
+func (r replica) isRun() bool             { return r.Kind == standbypb.ReplicaOfRun }
 func (r replica) name() layout.VolumeName { return layout.VolumeName{Tenant: r.Tenant, Volume: r.Name} }
 
 func (r replica) key() string {
@@ -185,20 +185,20 @@ func all(view *state.View) (list []replica) {
 	return list
 }
 
-func (r replica) message() *opspb.Replica {
-	out := &opspb.Replica{Tenant: r.Tenant, Name: r.Name, Kind: r.Kind, Newest: r.Newest.message(), Base: r.Base.message(), Gone: r.Gone}
+func (r replica) message() *standbypb.Replica {
+	out := &standbypb.Replica{Tenant: r.Tenant, Name: r.Name, Kind: r.Kind, Newest: r.Newest.message(), Base: r.Base.message(), Gone: r.Gone}
 	for _, s := range r.Unfinished {
 		out.Unfinished = append(out.Unfinished, s.message())
 	}
 	switch {
 	case r.Phase == promoted:
-		out.State = opspb.ReplicaPromoted
+		out.State = standbypb.ReplicaPromoted
 	case r.Phase == promoting:
-		out.State = opspb.ReplicaPromoting
+		out.State = standbypb.ReplicaPromoting
 	case r.Newest.exists():
-		out.State = opspb.ReplicaFollowing
+		out.State = standbypb.ReplicaFollowing
 	default:
-		out.State = opspb.ReplicaCopying
+		out.State = standbypb.ReplicaCopying
 	}
 	return out
 }

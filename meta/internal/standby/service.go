@@ -8,7 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/leader"
 	"strake/meta/internal/tenancy"
@@ -18,9 +18,9 @@ import (
 // maxBatch bounds the rows that one update changes.
 const maxBatch = 256
 
-// Service implements opspb.StandbysServer. It is safe for concurrent use.
+// Service implements standbypb.StandbysServer. It is safe for concurrent use.
 type Service struct {
-	opspb.UnimplementedStandbysServer
+	standbypb.UnimplementedStandbysServer
 	// PolicyStores returns the URL and the endpoint of each store to which a policy writes. DisownSnapshots keeps policies from taking
 	// a volume's present snapshots for their own. Set both before the first call.
 	PolicyStores    func(*state.View) [][2]string
@@ -52,8 +52,8 @@ func (s *Service) EndTerm() {
 	s.began, s.scans, s.outcomes, s.stalls = time.Time{}, map[string]scan{}, map[layout.VolumeName]*outcome{}, map[string]error{}
 }
 
-// SetStandby implements opspb.StandbysServer.
-func (s *Service) SetStandby(ctx context.Context, r *opspb.Standby) (*opspb.StandbyReply, error) {
+// SetStandby implements standbypb.StandbysServer.
+func (s *Service) SetStandby(ctx context.Context, r *standbypb.Standby) (*standbypb.StandbyReply, error) {
 	set, err := standbyIn(r)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (s *Service) SetStandby(ctx context.Context, r *opspb.Standby) (*opspb.Stan
 			return nil, err
 		}
 	}
-	return &opspb.StandbyReply{}, s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+	return &standbypb.StandbyReply{}, s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		_, exists := standbys.Get(tx, set.key())
 		storeKey := set.Store.URL + " " + set.Store.Endpoint
 		_, isKnown := followedStores.Get(tx, storeKey)
@@ -83,17 +83,17 @@ func (s *Service) SetStandby(ctx context.Context, r *opspb.Standby) (*opspb.Stan
 	})
 }
 
-// RemoveStandby implements opspb.StandbysServer.
-func (s *Service) RemoveStandby(ctx context.Context, r *opspb.StandbyPattern) (*opspb.StandbyReply, error) {
+// RemoveStandby implements standbypb.StandbysServer.
+func (s *Service) RemoveStandby(ctx context.Context, r *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
 	p, err := patternIn(r.GetPattern())
 	if err != nil {
 		return nil, err
 	}
-	reply := &opspb.StandbyReply{}
+	reply := &standbypb.StandbyReply{}
 	err = s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		if old, exists := standbys.Get(tx, keyOf(p.Tenant, p.Volume)); exists {
 			standbys.Delete(tx, old.key())
-			reply.Standbys = []*opspb.Standby{old.message()}
+			reply.Standbys = []*standbypb.Standby{old.message()}
 		}
 		return nil
 	})
@@ -136,12 +136,14 @@ func (s *Service) changeAll(ctx context.Context, p layout.Pattern, change func(*
 	return nil
 }
 
-func matching(list []*opspb.Replica, p layout.Pattern) []*opspb.Replica {
-	return slices.DeleteFunc(list, func(r *opspb.Replica) bool { return !p.Matches(layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}) })
+func matching(list []*standbypb.Replica, p layout.Pattern) []*standbypb.Replica {
+	return slices.DeleteFunc(list, func(r *standbypb.Replica) bool {
+		return !p.Matches(layout.VolumeName{Tenant: r.Tenant, Volume: r.Name})
+	})
 }
 
-// ListStandbys implements opspb.StandbysServer.
-func (s *Service) ListStandbys(ctx context.Context, _ *opspb.StandbyPattern) (*opspb.StandbyReply, error) {
+// ListStandbys implements standbypb.StandbysServer.
+func (s *Service) ListStandbys(ctx context.Context, _ *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
 	view, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -153,18 +155,18 @@ func (s *Service) ListStandbys(ctx context.Context, _ *opspb.StandbyPattern) (*o
 }
 
 // viewOfTenant keeps a tenant's own replicas, without what concerns the store and the servers.
-func viewOfTenant(whole *opspb.StandbyReply, tenant string) *opspb.StandbyReply {
-	own := slices.DeleteFunc(whole.Replicas, func(r *opspb.Replica) bool { return r.Tenant != tenant })
+func viewOfTenant(whole *standbypb.StandbyReply, tenant string) *standbypb.StandbyReply {
+	own := slices.DeleteFunc(whole.Replicas, func(r *standbypb.Replica) bool { return r.Tenant != tenant })
 	for _, r := range own {
 		if r.Problem != "" {
 			r.Problem = "its last step has failed; an administrator can see why"
 		}
 	}
-	return &opspb.StandbyReply{Replicas: own}
+	return &standbypb.StandbyReply{Replicas: own}
 }
 
-// GetReplica implements opspb.StandbysServer.
-func (s *Service) GetReplica(ctx context.Context, request *opspb.GetReplicaRequest) (*opspb.Replica, error) {
+// GetReplica implements standbypb.StandbysServer.
+func (s *Service) GetReplica(ctx context.Context, request *standbypb.GetReplicaRequest) (*standbypb.Replica, error) {
 	view, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err

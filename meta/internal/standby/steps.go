@@ -6,17 +6,17 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 )
 
 // This file has the calls of jobs.
 
-// GetStandbyJob implements opspb.StandbysServer.
-func (s *Service) GetStandbyJob(ctx context.Context, _ *opspb.GetStandbyJobRequest) (*opspb.StandbyJob, error) {
-	out := &opspb.StandbyJob{}
-	return out, s.asJob(ctx, opspb.StandbyJobOf(ctx), func(view *state.View, job Job) error {
+// GetStandbyJob implements standbypb.StandbysServer.
+func (s *Service) GetStandbyJob(ctx context.Context, _ *standbypb.GetStandbyJobRequest) (*standbypb.StandbyJob, error) {
+	out := &standbypb.StandbyJob{}
+	return out, s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(view *state.View, job Job) error {
 		out.Standby = job.standby.message()
 		if job.Lists {
 			return nil
@@ -32,9 +32,9 @@ func (s *Service) GetStandbyJob(ctx context.Context, _ *opspb.GetStandbyJobReque
 	})
 }
 
-// ReportOffers implements opspb.StandbysServer.
-func (s *Service) ReportOffers(ctx context.Context, r *opspb.Offers) (*opspb.StandbyReply, error) {
-	return &opspb.StandbyReply{}, s.asJob(ctx, opspb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
+// ReportOffers implements standbypb.StandbysServer.
+func (s *Service) ReportOffers(ctx context.Context, r *standbypb.Offers) (*standbypb.StandbyReply, error) {
+	return &standbypb.StandbyReply{}, s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
 		found := scan{setting: job.standby.Setting, at: s.now(), offers: map[layout.VolumeName]uint64{}}
 		for name, fingerprint := range r.GetFingerprints() {
 			n, err := layout.ParseVolumeName(name)
@@ -52,9 +52,9 @@ func (s *Service) ReportOffers(ctx context.Context, r *opspb.Offers) (*opspb.Sta
 
 // Create creates a volume for a job, together with its row.
 func (s *Service) Create(ctx context.Context, cmd state.CreateVolume) (layout.VolumeID, error) {
-	r := replica{Tenant: cmd.Tenant, Name: cmd.Name, Kind: opspb.ReplicaOfVolume}
+	r := replica{Tenant: cmd.Tenant, Name: cmd.Name, Kind: standbypb.ReplicaOfVolume}
 	if cmd.FileSystem.Bytes > 0 {
-		r.Kind = opspb.ReplicaOfFileSystem
+		r.Kind = standbypb.ReplicaOfFileSystem
 	}
 	id := cmd.ID
 	cmd.ID = 0
@@ -71,12 +71,12 @@ func (s *Service) Create(ctx context.Context, cmd state.CreateVolume) (layout.Vo
 
 // Creates reports whether a call that creates a volume is for Create.
 func Creates(ctx context.Context, name string) bool {
-	return opspb.StandbyJobOf(ctx) != 0 && layout.ReservedFor(name) == ""
+	return standbypb.StandbyJobOf(ctx) != 0 && layout.ReservedFor(name) == ""
 }
 
 func add(tx *consensus.Tx, r replica) error {
-	if replicas.Count(tx, "") >= opspb.MaxReplicas {
-		return errs.New(errs.TooLarge, "", "a cell has at most %d replicas", opspb.MaxReplicas).WithHint("follow fewer names")
+	if replicas.Count(tx, "") >= standbypb.MaxReplicas {
+		return errs.New(errs.TooLarge, "", "a cell has at most %d replicas", standbypb.MaxReplicas).WithHint("follow fewer names")
 	}
 	replicas.Put(tx, r.key(), r)
 	return nil
@@ -84,7 +84,7 @@ func add(tx *consensus.Tx, r replica) error {
 
 // change runs an update of a job's volume or run. It adds the row of a run that has none.
 func (s *Service) change(ctx context.Context, isRun bool, change func(*consensus.Tx, replica) error) error {
-	return s.asJob(ctx, opspb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
+	return s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
 		return s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 			key := job.Key
 			if isRun {
@@ -95,7 +95,7 @@ func (s *Service) change(ctx context.Context, isRun bool, change func(*consensus
 			case !ok && isRun && hasCheckpoints(tx.View, job.name):
 				return errs.New(errs.AlreadyExists, "", "this cell has a run of its own with that name").WithHint("remove its checkpoints, or follow fewer names")
 			case !ok && isRun:
-				r = replica{Tenant: job.name.Tenant, Name: job.name.Volume, Kind: opspb.ReplicaOfRun}
+				r = replica{Tenant: job.name.Tenant, Name: job.name.Volume, Kind: standbypb.ReplicaOfRun}
 				return add(tx, r)
 			case !ok || r.Phase != following:
 				return errs.New(errs.Conflict, "", "%s is not a replica that takes steps", job.name)
@@ -124,13 +124,13 @@ func hasCheckpoints(view *state.View, run layout.VolumeName) bool {
 	return false
 }
 
-// BeginStep implements opspb.StandbysServer.
-func (s *Service) BeginStep(ctx context.Context, request *opspb.StepRequest) (*opspb.Replica, error) {
+// BeginStep implements standbypb.StandbysServer.
+func (s *Service) BeginStep(ctx context.Context, request *standbypb.StepRequest) (*standbypb.Replica, error) {
 	next, err := stepIn(request.GetStep())
 	if err != nil {
 		return nil, err
 	}
-	before, mustWait := &opspb.Replica{}, false
+	before, mustWait := &standbypb.Replica{}, false
 	err = s.change(ctx, request.GetRun(), func(tx *consensus.Tx, r replica) error {
 		before = r.message()
 		v, isVolume := r.volume(tx.View)
@@ -155,22 +155,22 @@ func (s *Service) BeginStep(ctx context.Context, request *opspb.StepRequest) (*o
 	return before, err
 }
 
-// EndStep implements opspb.StandbysServer.
-func (s *Service) EndStep(ctx context.Context, request *opspb.StepRequest) (*opspb.StandbyReply, error) {
+// EndStep implements standbypb.StandbysServer.
+func (s *Service) EndStep(ctx context.Context, request *standbypb.StepRequest) (*standbypb.StandbyReply, error) {
 	done, err := stepIn(request.GetStep())
 	if err != nil {
 		return nil, err
 	}
-	return &opspb.StandbyReply{}, s.change(ctx, true, func(tx *consensus.Tx, r replica) error {
+	return &standbypb.StandbyReply{}, s.change(ctx, true, func(tx *consensus.Tx, r replica) error {
 		r.complete(done)
 		replicas.Put(tx, r.key(), r)
 		return nil
 	})
 }
 
-// ReportSource implements opspb.StandbysServer.
-func (s *Service) ReportSource(ctx context.Context, report *opspb.SourceReport) (*opspb.StandbyReply, error) {
-	return &opspb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
+// ReportSource implements standbypb.StandbysServer.
+func (s *Service) ReportSource(ctx context.Context, report *standbypb.SourceReport) (*standbypb.StandbyReply, error) {
+	return &standbypb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
 		r.Gone = bounded(report.GetGone())
 		replicas.Put(tx, r.key(), r)
 		return nil

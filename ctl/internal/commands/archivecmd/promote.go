@@ -14,7 +14,7 @@ import (
 	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 )
 
 // promotionTimeout is how long the command waits. The cell goes on by itself after that.
@@ -44,7 +44,7 @@ func (a *app) standbyPromote() *cobra.Command {
 	}
 }
 
-func isPromoting(r standbys.Replica) bool { return r.State == opspb.ReplicaPromoting }
+func isPromoting(r standbys.Replica) bool { return r.State == standbypb.ReplicaPromoting }
 
 func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
 	op := "promote " + p.String()
@@ -74,7 +74,7 @@ func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) 
 	if err != nil {
 		return err
 	}
-	left := slices.DeleteFunc(slices.Clone(replicas), func(r standbys.Replica) bool { return r.State == opspb.ReplicaPromoted })
+	left := slices.DeleteFunc(slices.Clone(replicas), func(r standbys.Replica) bool { return r.State == standbypb.ReplicaPromoted })
 	if len(left) > 0 {
 		return errs.New(errs.Conflict, op, "%d of %s could not be promoted, such as %s", len(left), layout.CountText(len(replicas), "replica", "replicas"), left[0].Name).
 			WithHint("the cell finishes those that are promoting by itself; for one without a step, run `strake standby create` again, and promote it when it has one")
@@ -85,7 +85,7 @@ func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) 
 func printPromotion(w io.Writer, replicas []standbys.Replica) {
 	for _, r := range replicas {
 		switch {
-		case r.State == opspb.ReplicaPromoted:
+		case r.State == standbypb.ReplicaPromoted:
 			age := max(time.Since(r.Moment), 0).Truncate(time.Second)
 			fmt.Fprintf(w, "promoted the %s %s: it is as of %s UTC, %s ago (%s)\n", kindText(r.Kind), r.Name, timeText(r.Moment), age, r.Step)
 		case isPromoting(r):
@@ -100,7 +100,7 @@ func printPromotion(w io.Writer, replicas []standbys.Replica) {
 }
 
 func kindText(kind string) string {
-	if kind == opspb.ReplicaOfFileSystem {
+	if kind == standbypb.ReplicaOfFileSystem {
 		return "file system"
 	}
 	return kind

@@ -3,7 +3,7 @@ package volumecmd
 import (
 	"strake/client"
 	"strake/ctl/internal/standbys"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 )
 
 // listedVolume is a row of volume ls.
@@ -18,8 +18,8 @@ func markReplicas(list []client.VolumeInfo, replicas []standbys.Replica) []liste
 	isReplica := map[string]bool{}
 	for _, r := range replicas {
 		// A name without a kind has no replica yet, so a volume of that name is the cell's own.
-		hasVolume := r.Kind == opspb.ReplicaOfVolume || r.Kind == opspb.ReplicaOfFileSystem
-		if hasVolume && r.State != opspb.ReplicaPromoted {
+		hasVolume := r.Kind == standbypb.ReplicaOfVolume || r.Kind == standbypb.ReplicaOfFileSystem
+		if hasVolume && r.State != standbypb.ReplicaPromoted {
 			isReplica[r.Name] = true
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/standbys"
-	"strake/internal/opspb"
+	"strake/internal/standbypb"
 )
 
 // TestWhatWasNeverCountedIsNotToldAsNothing: before a volume's first map root nobody
@@ -61,12 +61,12 @@ func TestTheListMarksOnlyReplicasThatAreNotPromoted(t *testing.T) {
 		kind, replicaState, volumeState string
 		want                            string
 	}{
-		{opspb.ReplicaOfVolume, opspb.ReplicaFollowing, "idle", "standby"},
-		{opspb.ReplicaOfVolume, opspb.ReplicaStopped, "idle", "standby"},
-		{opspb.ReplicaOfFileSystem, opspb.ReplicaCopying, "open", "standby"},
-		{opspb.ReplicaOfVolume, opspb.ReplicaFollowing, "lost", "lost"},
-		{opspb.ReplicaOfVolume, opspb.ReplicaPromoted, "idle", "idle"},
-		{opspb.ReplicaOfRun, opspb.ReplicaFollowing, "idle", "idle"},
+		{standbypb.ReplicaOfVolume, standbypb.ReplicaFollowing, "idle", "standby"},
+		{standbypb.ReplicaOfVolume, standbypb.ReplicaStopped, "idle", "standby"},
+		{standbypb.ReplicaOfFileSystem, standbypb.ReplicaCopying, "open", "standby"},
+		{standbypb.ReplicaOfVolume, standbypb.ReplicaFollowing, "lost", "lost"},
+		{standbypb.ReplicaOfVolume, standbypb.ReplicaPromoted, "idle", "idle"},
+		{standbypb.ReplicaOfRun, standbypb.ReplicaFollowing, "idle", "idle"},
 		{"", standbys.Failing, "idle", "idle"},
 	} {
 		list := []client.VolumeInfo{{Name: "v", State: one.volumeState}}

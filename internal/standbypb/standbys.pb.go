@@ -6,7 +6,7 @@
 // 	protoc        (unknown)
 // source: standbys.proto
 
-package opspb
+package standbypb
 
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
@@ -778,7 +778,7 @@ var File_standbys_proto protoreflect.FileDescriptor
 
 const file_standbys_proto_rawDesc = "" +
 	"\n" +
-	"\x0estandbys.proto\x12\rstrake.ops.v1\"\xcd\x02\n" +
+	"\x0estandbys.proto\x12\x11strake.standby.v1\"\xcd\x02\n" +
 	"\aStandby\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x1a\n" +
@@ -794,10 +794,10 @@ const file_standbys_proto_rawDesc = "" +
 	"\x06offers\x18\v \x01(\x04R\x06offers\x12\x18\n" +
 	"\aproblem\x18\f \x01(\tR\aproblem\"*\n" +
 	"\x0eStandbyPattern\x12\x18\n" +
-	"\apattern\x18\x01 \x01(\tR\apattern\"v\n" +
-	"\fStandbyReply\x122\n" +
-	"\bstandbys\x18\x01 \x03(\v2\x16.strake.ops.v1.StandbyR\bstandbys\x122\n" +
-	"\breplicas\x18\x02 \x03(\v2\x16.strake.ops.v1.ReplicaR\breplicas\"\x8f\x02\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\"~\n" +
+	"\fStandbyReply\x126\n" +
+	"\bstandbys\x18\x01 \x03(\v2\x1a.strake.standby.v1.StandbyR\bstandbys\x126\n" +
+	"\breplicas\x18\x02 \x03(\v2\x1a.strake.standby.v1.ReplicaR\breplicas\"\x8f\x02\n" +
 	"\x04Step\x12\x18\n" +
 	"\aarchive\x18\x01 \x01(\tR\aarchive\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1a\n" +
@@ -807,16 +807,16 @@ const file_standbys_proto_rawDesc = "" +
 	"sourceCell\x12'\n" +
 	"\x0fsource_snapshot\x18\x06 \x01(\x04R\x0esourceSnapshot\x12&\n" +
 	"\x0fsource_every_ns\x18\a \x01(\x03R\rsourceEveryNs\x12#\n" +
-	"\rsource_family\x18\b \x01(\x04R\fsourceFamily\"\xd0\x02\n" +
+	"\rsource_family\x18\b \x01(\x04R\fsourceFamily\"\xdc\x02\n" +
 	"\aReplica\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state\x12+\n" +
-	"\x06newest\x18\x05 \x01(\v2\x13.strake.ops.v1.StepR\x06newest\x12'\n" +
-	"\x04base\x18\x06 \x01(\v2\x13.strake.ops.v1.StepR\x04base\x123\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12/\n" +
+	"\x06newest\x18\x05 \x01(\v2\x17.strake.standby.v1.StepR\x06newest\x12+\n" +
+	"\x04base\x18\x06 \x01(\v2\x17.strake.standby.v1.StepR\x04base\x127\n" +
 	"\n" +
-	"unfinished\x18\a \x03(\v2\x13.strake.ops.v1.StepR\n" +
+	"unfinished\x18\a \x03(\v2\x17.strake.standby.v1.StepR\n" +
 	"unfinished\x12\x12\n" +
 	"\x04gone\x18\b \x01(\tR\x04gone\x12\x18\n" +
 	"\aproblem\x18\t \x01(\tR\aproblem\x12\x15\n" +
@@ -827,36 +827,36 @@ const file_standbys_proto_rawDesc = "" +
 	"\x11GetReplicaRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\"\x16\n" +
-	"\x14GetStandbyJobRequest\"\xac\x01\n" +
+	"\x14GetStandbyJobRequest\"\xb8\x01\n" +
 	"\n" +
-	"StandbyJob\x120\n" +
-	"\astandby\x18\x01 \x01(\v2\x16.strake.ops.v1.StandbyR\astandby\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12.\n" +
-	"\x06volume\x18\x03 \x01(\v2\x16.strake.ops.v1.ReplicaR\x06volume\x12(\n" +
-	"\x03run\x18\x04 \x01(\v2\x16.strake.ops.v1.ReplicaR\x03run\"\x96\x01\n" +
-	"\x06Offers\x12K\n" +
-	"\ffingerprints\x18\x01 \x03(\v2'.strake.ops.v1.Offers.FingerprintsEntryR\ffingerprints\x1a?\n" +
+	"StandbyJob\x124\n" +
+	"\astandby\x18\x01 \x01(\v2\x1a.strake.standby.v1.StandbyR\astandby\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
+	"\x06volume\x18\x03 \x01(\v2\x1a.strake.standby.v1.ReplicaR\x06volume\x12,\n" +
+	"\x03run\x18\x04 \x01(\v2\x1a.strake.standby.v1.ReplicaR\x03run\"\x9a\x01\n" +
+	"\x06Offers\x12O\n" +
+	"\ffingerprints\x18\x01 \x03(\v2+.strake.standby.v1.Offers.FingerprintsEntryR\ffingerprints\x1a?\n" +
 	"\x11FingerprintsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"H\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"L\n" +
 	"\vStepRequest\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\bR\x03run\x12'\n" +
-	"\x04step\x18\x02 \x01(\v2\x13.strake.ops.v1.StepR\x04step\"\"\n" +
+	"\x03run\x18\x01 \x01(\bR\x03run\x12+\n" +
+	"\x04step\x18\x02 \x01(\v2\x17.strake.standby.v1.StepR\x04step\"\"\n" +
 	"\fSourceReport\x12\x12\n" +
-	"\x04gone\x18\x01 \x01(\tR\x04gone2\xe0\x05\n" +
-	"\bStandbys\x12A\n" +
+	"\x04gone\x18\x01 \x01(\tR\x04gone2\xb0\x06\n" +
+	"\bStandbys\x12I\n" +
 	"\n" +
-	"SetStandby\x12\x16.strake.ops.v1.Standby\x1a\x1b.strake.ops.v1.StandbyReply\x12K\n" +
-	"\rRemoveStandby\x12\x1d.strake.ops.v1.StandbyPattern\x1a\x1b.strake.ops.v1.StandbyReply\x12J\n" +
-	"\fListStandbys\x12\x1d.strake.ops.v1.StandbyPattern\x1a\x1b.strake.ops.v1.StandbyReply\x12L\n" +
-	"\x0ePromoteStandby\x12\x1d.strake.ops.v1.StandbyPattern\x1a\x1b.strake.ops.v1.StandbyReply\x12F\n" +
+	"SetStandby\x12\x1a.strake.standby.v1.Standby\x1a\x1f.strake.standby.v1.StandbyReply\x12S\n" +
+	"\rRemoveStandby\x12!.strake.standby.v1.StandbyPattern\x1a\x1f.strake.standby.v1.StandbyReply\x12R\n" +
+	"\fListStandbys\x12!.strake.standby.v1.StandbyPattern\x1a\x1f.strake.standby.v1.StandbyReply\x12T\n" +
+	"\x0ePromoteStandby\x12!.strake.standby.v1.StandbyPattern\x1a\x1f.strake.standby.v1.StandbyReply\x12N\n" +
 	"\n" +
-	"GetReplica\x12 .strake.ops.v1.GetReplicaRequest\x1a\x16.strake.ops.v1.Replica\x12O\n" +
-	"\rGetStandbyJob\x12#.strake.ops.v1.GetStandbyJobRequest\x1a\x19.strake.ops.v1.StandbyJob\x12B\n" +
-	"\fReportOffers\x12\x15.strake.ops.v1.Offers\x1a\x1b.strake.ops.v1.StandbyReply\x12?\n" +
-	"\tBeginStep\x12\x1a.strake.ops.v1.StepRequest\x1a\x16.strake.ops.v1.Replica\x12B\n" +
-	"\aEndStep\x12\x1a.strake.ops.v1.StepRequest\x1a\x1b.strake.ops.v1.StandbyReply\x12H\n" +
-	"\fReportSource\x12\x1b.strake.ops.v1.SourceReport\x1a\x1b.strake.ops.v1.StandbyReplyB\x17Z\x15strake/internal/opspbb\x06proto3"
+	"GetReplica\x12$.strake.standby.v1.GetReplicaRequest\x1a\x1a.strake.standby.v1.Replica\x12W\n" +
+	"\rGetStandbyJob\x12'.strake.standby.v1.GetStandbyJobRequest\x1a\x1d.strake.standby.v1.StandbyJob\x12J\n" +
+	"\fReportOffers\x12\x19.strake.standby.v1.Offers\x1a\x1f.strake.standby.v1.StandbyReply\x12G\n" +
+	"\tBeginStep\x12\x1e.strake.standby.v1.StepRequest\x1a\x1a.strake.standby.v1.Replica\x12J\n" +
+	"\aEndStep\x12\x1e.strake.standby.v1.StepRequest\x1a\x1f.strake.standby.v1.StandbyReply\x12P\n" +
+	"\fReportSource\x12\x1f.strake.standby.v1.SourceReport\x1a\x1f.strake.standby.v1.StandbyReplyB\x1bZ\x19strake/internal/standbypbb\x06proto3"
 
 var (
 	file_standbys_proto_rawDescOnce sync.Once
@@ -872,50 +872,50 @@ func file_standbys_proto_rawDescGZIP() []byte {
 
 var file_standbys_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_standbys_proto_goTypes = []any{
-	(*Standby)(nil),              // 0: strake.ops.v1.Standby
-	(*StandbyPattern)(nil),       // 1: strake.ops.v1.StandbyPattern
-	(*StandbyReply)(nil),         // 2: strake.ops.v1.StandbyReply
-	(*Step)(nil),                 // 3: strake.ops.v1.Step
-	(*Replica)(nil),              // 4: strake.ops.v1.Replica
-	(*GetReplicaRequest)(nil),    // 5: strake.ops.v1.GetReplicaRequest
-	(*GetStandbyJobRequest)(nil), // 6: strake.ops.v1.GetStandbyJobRequest
-	(*StandbyJob)(nil),           // 7: strake.ops.v1.StandbyJob
-	(*Offers)(nil),               // 8: strake.ops.v1.Offers
-	(*StepRequest)(nil),          // 9: strake.ops.v1.StepRequest
-	(*SourceReport)(nil),         // 10: strake.ops.v1.SourceReport
-	nil,                          // 11: strake.ops.v1.Offers.FingerprintsEntry
+	(*Standby)(nil),              // 0: strake.standby.v1.Standby
+	(*StandbyPattern)(nil),       // 1: strake.standby.v1.StandbyPattern
+	(*StandbyReply)(nil),         // 2: strake.standby.v1.StandbyReply
+	(*Step)(nil),                 // 3: strake.standby.v1.Step
+	(*Replica)(nil),              // 4: strake.standby.v1.Replica
+	(*GetReplicaRequest)(nil),    // 5: strake.standby.v1.GetReplicaRequest
+	(*GetStandbyJobRequest)(nil), // 6: strake.standby.v1.GetStandbyJobRequest
+	(*StandbyJob)(nil),           // 7: strake.standby.v1.StandbyJob
+	(*Offers)(nil),               // 8: strake.standby.v1.Offers
+	(*StepRequest)(nil),          // 9: strake.standby.v1.StepRequest
+	(*SourceReport)(nil),         // 10: strake.standby.v1.SourceReport
+	nil,                          // 11: strake.standby.v1.Offers.FingerprintsEntry
 }
 var file_standbys_proto_depIdxs = []int32{
-	0,  // 0: strake.ops.v1.StandbyReply.standbys:type_name -> strake.ops.v1.Standby
-	4,  // 1: strake.ops.v1.StandbyReply.replicas:type_name -> strake.ops.v1.Replica
-	3,  // 2: strake.ops.v1.Replica.newest:type_name -> strake.ops.v1.Step
-	3,  // 3: strake.ops.v1.Replica.base:type_name -> strake.ops.v1.Step
-	3,  // 4: strake.ops.v1.Replica.unfinished:type_name -> strake.ops.v1.Step
-	0,  // 5: strake.ops.v1.StandbyJob.standby:type_name -> strake.ops.v1.Standby
-	4,  // 6: strake.ops.v1.StandbyJob.volume:type_name -> strake.ops.v1.Replica
-	4,  // 7: strake.ops.v1.StandbyJob.run:type_name -> strake.ops.v1.Replica
-	11, // 8: strake.ops.v1.Offers.fingerprints:type_name -> strake.ops.v1.Offers.FingerprintsEntry
-	3,  // 9: strake.ops.v1.StepRequest.step:type_name -> strake.ops.v1.Step
-	0,  // 10: strake.ops.v1.Standbys.SetStandby:input_type -> strake.ops.v1.Standby
-	1,  // 11: strake.ops.v1.Standbys.RemoveStandby:input_type -> strake.ops.v1.StandbyPattern
-	1,  // 12: strake.ops.v1.Standbys.ListStandbys:input_type -> strake.ops.v1.StandbyPattern
-	1,  // 13: strake.ops.v1.Standbys.PromoteStandby:input_type -> strake.ops.v1.StandbyPattern
-	5,  // 14: strake.ops.v1.Standbys.GetReplica:input_type -> strake.ops.v1.GetReplicaRequest
-	6,  // 15: strake.ops.v1.Standbys.GetStandbyJob:input_type -> strake.ops.v1.GetStandbyJobRequest
-	8,  // 16: strake.ops.v1.Standbys.ReportOffers:input_type -> strake.ops.v1.Offers
-	9,  // 17: strake.ops.v1.Standbys.BeginStep:input_type -> strake.ops.v1.StepRequest
-	9,  // 18: strake.ops.v1.Standbys.EndStep:input_type -> strake.ops.v1.StepRequest
-	10, // 19: strake.ops.v1.Standbys.ReportSource:input_type -> strake.ops.v1.SourceReport
-	2,  // 20: strake.ops.v1.Standbys.SetStandby:output_type -> strake.ops.v1.StandbyReply
-	2,  // 21: strake.ops.v1.Standbys.RemoveStandby:output_type -> strake.ops.v1.StandbyReply
-	2,  // 22: strake.ops.v1.Standbys.ListStandbys:output_type -> strake.ops.v1.StandbyReply
-	2,  // 23: strake.ops.v1.Standbys.PromoteStandby:output_type -> strake.ops.v1.StandbyReply
-	4,  // 24: strake.ops.v1.Standbys.GetReplica:output_type -> strake.ops.v1.Replica
-	7,  // 25: strake.ops.v1.Standbys.GetStandbyJob:output_type -> strake.ops.v1.StandbyJob
-	2,  // 26: strake.ops.v1.Standbys.ReportOffers:output_type -> strake.ops.v1.StandbyReply
-	4,  // 27: strake.ops.v1.Standbys.BeginStep:output_type -> strake.ops.v1.Replica
-	2,  // 28: strake.ops.v1.Standbys.EndStep:output_type -> strake.ops.v1.StandbyReply
-	2,  // 29: strake.ops.v1.Standbys.ReportSource:output_type -> strake.ops.v1.StandbyReply
+	0,  // 0: strake.standby.v1.StandbyReply.standbys:type_name -> strake.standby.v1.Standby
+	4,  // 1: strake.standby.v1.StandbyReply.replicas:type_name -> strake.standby.v1.Replica
+	3,  // 2: strake.standby.v1.Replica.newest:type_name -> strake.standby.v1.Step
+	3,  // 3: strake.standby.v1.Replica.base:type_name -> strake.standby.v1.Step
+	3,  // 4: strake.standby.v1.Replica.unfinished:type_name -> strake.standby.v1.Step
+	0,  // 5: strake.standby.v1.StandbyJob.standby:type_name -> strake.standby.v1.Standby
+	4,  // 6: strake.standby.v1.StandbyJob.volume:type_name -> strake.standby.v1.Replica
+	4,  // 7: strake.standby.v1.StandbyJob.run:type_name -> strake.standby.v1.Replica
+	11, // 8: strake.standby.v1.Offers.fingerprints:type_name -> strake.standby.v1.Offers.FingerprintsEntry
+	3,  // 9: strake.standby.v1.StepRequest.step:type_name -> strake.standby.v1.Step
+	0,  // 10: strake.standby.v1.Standbys.SetStandby:input_type -> strake.standby.v1.Standby
+	1,  // 11: strake.standby.v1.Standbys.RemoveStandby:input_type -> strake.standby.v1.StandbyPattern
+	1,  // 12: strake.standby.v1.Standbys.ListStandbys:input_type -> strake.standby.v1.StandbyPattern
+	1,  // 13: strake.standby.v1.Standbys.PromoteStandby:input_type -> strake.standby.v1.StandbyPattern
+	5,  // 14: strake.standby.v1.Standbys.GetReplica:input_type -> strake.standby.v1.GetReplicaRequest
+	6,  // 15: strake.standby.v1.Standbys.GetStandbyJob:input_type -> strake.standby.v1.GetStandbyJobRequest
+	8,  // 16: strake.standby.v1.Standbys.ReportOffers:input_type -> strake.standby.v1.Offers
+	9,  // 17: strake.standby.v1.Standbys.BeginStep:input_type -> strake.standby.v1.StepRequest
+	9,  // 18: strake.standby.v1.Standbys.EndStep:input_type -> strake.standby.v1.StepRequest
+	10, // 19: strake.standby.v1.Standbys.ReportSource:input_type -> strake.standby.v1.SourceReport
+	2,  // 20: strake.standby.v1.Standbys.SetStandby:output_type -> strake.standby.v1.StandbyReply
+	2,  // 21: strake.standby.v1.Standbys.RemoveStandby:output_type -> strake.standby.v1.StandbyReply
+	2,  // 22: strake.standby.v1.Standbys.ListStandbys:output_type -> strake.standby.v1.StandbyReply
+	2,  // 23: strake.standby.v1.Standbys.PromoteStandby:output_type -> strake.standby.v1.StandbyReply
+	4,  // 24: strake.standby.v1.Standbys.GetReplica:output_type -> strake.standby.v1.Replica
+	7,  // 25: strake.standby.v1.Standbys.GetStandbyJob:output_type -> strake.standby.v1.StandbyJob
+	2,  // 26: strake.standby.v1.Standbys.ReportOffers:output_type -> strake.standby.v1.StandbyReply
+	4,  // 27: strake.standby.v1.Standbys.BeginStep:output_type -> strake.standby.v1.Replica
+	2,  // 28: strake.standby.v1.Standbys.EndStep:output_type -> strake.standby.v1.StandbyReply
+	2,  // 29: strake.standby.v1.Standbys.ReportSource:output_type -> strake.standby.v1.StandbyReply
 	20, // [20:30] is the sub-list for method output_type
 	10, // [10:20] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name

@@ -6,7 +6,7 @@
 // - protoc             (unknown)
 // source: standbys.proto
 
-package opspb
+package standbypb
 
 import (
 	context "context"
@@ -21,16 +21,16 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Standbys_SetStandby_FullMethodName     = "/strake.ops.v1.Standbys/SetStandby"
-	Standbys_RemoveStandby_FullMethodName  = "/strake.ops.v1.Standbys/RemoveStandby"
-	Standbys_ListStandbys_FullMethodName   = "/strake.ops.v1.Standbys/ListStandbys"
-	Standbys_PromoteStandby_FullMethodName = "/strake.ops.v1.Standbys/PromoteStandby"
-	Standbys_GetReplica_FullMethodName     = "/strake.ops.v1.Standbys/GetReplica"
-	Standbys_GetStandbyJob_FullMethodName  = "/strake.ops.v1.Standbys/GetStandbyJob"
-	Standbys_ReportOffers_FullMethodName   = "/strake.ops.v1.Standbys/ReportOffers"
-	Standbys_BeginStep_FullMethodName      = "/strake.ops.v1.Standbys/BeginStep"
-	Standbys_EndStep_FullMethodName        = "/strake.ops.v1.Standbys/EndStep"
-	Standbys_ReportSource_FullMethodName   = "/strake.ops.v1.Standbys/ReportSource"
+	Standbys_SetStandby_FullMethodName     = "/strake.standby.v1.Standbys/SetStandby"
+	Standbys_RemoveStandby_FullMethodName  = "/strake.standby.v1.Standbys/RemoveStandby"
+	Standbys_ListStandbys_FullMethodName   = "/strake.standby.v1.Standbys/ListStandbys"
+	Standbys_PromoteStandby_FullMethodName = "/strake.standby.v1.Standbys/PromoteStandby"
+	Standbys_GetReplica_FullMethodName     = "/strake.standby.v1.Standbys/GetReplica"
+	Standbys_GetStandbyJob_FullMethodName  = "/strake.standby.v1.Standbys/GetStandbyJob"
+	Standbys_ReportOffers_FullMethodName   = "/strake.standby.v1.Standbys/ReportOffers"
+	Standbys_BeginStep_FullMethodName      = "/strake.standby.v1.Standbys/BeginStep"
+	Standbys_EndStep_FullMethodName        = "/strake.standby.v1.Standbys/EndStep"
+	Standbys_ReportSource_FullMethodName   = "/strake.standby.v1.Standbys/ReportSource"
 )
 
 // StandbysClient is the client API for Standbys service.
@@ -438,7 +438,7 @@ func _Standbys_ReportSource_Handler(srv interface{}, ctx context.Context, dec fu
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var Standbys_ServiceDesc = grpc.ServiceDesc{
-	ServiceName: "strake.ops.v1.Standbys",
+	ServiceName: "strake.standby.v1.Standbys",
 	HandlerType: (*StandbysServer)(nil),
 	Methods: []grpc.MethodDesc{
 		{

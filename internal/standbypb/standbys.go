@@ -1,4 +1,4 @@
-package opspb
+package standbypb
 
 import (
 	"cmp"
