@@ -33,20 +33,24 @@ func compareRPCs(t *testing.T, old baseline, current build) {
 // in internal packages, because a release's clients call them too.
 func wireFormat(t *testing.T, source string) (elements []string) {
 	t.Helper()
+	var paths, dirs []string
 	for _, top := range productDirs {
 		eachFile(t, filepath.Join(source, top), func(path, _ string) {
-			if filepath.Ext(path) != ".proto" {
-				return
+			if filepath.Ext(path) == ".proto" {
+				paths = append(paths, path)
+				dirs = append(dirs, filepath.Dir(path))
 			}
-			imports := []string{filepath.Dir(path), filepath.Join(source, "proto", "pb")}
-			compiler := protocompile.Compiler{Resolver: &protocompile.SourceResolver{ImportPaths: imports}}
-			files, err := compiler.Compile(t.Context(), filepath.Base(path))
-			must(t, err)
-			must(t, walk.Descriptors(files[0], func(d protoreflect.Descriptor) error {
-				elements = append(elements, fmt.Sprint(d.FullName(), " ", encoding(d)))
-				return nil
-			}))
 		})
+	}
+	for _, path := range paths {
+		imports := append([]string{filepath.Dir(path)}, dirs...) // A file may import one of another package.
+		compiler := protocompile.Compiler{Resolver: &protocompile.SourceResolver{ImportPaths: imports}}
+		files, err := compiler.Compile(t.Context(), filepath.Base(path))
+		must(t, err)
+		must(t, walk.Descriptors(files[0], func(d protoreflect.Descriptor) error {
+			elements = append(elements, fmt.Sprint(d.FullName(), " ", encoding(d)))
+			return nil
+		}))
 	}
 	return elements
 }
