@@ -128,7 +128,7 @@ down: ## remove that cell and its data
 ##@ Develop
 
 test: ## the tests of each package, whole cells on fake time, and simulation seeds, without the long cases
-	@echo "make test: this takes about 7 minutes on two cores. The first run also downloads and compiles the dependencies."
+	@echo "make test: this takes about 6 minutes on two cores. The first run also compiles the tests, which takes 3 more, and builds strake if you have not."
 	@$(MAKE) --no-print-directory build
 	@echo "make test: testing $(words $(TEST_PACKAGES)) packages. Each prints a line when it and those before it are done; some take a minute or two."
 	@$(GO) test -vet=off -short -timeout 20m $(TEST_PACKAGES)
