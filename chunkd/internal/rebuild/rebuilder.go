@@ -96,7 +96,11 @@ const (
 // claimWithRetry retries Claim briefly, because a canceled rebuild of the shard may still be ending.
 func (rb *Rebuilder) claimWithRetry(ctx context.Context, key layout.ShardKey) (end func(), err error) {
 	for range claimTries {
-		if end, err = rb.Claim(key); errs.KindOf(err) != errs.Busy || task.Real.Sleep(ctx, claimPause) != nil {
+		end, err = rb.Claim(key)
+		if errs.KindOf(err) != errs.Busy {
+			break
+		}
+		if canceled := task.Real.Sleep(ctx, claimPause); canceled != nil {
 			break
 		}
 	}
