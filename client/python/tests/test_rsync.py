@@ -8,6 +8,7 @@ import re
 import shutil
 import stat
 import struct
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,8 @@ from conftest import CHECKOUT, DATA, write_files
 from local_cell import BINARY
 from terminal import Terminal
 
+MANUAL = (CHECKOUT / "docs/rsync.md").read_text()
+STEPS = re.findall(r"```sh\n(.*?)```", MANUAL, re.DOTALL)
 MNT_DETACH = 2
 # In a user namespace, root can neither give files away nor make devices.
 REAL_ROOT = Path("/proc/self/uid_map").read_text().split() == ["0", "0", "4294967295"]
@@ -120,15 +123,34 @@ def terminal(cell, tmp_path):
             ctypes.CDLL(None).umount2(bytes(point), MNT_DETACH)
 
 
-def test_the_recipe_moves_an_awkward_tree(terminal, tmp_path):
-    def run(block):
+@pytest.fixture
+def run(terminal, tmp_path):
+    def run_block(block):
         """Only the two top directories differ from the manual's."""
         code, output = terminal.type(re.sub(r"/(old|mnt)/", rf"{tmp_path}/\1/", block))
         assert code == 0 and "failed: " not in output, f"{block}\n{output}"
         return output
 
-    manual = (CHECKOUT / "docs/rsync.md").read_text()
-    create, first_pass, last_pass, verify, list_the_rest = re.findall(r"```sh\n(.*?)```", manual, re.DOTALL)
+    return run_block
+
+
+def test_the_parallel_pass_gives_each_file_to_one_rsync(run, tmp_path):
+    """Two that create the same link collide only at times, but a dry run always shows that both would try."""
+    old = tmp_path / "old/projects"
+    add_files(old)
+    (tmp_path / "mnt/projects").mkdir(parents=True)
+
+    run('copy() { rsync --archive --dry-run --itemize-changes "$@" >"/old/plan.$BASHPID"; }')
+    run(STEPS[1])
+
+    lines = [line for plan in tmp_path.glob("old/plan.*") for line in plan.read_bytes().splitlines()]
+    copies = Counter(line for line in lines if line.startswith((b">f", b"cL")))
+    assert [line for line, count in copies.items() if count > 1] == []
+    assert len(copies) == sum(not stat.S_ISDIR(path.lstat().st_mode) for path in old.rglob("*"))
+
+
+def test_the_recipe_moves_an_awkward_tree(run, tmp_path):
+    create, first_pass, last_pass, verify, list_the_rest = STEPS
     old, new, snapshot = tmp_path / "old/projects", tmp_path / "mnt/projects", tmp_path / "mnt/moved"
     add_files(old)
     add_other_kinds(old)
@@ -137,7 +159,7 @@ def test_the_recipe_moves_an_awkward_tree(terminal, tmp_path):
 
     run(create)
     assert new.is_mount()
-    for_holes, = re.findall(r"`(copy --sparse .*?)`", manual)
+    for_holes, = re.findall(r"`(copy --sparse .*?)`", MANUAL)
     run(for_holes.replace("FILE", "sparse"))
     assert run(first_pass) == ""
     inodes = {name: os.lstat(new / name).st_ino for name in ["large", "sparse", *(f"names/{name}" for name in NAMES)]}
