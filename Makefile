@@ -48,7 +48,8 @@ LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long
 # The slowest packages whose tests run on fake time, so that CI can give them the lowest priority.
 FAKE_TIME     = $(addprefix strake/,meta e2e/inprocess client/archive client/checkpoint)
 RACE_ALL      = $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
-RACE_PACKAGES = $(if $(filter fake,$(CLOCK)),$(FAKE_TIME),$(filter-out $(if $(CLOCK),$(FAKE_TIME)),$(RACE_ALL)))
+RACE_BY_CLOCK = $(if $(filter fake,$(CLOCK)),$(FAKE_TIME),$(filter-out $(if $(CLOCK),$(FAKE_TIME)),$(RACE_ALL)))
+RACE_PACKAGES = $(if $(ONLY),strake/$(ONLY),$(filter-out strake/$(EXCEPT),$(RACE_BY_CLOCK)))
 SECONDS ?= 20
 SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
@@ -152,12 +153,10 @@ lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the cod
 	CGO_ENABLED=1 $(GO) build -tags $(RDMA_TAGS),strake_rdma_dynamic ./internal/network/rdma/verbs
 	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 
-race: ## `make test` under the race detector; in two halves: [CLOCK=fake|real]
+race: ## `make test` under the race detector, or a part of it: [CLOCK=fake|real] [ONLY=folder] [EXCEPT=folder]
 	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m $(RACE_PACKAGES)
-ifneq ($(CLOCK),fake)
 	@# The tests of the watchers need etcd, which -short leaves out.
-	@CGO_ENABLED=1 $(GO) test -vet=off -race ./internal/discovery
-endif
+	@$(if $(filter strake/internal/discovery,$(RACE_PACKAGES)),CGO_ENABLED=1 $(GO) test -vet=off -race ./internal/discovery)
 
 build-race: ## compile what `make race` runs
 	@CGO_ENABLED=1 $(GO) list -race -export -test $(RACE_PACKAGES) >/dev/null
