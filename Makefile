@@ -161,7 +161,7 @@ race: ## `make test` under the race detector, or a part of it: [CLOCK=fake|real]
 build-race: ## compile what `make race` runs
 	@CGO_ENABLED=1 $(GO) list -race -export -test $(RACE_PACKAGES) >/dev/null
 
-generate: ## the protobuf code, docs/commands.md and the manual's charts
+generate: ## the protobuf code, docs/reference/commands.md and the manual's charts
 	$(GO) run ./proto/generate
 	$(GENERATE)
 

@@ -68,7 +68,7 @@ func TestAGrownCellGetsItsSpaceBack(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				reader, err := cell.Open(t.Context(), "train", client.OpenOptions{})
 				must(t, err)
-				c.prints(0, runbook(t, "volumes.md", "Change the geometry")[0], "4+2")
+				c.prints(0, runbook(t, "guides/volumes.md", "Change the geometry")[0], "4+2")
 				got := make([]byte, size)
 				if _, err := reader.ReadAt(got, 0); err != nil || !bytes.Equal(got, head) {
 					t.Errorf("a reader from before the change got other data: %v", err)
@@ -110,7 +110,7 @@ func TestARenameKeepsSnapshotsReadersAndThePolicy(t *testing.T) {
 		reader, err := cell.Open(t.Context(), "train@v1", client.OpenOptions{})
 		must(t, err)
 
-		c.prints(0, runbook(t, "volumes.md", "Rename")[0])
+		c.prints(0, runbook(t, "guides/volumes.md", "Rename")[0])
 		c.check("train-2026", content)
 		c.check("train-2026@v1", content)
 		c.prints(0, "policy ls", "train-2026")
@@ -169,7 +169,7 @@ func TestADriveIsDrained(t *testing.T) {
 		c.join()
 		time.Sleep(2 * time.Second)
 		c.prints(2, "device drain h1:/mnt/none", "no device has that name")
-		for _, line := range runbook(t, "operations.md", "Drain a drive", "host7:/mnt/nvme1", "h1:"+c.dirs[1]) {
+		for _, line := range runbook(t, "guides/operations.md", "Drain a drive", "host7:/mnt/nvme1", "h1:"+c.dirs[1]) {
 			c.prints(0, line)
 		}
 		c.eventually("the drive is empty", func() string {
@@ -196,7 +196,7 @@ func TestMaintenanceHoldsOffARebuild(t *testing.T) {
 			}
 		}
 		time.Sleep(2 * time.Second)
-		c.prints(0, runbook(t, "operations.md", "Planned maintenance", "host7", "h1", "2h", "1m")[0], "you can stop it now")
+		c.prints(0, runbook(t, "guides/operations.md", "Planned maintenance", "host7", "h1", "2h", "1m")[0], "you can stop it now")
 		c.prints(1, "server maintenance h2 --for 1m", "no redundancy", "--at-risk")
 		c.prints(1, "server maintenance h2 --for 8d", "at most")
 		c.down(1)

@@ -20,12 +20,14 @@ var commandInManual = regexp.MustCompile("(?m)(?:^ *|`|\\| |&& )(?:sudo )?(?:bin
 
 // TestTheManualNamesOnlyCommandsAndFlagsThatExist covers the examples that no test can run.
 func TestTheManualNamesOnlyCommandsAndFlagsThatExist(t *testing.T) {
-	pages, err := filepath.Glob("../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
+	var pages []string
+	for _, pattern := range []string{"../README.md", "../CONTRIBUTING.md", "../docs/*.md", "../docs/*/*.md"} {
+		matches, err := filepath.Glob(pattern)
+		must(t, err)
+		pages = append(pages, matches...)
 	}
 	root, checked := Tree(), 0
-	for _, page := range append(pages, "../README.md", "../CONTRIBUTING.md") {
+	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

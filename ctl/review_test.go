@@ -51,7 +51,7 @@ func TestAccessIsListedAndTakenAway(t *testing.T) {
 		}
 		c.refused("bob", "access ls", "permission-denied", "")
 		c.hides("0", "access ls --tenant speech", "bob", "vision")
-		for _, line := range append(runbook(t, "security.md", "Review who has access"), runbook(t, "security.md", "Limit someone's access")...) {
+		for _, line := range append(runbook(t, "guides/security.md", "Review who has access"), runbook(t, "guides/security.md", "Limit someone's access")...) {
 			c.ok("0", line)
 		}
 		c.refused("alice", "volume ls", "unauthenticated", "revoked")

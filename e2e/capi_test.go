@@ -23,7 +23,7 @@ const sanitize = "-g -fsanitize=address,undefined -fno-sanitize-recover=all"
 func buildC(t *testing.T) (tests, example string) {
 	needTools(t, "cc", "make", "pkg-config")
 	dir := t.TempDir()
-	manual, err := os.ReadFile("../docs/c-library.md")
+	manual, err := os.ReadFile("../docs/guides/c-library.md")
 	check(t, err)
 	_, source, _ := strings.Cut(string(manual), "```c\n")
 	source, _, _ = strings.Cut(source, "```")

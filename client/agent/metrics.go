@@ -10,7 +10,7 @@ import (
 )
 
 // Collectors returns the agent's Prometheus metrics, and the storage latencies of its
-// connection to the cell. docs/metrics.md lists them.
+// connection to the cell. docs/reference/metrics.md lists them.
 func (s *Server) Collectors() []prometheus.Collector {
 	s.metered.Store(true)
 	return []prometheus.Collector{collector{s}, metrics.NewCollector(s.cfg.Client.Meter)}

@@ -1,5 +1,5 @@
 // Package archive copies snapshots, tags and checkpoints to an S3 store and back, and moves tags
-// between flash and the store. docs/archives.md is its manual.
+// between flash and the store. docs/guides/archives.md is its manual.
 //
 //	store, err := archive.Open("s3://bucket/prefix", s3.Config{})
 //	result, err := store.Create(ctx, cell, "train@monday", archive.CreateOptions{})

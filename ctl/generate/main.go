@@ -1,6 +1,6 @@
 // Command generate derives documentation from strake's command tree and from the results of its benchmarks.
 //
-// By default it writes the command reference, docs/commands.md, and the manual's charts; with -check it
+// By default it writes the command reference, docs/reference/commands.md, and the manual's charts; with -check it
 // fails if one of them is stale. With -share it writes man pages and shell
 // completions instead, laid out as under /usr/share.
 package main
@@ -14,7 +14,7 @@ import (
 	"strake/ctl"
 )
 
-const referenceFile = "docs/commands.md"
+const referenceFile = "docs/reference/commands.md"
 
 func main() {
 	check := flag.Bool("check", false, "fail if a generated file is stale, and change nothing")

@@ -1,4 +1,4 @@
-# The cell, the CSI driver and the node agent. docs/kubernetes.md shows an overlay that sets
+# The cell, the CSI driver and the node agent. docs/guides/kubernetes.md shows an overlay that sets
 # the images and etcd's address.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -1,5 +1,5 @@
 -- strake's hooks for Slurm's burst_buffer/lua plugin. Put this file beside slurm.conf.
--- Each hook runs one `strake slurm` command; see docs/slurm.md.
+-- Each hook runs one `strake slurm` command; see docs/guides/slurm.md.
 --
 -- Only a job's ID and the paths of its files are passed to the shell. All come from Slurm.
 -- Releases of Slurm differ in the further arguments of the hooks, which are not used.

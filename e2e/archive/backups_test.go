@@ -15,9 +15,9 @@ import (
 	"strake/internal/skiptest"
 )
 
-// manual returns the strake commands of the first shell block under a heading of docs/archives.md.
+// manual returns the strake commands of the first shell block under a heading of docs/guides/archives.md.
 func (s *site) manual(heading string, replace ...string) (lines []string) {
-	return s.blockOf("archives.md", heading, 0, replace...)
+	return s.blockOf("guides/archives.md", heading, 0, replace...)
 }
 
 // blockOf returns the strake commands of a page's shell block, which it counts from 0 after a heading.

@@ -29,12 +29,12 @@ func (s *site) newNeighbor(o cluster.Options) *site {
 	return n
 }
 
-// follow types a block of docs/standby.md, with shorter periods, and returns the output.
+// follow types a block of docs/guides/standby.md, with shorter periods, and returns the output.
 func (s *site) follow(heading string, block int, replace ...string) (out string) {
 	s.Helper()
 	replace = append(replace, "'", "", "--every 5m", "--every 2s", "/etc/strake/s3", s.credentials, "s3://backup/cell2", store+"2",
 		" --from", " --s3-credentials "+s.credentials+" --from")
-	for _, line := range s.blockOf("standby.md", heading, block, replace...) {
+	for _, line := range s.blockOf("guides/standby.md", heading, block, replace...) {
 		out += s.run(line)
 	}
 	return out
@@ -187,7 +187,7 @@ func (s *site) journal() (ofVolume, ofFile []byte) {
 	return []byte(s.run("volume export " + journalVolume + " -")), ofFile
 }
 
-// TestTheStandbyRunbook takes every step of docs/standby.md with two cells, while a program writes.
+// TestTheStandbyRunbook takes every step of docs/guides/standby.md with two cells, while a program writes.
 func TestTheStandbyRunbook(t *testing.T) {
 	first := start(t)
 	second := first.newNeighbor(cluster.Options{Chunkds: 3})

@@ -12,7 +12,7 @@ import (
 
 // runbookBlock returns the first shell block under a heading of the disaster recovery manual.
 func runbookBlock(t *testing.T, heading string) string {
-	page, err := os.ReadFile("../../docs/disaster-recovery.md")
+	page, err := os.ReadFile("../../docs/guides/disaster-recovery.md")
 	must(t, err)
 	m := regexp.MustCompile("(?s)# " + heading + "\n.*?```sh\n(.*?)```").FindSubmatch(page)
 	if m == nil {
@@ -38,7 +38,7 @@ strake() { docker exec $stdin -e AWS_SHARED_CREDENTIALS_FILE=` + container.Store
 	return string(out)
 }
 
-// TestRunbookRestoresALostCell runs the commands of docs/disaster-recovery.md.
+// TestRunbookRestoresALostCell runs the commands of docs/guides/disaster-recovery.md.
 func TestRunbookRestoresALostCell(t *testing.T) {
 	images(t)
 	store, err := stage.engine.StartStore(t.Context(), t.TempDir())

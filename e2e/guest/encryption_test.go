@@ -24,15 +24,15 @@ var markers = map[string]string{"IN_VOLUME": "marker-in-a-volume", "IN_NAME": "m
 // plainMarker is written to the system disk, to show that the search finds what is there.
 const plainMarker = "marker-on-the-system-disk"
 
-// TestSystemdEncryption runs docs/encryption.md on one machine that has all roles. It boots three times from the same disks.
+// TestSystemdEncryption runs docs/guides/encryption.md on one machine that has all roles. It boots three times from the same disks.
 func TestSystemdEncryption(t *testing.T) {
 	skiptest.Long(t, "it takes minutes; run make test-kernel RUN=TestSystemdEncryption")
 	if *cache == "" {
 		skiptest.RunBy(t, "test-kernel")
 	}
 	disks := guest.Options{SystemDisk: newDisk(t), Drives: []string{newDisk(t), newDisk(t), newDisk(t), newDisk(t)}}
-	settings := strings.NewReplacer("500GiB", "64MiB", "200GiB", "64MiB").Replace(codeBlocks(t, "encryption.md", "toml")[0])
-	recipe := strings.Join(codeBlocks(t, "encryption.md", "sh"), "")
+	settings := strings.NewReplacer("500GiB", "64MiB", "200GiB", "64MiB").Replace(codeBlocks(t, "guides/encryption.md", "toml")[0])
+	recipe := strings.Join(codeBlocks(t, "guides/encryption.md", "sh"), "")
 	runSteps(t,
 		step{name: "Recipe", run: func(t *testing.T) {
 			m := bootWithDisks(t, disks)

@@ -16,7 +16,7 @@ func TestSystemd(t *testing.T) {
 	skiptest.Long(t, "it takes minutes; run make test-kernel RUN=TestSystemd")
 	cell := newCell(t)
 	m := boot(t, cell)
-	manual, err := os.ReadFile("../../docs/attach.md")
+	manual, err := os.ReadFile("../../docs/guides/attach.md")
 	must(t, err)
 	m.set("FSTAB", string(regexp.MustCompile(`(?m)^\S+ +/mnt/train +ext4 .*$`).Find(manual)))
 	m.installPackage(t)

@@ -81,14 +81,14 @@ func (u *user) sh(script string) string {
 	return string(out)
 }
 
-// documented returns the first sh block under a heading of docs/install.md.
+// documented returns the first sh block under a heading of docs/guides/install.md.
 func documented(t *testing.T, heading string) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "install.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "install.md"))
 	must(t, err)
 	block := regexp.MustCompile("(?s)\n## " + heading + "\n.*?```sh\n(.*?)```").FindSubmatch(page)
 	if block == nil {
-		t.Fatalf("docs/install.md has no sh block under %q", heading)
+		t.Fatalf("docs/guides/install.md has no sh block under %q", heading)
 	}
 	return string(block[1])
 }

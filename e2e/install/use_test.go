@@ -40,7 +40,7 @@ func (u *user) checkFiles(dir, prefix string) {
 	u.sh(`cd "` + dir + `"
 		zgrep -q -e --size share/man/man1/strake-volume-create.1*
 		ls share/man/man1/strake.1* share/zsh/*/_strake share/fish/vendor_completions.d/strake.fish
-		ls lib/sysusers.d/strake.conf lib/udev/rules.d/61-strake.rules share/doc/strake/docs/install.md
+		ls lib/sysusers.d/strake.conf lib/udev/rules.d/61-strake.rules share/doc/strake/docs/guides/install.md
 		ls share/strake/dashboards/overview.json share/doc/strake/docs/runbook.md
 		grep -q cockroachdb/pebble share/doc/strake/THIRD_PARTY_NOTICES
 		grep -x "## $(bin/strake version | cut -d' ' -f2)" share/doc/strake/CHANGELOG.md

@@ -18,7 +18,7 @@ func ofServers(t *testing.T, path string) string {
 	return fieldOf(t, "pods -n strake --selector=statefulset.kubernetes.io/pod-name", "{.items[*]."+path+"}")
 }
 
-// TestHelm takes the steps of docs/helm.md under a job that must see no error: an upgrade, an uninstall and a reinstall.
+// TestHelm takes the steps of docs/guides/helm.md under a job that must see no error: an upgrade, an uninstall and a reinstall.
 func TestHelm(t *testing.T) {
 	startCluster(t)
 	kubectl(t, "create", "namespace", "strake")

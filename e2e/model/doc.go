@@ -1,5 +1,5 @@
 // Command model is an explicit-state model of the write, seal and recovery rules in
-// docs/architecture.md. It shares no code with the implementation.
+// docs/internals/architecture.md. It shares no code with the implementation.
 //
 // The model has one volume and k+m servers. Writer W1 appends to segments 0 and 1 and
 // fails over to segment 2; it may keep running after it has lost the lease. W2 and W3

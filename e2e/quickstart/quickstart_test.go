@@ -177,7 +177,7 @@ at=$shared/$self; mkfifo $at.command $at.exit
 (set +e; while read -r line <$at.command; do bash -c "$line" <$at.input >$at.output 2>&1; echo $? >$at.exit; done) </dev/null >/dev/null 2>&1 &
 `
 
-// TestTheDocumentsOwnCommands types docs/quickstart.md on three servers and a GPU node.
+// TestTheDocumentsOwnCommands types docs/guides/quickstart.md on three servers and a GPU node.
 func TestTheDocumentsOwnCommands(t *testing.T) {
 	skiptest.Long(t, "a cell of three machines, for half a minute")
 	if err := able(); err != nil {
@@ -201,7 +201,7 @@ func TestTheDocumentsOwnCommands(t *testing.T) {
 			}
 		}
 	})
-	for _, b := range blocks(t, "../../docs/quickstart.md") {
+	for _, b := range blocks(t, "../../docs/guides/quickstart.md") {
 		typed := 0
 		for i, m := range machines {
 			isServer := i < servers

@@ -25,7 +25,7 @@ func TestTheREADMEsCommands(t *testing.T) {
 	skiptest.Long(t, "starts a cell")
 	text, err := os.ReadFile("../../README.md")
 	check(t, err)
-	page, err := os.ReadFile("../../docs/attach.md")
+	page, err := os.ReadFile("../../docs/guides/attach.md")
 	check(t, err)
 	tryDisk, _, _ := strings.Cut(string(page), "## Attach and detach")
 	s := newSession(t)

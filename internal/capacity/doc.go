@@ -1,7 +1,7 @@
 // Package capacity estimates what a cell of given hardware can do: usable space, throughput,
 // rebuild time, the probability of data loss, and the size of its metadata.
 //
-// It is arithmetic on a [Cell], and contacts nothing. docs/sizing.md states the model and its
+// It is arithmetic on a [Cell], and contacts nothing. docs/reference/sizing.md states the model and its
 // assumptions. The tests check it against closed forms and a Monte Carlo run, and e2e/scale
 // checks it against the real placement and reconciler.
 package capacity

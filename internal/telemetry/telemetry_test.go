@@ -109,6 +109,6 @@ func TestTheTextFormatHasExactClassicBuckets(t *testing.T) {
 		}
 	}
 	if n := strings.Count(string(text), "\nh_bucket"); n != 17 {
-		t.Errorf("%d buckets; docs/metrics.md says 17", n)
+		t.Errorf("%d buckets; docs/reference/metrics.md says 17", n)
 	}
 }

@@ -21,7 +21,7 @@ var (
 	codeSpan     = regexp.MustCompile("`[^`]*`")
 	heading      = regexp.MustCompile(`^#+ +(.*)`)
 	// pageInComment matches a page of the manual, with an optional anchor.
-	pageInComment = regexp.MustCompile(`\bdocs/[a-z-]+\.md(#[a-z0-9-]+)?`)
+	pageInComment = regexp.MustCompile(`\bdocs/[a-z/-]+\.md(#[a-z0-9-]+)?`)
 )
 
 // TestLinksResolve checks the links of all Markdown files, and references to the manual
@@ -70,7 +70,8 @@ func ruleLinksResolve(t *tree, files fs.FS) (bad []string) {
 				}
 			}
 		}
-		if path.Dir(page) == "docs" && page != index && !strings.Contains(t.texts[index], "]("+path.Base(page)) {
+		name, inManual := strings.CutPrefix(page, "docs/")
+		if inManual && page != index && !strings.Contains(t.texts[index], "]("+name) {
 			bad = append(bad, page+":1: "+index+" does not link to this page")
 		}
 	}

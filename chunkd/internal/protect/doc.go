@@ -1,4 +1,4 @@
-// Package protect is a chunk server's part in enforcing latency objectives (docs/qos.md#enforce-an-objective).
+// Package protect is a chunk server's part in enforcing latency objectives (docs/guides/qos.md#enforce-an-objective).
 //
 // The [Counter] counts the requests of protected classes. The [Reporter] sends those counts to the metadata leader, whose
 // reply has a ceiling for each class that must be slowed. The leader sees enough requests to steer to a 99th percentile, but

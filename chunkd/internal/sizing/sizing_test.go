@@ -55,7 +55,7 @@ func TestThePartsNeverExceedTheMemory(t *testing.T) {
 }
 
 func TestTheManualGivesTheLeastMemory(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/configuration.md")
+	manual, err := os.ReadFile("../../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,7 @@ func (o outcome) between(t *testing.T, what string, least outcome, most float64)
 // TestDividingByDemandKeepsPromisesOverSkewedServers, beside dmClock: 90 % of a job's reads
 // go to a tenth of the devices. The bars hold for a deep load, whatever its clients. They
 // are missed right after the skew moved, and by a shallow load: there floors keep that from
-// getting worse. With -v it prints the comparison that docs/decisions.md cites.
+// getting worse. With -v it prints the comparison that docs/internals/decisions.md cites.
 func TestDividingByDemandKeepsPromisesOverSkewedServers(t *testing.T) {
 	t.Log("| devices | reads | clients (idle) | reservation | limit | dmClock, one tag | a tag for each client |")
 	for _, j := range []job{

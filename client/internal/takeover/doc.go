@@ -1,5 +1,5 @@
 // Package takeover acquires a volume's lease and recovers what earlier writers left
-// (docs/architecture.md#recovery): fence the unsealed segments, let package recovery decide
+// (docs/internals/architecture.md#recovery): fence the unsealed segments, let package recovery decide
 // where the log ends, copy the tail, and close the old epochs in one metadata command. It
 // also runs the commands that must wait for a recovery or take a volume from a janitor.
 //

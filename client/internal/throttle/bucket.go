@@ -1,5 +1,5 @@
 // Package throttle limits the rate of an application's I/O. A [Bucket] queues the requests. [Volumes] keeps the
-// class and the limit of each open volume current (docs/qos.md#change-one-volume), and follows the rules of
+// class and the limit of each open volume current (docs/guides/qos.md#change-one-volume), and follows the rules of
 // package task.
 package throttle
 

@@ -17,7 +17,7 @@ from conftest import CHECKOUT, DATA, write_files
 from local_cell import BINARY
 from terminal import Terminal
 
-MANUAL = (CHECKOUT / "docs/rsync.md").read_text()
+MANUAL = (CHECKOUT / "docs/guides/rsync.md").read_text()
 STEPS = re.findall(r"```sh\n(.*?)```", MANUAL, re.DOTALL)
 MNT_DETACH = 2
 # In a user namespace, root can neither give files away nor make devices.

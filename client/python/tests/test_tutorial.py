@@ -55,7 +55,7 @@ def test_the_tutorial(tmp_path):
         terminal = stack.enter_context(contextlib.closing(Terminal(checkout, environment)))
         stack.callback(terminal.type, UNMOUNT)
 
-        for typed, shown in steps((CHECKOUT / "docs/tutorial.md").read_text()):
+        for typed, shown in steps((CHECKOUT / "docs/guides/tutorial.md").read_text()):
             for printed, used in changes.items():
                 typed = typed.replace(printed, used)
             if typed == "strake status":  # the reader repeats it too

@@ -123,7 +123,7 @@ func (e *Exam) checkPFC(_ context.Context, f *findings) {
 	if len(ports) == 0 {
 		f.add(OK, "no interface carries RoCE, and TCP needs no PFC")
 	} else {
-		f.add(Unchecked, "the switches' PFC and ECN settings").fix("compare them with \"Set up the network\" in docs/rdma.md")
+		f.add(Unchecked, "the switches' PFC and ECN settings").fix("compare them with \"Set up the network\" in docs/guides/rdma.md")
 	}
 }
 

@@ -41,7 +41,7 @@ func (e *Exam) checkGPUDirect(_ context.Context, f *findings) {
 		f.add(Warning, "nvidia_fs is not loaded, so cuFile copies through host memory").fix("if you use cuFile on volumes, install GPUDirect Storage, then: modprobe nvidia_fs")
 	}
 	if !slices.ContainsFunc(e.rdmaPorts(), func(p rdmaPort) bool { return p.active }) {
-		f.add(Warning, "no RDMA port is active, and only NVMe/RDMA gives a direct path to the GPU").fix("if you use cuFile on volumes, see \"GPUDirect Storage\" in docs/nvme.md")
+		f.add(Warning, "no RDMA port is active, and only NVMe/RDMA gives a direct path to the GPU").fix("if you use cuFile on volumes, see \"GPUDirect Storage\" in docs/guides/nvme.md")
 	}
 	translated := func(gpu string) bool { return strings.HasPrefix(e.read(pciDir, gpu, "iommu_group/type"), "DMA") }
 	if e.Arch == "amd64" && slices.ContainsFunc(gpus, translated) { // NVIDIA's Arm systems need the IOMMU

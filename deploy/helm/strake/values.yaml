@@ -1,4 +1,4 @@
-# The defaults give the same objects as deploy/kubernetes. docs/helm.md is the chart's manual.
+# The defaults give the same objects as deploy/kubernetes. docs/guides/helm.md is the chart's manual.
 # Helm merges your maps with these, so write null to remove a default, as in `resources: null`.
 
 cell:
@@ -167,7 +167,7 @@ storageClass:
   reclaimPolicy: Delete
   # Immediate or WaitForFirstConsumer.
   volumeBindingMode: Immediate
-  # For example {k: 8, m: 3, csi.storage.k8s.io/fstype: xfs}. docs/kubernetes.md lists them.
+  # For example {k: 8, m: 3, csi.storage.k8s.io/fstype: xfs}. docs/guides/kubernetes.md lists them.
   parameters: {}
   mountOptions: []
 

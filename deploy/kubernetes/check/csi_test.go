@@ -105,7 +105,7 @@ func TestTheManualsOverlayMovesKubeletsDirectory(t *testing.T) {
 		t.Skipf("NOT CHECKED: %v", err)
 	}
 	dir := t.TempDir()
-	_, overlay, _ := strings.Cut(read(t, "../../../docs/kubernetes.md"), "# kustomization.yaml")
+	_, overlay, _ := strings.Cut(read(t, "../../../docs/guides/kubernetes.md"), "# kustomization.yaml")
 	overlay, _, _ = strings.Cut(strings.ReplaceAll(overlay, "../strake/deploy/kubernetes", "base"), "```")
 	if err := os.CopyFS(dir+"/base", os.DirFS("..")); err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ const (
 const DefaultMemory = 2 << 30
 
 // Install tells the user of a program without RDMA what to do.
-const Install = "install the package strake-rdma, or build it with `make build RDMA=1` (docs/rdma.md)"
+const Install = "install the package strake-rdma, or build it with `make build RDMA=1` (docs/guides/rdma.md)"
 
 // Settings are what the user has chosen.
 type Settings struct {

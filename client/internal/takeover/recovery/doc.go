@@ -35,7 +35,7 @@
 //	    other. If one is nowhere, that is an error. No accepted loss takes one along: not
 //	    in a blind segment that the root's map names, nor in a gap of a seal's range.
 //
-// R1 to R5 are steps 2 to 4 of docs/architecture.md#recovery, checked by e2e/model; the
+// R1 to R5 are steps 2 to 4 of docs/internals/architecture.md#recovery, checked by e2e/model; the
 // tests run the same rules, and show what each one prevents.
 //
 // # What R6 to R9 prevent

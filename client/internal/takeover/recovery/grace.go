@@ -11,7 +11,7 @@ const (
 
 // Grace bounds the wait for late fence replies. A stalled server would delay every recovery by a whole call
 // timeout, although up to m silent shards of a segment do not affect the result
-// (docs/architecture.md#recovery). A reply can save copying the tail, so once the replies suffice, the rest
+// (docs/internals/architecture.md#recovery). A reply can save copying the tail, so once the replies suffice, the rest
 // get as long again, and at least minGrace. Use one for each round of fences; the zero value is ready.
 type Grace struct{ until time.Duration }
 

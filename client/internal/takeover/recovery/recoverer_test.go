@@ -10,7 +10,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// recoverer is one that took the lease and works through docs/architecture.md#recovery.
+// recoverer is one that took the lease and works through docs/internals/architecture.md#recovery.
 type recoverer struct {
 	w        *world
 	epoch    layout.Epoch

@@ -1,4 +1,4 @@
-// Package write is a volume's write path as a pure state machine (docs/architecture.md#write-path). It
+// Package write is a volume's write path as a pure state machine (docs/internals/architecture.md#write-path). It
 // decides when to cut (build) a stripe, where each copy goes, what is acknowledged, what is flushed, and when
 // to fail over.
 //

@@ -157,7 +157,7 @@ class Job:
 
     def set_aside(self):
         """Run the manual's script."""
-        script, = re.findall(r"```python\n(.*?)```", (CHECKOUT / "docs/transformers.md").read_text(), re.DOTALL)
+        script, = re.findall(r"```python\n(.*?)```", (CHECKOUT / "docs/guides/transformers.md").read_text(), re.DOTALL)
         subprocess.run([sys.executable, "-c", script, self.output, str(RANKS)], check=True)
 
     def result(self):

@@ -48,7 +48,7 @@ func Commands(a *cli.App) []*cobra.Command {
 Throughput is the limit of the devices and links, not a benchmark result. The rebuild time is
 that of the busiest device or link. Loss probabilities are given for a new cell, and for the
 worst case after many rebuilds and expansions. They leave out failures with a common cause.
-docs/sizing.md states the model.`,
+docs/reference/sizing.md states the model.`,
 		Example: "  strake plan --servers 12 --devices 8 --device-size 7.68TB\n" +
 			"  strake plan --servers 200 --devices 12 --device-size 15.36TB --k 8 --m 3 --shard-length 1GiB --link-gbps 400",
 		RunE: func(*cobra.Command, []string) error {

@@ -74,7 +74,7 @@ prepared for it is a risk: its template prints one line, and the user can confir
         {{- printf "\n- Stop all servers of %s, because cell.enabled is false." $name }}
       {{- end }}
     {{- else if lt $new $old }}
-      {{- printf "\n- Stop servers that may hold data, because %s.replicas falls from %d to %d. docs/helm.md says how to remove a server." $key $old $new }}
+      {{- printf "\n- Stop servers that may hold data, because %s.replicas falls from %d to %d. docs/guides/helm.md says how to remove a server." $key $old $new }}
     {{- else if not $live }}
       {{- $prefix := printf "%s-%s-" $claim $name }}
       {{- range (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace "").items }}

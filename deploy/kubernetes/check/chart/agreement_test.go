@@ -63,7 +63,7 @@ func TestTheDefaultsAgreeWithKustomize(t *testing.T) {
 
 func TestValuesAgreeWithTheManualsOverlay(t *testing.T) {
 	dir := t.TempDir()
-	_, overlay, _ := strings.Cut(read(t, repository+"/docs/kubernetes.md"), "# kustomization.yaml")
+	_, overlay, _ := strings.Cut(read(t, repository+"/docs/guides/kubernetes.md"), "# kustomization.yaml")
 	overlay, _, _ = strings.Cut(overlay, "```")
 	overlay = strings.NewReplacer("../strake/deploy/kubernetes", "base", "/var/lib/kubelet", "/data/k").Replace(overlay)
 	check(t, os.CopyFS(dir+"/base", os.DirFS(repository+"/deploy/kubernetes")))
@@ -104,7 +104,7 @@ func TestACopyWithoutTheBaseSaysWhatIsMissing(t *testing.T) {
 }
 
 func TestTheManualsValuesAreAccepted(t *testing.T) {
-	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(read(t, repository+"/docs/helm.md"), -1)
+	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(read(t, repository+"/docs/guides/helm.md"), -1)
 	if len(examples) == 0 {
 		t.Fatal("the manual has no examples")
 	}

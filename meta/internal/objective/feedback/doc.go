@@ -1,5 +1,5 @@
 // Package feedback decides how far to slow other classes so that one class keeps its latency objective
-// (docs/qos.md#enforce-an-objective). It is pure: time is an argument.
+// (docs/guides/qos.md#enforce-an-objective). It is pure: time is an argument.
 //
 // # Terms
 //
