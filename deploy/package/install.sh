@@ -33,9 +33,7 @@ done
 case $binary in *-rdma)
   deploy/package/notices-rdma.sh >"$to/share/doc/strake/THIRD_PARTY_NOTICES_RDMA" ;;
 esac
-find README.md CHANGELOG.md docs -name '*.md' | while read -r file; do
-  put 644 "$file" "share/doc/strake/$file"
-done
+deploy/package/manual.sh "$to/share/doc/strake"
 
 command=$prefix/bin/strake
 case $command in *' '*) command=\"$command\" ;; esac

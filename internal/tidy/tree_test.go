@@ -36,7 +36,12 @@ var textEndings = []string{".md", ".proto", ".mod", ".sh", "Makefile", ".ci/run"
 
 func loadTree(t *testing.T) *tree {
 	t.Helper()
-	root := filepath.Join("..", "..")
+	return loadTreeAt(t, filepath.Join("..", ".."))
+}
+
+// loadTreeAt reads the files under root, and names them relative to it.
+func loadTreeAt(t *testing.T, root string) *tree {
+	t.Helper()
 	out := &tree{fset: token.NewFileSet(), texts: map[string]string{}}
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
