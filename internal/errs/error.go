@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 )
 
@@ -92,7 +93,7 @@ func once(op, cause string) (string, string) {
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// Is matches the error's own kind and reason.
+// Is matches the error's own kind and reason. The kind NotFound also matches fs.ErrNotExist.
 func (e *Error) Is(target error) bool {
 	switch target := target.(type) {
 	case Kind:
@@ -100,7 +101,7 @@ func (e *Error) Is(target error) bool {
 	case Reason:
 		return target == e.reason
 	}
-	return false
+	return target == fs.ErrNotExist && e.Kind == NotFound
 }
 
 // KindOf gives the kind of the outermost typed error in err's chain; Internal

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"testing"
 )
 
@@ -76,6 +77,15 @@ func TestEveryKindHasAName(t *testing.T) {
 	for k := OK; k <= OutOfRange; k++ {
 		if k.String() == fmt.Sprintf("kind-%d", uint16(k)) {
 			t.Fatalf("kind %d has no name", uint16(k))
+		}
+	}
+}
+
+func TestOnlyNotFoundMatchesErrNotExist(t *testing.T) {
+	for kind := range Kind(len(kindNames)) {
+		err := fmt.Errorf("load: %w", Wrap(New(kind, "", "refused"), "open volume"))
+		if got, want := errors.Is(err, fs.ErrNotExist), kind == NotFound; got != want {
+			t.Errorf("errors.Is(%s, fs.ErrNotExist) = %v, want %v", kind.String(), got, want)
 		}
 	}
 }

@@ -25,6 +25,7 @@ var impure = []string{
 // exempt are the imports that a core may have all the same, with the reason.
 var exempt = map[string]string{
 	"internal/errs context": "its kinds stand for context errors",
+	"internal/errs io/fs":   "one of its kinds matches fs.ErrNotExist",
 }
 
 // clockReads are the functions of package time that look at a clock.
