@@ -1,14 +1,13 @@
-// Package yield has bulk work offer its processor to others, while somebody
-// waits for short answers.
+// Package yield makes bulk work give up the CPU at short intervals while latency-sensitive requests
+// are in flight.
 //
-// A thread that wakes does not, as a rule, get a processor from the kernel before the
-// one that has it is through with its time slice: milliseconds, behind somebody who
-// copies, encodes or sends megabytes. An inference read wakes three threads on its way.
-// Priorities don't help, since any thread of a Go program does any work. So bulk work
-// goes in steps of some tens of microseconds, with sched_yield(2) after each and
-// runtime.Gosched after some.
+// A thread that wakes up usually waits until the running thread has used its time slice. That takes
+// milliseconds if the running thread copies, encodes or sends megabytes, and one inference read
+// wakes three threads. Thread priorities do not help, because Go runs any goroutine on any thread.
+// Bulk work therefore proceeds in steps of some tens of microseconds. It calls sched_yield(2) after
+// each step, and runtime.Gosched after some of them.
 //
-// That costs system calls, so it is done only while it is asked for. And a thread that
-// computes without end takes a whole slice each time that it is offered one, so the time
-// that goes to such threads is bounded.
+// Yielding costs system calls, so it happens only for a short time after [Yielder.Ask]. A CPU-bound
+// thread takes a whole time slice whenever bulk work yields to it, so the package limits the share
+// of time that bulk work loses in this way.
 package yield

@@ -6,57 +6,62 @@ import (
 	"time"
 )
 
-// Step is how many bytes are worked on between two offers.
+// Step is the number of bytes that bulk work processes between two yields.
 const Step = 128 << 10
 
 const (
-	// askedFor is how long an Ask holds.
-	askedFor = time.Second
-	// An offer is lost when the processor comes back after lostAfter or later. Lost ones
-	// may take one part in lostShare of all time, and lostBurst at once.
-	lostAfter = time.Millisecond
-	lostShare = 5
-	lostBurst = 50 * time.Millisecond
-	// One offer in rescheduleEvery goes to other goroutines too. That also sets an idle thread to
-	// watch the sockets: the one that did may be this one, and requests would then go unseen for up
-	// to 10 ms. Waking that thread costs as much as a step of work, so not every offer does it.
+	// askDuration is how long bulk work keeps yielding after a call of Ask.
+	askDuration = time.Second
+	// A yield that takes slowYield or longer has probably given a time slice to a CPU-bound thread.
+	// Such yields may use 1/slowShare of the elapsed time, in bursts of up to slowBurst.
+	slowYield = time.Millisecond
+	slowShare = 5
+	slowBurst = 50 * time.Millisecond
+	// One yield in rescheduleEvery also lets other goroutines run, which wakes an idle thread to
+	// poll the network. The yielding thread may have been the poller, and new requests would then
+	// go unnoticed for up to 10 ms. The wake-up costs as much as a step of work, so most yields
+	// omit it.
 	rescheduleEvery = 16
 )
 
-// Yielder is shared by all bulk work of a client or a server. A nil one never yields.
-// Safe for concurrent use.
+// Yielder is shared by all bulk work of a client or a server. It is safe for concurrent use. A nil
+// Yielder never yields.
 type Yielder struct {
-	start      time.Time // times count from here, in nanoseconds
-	offer      func()
-	reschedule func()
+	start       time.Time // The times below are nanoseconds since start.
+	yieldThread func()
+	reschedule  func()
 
-	until  atomic.Int64 // when the last Ask ends; 0: it was seen to have ended
-	repaid atomic.Int64 // when lost offers are within their share again; a lost update does no harm
-	offers atomic.Uint32
+	// until is when the latest Ask expires. After resets it to 0 then, so that later calls need not
+	// read the clock.
+	until atomic.Int64
+	// repaidAt is when the slow yields so far will be within their share of the elapsed time.
+	// Concurrent updates may overwrite each other, which only permits a few more yields.
+	repaidAt atomic.Int64
+	yields   atomic.Uint32
 }
 
-// New makes a Yielder that was not asked yet.
+// New returns a Yielder that does not yield until Ask is called.
 func New() *Yielder {
-	return &Yielder{start: time.Now(), offer: offerProcessor, reschedule: runtime.Gosched}
+	return &Yielder{start: time.Now(), yieldThread: schedYield, reschedule: runtime.Gosched}
 }
 
 func (y *Yielder) now() int64 { return int64(time.Since(y.start)) }
 
-// Ask has bulk work yield for about a second. It may be called for each request: it
-// writes to shared memory now and then only.
+// Ask makes bulk work yield for about the next second. It is cheap enough to call for every
+// request, because it rarely writes to shared memory.
 func (y *Yielder) Ask() {
 	if y == nil {
 		return
 	}
-	if until := y.now() + int64(askedFor); until-y.until.Load() > int64(askedFor/8) {
+	if until := y.now() + int64(askDuration); until-y.until.Load() > int64(askDuration/8) {
 		y.until.Store(until)
 	}
 }
 
-// Asked tells whether bulk work should go in steps now.
+// Asked reports whether bulk work should proceed in steps now.
 func (y *Yielder) Asked() bool { return y != nil && y.now() < y.until.Load() }
 
-// Limit is how many of n bytes should be worked on before After is called.
+// Limit returns how many of n bytes the caller should process before it calls After.
 func (y *Yielder) Limit(n int) int {
 	if y == nil || y.until.Load() == 0 {
 		return n
@@ -64,8 +69,8 @@ func (y *Yielder) Limit(n int) int {
 	return min(n, Step)
 }
 
-// After offers the processor after work on n bytes, if that is asked for and they were
-// half a Step at least.
+// After yields the CPU after the caller has processed n bytes. It does nothing if no Ask is in
+// effect, if n is less than half a Step, or if slow yields have used up their share.
 func (y *Yielder) After(n int) {
 	if y == nil || n < Step/2 {
 		return
@@ -77,13 +82,14 @@ func (y *Yielder) After(n int) {
 	switch now := y.now(); {
 	case now > until:
 		y.until.CompareAndSwap(until, 0)
-	case y.repaid.Load()-now < int64(lostShare*lostBurst):
-		if y.offers.Add(1)%rescheduleEvery == 0 {
+	case y.repaidAt.Load()-now < int64(slowShare*slowBurst):
+		count := y.yields.Add(1)
+		if count%rescheduleEvery == 0 {
 			y.reschedule()
 		}
-		y.offer()
-		if away := y.now() - now; away >= int64(lostAfter) {
-			y.repaid.Store(max(now, y.repaid.Load()) + lostShare*min(away, int64(lostBurst)))
+		y.yieldThread()
+		if took := y.now() - now; took >= int64(slowYield) {
+			y.repaidAt.Store(max(now, y.repaidAt.Load()) + slowShare*min(took, int64(slowBurst)))
 		}
 	}
 }
