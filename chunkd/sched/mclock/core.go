@@ -79,7 +79,7 @@ func New(opts Options) *Core {
 	}
 	c.width = width{least: c.opts.MinWidth, most: c.opts.MaxWidth, probed: -probeEvery}
 	c.width.now = min(max(firstWidth, c.opts.MinWidth), c.opts.MaxWidth)
-	c.costs = newCosts(firstCost)
+	c.costs = newCosts(initialCost)
 	c.late = errs.New(errs.Deadline, "", "the device can't serve this before its deadline")
 	c.full = errs.New(errs.Overloaded, "", "too many requests of this tenant and class wait for the device").WithHint("back off and try again")
 	c.tooMany = errs.New(errs.Overloaded, "", "more tenants and classes use the device than it keeps apart").WithHint("back off and try again")
@@ -265,7 +265,7 @@ func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 		c.measure(now, r, took)
 	} else {
 		c.width.skipped()
-		c.costs.spoilt(now)
+		c.costs.skipInterval(now)
 	}
 	if c.quick && now-c.targeted >= retargetEvery {
 		c.retarget(now)
@@ -276,7 +276,7 @@ func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 // very fast long read.
 func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 	lat := c.latency(r)
-	lat.took(took)
+	lat.observe(took)
 	if r.Upkeep {
 		c.recordMaintenance(now, r, took)
 	}
@@ -287,7 +287,7 @@ func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 		c.retarget(now)
 	}
 	if c.costs.done(now, c.width.now, r.Write, r.Bytes) {
-		c.stat.lessons, c.stat.taught = c.stat.lessons+1, now
+		c.stat.samples, c.stat.sampledAt = c.stat.samples+1, now
 		c.retarget(now)
 	}
 }
@@ -339,7 +339,7 @@ func (c *Core) left(now time.Duration, f *flow) {
 
 // watch records whether the device is saturated, once nothing more can be dispatched.
 func (c *Core) watch(now time.Duration, saturated bool) {
-	c.costs.saturated(now, saturated)
+	c.costs.setSaturated(now, saturated)
 	if saturated {
 		c.width.saturated(now, c.quick)
 	}

@@ -40,7 +40,7 @@ func (c *crowding) add(now, d time.Duration) {
 func (c *Core) recordMaintenance(now time.Duration, r *Request, took time.Duration) {
 	lat := c.uncached(kindOf(r.Write), r.Bytes)
 	if !r.Write {
-		lat.took(took)
+		lat.observe(took)
 	}
 	usual := max(lat.best+crowdedAfter*c.target, jitter*c.latency(r).alone)
 	if over := now - r.dispatched - usual; c.quick && over > 0 {

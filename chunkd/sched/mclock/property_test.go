@@ -118,7 +118,7 @@ func TestSharesFollowWeights(t *testing.T) {
 		within(t, "weight 100", a.busy.Seconds(), all/6, 0.1)
 		within(t, "weight 200", b.busy.Seconds(), all/3, 0.1)
 		within(t, "weight 300", c.busy.Seconds(), all/2, 0.1)
-		t.Logf("cost %+v, width %d", d.core.costs.line(), d.core.width.now)
+		t.Logf("cost %+v, width %d", d.core.costs.linear(), d.core.width.now)
 	}
 }
 

@@ -80,8 +80,8 @@ type Stats struct {
 	Quantum                 [2]int // of reads and writes
 	Target                  time.Duration
 	Cost                    Cost
-	Capacity                Rate          // a second, by the costs that were learnt
-	Lessons                 uint64        // that Cost was learnt from, while the device was saturated
+	Capacity                Rate          // per second, according to the estimated costs
+	Lessons                 uint64        // the number of samples of saturated time behind Cost
 	Taught                  time.Duration // when the last one ended, in the core's time
 	LessonAge               time.Duration // since then; the shell's to fill in
 	Refused                 uint64        // because there were too many flows
@@ -91,8 +91,8 @@ type Stats struct {
 
 // coreStat and flowStat are the counters behind Stats.
 type coreStat struct {
-	refused, lessons uint64
-	taught           time.Duration
+	refused, samples uint64
+	sampledAt        time.Duration
 }
 
 type flowStat struct {
@@ -132,8 +132,8 @@ func (f *flow) throttled(now time.Duration, yes bool) {
 
 // Stats gives a copy of all figures, flows in the order in which they came.
 func (c *Core) Stats() Stats {
-	s := Stats{Width: c.width.now, Running: c.running, Waiting: c.waiting, Quantum: c.quanta, Target: c.target, Cost: c.costs.line(),
-		Capacity: c.costs.capacity(), Lessons: c.stat.lessons, Taught: c.stat.taught,
+	s := Stats{Width: c.width.now, Running: c.running, Waiting: c.waiting, Quantum: c.quanta, Target: c.target, Cost: c.costs.linear(),
+		Capacity: c.costs.capacity(), Lessons: c.stat.samples, Taught: c.stat.sampledAt,
 		Refused: c.stat.refused, Flows: make([]FlowStats, 0, len(c.order))}
 	parents := map[*flow]int{}
 	for _, f := range c.order {

@@ -82,7 +82,7 @@ func (w *width) skipped() { w.probe = max(0, w.probe-1) }
 func (w *width) done(r *Request, took, allowed time.Duration, lat *latency) {
 	if w.lone == r {
 		w.lone = nil
-		lat.tookAlone(took)
+		lat.observeAlone(took)
 	}
 	if w.probe > 0 {
 		w.probe--
