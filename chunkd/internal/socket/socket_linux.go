@@ -93,7 +93,7 @@ func (s *Socket) tryRead(fd uintptr) bool {
 	n, errno := transfer(unix.SYS_READ, fd, unsafe.Pointer(unsafe.SliceData(s.in)), len(s.in))
 	s.read = moved{n, asError(errno)}
 	if n > 0 {
-		received(fd)
+		annotateReceive(fd)
 	}
 	return errno != unix.EAGAIN
 }
@@ -115,7 +115,7 @@ func (s *Socket) Write(p []byte) error {
 
 // tryWrite is false while the socket has no room for the rest.
 func (s *Socket) tryWrite(fd uintptr) bool {
-	sends(fd)
+	annotateSend(fd)
 	for len(s.out) > 0 {
 		s.calls.Add(1)
 		n, errno := transfer(unix.SYS_WRITE, fd, unsafe.Pointer(unsafe.SliceData(s.out)), len(s.out))
@@ -169,7 +169,7 @@ func (s *Socket) writev(pieces net.Buffers, step func(fd uintptr) bool) (rest ne
 }
 
 func (s *Socket) tryWritev(fd uintptr) bool {
-	sends(fd)
+	annotateSend(fd)
 	for len(s.pieces) > 0 {
 		count := 0
 		for _, p := range s.pieces[:min(len(s.pieces), maxPieces)] {
