@@ -2,38 +2,59 @@ package reconcile
 
 import "time"
 
-// Limits are the thresholds and bounds of plans.
+// Limits are the planner's timeouts, and the bounds on the work that it schedules.
 type Limits struct {
-	DownAfter    time.Duration // silence after which a server is down
-	UpAfter      time.Duration // steady heartbeats after which it is up again
-	SessionTTL   time.Duration // silence after which a session is over
-	CreateWithin time.Duration // an allocated segment that is not open by then goes back
-	RecoverAfter time.Duration // how long a volume may lack a writer before a janitor recovers it
-	PurgeAfter   time.Duration // how long a removed volume is kept
-	RebuildAfter time.Duration // how long a server or device may be gone before its shards are made again
-	DeleteAfter  time.Duration // how long a server or device may be gone before segments are deleted without it
-	Backoff      time.Duration // after a first failure; doubles
-	MaxBackoff   time.Duration
+	// DownAfter is how long a server may send no heartbeat before it is marked down.
+	DownAfter time.Duration
+	// UpAfter is how long a server must send steady heartbeats before it is marked up again.
+	UpAfter time.Duration
+	// SessionTTL is how long a client may send no heartbeat before its session expires.
+	SessionTTL time.Duration
+	// CreateWithin is how long an allocated segment may stay unopened before it is released.
+	CreateWithin time.Duration
+	// RecoverAfter is how long a volume that has lost its writer waits for background recovery.
+	RecoverAfter time.Duration
+	// PurgeAfter is how long a removed volume is kept.
+	PurgeAfter time.Duration
+	// RebuildAfter is how long a server or device may be down before its shards are rebuilt.
+	RebuildAfter time.Duration
+	// DeleteAfter is how long the deletion of a segment waits for a server or device that is down.
+	DeleteAfter time.Duration
+	// Backoff is the delay after a task's first failure. It doubles with each further failure, up
+	// to MaxBackoff.
+	Backoff    time.Duration
+	MaxBackoff time.Duration
 
-	Plan      int // tasks of one plan, for each 250 servers
-	Scan      int // records read of each listing for one plan
-	InFlight  int // tasks of one kind handed out and not done, for each 250 servers
-	Rebuild   int // rebuilds and repairs handed out and not done, in the cell
-	PerTarget int // of these, for one server; urgent ones count only each other, so twice as many at most
-	Waiting   int // segments that wait for rebuild in memory; others are found again in the next pass
-	Digests   int // tags whose digest is computed at once
-	Cleans    int // volumes that janitors clean at once
+	// Plan limits the tasks in one plan, for each 250 servers.
+	Plan int
+	// Scan limits the records that one plan reads from each listing.
+	Scan int
+	// InFlight limits the tasks of one kind in flight, for each 250 servers.
+	InFlight int
+	// Rebuild limits the rebuilds and repairs in flight in the whole cell.
+	Rebuild int
+	// PerTarget limits the rebuilds and repairs in flight to one server. An urgent one competes
+	// only with other urgent ones, so a server can have up to twice as many.
+	PerTarget int
+	// Waiting limits the in-memory queue of segments to rebuild. The next pass finds the rest.
+	Waiting int
+	// Digests limits the tags whose digests are computed at the same time.
+	Digests int
+	// Cleans limits the volumes in background garbage collection at the same time.
+	Cleans int
 
-	CleanAfter   time.Duration // how long a volume that holds garbage must lack a writer before a janitor cleans it
-	GarbageLeast uint64        // bytes of garbage for which no janitor is sent
+	// CleanAfter is how long a volume must have no writer before background garbage collection.
+	CleanAfter time.Duration
+	// GarbageLeast is the number of bytes of garbage below which a volume is not worth collecting.
+	GarbageLeast uint64
 }
 
-// scale is the factor by which Plan and InFlight grow in a cell of so many servers, because
-// the rate at which segments are sealed and deleted does.
+// scale returns the factor by which Plan and InFlight grow with the number of servers. A larger
+// cell seals and deletes segments at a higher rate.
 func scale(servers int) int { return 1 + max(0, servers-1)/250 }
 
-// most is how many tasks of a kind may be handed out and not done.
-func (l *Limits) most(k kind, servers int) int {
+// maxInFlight returns how many tasks of a kind may be in flight.
+func (l *Limits) maxInFlight(k kind, servers int) int {
 	switch k {
 	case kindRebuild:
 		return l.Rebuild
@@ -45,7 +66,7 @@ func (l *Limits) most(k kind, servers int) int {
 	return l.InFlight * scale(servers)
 }
 
-// DefaultLimits suit a cell on one network.
+// DefaultLimits returns limits that suit a cell on one local network.
 func DefaultLimits() Limits {
 	return Limits{
 		DownAfter:    3 * time.Second,
@@ -55,7 +76,7 @@ func DefaultLimits() Limits {
 		RecoverAfter: 2 * time.Second,
 		PurgeAfter:   24 * time.Hour,
 		Backoff:      time.Second,
-		MaxBackoff:   30 * time.Second, // recovery is tried again within 60 s
+		MaxBackoff:   30 * time.Second, // A failed recovery must be retried within 60 s.
 		Plan:         256,
 		Scan:         1000,
 		InFlight:     64,

@@ -211,7 +211,7 @@ type plan struct {
 // full tells whether the plan, or the kind, has no room for another task.
 func (pl *plan) full(k kind) bool {
 	servers, _ := pl.view.FleetSize()
-	return len(pl.tasks) >= pl.p.limits.Plan*scale(servers) || pl.p.inFlight[k] >= pl.p.limits.most(k, servers)
+	return len(pl.tasks) >= pl.p.limits.Plan*scale(servers) || pl.p.inFlight[k] >= pl.p.limits.maxInFlight(k, servers)
 }
 
 // waits tells whether a task is running, or waits after a failure.
