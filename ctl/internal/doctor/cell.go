@@ -159,7 +159,7 @@ func (e *Exam) checkVersions(_ context.Context, f *findings) {
 		case err != nil:
 			f.add(Unchecked, "whether %v runs the installed binary", s).fix(asRoot)
 		case strings.HasSuffix(binary, " (deleted)"):
-			f.add(Warning, "%v runs a binary that has since been replaced", s).fix("restart it; see \"Upgrade\" in docs/guides/operations.md")
+			f.add(Warning, "%v runs a binary that has since been replaced", s).fix("restart it; see \"Upgrade\" in docs/guides/upgrade.md")
 		}
 	}
 	if !e.Cell.Answers() {
