@@ -169,7 +169,7 @@ func TestADriveIsDrained(t *testing.T) {
 		c.join()
 		time.Sleep(2 * time.Second)
 		c.prints(2, "device drain h1:/mnt/none", "no device has that name")
-		for _, line := range runbook(t, "guides/operations.md", "Drain a drive", "host7:/mnt/nvme1", "h1:"+c.dirs[1]) {
+		for _, line := range runbook(t, "guides/replace.md", "Drain a drive", "host7:/mnt/nvme1", "h1:"+c.dirs[1]) {
 			c.prints(0, line)
 		}
 		c.eventually("the drive is empty", func() string {

@@ -80,7 +80,7 @@ func (e *Exam) checkDirectory(f *findings, s Service, dir string) {
 		f.add(Unchecked, "the free space of %s: %v", dir, err).fix(asRoot)
 	case s.Role != Node && space.Free*100 < space.Total*(100-fullPercent): // a cache is meant to fill its drive
 		f.add(Warning, "%s has only %s of %s free", dir, layout.SizeText(space.Free), layout.SizeText(space.Total)).
-			fix("free space or add drives; see \"A full cell\" in docs/guides/operations.md")
+			fix("free space or add drives; see \"A full cell\" in docs/guides/space.md")
 	case len(f.list) == before:
 		f.add(OK, "%s is on %s, with %s free", dir, m.FSType, layout.SizeText(space.Free))
 	}
