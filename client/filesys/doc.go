@@ -1,5 +1,5 @@
 // Package filesys reads and writes the files of a strake file system, and mounts it. client.Cell creates and
-// removes file systems, and docs/guides/files.md has their guarantees and limits.
+// removes file systems, and docs/reference/files.md has their guarantees.
 //
 //	fsys, err := filesys.Open(ctx, cell, "runs", filesys.Options{})
 //	f, err := fsys.OpenFile(ctx, "llama/step-100.pt", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)

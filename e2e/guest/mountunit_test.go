@@ -12,8 +12,8 @@ func TestSystemdMounts(t *testing.T) {
 	m := boot(t, newCell(t))
 	m.installPackage(t)
 	m.install(t, "deploy/package/p*", "/root/package")
-	m.set("MOUNT_CONF", codeBlocks(t, "reference/mounts.md", "ini")[0])
-	m.set("JOB_UNIT", codeBlocks(t, "reference/mounts.md", "ini")[1])
+	m.set("MOUNT_CONF", codeBlocks(t, "guides/mounts.md", "ini")[0])
+	m.set("JOB_UNIT", codeBlocks(t, "guides/mounts.md", "ini")[1])
 	m.variables += mountUnitFunctions
 	runSteps(t,
 		step{name: "Boot", run: m.script(bootWithMounts)},

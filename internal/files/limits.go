@@ -18,7 +18,7 @@ const (
 // BlockSize is the unit of extents and addresses, in bytes.
 const BlockSize = layout.BlockSize
 
-// The limits that docs/guides/files.md states.
+// The limits that docs/reference/limits.md states.
 const (
 	MaxName       = 255     // bytes
 	MaxTarget     = 4095    // bytes of a symbolic link

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// release is the version of Linux or QEMU. docs/guides/install.md states the minimums below.
+// release is the version of Linux or QEMU. docs/reference/platforms.md states the minimums below.
 type release struct{ major, minor int }
 
 var (

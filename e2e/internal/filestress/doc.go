@@ -1,5 +1,5 @@
 // Package filestress runs random file operations from several processes on each of several mounts, and checks
-// their history against the guarantees in docs/guides/files.md. It uses system calls only, so it also runs on a local
+// their history against the guarantees in docs/reference/files.md. It uses system calls only, so it also runs on a local
 // directory, which checks the checker.
 //
 // A run is a series of rounds. Each round plays all scenes, each in a fresh directory. The seed fixes each
