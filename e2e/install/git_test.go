@@ -7,7 +7,7 @@ import (
 
 func TestInstallFromAGitURLAndBuildAProgramAgainstIt(t *testing.T) {
 	u := newUser(t)
-	u.sh(documented(t, "From source"))
+	u.sh(documented(t, "install.md", "From source"))
 	prefix := filepath.Join(u.home, ".local")
 	u.checkFiles(prefix, prefix)
 
@@ -21,7 +21,7 @@ func TestInstallFromAGitURLAndBuildAProgramAgainstIt(t *testing.T) {
 		export GOPROXY="file://$GOMODCACHE/cache/download,$(go env GOPROXY)" GOMODCACHE="$HOME/modules" GOSUMDB=off
 		mkdir trainer && cd trainer
 		cp "$CHECKOUT/e2e/install/testdata/trainer.go" .
-		` + documented(t, "Using the Go client from a git URL") + `
+		` + documented(t, "go-client.md", "Add it to your module") + `
 		grep 'replace strake => git.example.com/storage/strake.git v0.0.0-' go.mod`)
 	u.useCell(filepath.Join(prefix, "bin/strake"), `
 		trainer/trainer "written from Go"

@@ -81,14 +81,14 @@ func (u *user) sh(script string) string {
 	return string(out)
 }
 
-// documented returns the first sh block under a heading of docs/guides/install.md.
-func documented(t *testing.T, heading string) string {
+// documented returns the first sh block under a heading of a guide.
+func documented(t *testing.T, guide, heading string) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "install.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", guide))
 	must(t, err)
 	block := regexp.MustCompile("(?s)\n## " + heading + "\n.*?```sh\n(.*?)```").FindSubmatch(page)
 	if block == nil {
-		t.Fatalf("docs/guides/install.md has no sh block under %q", heading)
+		t.Fatalf("%s has no sh block under %q", guide, heading)
 	}
 	return string(block[1])
 }

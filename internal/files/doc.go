@@ -1,5 +1,5 @@
 // Package files holds what the parts of a file system share: its limits, its identifiers, and what they need of a cell.
-// docs/internals/architecture.md has the design. Each part imports only those that are listed before it.
+// docs/internals/files.md has the design. Each part imports only those that are listed before it.
 //
 //	filespb    the messages
 //	kv         an ordered map in packed, copy-on-write pages

@@ -13,7 +13,7 @@
 // # Accuracy
 //
 // Real placement draws at random, so a promise that depends on its choices counts with a margin
-// (promise.go; docs/internals/architecture.md#what-fits). The tests in meta/internal/space run the real placement
+// (promise.go; docs/internals/space.md#what-fits). The tests in meta/internal/space run the real placement
 // on random uneven cells, and check that what is accepted is placed, and that what is refused did
 // not fit with much to spare.
 package fit

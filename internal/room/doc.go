@@ -1,5 +1,5 @@
 // Package room states the rules by which writers, collectors and rebuilds share the free space of
-// a cell (docs/internals/architecture.md#back-pressure). Package govern applies them for the metadata leader,
+// a cell (docs/internals/space.md#back-pressure). Package govern applies them for the metadata leader,
 // and package collect for the garbage collector of one volume. All three are pure, and
 // e2e/spacemodel checks the two cores against each other.
 //

@@ -1,5 +1,5 @@
 // Package compact frees the garbage in segments that snapshots hold
-// (docs/internals/architecture.md#compacting-snapshots). Package gc decides when, and which segments.
+// (docs/internals/space.md#compacting-snapshots). Package gc decides when, and which segments.
 //
 // The volume's snapshots and its head are its views, oldest first. A [Compactor] measures which
 // blocks of a held segment any view refers to. To empty segments, it copies those blocks once to

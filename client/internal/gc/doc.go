@@ -1,5 +1,5 @@
 // Package gc reclaims the space of a volume's overwritten and discarded blocks
-// (docs/internals/architecture.md#garbage-collection). It also flattens clones, evacuates lost
+// (docs/internals/space.md#garbage-collection). It also flattens clones, evacuates lost
 // segments and rewrites those of a former geometry, which take the same steps.
 //
 // A [Collector] runs in the process that holds the volume's lease, and is the shell of package

@@ -1,5 +1,5 @@
 // Package space accounts for the space that volumes and tenants use and are promised
-// (docs/internals/architecture.md#back-pressure).
+// (docs/internals/space.md#back-pressure).
 //
 // Its [Governor] is the shell of package govern, which decides how much each volume may take and
 // which garbage collectors must work. It surveys the leader's state for those decisions, wakes the

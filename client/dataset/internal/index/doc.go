@@ -1,4 +1,4 @@
-// Package index encodes and reads a dataset's index and trailer. docs/guides/datasets.md
+// Package index encodes and reads a dataset's index and trailer. docs/internals/formats.md
 // specifies the format.
 //
 // An index is an array of fixed-size pages that holds two immutable B+ trees: one of
