@@ -110,7 +110,7 @@ func lossCell(t *testing.T) *upkeepCell {
 	return c
 }
 
-// TestLossIsToldAndHasAWayOut takes the steps of docs/guides/disaster-recovery.md#salvage-a-volume.
+// TestLossIsToldAndHasAWayOut takes the steps of docs/guides/salvage.md#salvage-a-volume.
 func TestLossIsToldAndHasAWayOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := lossCell(t)

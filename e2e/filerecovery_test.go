@@ -16,9 +16,9 @@ import (
 	"strake/internal/skiptest"
 )
 
-// manualBlocks returns the shell blocks of a section of the disaster recovery manual.
+// manualBlocks returns the shell blocks of a section of the guide to salvaging.
 func manualBlocks(t *testing.T, heading string, want int) (blocks []string) {
-	page, err := os.ReadFile("../docs/guides/disaster-recovery.md")
+	page, err := os.ReadFile("../docs/guides/salvage.md")
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -86,7 +86,7 @@ func (admin administrator) awaitUnmounted(name string) {
 	})
 }
 
-// TestTheManualRecoversAFileSystem runs the commands of docs/guides/disaster-recovery.md after a metadata restore and a lost file,
+// TestTheManualRecoversAFileSystem runs the commands of docs/guides/salvage.md after a metadata restore and a lost file,
 // and then after the loss of a block of the index.
 func TestTheManualRecoversAFileSystem(t *testing.T) {
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {

@@ -29,12 +29,12 @@ func (s *site) newNeighbor(o cluster.Options) *site {
 	return n
 }
 
-// follow types a block of docs/guides/standby.md, with shorter periods, and returns the output.
-func (s *site) follow(heading string, block int, replace ...string) (out string) {
+// follow types a block of a guide, with shorter periods, and returns the output.
+func (s *site) follow(guide, heading string, block int, replace ...string) (out string) {
 	s.Helper()
 	replace = append(replace, "'", "", "--every 5m", "--every 2s", "/etc/strake/s3", s.credentials, "s3://backup/cell2", store+"2",
 		" --from", " --s3-credentials "+s.credentials+" --from")
-	for _, line := range s.blockOf("guides/standby.md", heading, block, replace...) {
+	for _, line := range s.blockOf("guides/"+guide, heading, block, replace...) {
 		out += s.run(line)
 	}
 	return out
@@ -187,7 +187,8 @@ func (s *site) journal() (ofVolume, ofFile []byte) {
 	return []byte(s.run("volume export " + journalVolume + " -")), ofFile
 }
 
-// TestTheStandbyRunbook takes every step of docs/guides/standby.md with two cells, while a program writes.
+// TestTheStandbyRunbook takes every step of docs/guides/standby.md and docs/guides/failover.md
+// with two cells, while a program writes.
 func TestTheStandbyRunbook(t *testing.T) {
 	first := start(t)
 	second := first.newNeighbor(cluster.Options{Chunkds: 3})
@@ -203,24 +204,24 @@ func TestTheStandbyRunbook(t *testing.T) {
 	first.run("fs create " + journalFiles + " --size 256MiB")
 	stop := first.startWriter(0)
 
-	first.follow("Set it up", 0)
-	second.follow("Set it up", 1)
+	first.follow("standby.md", "Set it up", 0)
+	second.follow("standby.md", "Set it up", 1)
 	for _, name := range []string{journalVolume, journalFiles} {
 		var seen []string
 		for len(seen) < 3 {
 			seen = append(seen, second.awaitStep(name, func(step string) bool { return !slices.Contains(seen, step) }))
 		}
 	}
-	second.follow("Use what has arrived", 0, "train.img", export)
+	second.follow("standby.md", "Use what has arrived", 0, "train.img", export)
 	second.roundsIn("the export", second.readFile(export))
 	second.refused("volume import "+journalVolume+" "+export+" --force", "read-only", "standby promote")
 	second.wantListedReplicas(journalFiles, journalVolume)
 
 	second.run("standby rm vision/*") // At one step in two seconds, the step of the drill might be pruned before it is cloned.
 	step := second.awaitStep(journalVolume, contains(""))
-	second.follow("Run a drill", 0, "STEP", step, "drill.img", drill)
+	second.follow("standby.md", "Run a drill", 0, "STEP", step, "drill.img", drill)
 	second.roundsIn("the clone", second.readFile(drill))
-	second.follow("Set it up", 1)
+	second.follow("standby.md", "Set it up", 1)
 	second.awaitStep(journalVolume, func(newest string) bool { return newest != step })
 
 	// The second cell takes over while the first still writes, and cannot reach the store.
@@ -235,11 +236,11 @@ func TestTheStandbyRunbook(t *testing.T) {
 		t.Fatalf("the promoted cell has %d and %d of %d rounds", ofVolume, ofFile, written)
 	}
 	step = promoted[journalVolume].Step
-	second.follow("If both cells were written", 0, "STEP", step)
+	second.follow("failover.md", "If both cells were written", 0, "STEP", step)
 	second.wantOutput("volume export vision/train-cell1 -", volume)
 	second.run("volume rm vision/train-cell1 --now --yes")
 	second.refused("policy set vision/* --every 1h --keep 1 --to "+store+" --s3-credentials "+second.credentials, "conflict", "has been a standby")
-	second.follow("Take over after a disaster", 0)
+	second.follow("failover.md", "Take over after a disaster", 0)
 
 	moveBack(first, second, min(ofVolume, ofFile))
 }
@@ -247,7 +248,7 @@ func TestTheStandbyRunbook(t *testing.T) {
 // moveBack lets the second cell continue the journal, and then moves it to the first, which must get every byte.
 func moveBack(first, second *site, rounds uint64) {
 	stop := second.startWriter(rounds)
-	first.follow("Go back", 0)
+	first.follow("failover.md", "Go back", 0)
 	first.awaitStep(journalVolume, contains(""))
 	first.awaitStep(journalFiles, contains(""))
 	stop()
@@ -255,12 +256,12 @@ func moveBack(first, second *site, rounds uint64) {
 
 	second.run("policy rm vision/*") // Its next snapshot would become the newest step, and have a name that the test does not know.
 	swapped := []string{"s3://backup/cell1", store + "2"}
-	second.follow("Move without losing anything", 0, swapped...)
-	first.follow("Move without losing anything", 1, swapped...)
+	second.follow("failover.md", "Move without losing anything", 0, swapped...)
+	first.follow("failover.md", "Move without losing anything", 1, swapped...)
 	first.awaitStep(journalVolume, contains("move-1"))
 	first.awaitStep(journalFiles, contains("move-1"))
 	// The old volumes may have more snapshots than the policy keeps, because those were waiting to be archived.
-	first.follow("Take over after a disaster", 0, "s3://backup/cell2", store+" --yes")
+	first.follow("failover.md", "Take over after a disaster", 0, "s3://backup/cell2", store+" --yes")
 	if volume, file := first.journal(); !bytes.Equal(volume, wantVolume) || !bytes.Equal(file, wantFile) {
 		first.Error("the move has lost data")
 	}
