@@ -10,7 +10,7 @@ import (
 	"strake/internal/identity"
 )
 
-// TestMoveToTLSUnderLoad follows "Move a running cell to TLS" in docs/guides/security.md. A client
+// TestMoveToTLSUnderLoad follows "Move a running cell to TLS" in docs/guides/certificates.md. A client
 // of the last release works until the clients move, and one with TLS from then on.
 func TestMoveToTLSUnderLoad(t *testing.T) {
 	ctx, oldClient := t.Context(), images(t).Loader

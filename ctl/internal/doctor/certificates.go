@@ -52,7 +52,7 @@ func (e *Exam) checkCertificates(ctx context.Context, f *findings) {
 		})
 		switch {
 		case exposed && s.Insecure:
-			f.add(Warning, "%v gives every right to anyone who can reach it", s).fix("see \"Move a running cell to TLS\" in docs/guides/security.md, and remove %s", network.InsecureFlag)
+			f.add(Warning, "%v gives every right to anyone who can reach it", s).fix("see \"Move a running cell to TLS\" in docs/guides/certificates.md, and remove %s", network.InsecureFlag)
 		case exposed && s.PID == 0 && !slices.Contains(present, string(s.Role)):
 			f.add(Problem, "%v has no credentials, and needs them to listen beyond loopback", s).fix("get them with `strake server join`, or on the first server with `strake ca init`")
 		}
@@ -87,7 +87,7 @@ func (e *Exam) checkCredentials(f *findings, dir string) {
 	case now.Before(leaf.NotBefore):
 		f.add(Problem, "the certificate of %s is not valid until %s", who, leaf.NotBefore.UTC().Format(time.RFC3339)).fix("set this machine's clock")
 	case left <= 0:
-		f.add(Problem, "the certificate of %s expired on %s", who, until).fix("get a new one with a token, or see \"Revive an expired cell\" in docs/guides/security.md")
+		f.add(Problem, "the certificate of %s expired on %s", who, until).fix("get a new one with a token, or see \"Revive an expired cell\" in docs/guides/certificates.md")
 	case refused != nil:
 		f.add(Problem, "peers will refuse the certificate in %s: %v", dir, refused).fix("get a new one with `strake server join` or `strake login`")
 	case left < min(certificateNotice, (leaf.NotAfter.Sub(leaf.NotBefore)-backdate)/3): // renewal is long overdue
