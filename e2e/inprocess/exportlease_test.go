@@ -67,7 +67,7 @@ func TestAnExportThatIsCutOffStopsServingOldData(t *testing.T) {
 		d, link := cutOffExport(t, c, pattern(1, block))
 		other := open(t, c.Dial(), "v", forced)
 		write(t, other, pattern(2, block), 0)
-		<-time.After(15 * time.Second) // of fake time: the limit in docs/guides/attach.md
+		<-time.After(15 * time.Second) // of fake time: the limit in docs/reference/disks.md
 		time.AfterFunc(30*time.Second, func() { link.setDown(false) })
 		fails(t, "a read", d.Read(t.Context(), make([]byte, block), 0), client.ErrLeaseLost)
 		write(t, other, pattern(3, block), 0)
