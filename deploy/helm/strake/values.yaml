@@ -167,7 +167,7 @@ storageClass:
   reclaimPolicy: Delete
   # Immediate or WaitForFirstConsumer.
   volumeBindingMode: Immediate
-  # For example {k: 8, m: 3, csi.storage.k8s.io/fstype: xfs}. docs/guides/kubernetes.md lists them.
+  # For example {k: 8, m: 3, csi.storage.k8s.io/fstype: xfs}. docs/reference/kubernetes.md lists them.
   parameters: {}
   mountOptions: []
 

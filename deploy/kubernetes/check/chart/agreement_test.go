@@ -104,7 +104,8 @@ func TestACopyWithoutTheBaseSaysWhatIsMissing(t *testing.T) {
 }
 
 func TestTheManualsValuesAreAccepted(t *testing.T) {
-	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(read(t, repository+"/docs/guides/helm.md"), -1)
+	manual := read(t, repository+"/docs/guides/helm.md") + read(t, repository+"/docs/reference/helm.md")
+	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(manual, -1)
 	if len(examples) == 0 {
 		t.Fatal("the manual has no examples")
 	}
