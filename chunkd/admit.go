@@ -102,6 +102,7 @@ func (s *Server) applyVerdicts(reply *pb.CheckDevicesReply) (err error) {
 		}
 		d.registered = layout.Incarnation(reply.Devices[i].Incarnation)
 		s.learnRestored(d.restored)
+		s.learnLevel(d.level)
 		return nil
 	})
 }

@@ -49,6 +49,7 @@ type Server struct {
 	failed   chan struct{} // closed when all devices have failed
 
 	restored atomic.Uint64 // number of the latest known restore of the cell
+	level    atomic.Uint32 // the formatlevel.Level that the devices may hold; see learnLevel
 	rdma     atomic.Pointer[rdmaState]
 	link     dataLink
 

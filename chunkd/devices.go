@@ -19,6 +19,7 @@ import (
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 )
@@ -41,6 +42,7 @@ type device struct {
 	absolute, resolved string // its path, before and after following symbolic links
 	metas              []string
 	restored           uint64
+	level              formatlevel.Level
 
 	// Found before the store is opened.
 	capacity int64
@@ -115,7 +117,7 @@ func (s *Server) inspect(ctx context.Context) error {
 	return nil
 }
 
-// look opens a device's directory and reads its superblock and its METAS and RESTORED files.
+// look opens a device's directory and reads its superblock and its METAS, LEVEL and RESTORED files.
 func (d *device) look(cfg *Config) (err error) {
 	if d.fs, err = cfg.FS(d.dir); err != nil {
 		return errs.As(err, errs.NotFound, "open device %s", d.dir).(*errs.Error).WithHint("make the directory, or mount the device")
@@ -129,7 +131,8 @@ func (d *device) look(cfg *Config) (err error) {
 	if d.super, err = superblock(d.fs); err == nil && !d.formatted() {
 		return errs.Wrap(store.CheckEmpty(d.fs), "format device %s", d.dir)
 	}
-	d.metas, d.restored = readMetas(d.fs), decodeRestored(readNote(d.fs, restoredFile))
+	d.metas, d.restored = readMetas(d.fs), decodeNumber(readNote(d.fs, restoredFile))
+	d.level = formatlevel.Level(decodeNumber(readNote(d.fs, levelFile)))
 	return errs.Wrap(err, "open device %s", d.dir)
 }
 

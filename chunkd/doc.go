@@ -25,7 +25,7 @@
 // Concurrency. Close stops and waits for the goroutines that Server.serve starts. The main ones are the data
 // plane's accept loop, the gRPC server, the janitor, the heartbeat loop, and a prober and a failure watcher
 // for each device. The heartbeat loop registers again if the leader does not know the server. It reads disk
-// usage and updates the METAS and RESTORED files on other goroutines, so a hung disk cannot block it.
+// usage and updates the METAS, LEVEL and RESTORED files on other goroutines, so a hung disk cannot block it.
 //
 // # Design notes
 //

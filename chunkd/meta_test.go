@@ -9,6 +9,7 @@ import (
 
 	"strake/chunkd/server"
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
 	"strake/proto/pb"
@@ -33,6 +34,7 @@ type fakeMeta struct {
 	hangs    bool              // guarded by mu: registrations are not answered
 	refuses  bool              // guarded by mu: registrations are refused
 	probes   bool              // guarded by mu: all devices are to be probed
+	level    formatlevel.Level // guarded by mu
 	restored uint64            // guarded by mu
 
 	classes    []*pb.QosClass // guarded by mu
@@ -80,7 +82,7 @@ func (m *fakeMeta) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 	if m.refuses {
 		return nil, errs.New(errs.Conflict, "register server", "another copy was faster")
 	}
-	reply := &pb.RegisterServerReply{Cell: m.cell, Server: 3}
+	reply := &pb.RegisterServerReply{Cell: m.cell, Server: 3, FormatLevel: uint32(m.level)}
 	for _, d := range r.Devices {
 		id, ok := m.devices[string(d.Uuid)]
 		if !ok {
@@ -97,7 +99,7 @@ func (m *fakeMeta) Heartbeat(ctx context.Context, r *pb.HeartbeatRequest) (*pb.H
 	m.mu.Lock()
 	forget, later := m.forget, m.later
 	m.forget = false
-	plain := &pb.HeartbeatReply{IntervalMs: 10, Restored: m.restored, Classes: m.classes, QosVersion: m.qosVersion}
+	plain := &pb.HeartbeatReply{IntervalMs: 10, Restored: m.restored, Classes: m.classes, QosVersion: m.qosVersion, FormatLevel: uint32(m.level)}
 	for _, d := range r.Devices {
 		if m.probes {
 			plain.Probe = append(plain.Probe, d.Id)

@@ -8,6 +8,7 @@ import (
 
 	"strake/chunkd/store"
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )
@@ -101,6 +102,7 @@ func (s *Server) enroll(ctx context.Context) error {
 func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused bool, err error) {
 	req := &pb.RegisterServerRequest{Cell: uint64(s.identity.cell), Uuid: s.identity.server[:], DataAddress: s.dataAddress,
 		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report(), Restored: s.restored.Load()}
+	req.NewestLevel, req.FormatLevel = uint32(formatlevel.Newest), s.level.Load()
 	var reply *pb.RegisterServerReply
 	uncertain := false
 	err = s.retryMeta(ctx, "register", func(ctx context.Context, m pb.MetaClient) (err error) {
@@ -120,6 +122,7 @@ func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused b
 		return nil, false, errRenumbered
 	}
 	s.id = layout.ServerID(reply.Server)
+	s.learnLevel(formatlevel.Level(reply.FormatLevel))
 	for _, d := range reply.Devices[:len(req.Devices)] {
 		ids = append(ids, layout.DeviceID(d.Id))
 	}
@@ -189,6 +192,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 
 func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err error) {
 	req := &pb.HeartbeatRequest{Server: uint64(s.id), Devices: s.report(), DataAddress: s.dataAddress, Restored: s.restored.Load()}
+	req.NewestLevel, req.FormatLevel = uint32(formatlevel.Newest), s.level.Load()
 	for _, b := range s.unused {
 		req.Unused = append(req.Unused, &pb.UnusedDevice{Path: b.dir, Reason: b.err.Error(), Hint: errs.HintOf(b.err)})
 	}
@@ -216,6 +220,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 		s.probe(reply.Probe)
 		s.janitor.Restored(reply.Restored)
 		s.learnRestored(reply.Restored)
+		s.learnLevel(formatlevel.Level(reply.FormatLevel))
 		err = s.classes.learn(reply)
 	}
 	if interval == 0 {

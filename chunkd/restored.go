@@ -14,16 +14,16 @@ import (
 //	NUMBER CRC32C, in decimal and in 8 hexadecimal digits
 const restoredFile = "RESTORED"
 
-func encodeRestored(n uint64) []byte {
+func encodeNumber(n uint64) []byte {
 	b := strconv.AppendUint(nil, n, 10)
 	return fmt.Appendf(b, " %08x\n", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// decodeRestored returns 0 for bytes that encodeRestored does not write.
-func decodeRestored(b []byte) uint64 {
+// decodeNumber returns 0 for bytes that encodeNumber does not write.
+func decodeNumber(b []byte) uint64 {
 	text, _, _ := strings.Cut(string(b), " ")
 	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || string(encodeRestored(n)) != string(b) {
+	if err != nil || string(encodeNumber(n)) != string(b) {
 		return 0
 	}
 	return n
@@ -32,16 +32,17 @@ func decodeRestored(b []byte) uint64 {
 // learnRestored records a restore. Calls do not race: after startup only the heartbeat loop calls it.
 func (s *Server) learnRestored(n uint64) { s.restored.Store(max(s.restored.Load(), n)) }
 
-// keepNotes updates the METAS and RESTORED files on the devices if they are out of date.
+// keepNotes updates the METAS, LEVEL and RESTORED files on the devices if they are out of date.
 func (s *Server) keepNotes() {
 	s.keepMetas()
+	s.keepLevel()
 	n := s.restored.Load()
 	for _, d := range s.devices {
 		if d.restored >= n {
 			continue
 		}
 		d.restored = n // after a failure, the next start tries again
-		if err := writeNote(d.fs, restoredFile, encodeRestored(n)); err != nil {
+		if err := writeNote(d.fs, restoredFile, encodeNumber(n)); err != nil {
 			s.log.Warn("cannot record the cell's restore on a device", "device", d.dir, "err", err)
 		}
 	}

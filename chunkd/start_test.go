@@ -151,10 +151,10 @@ func TestADeviceRemembersTheLatestRestore(t *testing.T) {
 	})
 }
 
-func FuzzDecodeRestored(f *testing.F) {
-	f.Add(encodeRestored(1 << 50))
+func FuzzDecodeNumber(f *testing.F) {
+	f.Add(encodeNumber(1 << 50))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if n := decodeRestored(b); n != 0 && string(encodeRestored(n)) != string(b) {
+		if n := decodeNumber(b); n != 0 && string(encodeNumber(n)) != string(b) {
 			t.Errorf("%q is read as %d", b, n)
 		}
 	})

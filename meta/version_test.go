@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -34,20 +35,21 @@ func TestARequestThatIsNotUnderstoodChangesNothing(t *testing.T) {
 }
 
 // TestALeaderProposesNothingThatAMemberCantRead lets opening a session be a command of
-// the next version: it is refused while a member is of this one, or says nothing, harms
+// a later version: it is refused while a member is older, or says nothing, harms
 // nobody, and goes through once all members are newer.
 func TestALeaderProposesNothingThatAMemberCantRead(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		addrs := addresses(t, 3)
+		const automatic = uint32(formatlevel.LastAutomatic)
 		var reads [3]atomic.Uint32
 		var nodes []*node
 		for i, a := range addrs {
 			n := newNode(t, a, addrs...)
-			reads[i].Store(state.Version)
+			reads[i].Store(automatic - 1)
 			n.cfg.reads = reads[i].Load
 			n.cfg.since = func(c state.Command) uint32 {
 				if c.Type() == state.TypeOpenSession {
-					return state.Version + 1
+					return automatic
 				}
 				return state.Since(c)
 			}
@@ -63,7 +65,7 @@ func TestALeaderProposesNothingThatAMemberCantRead(t *testing.T) {
 			if err := open(); errs.KindOf(err) != errs.Version || errs.HintOf(err) == "" || !strings.Contains(err.Error(), addrs[2]) {
 				t.Fatalf("with %d of three updated: %v", i, err)
 			}
-			reads[i].Store(state.Version + 1)
+			reads[i].Store(automatic)
 		}
 		for _, n := range nodes {
 			select {
@@ -74,6 +76,16 @@ func TestALeaderProposesNothingThatAMemberCantRead(t *testing.T) {
 		}
 		if err := open(); err != nil {
 			t.Fatal(err)
+		}
+	})
+}
+
+func TestANewCellStartsAtTheNewestLevel(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := api(t, cell(t, 3)...)
+		reply := must(c, pb.MetaClient.RegisterServer, newChunk(t, c, 1).registration(1))
+		if got := formatlevel.Level(reply.FormatLevel); got != formatlevel.Newest {
+			t.Errorf("a chunk server learns level %d, want %d", got, formatlevel.Newest)
 		}
 	})
 }

@@ -7,9 +7,15 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state/internal/catalog"
+	"strake/meta/state/internal/codec"
 )
 
+func (c FormCell) since() uint32 { return max(codec.FirstVersion, c.Version) }
+
 func (c FormCell) check() error {
+	if c.Version > Version {
+		return errs.New(errs.Version, "form cell", "version %d is newer than this program's version %d", c.Version, Version)
+	}
 	if c.Cell == 0 {
 		return errs.New(errs.InvalidArgument, "form cell", "the cell id is zero").WithHint("generate a random cell id")
 	}

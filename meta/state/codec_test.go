@@ -21,7 +21,7 @@ func samples() []Command {
 	seal := possibleSeal(rand.New(rand.NewSource(1)), &Segment{ID: 9, Geometry: g, ShardLength: 1 << 20}, 5, 3)
 	report := DeviceReport{UUID: layout.UUID{2}, Path: "/d", Total: 9, Used: 3, Reserved: 2, Incarnation: 4, State: DeviceLimping}
 	return []Command{
-		FormCell{ID: 1, Cell: 2, ShardLength: 1 << 20},
+		FormCell{ID: 1, Cell: 2, ShardLength: 1 << 20, Version: 12},
 		RegisterServer{ID: 1, Cell: 2, UUID: layout.UUID{1}, DataAddress: "a", ControlAddress: "b", Domain: "z/r/h", Version: "1", Devices: []DeviceReport{report}, Moves: true},
 		UpdateDevices{ID: 1, Devices: []DeviceUpdate{{Device: 1, Total: 9, Used: 8, Reserved: 7, State: DeviceDraining}}},
 		SetServerState{ID: 1, Server: 2, Up: true, Registered: 3},

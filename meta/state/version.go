@@ -21,8 +21,11 @@ import (
 // everything that older programs wrote, and returns a Version error only for what it does not understand. The
 // leader proposes a command above the state's version only if all members can read it.
 //
+// The state's version is also the cell's format level. From version 12 on, only forming or
+// finalizing the cell raises it; see package formatlevel.
+//
 // Versioning began at 2. Commands of versions 1 and 2 are both encoded as version 1.
-const Version = 11
+const Version = 12
 
 // newer is implemented by commands whose type, or one of whose values, was added in a later version.
 type newer interface{ since() uint32 }

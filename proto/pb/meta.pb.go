@@ -1708,7 +1708,9 @@ type RegisterServerRequest struct {
 	Domain         string                 `protobuf:"bytes,5,opt,name=domain,proto3" json:"domain,omitempty"`
 	Devices        []*Device              `protobuf:"bytes,6,rep,name=devices,proto3" json:"devices,omitempty"` // id 0 when new
 	Version        string                 `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	Restored       uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"` // the latest restore that the server knows of, see HeartbeatReply
+	Restored       uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`                           // the latest restore that the server knows of, see HeartbeatReply
+	NewestLevel    uint32                 `protobuf:"varint,9,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`  // the highest format level that the server supports; 0 before release 0.5.0
+	FormatLevel    uint32                 `protobuf:"varint,10,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"` // the format level that its devices may hold; 0 if it was never in a finalized cell
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1799,11 +1801,26 @@ func (x *RegisterServerRequest) GetRestored() uint64 {
 	return 0
 }
 
+func (x *RegisterServerRequest) GetNewestLevel() uint32 {
+	if x != nil {
+		return x.NewestLevel
+	}
+	return 0
+}
+
+func (x *RegisterServerRequest) GetFormatLevel() uint32 {
+	if x != nil {
+		return x.FormatLevel
+	}
+	return 0
+}
+
 type RegisterServerReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cell          uint64                 `protobuf:"varint,1,opt,name=cell,proto3" json:"cell,omitempty"`
 	Server        uint64                 `protobuf:"varint,2,opt,name=server,proto3" json:"server,omitempty"`
-	Devices       []*Device              `protobuf:"bytes,3,rep,name=devices,proto3" json:"devices,omitempty"` // in the request's order, with ids
+	Devices       []*Device              `protobuf:"bytes,3,rep,name=devices,proto3" json:"devices,omitempty"`                             // in the request's order, with ids
+	FormatLevel   uint32                 `protobuf:"varint,4,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"` // of the cell; 0 before release 0.5.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1859,6 +1876,13 @@ func (x *RegisterServerReply) GetDevices() []*Device {
 	return nil
 }
 
+func (x *RegisterServerReply) GetFormatLevel() uint32 {
+	if x != nil {
+		return x.FormatLevel
+	}
+	return 0
+}
+
 type HeartbeatRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Server        uint64                 `protobuf:"varint,1,opt,name=server,proto3" json:"server,omitempty"`
@@ -1873,6 +1897,8 @@ type HeartbeatRequest struct {
 	JobDemands    []*JobDemand           `protobuf:"bytes,31,rep,name=job_demands,json=jobDemands,proto3" json:"job_demands,omitempty"`    // of the reserved jobs that had work
 	TenantRates   []*TenantRate          `protobuf:"bytes,32,rep,name=tenant_rates,json=tenantRates,proto3" json:"tenant_rates,omitempty"` // of the tenants that had work
 	Transport     *Transport             `protobuf:"bytes,33,opt,name=transport,proto3" json:"transport,omitempty"`
+	NewestLevel   uint32                 `protobuf:"varint,34,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"` // see RegisterServerRequest
+	FormatLevel   uint32                 `protobuf:"varint,35,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1989,6 +2015,20 @@ func (x *HeartbeatRequest) GetTransport() *Transport {
 		return x.Transport
 	}
 	return nil
+}
+
+func (x *HeartbeatRequest) GetNewestLevel() uint32 {
+	if x != nil {
+		return x.NewestLevel
+	}
+	return 0
+}
+
+func (x *HeartbeatRequest) GetFormatLevel() uint32 {
+	if x != nil {
+		return x.FormatLevel
+	}
+	return 0
 }
 
 // Transport says what carries a chunk server's data connections.
@@ -2342,6 +2382,7 @@ type HeartbeatReply struct {
 	Jobs          []*JobKey              `protobuf:"bytes,31,rep,name=jobs,proto3" json:"jobs,omitempty"`                               // all that have a reservation; sent together with classes
 	JobShares     []*JobShare            `protobuf:"bytes,32,rep,name=job_shares,json=jobShares,proto3" json:"job_shares,omitempty"`    // of this server's devices, where a job has had work lately
 	FlowLimits    []*FlowLimit           `protobuf:"bytes,33,rep,name=flow_limits,json=flowLimits,proto3" json:"flow_limits,omitempty"`
+	FormatLevel   uint32                 `protobuf:"varint,34,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"` // of the cell; 0 before release 0.5.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2458,6 +2499,13 @@ func (x *HeartbeatReply) GetFlowLimits() []*FlowLimit {
 		return x.FlowLimits
 	}
 	return nil
+}
+
+func (x *HeartbeatReply) GetFormatLevel() uint32 {
+	if x != nil {
+		return x.FormatLevel
+	}
+	return 0
 }
 
 type RefusedDevice struct {
@@ -11800,7 +11848,7 @@ const file_meta_proto_rawDesc = "" +
 	"\brestored\x18\x03 \x01(\x04R\brestored\"c\n" +
 	"\rDeviceVerdict\x120\n" +
 	"\arefusal\x18\x01 \x01(\v2\x16.strake.v1.ErrorDetailR\arefusal\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\x86\x02\n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\xcc\x02\n" +
 	"\x15RegisterServerRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12!\n" +
@@ -11809,11 +11857,15 @@ const file_meta_proto_rawDesc = "" +
 	"\x06domain\x18\x05 \x01(\tR\x06domain\x12+\n" +
 	"\adevices\x18\x06 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12\x1a\n" +
-	"\brestored\x18\b \x01(\x04R\brestored\"n\n" +
+	"\brestored\x18\b \x01(\x04R\brestored\x12!\n" +
+	"\fnewest_level\x18\t \x01(\rR\vnewestLevel\x12!\n" +
+	"\fformat_level\x18\n" +
+	" \x01(\rR\vformatLevel\"\x91\x01\n" +
 	"\x13RegisterServerReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12+\n" +
-	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\xb2\x04\n" +
+	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12!\n" +
+	"\fformat_level\x18\x04 \x01(\rR\vformatLevel\"\xf8\x04\n" +
 	"\x10HeartbeatRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x02 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x1f\n" +
@@ -11830,7 +11882,9 @@ const file_meta_proto_rawDesc = "" +
 	"\vjob_demands\x18\x1f \x03(\v2\x14.strake.v1.JobDemandR\n" +
 	"jobDemands\x128\n" +
 	"\ftenant_rates\x18  \x03(\v2\x15.strake.v1.TenantRateR\vtenantRates\x122\n" +
-	"\ttransport\x18! \x01(\v2\x14.strake.v1.TransportR\ttransport\"\xff\x01\n" +
+	"\ttransport\x18! \x01(\v2\x14.strake.v1.TransportR\ttransport\x12!\n" +
+	"\fnewest_level\x18\" \x01(\rR\vnewestLevel\x12!\n" +
+	"\fformat_level\x18# \x01(\rR\vformatLevel\"\xff\x01\n" +
 	"\tTransport\x12\x1f\n" +
 	"\vrdma_device\x18\x01 \x01(\tR\n" +
 	"rdmaDevice\x12-\n" +
@@ -11857,7 +11911,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
 	"\bwrite_ns\x18\x03 \x01(\x04R\awriteNs\x12\x1e\n" +
-	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xe2\x03\n" +
+	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\x85\x04\n" +
 	"\x0eHeartbeatReply\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\x12\x1f\n" +
@@ -11874,7 +11928,8 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"job_shares\x18  \x03(\v2\x13.strake.v1.JobShareR\tjobShares\x125\n" +
 	"\vflow_limits\x18! \x03(\v2\x14.strake.v1.FlowLimitR\n" +
-	"flowLimits\"i\n" +
+	"flowLimits\x12!\n" +
+	"\fformat_level\x18\" \x01(\rR\vformatLevel\"i\n" +
 	"\rRefusedDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +

@@ -40,8 +40,9 @@ func (ch *Checker) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 	for _, d := range arrivals {
 		ch.journal.Add("device-moved", fmt.Sprintf("device %d moved from server %d to server %d", d.ID, d.Server, result.Server))
 	}
+	ch.alive.SetLevels(result.Server, r)
 	view = ch.store.View()
-	reply := &pb.RegisterServerReply{Cell: uint64(result.Cell), Server: uint64(result.Server)}
+	reply := &pb.RegisterServerReply{Cell: uint64(result.Cell), Server: uint64(result.Server), FormatLevel: view.Version()}
 	for _, report := range named {
 		d, ok := view.DeviceByUUID(report.UUID)
 		if !ok {

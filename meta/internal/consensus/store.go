@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -50,6 +49,11 @@ func (s *Store) Propose(ctx context.Context, cmd state.Command) (state.Result, e
 	if err := s.CheckVersion(ctx, cmd); err != nil {
 		return state.Result{}, err
 	}
+	return s.commit(ctx, cmd)
+}
+
+// commit is Propose for a command whose version the caller has checked.
+func (s *Store) commit(ctx context.Context, cmd state.Command) (state.Result, error) {
 	encoded := state.Encode(cmd)
 	if len(encoded) > alwaysDecodes {
 		// An entry that cannot be decoded would stop every metadata server, at every start.
@@ -85,36 +89,6 @@ func (s *Store) Read(ctx context.Context) (*state.View, error) {
 	return s.View(), nil
 }
 
-// CheckVersion refuses a command that some metadata server does not know: that server could neither
-// apply nor skip it, and would stop for good once it is committed. All members know the
-// state's version; for a newer command each member is asked. Errors: Version if a member
-// is too old, Unavailable if one does not answer.
-func (s *Store) CheckVersion(ctx context.Context, cmd state.Command) error {
-	need := s.Since(cmd)
-	if need <= state.FirstCounted || need <= s.View().Version() {
-		return nil
-	}
-	op := "apply a command of version " + fmt.Sprint(need)
-	older, unreachable := s.membersBelow(ctx, need)
-	switch {
-	case len(older) > 0:
-		return errs.New(errs.Version, op, "these metadata servers are older: %s", strings.Join(older, ", ")).
-			WithHint("upgrade all metadata servers first, then retry")
-	case len(unreachable) > 0:
-		return errs.New(errs.Unavailable, op, "the version of these metadata servers is unknown, because they are unreachable: %s", strings.Join(unreachable, ", ")).
-			WithHint("bring them back, or remove them from the cell: strake meta rm")
-	}
-	return nil
-}
-
-// Knows reports whether every member is known to accept a command. It is for callers that can do without that command, and so does
-// not wait long for a member that is down.
-func (s *Store) Knows(ctx context.Context, cmd state.Command) bool {
-	ctx, cancel := s.Runtime.WithTimeout(ctx, time.Second)
-	defer cancel()
-	return s.CheckVersion(ctx, cmd) == nil
-}
-
 // formRetry is the delay between two attempts to record the cell.
 const formRetry = 100 * time.Millisecond
 
@@ -126,12 +100,13 @@ func WantsObjective(id layout.CellID) bool { return id != 0 && id%2 == 0 }
 // Form gives a new cell its identity; see WantsObjective. If an earlier leader's command was committed
 // first, that one stands.
 func (s *Store) Form(ctx context.Context, shardLength int64, wantsObjective bool) error {
+	version := s.firstVersion(ctx)
 	for {
 		id := layout.CellID(s.Runtime.Uint64()>>1 | 1) // never 0, nor all ones
 		if wantsObjective {
 			id = max(id-1, 2)
 		}
-		err := s.Do(ctx, state.FormCell{Cell: id, ShardLength: layout.ShardOffset(shardLength)})
+		_, err := s.commit(ctx, state.FormCell{Cell: id, ShardLength: layout.ShardOffset(shardLength), Version: version})
 		if cell := s.View().Cell().ID; err == nil || cell != 0 {
 			s.Log.Info("cell formed", "cell", fmt.Sprintf("%016x", uint64(cell)))
 			return nil

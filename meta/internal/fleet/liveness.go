@@ -32,6 +32,7 @@ type Liveness struct {
 	stats      map[layout.DeviceID]DeviceStats   // guarded by mu: from the last heartbeat
 	refused    map[layout.DeviceID]refusal       // guarded by mu: older incarnations that still send heartbeats
 	transports map[layout.ServerID]*pb.Transport // guarded by mu: from the last heartbeat; never changed
+	levels     map[layout.ServerID]Levels        // guarded by mu: from the last registration or heartbeat
 }
 
 // DeviceStats is what a heartbeat reported about a device.
@@ -83,6 +84,7 @@ func (l *Liveness) Begin() {
 	l.begun = l.rt.Now()
 	l.lastHeard, l.stats, l.refused = map[layout.ServerID]time.Time{}, map[layout.DeviceID]DeviceStats{}, map[layout.DeviceID]refusal{}
 	l.transports = map[layout.ServerID]*pb.Transport{}
+	l.levels = map[layout.ServerID]Levels{}
 }
 
 // Report records a sign of life, with the statistics that came with it.

@@ -66,12 +66,14 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 		return reply, nil
 	}
 	l.Alive.SetTransport(srv.ID, r.GetTransport())
+	l.Alive.SetLevels(srv.ID, r)
 	l.heard(srv.ID, append(updates, omitted(view, &srv, updates)...))
 	if !srv.Up {
 		l.Wake()
 	}
 	reply.Probe, reply.Members = l.Slow.Measured(&srv, r.GetLatencies()), l.Store.MemberAddresses()
 	reply.Restored, reply.NowUnixMs = view.Restoration(), l.Store.Runtime.Now().UnixMilli()
+	reply.FormatLevel = view.Version()
 	l.Shares.Heartbeat(view, &srv, r, reply)
 	return reply, nil
 }

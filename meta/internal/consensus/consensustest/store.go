@@ -28,17 +28,19 @@ type Replica struct {
 	state *state.State // guarded by mu
 }
 
-// New returns the Store of a formed cell. It has the given number of chunk servers, each
-// with one device of 1 GiB that has the server's id. No other process can be reached.
+// New returns the Store of a cell that an early release has formed. It has the given number of
+// chunk servers, each with one device of 1 GiB that has the server's id. No other process can be
+// reached.
 func New(t *testing.T, servers int) *consensus.Store {
 	t.Helper()
 	r := &Replica{state: state.New()}
 	s := &consensus.Store{Replica: r, Runtime: task.Real, Log: slog.New(slog.DiscardHandler), View: r.view, Since: state.Since,
-		Peek: func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Id: "self", Reads: state.Version} },
+		Updating: task.NewSemaphore(task.Real, 1),
+		Peek:     func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Id: "self", Reads: state.Version} },
 		Dial: func(addr string) (grpc.ClientConnInterface, error) {
 			return nil, errs.New(errs.Unavailable, "", "%s is unreachable", addr)
 		}}
-	err := s.Form(t.Context(), 0, false)
+	err := s.Do(t.Context(), state.FormCell{Cell: 1})
 	for i := range byte(servers) {
 		device := state.DeviceReport{UUID: layout.UUID{2, i + 1}, Path: "/mnt/a", Total: 1 << 30, Incarnation: 5}
 		err = cmp.Or(err, s.Do(t.Context(), state.RegisterServer{UUID: layout.UUID{1, i + 1}, DataAddress: fmt.Sprintf("host%d:1", i+1), Devices: []state.DeviceReport{device}}))

@@ -1,0 +1,36 @@
+package chunkd
+
+import "strake/internal/formatlevel"
+
+// levelFile holds the format level that a device may hold, encoded like restoredFile. It exists
+// once the cell is finalized, so that the level outlasts a restore of older metadata. If it is
+// missing or damaged, the server relies on its other devices and on the leader.
+const levelFile = "LEVEL"
+
+// storesBlockHashes reports whether the devices may store block hashes, which release 0.4.0 cannot
+// open. It is up to date before the server takes writes, and changes only from false to true.
+func (s *Server) storesBlockHashes() bool {
+	return formatlevel.Level(s.level.Load()) >= formatlevel.BlockHashes
+}
+
+// learnLevel raises the server's level to one that the cell has reached, as far as this program
+// supports it. Calls do not race: after startup only the heartbeat loop calls it.
+func (s *Server) learnLevel(level formatlevel.Level) {
+	if level > formatlevel.LastAutomatic {
+		s.level.Store(max(s.level.Load(), uint32(min(level, formatlevel.Newest))))
+	}
+}
+
+// keepLevel updates the LEVEL files that are out of date.
+func (s *Server) keepLevel() {
+	level := formatlevel.Level(s.level.Load())
+	for _, d := range s.devices {
+		if d.level >= level {
+			continue
+		}
+		d.level = level // After a failure, the next start tries again.
+		if err := writeNote(d.fs, levelFile, encodeNumber(uint64(level))); err != nil {
+			s.log.Warn("cannot record the format level on a device", "device", d.dir, "err", err)
+		}
+	}
+}

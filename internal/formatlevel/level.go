@@ -1,0 +1,32 @@
+package formatlevel
+
+// Level is a format level. Each level includes all lower ones.
+type Level uint32
+
+const (
+	// LastAutomatic is the level of release 0.4.0. A cell reaches the levels up to this one when a
+	// feature first needs them, because released programs rely on that.
+	LastAutomatic Level = 11
+	// BlockHashes lets chunk servers store a second hash of each block.
+	BlockHashes Level = 12
+	// Newest is the highest level that this program supports.
+	Newest = BlockHashes
+)
+
+// features lists what waits for each level above LastAutomatic. Scripts read the names.
+var features = []struct {
+	level Level
+	name  string
+}{
+	{BlockHashes, "block hashes"},
+}
+
+// Off returns the names of this program's features that are off at level l.
+func (l Level) Off() (names []string) {
+	for _, f := range features {
+		if f.level > l {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
