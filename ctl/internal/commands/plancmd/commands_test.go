@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,6 +53,34 @@ func TestTheManualShowsTheRealOutput(t *testing.T) {
 	}
 	if out, _, _ := plan(strings.Fields(hardware)...); !strings.Contains(string(page), "$ strake plan "+hardware+"\n"+out+"```") {
 		t.Errorf("docs/reference/sizing.md lacks:\n%s", out)
+	}
+}
+
+func TestTheHardwareGuideHasTheFiguresOfItsCommands(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/guides/hardware.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	commands := regexp.MustCompile(`(?m)^strake plan (.*)`).FindAllStringSubmatch(string(page), -1)
+	for title, label := range map[string]string{
+		"Data to plan for":             "plan for",
+		"All reads together, at most":  "read +at most",
+		"All writes together, at most": "write +at most",
+		"Rebuild of a server":          "rebuild a server",
+	} {
+		figure := regexp.MustCompile(label + ` +([\d.]+ [\w/]+)`)
+		row := "| " + title + " |"
+		for _, command := range commands {
+			out, bad, _ := plan(strings.Fields(command[1])...)
+			match := figure.FindStringSubmatch(out)
+			if match == nil {
+				t.Fatalf("%s does not print %q:\n%s%s", command[0], label, out, bad)
+			}
+			row += " " + match[1] + " |"
+		}
+		if !strings.Contains(string(page), row+"\n") {
+			t.Errorf("the guide lacks the row %s", row)
+		}
 	}
 }
 
