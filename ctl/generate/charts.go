@@ -18,22 +18,32 @@ type chart struct {
 	bars              []bar
 }
 
-type bar struct{ label, benchmarkCase string }
+type bar struct {
+	series               int
+	label, benchmarkCase string
+}
+
+// These are the series of bars. Each has the same colour in every chart.
+const (
+	strakeSeries = iota
+	peerSeries
+	localSeries
+)
 
 var charts = []chart{
-	{"docs/images/small-files.svg", "Shuffled files of 110 KB, read by 8 processes", "MiB/s", "mib_per_s", []bar{
-		{"Local files", "small files, local"},
-		{"strake dataset, from Python", "small files, read_batch"},
-		{"strake dataset, mounted", "small files, mount"},
-		{"strake file system, a snapshot", "small files, snapshot of the file system"},
-		{"strake file system", "small files, file system"},
-		{"JuiceFS", "small files, other"},
+	{"docs/images/small-files.svg", "Shuffled files of 110 KB, read by 8 processes without TLS", "MiB/s", "mib_per_s", []bar{
+		{localSeries, "Local files", "small files, local"},
+		{strakeSeries, "strake dataset, from Python", "small files, read_batch"},
+		{strakeSeries, "strake dataset, mounted", "small files, mount"},
+		{strakeSeries, "strake file system, a snapshot", "small files, snapshot of the file system"},
+		{strakeSeries, "strake file system", "small files, file system"},
+		{peerSeries, "JuiceFS", "small files, other"},
 	}},
-	{"docs/images/block-reads.svg", "Reads of a volume", "MiB/s", "mib_per_s", []bar{
-		{"strake, sequential 4 MiB", "Go, seqread-4m"},
-		{"Vitastor, sequential 4 MiB", "Vitastor, seqread-4m"},
-		{"strake, random 128 KiB", "Go, randread-128k"},
-		{"Vitastor, random 128 KiB", "Vitastor, randread-128k"},
+	{"docs/images/block-reads.svg", "Reads of a volume without TLS", "MiB/s", "mib_per_s", []bar{
+		{strakeSeries, "strake, sequential 4 MiB", "Go, seqread-4m"},
+		{peerSeries, "Vitastor, sequential 4 MiB", "Vitastor, seqread-4m"},
+		{strakeSeries, "strake, random 128 KiB", "Go, randread-128k"},
+		{peerSeries, "Vitastor, random 128 KiB", "Vitastor, randread-128k"},
 	}},
 }
 
@@ -55,7 +65,7 @@ func drawCharts() (map[string][]byte, error) {
 			if !measured {
 				return nil, fmt.Errorf("%s has no %s for the case %q", resultsFile, c.figure, b.benchmarkCase)
 			}
-			rows = append(rows, plot.Bar{Name: b.label, Value: value})
+			rows = append(rows, plot.Bar{Name: b.label, Value: value, Series: b.series})
 		}
 		files[c.file] = []byte(plot.Bars(c.title, c.unit, rows))
 	}

@@ -7,6 +7,7 @@ type Bar struct {
 	Name           string
 	Value, Ceiling float64 // Ceiling 0: none
 	Low, High      float64 // least and greatest of the runs; equal: one run
+	Series         int     // bars of one series share a colour
 }
 
 const (
@@ -38,7 +39,7 @@ func Bars(title, unit string, rows []Bar) string {
 			d.add(`<rect x="%.1f" y="%.1f" width="%.1f" height="8" fill="%s"/>`, barLeft, y+14, x.at(r.Ceiling)-barLeft, ceilingGrey)
 			label += fmt.Sprintf(" of %s", figureText(r.Ceiling))
 		}
-		d.add(`<rect x="%.1f" y="%.1f" width="%.1f" height="12" fill="%s"/>`, barLeft, y+2, x.at(r.Value)-barLeft, palette(0))
+		d.add(`<rect x="%.1f" y="%.1f" width="%.1f" height="12" fill="%s"/>`, barLeft, y+2, x.at(r.Value)-barLeft, palette(r.Series))
 		if r.High > r.Low {
 			d.line(x.at(r.Low), y+8, x.at(r.High), y+8, "#000")
 		}

@@ -31,7 +31,7 @@ func TestScalesMapEndsToEnds(t *testing.T) {
 func TestDrawingsAreWellFormed(t *testing.T) {
 	odd := `a<b>&"c"`
 	for name, svg := range map[string]string{
-		"bars":         Bars(odd, "MiB/s", []Bar{{odd, 10, 20, 5, 15}, {"zero", 0, 0, 0, 0}}),
+		"bars":         Bars(odd, "MiB/s", []Bar{{Name: odd, Value: 10, Ceiling: 20, Low: 5, High: 15}, {Name: "zero"}}),
 		"latencies":    Latencies(odd, odd, []Curve{{odd, [][2]float64{{50, 0}, {99, 20}, {100, 1e7}}, true}, {"none", nil, false}}),
 		"no curves":    Latencies("x", "", nil),
 		"over time":    Chart{Name: odd, Caption: odd, XMax: 0.3, XUnit: odd, Lines: []Line{{odd, [][2]float64{{0, 1}, {0.3, 0}}}}, Marks: []Mark{{0.1, odd}}}.SVG(),
@@ -48,6 +48,15 @@ func TestDrawingsAreWellFormed(t *testing.T) {
 		}
 		if strings.Contains(svg, "NaN") || strings.Contains(svg, "Inf") || strings.Contains(svg, "<b>") {
 			t.Errorf("%s: %s", name, svg)
+		}
+	}
+}
+
+func TestBarsHaveTheColourOfTheirSeries(t *testing.T) {
+	svg := Bars("reads", "MiB/s", []Bar{{Value: 1}, {Value: 2, Series: 1}, {Value: 3}})
+	for series, want := range []int{2, 1} {
+		if got := strings.Count(svg, palette(series)); got != want {
+			t.Errorf("%d bars have the colour of series %d, want %d", got, series, want)
 		}
 	}
 }
