@@ -47,6 +47,8 @@ type Controller struct {
 	scan   scan                       // guarded by mu
 	// encrypted has the stores in which jobs have found encrypted archives, by storeID. It is guarded by mu.
 	encrypted map[string]bool
+	// aliases has the policies that older chunk servers are applying without retention. It is guarded by mu.
+	aliases map[string]state.VolumeRef
 }
 
 // jobKey identifies recurring work.
@@ -85,7 +87,7 @@ func New(l *leader.Leader) *Controller {
 	standbys := standby.New(l)
 	standbys.PolicyStores, standbys.DisownSnapshots = policyStores, disownSnapshots
 	return &Controller{Standbys: standbys, leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{},
-		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}}
+		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}, aliases: map[string]state.VolumeRef{}}
 }
 
 func (c *Controller) nowUnix() uint64 { return uint64(c.rt.Now().Unix()) }
@@ -113,7 +115,7 @@ func (c *Controller) Run(ctx context.Context) {
 			case p.Checkpoints:
 				// A chunk server of an earlier release would also remove the checkpoints that other policies have archived.
 				h := storedHistory(view, p.historyKey())
-				selective := h.KeptUpTo != 0 || slices.ContainsFunc(patterns, func(q policy) bool { return q.Checkpoints && q.key() != p.key() && q.storeID() == p.storeID() })
+				selective := h.KeptUpTo != 0 || slices.ContainsFunc(patterns, p.sharesRunsWith)
 				c.startJobs(ctx, running, view, p, work{input: fmt.Sprint(c.lastScan().published[p.key()], h.KeptUpTo), selective: selective})
 			case !p.isPattern() && p.isCurrent(view, patterns):
 				c.startPolicy(ctx, running, view, p)
@@ -199,9 +201,8 @@ func (c *Controller) takeSnapshot(ctx context.Context, p policy) error {
 // startJobs applies a policy if it or the input has changed, and verifies its archives.
 func (c *Controller) startJobs(ctx context.Context, running *task.Group, view *state.View, p policy, w work) {
 	c.startVerification(ctx, running, view, p)
-	request := &pb.RunArchiveJobRequest{Policy: p.name(), Extended: p.isExtended(), Selective: w.selective || p.KeepYearly != 0 || p.Unencrypted}
 	c.start(ctx, running, view, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), p.Damage, w.input), func(ctx context.Context, server layout.ServerID) error {
-		reply, err := c.call(ctx, server, request)
+		reply, err := c.applyPolicy(ctx, server, p, w.selective)
 		if reply.GetEncrypted() {
 			c.noteEncrypted(p, true)
 		}

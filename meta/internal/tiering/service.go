@@ -144,7 +144,8 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 		}
 		return reply, nil
 	}
-	p, err := findPolicy(view, r.GetTenant(), r.GetVolume())
+	name, isAlias := c.resolveAlias(r)
+	p, err := findPolicy(view, name.Tenant, name.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -158,6 +159,9 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 		return nil, errNoPolicy()
 	}
 	out := c.withHistory(view, p, h)
+	if isAlias {
+		out.Keep, out.KeepArchives = keepEverything, keepEverything
+	}
 	for _, tag := range c.idleTags(view, p) {
 		out.IdleTags = append(out.IdleTags, p.name()+"@"+tag)
 	}
