@@ -34,7 +34,7 @@ var mayImport = map[string][]string{
 	"proto/frame":        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe"},
 	"proto/pb":           {"internal/errs", "internal/objectivepb"},
 	"proto/agent":        {"internal/errs"},
-	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "internal/rpcpolicy", "internal/task", "proto/pb"},
+	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "internal/notice", "internal/rpcpolicy", "internal/task", "proto/pb"},
 	"proto/trust":        {"internal/errs", "internal/identity/", "internal/network", "proto/pb", "proto/rpc"},
 	"proto/generate":     {},
 	"proto":              {},

@@ -8,6 +8,7 @@ import (
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/notice"
 )
 
 // ChooseCell settles which cell of a fleet is meant when --cell names etcd alone:
@@ -84,7 +85,11 @@ func (a *App) withTracedCell(ctx context.Context, trace *client.Trace, f func(co
 	if err != nil {
 		return err
 	}
+	ctx, notices := notice.Collect(ctx)
 	err = f(ctx, cell)
+	for _, text := range notices.Texts() {
+		a.Warnf("%s", text)
+	}
 	if closeErr := a.Release(ctx, cell.Close); err == nil {
 		err = closeErr
 	}
