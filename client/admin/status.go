@@ -41,6 +41,15 @@ type CellStatus struct {
 	OverwriteLimitBytes uint64 `json:"overwrite_limit_bytes,omitempty"`
 	// Overwrites says that in words, for all tiers. It is empty for a confined caller, and in a cell of one server.
 	Overwrites string `json:"overwrites,omitempty"`
+	// FormatLevel numbers the formats that the cell may store. It and the fields below are zero for a
+	// confined caller, and while the metadata leader runs a release before 0.5.0.
+	FormatLevel uint32 `json:"format_level,omitempty"`
+	// Finalized reports whether that level is the newest that the leader supports.
+	Finalized bool `json:"finalized,omitempty"`
+	// RollbackTo is the oldest release that the servers can return to. It is empty if there is none.
+	RollbackTo string `json:"rollback_to,omitempty"`
+	// FeaturesOff names the features that begin when the cell is finalized.
+	FeaturesOff []string `json:"features_off,omitempty"`
 }
 
 // MemberStatus is one metadata server.
@@ -98,6 +107,7 @@ func (c *Client) Status(ctx context.Context) (CellStatus, error) {
 		SegmentsLost: r.SegmentsLost, TotalBytes: r.TotalBytes, UsedBytes: r.UsedBytes, ReservedBytes: r.ReservedBytes, OtherBytes: r.OtherBytes,
 		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...), Tiers: tiersFromPB(r.Tiers), Tenant: r.Tenant,
 		RDMA: rdmaStatusFromPB(r.Rdma), GuaranteedBytes: r.GuaranteedBytes, LiveBytes: r.LiveBytes, OverwriteLimitBytes: r.OverwriteLimitBytes, Overwrites: r.Overwrites,
+		FormatLevel: r.FormatLevel, Finalized: r.Finalized, RollbackTo: r.RollbackTo, FeaturesOff: r.FeaturesOff,
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})

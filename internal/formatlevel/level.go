@@ -30,3 +30,14 @@ func (l Level) Off() (names []string) {
 	}
 	return names
 }
+
+// OldestRelease returns the oldest numbered release that supports level l.
+func (l Level) OldestRelease() string {
+	switch {
+	case l < LastAutomatic:
+		return "0.3.0"
+	case l == LastAutomatic:
+		return "0.4.0"
+	}
+	return "0.5.0"
+}

@@ -676,6 +676,127 @@ func (x *SetMaintenanceReply) GetWarnings() []string {
 	return nil
 }
 
+type FinalizeCellRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DryRun        bool                   `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	SkipAbsent    bool                   `protobuf:"varint,2,opt,name=skip_absent,json=skipAbsent,proto3" json:"skip_absent,omitempty"` // chunk servers that are down do not prevent it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinalizeCellRequest) Reset() {
+	*x = FinalizeCellRequest{}
+	mi := &file_operations_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalizeCellRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalizeCellRequest) ProtoMessage() {}
+
+func (x *FinalizeCellRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalizeCellRequest.ProtoReflect.Descriptor instead.
+func (*FinalizeCellRequest) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *FinalizeCellRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *FinalizeCellRequest) GetSkipAbsent() bool {
+	if x != nil {
+		return x.SkipAbsent
+	}
+	return false
+}
+
+// FinalizeCellReply says what was done, or what a dry run would do.
+type FinalizeCellReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	PreviousLevel uint32                 `protobuf:"varint,1,opt,name=previous_level,json=previousLevel,proto3" json:"previous_level,omitempty"`
+	FormatLevel   uint32                 `protobuf:"varint,2,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
+	Features      []string               `protobuf:"bytes,3,rep,name=features,proto3" json:"features,omitempty"`       // that it turns on
+	Skipped       []uint64               `protobuf:"varint,4,rep,packed,name=skipped,proto3" json:"skipped,omitempty"` // the chunk servers that are down
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinalizeCellReply) Reset() {
+	*x = FinalizeCellReply{}
+	mi := &file_operations_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalizeCellReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalizeCellReply) ProtoMessage() {}
+
+func (x *FinalizeCellReply) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalizeCellReply.ProtoReflect.Descriptor instead.
+func (*FinalizeCellReply) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *FinalizeCellReply) GetPreviousLevel() uint32 {
+	if x != nil {
+		return x.PreviousLevel
+	}
+	return 0
+}
+
+func (x *FinalizeCellReply) GetFormatLevel() uint32 {
+	if x != nil {
+		return x.FormatLevel
+	}
+	return 0
+}
+
+func (x *FinalizeCellReply) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
+func (x *FinalizeCellReply) GetSkipped() []uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
 var File_operations_proto protoreflect.FileDescriptor
 
 const file_operations_proto_rawDesc = "" +
@@ -728,16 +849,26 @@ const file_operations_proto_rawDesc = "" +
 	"\x13SetMaintenanceReply\x12\x1d\n" +
 	"\n" +
 	"until_unix\x18\x01 \x01(\x03R\tuntilUnix\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings2\xb7\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"O\n" +
+	"\x13FinalizeCellRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x1f\n" +
+	"\vskip_absent\x18\x02 \x01(\bR\n" +
+	"skipAbsent\"\x93\x01\n" +
+	"\x11FinalizeCellReply\x12%\n" +
+	"\x0eprevious_level\x18\x01 \x01(\rR\rpreviousLevel\x12!\n" +
+	"\fformat_level\x18\x02 \x01(\rR\vformatLevel\x12\x1a\n" +
+	"\bfeatures\x18\x03 \x03(\tR\bfeatures\x12\x18\n" +
+	"\askipped\x18\x04 \x03(\x04R\askipped2\xb7\x01\n" +
 	"\x06Access\x12N\n" +
 	"\n" +
 	"ListAccess\x12 .strake.ops.v1.ListAccessRequest\x1a\x1e.strake.ops.v1.ListAccessReply\x12]\n" +
-	"\x0fCancelJoinToken\x12%.strake.ops.v1.CancelJoinTokenRequest\x1a#.strake.ops.v1.CancelJoinTokenReply2\x91\x02\n" +
+	"\x0fCancelJoinToken\x12%.strake.ops.v1.CancelJoinTokenRequest\x1a#.strake.ops.v1.CancelJoinTokenReply2\xe7\x02\n" +
 	"\n" +
 	"Operations\x12T\n" +
 	"\fRenameVolume\x12\".strake.ops.v1.RenameVolumeRequest\x1a .strake.ops.v1.RenameVolumeReply\x12Q\n" +
 	"\vSetGeometry\x12!.strake.ops.v1.SetGeometryRequest\x1a\x1f.strake.ops.v1.SetGeometryReply\x12Z\n" +
-	"\x0eSetMaintenance\x12$.strake.ops.v1.SetMaintenanceRequest\x1a\".strake.ops.v1.SetMaintenanceReplyB\x17Z\x15strake/internal/opspbb\x06proto3"
+	"\x0eSetMaintenance\x12$.strake.ops.v1.SetMaintenanceRequest\x1a\".strake.ops.v1.SetMaintenanceReply\x12T\n" +
+	"\fFinalizeCell\x12\".strake.ops.v1.FinalizeCellRequest\x1a .strake.ops.v1.FinalizeCellReplyB\x17Z\x15strake/internal/opspbb\x06proto3"
 
 var (
 	file_operations_proto_rawDescOnce sync.Once
@@ -751,7 +882,7 @@ func file_operations_proto_rawDescGZIP() []byte {
 	return file_operations_proto_rawDescData
 }
 
-var file_operations_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_operations_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_operations_proto_goTypes = []any{
 	(*ListAccessRequest)(nil),      // 0: strake.ops.v1.ListAccessRequest
 	(*ListAccessReply)(nil),        // 1: strake.ops.v1.ListAccessReply
@@ -764,6 +895,8 @@ var file_operations_proto_goTypes = []any{
 	(*SetGeometryReply)(nil),       // 8: strake.ops.v1.SetGeometryReply
 	(*SetMaintenanceRequest)(nil),  // 9: strake.ops.v1.SetMaintenanceRequest
 	(*SetMaintenanceReply)(nil),    // 10: strake.ops.v1.SetMaintenanceReply
+	(*FinalizeCellRequest)(nil),    // 11: strake.ops.v1.FinalizeCellRequest
+	(*FinalizeCellReply)(nil),      // 12: strake.ops.v1.FinalizeCellReply
 }
 var file_operations_proto_depIdxs = []int32{
 	2,  // 0: strake.ops.v1.ListAccessReply.grants:type_name -> strake.ops.v1.Grant
@@ -772,13 +905,15 @@ var file_operations_proto_depIdxs = []int32{
 	5,  // 3: strake.ops.v1.Operations.RenameVolume:input_type -> strake.ops.v1.RenameVolumeRequest
 	7,  // 4: strake.ops.v1.Operations.SetGeometry:input_type -> strake.ops.v1.SetGeometryRequest
 	9,  // 5: strake.ops.v1.Operations.SetMaintenance:input_type -> strake.ops.v1.SetMaintenanceRequest
-	1,  // 6: strake.ops.v1.Access.ListAccess:output_type -> strake.ops.v1.ListAccessReply
-	4,  // 7: strake.ops.v1.Access.CancelJoinToken:output_type -> strake.ops.v1.CancelJoinTokenReply
-	6,  // 8: strake.ops.v1.Operations.RenameVolume:output_type -> strake.ops.v1.RenameVolumeReply
-	8,  // 9: strake.ops.v1.Operations.SetGeometry:output_type -> strake.ops.v1.SetGeometryReply
-	10, // 10: strake.ops.v1.Operations.SetMaintenance:output_type -> strake.ops.v1.SetMaintenanceReply
-	6,  // [6:11] is the sub-list for method output_type
-	1,  // [1:6] is the sub-list for method input_type
+	11, // 6: strake.ops.v1.Operations.FinalizeCell:input_type -> strake.ops.v1.FinalizeCellRequest
+	1,  // 7: strake.ops.v1.Access.ListAccess:output_type -> strake.ops.v1.ListAccessReply
+	4,  // 8: strake.ops.v1.Access.CancelJoinToken:output_type -> strake.ops.v1.CancelJoinTokenReply
+	6,  // 9: strake.ops.v1.Operations.RenameVolume:output_type -> strake.ops.v1.RenameVolumeReply
+	8,  // 10: strake.ops.v1.Operations.SetGeometry:output_type -> strake.ops.v1.SetGeometryReply
+	10, // 11: strake.ops.v1.Operations.SetMaintenance:output_type -> strake.ops.v1.SetMaintenanceReply
+	12, // 12: strake.ops.v1.Operations.FinalizeCell:output_type -> strake.ops.v1.FinalizeCellReply
+	7,  // [7:13] is the sub-list for method output_type
+	1,  // [1:7] is the sub-list for method input_type
 	1,  // [1:1] is the sub-list for extension type_name
 	1,  // [1:1] is the sub-list for extension extendee
 	0,  // [0:1] is the sub-list for field type_name
@@ -795,7 +930,7 @@ func file_operations_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_operations_proto_rawDesc), len(file_operations_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

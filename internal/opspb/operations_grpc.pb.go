@@ -166,6 +166,7 @@ const (
 	Operations_RenameVolume_FullMethodName   = "/strake.ops.v1.Operations/RenameVolume"
 	Operations_SetGeometry_FullMethodName    = "/strake.ops.v1.Operations/SetGeometry"
 	Operations_SetMaintenance_FullMethodName = "/strake.ops.v1.Operations/SetMaintenance"
+	Operations_FinalizeCell_FullMethodName   = "/strake.ops.v1.Operations/FinalizeCell"
 )
 
 // OperationsClient is the client API for Operations service.
@@ -176,6 +177,8 @@ type OperationsClient interface {
 	// SetGeometry may be repeated. Garbage collection then rewrites the volume.
 	SetGeometry(ctx context.Context, in *SetGeometryRequest, opts ...grpc.CallOption) (*SetGeometryReply, error)
 	SetMaintenance(ctx context.Context, in *SetMaintenanceRequest, opts ...grpc.CallOption) (*SetMaintenanceReply, error)
+	// FinalizeCell raises the cell to the newest format level. It may be repeated.
+	FinalizeCell(ctx context.Context, in *FinalizeCellRequest, opts ...grpc.CallOption) (*FinalizeCellReply, error)
 }
 
 type operationsClient struct {
@@ -216,6 +219,16 @@ func (c *operationsClient) SetMaintenance(ctx context.Context, in *SetMaintenanc
 	return out, nil
 }
 
+func (c *operationsClient) FinalizeCell(ctx context.Context, in *FinalizeCellRequest, opts ...grpc.CallOption) (*FinalizeCellReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinalizeCellReply)
+	err := c.cc.Invoke(ctx, Operations_FinalizeCell_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // OperationsServer is the server API for Operations service.
 // All implementations must embed UnimplementedOperationsServer
 // for forward compatibility.
@@ -224,6 +237,8 @@ type OperationsServer interface {
 	// SetGeometry may be repeated. Garbage collection then rewrites the volume.
 	SetGeometry(context.Context, *SetGeometryRequest) (*SetGeometryReply, error)
 	SetMaintenance(context.Context, *SetMaintenanceRequest) (*SetMaintenanceReply, error)
+	// FinalizeCell raises the cell to the newest format level. It may be repeated.
+	FinalizeCell(context.Context, *FinalizeCellRequest) (*FinalizeCellReply, error)
 	mustEmbedUnimplementedOperationsServer()
 }
 
@@ -242,6 +257,9 @@ func (UnimplementedOperationsServer) SetGeometry(context.Context, *SetGeometryRe
 }
 func (UnimplementedOperationsServer) SetMaintenance(context.Context, *SetMaintenanceRequest) (*SetMaintenanceReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetMaintenance not implemented")
+}
+func (UnimplementedOperationsServer) FinalizeCell(context.Context, *FinalizeCellRequest) (*FinalizeCellReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinalizeCell not implemented")
 }
 func (UnimplementedOperationsServer) mustEmbedUnimplementedOperationsServer() {}
 func (UnimplementedOperationsServer) testEmbeddedByValue()                    {}
@@ -318,6 +336,24 @@ func _Operations_SetMaintenance_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Operations_FinalizeCell_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinalizeCellRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OperationsServer).FinalizeCell(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Operations_FinalizeCell_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OperationsServer).FinalizeCell(ctx, req.(*FinalizeCellRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Operations_ServiceDesc is the grpc.ServiceDesc for Operations service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -336,6 +372,10 @@ var Operations_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetMaintenance",
 			Handler:    _Operations_SetMaintenance_Handler,
+		},
+		{
+			MethodName: "FinalizeCell",
+			Handler:    _Operations_FinalizeCell_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -118,6 +118,7 @@ var methods = map[string]Policy{
 	"Objectives/ListEnforcements": {meta, admins, Refused, reading},
 	"Objectives/ReportLatency":    {meta, chunk, Refused, routine},
 
+	"Operations/FinalizeCell":   {meta, admins, Refused, lasting},
 	"Operations/RenameVolume":   {meta, users, OwnVolume, lasting},
 	"Operations/SetGeometry":    {meta, users, OwnVolume | ByRequest, audited},
 	"Operations/SetMaintenance": {meta, admins, Refused, audited},

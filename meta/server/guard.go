@@ -10,16 +10,21 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
+	"strake/internal/rpcpolicy"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/tenancy"
 )
 
 // guarded confines a handler to the caller's tenant, protects replicas, and records its calls in the audit log.
+// It also warns the caller if the call has ended the chance of a rollback.
 func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
 		before := s.store.View()
 		reply, err := tenancy.Guard(ctx, s.store, method, req, s.tiering.Standbys.Guard(handle))
-		return reply, s.audit.Record(ctx, before, tenancy.LogOf(ctx, before), method, req, err)
+		err = s.audit.Record(ctx, before, tenancy.LogOf(ctx, before), method, req, err)
+		policy, _ := rpcpolicy.Of(method)
+		s.upgrade.AfterCall(ctx, before, err == nil && policy.Audited())
+		return reply, err
 	}
 }
 

@@ -26,6 +26,10 @@ type operations struct {
 	s *Server
 }
 
+func (o operations) FinalizeCell(ctx context.Context, r *opspb.FinalizeCellRequest) (*opspb.FinalizeCellReply, error) {
+	return o.s.upgrade.Finalize(ctx, r)
+}
+
 func (o operations) RenameVolume(ctx context.Context, r *opspb.RenameVolumeRequest) (*opspb.RenameVolumeReply, error) {
 	reply, id, ref := &opspb.RenameVolumeReply{}, state.CommandID(r.GetCommand()), wire.RefIn(r.GetTenant(), r.GetName(), 0)
 	for _, name := range []string{r.GetName(), r.GetNewName()} {

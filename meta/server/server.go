@@ -24,6 +24,7 @@ import (
 	"strake/meta/internal/status"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tiering"
+	"strake/meta/internal/upgrade"
 	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -87,6 +88,7 @@ type Server struct {
 	admission *admission.Checker
 	tiering   *tiering.Controller
 	names     *nameservers.Controller
+	upgrade   *upgrade.Service
 	audit     *audit.Log
 	issuer    *issuer.Service
 	changing  *task.Semaphore // held while a change of devices is checked and committed
@@ -110,6 +112,9 @@ func New(opts Options) *Server {
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
 	s.names = nameservers.New(l, s.status)
 	s.status.Policies, s.status.Standbys, s.status.NameServers = s.tiering, s.tiering.Standbys, s.names
+	s.upgrade = &upgrade.Service{Store: store, Alive: l.Alive, Journal: &l.Journal,
+		NeedsLastAutomatic: func(view *state.View) bool { return tiering.KeepsEarlierArchives(view) || s.names.AllowsLinks(view) }}
+	s.status.Upgrade = s.upgrade
 	l.Space.CachesCanGiveWay = s.names.GiveWay
 	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
 	return s
@@ -136,6 +141,7 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 		defer tiering.Wait()
 		tiering.Go(func() { s.tiering.Run(ctx) })
 		tiering.Go(func() { s.names.Run(ctx) })
+		tiering.Go(func() { s.upgrade.Run(ctx) })
 	} else if len(s.store.View().FileSystems()) > 0 { // its polling would change the histories of the other seeds
 		s.opts.Runtime.Go(func() { s.names.Run(ctx) })
 	}

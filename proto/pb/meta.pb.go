@@ -547,6 +547,10 @@ type StatusReply struct {
 	LiveBytes             uint64                 `protobuf:"varint,91,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                                 // in the hot tier: with parity, without garbage
 	OverwriteLimitBytes   uint64                 `protobuf:"varint,92,opt,name=overwrite_limit_bytes,json=overwriteLimitBytes,proto3" json:"overwrite_limit_bytes,omitempty"` // the live_bytes up to which overwrites continue with any one server down
 	Overwrites            string                 `protobuf:"bytes,93,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                 // the same for people, of all tiers; empty in a cell of one server
+	FormatLevel           uint32                 `protobuf:"varint,100,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`                          // 0 before release 0.5.0, and for a tenant
+	Finalized             bool                   `protobuf:"varint,101,opt,name=finalized,proto3" json:"finalized,omitempty"`                                                 // the level is the newest that the leader supports
+	RollbackTo            string                 `protobuf:"bytes,102,opt,name=rollback_to,json=rollbackTo,proto3" json:"rollback_to,omitempty"`                              // the oldest release that the servers can return to; empty if there is none
+	FeaturesOff           []string               `protobuf:"bytes,103,rep,name=features_off,json=featuresOff,proto3" json:"features_off,omitempty"`                           // until the cell is finalized
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -754,6 +758,34 @@ func (x *StatusReply) GetOverwrites() string {
 		return x.Overwrites
 	}
 	return ""
+}
+
+func (x *StatusReply) GetFormatLevel() uint32 {
+	if x != nil {
+		return x.FormatLevel
+	}
+	return 0
+}
+
+func (x *StatusReply) GetFinalized() bool {
+	if x != nil {
+		return x.Finalized
+	}
+	return false
+}
+
+func (x *StatusReply) GetRollbackTo() string {
+	if x != nil {
+		return x.RollbackTo
+	}
+	return ""
+}
+
+func (x *StatusReply) GetFeaturesOff() []string {
+	if x != nil {
+		return x.FeaturesOff
+	}
+	return nil
 }
 
 type Member struct {
@@ -11731,7 +11763,7 @@ const file_meta_proto_rawDesc = "" +
 	"used_bytes\x18\x05 \x01(\x04R\tusedBytes\x12%\n" +
 	"\x0ereserved_bytes\x18\x06 \x01(\x04R\rreservedBytes\x12\x1f\n" +
 	"\vother_bytes\x18\a \x01(\x04R\n" +
-	"otherBytes\"\x90\a\n" +
+	"otherBytes\"\x95\b\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -11765,7 +11797,12 @@ const file_meta_proto_rawDesc = "" +
 	"\x15overwrite_limit_bytes\x18\\ \x01(\x04R\x13overwriteLimitBytes\x12\x1e\n" +
 	"\n" +
 	"overwrites\x18] \x01(\tR\n" +
-	"overwrites\"\x80\x01\n" +
+	"overwrites\x12!\n" +
+	"\fformat_level\x18d \x01(\rR\vformatLevel\x12\x1c\n" +
+	"\tfinalized\x18e \x01(\bR\tfinalized\x12\x1f\n" +
+	"\vrollback_to\x18f \x01(\tR\n" +
+	"rollbackTo\x12!\n" +
+	"\ffeatures_off\x18g \x03(\tR\vfeaturesOff\"\x80\x01\n" +
 	"\x06Member\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x14\n" +

@@ -11,6 +11,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/logfilter"
+	"strake/internal/opspb"
 	"strake/internal/rpcpolicy"
 	"strake/internal/witnesspb"
 	"strake/meta/state"
@@ -64,6 +65,8 @@ func (c call) isRecorded() bool {
 		return r.GetAcceptLoss()
 	case *pb.ReserveRequest:
 		return !r.GetDryRun() // a job that waits for bandwidth repeats it
+	case *opspb.FinalizeCellRequest:
+		return !r.GetDryRun()
 	case *pb.RebalanceRequest:
 		return r.GetChange() != pb.RebalanceRequest_NONE
 	}

@@ -76,9 +76,9 @@ func (s *Store) ping(ctx context.Context, addr string) (*pb.PeekReply, error) {
 	return p, pb.FromStatus(err)
 }
 
-// membersBelow asks all members in parallel. It returns those that support less than
+// MembersBelow asks all members in parallel. It returns those that support less than
 // version, and those that did not answer.
-func (s *Store) membersBelow(ctx context.Context, version uint32) (older, unreachable []string) {
+func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreachable []string) {
 	members := s.Replica.Members()
 	replies := make([]*pb.PeekReply, len(members))
 	group := task.NewGroup(s.Runtime)

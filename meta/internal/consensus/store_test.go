@@ -40,11 +40,11 @@ func TestOnlyFinalizingPassesTheLastAutomaticLevel(t *testing.T) {
 		t.Errorf("the newest command before finalizing: got %v, want a version error", err)
 	}
 	members.Peers = []replica.Member{{Address: "self"}, {Address: "other"}}
-	if err := s.Finalize(t.Context()); errs.KindOf(err) != errs.Unavailable || s.View().Version() != state.FirstCounted {
+	if err := s.Raise(t.Context(), formatlevel.Newest); errs.KindOf(err) != errs.Unavailable || s.View().Version() != state.FirstCounted {
 		t.Errorf("finalizing without a member: got %v and version %d", err, s.View().Version())
 	}
 	members.Peers = members.Peers[:1]
-	if err := s.Finalize(t.Context()); err != nil {
+	if err := s.Raise(t.Context(), formatlevel.Newest); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.CheckVersion(t.Context(), newest); err != nil {

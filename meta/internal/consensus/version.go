@@ -33,7 +33,7 @@ func (s *Store) CheckVersion(ctx context.Context, cmd state.Command) error {
 
 // checkMembers returns an error unless every member answers that it supports a version.
 func (s *Store) checkMembers(ctx context.Context, op string, need uint32) error {
-	older, unreachable := s.membersBelow(ctx, need)
+	older, unreachable := s.MembersBelow(ctx, need)
 	switch {
 	case len(older) > 0:
 		return errs.New(errs.Version, op, "these metadata servers are older: %s", strings.Join(older, ", ")).
@@ -53,10 +53,10 @@ func (s *Store) Knows(ctx context.Context, cmd state.Command) bool {
 	return s.CheckVersion(ctx, cmd) == nil
 }
 
-// Finalize raises the state to this program's version. It fails like CheckVersion unless every
-// member supports that version.
-func (s *Store) Finalize(ctx context.Context) error {
-	if err := s.checkMembers(ctx, "", state.Version); err != nil {
+// Raise raises the state to a format level, and changes nothing else. It fails like CheckVersion
+// unless every member supports that level.
+func (s *Store) Raise(ctx context.Context, level formatlevel.Level) error {
+	if err := s.checkMembers(ctx, "", uint32(level)); err != nil {
 		return err
 	}
 	if err := s.Updating.Acquire(ctx); err != nil {
@@ -67,7 +67,7 @@ func (s *Store) Finalize(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.commit(ctx, state.UpdateTables{Seen: view.RowsChanged(), Needs: state.Version})
+	_, err = s.commit(ctx, state.UpdateTables{Seen: view.RowsChanged(), Needs: uint32(level)})
 	return err
 }
 

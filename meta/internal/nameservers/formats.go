@@ -3,6 +3,7 @@ package nameservers
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -36,6 +37,11 @@ func oldServers(view *state.View) (ids []uint64) {
 func (c *Controller) format(view *state.View, index *state.Volume) uint32 {
 	allowed, _ := strconv.ParseUint(annotation.Value(view, index, files.FormatAnnotation), 10, 32) // It is 0 if there is none.
 	return max(files.FirstFormat, uint32(allowed), c.Server(index).GetFormat())
+}
+
+// AllowsLinks reports whether some file system may use files.LinksFormat, which release 0.3 cannot serve.
+func (c *Controller) AllowsLinks(view *state.View) bool {
+	return slices.ContainsFunc(view.FileSystems(), func(index *state.Volume) bool { return c.format(view, index) >= files.LinksFormat })
 }
 
 // UpgradeFileSystem implements filespb.FileSystemsServer.

@@ -38,6 +38,7 @@ const (
 	kindFilesNearlyFull    = "files_nearly_full"
 	kindFilesUnchecked     = "files_unchecked"
 	kindLocksNotShared     = "locks_not_shared"
+	kindUpgradeUnfinished  = "upgrade_unfinished"
 	kindNoServers          = "no_servers"
 	kindNoRDMA             = "no_rdma"
 	kindRDMAFallback       = "rdma_fallback"
@@ -52,7 +53,7 @@ var (
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites, kindStandbyBehind}
+		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

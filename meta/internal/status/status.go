@@ -8,6 +8,7 @@ import (
 	"strake/internal/layout"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/leader"
+	"strake/meta/internal/upgrade"
 	"strake/meta/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -23,9 +24,10 @@ const (
 // Reporter builds reports. It is safe for concurrent use.
 type Reporter struct {
 	*leader.Leader
-	Policies    Policies    // set before the first report; nil: none
-	Standbys    Standbys    // likewise
-	NameServers NameServers // may be nil
+	Policies    Policies         // set before the first report; nil: none
+	Standbys    Standbys         // likewise
+	NameServers NameServers      // may be nil
+	Upgrade     *upgrade.Service // may be nil
 	surveyor    surveyor
 	summary     fleet.Summary[*overview]
 }
@@ -104,7 +106,21 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkBackups(view, c)
 	rp.checkNameServers(view, c)
 	r.Rdma = rp.checkRDMA(view, c)
+	rp.checkUpgrade(view, r, c)
 	return c
+}
+
+// checkUpgrade adds the format level to a status, and warns while an upgrade is unfinished.
+func (rp *Reporter) checkUpgrade(view *state.View, r *pb.StatusReply, c *conditions) {
+	if rp.Upgrade == nil {
+		return
+	}
+	report := rp.Upgrade.Report(view)
+	r.FormatLevel, r.Finalized = uint32(report.Level), report.Finalized()
+	r.RollbackTo, r.FeaturesOff = report.RollbackTo, report.Level.Off()
+	if text := report.Warning(); text != "" {
+		c.warning(kindUpgradeUnfinished, "%s", text)
+	}
 }
 
 func checkMembers(members []*pb.Member, c *conditions) {

@@ -21,6 +21,7 @@ const (
 
 // histories are keyed by familyKey for volumes, and by patternKey for patterns. A volume's outlasts its policies.
 // The table needs no new version of the state, so that taking a snapshot does not end the chance to roll an upgrade back.
+// Only KeptUpTo ends it; see KeepsEarlierArchives.
 const histories table.Table[history] = "policy-histories"
 
 // history is what policies have done with a volume. That of a pattern has only the last three fields.

@@ -1,0 +1,12 @@
+// Package upgrade decides when a cell's format level rises, and reports how far its servers can be
+// rolled back. Package formatlevel defines the levels.
+//
+// Invariants:
+//
+//	I1  Finalizing needs every metadata server, and every chunk server that is up, to support the
+//	    newest level. A chunk server that is down prevents it unless the administrator skips it.
+//	I2  A rollback is reported as possible only to a release that honors all that the cell stores.
+//	I3  Records that release 0.3.0 would open but not honor raise the level as soon as every
+//	    metadata server supports that, so that this release refuses to start.
+//	I4  A call during which the level rises says so to its caller.
+package upgrade

@@ -1,0 +1,68 @@
+package upgrade
+
+import (
+	"context"
+	"strings"
+
+	"strake/internal/errs"
+	"strake/internal/formatlevel"
+	"strake/internal/opspb"
+	"strake/meta/state"
+)
+
+// Finalize raises the cell to the newest level. Its error names all servers that prevent that. The
+// kind is Version if one of them is older, and otherwise Conflict.
+func (s *Service) Finalize(ctx context.Context, r *opspb.FinalizeCellRequest) (*opspb.FinalizeCellReply, error) {
+	view, err := s.Store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	reply := &opspb.FinalizeCellReply{PreviousLevel: view.Version(), FormatLevel: uint32(formatlevel.Newest), Features: levelOf(view).Off()}
+	if levelOf(view) == formatlevel.Newest {
+		return reply, nil
+	}
+	// A new leader has yet to hear from the chunk servers.
+	s.Alive.Await(ctx, s.Store.View, func(view *state.View) bool { return len(s.Report(view).Absent) > 0 })
+	olderMembers, absentMembers := s.Store.MembersBelow(ctx, uint32(formatlevel.Newest))
+	if err := ctx.Err(); err != nil {
+		return nil, errs.As(err, errs.Deadline, "wait for the servers")
+	}
+	report := s.Report(s.Store.View())
+	if r.GetSkipAbsent() {
+		for _, server := range report.Absent {
+			reply.Skipped = append(reply.Skipped, uint64(server.ID))
+		}
+		report.Absent = nil
+	}
+	if err := refusal(report, olderMembers, absentMembers); err != nil {
+		return nil, err
+	}
+	if r.GetDryRun() {
+		return reply, nil
+	}
+	return reply, s.Store.Raise(ctx, formatlevel.Newest)
+}
+
+// refusal returns the error for the servers that prevent finalizing, or nil if there are none.
+func refusal(r Report, olderMembers, absentMembers []string) error {
+	var causes, hints []string
+	for _, group := range []struct{ what, names, hint string }{
+		{"metadata servers run an older release", strings.Join(olderMembers, ", "), "upgrade the metadata servers"},
+		{"chunk servers run an older release", serversText(r.Older), "upgrade the chunk servers"},
+		{"metadata servers are unreachable", strings.Join(absentMembers, ", "), "start the metadata servers, or remove those that are lost with `strake meta rm`"},
+		{"chunk servers are down", serversText(r.Absent), "start the chunk servers, or add --skip-absent, which is safe even if they return"},
+	} {
+		if group.names != "" {
+			causes = append(causes, "these "+group.what+": "+group.names)
+			hints = append(hints, group.hint)
+		}
+	}
+	if len(causes) == 0 {
+		return nil
+	}
+	kind := errs.Conflict // A client would retry Unavailable until its deadline.
+	if len(olderMembers)+len(r.Older) > 0 {
+		kind = errs.Version
+	}
+	return errs.New(kind, "", "%s", strings.Join(causes, "; ")).WithHint("%s", strings.Join(hints, "; "))
+}
