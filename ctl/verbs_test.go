@@ -188,7 +188,7 @@ func TestErrorsAsJSONHaveTheirShape(t *testing.T) {
 // compares the table with the command tree.
 var verbs = []string{
 	"dev", "meta serve", "meta add", "meta rm", "chunkd serve",
-	"status", "health", "cell ls", "cell show", "cell set", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
+	"status", "health", "cell ls", "cell show", "cell set", "cell finalize", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
 	"device replace", "rebuild status", "rebalance start", "rebalance status", "rebalance stop", "scrub start", "scrub status",
 	"fs create", "fs ls", "fs show", "fs locks", "fs set", "fs upgrade", "fs rm", "fs check", "fs repair",
 	"volume create", "volume ls", "volume show", "volume set", "volume resize", "volume rm", "volume undelete",

@@ -49,7 +49,9 @@ func testUpgrade(r *release) {
 	r.expectNote(r.apply("--wait"), "secrets.sh ~/strake-credentials -n upgrade")
 	pods := r.awaitCount(serverCount+1, "pods", servers)
 	for _, tag := range []string{"v2", "v3"} {
-		r.expectNote(r.apply("--wait", "--set=image.tag="+tag), "rollout.sh strake-chunkd -n upgrade")
+		notes := r.apply("--wait", "--set=image.tag="+tag)
+		r.expectNote(notes, "rollout.sh strake-chunkd -n upgrade")
+		r.expectNote(notes, "-n upgrade strake-meta-0 -- /strake cell finalize")
 		r.expect("the launcher's image", r.image(launcher), "strake-csi:"+tag)
 		r.expect("the chunk servers' image", r.image("statefulset/strake-chunkd"), "strake:"+tag)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func (a *app) cellCommand() *cobra.Command {
-	return cli.Group("cell", "list the cells of a fleet, and show or change a cell's settings", a.cellList(), a.cellShow(), a.cellSet())
+	return cli.Group("cell", "list the cells of a fleet, manage a cell's settings, and finalize its upgrade", a.cellList(), a.cellShow(), a.cellSet(), a.cellFinalize())
 }
 
 func (a *app) cellList() *cobra.Command {

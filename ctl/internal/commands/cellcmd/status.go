@@ -92,6 +92,19 @@ func standbyText(s *standbys.Summary) string {
 	return text
 }
 
+// formatsText says whether the servers can be rolled back, if the leader reports that.
+func formatsText(s client.CellStatus) string {
+	switch {
+	case s.FormatLevel == 0:
+		return ""
+	case s.Finalized:
+		return fmt.Sprintf("level %d, finalized (no rollback to an earlier release)", s.FormatLevel)
+	case s.RollbackTo == "":
+		return fmt.Sprintf("level %d, not finalized; a rollback is no longer possible", s.FormatLevel)
+	}
+	return fmt.Sprintf("level %d, not finalized; a rollback to release %s or later is possible", s.FormatLevel, s.RollbackTo)
+}
+
 func statusText(w io.Writer, s shownStatus) {
 	space := fmt.Sprintf("%s used, %s reserved by open segments and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))
 	scope := ""
@@ -113,6 +126,7 @@ func statusText(w io.Writer, s shownStatus) {
 		{"space", space}, {"guaranteed", guaranteed},
 		{"a server down", s.Overwrites},
 		{"standby", standbyText(s.Standby)},
+		{"formats", formatsText(s.CellStatus)},
 	})
 	tierTable(w, s.Tiers)
 	fmt.Fprintln(w)
