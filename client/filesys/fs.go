@@ -8,11 +8,9 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"path"
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"strake/client"
 	"strake/client/agent"
@@ -24,6 +22,7 @@ import (
 	"strake/internal/files/paths"
 	"strake/internal/fusemount"
 	"strake/internal/hidden"
+	"strake/internal/iofs"
 	"strake/internal/layout"
 	"strake/internal/task"
 )
@@ -120,20 +119,13 @@ func (f *FS) Close(ctx context.Context) error {
 // UsesNodeCache reports whether the FS reads through an agent's cache at present.
 func (f *FS) UsesNodeCache() bool { return f.cache != nil && f.cache.Working() }
 
-func pathError(op, name string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return &fs.PathError{Op: op, Path: name, Err: err}
-}
-
 // Stat describes a path, and follows symbolic links.
 func (f *FS) Stat(ctx context.Context, name string) (fs.FileInfo, error) {
 	a, err := f.walker.Stat(ctx, name, true)
 	if err != nil {
-		return nil, pathError("stat", name, err)
+		return nil, iofs.PathError("stat", name, err)
 	}
-	return info{path.Base(name), a}, nil
+	return fileInfo(name, a), nil
 }
 
 // ReadDir returns the names in a directory, in order.
@@ -144,24 +136,24 @@ func (f *FS) ReadDir(ctx context.Context, name string) (names []string, _ error)
 			names = append(names, e.Name)
 		}
 		if !more {
-			return names, pathError("readdir", name, err)
+			return names, iofs.PathError("readdir", name, err)
 		}
 	}
 }
 
 // Mkdir creates a directory. No umask applies to perm.
 func (f *FS) Mkdir(ctx context.Context, name string, perm fs.FileMode) error {
-	return pathError("mkdir", name, f.walker.Mkdir(ctx, name, uint32(perm.Perm())))
+	return iofs.PathError("mkdir", name, f.walker.Mkdir(ctx, name, uint32(perm.Perm())))
 }
 
 // Remove removes a file, a link or an empty directory.
 func (f *FS) Remove(ctx context.Context, name string) error {
-	return pathError("remove", name, f.walker.Remove(ctx, name))
+	return iofs.PathError("remove", name, f.walker.Remove(ctx, name))
 }
 
 // Rename moves a file or a directory atomically, and replaces what has the new name.
 func (f *FS) Rename(ctx context.Context, name, to string) error {
-	return pathError("rename", name, f.walker.Rename(ctx, name, to))
+	return iofs.PathError("rename", name, f.walker.Rename(ctx, name, to))
 }
 
 // OpenFile opens a regular file as os.OpenFile does. Nodes that have it open for writing take turns. In a cache, and
@@ -169,12 +161,12 @@ func (f *FS) Rename(ctx context.Context, name, to string) error {
 func (f *FS) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMode) (*File, error) {
 	h, err := f.walker.Open(ctx, name, flag, uint32(perm.Perm()))
 	if err != nil {
-		return nil, pathError("open", name, err)
+		return nil, iofs.PathError("open", name, err)
 	}
 	return &File{h: h, name: name, flag: flag}, nil
 }
 
-// File is an open file. It is safe for concurrent use.
+// File is an open file. It is safe for concurrent use. [File.Stream] adapts it to package io.
 type File struct {
 	h      *node.Handle
 	name   string
@@ -186,11 +178,11 @@ type File struct {
 func (f *File) do(op string, wrongMode int, off int64, run func() error) error {
 	switch {
 	case f.closed.Load() || f.flag&syscall.O_ACCMODE == wrongMode:
-		return pathError(op, f.name, syscall.EBADF)
+		return iofs.PathError(op, f.name, syscall.EBADF)
 	case off < 0:
-		return pathError(op, f.name, syscall.EINVAL)
+		return iofs.PathError(op, f.name, syscall.EINVAL)
 	}
-	return pathError(op, f.name, run())
+	return iofs.PathError(op, f.name, run())
 }
 
 // Size returns the size in bytes: that at the open, with this node's changes.
@@ -237,26 +229,7 @@ func (f *File) Sync(ctx context.Context) error {
 // Close is Sync that also ends the use of the file, even if it fails.
 func (f *File) Close(ctx context.Context) error {
 	if f.closed.Swap(true) {
-		return pathError("close", f.name, syscall.EBADF)
+		return iofs.PathError("close", f.name, syscall.EBADF)
 	}
-	return pathError("close", f.name, f.h.Close(ctx))
-}
-
-// info implements fs.FileInfo.
-type info struct {
-	name string
-	attr node.Attr
-}
-
-func (i info) Name() string       { return i.name }
-func (i info) Size() int64        { return int64(i.attr.Size) }
-func (i info) ModTime() time.Time { return time.Unix(0, i.attr.Mtime) }
-func (i info) IsDir() bool        { return i.attr.Mode&syscall.S_IFMT == syscall.S_IFDIR }
-func (i info) Sys() any           { return nil }
-
-func (i info) Mode() fs.FileMode {
-	if i.IsDir() {
-		return fs.ModeDir | fs.FileMode(i.attr.Mode).Perm()
-	}
-	return fs.FileMode(i.attr.Mode).Perm()
+	return iofs.PathError("close", f.name, f.h.Close(ctx))
 }

@@ -73,7 +73,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			role, _ := allowedFor(strings.Split(f.dir, "/")[0])
 			allowed = append(slices.Clone(allowed), role...)
 		}
-		if f.test && (strings.HasPrefix(f.path, f.dir+"/example") || strings.HasPrefix(f.dir, "client/dataset") || f.dir == "client/agent" || f.dir == "client/archive" || f.dir == "client/checkpoint" || f.dir == "ctl/internal/csi" || f.dir == "ctl/internal/slurm") {
+		if f.test && (strings.HasPrefix(f.path, f.dir+"/example") || strings.HasPrefix(f.dir, "client/dataset") || f.dir == "client/agent" || f.dir == "client/archive" || f.dir == "client/checkpoint" || f.dir == "client/filesys" || f.dir == "ctl/internal/csi" || f.dir == "ctl/internal/slurm") {
 			allowed = append(allowed, "e2e/inprocess") // examples, and tests of datasets, checkpoints and the agent, run against a real cell
 		}
 		if f.test {

@@ -1,0 +1,117 @@
+package dataset
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"testing"
+	"testing/fstest"
+
+	"strake/e2e/inprocess"
+)
+
+func linkTo(name, target string) tar.Header {
+	return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target}
+}
+
+func importAndOpen(t *testing.T, files tree, extra ...tar.Header) *Dataset {
+	cell := startCell(t)
+	mustImport(t, cell, "d@v1", stream(files.tar(t, extra...)))
+	d, _ := open(t, cell, "d@v1")
+	return d
+}
+
+func TestADatasetIsAStandardFS(t *testing.T) {
+	files := tree{"a.txt": "0123456789", "a/b/c": "nested", "a/empty": "", "a-b": "sorts before a/", "é x": "y"}
+	d := importAndOpen(t, files, linkTo("a/link", "../a.txt"), tar.Header{Typeflag: tar.TypeDir, Name: "bare/"})
+	fsys := d.FS(t.Context())
+	must(t, fstest.TestFS(fsys, append(files.names(), "a/link", "bare")...))
+
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, fsys))
+	checkTree(t, "os.CopyFS", readTree(t, dir), files)
+
+	for url, status := range map[string]int{"/a/link": http.StatusPartialContent, "/a/": http.StatusOK, "/no": http.StatusNotFound} {
+		request, reply := httptest.NewRequest("GET", url, nil), httptest.NewRecorder()
+		request.Header.Set("Range", "bytes=2-4")
+		http.FileServerFS(fsys).ServeHTTP(reply, request)
+		if reply.Code != status || status == http.StatusPartialContent && reply.Body.String() != "234" {
+			t.Errorf("GET %s: got %d %q, want status %d", url, reply.Code, reply.Body, status)
+		}
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := fs.ReadFile(d.FS(ctx), "a.txt"); !errors.Is(err, context.Canceled) {
+		t.Errorf("with a canceled context: got %v", err)
+	}
+}
+
+func TestTheFSFollowsLinksOnlyWithinTheDataset(t *testing.T) {
+	d := importAndOpen(t, tree{"dir/f": "data"},
+		linkTo("alias", "dir"), linkTo("dir/dangling", "no"), linkTo("up", "../f"), linkTo("absolute", "/dir/f"))
+	fsys := d.FS(t.Context())
+	if data, err := fs.ReadFile(fsys, "alias/f"); string(data) != "data" || err != nil {
+		t.Errorf("a file behind a link: got %q and %v", data, err)
+	}
+	if target, err := fs.ReadLink(fsys, "alias/dangling"); target != "no" || err != nil {
+		t.Errorf("a link behind a link: got %q and %v", target, err)
+	}
+	if _, err := fs.ReadLink(fsys, "dir/f"); err == nil {
+		t.Error("ReadLink accepts a regular file")
+	}
+	for _, name := range []string{"no", "dir/f/below", "dir/dangling", "up", "absolute"} {
+		_, standard := fsys.Open(name)
+		_, native := d.Resolve(t.Context(), name)
+		if !errors.Is(standard, fs.ErrNotExist) || !errors.Is(native, fs.ErrNotExist) {
+			t.Errorf("%s: got %v and %v, want fs.ErrNotExist", name, standard, native)
+		}
+	}
+}
+
+func TestTheFSListsADirectoryOfSeveralPages(t *testing.T) {
+	files := tree{}
+	for i := range 2 * dirPageEntries {
+		files[fmt.Sprint(i)] = ""
+	}
+	got, err := fs.Glob(importAndOpen(t, files).FS(t.Context()), "*")
+	if err != nil || !slices.Equal(got, files.names()) {
+		t.Errorf("got %d names and %v, want %d", len(got), err, len(files))
+	}
+}
+
+// BenchmarkCopy compares io.Copy with native reads of 4 MiB.
+func BenchmarkCopy(b *testing.B) {
+	const size, step = 64 << 20, 4 << 20
+	ctx, cell := b.Context(), inprocess.Start(b, inprocess.Options{Direct: true}).Dial()
+	_, err := Import(ctx, cell, "d@v1", ImportOptions{}, stream(tree{"f": random(1, size)}.tar(b)))
+	must(b, err)
+	d, _ := open(b, cell, "d@v1")
+	b.Run("ReadAt", func(b *testing.B) {
+		b.SetBytes(size)
+		buffer := make([]byte, step)
+		for b.Loop() {
+			e, err := d.Lookup(ctx, "f")
+			for offset := int64(0); offset < size && err == nil; offset += step {
+				_, err = d.ReadAt(ctx, e, buffer, offset)
+			}
+			must(b, err)
+		}
+	})
+	b.Run("CopyOut", func(b *testing.B) {
+		b.SetBytes(size)
+		for b.Loop() {
+			f, err := d.FS(ctx).Open("f")
+			must(b, err)
+			_, err = io.Copy(io.Discard, f)
+			must(b, errors.Join(err, f.Close()))
+		}
+	})
+}

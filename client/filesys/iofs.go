@@ -1,0 +1,109 @@
+package filesys
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+
+	"strake/internal/files/node"
+	"strake/internal/files/paths"
+	"strake/internal/iofs"
+)
+
+// FS returns the file system or snapshot as an [fs.FS], for functions such as [fs.WalkDir],
+// [fs.ReadFile] and [net/http.FileServerFS]. All of its I/O, including that of its open files, uses
+// ctx.
+//
+// It also implements [fs.StatFS] and [fs.ReadLinkFS]. Its regular files implement [io.Seeker],
+// [io.ReaderAt] and [io.WriterTo]. Following a symbolic link that is absolute, or that leads out of
+// the file system, fails with EXDEV. Like any fs.FS, it takes names in UTF-8 and without a leading
+// slash, and calls the top directory ".".
+func (f *FS) FS(ctx context.Context) fs.FS { return iofs.New(boundFS{ctx, &f.walker}) }
+
+// boundFS implements iofs.Tree.
+type boundFS struct {
+	ctx    context.Context
+	walker *paths.Walker
+}
+
+func (b boundFS) Open(name string) (fs.File, error) {
+	h, err := b.walker.Open(b.ctx, name, os.O_RDONLY, 0)
+	if errors.Is(err, syscall.EISDIR) {
+		return b.openDir(name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return iofs.NewFile(name, boundFile{b.ctx, &File{h: h, name: name, flag: os.O_RDONLY}}), nil
+}
+
+func (b boundFS) openDir(name string) (fs.File, error) {
+	info, err := b.Stat(name, true)
+	if err != nil {
+		return nil, err
+	}
+	var after string
+	return iofs.NewDir(name, info, func() (page []fs.FileInfo, more bool, _ error) {
+		entries, more, err := b.walker.List(b.ctx, name, after)
+		if err != nil {
+			return nil, false, err
+		}
+		for _, e := range entries {
+			page = append(page, fileInfo(e.Name, e.Attr))
+			after = e.Name
+		}
+		return page, more, nil
+	}), nil
+}
+
+func (b boundFS) Stat(name string, follow bool) (fs.FileInfo, error) {
+	a, err := b.walker.Stat(b.ctx, name, follow)
+	if err != nil {
+		return nil, err
+	}
+	return fileInfo(name, a), nil
+}
+
+func (b boundFS) ReadLink(name string) (string, error) {
+	a, err := b.walker.Stat(b.ctx, name, false)
+	if err != nil {
+		return "", err
+	}
+	if a.Mode&syscall.S_IFMT != syscall.S_IFLNK {
+		return "", syscall.EINVAL
+	}
+	return b.walker.FS.Readlink(b.ctx, a.Inode)
+}
+
+func fileInfo(name string, a node.Attr) fs.FileInfo {
+	mode := fs.FileMode(a.Mode).Perm()
+	switch a.Mode & syscall.S_IFMT {
+	case syscall.S_IFDIR:
+		mode |= fs.ModeDir
+	case syscall.S_IFLNK:
+		mode |= fs.ModeSymlink
+	case syscall.S_IFIFO:
+		mode |= fs.ModeNamedPipe
+	case syscall.S_IFSOCK:
+		mode |= fs.ModeSocket
+	}
+	return iofs.Info(name, int64(a.Size), mode, time.Unix(0, a.Mtime))
+}
+
+// boundFile implements iofs.Content.
+type boundFile struct {
+	ctx  context.Context
+	file *File
+}
+
+func (b boundFile) Info() fs.FileInfo {
+	a, _ := b.file.h.Attr()
+	return fileInfo(b.file.name, a)
+}
+
+func (b boundFile) ReadAt(p []byte, off int64) (int, error) { return b.file.ReadAt(b.ctx, p, off) }
+
+func (b boundFile) Close() error { return b.file.Close(b.ctx) }

@@ -1,0 +1,59 @@
+package filesys
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"os"
+	"syscall"
+
+	"strake/internal/iofs"
+)
+
+// Stream is an open file with the methods of package io. Read, Write and Seek share an offset, and
+// must not be called concurrently. Close is [File.Close], so a writer must check its error.
+//
+// If the file was opened with O_APPEND, Write appends and WriteAt fails, as with an [os.File].
+type Stream interface {
+	io.ReadWriteSeeker
+	io.ReaderAt
+	io.WriterAt
+	io.Closer
+}
+
+// Stream returns the file as a source or target for [io.Copy], encoders and the like. Each stream
+// has its own offset, which starts at 0, and uses ctx for all of its I/O. It adds no buffer, so
+// [File.Sync] and [File.Close] cover everything that was written to it.
+func (f *File) Stream(ctx context.Context) Stream {
+	bound := boundFile{ctx, f}
+	return &stream{iofs.NewFile(f.name, bound), bound}
+}
+
+// stream adds writing to an iofs.File. It needs no ReadFrom, because the node gathers small writes.
+type stream struct {
+	*iofs.File
+	bound boundFile
+}
+
+func (s *stream) appends() bool { return s.bound.file.flag&os.O_APPEND != 0 }
+
+func (s *stream) Write(p []byte) (int, error) {
+	offset, err := s.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return 0, err
+	}
+	n, err := s.bound.file.WriteAt(s.bound.ctx, p, offset)
+	offset += int64(n)
+	if s.appends() && n > 0 {
+		offset = s.bound.file.Size()
+	}
+	_, seekErr := s.Seek(offset, io.SeekStart)
+	return n, cmp.Or(err, seekErr)
+}
+
+func (s *stream) WriteAt(p []byte, offset int64) (int, error) {
+	if s.appends() {
+		return 0, iofs.PathError("write", s.bound.file.name, syscall.EINVAL)
+	}
+	return s.bound.file.WriteAt(s.bound.ctx, p, offset)
+}
