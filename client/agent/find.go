@@ -11,11 +11,12 @@ import (
 	"syscall"
 
 	"strake/internal/errs"
+	"strake/internal/identity/agentlogin"
 	wire "strake/proto/agent"
 )
 
 // NodeSocket is where the agent that serves a whole node listens.
-const NodeSocket = "/run/strake-agent/agent.sock"
+const NodeSocket = agentlogin.NodeSocket
 
 // ErrNoAgent is in the chain of Dial's error if no running agent serves the cell.
 var ErrNoAgent = errors.New("no agent is running")

@@ -1,20 +1,14 @@
 package cli
 
 import (
-	"cmp"
 	"context"
-	"crypto/x509"
-	"os"
 	"sync"
-	"time"
 
 	"strake/client/agent"
 	"strake/internal/errs"
 	"strake/internal/identity"
-	"strake/internal/identity/ca"
+	"strake/internal/identity/agentlogin"
 )
-
-const agentLoginTimeout = 5 * time.Second
 
 // agentLogin is the result of asking the node's agent for credentials.
 type agentLogin struct {
@@ -27,15 +21,12 @@ type agentLogin struct {
 // They live in memory. An agent that STRAKE_AGENT names also supplies the cell, unless one is chosen.
 func (a *App) FromAgent() *identity.Credentials {
 	a.login.once.Do(func() {
-		named := os.Getenv("STRAKE_AGENT")
-		o := agent.Options{Socket: cmp.Or(named, agent.NodeSocket), Cell: a.Config.Cell, AnyCell: named != "" && !a.CellChosen(), Job: "strake-cli"}
-		if _, err := os.Stat(o.Socket); err != nil || a.own != nil || a.Config.Credentials != "" {
+		socket, named := agentlogin.Socket(a.Config.Credentials)
+		if socket == "" || a.own != nil {
 			return
 		}
-		if found, _ := identity.Locate("", identity.ClientRoles()...); found != "" {
-			return
-		}
-		own, cell, err := logInAtAgent(o)
+		o := agent.Options{Socket: socket, Cell: a.Config.Cell, AnyCell: named && !a.CellChosen(), Job: "strake-cli"}
+		own, cell, err := agentlogin.LogIn(context.Background(), agentCaller(o))
 		a.login.own, a.login.err = own, errs.Wrap(err, "get one from the agent")
 		if err == nil && o.AnyCell {
 			a.Config.Cell = cell
@@ -44,50 +35,14 @@ func (a *App) FromAgent() *identity.Credentials {
 	return a.login.own
 }
 
-func logInAtAgent(o agent.Options) (own *identity.Credentials, cell string, err error) {
-	key, err := ca.NewKey()
-	if err != nil {
-		return nil, "", err
-	}
-	public, err := x509.MarshalPKIXPublicKey(key.Public())
-	if err != nil {
-		return nil, "", err
-	}
-	files, cell, err := askAgent(context.Background(), o, public)
-	if err != nil {
-		return nil, "", err
-	}
-	files.Key = ca.EncodeKey(key)
-	if own, err = identity.New(files); err != nil {
-		return nil, "", err
-	}
-	own.Renew = func(ctx context.Context) ([]byte, error) {
-		next, _, err := askAgent(ctx, o, public)
+// agentCaller calls the agent through the same client as the other commands that use it.
+func agentCaller(o agent.Options) agentlogin.Caller {
+	return func(ctx context.Context, method string, params, result any) (cell string, _ error) {
+		conn, err := agent.Dial(ctx, o)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
-		chain, err := identity.ParseCertificates(next.Cert)
-		if err != nil {
-			return nil, err
-		}
-		// Otherwise the names that a running command uses would come to mean another tenant's.
-		if id, _ := identity.Of(chain[0]); !id.ActsFor(own.Identity().Tenants[0]) {
-			return nil, errs.New(errs.PermissionDenied, "", "the agent now maps this user to another tenant")
-		}
-		return next.Cert, nil
+		defer conn.Close()
+		return conn.Agent.Cell, conn.Call(ctx, method, params, result)
 	}
-	return own, cell, nil
-}
-
-func askAgent(ctx context.Context, o agent.Options, publicKey []byte) (_ identity.Files, cell string, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, agentLoginTimeout)
-	defer cancel()
-	conn, err := agent.Dial(ctx, o)
-	if err != nil {
-		return identity.Files{}, "", err
-	}
-	defer conn.Close()
-	var r struct{ Certificate, CAs, Addresses string }
-	err = conn.Call(ctx, "login", map[string][]byte{"public_key": publicKey}, &r)
-	return identity.Files{CA: []byte(r.CAs), Cert: []byte(r.Certificate)}, cmp.Or(r.Addresses, conn.Agent.Cell), err
 }

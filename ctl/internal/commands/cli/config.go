@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,16 +15,16 @@ import (
 	"github.com/spf13/pflag"
 
 	"strake/ctl/hostio"
+	"strake/internal/configfile"
 	"strake/internal/errs"
-	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
 )
 
 const (
-	DefaultCell   = "127.0.0.1:7400"
-	defaultConfig = "/etc/strake/strake.toml"
+	DefaultCell   = configfile.DefaultCell
+	defaultConfig = configfile.DefaultPath
 )
 
 var (
@@ -58,7 +57,7 @@ type config struct {
 // loadConfig reads the configuration for a command, and gives a daemon's flags
 // the values that they have not been given on the command line.
 func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) {
-	getenv := func(name string) string { return variableText(lookup(name)) }
+	getenv := func(name string) string { return configfile.VariableText(lookup(name)) }
 	c := config{from: map[string]string{}, all: map[string]string{}}
 	values, err := c.read(cmd.Context(), cmd.Flags(), getenv)
 	// Some commands have a --tenant of their own, with another meaning. Others go on after err.
@@ -66,8 +65,8 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	if err != nil {
 		return c, err
 	}
-	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(texts(values.Cell), ","), DefaultCell)
-	c.FileCell = cmp.Or(strings.Join(texts(values.Cell), ","), DefaultCell)
+	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(configfile.Texts(values.Cell), ","), DefaultCell)
+	c.FileCell = cmp.Or(strings.Join(configfile.Texts(values.Cell), ","), DefaultCell)
 	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
 	c.Job = strings.TrimSpace(c.choose(cmd.Flags(), getenv, "job", "", ""))
 	if err := c.chooseSecurity(cmd.Flags(), getenv, values); err != nil {
@@ -82,7 +81,7 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 		if daemon == nil {
 			continue
 		}
-		if err := c.fill(daemon, section, values.section(section), getenv); err != nil {
+		if err := c.fill(daemon, section, values.Section(section), getenv); err != nil {
 			return c, err
 		}
 	}
@@ -100,7 +99,7 @@ func (c *config) ProcessClass() string {
 
 // read reads the configuration file. One that was asked for must exist; the
 // default one may be missing.
-func (c *config) read(ctx context.Context, flags *pflag.FlagSet, getenv func(string) string) (fileValues, error) {
+func (c *config) read(ctx context.Context, flags *pflag.FlagSet, getenv func(string) string) (configfile.Values, error) {
 	path, asked := defaultConfig, false
 	if v := getenv("STRAKE_CONFIG"); v != "" {
 		path, asked = v, true
@@ -108,12 +107,12 @@ func (c *config) read(ctx context.Context, flags *pflag.FlagSet, getenv func(str
 	if f := flags.Lookup("config"); f != nil && f.Changed {
 		path, asked = f.Value.String(), true
 	}
-	var values fileValues
+	var values configfile.Values
 	var unknown []string
 	var err error
 	c.text, err = hostio.Await(ctx, func() (string, error) { return configText(path, getenv) }) // It may be a pipe.
 	if err == nil {
-		values, unknown, err = decodeConfig(c.text)
+		values, unknown, err = configfile.Decode(c.text)
 	}
 	switch {
 	case Interrupted(ctx, err):
@@ -162,17 +161,12 @@ func (c *config) choose(flags *pflag.FlagSet, getenv func(string) string, key, i
 }
 
 // chooseSecurity settles the settings for TLS.
-func (c *config) chooseSecurity(flags *pflag.FlagSet, getenv func(string) string, file fileValues) (err error) {
-	c.Credentials = strings.TrimSpace(c.choose(flags, getenv, "credentials", file.Credentials, ""))
-	if rest, ok := strings.CutPrefix(c.Credentials, "~/"); ok {
-		c.Credentials = filepath.Join(getenv("HOME"), rest)
+func (c *config) chooseSecurity(flags *pflag.FlagSet, getenv func(string) string, file configfile.Values) (err error) {
+	c.Credentials, err = configfile.CredentialsDir(c.choose(flags, getenv, "credentials", file.Credentials, ""), getenv("HOME"))
+	if err != nil {
+		return err
 	}
-	if c.Credentials != "" && !strings.EqualFold(c.Credentials, identity.None) {
-		if c.Credentials, err = filepath.Abs(c.Credentials); err != nil { // background daemons leave the working directory
-			return errs.As(err, errs.InvalidArgument, "find the credentials")
-		}
-	}
-	fabric := c.choose(flags, getenv, "trusted-fabric", strings.Join(texts(file.TrustedFabric), ","), "false")
+	fabric := c.choose(flags, getenv, "trusted-fabric", strings.Join(configfile.Texts(file.TrustedFabric), ","), "false")
 	fabric, err = canonicalSwitch("true", "false")(fabric)
 	c.TrustedFabric = fabric == "true"
 	return errs.As(err, errs.InvalidArgument, "read trusted-fabric from %s", c.from["trusted-fabric"])
@@ -180,9 +174,9 @@ func (c *config) chooseSecurity(flags *pflag.FlagSet, getenv func(string) string
 
 // chooseRDMA settles the settings for RDMA. It also sets their variables, for the agents, benchmark workers and
 // other clients that this process starts.
-func (c *config) chooseRDMA(flags *pflag.FlagSet, getenv func(string) string, file fileValues) (err error) {
+func (c *config) chooseRDMA(flags *pflag.FlagSet, getenv func(string) string, file configfile.Values) (err error) {
 	choose := func(key string, inFile any, otherwise string) string {
-		return c.choose(flags, getenv, key, strings.Join(texts(inFile), ","), otherwise)
+		return c.choose(flags, getenv, key, strings.Join(configfile.Texts(inFile), ","), otherwise)
 	}
 	c.RDMA, err = rdma.Parse(choose("rdma", file.RDMA, string(rdma.Auto)), choose("rdma-device", file.RDMADevice, ""),
 		choose("rdma-memory", file.RDMAMemory, strings.ReplaceAll(layout.SizeText(rdma.DefaultMemory), " ", "")),
@@ -252,7 +246,7 @@ func (c *config) fill(daemon *cobra.Command, section string, inFile map[string]a
 			failed = errors.Join(failed, set(daemon, f, variable, strings.FieldsFunc(getenv(variable), func(r rune) bool { return r == ';' })))
 		case ok:
 			from = c.file
-			failed = errors.Join(failed, set(daemon, f, c.file+", "+key, texts(value)))
+			failed = errors.Join(failed, set(daemon, f, c.file+", "+key, configfile.Texts(value)))
 		}
 		c.all[key], c.from[key] = f.Value.String(), from
 	})

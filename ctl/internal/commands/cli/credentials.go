@@ -9,12 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
 	"strake/client"
+	"strake/internal/configfile"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
@@ -76,13 +76,7 @@ func (c *config) recallCell(cmd *cobra.Command) {
 	if c.from["cell"] != "default" || slices.ContainsFunc([]string{"meta", "chunkd"}, isServer) {
 		return
 	}
-	dir, _ := identity.Locate(c.Credentials, identity.ClientRoles()...)
-	if dir == "" {
-		return
-	}
-	path := filepath.Join(dir, identity.CellFile)
-	text, _ := os.ReadFile(path) // it is optional
-	if cell := strings.TrimSpace(plainText(text)); cell != "" {
+	if cell, path := configfile.SavedCell(c.Credentials); cell != "" {
 		c.Cell, c.all["cell"], c.from["cell"] = cell, cell, path
 	}
 }
@@ -112,5 +106,5 @@ func (a *App) ReadText(from io.Reader, prompt string, limit int64) (string, erro
 		}
 	}
 	text, err := io.ReadAll(limited)
-	return plainText(text), err
+	return configfile.PlainText(text), err
 }

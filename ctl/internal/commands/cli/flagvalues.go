@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"strake/internal/configfile"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -103,13 +104,14 @@ func canonicalSeconds(text string) (string, error) {
 
 func canonicalSwitch(on, off string) func(string) (string, error) {
 	return func(text string) (string, error) {
-		switch strings.ToLower(text) {
-		case "true", "t", "yes", "y", "on", "1":
+		isOn, ok := configfile.Switch(text)
+		switch {
+		case !ok:
+			return "", errs.New(errs.InvalidArgument, "", "expected %s or %s", on, off)
+		case isOn:
 			return on, nil
-		case "false", "f", "no", "n", "off", "0":
-			return off, nil
 		}
-		return "", errs.New(errs.InvalidArgument, "", "expected %s or %s", on, off)
+		return off, nil
 	}
 }
 
