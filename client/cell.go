@@ -28,7 +28,8 @@ import (
 // DefaultMemoryCap is the default of Config.MemoryCap, in bytes.
 const DefaultMemoryCap = 256 << 20
 
-// Config configures a connection to a cell. Only Addresses is required.
+// Config configures a connection to a cell. Only Addresses is required. [LoadConfig] fills it in
+// from the environment and the machine's configuration.
 type Config struct {
 	// Addresses are the metadata servers, `HOST:PORT[,HOST:PORT...]`.
 	Addresses string
@@ -91,6 +92,8 @@ type Config struct {
 	rdma      *rdma.Host          // likewise
 	cell      layout.CellID       // the only cell that may answer; 0: any
 	janitor   bool                // other clients may take its leases without force
+	rdmaPKey  string              // set by LoadConfig; empty: STRAKE_RDMA_PKEY
+	loginErr  error               // why LoadConfig got no certificate from the agent
 }
 
 // Waiting describes a call that has been blocked for at least 5 s. Its fields are:
@@ -181,7 +184,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
 		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {
-		return nil, err
+		return nil, cfg.explainLogin(err)
 	}
 	c.leaderLink = leaderlink.New(c.session.Conn.Leader())
 	c.keepCredentials(ctx)

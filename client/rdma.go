@@ -18,7 +18,7 @@ func (c Config) withRDMA() (Config, error) {
 		memory = strconv.FormatInt(c.RDMAMemory, 10)
 	}
 	settings, err := rdma.Parse(cmp.Or(c.RDMA, os.Getenv("STRAKE_RDMA")), cmp.Or(c.RDMADevice, os.Getenv("STRAKE_RDMA_DEVICE")),
-		memory, os.Getenv("STRAKE_RDMA_PKEY"))
+		memory, cmp.Or(c.rdmaPKey, os.Getenv("STRAKE_RDMA_PKEY")))
 	if err == nil && c.rdma == nil {
 		c.rdma, err = network.NewRDMA(c.Network, settings, c.fellBack)
 	}
