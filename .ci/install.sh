@@ -76,7 +76,7 @@ new_enough() { # a Go from 1.21 on is in PATH
 
 # The Go to begin with, as a module of the Go module proxy, for machines whose
 # distribution has an older one (Debian 12: 1.19), and what its files must hash to:
-# the go command's own h1, in hexadecimal.
+# the go command's own h1, in hexadecimal. It then fetches the toolchain that go.mod names.
 go=1.26.0
 sum_amd64=d69d86e42391e757fc437110e072c94030cbdb2b4b12a7cbff24dac01d09afcc
 sum_arm64=94016b466df9848cef4523188842ed68f6a2b6bdb6a69ea26816dd3c1b898365

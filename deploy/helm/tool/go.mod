@@ -2,6 +2,8 @@ module strake/deploy/helm/tool
 
 go 1.26.0
 
+toolchain go1.26.8
+
 tool helm.sh/helm/v4/cmd/helm
 
 require (

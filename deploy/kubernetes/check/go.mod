@@ -2,6 +2,8 @@ module strake/deploy/kubernetes/check
 
 go 1.26.0
 
+toolchain go1.26.8
+
 require (
 	k8s.io/api v0.37.2
 	k8s.io/apimachinery v0.37.2

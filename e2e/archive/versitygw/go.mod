@@ -2,6 +2,8 @@ module strake/e2e/archive/versitygw
 
 go 1.26.0
 
+toolchain go1.26.8
+
 tool github.com/versity/versitygw/cmd/versitygw
 
 require (

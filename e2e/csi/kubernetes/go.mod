@@ -2,6 +2,8 @@ module strake/e2e/csi/kubernetes
 
 go 1.26.0
 
+toolchain go1.26.8
+
 // k8s.io/kubernetes requires its own parts at v0.0.0.
 replace (
 	k8s.io/api => k8s.io/api v0.37.2

@@ -2,6 +2,8 @@ module strake/e2e/csi/sanity
 
 go 1.26.0
 
+toolchain go1.26.8
+
 tool github.com/kubernetes-csi/csi-test/v5/cmd/csi-sanity
 
 require (
