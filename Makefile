@@ -43,6 +43,13 @@ SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model
   $(addprefix client/internal/,extent reader/read takeover/recovery writer/write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
 TEST_PACKAGES = $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
+# The packages that `make test` leaves to `make test ALL=1`, which CI always runs. Most start a cell
+# for each test, and take seconds even to link. `make test-times` helps to choose them.
+SLOW_PACKAGES = $(filter-out strake/e2e/compat/api strake/ctl/internal/commands/cli,$(filter $(SLOW_PATTERNS),$(TEST_PACKAGES)))
+SLOW_PATTERNS = $(addprefix strake/,e2e/% ctl $(addprefix ctl/internal/,commands/% console csi% devcell doctor replay slurm) \
+  $(addprefix client/,agent archive% checkpoint dataset/mount dataset/s3input export/% metrics stats))
+# Of the packages that remain, client, client/dataset and client/filesys test whole cells.
+CHOSEN_PACKAGES = $(filter-out $(if $(filter 1,$(ALL)),,$(SLOW_PACKAGES)),$(TEST_PACKAGES))
 # The packages in which -short leaves out a test or makes it smaller.
 LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long|testing\.Short|etcdtest\.Start' . | sed 's,^\.,strake,; s,/[^/]*$$,,'),$(TEST_PACKAGES))
 # The slowest packages whose tests run on fake time, so that CI can give them the lowest priority.
@@ -128,12 +135,19 @@ down: ## remove that cell and its data
 
 ##@ Develop
 
-test: ## the tests of each package, whole cells on fake time, and simulation seeds, without the long cases
-	@echo "make test: this takes about 6 minutes on two cores. The first run also compiles the tests, which takes 3 more, and builds strake if you have not."
+test: ## the unit tests, and the Go library against whole cells; ALL=1 adds the commands, mounts and simulations
+	@echo "make test: this takes a few minutes on two cores. The first run also compiles strake and its tests, which takes longer."
 	@$(MAKE) --no-print-directory build
-	@echo "make test: testing $(words $(TEST_PACKAGES)) packages. Each prints a line when it and those before it are done; some take a minute or two."
-	@$(GO) test -vet=off -short -timeout 20m $(TEST_PACKAGES)
-	@echo "make test: passed. 'make test-long' runs the long cases, and 'make lint' runs vet and the other linters."
+	@echo "make test: testing $(words $(CHOSEN_PACKAGES)) packages. Each prints a line when it and those before it are done."
+	@$(GO) test -vet=off -short -timeout 20m $(CHOSEN_PACKAGES)
+	@echo "make test: passed. 'make test ALL=1' includes the slower packages, 'make test-long' runs the long cases, and 'make lint' the linters."
+
+test-times: build ## `make test`, with the seconds of each package, without linking, in bin/test-times.txt: [ALL=1]
+	@: >bin/test-times.txt
+	@$(GO) test -vet=off -short -timeout 20m -count=1 -exec '"$(CURDIR)/.ci/timed.sh" "$(CURDIR)/bin/test-times.txt"' $(CHOSEN_PACKAGES)
+	@sort -rn -o bin/test-times.txt bin/test-times.txt
+	@printf '\nelapsed\tuser\tsystem\tslowest packages\n'
+	@head -20 bin/test-times.txt
 
 test-long: build ## the packages that have long cases, with those cases
 	@$(GO) test -vet=off -timeout 30m $(LONG_PACKAGES)
@@ -153,7 +167,7 @@ lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the cod
 	CGO_ENABLED=1 $(GO) build -tags $(RDMA_TAGS),strake_rdma_dynamic ./internal/network/rdma/verbs
 	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 
-race: ## `make test` under the race detector, or a part of it: [CLOCK=fake|real] [ONLY=folder] [EXCEPT=folder]
+race: ## `make test ALL=1` under the race detector, or a part of it: [CLOCK=fake|real] [ONLY=folder] [EXCEPT=folder]
 	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m $(RACE_PACKAGES)
 	@# The tests of the watchers need etcd, which -short leaves out.
 	@$(if $(filter strake/internal/discovery,$(RACE_PACKAGES)),CGO_ENABLED=1 $(GO) test -vet=off -race ./internal/discovery)
