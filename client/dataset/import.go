@@ -46,6 +46,9 @@ type ImportOptions struct {
 	// directories. One without a slash matches at any depth, and one that ends in a slash matches
 	// only directories.
 	Exclude []string
+	// Unmatched, if not nil, is called at the end of a successful import for each pattern of Exclude
+	// that matched nothing. Patterns are not tried below a local directory that was left out.
+	Unmatched func(pattern string)
 	// Workers is the number of parallel file reads and volume writes; 0 is 16.
 	Workers int
 	// TempDir holds sorted names and indexes during the import; "" is os.TempDir.
@@ -174,6 +177,11 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 	storedNothing := im.progress.Files == 0 || t.written.Load() == 0
 	if err != nil && ctx.Err() == nil && t.created && storedNothing && closed && !errors.Is(err, errs.LeaseLost) {
 		_ = cell.RemoveVolume(stop, t.vol.Name(), true) // err says why the import failed
+	}
+	if err == nil && o.Unmatched != nil {
+		for _, pattern := range patterns.Unmatched() {
+			o.Unmatched(pattern)
+		}
 	}
 	im.result.Info, im.result.WrittenBytes = infoOf(t.trailer), t.written.Load()
 	return im.result, err

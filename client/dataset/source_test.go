@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ulikunitz/xz"
@@ -178,4 +179,16 @@ func TestAnImportAddsToItsBase(t *testing.T) {
 	wantError(t, err, client.ErrInvalidArgument, "no regular files")
 	_, err = Import(t.Context(), cell, "new@v1", ImportOptions{Base: "ds@none"}, stream(changes.tar(t)))
 	wantError(t, err, client.ErrNotFound, "the base")
+}
+
+func TestEachPatternThatMatchesNothingIsReported(t *testing.T) {
+	var got []string
+	o := ImportOptions{
+		Exclude:   []string{"*.tmp", "x.*", "src/val", "keep/"}, // The first two match the same file.
+		Unmatched: func(pattern string) { got = append(got, pattern) },
+	}
+	_, err := Import(t.Context(), startCell(t), "ds@v1", o, Path(tree{"keep": "1", "val/b": "2", "x.tmp": "3"}.dir(t)))
+	if want := "src/val keep/"; err != nil || strings.Join(got, " ") != want {
+		t.Errorf("got %q and %v, want %s", got, err, want)
+	}
 }

@@ -11,12 +11,14 @@ import (
 // anyDepth is the part of a pattern that matches any number of a path's parts.
 const anyDepth = "**"
 
-// List is a set of patterns. The zero value matches nothing.
+// List is a set of patterns. The zero value matches nothing. It is not safe for concurrent use.
 type List []pattern
 
 type pattern struct {
+	glob    string
 	parts   []string
 	dirOnly bool
+	matched bool // Match has seen a path that it matches.
 }
 
 // Parse checks patterns. As in a .gitignore file, one without a slash matches at any depth, one
@@ -33,18 +35,35 @@ func Parse(globs []string) (list List, _ error) {
 		if !strings.Contains(text, "/") {
 			parts = slices.Insert(parts, 0, anyDepth)
 		}
-		list = append(list, pattern{parts, dirOnly})
+		list = append(list, pattern{glob: glob, parts: parts, dirOnly: dirOnly})
 	}
 	return list, nil
 }
 
-// Match reports whether a pattern matches a clean path or a directory above it.
+// Match reports whether a pattern matches a clean path or a directory above it. It records every
+// pattern that does, for Unmatched.
 func (l List) Match(name string, isDir bool) bool {
 	if len(l) == 0 || name == "" {
 		return false
 	}
 	parts := strings.Split(name, "/")
-	return slices.ContainsFunc(l, func(p pattern) bool { return p.match(parts, isDir) })
+	found := false
+	for i := range l {
+		if l[i].match(parts, isDir) {
+			l[i].matched, found = true, true
+		}
+	}
+	return found
+}
+
+// Unmatched returns the patterns that have matched no path so far, as they were given.
+func (l List) Unmatched() (globs []string) {
+	for _, p := range l {
+		if !p.matched {
+			globs = append(globs, p.glob)
+		}
+	}
+	return globs
 }
 
 // match reports whether the pattern matches the first parts of a path, or all of them.

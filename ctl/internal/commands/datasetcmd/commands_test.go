@@ -124,6 +124,7 @@ func TestCommands(t *testing.T) {
 		{"import model@v2 --base model@v1 s-08.tgz --exclude dog/ --exclude train/cat", 0, "2 files"},
 		{"ls model@v2", 0, "cat/1.jpg\nweights\n"},
 		{"import model@v3 --base model@v2 --exclude /tmp/x", 0, "--exclude matched nothing"},
+		{"import partly@v1 s-08.tgz src --exclude dog/ --exclude src/val --exclude train/cat", 0, `--exclude matched nothing for "src/val"`},
 		{"import model@v4 --base model", 2, "such as model@v1"},
 		{"import model@v4 src --exclude [", 1, "malformed"},
 		{"import Qwen/Qwen2.5-7B@V1 src", 2, "a valid name is qwen-qwen2.5-7b@v1"},

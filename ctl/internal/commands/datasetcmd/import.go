@@ -178,6 +178,8 @@ func expandRange(arg string) (paths []string, _ error) {
 func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o dataset.ImportOptions, inputs []dataset.Input, sources []string) error {
 	begun, progress := time.Now(), &importProgress{app: a}
 	o.Progress = progress.update
+	var unmatched []string
+	o.Unmatched = func(pattern string) { unmatched = append(unmatched, pattern) }
 	r, err := dataset.Import(ctx, cell, name, o, inputs...)
 	progress.endBar()
 	if errors.Is(err, errs.LeaseHeld) {
@@ -199,8 +201,8 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	if i := slices.IndexFunc(sources, otherArchive.MatchString); i >= 0 {
 		notes.Add(sources[i] + " was stored as it is; to import its members, unpack it first")
 	}
-	if len(o.Exclude) > 0 && r.Excluded == 0 {
-		notes.Add("--exclude matched nothing; its patterns apply to paths in the dataset, not on this machine")
+	for _, pattern := range unmatched {
+		notes.Add(fmt.Sprintf("--exclude matched nothing for %q; patterns apply to paths in the dataset, not on this machine", pattern))
 	}
 	result := struct {
 		dataset.ImportResult
