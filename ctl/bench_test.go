@@ -60,3 +60,12 @@ func TestBenchReportDrawsAnOldResult(t *testing.T) {
 		t.Errorf("no plot in the page: %v", err)
 	}
 }
+
+func TestBenchReportRefusesAHugeFile(t *testing.T) {
+	from := filepath.Join(t.TempDir(), "huge")
+	must(t, os.WriteFile(from, nil, 0o644))
+	must(t, os.Truncate(from, 65<<20))
+	if _, bad, code := run("bench", "report", t.TempDir(), "--from", from); code != 1 || !strings.Contains(bad, "64 MiB") {
+		t.Errorf("exit %d, stderr %q, want the limit", code, bad)
+	}
+}

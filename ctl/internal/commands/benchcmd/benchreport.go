@@ -54,9 +54,9 @@ func (a *app) report(cmd *cobra.Command, o bench.Options, dir, from string) (str
 		}
 		return report.Write(dir, r)
 	}
-	b, err := os.ReadFile(from)
+	b, err := readResult(from)
 	if err != nil {
-		return "", errs.As(err, errs.NotFound, "read a result")
+		return "", err
 	}
 	kind := struct{ Cases, Pairs json.RawMessage }{}
 	if err := json.Unmarshal(b, &kind); err != nil {
@@ -74,4 +74,21 @@ func (a *app) report(cmd *cobra.Command, o bench.Options, dir, from string) (str
 		return "", errs.As(err, errs.InvalidArgument, "read the result %s", from)
 	}
 	return report.Write(dir, r)
+}
+
+// maxResultBytes limits a saved result, so that a wrong path cannot use up the memory.
+const maxResultBytes = 64 << 20
+
+func readResult(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, errs.As(err, errs.NotFound, "read a result")
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxResultBytes+1))
+	if len(text) > maxResultBytes {
+		return nil, errs.New(errs.InvalidArgument, "read the result "+path, "it has more than %d MiB, which is too large for a result", maxResultBytes>>20).
+			WithHint("give --from the output of `strake bench -o json`")
+	}
+	return text, errs.As(err, errs.NotFound, "read a result")
 }
