@@ -56,6 +56,8 @@ for arch; do
   done
 done
 (cd "$stage/out" && sha256sum strake* >SHA256SUMS)
-rm -rf dist
-mv "$stage/out" dist
+# Replace the packages of earlier runs, but keep other files, such as the wheel.
+mkdir -p dist
+rm -f dist/strake*_linux_*.tar.gz dist/strake*.deb
+mv "$stage"/out/* dist
 cat dist/SHA256SUMS

@@ -20,7 +20,10 @@ func TestPackagesAreReproducibleAndInstall(t *testing.T) {
 	// nothing, and so could not differ from the first.
 	u.sh(`
 		git clone -q ` + exampleURL + ` first
+		mkdir -p first/dist && touch first/dist/strake-0.whl first/dist/strake_0_amd64.deb
 		make -C first dist
+		test ! -e first/dist/strake_0_amd64.deb
+		rm first/dist/strake-0.whl # This fails unless the wheel was kept.
 		(
 			umask 077
 			export TZ=Pacific/Auckland GOCACHE="$HOME/cache"
