@@ -189,3 +189,19 @@ func TestStatusExitsWith2WithoutAQuorum(t *testing.T) {
 		c.says("status -o json", 2, `"kind":"unavailable"`, "no quorum", peers[0])
 	})
 }
+
+func TestStatusDoesNotAdviseRecoveryOfACellThatNeverFormed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		founder, outsider := freeAddress(t), freeAddress(t)
+		peers := []string{founder, freeAddress(t), freeAddress(t)}
+		for address, want := range map[string]string{founder: "the same peers", outsider: outsider + " is not among its own peers"} {
+			m, err := meta.Start(t.Context(), meta.Config{Policy: policy(), Listen: address, Peers: peers, Dir: t.TempDir()})
+			must(t, err)
+			t.Cleanup(func() { must(t, m.Close()) })
+			_, bad, code := run("status", "--cell", address)
+			if code != 2 || !strings.Contains(bad, want) || strings.Contains(bad, "meta recover") {
+				t.Errorf("exit %d, want 2 and %q: %s", code, want, bad)
+			}
+		}
+	})
+}

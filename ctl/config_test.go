@@ -143,6 +143,9 @@ func TestCheckAcceptsWithWarnings(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for text, want := range map[string]string{
 		"[chunkd]\ndevice = ['d']\nmemory = '1PiB'\nio-engine = 'Threads'":                         "exceeds what the machine",
+		"[meta]\ndir = 'm'\nlisten = 'd:1'\npeers = 'a:1,b:1,c:1'":                                 "not among its peers",
+		"[meta]\ndir = 'm'\nlisten = 'a:1'\npeers = 'a:1,b:1,c:1'":                                 "",
+		"[meta]\ndir = 'm'\nlisten = ':1'\nadvertise = 'a:1'\npeers = 'a:1'":                       "",
 		"[chunkd]\nmemory = '200MiB'":                                                              "setting=device",
 		"[meta]\ndir = 'm'\nlisten = '10.0.0.1:7400'\n[agent]\ncache-dir = 'c'\ncache-size = '1G'": "",
 	} {

@@ -49,5 +49,20 @@ func CheckQuorum(ctx context.Context, addressList string, policy network.Policy)
 		return nil
 	}
 	return errs.New(errs.Unavailable, "", "no quorum: the metadata servers that answer (%s) have no leader", strings.Join(running, ", ")).
-		WithHint("a majority of the cell's metadata servers must run and reach each other: start them; if they are permanently lost: strake meta recover --help")
+		WithHint("%s", quorumHint(replies))
+}
+
+// quorumHint advises recovery only if a server has been part of a cell. A reply may be nil.
+func quorumHint(replies []*pb.PeekReply) string {
+	if slices.ContainsFunc(replies, func(r *pb.PeekReply) bool { return r.GetFormed() || r.GetWiped() }) {
+		return "a majority of the cell's metadata servers must run and reach each other: start them; if they are permanently lost: strake meta recover --help"
+	}
+	const unformed = "none of them is part of a cell yet: "
+	for _, r := range replies {
+		if len(r.GetPeers()) > 0 && !slices.Contains(r.GetPeers(), r.GetId()) {
+			return unformed + r.GetId() + " is not among its own peers (" + strings.Join(r.GetPeers(), ",") +
+				"); for a new cell, correct its setting listen, advertise or peers"
+		}
+	}
+	return unformed + "a new cell forms once all its metadata servers run with the same peers, and reach each other"
 }

@@ -1,10 +1,12 @@
 package daemoncmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -89,9 +91,14 @@ form the cell.`,
 	f.BoolVar(&cfg.RenewExpired, "renew-expired", false, "also renew certificates that have expired, to revive a cell; remove it afterwards")
 	f.BoolVar(&insecure, network.InsecureFlag, false, "serve peers without TLS, also beyond loopback; they have every right")
 	_ = c.MarkFlagRequired("dir")
-	a.OnConfigCheck(c, func(*slog.Logger) error {
+	a.OnConfigCheck(c, func(warnings *slog.Logger) error {
 		if err := a.applyMetaFlags(&cfg, shardLength, peers); err != nil {
 			return err
+		}
+		// This is no error, because a server that joins a cell later is configured like this.
+		if own := cmp.Or(cfg.Advertise, cfg.Listen); len(cfg.Peers) > 0 && !slices.Contains(cfg.Peers, own) {
+			warnings.Warn("this server is not among its peers, so it can only join a cell that exists", "address", own, "peers", peers,
+				"hint", "for a new cell, set listen or advertise to this machine's entry in peers")
 		}
 		return cfg.Check()
 	})
