@@ -22,6 +22,9 @@ const (
 	tokenVariable = "STRAKE_TOKEN"
 	maxTokenText  = 16 << 10
 
+	// keepBoth is advice that only `strake login` can follow.
+	keepBoth = "keep both with --as NAME, "
+
 	joinHelp = `
 The token comes from --token-file, --token, STRAKE_TOKEN or else standard input. Other users
 of this machine can see --token in the process list until it is used.
@@ -77,7 +80,8 @@ func (a *app) joining(c *cobra.Command) *cobra.Command {
 		if cmd.Flags().Changed("cell") {
 			token.Addresses = a.Config.Cell
 		}
-		return errs.Wrap(a.join(cmd.Context(), token, cmp.Or(name, hostName()), replace), "join the cell")
+		err = a.join(cmd.Context(), token, cmp.Or(name, hostName()), replace)
+		return joinError(cmd, err)
 	}
 	f := c.Flags()
 	f.StringVar(&text, "token", "", "the token, or - for standard input")
@@ -86,6 +90,19 @@ func (a *app) joining(c *cobra.Command) *cobra.Command {
 	f.BoolVar(&replace, "yes", false, "replace existing credentials of another name, tenant or CA")
 	c.MarkFlagsMutuallyExclusive("token", "token-file")
 	return c
+}
+
+// joinError wraps the error of a join, and removes keepBoth from its hint if the command lacks that
+// flag. The hint may come from the cell, which does not know the command.
+func joinError(cmd *cobra.Command, err error) error {
+	if err == nil {
+		return nil
+	}
+	hint := errs.HintOf(err)
+	if cmd.Flag("as") == nil {
+		hint = strings.Replace(hint, keepBoth, "", 1)
+	}
+	return &errs.Error{Op: "join the cell", Kind: errs.KindOf(err), Cause: err, Hint: hint}
 }
 
 func (a *app) readToken(stdin io.Reader, text, file string) (ca.Token, error) {
@@ -172,7 +189,7 @@ func replaceable(dir string, token ca.Token) (*identity.Credentials, error) {
 }
 
 func errReplace(format string, args ...any) error {
-	return errs.New(errs.AlreadyExists, "", format, args...).WithHint("keep both with --as NAME, name another directory with --credentials, or repeat with --yes")
+	return errs.New(errs.AlreadyExists, "", format, args...).WithHint(keepBoth + "name another directory with --credentials, or repeat with --yes")
 }
 
 // adviseAfterJoin says what would keep the next command from using the new credentials and their cell.
