@@ -30,6 +30,7 @@ func TestMistakesExit2WithASuggestion(t *testing.T) {
 		"fs undelete runs":                         "did you mean strake checkpoint undelete or strake volume undelete?",
 		"fs snapshot runs":                         "did you mean strake snapshot?",
 		"fs mount runs dir":                        "did you mean strake mount?",
+		"backup":                                   "strake archive create",
 		"umount dir":                               "fusermount3 -u",
 		"unmount dir":                              "fusermount3 -u",
 		"completion":                               "needs a command",

@@ -107,13 +107,9 @@ func asksJSON(args []string) bool {
 // root builds the command tree.
 func (a *App) root() *cobra.Command {
 	root := &cobra.Command{
-		Use:   "strake",
-		Short: "a distributed, erasure-coded block service for GPUs",
-		Long: `strake stripes volumes with Reed-Solomon over chunk servers and serves them to GPU nodes.
-
-Start a test cell on this machine:    strake dev
-Create a volume in it:                strake volume create demo --size 10GiB
-Import a directory:                   tar c DIR | strake volume import demo -`,
+		Use:           "strake",
+		Short:         "a distributed, erasure-coded block service for GPUs",
+		Long:          introduction,
 		SilenceErrors: true, SilenceUsage: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return a.prepare(cmd) },
 	}
@@ -138,6 +134,7 @@ Import a directory:                   tar c DIR | strake volume import demo -`,
 	root.InitDefaultCompletionCmd()
 	giveCompletionExamples(root)
 	groupCommands(root)
+	shortenGlobalFlags(root)
 	EachCommand(root, func(c *cobra.Command) {
 		addAliases(c)
 		acceptYes(c)

@@ -4,23 +4,36 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
+
+// introduction opens `strake --help`.
+const introduction = `strake stores the datasets, checkpoints and files of GPU jobs. It stripes them with Reed-Solomon
+coding over the servers of a cluster, which is called a cell.
+
+Start a test cell on this machine:      strake dev
+Import a directory as a dataset:        strake dataset import images@v1 DIR
+Create a file system for results:       strake fs create runs --size 1GiB
+Mount a file system or a dataset:       strake mount runs ./runs
+List the checkpoints that jobs saved:   strake checkpoint ls
+Check the cell's health:                strake status`
 
 // helpGroups are the headings of `strake --help` and the commands under each.
 var helpGroups = []struct {
 	title    string
 	commands []string
 }{
-	{"Volumes", []string{"volume", "snapshot", "tag", "checkpoint"}},
+	{"Start here", []string{"dev", "dataset", "fs", "mount", "checkpoint", "status"}},
+	{"Mounts and the node cache", []string{"remount", "prefetch", "cache"}},
+	{"Volumes", []string{"volume", "snapshot", "tag"}},
 	{"Block devices and exports", []string{"attach", "detach", "nbd", "nvme"}},
-	{"File systems, datasets and the node cache", []string{"fs", "dataset", "mount", "remount", "prefetch", "cache"}},
-	{"Object storage", []string{"archive", "stage", "policy", "standby"}},
-	{"Monitoring", []string{"status", "health", "events", "explain", "top", "console"}},
+	{"Backups and archives in an S3 store", []string{"archive", "stage", "policy", "standby"}},
+	{"Monitoring", []string{"health", "events", "explain", "top", "console"}},
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub", "doctor", "support"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
 	{"Job schedulers", []string{"slurm"}},
 	{"Security", []string{"access", "ca", "login", "tenant", "audit"}},
-	{"Daemons", []string{"dev", "meta", "chunkd", "agent", "csi"}},
+	{"Daemons", []string{"meta", "chunkd", "agent", "csi"}},
 	{"Tools", []string{"bench", "profile", "plan", "config", "version", "completion", "help"}},
 }
 
@@ -49,6 +62,31 @@ func groupCommands(root *cobra.Command) {
 			root.SetHelpCommandGroupID(g.title)
 		}
 	}
+}
+
+// commonFlags are the global flags that the help of every command shows.
+var commonFlags = []string{"cell", "output"}
+
+// shortenGlobalFlags leaves the other global flags to the root's help, because they would take more
+// room than most commands' own. They are hidden only while the help is printed, so completion,
+// suggestions and manual pages still have them.
+func shortenGlobalFlags(root *cobra.Command) {
+	printUsage := root.UsageFunc()
+	hide := func(hidden bool) {
+		root.PersistentFlags().VisitAll(func(f *pflag.Flag) {
+			f.Hidden = hidden && !slices.Contains(commonFlags, f.Name)
+		})
+	}
+	root.SetUsageFunc(func(c *cobra.Command) error {
+		if c == root {
+			return printUsage(c)
+		}
+		hide(true)
+		defer hide(false)
+		err := printUsage(c)
+		c.Println("\nUse \"strake --help\" for the other global flags, such as --tenant, --credentials and --config.")
+		return err
+	})
 }
 
 // EachCommand calls visit for c and every command below it.

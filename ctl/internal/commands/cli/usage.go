@@ -54,6 +54,10 @@ func unknownCommand(parent *cobra.Command, words []string) error {
 	if words[0] == "umount" || words[0] == "unmount" {
 		return usageError{err.WithHint("end a mount with `umount DIR`, or without root with `fusermount3 -u DIR`")}
 	}
+	if words[0] == "backup" {
+		return usageError{err.WithHint("`strake archive create` backs up data, and `strake policy` does so on a schedule\n" +
+			"`strake meta backup` saves only the cell's metadata")}
+	}
 	if similar := similarCommands(parent, words); len(similar) > 0 {
 		return usageError{err.WithHint("%s\n%s", didYouMean(similar), list)}
 	}

@@ -149,9 +149,10 @@ func (a *app) devHelp(w io.Writer, o devcell.Options, address, metrics, web stri
 	}
 	fmt.Fprint(w, "\ntry, in another terminal:\n")
 	for _, line := range []string{
-		"strake%s volume create demo --size 1GiB",
-		"tar c /usr/include | strake%s volume import demo -",
-		"strake%s volume export demo - | tar t | head",
+		"strake%s dataset import docs@v1 /usr/share/doc",
+		"strake%s fs create runs --size 1GiB",
+		"strake%s mount runs ./runs",
+		"strake%s checkpoint ls",
 		"strake%s status",
 	} {
 		fmt.Fprintf(w, "  "+line+"\n", cell)
@@ -159,5 +160,5 @@ func (a *app) devHelp(w io.Writer, o devcell.Options, address, metrics, web stri
 	if metrics != "" {
 		fmt.Fprintf(w, "  curl %s\n", metrics)
 	}
-	fmt.Fprintf(w, "\nCtrl-C stops it\n")
+	fmt.Fprintf(w, "\nend the mount before the cell, with umount ./runs or fusermount3 -u ./runs\nCtrl-C stops it\n")
 }
