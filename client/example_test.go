@@ -8,11 +8,12 @@ import (
 	"log"
 
 	"strake/client"
+	"strake/e2e/examplecell"
 )
 
 // Connect to a cell, create a volume, write to it and read the data back.
 func Example() {
-	address, stop := startCell() // such as "127.0.0.1:7400"
+	address, stop := examplecell.Start() // such as "127.0.0.1:7400"
 	defer stop()
 	ctx := context.Background()
 
@@ -40,6 +41,22 @@ func Example() {
 	}
 	fmt.Printf("%s\n", p)
 	// Output: hello
+}
+
+// Connect to the cell that the strake command would use on this machine.
+func ExampleLoadConfig() {
+	ctx := context.Background()
+	cfg, err := client.LoadConfig(ctx)
+	if err != nil {
+		log.Panic(err)
+	}
+	cfg.WaitForServers = true // A program may change any setting.
+	cell, err := client.Dial(ctx, cfg)
+	if err != nil {
+		log.Panic(err, "\n", client.HintOf(err))
+	}
+	defer cell.Close()
+	fmt.Println("connected to", cfg.Addresses)
 }
 
 // A volume has one writer at a time and any number of readers.

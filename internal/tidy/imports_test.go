@@ -74,7 +74,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			allowed = append(slices.Clone(allowed), role...)
 		}
 		if f.test && (strings.HasPrefix(f.path, f.dir+"/example") || strings.HasPrefix(f.dir, "client/dataset") || f.dir == "client/agent" || f.dir == "client/archive" || f.dir == "client/checkpoint" || f.dir == "client/filesys" || f.dir == "ctl/internal/csi" || f.dir == "ctl/internal/slurm") {
-			allowed = append(allowed, "e2e/inprocess") // examples, and tests of datasets, checkpoints and the agent, run against a real cell
+			allowed = append(allowed, "e2e/inprocess", "e2e/examplecell") // examples, and tests of datasets, checkpoints and the agent, run against a real cell
 		}
 		if f.test {
 			allowed = append(allowed, "internal/identity/", "internal/network/memnet", "internal/skiptest")
