@@ -175,12 +175,14 @@ race: ## `make test ALL=1` under the race detector, or a part of it: [CLOCK=fake
 build-race: ## compile what `make race` runs
 	@CGO_ENABLED=1 $(GO) list -race -export -test $(RACE_PACKAGES) >/dev/null
 
-generate: ## the protobuf code, docs/reference/commands.md and the manual's charts
+generate: ## the protobuf code, client/admin_gen.go, docs/reference/commands.md and the manual's charts
 	$(GO) run ./proto/generate
+	$(GO) run ./client/internal/generate
 	$(GENERATE)
 
 generate-check: ## fails when one of those files is stale
 	$(GO) run ./proto/generate -check
+	$(GO) run ./client/internal/generate -check
 	$(GENERATE) -check
 
 api: ## add new exported Go names to api.txt; refuses removals and changes

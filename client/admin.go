@@ -9,8 +9,8 @@ import (
 	"strake/internal/layout"
 )
 
-// The types of the administrative methods, which Cell has from [admin.Client]. Package
-// [strake/client/admin] documents them.
+// These types belong to the methods for operators, which Cell has from [admin.Client]. Package
+// [strake/client/admin] documents their fields, as in `go doc strake/client/admin.CellStatus`.
 type (
 	Access          = admin.Access
 	Admission       = admin.Admission
@@ -56,11 +56,8 @@ type (
 	TenantCharge    = admin.TenantCharge
 	TenantChange    = admin.TenantChange
 	TenantInfo      = admin.TenantInfo
-	SnapshotInfo    = admin.SnapshotInfo
 	VolumeFigures   = admin.VolumeFigures
 	TierStatus      = admin.TierStatus
-	VolumeInfo      = admin.VolumeInfo
-	VolumeOptions   = admin.VolumeOptions
 )
 
 // The values of DeviceChange and RebalanceChange.

@@ -148,10 +148,11 @@ func (c Config) withDefaults() Config {
 }
 
 // Cell is a connection to a cell. It is safe for concurrent use. Call Close when done.
-// Its administrative methods are those of [admin.Client]: see
-// `go doc strake/client/admin.Client`.
+//
+// Besides the methods listed here, a Cell has all those of [admin.Client], which manage QoS,
+// tenants, servers and maintenance. `go doc strake/client/admin.Client` lists them.
 type Cell struct {
-	*admin.Client // the administrative methods, such as CreateVolume and Status
+	*admin.Client // the methods for operators, such as Status and Reserve
 	fileLink
 	leaderLink
 

@@ -1,21 +1,32 @@
-// Package client reads and writes strake volumes and administers a cell.
+// Package client connects to a strake cluster, which is called a cell, and reads and writes its
+// volumes. [LoadConfig] finds the cell and the credentials as the strake command does, and [Dial]
+// connects:
 //
-// [Dial] connects to a cell. [Cell.Open] returns a [Volume], which is an
-// io.ReaderAt and an io.WriterAt:
+//	cfg, err := client.LoadConfig(ctx)
+//	cell, err := client.Dial(ctx, cfg)
+//	defer cell.Close()
 //
-//	cell, err := client.Dial(ctx, client.Config{Addresses: "127.0.0.1:7400"})
+// # Datasets, files and checkpoints
+//
+// Most applications use the [Cell] with one of these packages:
+//
+//   - [strake/client/dataset] imports and reads versioned datasets, in batches or as an fs.FS.
+//   - [strake/client/filesys] reads and writes the files of a shared file system.
+//   - [strake/client/checkpoint] saves and loads checkpoints from many ranks at once.
+//   - [strake/client/archive] copies all of these to an S3 store and back.
+//
+// # Volumes
+//
+// A volume is an array of bytes, like a disk. [Cell.CreateVolume] creates one as [VolumeOptions]
+// describe it. [Cell.Open] returns a [Volume], which is an io.ReaderAt and an io.WriterAt:
+//
+//	_, err = cell.CreateVolume(ctx, "train", client.VolumeOptions{Size: 1 << 30})
 //	vol, err := cell.Open(ctx, "train", client.OpenOptions{Write: true})
 //	_, err = vol.WriteAt(p, off) // acknowledged by the chunk servers
 //	err = vol.Flush(ctx)         // durable, along with every earlier write
 //
-// [Volume.ReadBatch] reads many ranges in one call.
-//
-// # Administration
-//
-// A Cell embeds an [admin.Client], so it also has the methods that manage volumes,
-// snapshots, tags, classes, reservations and servers, such as CreateVolume,
-// CreateSnapshots and Status. See `go doc strake/client/admin.Client`. Package
-// [strake/client/stats] documents [Meter] and [Trace].
+// [Volume.ReadBatch] reads many ranges in one call. [Cell.CreateSnapshots] and [Cell.CloneVolume]
+// make read-only and writable copies that share the volume's data.
 //
 // # Guarantees
 //
@@ -32,25 +43,13 @@
 //
 // # Errors
 //
-// Test for a kind of error with errors.Is and a constant such as [ErrNotFound]. Use
-// errors.As with [Error] to get the kind and a hint for the operator.
+// Test for a kind of error with errors.Is and a constant such as [ErrNotFound]. An error of that
+// kind also matches fs.ErrNotExist. [HintOf] returns advice for the operator.
 //
-// # Implementation
+// # Administration and monitoring
 //
-// This package is a facade over the packages under client/internal. Each of them has one
-// job and its own locks, and imports only those above it in this list:
-//
-//	session   the metadata service: leases, pins, placements, reports
-//	peers     connections to chunk servers, and their health
-//	reader    reads, batches, hedging and read-ahead
-//	volmap    a volume's extent map and its unflushed writes
-//	writer    writes, flushes, map checkpoints and snapshot barriers
-//	salvage   reading what is left of a volume that has lost data
-//	takeover  acquiring a lease, and recovery after a writer has crashed
-//	gc        garbage collection and flattening
-//	digest    the content digests of tags
-//	volume    opening and closing handles
-//
-// They leave decisions to deterministic cores that do no I/O. Each core is below the package
-// that runs it: reader/read, writer/write, takeover/recovery and gc/clean. All share extent.
+// Most other types in this package are aliases that only tools for operators need.
+// [strake/client/admin] documents them, and the methods of a Cell that manage QoS, tenants and
+// servers. [strake/client/stats] measures a client's I/O, and [strake/client/metrics] exports those
+// measurements to Prometheus.
 package client

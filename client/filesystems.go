@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/client/admin"
 	"strake/client/internal/salvage"
 	"strake/internal/errs"
 	"strake/internal/files"
@@ -14,14 +13,6 @@ import (
 	"strake/internal/files/server"
 	"strake/internal/layout"
 	"strake/proto/pb"
-)
-
-// The types of the methods for file systems. Package strake/client/admin documents them, and package
-// strake/client/filesys reads and writes files.
-type (
-	FileSystemOptions       = admin.FileSystemOptions
-	FileSystemInfo          = admin.FileSystemInfo
-	RemoveFileSystemOptions = admin.RemoveFileSystemOptions
 )
 
 // nameServerHeaders is how many stripes make a map checkpoint of an index volume due. A failover replays them.

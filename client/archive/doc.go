@@ -6,8 +6,7 @@
 //	result, err = store.Restore(ctx, other, "train@monday", archive.RestoreOptions{})
 //
 // Any call may be interrupted or killed. The same call then continues, and what was complete
-// before is intact. Any number of processes may use a store at once; package internal/repo has
-// the protocol.
+// before is intact. Any number of processes may use a store at once.
 //
 // # Invariants
 //
@@ -19,3 +18,5 @@
 //   - No plaintext is stored beside encrypted archives unless the caller asks for that, or a policy did so before.
 //   - A hold is removed only after the cell has promised never to evict the tag under it.
 package archive
+
+// For maintainers: package internal/repo describes the protocol by which processes share a store.

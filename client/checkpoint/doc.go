@@ -9,6 +9,11 @@
 // In a buffered save, the ranks write their volumes later, from a local copy. The coordinator
 // calls [Save.CommitBuffered] at once, and the last [FinishRank] publishes the checkpoint.
 //
+// The package keeps no state of its own. A Save or a Checkpoint is for one goroutine.
+package checkpoint
+
+// The rest of this file is for maintainers, and is not part of the package's documentation.
+//
 // # Volumes and snapshots
 //
 // A save consists of a manifest volume and one volume for each rank that has data:
@@ -38,6 +43,3 @@
 //     until its purge. Its rank volumes are not purged while that volume can be undeleted. A load
 //     that starts between the check for loads and that removal fails with ErrNotFound.
 //   - A removal that is interrupted leaves a dead save, which the next one removes.
-//
-// The package keeps no state of its own. A Save or a Checkpoint is for one goroutine.
-package checkpoint

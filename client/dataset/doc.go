@@ -9,9 +9,14 @@
 //	files, err := ds.Files(ctx, []int64{7, 1042, 99})
 //	err = ds.ReadFiles(ctx, files, bufs)
 //
+// [Dataset.FS] offers the same files to code that takes an fs.FS.
+//
 // Regular files are numbered from 0 in bytewise order of their paths, so the files below a
 // directory have consecutive numbers. A Dataset is safe for concurrent use. The package
 // uses only the public API of package client, and returns errors of type [client.Error].
+package dataset
+
+// The rest of this file is for maintainers, and is not part of the package's documentation.
 //
 // Invariants of an import:
 //
@@ -21,4 +26,3 @@
 //     whether it has changed.
 //   - I3: every prefix of its writes leaves a volume that the next import can continue.
 //   - I4: it creates the tag last, while it holds the volume's lease.
-package dataset

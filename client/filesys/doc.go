@@ -3,8 +3,12 @@
 //
 //	fsys, err := filesys.Open(ctx, cell, "runs", filesys.Options{})
 //	f, err := fsys.OpenFile(ctx, "llama/step-100.pt", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-//	_, err = f.WriteAt(ctx, data, 0)
+//	_, err = io.Copy(f.Stream(ctx), source)
 //	err = f.Close(ctx) // durable, and visible on all nodes
+//	data, err := fs.ReadFile(fsys.FS(ctx), "llama/step-100.pt")
+//
+// The methods of [FS] and [File] take a context. [FS.FS] and [File.Stream] bind one, and so offer
+// the standard interfaces of packages io/fs and io.
 //
 // Paths begin at the top of the file system. An error is an *fs.PathError, which holds either a syscall.Errno or
 // an error of package client. A call waits for the name server until its context ends.
