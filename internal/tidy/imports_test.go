@@ -23,11 +23,14 @@ var mayImport = map[string][]string{
 	"internal/discovery": {"internal/errs", "internal/network", "internal/layout", "internal/task"},
 	"internal/tidy":      {},
 	"internal/qos":       {"internal/errs", "internal/layout"},
-	"internal/telemetry": {"internal/errs", "internal/identity", "internal/network/"},
+	"internal/blocksum":  {"internal/errs", "internal/layout", "proto/stripe"},
+	"internal/mismatch":  {"internal/blocksum", "internal/errs", "internal/layout", "internal/mismatch", "proto/frame", "proto/transport"},
+	"internal/poison":    {},
+	"internal/telemetry": {"internal/errs", "internal/mismatch", "internal/identity", "internal/network/"},
 	"internal":           {"internal/"},
 	// The contract.
 	"proto/stripe":       {"internal/errs", "internal/layout"},
-	"proto/stripe/build": {"internal/errs", "internal/layout", "internal/erasure", "internal/spare", "internal/yield", "proto/stripe"},
+	"proto/stripe/build": {"internal/blocksum", "internal/errs", "internal/layout", "internal/erasure", "internal/spare", "internal/yield", "proto/stripe"},
 	"proto/transport":    {"internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/yield", "proto/frame", "proto/tlsconn", "proto/transport/"},
 	"proto/tlsconn":      {"internal/network"},
 	"proto/token":        {"internal/errs", "internal/identity", "internal/layout", "proto/frame", "proto/pb"},
@@ -50,8 +53,8 @@ var mayImport = map[string][]string{
 	"chunkd":                            {"internal/", "chunkd/", "proto/"},
 	"client/internal/extent":            {"internal/errs", "internal/layout", "proto/stripe"},
 	"client/internal/writer/write":      {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/fifo", "internal/latency"},
-	"client/internal/reader/read":       {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
-	"client/internal/gc/clean":          {"internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
+	"client/internal/reader/read":       {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
+	"client/internal/gc/clean":          {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
 	"client/export":                     {"client", "client/export/", "internal/iotimeout", "internal/predecessor", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
@@ -97,7 +100,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		f.imports(func(p string, s *ast.ImportSpec) {
 			to, mine := strings.CutPrefix(p, module)
 			switch {
-			case !mine || to == f.dir || to == "internal/planted": // another module, or a test of its own package
+			case !mine || to == f.dir || to == "internal/planted" || to == "internal/poison": // another module, or a test of its own package
 			case !ok:
 				bad = append(bad, t.at(s, "%s has no line in the table of imports", f.dir))
 			case strings.HasPrefix(to, commands) && f.dir != "ctl" && !strings.HasPrefix(f.dir, commands):
