@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"sync"
 
+	"strake/internal/poison"
 	"strake/internal/spare"
 	"strake/proto/frame"
 )
@@ -54,11 +55,13 @@ func (p *buffers) fit(n int) *buffer {
 
 // put returns b to the pool. b may be nil.
 func (p *buffers) put(b *buffer) {
-	switch {
-	case b == nil:
-	case b.class < smallClasses:
+	if b == nil {
+		return
+	}
+	poison.Released(b.bytes)
+	if b.class < smallClasses {
 		p.small[b.class].Put(b)
-	default:
+	} else {
 		p.large[b.class].Put(b)
 	}
 }

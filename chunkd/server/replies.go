@@ -1,11 +1,14 @@
 package server
 
+import "strake/internal/poison"
+
 // inlineBytes bounds the payload of the replies that are sent by the goroutine that finished their reads. Copying
 // that much delays the engine's other completions by some tens of microseconds.
 const inlineBytes = 256 << 10
 
 // finished queues a read for its reply. If there is no writer, it returns one, which the caller must run.
 func (s *reads) finished(r *request) (write func()) {
+	poison.Handoff()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := len(s.active) - 1
@@ -116,6 +119,7 @@ func (s *reads) encode(list []*request) *batch {
 // send writes what is left of a batch, and frees the request slots of n reads.
 func (s *reads) send(out *batch, n int) {
 	c := s.conn
+	poison.Handoff()
 	_ = c.flush(out)
 	c.srv.putBatch(out)
 	for range n {

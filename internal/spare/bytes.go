@@ -1,6 +1,10 @@
 package spare
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"strake/internal/poison"
+)
 
 // Bytes holds buffers whose lengths are powers of two. The zero value is ready; safe
 // for concurrent use.
@@ -15,6 +19,9 @@ func (p *Bytes) Get(n int, fresh func(n int) []byte) []byte {
 }
 
 // Put takes back what Get gave, in its whole length.
-func (p *Bytes) Put(b []byte) { p.lists[power(len(b))].Put(b) }
+func (p *Bytes) Put(b []byte) {
+	poison.Released(b)
+	p.lists[power(len(b))].Put(b)
+}
 
 func power(n int) int { return bits.Len(uint(max(n, 1) - 1)) }

@@ -1,5 +1,7 @@
 package transport
 
+import "strake/internal/poison"
+
 // fill reads until the buffer holds n unread bytes.
 func (c *conn) fill(n int) error {
 	for r := &c.recv; r.hi-r.lo < n; {
@@ -153,6 +155,7 @@ func (r *receiver) room(n int) {
 // release returns the buffer back.
 func (r *receiver) release() {
 	if r.pooled != nil {
+		poison.Released(*r.pooled)
 		buffers.Put(r.pooled)
 	}
 	r.pooled, r.buf, r.lo, r.hi = nil, nil, 0, 0

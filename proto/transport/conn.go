@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/poison"
 	"strake/internal/yield"
 	"strake/proto/frame"
 )
@@ -155,6 +156,7 @@ func (c *conn) land(f *flight) {
 // Cancel ends a call. It must not be called from the call's own Done, nor from
 // two Dones on each other's call.
 func (c *conn) Cancel(call *Call) {
+	poison.Handoff()
 	c.send.mu.Lock()
 	c.recv.mu.Lock()
 	c.mu.Lock()

@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/poison"
 	"strake/proto/frame"
 )
 
@@ -14,8 +15,8 @@ const (
 	// largeReply is the mean size of expected payloads from which a read takes
 	// few bytes of the next reply into the buffer: they would have to be copied.
 	largeReply = 32 << 10
-	// readAhead is how many it takes then: a header and 1 MiB's checksums.
-	readAhead = 2 << 10
+	// readAhead is how many it takes then: a header and 1 MiB's block sums.
+	readAhead = 4 << 10
 )
 
 // buffers are shared by all connections, so that an idle one holds none.
@@ -73,6 +74,7 @@ func (c *conn) readFrame() error {
 	}
 	f := r.flight
 	r.flight = nil
+	poison.Handoff()
 	c.finish(f, &r.reply)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"strake/internal/layout"
+	"strake/internal/poison"
 	"strake/internal/spare"
 )
 
@@ -59,11 +60,13 @@ func (b *Buffer) Retain() *Buffer {
 
 // Release drops a reference.
 func (b *Buffer) Release() {
-	switch {
-	case b.refs.Add(-1) > 0 || b.home == nil:
-	case b.class < smallBuffers:
+	if b.refs.Add(-1) > 0 || b.home == nil {
+		return
+	}
+	poison.Released(b.Bytes)
+	if b.class < smallBuffers {
 		b.home.small[b.class].Put(b)
-	default:
+	} else {
 		b.home.large[b.class].Put(b)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"strake/chunkd/format"
+	"strake/internal/poison"
 	"strake/proto/frame"
 )
 
@@ -57,6 +58,7 @@ func (p *Pool) Get(n int64) *Record {
 
 // Put takes back a record that is no longer in use.
 func (p *Pool) Put(r *Record) {
+	poison.Released(r.Bytes)
 	*r = Record{Bytes: r.Bytes}
 	class, _ := classOf(int64(cap(r.Bytes)))
 	p.classes[class].Put(r)

@@ -3,6 +3,7 @@ package datafile
 import (
 	"strake/chunkd/store/internal/device"
 	"strake/internal/layout"
+	"strake/internal/poison"
 	"strake/internal/spare"
 	"strake/internal/vfs"
 )
@@ -63,6 +64,7 @@ func (w *RunWriter) Flush() (err error) {
 		return nil
 	}
 	w.queue.Turn(len(w.buf), func() { err = vfs.WriteScattered(w.file.File, w.runs) })
+	poison.Released(w.buf)
 	w.bufs.Put(w.buf[:0])
 	w.buf, w.room, w.runs = nil, 0, w.runs[:0]
 	return err
