@@ -24,7 +24,7 @@
 //	60  4  CRC32C of the 60 bytes before and of meta
 //
 // The payload has no checksum here: blocks are checked by the CRCs in their
-// stripe headers, stripe headers by their own.
+// stripe headers and by their hashes (see Request.Sums), stripe headers by their own CRC.
 //
 // A receiver that finds a bad magic, version, length or checksum closes the
 // connection: after such an error nothing on it can be trusted. Lengths are

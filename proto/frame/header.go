@@ -71,13 +71,18 @@ const KnownFlags = Durable | Recovery | NoCRCs | Headers
 
 const replyBit = 0x80
 
-// Flags of a reply: Reading, Limited, Throttled and Quick.
+// Flags of a reply: Reading, Limited, Throttled, Quick and Sums.
 const (
 	readingFlag   = 1
 	limitedFlag   = 2
 	throttledFlag = 4
 	quickFlag     = 8
+	sumsFlag      = 16
 )
+
+// sumsMark in the upper half of a request's acked field stands for Request.Sums; the lower half is
+// then Request.Digest. Older servers refuse unknown flags but ignore that field, and no seq is so high.
+const sumsMark = 1 << 31
 
 // Request is the header of a request.
 type Request struct {
@@ -95,6 +100,11 @@ type Request struct {
 	Late     uint16        // replies on this connection that missed their Objective, since the previous request
 	Meta     int           // bytes that follow the header
 	Payload  int           // bytes that follow meta
+
+	// Sums on a Read asks for each block's hash and tag besides its CRC. On an Append it says that
+	// Digest is the digest of the unit's block hashes. Either way it is sent in place of Acked.
+	Sums   bool
+	Digest uint32
 }
 
 // Reply is the header of a reply.
@@ -112,6 +122,7 @@ type Reply struct {
 	Throttled   bool   // and it does, or did in the last second
 	DSCP        uint8  // how the server marks the connection's packets, and the client should too
 	Quick       bool   // a class with a latency target uses the device
+	Sums        bool   // the meta ends with the block sums that the request asked for
 	// Objective is the enforced objective that the request has met at the server, or 0. The client counts the
 	// reply in Request.Late if it took longer by its own clock.
 	Objective time.Duration
@@ -129,6 +140,9 @@ func (r *Request) Encode(b, meta []byte) {
 	le.PutUint16(b[14:], r.Late)
 	le.PutUint64(b[24:], uint64(r.Epoch))
 	le.PutUint64(b[32:], uint64(r.Acked))
+	if r.Sums {
+		le.PutUint64(b[32:], sumsMark<<32|uint64(r.Digest))
+	}
 	le.PutUint64(b[40:], uint64(r.Flushed))
 	le.PutUint32(b[48:], uint32(r.Tenant))
 	le.PutUint32(b[52:], uint32(r.Token))
@@ -155,6 +169,9 @@ func (r *Reply) Encode(b, meta []byte) {
 	if r.Throttled {
 		b[13] |= throttledFlag
 	}
+	if r.Sums {
+		b[13] |= sumsFlag
+	}
 	le.PutUint16(b[14:], uint16(r.Status))
 	le.PutUint64(b[24:], uint64(r.Incarnation))
 	le.PutUint32(b[32:], micros(r.Queue))
@@ -177,13 +194,17 @@ func DecodeRequest(b []byte) (Request, error) {
 		return Request{}, errs.New(errs.Corrupt, "decode frame", "kind %#x is no request", kind)
 	}
 	le := binary.LittleEndian
-	return Request{
+	r := Request{
 		Kind: Kind(kind), Class: layout.Class(b[12]), Flags: Flags(b[13]), Late: le.Uint16(b[14:]), ID: le.Uint64(b[16:]),
 		Epoch: layout.Epoch(le.Uint64(b[24:])), Acked: layout.Seq(le.Uint64(b[32:])), Flushed: layout.Seq(le.Uint64(b[40:])),
 		Tenant: layout.TenantID(le.Uint32(b[48:])), Token: layout.TokenHandle(le.Uint32(b[52:])),
 		Deadline: time.Duration(le.Uint32(b[56:])) * time.Microsecond,
 		Meta:     int(le.Uint32(b[4:])), Payload: int(le.Uint32(b[8:])),
-	}, nil
+	}
+	if le.Uint32(b[36:]) == sumsMark {
+		r.Sums, r.Digest, r.Acked = true, le.Uint32(b[32:]), 0
+	}
+	return r, nil
 }
 
 // DecodeReply reads a reply's header from b[:HeaderLen]. The checksum is
@@ -206,7 +227,7 @@ func DecodeReply(b []byte) (Reply, error) {
 		Objective:   time.Duration(le.Uint32(b[48:])) * time.Microsecond,
 		Generation:  layout.Generation(le.Uint32(b[40:])), Load: le.Uint32(b[44:]),
 		Reading: b[13]&readingFlag != 0, Limited: b[13]&limitedFlag != 0, Throttled: b[13]&throttledFlag != 0, Quick: b[13]&quickFlag != 0,
-		Meta: int(le.Uint32(b[4:])), Payload: int(le.Uint32(b[8:])),
+		Sums: b[13]&sumsFlag != 0, Meta: int(le.Uint32(b[4:])), Payload: int(le.Uint32(b[8:])),
 	}, nil
 }
 

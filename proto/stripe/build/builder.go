@@ -3,6 +3,7 @@ package build
 import (
 	"sync"
 
+	"strake/internal/blocksum"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -21,15 +22,17 @@ var zeros [64 << 10]byte
 type Builder struct {
 	Yield *yield.Yielder // is told after each column; may be set before the first Build
 
-	coders  *erasure.Set
-	zeroCRC uint32
-	units   sync.Pool // *Units
-	parity  spare.Bytes
+	coders   *erasure.Set
+	zeroCRC  uint32
+	zeroHash uint32
+	units    sync.Pool // *Units
+	parity   spare.Bytes
 }
 
 // New makes a builder.
 func New(coders *erasure.Set) *Builder {
-	return &Builder{coders: coders, zeroCRC: stripe.BlockCRC(zeros[:layout.BlockSize])}
+	block := zeros[:layout.BlockSize]
+	return &Builder{coders: coders, zeroCRC: stripe.BlockCRC(block), zeroHash: blocksum.Hash(block)}
 }
 
 // Build makes the units of a stripe from its payload: h.Blocks blocks in pieces

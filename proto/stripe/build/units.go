@@ -3,6 +3,7 @@ package build
 import (
 	"bytes"
 
+	"strake/internal/blocksum"
 	"strake/internal/erasure"
 	"strake/internal/layout"
 	"strake/internal/planted"
@@ -12,6 +13,9 @@ import (
 
 // Units are the units of one stripe as lists of slices.
 type Units struct {
+	// Hashes has the hash of each block of each participant's unit, by shard.
+	Hashes [layout.MaxShards][]uint32
+
 	builder *Builder
 	pieces  [layout.MaxShards][][]byte // by shard; empty for one that takes no part
 	padding int                        // pieces at the end of the last data unit that are zeros
@@ -26,7 +30,7 @@ func (u *Units) Of(s layout.ShardIndex) [][]byte { return u.pieces[s] }
 func (u *Units) Release() {
 	for s := range u.pieces {
 		clear(u.pieces[s])
-		u.pieces[s] = u.pieces[s][:0]
+		u.pieces[s], u.Hashes[s] = u.pieces[s][:0], u.Hashes[s][:0]
 	}
 	if u.parity != nil {
 		u.builder.parity.Put(u.parity)
@@ -108,7 +112,7 @@ func (u *Units) encode(h *stripe.Header, coder *erasure.Coder) error {
 	return nil
 }
 
-// sum sets the checksums of a column that begins at offset from of each unit.
+// sum sets the checksums and hashes of a column that begins at offset from of each unit.
 func (u *Units) sum(h *stripe.Header, units *[layout.MaxShards][]byte, from int) {
 	rank, n := 0, int(h.Shape.UnitBlocks())
 	column := len(units[h.Geometry.K]) / layout.BlockSize
@@ -117,10 +121,12 @@ func (u *Units) sum(h *stripe.Header, units *[layout.MaxShards][]byte, from int)
 		at := rank*n + from/layout.BlockSize
 		crcs := h.CRCs[at : at+column]
 		for i := range crcs {
-			crcs[i] = u.builder.zeroCRC
+			hash, crc := u.builder.zeroHash, u.builder.zeroCRC
 			if units[s] != nil {
-				crcs[i] = stripe.BlockCRC(units[s][i*layout.BlockSize : (i+1)*layout.BlockSize])
+				block := units[s][i*layout.BlockSize : (i+1)*layout.BlockSize]
+				hash, crc = blocksum.Hash(block), stripe.BlockCRC(block)
 			}
+			crcs[i], u.Hashes[s] = crc, append(u.Hashes[s], hash)
 		}
 		rank++
 	}
