@@ -31,6 +31,11 @@ const (
 	RefusedWhileReclaiming      // a write fails for lack of space while other volumes' garbage can be collected
 	SnapshotsKeepGarbage        // segments that snapshots hold are never compacted
 	FreedUnderAClone            // a compaction frees segments before the clones have caught up
+	WrongExtent                 // the extent map names a neighbouring place; this and the next four must be caught by the product itself
+	ShiftedReply                // a reply has the blocks and sums of the place before
+	StaleReadBuffer             // a part of a reply's buffer holds another block
+	StaleWriteBuffer            // a unit's buffer is reused between its encoding and its append
+	MisdirectedWrite            // a block is also written over its neighbour
 	CommitBeforeFlush           // a node commits extents that it has not flushed; this and all below are in file systems
 	ReplyBeforeLog              // a name server answers a change before it is in the log
 	RetryDoneTwice              // a name server forgets its replies
@@ -50,6 +55,7 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"map root before flush", "barrier answered before flush", "freed while reachable", "an open snapshot freed", "relocation over a newer write",
 	"sync covers later appends", "log freed before the data file is synced", "half-covered segment not replayed", "only the first rot is decoded",
 	"refused while space is reclaimed", "snapshots keep garbage", "freed under a clone",
+	"wrong extent", "shifted reply", "stale read buffer", "stale write buffer", "misdirected write",
 	"file committed before its flush", "name change answered before its log", "name change done twice", "open file freed", "file of a snapshot freed",
 	"replaced name server answers", "lock granted twice", "lost lock ignored", "unlock before commit", "turn on old content"}
 
@@ -58,6 +64,9 @@ func (b Bug) String() string { return names[b] }
 
 // InFileSystem reports whether only a seed with a file system can find it.
 func (b Bug) InFileSystem() bool { return b >= CommitBeforeFlush }
+
+// GivesWrongBlock reports whether the product's own checks must catch it, whatever the data.
+func (b Bug) GivesWrongBlock() bool { return b >= WrongExtent && b <= MisdirectedWrite }
 
 // All lists the bugs.
 func All() (list []Bug) {

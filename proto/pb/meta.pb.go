@@ -8771,6 +8771,7 @@ type ShardReport struct {
 	Kind          uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"` // an errs.Kind: corrupt, not-here, unavailable, deadline
 	Offset        uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	Detail        string                 `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
+	Mismatch      string                 `protobuf:"bytes,5,opt,name=mismatch,proto3" json:"mismatch,omitempty"` // the cause of a wrong block; such a report has no kind, and is only counted and logged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8829,6 +8830,13 @@ func (x *ShardReport) GetOffset() uint64 {
 func (x *ShardReport) GetDetail() string {
 	if x != nil {
 		return x.Detail
+	}
+	return ""
+}
+
+func (x *ShardReport) GetMismatch() string {
+	if x != nil {
+		return x.Mismatch
 	}
 	return ""
 }
@@ -12504,12 +12512,13 @@ const file_meta_proto_rawDesc = "" +
 	"\aservers\x18\x03 \x03(\v2\x18.strake.v1.ServerAddressR\aservers\x12#\n" +
 	"\rorigin_volume\x18\x04 \x01(\x04R\foriginVolume\x12\x1d\n" +
 	"\n" +
-	"origin_seq\x18\x05 \x01(\x04R\toriginSeq\"|\n" +
+	"origin_seq\x18\x05 \x01(\x04R\toriginSeq\"\x98\x01\n" +
 	"\vShardReport\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail\"r\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x1a\n" +
+	"\bmismatch\x18\x05 \x01(\tR\bmismatch\"r\n" +
 	"\fDeviceReport\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\atook_ns\x18\x02 \x01(\x04R\x06tookNs\x12\x1b\n" +
