@@ -81,6 +81,10 @@ var codecs = []struct {
 		s, err := DecodeSuperblock(b)
 		return s.AppendTo(nil), err
 	}},
+	{"superblock-v2", func() []byte { s := sampleSuperblock(); s.BlockHashes = true; return s.AppendTo(nil) }, func(b []byte) ([]byte, error) {
+		s, err := DecodeSuperblock(b)
+		return s.AppendTo(nil), err
+	}},
 	{"shard-v1", func() []byte { s := sampleShard(); return s.AppendTo(nil) }, func(b []byte) ([]byte, error) {
 		s, err := DecodeShard(b)
 		return s.AppendTo(nil), err
@@ -239,7 +243,7 @@ func TestASuperblockOfAnotherVersionIsNeverPassedOver(t *testing.T) {
 	old, next := sampleSuperblock(), sampleSuperblock()
 	old.Write--
 	newer := next.AppendTo(nil)
-	newer[8]++
+	newer[8] = SuperblockVersion + 1
 	sum := crc32.Checksum(newer[:SuperblockLen-4], stripe.Castagnoli)
 	binary.LittleEndian.PutUint32(newer[SuperblockLen-4:], sum)
 	for _, at := range []int{0, SlotDistance} {

@@ -23,7 +23,8 @@ import (
 //
 // A stripe's value is the header as it came from the writer: it has its own
 // checksum and names its shard, offset and seq. The unit's bytes are in the
-// shard's data file at the same offset, durable before the record was written.
+// shard's data file at the same offset, durable before the record was written. Block
+// hashes may follow the header; see record.go in the store's package index.
 const (
 	KindShard     = 's'
 	KindStripe    = 'r'

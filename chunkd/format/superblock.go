@@ -9,10 +9,10 @@ import (
 	"strake/proto/stripe"
 )
 
-// The superblock tells whose a device is. Version 1, little-endian, frozen:
+// The superblock tells whose a device is. Versions 1 and 2, little-endian, frozen:
 //
 //	  0  8  magic "SKDEV1\0\0"
-//	  8  4  version (1)
+//	  8  4  version: 1, or 2 if stripe records may have block hashes
 //	 12  4  zero
 //	 16  8  cell
 //	 24 16  server UUID
@@ -35,7 +35,8 @@ const (
 	// SuperblockFileLen is the length of the file of both slots.
 	SuperblockFileLen = SlotDistance + SuperblockLen
 
-	superblockVersion = 1
+	superblockVersion = 2
+	unhashedVersion   = 1
 	superblockUsed    = 96
 )
 
@@ -50,13 +51,18 @@ type Superblock struct {
 	Incarnation layout.Incarnation
 	Write       uint64
 	LogKey      [16]byte
+	BlockHashes bool // stripe records may have block hashes, so older programs must refuse the device
 }
 
 // AppendTo appends one encoded slot to b.
 func (s *Superblock) AppendTo(b []byte) []byte {
 	le, at := binary.LittleEndian, len(b)
 	b = append(b, superblockMagic[:]...)
-	b = le.AppendUint64(b, superblockVersion)
+	version := uint64(unhashedVersion)
+	if s.BlockHashes {
+		version = superblockVersion
+	}
+	b = le.AppendUint64(b, version)
 	b = le.AppendUint64(b, uint64(s.Cell))
 	b = append(b, s.Server[:]...)
 	b = append(b, s.UUID[:]...)
@@ -79,7 +85,7 @@ func DecodeSuperblock(b []byte) (Superblock, error) {
 		return Superblock{}, errs.New(errs.Corrupt, op, "no superblock")
 	case crc32.Checksum(b[:SuperblockLen-4], stripe.Castagnoli) != le.Uint32(b[SuperblockLen-4:]):
 		return Superblock{}, errs.New(errs.Corrupt, op, "checksum differs")
-	case le.Uint32(b[8:]) != superblockVersion:
+	case le.Uint32(b[8:]) != superblockVersion && le.Uint32(b[8:]) != unhashedVersion:
 		return Superblock{}, errs.New(errs.Version, op, "version %d, this program reads %d", le.Uint32(b[8:]), superblockVersion)
 	case !zero(b[12:16]) || !zero(b[superblockUsed:SuperblockLen-4]):
 		return Superblock{}, errs.New(errs.Corrupt, op, "reserved bytes are set")
@@ -87,7 +93,7 @@ func DecodeSuperblock(b []byte) (Superblock, error) {
 	return Superblock{
 		Cell: layout.CellID(le.Uint64(b[16:])), Server: layout.UUID(b[24:40]), UUID: layout.UUID(b[40:56]),
 		Device: layout.DeviceID(le.Uint64(b[56:])), Incarnation: layout.Incarnation(le.Uint64(b[64:])),
-		Write: le.Uint64(b[72:]), LogKey: [16]byte(b[80:96]),
+		Write: le.Uint64(b[72:]), LogKey: [16]byte(b[80:96]), BlockHashes: le.Uint32(b[8:]) == superblockVersion,
 	}, nil
 }
 

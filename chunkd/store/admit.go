@@ -137,7 +137,7 @@ func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *shardtable.Entr
 			return false, err
 		}
 		if v.Offset == e.Offset && v.Seq == e.Seq {
-			return sameBytes(it.Value(), header)
+			return sameBytes(v.Header, header)
 		}
 		if !inOrder(e.Offset, e.End(), e.Seq, v.Offset, v.Seq) {
 			return false, misplaced(e)
@@ -155,8 +155,8 @@ func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *shardtable.Entr
 	return false, nil
 }
 
-// sameHeader returns Conflict unless header equals the entry's. Headers contain the block
-// checksums, so equal headers imply equal units.
+// sameHeader returns Conflict unless header equals the entry's. A header names its epoch and seq, which
+// a writer gives to only one stripe, so an equal header means a retry.
 func (s *Store) sameHeader(e *shardtable.Entry, header []byte) error {
 	if e.InMemory() {
 		_, err := sameBytes(e.HeaderBytes(), header)

@@ -2,13 +2,17 @@ package store
 
 import (
 	"bytes"
+	"slices"
 
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
+	"strake/internal/planted"
 	"strake/proto/stripe"
 )
 
@@ -34,6 +38,9 @@ func (s *Store) append(a *Append) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkPayload(a, h); err != nil {
+		return err
+	}
 	sh, err := s.table.Pin(a.Ref)
 	if err != nil {
 		return err
@@ -57,8 +64,8 @@ func (s *Store) append(a *Append) error {
 	return err
 }
 
-// checkHeader does the checks that need no shard state: the header is valid, the payload matches
-// it, and both belong to this cell and to the request's shard and epoch.
+// checkHeader does the checks that need no shard state: the header is valid, fits the payload's
+// length, and belongs to this cell and to the request's shard and epoch.
 func (s *Store) checkHeader(a *Append) (*stripe.Header, error) {
 	h, n, err := stripe.Decode(a.Header)
 	if err != nil {
@@ -76,15 +83,36 @@ func (s *Store) checkHeader(a *Append) (*stripe.Header, error) {
 		return nil, errs.New(errs.InvalidArgument, "", "the header is of epoch %d, the append of %d", h.Epoch, a.Epoch)
 	case len(a.Sums) > 0 && len(a.Sums) != len(a.Payload)/layout.BlockSize:
 		return nil, errs.New(errs.InvalidArgument, "", "%d checksums for %d bytes", len(a.Sums), len(a.Payload))
+	case len(a.Hashes) > 0 && len(a.Hashes) != len(a.Payload)/layout.BlockSize:
+		return nil, errs.New(errs.InvalidArgument, "", "%d hashes for %d bytes", len(a.Hashes), len(a.Payload))
 	case len(a.Payload) != int(h.Shape.Unit):
 		return nil, errs.New(errs.Corrupt, "", "payload of %d bytes, the header says %d", len(a.Payload), h.Shape.Unit)
 	}
+	return h, nil
+}
+
+// checkPayload checks that the unit arrived as the writer encoded it. It replaces a.Hashes with
+// hashes that the store may keep.
+func (s *Store) checkPayload(a *Append, h *stripe.Header) error {
+	refuse := func(block int, err error) error {
+		at := blocksum.Place{ShardKey: a.Ref.ShardKey, Offset: h.Offset}.Plus(block)
+		mismatch.Found.Record(s.logger, mismatch.Event{Cause: mismatch.Transient, At: at, Detail: "refused an append: " + err.Error()})
+		return err
+	}
 	for i, want := range h.UnitCRCs(h.Shard) {
 		if a.sum(i) != want {
-			return nil, errs.New(errs.Corrupt, "", "stripe %d: block %d of the payload: checksum differs", h.Seq, i)
+			return refuse(i, errs.New(errs.Corrupt, "", "stripe %d: block %d of the payload: checksum differs", h.Seq, i))
 		}
 	}
-	return h, nil
+	if len(a.Hashes) > 0 {
+		a.Hashes = slices.Clone(a.Hashes)
+	} else {
+		a.Hashes = blocksum.AppendHashes(make([]uint32, 0, h.Shape.UnitBlocks()), a.Payload)
+	}
+	if a.Digest != 0 && a.Digest != blocksum.Digest(a.Hashes) {
+		return refuse(0, errs.New(errs.Corrupt, "", "stripe %d: the payload does not have the writer's block hashes", h.Seq))
+	}
+	return nil
 }
 
 // sum is the checksum of a block of the payload.
@@ -106,7 +134,7 @@ func (s *Store) appendSmall(sh *shardtable.Shard, a *Append, h *stripe.Header, n
 	r.Ref = a.Ref
 	r.Head = format.LogHead{Key: a.Ref.ShardKey, Generation: a.Ref.Generation, Seq: h.Seq, Offset: h.Offset,
 		Header: uint32(len(a.Header)), Payload: h.Shape.Unit, HeaderCRC: format.LogSum(a.Header, a.Payload), Incarnation: s.Incarnation()}
-	e := shardtable.Entry{Offset: h.Offset, Seq: h.Seq, Unit: h.Shape.Unit, HeaderLen: uint32(len(a.Header)), State: shardtable.Written, Record: r}
+	e := shardtable.Entry{Offset: h.Offset, Seq: h.Seq, Unit: h.Shape.Unit, HeaderLen: uint32(len(a.Header)), State: shardtable.Written, Record: r, Hashes: a.Hashes}
 	repeat, err := s.admit(sh, a, h, e)
 	if repeat || err != nil {
 		s.pool.Put(r)
@@ -123,7 +151,8 @@ func (s *Store) appendLarge(sh *shardtable.Shard, a *Append, h *stripe.Header) e
 		return err
 	}
 	defer s.files.Release(file)
-	e := shardtable.Entry{Offset: h.Offset, Seq: h.Seq, Unit: h.Shape.Unit, HeaderLen: uint32(len(a.Header)), State: shardtable.Writing, Large: bytes.Clone(a.Header)}
+	e := shardtable.Entry{Offset: h.Offset, Seq: h.Seq, Unit: h.Shape.Unit, HeaderLen: uint32(len(a.Header)), State: shardtable.Writing,
+		Large: bytes.Clone(a.Header), Hashes: a.Hashes}
 	repeat, err := s.admit(sh, a, h, e)
 	if repeat || err != nil {
 		return err
@@ -131,6 +160,9 @@ func (s *Store) appendLarge(sh *shardtable.Shard, a *Append, h *stripe.Header) e
 	r := s.table.Row(sh.Slot)
 	if err = file.Extend(int64(r.LengthBytes())); err == nil {
 		err = datafile.WriteUnit(file, a.Payload, int64(h.Offset), a.Turns)
+	}
+	if planted.Is(planted.MisdirectedWrite) && err == nil && h.Shard == 0 && h.Shape.UnitBlocks() > 1 {
+		err = datafile.WriteUnit(file, a.Payload[:layout.BlockSize], int64(h.Offset)+layout.BlockSize, nil)
 	}
 	if err != nil {
 		// No stripe covers a partly written unit, so its range must read as zeros (I8).

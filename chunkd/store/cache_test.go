@@ -25,7 +25,7 @@ func TestOneLookAtAHeaderCachesTheChecksumsOfItsWholeUnit(t *testing.T) {
 		span := frame.ReadRange{Offset: layout.ShardOffset(index) * crccache.SpanBytes, Length: crccache.SpanBytes}
 		if crcs, got := s.reader.Checksums.Append(nil, row.Version, span); got != want {
 			t.Errorf("span %d cached: %v, want %v", index, got, want)
-		} else if got && crcs[0] != crcOf(list[1].Payload[index*crccache.SpanBytes-first:]) {
+		} else if got && crcs[0].CRC != crcOf(list[1].Payload[index*crccache.SpanBytes-first:]) {
 			t.Errorf("span %d has other blocks' checksums", index)
 		}
 	}

@@ -69,14 +69,14 @@ func (s *Store) checkShard(i shardtable.Slot, r *shardtable.Row) error {
 // checkList checks that a shard's stripe records are valid, accounted for (I7) and in order (I4).
 func (s *Store) checkList(i shardtable.Slot, r *shardtable.Row) (list []shardtable.Entry, err error) {
 	var blocks, stripes uint32
-	err = s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
-		v, err := index.CheckRecord(r.Key(), offset, seq, header)
+	err = s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, value []byte) error {
+		v, err := index.CheckRecord(r.Key(), offset, seq, value)
 		if err != nil {
 			return err
 		}
 		stripes++
 		blocks += v.Unit / layout.BlockSize
-		list = append(list, shardtable.Entry{Offset: offset, Seq: seq, Unit: v.Unit, Large: slices.Clone(header)})
+		list = append(list, shardtable.Entry{Offset: offset, Seq: seq, Unit: v.Unit, Large: slices.Clone(value)})
 		return nil
 	})
 	if err == nil && (blocks != r.Stored || stripes != r.Stripes) {
@@ -136,7 +136,7 @@ func (s *Store) checkUnit(file *datafile.File, e *shardtable.Entry, r *shardtabl
 	if e.Record != nil {
 		return nil
 	}
-	v, err := format.ParseView(e.Large)
+	v, err := index.DecodeRecord(e.Large)
 	if err == nil {
 		_, err = readVerified(file, &v, nil)
 	}

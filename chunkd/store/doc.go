@@ -3,8 +3,8 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// The store knows nothing of volume owners, tokens, classes or the network. It does not verify the
-// data that it reads for a client (the client does), and does not start repairs.
+// The store knows nothing of volume owners, tokens, classes or the network. It gives readers the
+// sums with which they verify its blocks (see internal/blocksum), and does not start repairs.
 //
 // This package holds the operations. Its parts are under internal: device (access to the disk),
 // index, applog (the log of small appends), datafile, crccache, shardtable and shardread.
@@ -49,6 +49,8 @@
 //	I10 After the first failed fsync, log write or index operation, all calls return Unavailable.
 //	I11 A data file gets only direct I/O, if its file system supports that. Linux can fail the
 //	    sync of a healthy device if buffered and direct writes are mixed.
+//	I12 A stripe record has block hashes only if the superblock durably says so, and that happens only
+//	    when Options.BlockHashes permits it. Until then an older program can open the device.
 //
 // # Concurrency
 //

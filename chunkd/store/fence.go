@@ -8,8 +8,10 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 	"strake/internal/planted"
 	"strake/internal/vfs"
 	"strake/proto/frame"
@@ -135,12 +137,12 @@ func (s *Store) listFenced(sh *shardtable.Shard) (list []Fenced, err error) {
 	}
 	defer s.files.Release(file)
 	var unit []byte
-	err = s.index.StripesOf(sh.Ref.ShardKey, func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
+	err = s.index.StripesOf(sh.Ref.ShardKey, func(offset layout.ShardOffset, seq layout.Seq, value []byte) error {
 		f := Fenced{Seq: seq}
-		v, err := index.CheckRecord(sh.Ref.ShardKey, offset, seq, header)
+		v, err := index.CheckRecord(sh.Ref.ShardKey, offset, seq, value)
 		if err == nil {
-			f.Header = append([]byte(nil), header...)
-			unit, err = readVerified(file, &v, unit)
+			f.Header = append([]byte(nil), v.Header...)
+			unit, err = s.readFenced(file, &v, unit)
 		}
 		if errs.KindOf(err) == errs.Version {
 			return err
@@ -158,8 +160,23 @@ func (s *Store) listFenced(sh *shardtable.Shard) (list []Fenced, err error) {
 	return s.addDoubts(sh, list)
 }
 
+// readFenced is readVerified that reads a wrong unit once more, and records the mismatch.
+func (s *Store) readFenced(file *datafile.File, v *index.Record, b []byte) ([]byte, error) {
+	b, first := readVerified(file, v, b)
+	if errs.KindOf(first) != errs.Corrupt {
+		return b, first
+	}
+	b, err := readVerified(file, v, b)
+	event := mismatch.Event{Cause: mismatch.Stored, At: blocksum.Place{ShardKey: v.Key(), Offset: v.Offset}, Detail: "fence: " + first.Error()}
+	if err == nil {
+		event.Cause = mismatch.Transient
+	}
+	mismatch.Found.Record(s.logger, event)
+	return b, err
+}
+
 // readVerified reads a unit into b, grown as needed, and checks it.
-func readVerified(file *datafile.File, v *format.View, b []byte) ([]byte, error) {
+func readVerified(file *datafile.File, v *index.Record, b []byte) ([]byte, error) {
 	if cap(b) < int(v.Unit) {
 		b = vfs.AlignedBytes(int(v.Unit))
 	}

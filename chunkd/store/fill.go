@@ -26,6 +26,9 @@ type Unit struct {
 	// Holes are blocks of Payload, ascending, that could not be decoded. They are neither
 	// checked nor written: what the file has there stays, and fails its checksum when read.
 	Holes []int
+	// Hashes are the hashes of the unit's blocks, for Record. If it is nil, or an element is 0, the
+	// stored hash stays.
+	Hashes []uint32
 }
 
 // Fill writes units of sealed stripes to the data file of a shard that is being rebuilt or repaired.
@@ -43,8 +46,8 @@ func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
 }
 
 // Record makes the units of any number of Fill calls durable. It syncs the data file and then
-// commits their records in one synced batch (I1). It needs only their headers, and skips records
-// that are unchanged. It returns the same errors as Fill.
+// commits their records in one synced batch (I1). It needs only their headers and hashes, and skips
+// records that are unchanged. It returns the same errors as Fill.
 func (s *Store) Record(ref frame.ShardRef, units []Unit) error {
 	err := s.withCheckedUnits(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
 		if err := file.Sync(); err != nil {
@@ -94,7 +97,7 @@ func (s *Store) withExclusive(ref frame.ShardRef, do func(sh *shardtable.Shard) 
 	}
 	defer s.wakeMover()
 	defer sh.LeaveExclusive()
-	defer s.table.Renew(sh.Slot)
+	defer s.table.Revise(sh.Slot)()
 	if err := s.ensureFile(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}); err != nil {
 		return err
 	}
@@ -134,6 +137,8 @@ func validateUnit(r *format.Shard, u *Unit) (format.View, error) {
 		return v, errs.New(errs.Corrupt, "", "stripe %d is of shard %v, volume %d", v.Seq, v.Key(), v.Volume)
 	case v.End() > r.Length:
 		return v, errs.New(errs.OutOfRange, "", "stripe %d ends at %d, the shard at %d", v.Seq, v.End(), r.Length)
+	case u.Hashes != nil && len(u.Hashes) != int(v.Unit/layout.BlockSize):
+		return v, errs.New(errs.InvalidArgument, "", "stripe %d has %d hashes for %d bytes", v.Seq, len(u.Hashes), v.Unit)
 	case u.Payload == nil:
 		return v, nil
 	}
@@ -170,14 +175,18 @@ func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.Vi
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}
-		if had && bytes.Equal(old, units[i].Header) && !s.table.Row(sh.Slot).Doubts {
+		value, err := s.recordOf(units[i].Header, mergeHashes(&units[i], old))
+		if err != nil {
+			return errors.Join(err, b.Close())
+		}
+		if had && bytes.Equal(old, value) && !s.table.Row(sh.Slot).Doubts {
 			continue
 		}
 		changed = true
 		if !had {
 			blocks, stripes = blocks+v.Unit/layout.BlockSize, stripes+1
 		}
-		err = errors.Join(b.Set(key, units[i].Header, nil), b.Delete(format.AppendStripeKey(nil, format.KindDoubt, k, v.Offset, v.Seq), nil))
+		err = errors.Join(b.Set(key, value, nil), b.Delete(format.AppendStripeKey(nil, format.KindDoubt, k, v.Offset, v.Seq), nil))
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}

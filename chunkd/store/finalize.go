@@ -120,7 +120,7 @@ func (s *Store) saveState(sh *shardtable.Shard, rec *format.Shard) error {
 // computeSeal computes the seal of the shard's stripes up to seq last. beyond is the key of the
 // first later stripe, or nil if there is none.
 func (s *Store) computeSeal(key layout.ShardKey, last layout.Seq) (own stripe.ShardSeal, stored int64, beyond []byte, err error) {
-	err = s.index.StripesOf(key, func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
+	err = s.index.StripesOf(key, func(offset layout.ShardOffset, seq layout.Seq, value []byte) error {
 		if beyond != nil {
 			return nil
 		}
@@ -128,10 +128,11 @@ func (s *Store) computeSeal(key layout.ShardKey, last layout.Seq) (own stripe.Sh
 			beyond = format.AppendStripeKey(nil, format.KindStripe, key, offset, seq)
 			return nil
 		}
-		if _, err := index.CheckRecord(key, offset, seq, header); err != nil {
+		r, err := index.CheckRecord(key, offset, seq, value)
+		if err != nil {
 			return err
 		}
-		h, _, err := stripe.Decode(header)
+		h, _, err := stripe.Decode(r.Header)
 		if err != nil {
 			return err
 		}

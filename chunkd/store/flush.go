@@ -57,7 +57,7 @@ func (s *Store) flushEntries(sh *shardtable.Shard, file *datafile.File, b *pebbl
 		if err := w.Add(int64(e.Offset), payload); err != nil {
 			return nil, err
 		}
-		if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, sh.Ref.ShardKey, e.Offset, e.Seq), header, nil); err != nil {
+		if err := s.putEntry(b, sh.Ref.ShardKey, e, header, payload); err != nil {
 			return nil, err
 		}
 	}

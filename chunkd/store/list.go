@@ -67,7 +67,7 @@ func (l *lister) run() error {
 func (l *lister) merge(it index.Iterator, length layout.ShardOffset) error {
 	ok, err := index.SeekSeq(it, l.ref.ShardKey, length, l.from)
 	for more := true; more && err == nil; {
-		var v format.View
+		var v index.Record
 		if ok {
 			if v, err = index.RecordView(it); err != nil {
 				return err
@@ -77,7 +77,7 @@ func (l *lister) merge(it index.Iterator, length layout.ShardOffset) error {
 		case len(l.logged) > 0 && (!ok || l.logged[0].Seq <= v.Seq):
 			ok, more, err = l.fromLog(ok, &v, it)
 		case ok:
-			more = l.add(v.Seq, it.Value())
+			more = l.add(v.Seq, v.Header)
 			ok = it.Next()
 		default:
 			return nil
@@ -88,7 +88,7 @@ func (l *lister) merge(it index.Iterator, length layout.ShardOffset) error {
 
 // fromLog adds the next logged stripe. If the stripe has moved, fromLog does a fresh index lookup,
 // because its record may be newer than the iterator.
-func (l *lister) fromLog(ok bool, v *format.View, it index.Iterator) (stillOK, more bool, err error) {
+func (l *lister) fromLog(ok bool, v *index.Record, it index.Iterator) (stillOK, more bool, err error) {
 	e := &l.logged[0]
 	if ok && e.Seq == v.Seq {
 		ok = it.Next() // in both
@@ -109,15 +109,15 @@ func (l *lister) fromLog(ok bool, v *format.View, it index.Iterator) (stillOK, m
 }
 
 func (s *Store) indexedHeader(key layout.ShardKey, e *shardtable.Entry) ([]byte, error) {
-	header, ok, err := s.index.Get(format.AppendStripeKey(nil, format.KindStripe, key, e.Offset, e.Seq))
+	value, ok, err := s.index.Get(format.AppendStripeKey(nil, format.KindStripe, key, e.Offset, e.Seq))
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
 		return nil, index.Doubtful(key, e.Seq)
 	}
-	_, err = index.CheckRecord(key, e.Offset, e.Seq, header)
-	return header, err
+	r, err := index.CheckRecord(key, e.Offset, e.Seq, value)
+	return r.Header, err
 }
 
 // add appends a header to the result. It returns false if the header does not fit.

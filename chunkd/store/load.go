@@ -51,9 +51,9 @@ func (s *Store) load() error {
 // it would make a durable write look as if it had never arrived.
 func (s *Store) count(r *shardtable.Row) error {
 	r.Stored, r.Stripes = 0, 0
-	err := s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
+	err := s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, value []byte) error {
 		r.Stripes++
-		v, err := index.CheckRecord(r.Key(), offset, seq, header)
+		v, err := index.CheckRecord(r.Key(), offset, seq, value)
 		if errs.KindOf(err) == errs.Version {
 			return errs.As(err, errs.Version, "read index").(*errs.Error).WithHint(applog.OtherBuild)
 		}
@@ -165,8 +165,8 @@ func (s *Store) clean(i shardtable.Slot, r *shardtable.Row) error {
 		return err
 	}
 	end := layout.ShardOffset(0)
-	err = s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
-		v, err := index.CheckRecord(r.Key(), offset, seq, header)
+	err = s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, value []byte) error {
+		v, err := index.CheckRecord(r.Key(), offset, seq, value)
 		if err != nil {
 			return errSkip // its unit's extent is unknown: leave the file alone
 		}

@@ -169,7 +169,7 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 		if err := w.Add(int64(e.Offset), payload); err != nil {
 			return err
 		}
-		if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, m.sh.Ref.ShardKey, e.Offset, e.Seq), header, nil); err != nil {
+		if err := s.putEntry(b, m.sh.Ref.ShardKey, e, header, payload); err != nil {
 			return err
 		}
 	}

@@ -27,8 +27,10 @@ const (
 	// BufferBytes is the memory that a store with default options takes besides its caches: small
 	// units in the log or waiting for it, and the index's memtables.
 	BufferBytes = defaultLogBytes*3/2 + index.MemTablesBytes
-	// DataPerChecksumByte is the data that one byte of HeaderCacheBytes covers.
-	DataPerChecksumByte = crccache.DataPerByte
+	// DataPerChecksumByte was the data that one byte of HeaderCacheBytes covered while it held only CRCs.
+	//
+	// Deprecated: The cache also holds hashes and tags, so one byte covers 315.
+	DataPerChecksumByte int64 = 819
 )
 
 const (

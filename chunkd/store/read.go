@@ -7,8 +7,9 @@ import (
 )
 
 // Read concatenates the ranges into dst and returns the number of bytes. It sees unsynced units. A
-// block that no stripe covers reads as zeros. Read does not verify checksums; the caller does. It
-// returns Corrupt for a unit that is known to be damaged.
+// block that no stripe covers reads as zeros. The caller verifies the CRCs. Read verifies the
+// hashes, and changes a wrong block so that it fails its CRC too. It returns
+// Corrupt for a unit that is known to be damaged.
 //
 // It bypasses the read cache and the page cache, so scrubs and rebuilds see what the device has. A
 // dst that is not aligned (vfs.AlignedBytes) costs a copy.
@@ -46,9 +47,9 @@ func (s *Store) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32)
 // The zero value is closed.
 type Source = shardread.Source
 
-// OpenSource opens src for reading the ranges. With checksums it also finds theirs, and lets src
-// use the read cache. It may wait for the device, to open the data file or to read the index. Its
-// errors are those of Read and CRCs.
+// OpenSource opens src for reading the ranges. It finds their sums, which the caller must check.
+// With checksums it caches those, and lets src use the read cache. It may wait for the device, to open
+// the data file or to read the index. Its errors are those of Read and CRCs.
 func (s *Store) OpenSource(src *Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error {
 	if err := s.reader.Open(src, ref, ranges, checksums); err != nil {
 		return device.WrapRead(err, "read shard %v", ref.ShardKey)

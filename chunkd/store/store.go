@@ -65,15 +65,21 @@ func (s *Store) SetDevice(id layout.DeviceID) error { return s.SetOwner(s.Superb
 // SetOwner is SetDevice that also records the device's server, which changes when the
 // drive is moved.
 func (s *Store) SetOwner(server layout.UUID, id layout.DeviceID) error {
+	err := s.changeSuperblock(func(sb *format.Superblock) { sb.Device, sb.Server = id, server })
+	return device.Wrap(err, "set device")
+}
+
+// changeSuperblock durably applies a change, unless the superblock already has it.
+func (s *Store) changeSuperblock(change func(*format.Superblock)) error {
 	s.superMu.Lock()
 	defer s.superMu.Unlock()
 	sb := s.Superblock()
-	if sb.Device == id && sb.Server == server {
+	change(&sb)
+	if sb == s.Superblock() {
 		return nil
 	}
-	sb.Device, sb.Server = id, server
 	if err := device.WriteSuperblock(s.data, sb); err != nil {
-		return device.Wrap(err, "set device")
+		return err
 	}
 	sb.Write++
 	s.super.Store(&sb)

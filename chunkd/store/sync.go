@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"strake/chunkd/format"
 	"strake/chunkd/store/internal/applog"
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
@@ -163,7 +162,7 @@ func (s *Store) indexFiled(work []shardtable.SyncWork) error {
 	for i := range work {
 		for j := range work[i].Filed {
 			e := &work[i].Filed[j]
-			if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, work[i].Sh.Ref.ShardKey, e.Offset, e.Seq), e.HeaderBytes(), nil); err != nil {
+			if err := s.putEntry(b, work[i].Sh.Ref.ShardKey, e, e.HeaderBytes(), nil); err != nil {
 				return err
 			}
 		}

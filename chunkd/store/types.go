@@ -28,6 +28,9 @@ type Options struct {
 	// FlushEarly reports whether to flush the drive's write cache after every few writes. Many drives serve no
 	// reads during a flush, which takes tens of milliseconds if the cache is full. It may be nil.
 	FlushEarly func() bool
+	// BlockHashes reports whether the store may begin to store block hashes, after which older
+	// programs refuse the device. It may be nil. A device that has hashes always stores them.
+	BlockHashes func() bool
 	// Registered is the incarnation that the cell has on record. Open chooses a higher one.
 	Registered layout.Incarnation
 	// OpenFiles is how many file descriptors the store should stay within, at least
@@ -79,7 +82,10 @@ type Append struct {
 	// Sums are the checksums of Payload's blocks. A caller can compute them cheaply on receipt,
 	// while the bytes are in the CPU cache. If Sums is nil, the store computes them. Either way
 	// they are compared with the header's.
-	Sums    []uint32
+	Sums []uint32
+	// Hashes are likewise the hashes of Payload's blocks. Unless Digest is 0, they must have that digest.
+	Hashes  []uint32
+	Digest  uint32
 	Turns   Turns // the device's scheduler, for a large unit; nil: it is written at once
 	Durable bool  // return only when the unit is durable
 }

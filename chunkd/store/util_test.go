@@ -19,7 +19,7 @@ const testCell = layout.CellID(0xce11)
 var (
 	testGeometry = layout.Geometry{K: 2, M: 1}
 	testID       = format.Superblock{Cell: testCell, Server: layout.UUID{1}, UUID: layout.UUID{2}, LogKey: [16]byte{3}}
-	testOptions  = Options{LogBytes: minLogBytes, SmallAppend: 8 << 10, HeaderCacheBytes: 64 << 10}
+	testOptions  = Options{LogBytes: minLogBytes, SmallAppend: 8 << 10, HeaderCacheBytes: 64 << 10, BlockHashes: func() bool { return true }}
 )
 
 func testRef(segment layout.SegmentID) frame.ShardRef {

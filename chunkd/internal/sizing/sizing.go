@@ -19,6 +19,9 @@ const (
 	leastPayloads, mostPayloads = 32 * mib, 256 * mib
 	// leastDefault is the smallest default for Memory.
 	leastDefault = 512 * mib
+	// dataPerChecksumByte is the data that one byte of the checksum cache covers: an entry for 64 KiB
+	// takes 208 bytes.
+	dataPerChecksumByte = 315
 	// dataPerIndexByte is the data for which the index cache gets one byte: enough for the index
 	// blocks of the index's tables, though not for the stripe headers.
 	dataPerIndexByte = 16 << 10
@@ -79,7 +82,7 @@ func divide(s Settings, usable int64, capacities []int64) (Plan, int64) {
 	for _, capacity := range capacities {
 		files := min(capacity/dataPerFile, share/64/fileBytes)
 		d := Device{
-			ChecksumCache: cmp.Or(s.ChecksumCache, max(leastCache, min(capacity/store.DataPerChecksumByte*5/4, share/4))),
+			ChecksumCache: cmp.Or(s.ChecksumCache, max(leastCache, min(capacity/dataPerChecksumByte*5/4, share/4))),
 			IndexCache:    cmp.Or(s.IndexCache, max(leastCache, min(capacity/dataPerIndexByte, share/32))),
 			OpenFiles:     store.MostFiles + fileDescriptors*int(files),
 		}

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"unsafe"
 
-	"strake/chunkd/format"
 	"strake/chunkd/internal/offheap"
 	"strake/chunkd/readcache"
+	"strake/internal/blocksum"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
@@ -24,11 +24,8 @@ type span struct {
 	version readcache.Version // 0: the span is free
 	index   uint32            // number of the first block, divided by SpanBlocks
 	used    bool              // CLOCK reference bit
-	crcs    [SpanBlocks]uint32
+	sums    [SpanBlocks]blocksum.Sum
 }
-
-// DataPerByte is how many bytes of data one byte of the cache covers.
-const DataPerByte = SpanBytes / int64(unsafe.Sizeof(span{}))
 
 const (
 	spanWays  = 4  // spans per set
@@ -70,7 +67,7 @@ func (c *Cache) find(set int, version readcache.Version, index uint32) *span {
 }
 
 // Append appends the checksums of a range to dst, if all of them are cached.
-func (c *Cache) Append(dst []uint32, version readcache.Version, g frame.ReadRange) (_ []uint32, ok bool) {
+func (c *Cache) Append(dst []blocksum.Sum, version readcache.Version, g frame.ReadRange) (_ []blocksum.Sum, ok bool) {
 	had, block := len(dst), uint32(g.Offset/layout.BlockSize)
 	for end := block + g.Length/layout.BlockSize; block < end; {
 		n := min(end-block, SpanBlocks-block%SpanBlocks)
@@ -78,7 +75,7 @@ func (c *Cache) Append(dst []uint32, version readcache.Version, g frame.ReadRang
 		p := c.find(set, version, block/SpanBlocks)
 		if p != nil {
 			p.used = true
-			dst = append(dst, p.crcs[block%SpanBlocks:][:n]...)
+			dst = append(dst, p.sums[block%SpanBlocks:][:n]...)
 		}
 		held.Unlock()
 		if p == nil {
@@ -96,9 +93,9 @@ func Widen(g frame.ReadRange) frame.ReadRange {
 }
 
 // Put stores the checksums of whole spans from an offset on.
-func (c *Cache) Put(version readcache.Version, from layout.ShardOffset, crcs []uint32) {
-	for index := uint32(from / SpanBytes); len(crcs) > 0; index, crcs = index+1, crcs[SpanBlocks:] {
-		c.put(span{version: version, index: index, crcs: [SpanBlocks]uint32(crcs)})
+func (c *Cache) Put(version readcache.Version, from layout.ShardOffset, sums []blocksum.Sum) {
+	for index := uint32(from / SpanBytes); len(sums) > 0; index, sums = index+1, sums[SpanBlocks:] {
+		c.put(span{version: version, index: index, sums: [SpanBlocks]blocksum.Sum(sums)})
 	}
 }
 
@@ -117,19 +114,9 @@ func (c *Cache) put(s span) {
 	c.sets[set][hand%spanWays], c.hands[set] = s, (hand+1)%spanWays
 }
 
-// PutUnit stores the spans that lie wholly in one unit.
-func (c *Cache) PutUnit(version readcache.Version, v *format.View) {
-	var crcs [SpanBlocks]uint32
-	for index := (v.Offset + SpanBytes - 1) / SpanBytes; index < v.End()/SpanBytes; index++ {
-		CopyCRCs(crcs[:], index*SpanBytes, v)
-		c.Put(version, index*SpanBytes, crcs[:])
-	}
-}
-
-// CopyCRCs copies v's checksums to dst where they overlap. dst[0] is for the block at offset from.
-func CopyCRCs(dst []uint32, from layout.ShardOffset, v *format.View) {
-	end := from + layout.ShardOffset(len(dst))*layout.BlockSize
-	for o := max(from, v.Offset); o < min(end, v.End()); o += layout.BlockSize {
-		dst[(o-from)/layout.BlockSize] = v.BlockCRC(int((o - v.Offset) / layout.BlockSize))
-	}
+// PutUnit stores the spans that lie wholly in the unit that begins at from.
+func (c *Cache) PutUnit(version readcache.Version, from layout.ShardOffset, sums []blocksum.Sum) {
+	aligned := (from + SpanBytes - 1) / SpanBytes * SpanBytes
+	sums = sums[min(len(sums), int((aligned-from)/layout.BlockSize)):]
+	c.Put(version, aligned, sums[:len(sums)/SpanBlocks*SpanBlocks])
 }

@@ -3,6 +3,7 @@ package crccache
 import (
 	"testing"
 
+	"strake/internal/blocksum"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
@@ -10,8 +11,8 @@ import (
 func TestAFullCacheKeepsWhatIsUsedAndTellsVersionsApart(t *testing.T) {
 	c, first := New(1), frame.ReadRange{Length: layout.BlockSize} // a single set
 	for span := range uint32(3 * spanWays) {
-		c.Put(1, layout.ShardOffset(span*SpanBytes), (&[SpanBlocks]uint32{span + 100})[:])
-		if got, ok := c.Append(nil, 1, first); !ok || got[0] != 100 {
+		c.Put(1, layout.ShardOffset(span*SpanBytes), (&[SpanBlocks]blocksum.Sum{{CRC: span + 100}})[:])
+		if got, ok := c.Append(nil, 1, first); !ok || got[0].CRC != 100 {
 			t.Fatalf("after span %d the span in use is gone or wrong: %d", span, got)
 		}
 	}

@@ -10,13 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/chunkd/readcache"
+	"strake/internal/blocksum"
 )
 
 func TestAShardTakesAPageOfMemoryAndNotAHugePage(t *testing.T) {
 	const shards = 20
 	c := New(256 << 20)
 	for version := range readcache.Version(shards) {
-		c.Put(version+1, 0, make([]uint32, SpanBlocks))
+		c.Put(version+1, 0, make([]blocksum.Sum, SpanBlocks))
 	}
 	size := uintptr(len(c.sets)) * unsafe.Sizeof(c.sets[0])
 	resident := make([]byte, int(size)/os.Getpagesize()+1)

@@ -249,7 +249,7 @@ func Each(it Iterator, visit func(key, value []byte) error) (err error) {
 }
 
 // StripesOf visits a shard's stripe records in order of (offset, seq).
-func (x *Index) StripesOf(k layout.ShardKey, visit func(offset layout.ShardOffset, seq layout.Seq, header []byte) error) error {
+func (x *Index) StripesOf(k layout.ShardKey, visit func(offset layout.ShardOffset, seq layout.Seq, value []byte) error) error {
 	it, err := x.KeysOf(format.KindStripe, k)
 	if err != nil {
 		return err

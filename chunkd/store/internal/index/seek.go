@@ -26,26 +26,26 @@ func SeekCovering(it Iterator, key layout.ShardKey, off layout.ShardOffset) (ok 
 
 // RecordView reads the stripe record under an iterator and checks that it is the
 // one that its key names.
-func RecordView(it Iterator) (format.View, error) {
+func RecordView(it Iterator) (Record, error) {
 	value, err := it.ValueAndErr()
 	if err != nil {
-		return format.View{}, errs.As(err, errs.Corrupt, "read index")
+		return Record{}, errs.As(err, errs.Corrupt, "read index")
 	}
 	key, offset, seq, ok := format.DecodeStripeKey(it.Key())
 	if !ok {
-		return format.View{}, errs.New(errs.Corrupt, "read index", "stripe key %x", it.Key())
+		return Record{}, errs.New(errs.Corrupt, "read index", "stripe key %x", it.Key())
 	}
 	return CheckRecord(key, offset, seq, value)
 }
 
 // CheckRecord reads a stripe record and checks its identity.
-func CheckRecord(key layout.ShardKey, offset layout.ShardOffset, seq layout.Seq, header []byte) (format.View, error) {
-	v, err := format.ParseView(header)
+func CheckRecord(key layout.ShardKey, offset layout.ShardOffset, seq layout.Seq, value []byte) (Record, error) {
+	v, err := DecodeRecord(value)
 	if err != nil {
-		return format.View{}, errs.Wrap(err, "stripe %d of shard %v", seq, key)
+		return Record{}, errs.Wrap(err, "stripe %d of shard %v", seq, key)
 	}
 	if v.Key() != key || v.Offset != offset || v.Seq != seq {
-		return format.View{}, errs.New(errs.Corrupt, "read index", "the record of stripe %d at %d of shard %v is another one's", seq, offset, key)
+		return Record{}, errs.New(errs.Corrupt, "read index", "the record of stripe %d at %d of shard %v is another one's", seq, offset, key)
 	}
 	return v, nil
 }

@@ -7,13 +7,14 @@ import (
 	"strake/chunkd/store/internal/crccache"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
 
-// visitor receives a stripe's header, decoded and encoded. Both are valid only during the call.
-type visitor func(v *format.View, header []byte)
+// visitor receives a stripe's record, which is valid only during the call, and whether it is in the index.
+type visitor func(r *index.Record, indexed bool) error
 
 // Headers returns the encoded headers of the stripes with bytes in the ranges, by offset.
 func (r *Reader) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte, error) {
@@ -27,12 +28,15 @@ func (r *Reader) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte
 		header []byte
 	}
 	var list []found
-	keep := func(v *format.View, header []byte) { list = append(list, found{v.Offset, slices.Clone(header)}) }
+	keep := func(r *index.Record, _ bool) error {
+		list = append(list, found{r.Offset, slices.Clone(r.Header)})
+		return nil
+	}
 	for _, g := range ranges {
 		if err := sh.Row.CheckRange(g); err != nil {
 			return nil, err
 		}
-		if err := r.cover(&sh, g, keep, keep); err != nil {
+		if err := r.cover(&sh, g, keep); err != nil {
 			return nil, err
 		}
 	}
@@ -45,6 +49,9 @@ func (r *Reader) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte
 	return headers, nil
 }
 
+// fewSums is the number of blocks for whose sums a read allocates no memory.
+const fewSums = 64
+
 // CRCs appends the checksum of each block of the ranges to dst.
 func (r *Reader) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32) ([]uint32, error) {
 	sh, err := r.Pin(ref)
@@ -56,60 +63,79 @@ func (r *Reader) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32
 		if err := sh.Row.CheckRange(g); err != nil {
 			return dst, err
 		}
-		if dst, err = r.rangeCRCs(&sh, g, dst); err != nil {
+		var few [fewSums]blocksum.Sum
+		sums, err := r.rangeSums(&sh, g, few[:0], true)
+		if err != nil {
 			return dst, err
 		}
+		dst = appendCRCs(dst, sums)
 	}
 	return dst, nil
 }
 
-// rangeCRCs appends the checksums of one range. On a miss it caches those of every unit that it
-// sees in the index: reading and verifying the header is nearly all that a miss costs.
-func (r *Reader) rangeCRCs(sh *Pinned, g frame.ReadRange, dst []uint32) ([]uint32, error) {
+// rangeSums appends the sums of one range. On a miss with keep set, it caches those of every unit that
+// it sees in the index: reading and verifying the header is nearly all that a miss costs. Scrubs and
+// rebuilds read each block once, and so do not keep them.
+func (r *Reader) rangeSums(sh *Pinned, g frame.ReadRange, dst []blocksum.Sum, keep bool) ([]blocksum.Sum, error) {
 	version := sh.Row.Version
 	if dst, ok := r.Checksums.Append(dst, version, g); ok {
 		return dst, nil
 	}
-	load, final := g, sh.Row.State == format.ShardFinalized
-	if final { // its holes are permanent, so whole spans can be cached
+	load := g
+	keepSpans := keep && sh.Row.State == format.ShardFinalized // its holes are permanent
+	if keepSpans {
 		load = crccache.Widen(g)
 	}
-	crcs := make([]uint32, load.Length/layout.BlockSize)
-	pending := func(v *format.View, _ []byte) { crccache.CopyCRCs(crcs, load.Offset, v) }
-	err := r.cover(sh, load, pending, func(v *format.View, header []byte) {
-		pending(v, header)
-		r.Checksums.PutUnit(version, v)
+	sums := make([]blocksum.Sum, load.Length/layout.BlockSize)
+	err := r.cover(sh, load, func(record *index.Record, indexed bool) error {
+		unit, err := record.Sums()
+		if err != nil {
+			return err
+		}
+		from := max(load.Offset, record.Offset)
+		copy(sums[(from-load.Offset)/layout.BlockSize:], unit[(from-record.Offset)/layout.BlockSize:])
+		if keep && indexed {
+			r.Checksums.PutUnit(version, record.Offset, unit)
+		}
+		return nil
 	})
 	if err != nil {
 		return dst, err
 	}
-	if final {
-		r.Checksums.Put(version, load.Offset, crcs)
+	if keepSpans {
+		r.Checksums.Put(version, load.Offset, sums)
 	}
-	return append(dst, crcs[(g.Offset-load.Offset)/layout.BlockSize:][:g.Length/layout.BlockSize]...), nil
+	return append(dst, sums[(g.Offset-load.Offset)/layout.BlockSize:][:g.Length/layout.BlockSize]...), nil
+}
+
+func appendCRCs(dst []uint32, sums []blocksum.Sum) []uint32 {
+	for _, s := range sums {
+		dst = append(dst, s.CRC)
+	}
+	return dst
 }
 
 // cover visits the headers of all stripes that overlap a range. It visits those in memory and in the log
 // before the index, so a stripe that moves meanwhile may be visited twice but is never missed.
-func (r *Reader) cover(sh *Pinned, g frame.ReadRange, pending, indexed visitor) error {
+func (r *Reader) cover(sh *Pinned, g frame.ReadRange, visit visitor) error {
 	end := g.Offset + layout.ShardOffset(g.Length)
 	if sh.Active != nil {
-		if err := coverEntries(sh.Active, g.Offset, end, pending); err != nil {
+		if err := coverEntries(sh.Active, g.Offset, end, visit); err != nil {
 			return err
 		}
 	}
-	return r.coverIndex(sh.Row.Key(), g.Offset, end, indexed)
+	return r.coverIndex(sh.Row.Key(), g.Offset, end, visit)
 }
 
 func coverEntries(sh *shardtable.Shard, from, to layout.ShardOffset, visit visitor) error {
-	var headers [][]byte
+	var values [][]byte
 	var inLog []shardtable.Entry
 	sh.Mu.Lock()
 	for i := sh.FirstAt(from); i < len(sh.Entries) && sh.Entries[i].Offset < to; i++ {
 		switch e := &sh.Entries[i]; {
 		case e.Unit == 0 || e.State == shardtable.Writing:
 		case e.InMemory():
-			headers = append(headers, slices.Clone(e.HeaderBytes()))
+			values = append(values, index.EncodeRecord(slices.Clone(e.HeaderBytes()), e.Hashes))
 		default:
 			inLog = append(inLog, *e)
 		}
@@ -121,15 +147,17 @@ func coverEntries(sh *shardtable.Shard, from, to layout.ShardOffset, visit visit
 			return err
 		}
 		if header != nil { // else it moved: the index has it
-			headers = append(headers, header)
+			values = append(values, header)
 		}
 	}
-	for _, h := range headers {
-		v, err := format.ParseView(h)
+	for _, value := range values {
+		record, err := index.DecodeRecord(value)
 		if err != nil {
 			return err
 		}
-		visit(&v, h)
+		if err := visit(&record, false); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -175,7 +203,9 @@ func (r *Reader) coverIndex(key layout.ShardKey, from, to layout.ShardOffset, vi
 			break
 		}
 		if v.Unit > 0 && v.End() > from {
-			visit(&v, it.Value())
+			if err := visit(&v, true); err != nil {
+				return err
+			}
 		}
 	}
 	return err

@@ -11,8 +11,10 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/poison"
 	"strake/proto/frame"
 )
 
@@ -93,7 +95,8 @@ func (r *Reader) check(row *shardtable.Row, g frame.ReadRange) error {
 	})
 }
 
-// Read concatenates the ranges into dst, bypassing all caches, and returns the number of bytes.
+// Read concatenates the ranges into dst, bypassing the read cache, and returns the number of bytes.
+// A block that does not match its hash also fails its CRC.
 func (r *Reader) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
 	sh, err := r.Pin(ref)
 	if err != nil {
@@ -108,12 +111,32 @@ func (r *Reader) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) 
 		if n+int(g.Length) > len(dst) {
 			return 0, errs.New(errs.InvalidArgument, "", "%d bytes of room for the ranges are too few", len(dst))
 		}
-		if err := sh.read(g.Offset, dst[n:n+int(g.Length)]); err != nil {
+		if err := r.readRange(&sh, g, dst[n:n+int(g.Length)]); err != nil {
 			return 0, err
 		}
 		n += int(g.Length)
 	}
 	return n, nil
+}
+
+// readRange reads a range and spoils its wrong blocks. If the sums are unreadable it returns the bytes
+// as they are, because a rebuild can still check them against the headers of other shards.
+func (r *Reader) readRange(sh *Pinned, g frame.ReadRange, p []byte) error {
+	if sh.Active != nil {
+		if _, inLog := sh.Active.Look(g.Offset, len(p)); inLog { // its record was verified, and it is normally in memory
+			return sh.read(g.Offset, p)
+		}
+	}
+	var few [fewSums]blocksum.Sum
+	sums, _ := r.rangeSums(sh, g, few[:0], false)
+	if err := sh.read(g.Offset, p); err != nil {
+		return err
+	}
+	first := blocksum.Place{ShardKey: sh.Row.Key(), Offset: g.Offset}
+	for i, sum := range sums {
+		sum.Spoil(p[i*layout.BlockSize:][:layout.BlockSize], first.Plus(i))
+	}
+	return nil
 }
 
 // read reads one range. A unit may move from memory or the log to the data file during the read.
@@ -129,6 +152,7 @@ func (sh *Pinned) read(off layout.ShardOffset, p []byte) error {
 				return err
 			}
 		}
+		poison.Handoff()
 		same, err := overlay(sh.Active, drops, off, p)
 		if same {
 			return err

@@ -8,14 +8,11 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/blocksum"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/proto/frame"
-	"strake/proto/stripe"
 )
-
-// zeroCRC is the checksum of a block of zeros.
-const zeroCRC = 0x98f94189
 
 // Source is a shard that is open for one request. No method waits for the device, and all but
 // Close are safe for concurrent use. A Source may be reused after Close.
@@ -23,6 +20,11 @@ type Source struct {
 	// CRCs has the checksum of each block of the request's ranges, if they were asked for. It
 	// stays valid after Close.
 	CRCs []uint32
+	// Sums has the sums of the same blocks, and stays valid too. It is empty only if checksums were
+	// not asked for, and some are unreadable.
+	Sums []blocksum.Sum
+	// Revision is the shard's revision before any block was read.
+	Revision blocksum.Revision
 
 	reader *Reader
 	row    shardtable.Row
@@ -40,44 +42,57 @@ func (r *Reader) Open(src *Source, ref frame.ShardRef, ranges []frame.ReadRange,
 		return err
 	}
 	defer r.Unpin(sh)
-	src.CRCs = src.CRCs[:0]
-	filed := true
+	sums, filed, readable := src.Sums[:0], true, true
 	for _, g := range ranges {
 		if err := r.check(&sh.Row, g); err != nil {
 			return err
 		}
-		filed = filed && (sh.Active == nil || sh.Active.Filed(g.Offset, int(g.Length)))
-		if checksums {
-			if src.CRCs, err = r.rangeCRCs(&sh, g, src.CRCs); err != nil {
-				return err
-			}
+		// The sums come first: a small unit that arrives in between must not be looked for in the file.
+		sums, err = r.rangeSums(&sh, g, sums, checksums)
+		if err != nil && checksums {
+			return err
 		}
+		readable = readable && err == nil
+		filed = filed && (sh.Active == nil || sh.Active.Filed(g.Offset, int(g.Length)))
 	}
+	if !readable {
+		sums = sums[:0]
+	}
+	src.describe(&sh.Row, sums, checksums)
 	if filed {
 		r.Files.Retain(sh.file)
-		src.reader, src.row, src.file, src.cached = r, sh.Row, sh.file, checksums
+		src.reader, src.file = r, sh.file
 	}
 	return nil
+}
+
+// describe sets the fields that do not depend on the data file.
+func (s *Source) describe(row *shardtable.Row, sums []blocksum.Sum, checksums bool) {
+	s.row, s.Revision, s.Sums, s.CRCs, s.cached = *row, row.Revision, sums, s.CRCs[:0], checksums
+	if checksums {
+		s.CRCs = appendCRCs(s.CRCs, sums)
+	}
 }
 
 // TryOpen opens src if the data file is open and the checksums are cached. Checksums are cached
 // only for stripes in the index, so the data file has their bytes.
 func (r *Reader) TryOpen(src *Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) bool {
 	_, row, err := r.Table.Find(ref)
-	if cmp.Or(err, r.Device.Err()) != nil || row.Doubts || !checksums && row.State != format.ShardFinalized {
+	if cmp.Or(err, r.Device.Err()) != nil || row.Doubts {
 		return false
 	}
-	src.CRCs = src.CRCs[:0]
+	sums := src.Sums[:0]
 	for _, g := range ranges {
 		ok := row.CheckRange(g) == nil
-		if ok && checksums {
-			src.CRCs, ok = r.Checksums.Append(src.CRCs, row.Version, g)
+		if ok {
+			sums, ok = r.Checksums.Append(sums, row.Version, g)
 		}
 		if !ok {
 			return false
 		}
 	}
-	src.reader, src.row, src.cached = r, row, checksums
+	src.describe(&row, sums, checksums)
+	src.reader = r
 	src.file = r.Files.Share(datafile.Name{Key: row.Key(), Generation: row.Generation})
 	return src.file != nil
 }
@@ -114,7 +129,7 @@ func (s *Source) Cached(off layout.ShardOffset, dst []byte) bool {
 	return true
 }
 
-// Offer presents bytes that were read from File to the read cache. first is the index in CRCs of
+// Offer presents bytes that were read from File to the read cache. first is the index in Sums of
 // their first block. Only blocks that match their checksums are kept, so the cache preserves
 // neither a bad read nor a place that is yet to be written.
 func (s *Source) Offer(off layout.ShardOffset, data []byte, first int) {
@@ -122,9 +137,11 @@ func (s *Source) Offer(off layout.ShardOffset, data []byte, first int) {
 		return
 	}
 	s.reader.Cache.Offer(s.row.Version, off, data, func(i int) bool {
-		got, want := stripe.BlockCRC(data[i*layout.BlockSize:][:layout.BlockSize]), s.CRCs[first+i]
-		hole := want == 0 && got == zeroCRC && s.row.State == format.ShardFinalized
-		return got == want || hole
+		sum, block := s.Sums[first+i], data[i*layout.BlockSize:][:layout.BlockSize]
+		if sum.IsHole() {
+			return s.row.State == format.ShardFinalized && [layout.BlockSize]byte(block) == [layout.BlockSize]byte{}
+		}
+		return sum.Matches(block, blocksum.Place{ShardKey: s.row.Key(), Offset: off}.Plus(i))
 	})
 }
 

@@ -3,6 +3,7 @@ package shardtable
 import (
 	"strake/chunkd/format"
 	"strake/chunkd/readcache"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -47,6 +48,7 @@ type Row struct {
 	Stored     uint32 // size of the indexed units, in blocks
 	Stripes    uint32 // number of indexed stripes
 	Generation layout.Generation
+	Revision   blocksum.Revision // set by the Table
 	Shard      layout.ShardIndex
 	Geometry   layout.Geometry
 	State      format.ShardState // 0: the slot is free

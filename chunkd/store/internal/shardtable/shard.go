@@ -39,6 +39,7 @@ type Entry struct {
 	LSN       format.LSN
 	Record    *applog.Record // small: the unit in memory; nil for one that a replay found in the log
 	Large     []byte         // large: the stripe header
+	Hashes    []uint32       // of the unit's blocks; nil for an entry that a replay found in the log
 }
 
 func (e *Entry) End() layout.ShardOffset { return e.Offset + layout.ShardOffset(e.Unit) }

@@ -81,9 +81,9 @@ func (t *Table) Update(i Slot, change func(r *Row)) {
 	r := t.at(i)
 	was := int64(r.Stored) * layout.BlockSize
 	t.Charged -= r.Charge()
-	version := r.Version
+	version, revision := r.Version, r.Revision
 	change(r)
-	r.Version = version
+	r.Version, r.Revision = version, revision
 	now := int64(r.Stored) * layout.BlockSize
 	t.Charged += r.Charge()
 	t.Stored += now - was
@@ -97,6 +97,22 @@ func (t *Table) Renew(i Slot) {
 	defer t.mu.Unlock()
 	t.version++
 	t.at(i).Version = t.version
+}
+
+// Revise marks the beginning of a change to a shard's stored blocks, and returns the function that
+// marks its end and renews the shard. A reader can then tell a block that was repaired between two
+// reads from one that was read wrongly. The caller has exclusive access to the shard.
+func (t *Table) Revise(i Slot) (end func()) {
+	step := func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.at(i).Revision++
+	}
+	step()
+	return func() {
+		t.Renew(i)
+		step()
+	}
 }
 
 // Row returns a copy.
