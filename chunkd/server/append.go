@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"strake/chunkd/store"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -21,7 +22,7 @@ func (c *conn) append(r *request) error {
 		return c.refuse(r, err)
 	}
 	slow := r.Payload > smallAppend || c.lane.active() || r.dev.writes.estimate(r.Payload) > inlineWrite || !r.canDispatch(true, r.Payload)
-	r.unit.Ref, r.unit.Epoch, r.unit.Header = body.Shard, r.Epoch, body.Header
+	r.unit.Ref, r.unit.Epoch, r.unit.Header, r.unit.Digest = body.Shard, r.Epoch, body.Header, r.Digest
 	if slow {
 		r.header = append(r.header[:0], body.Header...)
 		r.unit.Header = r.header
@@ -136,11 +137,11 @@ func (c *conn) payload(r *request, keep bool) error {
 		return err
 	}
 	r.held = c.srv.pool.get(n)
-	r.unit.Payload, r.sums = r.held.bytes[:n], r.sums[:0]
+	r.unit.Payload, r.sums, r.hashes = r.held.bytes[:n], r.sums[:0], r.hashes[:0]
 	if err := c.in.readFull(r.unit.Payload, r.sumWork); err != nil {
 		return err
 	}
-	r.unit.Sums = r.sums
+	r.unit.Sums, r.unit.Hashes = r.sums, r.hashes
 	return nil
 }
 
@@ -148,6 +149,8 @@ func (c *conn) payload(r *request, keep bool) error {
 // socket read, while the blocks are in the CPU cache. A mebibyte later they would have been evicted.
 func (r *request) checksumBlocks(p []byte) {
 	for at := len(r.sums) * layout.BlockSize; at+layout.BlockSize <= len(p); at += layout.BlockSize {
-		r.sums = append(r.sums, stripe.BlockCRC(p[at:at+layout.BlockSize]))
+		block := p[at : at+layout.BlockSize]
+		r.hashes = append(r.hashes, blocksum.Hash(block))
+		r.sums = append(r.sums, stripe.BlockCRC(block))
 	}
 }

@@ -5,8 +5,10 @@ import (
 
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 	"strake/proto/frame"
 )
 
@@ -110,11 +112,18 @@ func (r *request) open() (err error) {
 	if err := r.permitted(); err != nil {
 		return err
 	}
+	if r.Flags&frame.Headers != 0 {
+		if r.headers, err = r.encodeHeaders(); err != nil {
+			return err
+		}
+	}
+	r.source.Sums = r.source.Sums[:0]
 	switch {
-	case r.usesSource():
+	case r.dev.sources != nil:
 		err = r.dev.sources.OpenSource(&r.source, r.read.Shard, r.read.Ranges, r.wantsCRCs())
-	case r.Flags&frame.Headers != 0:
-		r.headers, err = r.encodeHeaders()
+		if !r.usesSource() {
+			r.source.Close() // only its sums are needed
+		}
 	case r.wantsCRCs():
 		r.source.CRCs, err = r.dev.Store.CRCs(r.read.Shard, r.read.Ranges, r.source.CRCs[:0])
 	}
@@ -188,7 +197,11 @@ func (r *request) encodeHeaders() ([]byte, error) {
 func (c *conn) replyToRead(r *request, out *batch) error {
 	defer r.dropRead()
 	n, meta := r.read.Bytes(), len(r.headers)
-	if r.wantsCRCs() {
+	withSums := meta + blocksum.EncodedLen(len(r.source.Sums))
+	r.reply.Sums = r.Sums && r.failure == nil && len(r.source.Sums) > 0 && withSums <= frame.MaxMeta
+	if r.reply.Sums {
+		meta = withSums
+	} else if r.wantsCRCs() {
 		meta = n / layout.BlockSize * crcLen
 		if r.failure == nil && len(r.source.CRCs)*crcLen != meta {
 			r.failure = errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d checksums for %d bytes", len(r.source.CRCs), n)
@@ -210,6 +223,9 @@ func (c *conn) replyToRead(r *request, out *batch) error {
 	r.servedIn(r.state)
 	c.recordOutcome(r, nil)
 	r.offerToCache()
+	if !r.reply.Sums {
+		r.spoilWrongBlocks()
+	}
 	r.encodeReply(out, inSlab, meta)
 	return nil
 }
@@ -224,12 +240,28 @@ func (r *request) offerToCache() {
 	}
 }
 
+// spoilWrongBlocks checks the hashes on behalf of a client that does not get them.
+func (r *request) spoilWrongBlocks() {
+	sums := r.source.Sums
+	for _, p := range r.pieces {
+		for i := 0; i < len(p.bytes)/layout.BlockSize && len(sums) > 0; i++ {
+			at := blocksum.Place{ShardKey: r.read.Shard.ShardKey, Offset: p.offset}.Plus(i)
+			if sums[0].Spoil(p.bytes[i*layout.BlockSize:][:layout.BlockSize], at) {
+				mismatch.Found.Record(r.conn.srv.log, mismatch.Event{Cause: mismatch.Unknown, At: at, Detail: "wrong hash in a read for a client that checks only CRCs"})
+			}
+			sums = sums[1:]
+		}
+	}
+}
+
 // encodeReply adds a successful reply, which takes inSlab bytes of the slab and has meta bytes of meta.
 func (r *request) encodeReply(out *batch, inSlab, meta int) {
 	at := out.reserve(inSlab)
 	encoded, payload := at[frame.HeaderLen:][:meta], at[frame.HeaderLen+meta:]
 	copy(encoded, r.headers)
-	if r.wantsCRCs() {
+	if r.reply.Sums {
+		blocksum.AppendReply(encoded[:len(r.headers)], r.source.Sums, r.source.Revision)
+	} else if r.wantsCRCs() {
 		for i, crc := range r.source.CRCs {
 			binary.LittleEndian.PutUint32(encoded[i*crcLen:], crc)
 		}

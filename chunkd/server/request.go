@@ -34,6 +34,7 @@ type request struct {
 	header      []byte  // copy of the unit's header, for the lane
 	unit        store.Append
 	sums        []uint32 // checksums of the unit's blocks
+	hashes      []uint32 // and their hashes
 	listed      frame.ListBody
 	reply       frame.Reply
 	began       bool // started has been called, so reply.Queue is set
