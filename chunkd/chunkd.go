@@ -120,6 +120,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	}
 	cfg.yield = yield.New()
 	s := &Server{cfg: cfg, log: cfg.Logger, meta: meta, renumbered: make(chan struct{}), failed: make(chan struct{}), stop: func() {}}
+	s.cfg.blockHashes = s.storesBlockHashes
 	if err := s.start(ctx); err != nil {
 		s.Close()
 		return nil, err
@@ -182,7 +183,7 @@ func (s *Server) listen(ctx context.Context) (err error) {
 // serve starts all goroutines.
 func (s *Server) serve() {
 	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Policy: s.cfg.Policy, Logger: s.log, Yield: s.cfg.yield}
-	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield,
+	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield, BlockHashes: s.storesBlockHashes,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
 		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched, Engine: d.engine})
@@ -194,7 +195,7 @@ func (s *Server) serve() {
 	s.classes = newClasses(s.plane, s.calibrations.of)
 	for i, d := range cfg.Devices {
 		s.classes.disks[d.ID] = s.devices[i].disk
-		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs})
+		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs, Logger: s.log})
 	}
 	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
 	s.janitor = janitor.New(keep)

@@ -99,10 +99,11 @@ type Config struct {
 	// in its place. Calls overlap only if one blocks for a second.
 	FS func(dir string) (vfs.FS, error)
 
-	yield  *yield.Yielder // shared by all bulk work; created by Start
-	stalls *stalls        // outlives a restart by Run
-	files  fileBudget
-	cache  *readcache.Cache
+	yield       *yield.Yielder // shared by all bulk work; created by Start
+	blockHashes func() bool    // Server.storesBlockHashes, for the stores
+	stalls      *stalls        // outlives a restart by Run
+	files       fileBudget
+	cache       *readcache.Cache
 }
 
 // Upkeep sets the pace of rebuild, scrub and orphan removal. Zero fields take package janitor's defaults.

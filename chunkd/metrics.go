@@ -9,6 +9,7 @@ import (
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/server"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 	"strake/internal/telemetry"
 )
 
@@ -34,7 +35,8 @@ type collector struct {
 // Figures returns the server's metrics, for a process that has its own endpoint.
 func (s *Server) Figures() prometheus.Collector {
 	f := newCollector(s.plane, s.classes.name)
-	f.ofServer = []prometheus.Collector{newReadMetrics(s), newMaintenanceMetrics(s), s.nameCalls}
+	mismatches := telemetry.Mismatches("strake_block_mismatches_total", "Reads and appends in which this process found wrong blocks.", &mismatch.Found)
+	f.ofServer = []prometheus.Collector{mismatches, newReadMetrics(s), newMaintenanceMetrics(s), s.nameCalls}
 	return f
 }
 

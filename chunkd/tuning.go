@@ -112,7 +112,7 @@ func (s *Server) divideMemory() error {
 // storeOptions returns the options of a formatted device's store, without its scheduler.
 func (d *device) storeOptions(cfg *Config) store.Options {
 	opts := store.Options{Logger: cfg.Logger, Yield: cfg.yield, Registered: d.registered, ReserveBytes: cfg.ReserveBytes,
-		OpenFiles: d.sizes.OpenFiles, HeaderCacheBytes: d.sizes.ChecksumCache, IndexCacheBytes: d.sizes.IndexCache}
+		OpenFiles: d.sizes.OpenFiles, HeaderCacheBytes: d.sizes.ChecksumCache, IndexCacheBytes: d.sizes.IndexCache, BlockHashes: cfg.blockHashes}
 	if cfg.Tuning.ReadCache > 0 || d.readsDirectly() {
 		opts.Cache = cfg.cache
 	}

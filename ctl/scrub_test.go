@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestTheRemedyForWrongParityLeavesNoOldShard follows what a deep scrub's finding advises,
+// TestTheRemedyForWrongParityLeavesNoOldShard replaces volumes with copies as the manual describes,
 // without the day's wait for a removed volume.
 func TestTheRemedyForWrongParityLeavesNoOldShard(t *testing.T) {
 	bubble(t, func(t *testing.T) {

@@ -33,6 +33,7 @@ type Config struct {
 	SweepEvery  time.Duration  // how often to look for orphan shards; 0: every hour
 	Yield       *yield.Yielder // the server's; may be nil
 	Logger      *slog.Logger
+	BlockHashes func() bool // reports whether deep scrubs add block hashes to older shards; may be nil
 }
 
 // Defaults of Config.
@@ -51,7 +52,7 @@ type Janitor struct {
 func New(cfg Config) *Janitor {
 	r := rebuild.New(rebuild.Config{Cell: cfg.Cell, Devices: cfg.Devices, Dial: cfg.Dial, RDMA: cfg.RDMA, Made: cfg.Made, Rate: cfg.RebuildRate, Yield: cfg.Yield})
 	return &Janitor{r, scrub.New(scrub.Config{Server: cfg.Server, Devices: cfg.Devices, Meta: cfg.Meta, Rebuilder: r, Gone: cfg.Gone,
-		Rate: cfg.ScrubRate, Cycle: cfg.ScrubCycle, SweepEvery: cfg.SweepEvery, Logger: cfg.Logger})}
+		Rate: cfg.ScrubRate, Cycle: cfg.ScrubCycle, SweepEvery: cfg.SweepEvery, Logger: cfg.Logger, BlockHashes: cfg.BlockHashes})}
 }
 
 // RebuildShards implements pb.ChunkServer.

@@ -27,7 +27,7 @@ type (
 // Verify checks every unit of a shard against its header, reading the data with read. It
 // returns the bytes read and, with an error, the offset of the first bad block.
 func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) (n int64, at layout.ShardOffset, err error) {
-	return rebuild.Verify(st, ref, read)
+	return rebuild.Verify(&Device{Store: st}, ref, read)
 }
 
 // Scrubbed reports whether a scrub cycle reads a shard.

@@ -147,8 +147,8 @@ func TestWrongParityStaysInTheStatusUntilItsVolumeIsGone(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Metas[0].Start()
-		problems(t, c, cell, "wrong parity in 1 segment, in volume v\n")
-		problems(t, c, cell, "strake volume export")
+		problems(t, c, cell, "parity that disagrees with the data in 1 segment, in volume v\n")
+		problems(t, c, cell, "keep the original")
 		if err := cell.RemoveVolume(t.Context(), "v", true); err != nil {
 			t.Fatal(err)
 		}

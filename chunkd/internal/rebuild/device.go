@@ -3,13 +3,16 @@ package rebuild
 import (
 	"cmp"
 	"context"
+	"log/slog"
 
 	"golang.org/x/sync/errgroup"
 
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
+	"strake/internal/blocksum"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -45,12 +48,18 @@ var _ Store = (*store.Store)(nil)
 
 // Device is one of a chunk server's devices.
 type Device struct {
-	ID    layout.DeviceID
-	Store Store
-	Sched sched.Scheduler
-	Dir   vfs.FS // its directory, for the scrub's cursor and findings; nil: none are kept
+	ID     layout.DeviceID
+	Store  Store
+	Sched  sched.Scheduler
+	Dir    vfs.FS       // its directory, for the scrub's cursor and findings; nil: none are kept
+	Logger *slog.Logger // for wrong and missing blocks; may be nil
 
 	tenant layout.TenantID // the tenant that its I/O is scheduled under; 0: the default tenant
+}
+
+// record counts and logs a wrong block that work on this device has found.
+func (d *Device) record(cause mismatch.Cause, at blocksum.Place, detail string) {
+	mismatch.Found.Record(d.Logger, mismatch.Event{Cause: cause, At: at, Detail: detail})
 }
 
 // Read fills buf from a shard one quantum at a time, so that other requests are dispatched in

@@ -15,7 +15,8 @@
 //
 // A repair does the same in the existing shard and skips units that read correctly. It needs
 // no new generation, because a sealed stripe has only one content. A stripe with too few
-// intact units is decoded row by row from its intact blocks.
+// intact units is decoded row by row from its intact blocks. If every unit reads correctly, the
+// repair compares the shard with the others, and replaces the blocks that they prove wrong.
 //
 // A row with fewer than k good blocks becomes a hole: its block is not written and fails its
 // checksum like any corrupt one, while the rest of the shard is rebuilt. The reply is then an

@@ -42,6 +42,16 @@ type stripeFetch struct {
 // needs returns the number of units required to decode the stripe.
 func (w *stripeFetch) needs() int { return w.header.Shape.Data.Count() }
 
+// present returns the shards whose units are there.
+func (w *stripeFetch) present() (m layout.Mask) {
+	for s, unit := range w.units {
+		if unit != nil {
+			m = m.With(layout.ShardIndex(s))
+		}
+	}
+	return m
+}
+
 // damaged counts the units of which some blocks may be good.
 func (w *stripeFetch) damaged() int {
 	if w.ownUnreadable {
@@ -54,8 +64,8 @@ func (w *stripeFetch) damaged() int {
 func (w *stripeFetch) zero() layout.Mask { return w.header.Geometry.DataMask() &^ w.header.Shape.Data }
 
 // gather reads units until each stripe of a batch can be decoded, or has the unit of shard target
-// itself. A target of MaxShards means none. Unresponsive or corrupt sources are replaced while
-// others remain. After that, if there is a target, damaged units count too; see salvage.
+// itself. Unresponsive or corrupt sources are replaced while others remain. After that,
+// damaged units count too; see salvage.
 func (t *operation) gather(ctx context.Context, batch []*stripeFetch, target layout.ShardIndex) error {
 	for round := 0; ; round++ {
 		plan, err := t.choose(batch, target)
@@ -73,12 +83,7 @@ func (t *operation) gather(ctx context.Context, batch []*stripeFetch, target lay
 			return ctx.Err()
 		}
 		for _, w := range batch {
-			w.have = 0
-			for s, u := range w.units {
-				if u != nil {
-					w.have = w.have.With(layout.ShardIndex(s))
-				}
-			}
+			w.have = w.present()
 		}
 	}
 }
@@ -87,7 +92,7 @@ func (t *operation) gather(ctx context.Context, batch []*stripeFetch, target lay
 func (t *operation) choose(batch []*stripeFetch, target layout.ShardIndex) (map[*source][]*stripeFetch, error) {
 	plan := map[*source][]*stripeFetch{}
 	for _, w := range batch {
-		if w.done || w.header.Shape.Unit == 0 || target < layout.MaxShards && w.have.Has(target) || w.have.Count() >= w.needs() {
+		if w.done || w.header.Shape.Unit == 0 || w.have.Has(target) || w.have.Count() >= w.needs() {
 			continue
 		}
 		if s := t.holder(w, target); s != nil {
@@ -104,7 +109,7 @@ func (t *operation) choose(batch []*stripeFetch, target layout.ShardIndex) (map[
 			w.tried = w.tried.With(s.ref.Shard)
 			missing--
 		}
-		if missing > w.damaged() && (w.unanswered != 0 || !t.partial) || missing > 0 && target == layout.MaxShards {
+		if missing > w.damaged() && (w.unanswered != 0 || !t.partial) {
 			return nil, errs.New(errs.Unavailable, "", "stripe %d of segment %d: %d good units of %d", w.header.Seq, w.header.Segment, w.needs()-missing, w.needs()).
 				WithHint("bring back the servers that hold its shards")
 		}

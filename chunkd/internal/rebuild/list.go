@@ -15,7 +15,8 @@ const listPage = 64 << 10
 // sealed is a sealed stripe in which the target participates.
 type sealed struct {
 	header *stripe.Header
-	raw    []byte // the target's copy of the header
+	raw    []byte   // the target's copy of the header
+	hashes []uint32 // of the target's unit, once that has been verified
 }
 
 // list returns the stripes of the sealed list in which the target takes part, in
@@ -86,7 +87,7 @@ func (t *operation) listFrom(ctx context.Context, from []*source) (list []sealed
 			own.Add(h)
 			stripe.Readdress(raw, t.spec.Key.Shard)
 			h.Shard = t.spec.Key.Shard
-			list = append(list, sealed{h, raw})
+			list = append(list, sealed{header: h, raw: raw})
 		}
 		for _, c := range cursors {
 			if c.header != nil && c.header.Seq == h.Seq {

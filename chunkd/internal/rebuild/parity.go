@@ -2,29 +2,39 @@ package rebuild
 
 import (
 	"context"
-	"slices"
 
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 	"strake/proto/pb"
+	"strake/proto/stripe"
 )
 
 // ShardCheck is what CheckParity found in one shard.
 type ShardCheck struct {
-	Shard   *pb.ShardRef
-	Corrupt bool // it returned data that fails its checksums
-	Mismatch
+	Shard    *pb.ShardRef
+	Corrupt  bool     // it returned data that fails its checksums
+	Wrong    Mismatch // stripes in which it has the one wrong block of a row; a repair corrects those
+	Mismatch          // of a parity shard: stripes in which it disagrees with the data, and either may be wrong
 }
 
-// Mismatch counts a parity shard's stripes that do not match their data.
+// Mismatch counts the stripes of a shard that have a wrong row.
 type Mismatch struct {
 	Stripes int
 	First   layout.Seq
 	At      layout.ShardOffset // of the first
 }
 
-// CheckParity reads the data shards among r's sources, encodes them again and compares the
-// result with the parity checksums in the headers. It writes nothing, paces its reads with
+func (m *Mismatch) add(h *stripe.Header) {
+	m.Stripes++
+	if m.Stripes == 1 {
+		m.First, m.At = h.Seq, h.Offset
+	}
+}
+
+// CheckParity reads all of r's sources, and checks that each row's parity is the encoding of its
+// data. For a wrong row it finds the wrong block if it can. It writes nothing, paces its reads with
 // w.Pace and passes the bytes of parity that it has compared to compared. After an error it
 // returns what it had found, and whether a source had moved.
 func (w Work) CheckParity(ctx context.Context, r *pb.RebuildShard, compared func(bytes uint64)) (checks []ShardCheck, moved bool, err error) {
@@ -34,80 +44,78 @@ func (w Work) CheckParity(ctx context.Context, r *pb.RebuildShard, compared func
 	}
 	t := newOperation(b, w)
 	defer t.memory.release()
-	mismatches := make([]Mismatch, t.spec.Geometry.Shards())
+	byShard := make([]ShardCheck, t.spec.Geometry.Shards())
 	list, err := t.list(ctx)
 	for batch := range parts(list, batchBytes) {
 		if err != nil {
 			break
 		}
-		err = t.compareBatch(ctx, batch, mismatches, compared)
+		err = t.compareBatch(ctx, batch, byShard, compared)
 	}
 	for _, src := range t.sources {
-		checks = append(checks, ShardCheck{RefToPB(src.ref, src.device), src.corrupt, mismatches[src.ref.Shard]})
+		check := byShard[src.ref.Shard]
+		check.Shard, check.Corrupt = RefToPB(src.ref, src.device), src.corrupt
+		checks = append(checks, check)
 	}
 	why := errs.KindOf(t.last)
 	return checks, err != nil && (why == errs.NotHere || why == errs.StaleGeneration), err
 }
 
-// compareBatch checks the parity of some stripes. If corrupt data prevents reading the batch, it
-// checks the stripes one by one and skips the corrupt ones. It fails if a source is unresponsive.
-func (t *operation) compareBatch(ctx context.Context, list []sealed, mismatches []Mismatch, compared func(uint64)) error {
+// compareBatch checks the rows of some stripes. It skips a stripe with a corrupt unit, which must be
+// repaired first. It fails if a source does not answer, because a verdict needs the whole row.
+func (t *operation) compareBatch(ctx context.Context, list []sealed, byShard []ShardCheck, compared func(uint64)) error {
 	batch := make([]*stripeFetch, len(list))
 	var bytes int64
-	parity := t.spec.Geometry.ParityMask()
 	t.memory.release()
 	for i := range list {
-		// Mark parity as tried, so that only data shards are read.
-		batch[i] = &stripeFetch{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards()), tried: parity}
-		bytes += int64(list[i].header.Shape.Unit) * int64(list[i].header.Shape.Data.Count())
+		batch[i] = &stripeFetch{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards())}
+		bytes += int64(list[i].header.Shape.Unit) * int64(list[i].header.Participants().Count())
 	}
 	if err := t.Pace(ctx, bytes); err != nil {
 		return err
 	}
-	if err := t.gather(ctx, batch, layout.MaxShards); err != nil {
-		if ctx.Err() != nil || !slices.ContainsFunc(t.sources, func(src *source) bool { return src.corrupt }) ||
-			slices.ContainsFunc(t.sources, func(src *source) bool { return src.failed }) {
-			return err
-		}
-		if len(list) == 1 {
-			return nil // it can't be compared before its shard is repaired
-		}
-		for i := range list {
-			if err := t.compareBatch(ctx, list[i:i+1], mismatches, compared); err != nil {
-				return err
-			}
-		}
-		return nil
+	if err := t.readAll(ctx, batch); err != nil {
+		return err
 	}
 	for _, w := range batch {
-		if w.header.Shape.Unit == 0 {
-			continue
+		switch missing := w.header.Participants() &^ w.present(); {
+		case w.header.Shape.Unit == 0:
+		case missing.Count() > w.damaged():
+			return errs.New(errs.Unavailable, "", "stripe %d of segment %d: not all shards can be read (last: %v)", w.header.Seq, w.header.Segment, t.last).
+				WithHint("bring back the servers that hold its shards")
+		case missing == 0:
+			if err := t.compare(w, byShard); err != nil {
+				return err
+			}
+			compared(uint64(w.header.Shape.Unit) * uint64(t.spec.Geometry.M))
 		}
-		if err := t.compare(w, mismatches); err != nil {
-			return err
-		}
-		compared(uint64(w.header.Shape.Unit) * uint64(t.spec.Geometry.M))
 	}
 	return nil
 }
 
-// compare encodes a stripe's data again and counts the parity units that differ
-// from what its header says.
-func (t *operation) compare(w *stripeFetch, mismatches []Mismatch) error {
-	parity := t.spec.Geometry.ParityMask()
-	if err := t.encode(w, parity); err != nil {
-		return err
-	}
-	for m := parity; m != 0; m &= m - 1 {
-		s, _ := m.Nth(0)
-		if unitMatches(w.header, s, w.units[s]) {
-			continue
+// compare counts a stripe for the shards that its wrong rows concern.
+func (t *operation) compare(w *stripeFetch, byShard []ShardCheck) error {
+	faults, differing, err := t.rowFaults(w)
+	var culprits, undecided layout.Mask
+	for _, f := range faults {
+		shard, detail := f.culprit, "deep scrub: the other shards contradict the block"
+		if f.right != nil {
+			culprits = culprits.With(shard)
+		} else {
+			undecided = differing
+			shard, _ = differing.Nth(0)
+			detail = "deep scrub: data and parity disagree, and either may be wrong"
 		}
-		o := &mismatches[s]
-		o.Stripes++
-		if o.Stripes == 1 {
-			o.First, o.At = w.header.Seq, w.header.Offset
+		first := blocksum.Place{ShardKey: layout.ShardKey{Segment: w.header.Segment, Shard: shard}, Offset: w.header.Offset}
+		t.Device.record(mismatch.Stored, first.Plus(f.row), detail)
+	}
+	for s := range layout.ShardIndex(len(byShard)) {
+		if culprits.Has(s) {
+			byShard[s].Wrong.add(w.header)
+		}
+		if undecided.Has(s) {
+			byShard[s].Mismatch.add(w.header)
 		}
 	}
-	return nil
+	return err
 }

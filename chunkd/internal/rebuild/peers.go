@@ -3,12 +3,15 @@ package rebuild
 import (
 	"context"
 	"encoding/binary"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
+	"strake/internal/mismatch/recheck"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 	"strake/proto/transport"
@@ -96,12 +99,17 @@ func unreachable(err error) bool {
 type remote struct {
 	*peers
 	tenant layout.TenantID
+	log    *slog.Logger // may be nil
 }
 
 // Read implements Remote.
 func (r remote) Read(ctx context.Context, addr string, ref frame.ShardRef, ranges []frame.ReadRange, buf []byte) error {
-	body := frame.ReadBody{Shard: ref, Ranges: ranges}
-	return r.do(ctx, addr, &transport.Call{Request: frame.Request{Kind: frame.Read, Flags: frame.NoCRCs, Tenant: r.tenant}, Meta: body.AppendTo(nil), Into: [][]byte{buf}})
+	source := recheck.Shard{
+		Ref:     ref,
+		Request: frame.Request{Tenant: r.tenant},
+		Do:      func(call *transport.Call) error { return r.do(ctx, addr, call) },
+	}
+	return source.ReadUnits(ranges, buf, func(e mismatch.Event) { mismatch.Found.Record(r.log, e) })
 }
 
 // List implements Remote.

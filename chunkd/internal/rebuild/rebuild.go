@@ -7,8 +7,10 @@ import (
 	"sync"
 
 	"strake/chunkd/store"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 )
 
 // operation is the state of one running job.
@@ -17,8 +19,9 @@ type operation struct {
 	Work
 	memory memory // of the batch in flight
 
-	written uint64
-	stripes uint32
+	written    uint64
+	stripes    uint32
+	crossCheck bool // the target's own units are compared with the rest of their rows
 
 	holes     map[layout.Seq][]int // blocks that could not be decoded, by stripe
 	firstHole error                // why the first hole could not be decoded
@@ -49,8 +52,13 @@ func (t *operation) run(ctx context.Context) error {
 	if err := t.reopen(ctx); err != nil {
 		return err
 	}
-	for part := range parts(list, recordBytes) {
-		if err := t.fill(ctx, part); err != nil {
+	if err := t.fillAll(ctx, list); err != nil {
+		return err
+	}
+	if t.inPlace && t.stripes == 0 {
+		// The shard was reported, and yet every block matches its sums. Only its rows can say more.
+		t.crossCheck = true
+		if err := t.fillAll(ctx, list); err != nil {
 			return err
 		}
 	}
@@ -100,6 +108,15 @@ func (t *operation) discard() {
 	}
 }
 
+func (t *operation) fillAll(ctx context.Context, list []sealed) error {
+	for part := range parts(list, recordBytes) {
+		if err := t.fill(ctx, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // fill reconstructs and writes the target's units of some stripes in batches, then makes them durable.
 func (t *operation) fill(ctx context.Context, list []sealed) error {
 	for batch := range parts(list, batchBytes) {
@@ -109,7 +126,7 @@ func (t *operation) fill(ctx context.Context, list []sealed) error {
 	}
 	units := make([]store.Unit, len(list))
 	for i := range list {
-		units[i].Header = list[i].raw
+		units[i].Header, units[i].Hashes = list[i].raw, list[i].hashes
 	}
 	return t.Device.Store.Record(t.ref(), units)
 }
@@ -138,6 +155,7 @@ func (t *operation) batch(ctx context.Context, list []sealed) error {
 	}
 	stripes, bytes := uint32(0), 0
 	for i, u := range units {
+		list[i].hashes = u.Hashes
 		if u.Payload != nil {
 			stripes++
 			bytes += len(u.Payload) - len(u.Holes)*layout.BlockSize
@@ -171,6 +189,11 @@ func (t *operation) make(ctx context.Context, list []sealed, own bool) ([]store.
 			return nil, err
 		}
 	}
+	if t.crossCheck {
+		if err := t.correctRows(ctx, batch); err != nil {
+			return nil, err
+		}
+	}
 	if err := t.gather(ctx, batch, target); err != nil {
 		return nil, err
 	}
@@ -180,7 +203,10 @@ func (t *operation) make(ctx context.Context, list []sealed, own bool) ([]store.
 		if err != nil {
 			return nil, err
 		}
-		units[i] = store.Unit{Header: w.raw, Payload: unit, Holes: w.holes}
+		units[i] = store.Unit{Header: w.raw, Payload: unit, Holes: w.holes, Hashes: hashesOf(unit, w.holes)}
+		if w.done {
+			units[i].Hashes = hashesOf(w.units[target], nil)
+		}
 		t.Yield.After(len(unit))
 	}
 	return units, nil
@@ -209,6 +235,7 @@ func (t *operation) unit(ctx context.Context, w *stripeFetch) ([]byte, error) {
 		return nil, err
 	}
 	if !unitMatches(w.header, target, w.units[target]) { // bad parity; other shards may decode correctly
+		t.Device.record(mismatch.Unknown, blocksum.Place{ShardKey: t.spec.Key, Offset: w.header.Offset}, "rebuild: a decoded unit differs from its checksums")
 		w.units[target] = nil
 		return t.salvage(ctx, w)
 	}
@@ -231,21 +258,22 @@ func (t *operation) encode(w *stripeFetch, want layout.Mask) error {
 // readOwn reads the target's existing units and marks the correct ones done. Those are not
 // rewritten, but their index records are still checked.
 func (t *operation) readOwn(ctx context.Context, batch []*stripeFetch) error {
-	var buf []byte
 	for _, w := range batch {
 		n := int(w.header.Shape.Unit)
 		if n == 0 {
 			continue
 		}
-		buf = aligned(buf, n)
+		buf := t.memory.bytes(n)
 		err := t.Device.Read(ctx, t.ref(), w.header.Offset, buf)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		w.done = err == nil && unitMatches(w.header, t.spec.Key.Shard, buf)
 		w.ownUnreadable = errs.KindOf(err) == errs.Corrupt
-		if err == nil && !w.done {
-			t.keepDamaged(w, t.spec.Key.Shard, slices.Clone(buf))
+		if w.done {
+			w.units[t.spec.Key.Shard] = buf
+		} else if err == nil {
+			t.keepDamaged(w, t.spec.Key.Shard, buf)
 		}
 	}
 	return nil

@@ -170,7 +170,7 @@ func (rb *Rebuilder) rebuild(ctx context.Context, r *pb.RebuildShard) *pb.Rebuil
 // Work returns the dependencies of a rebuild on d. Urgent rebuilds use a flow of their own, at
 // the target's device and at the sources'.
 func (rb *Rebuilder) Work(d *Device, urgent bool) Work {
-	from := remote{peers: rb.peers}
+	from := remote{peers: rb.peers, log: d.Logger}
 	if urgent {
 		own := *d
 		own.tenant, from.tenant = layout.UrgentTenantID, layout.UrgentTenantID

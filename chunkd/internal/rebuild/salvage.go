@@ -38,6 +38,16 @@ func newRows(h *stripe.Header) *rows {
 	return r
 }
 
+// goodBlocks returns the blocks that match their checksums, of all units that have been read.
+func (w *stripeFetch) goodBlocks() *rows {
+	r := newRows(w.header)
+	for s, unit := range w.units {
+		r.add(layout.ShardIndex(s), 0, unit)
+		r.add(layout.ShardIndex(s), 0, w.damagedUnits[layout.ShardIndex(s)])
+	}
+	return r
+}
+
 // add keeps those of a shard's blocks, from a row on, that match their checksums.
 func (r *rows) add(shard layout.ShardIndex, row int, blocks []byte) {
 	for i := range len(blocks) / layout.BlockSize {
@@ -99,11 +109,7 @@ func (t *operation) collect(ctx context.Context, w *stripeFetch) *rows {
 	for _, src := range t.order(w) {
 		t.read(ctx, src, []*stripeFetch{w})
 	}
-	r := newRows(w.header)
-	for s, unit := range w.units {
-		r.add(layout.ShardIndex(s), 0, unit)
-		r.add(layout.ShardIndex(s), 0, w.damagedUnits[layout.ShardIndex(s)])
-	}
+	r := w.goodBlocks()
 	if w.ownUnreadable {
 		t.ownBlocks(ctx, t.ref(), r)
 	}

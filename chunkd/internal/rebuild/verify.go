@@ -3,8 +3,11 @@ package rebuild
 import (
 	"context"
 
+	"strake/chunkd/store"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -20,8 +23,8 @@ const (
 // Verify checks every unit of a shard against its header, and that a restart would find the data
 // file. It calls read for the shard's bytes, merging adjacent units. n is the number of bytes read.
 // After an error, at is the offset of the first corrupt block or of the failed read.
-func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) (n int64, at layout.ShardOffset, err error) {
-	v := verifier{shard: ref.Shard, read: read}
+func Verify(d *Device, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) (n int64, at layout.ShardOffset, err error) {
+	st, v := d.Store, newVerifier(d, ref, read)
 	for next := layout.Seq(1); next != 0 && err == nil; {
 		var page []byte
 		if page, _, next, err = st.List(ref, next, verifyPage); err != nil {
@@ -37,7 +40,9 @@ func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf [
 
 // verifier collects units that lie next to each other, and reads them together.
 type verifier struct {
-	shard layout.ShardIndex
+	dev   *Device
+	ref   frame.ShardRef
+	state store.State // of the shard at the start
 	read  func(at layout.ShardOffset, buf []byte) error
 	holes map[layout.Seq][]int // blocks that are not read, by stripe
 	buf   []byte
@@ -45,6 +50,11 @@ type verifier struct {
 
 	from layout.ShardOffset // offset of the collected blocks
 	crcs []uint32           // their expected checksums
+}
+
+func newVerifier(d *Device, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) *verifier {
+	stat, _ := d.Store.Stat(ref) // if it fails, so does the first read
+	return &verifier{dev: d, ref: ref, state: stat.State, read: read}
 }
 
 // page collects the units that a page of encoded headers describes.
@@ -58,7 +68,7 @@ func (v *verifier) page(page []byte) (at layout.ShardOffset, err error) {
 		if h.Shape.Unit == 0 {
 			continue
 		}
-		crcs, from := h.UnitCRCs(v.shard), 0
+		crcs, from := h.UnitCRCs(v.ref.Shard), 0
 		for _, hole := range v.holes[h.Seq] {
 			if at, err := v.add(h.Offset+layout.ShardOffset(from*layout.BlockSize), crcs[from:hole]); err != nil {
 				return at, err
@@ -104,8 +114,8 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 		}
 		v.done += int64(len(v.buf))
 		for i, want := range crcs[:blocks] {
-			if stripe.BlockCRC(v.buf[i*layout.BlockSize:(i+1)*layout.BlockSize]) != want {
-				return at, errs.New(errs.Corrupt, "", "checksum mismatch in the block at %d", at)
+			if err := v.checkBlock(at, blockOf(v.buf, i), want); err != nil {
+				return at, err
 			}
 			at += layout.BlockSize
 		}
@@ -114,14 +124,34 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 	return at, nil
 }
 
+// checkBlock checks one block; the store has made a block with a wrong hash fail its CRC too. A wrong
+// block is read once more. The shard is claimed, so no repair can come in between.
+func (v *verifier) checkBlock(at layout.ShardOffset, block []byte, want uint32) error {
+	if stripe.BlockCRC(block) == want {
+		return nil
+	}
+	cause, err := mismatch.Transient, v.read(at, block)
+	if err != nil {
+		cause = mismatch.Unknown
+	} else if stripe.BlockCRC(block) != want {
+		cause, err = mismatch.Stored, errs.New(errs.Corrupt, "", "checksum mismatch in the block at %d", at)
+	}
+	if now, _ := v.dev.Store.Stat(v.ref); now.State != v.state && err != nil {
+		return err // a finalization may have dropped the stripe
+	}
+	v.dev.record(cause, blocksum.Place{ShardKey: v.ref.ShardKey, Offset: at}, "wrong block in a read of the server's own drive")
+	return err
+}
+
 // verifyWritten reads the whole shard back from the device, because a lost or misdirected
 // write returns no error, and the leader may delete another copy once this one counts. It
 // checks against the sealed list, since a shard with doubts cannot list itself until Mend has
 // run.
 func (t *operation) verifyWritten(ctx context.Context, list []sealed) (err error) {
-	v := verifier{shard: t.spec.Key.Shard, holes: t.holes, read: func(at layout.ShardOffset, buf []byte) error {
+	v := newVerifier(t.Device, t.ref(), func(at layout.ShardOffset, buf []byte) error {
 		return t.Device.Read(ctx, t.ref(), at, buf)
-	}}
+	})
+	v.holes = t.holes
 	var at layout.ShardOffset
 	for i := 0; i < len(list) && err == nil; i++ {
 		at, err = v.page(list[i].raw)
@@ -144,25 +174,36 @@ func (d *Device) VerifySealed(ctx context.Context, ref frame.ShardRef, seal *pb.
 	if own != want {
 		return errs.New(errs.Corrupt, "", "its list of %d stripes does not match the seal's list of %d", own.Count, want.Count)
 	}
-	_, _, err = Verify(d.Store, ref, func(at layout.ShardOffset, buf []byte) error { return d.Read(ctx, ref, at, buf) })
+	_, _, err = Verify(d, ref, func(at layout.ShardOffset, buf []byte) error { return d.Read(ctx, ref, at, buf) })
 	return err
 }
 
 // sealOfList computes the seal of a shard's stripe list.
 func sealOfList(st Store, ref frame.ShardRef) (sum stripe.ShardSeal, err error) {
+	err = eachHeader(st, ref, func(h *stripe.Header, _ []byte) error {
+		sum.Add(h)
+		return nil
+	})
+	return sum, err
+}
+
+// eachHeader visits a shard's stripe headers in order, decoded and encoded.
+func eachHeader(st Store, ref frame.ShardRef, visit func(h *stripe.Header, raw []byte) error) (err error) {
 	for next := layout.Seq(1); next != 0; {
 		var page []byte
 		if page, _, next, err = st.List(ref, next, verifyPage); err != nil {
-			return sum, err
+			return err
 		}
 		for len(page) > 0 {
 			h, size, err := stripe.Decode(page)
 			if err != nil {
-				return sum, err
+				return err
 			}
-			sum.Add(h)
+			if err := visit(h, page[:size]); err != nil {
+				return err
+			}
 			page = page[size:]
 		}
 	}
-	return sum, nil
+	return nil
 }

@@ -25,7 +25,7 @@ type Work struct {
 
 // Remote reads shards of other chunk servers.
 type Remote interface {
-	// Read fills buf with ranges of a shard.
+	// Read fills buf with ranges of a shard. A block that does not match its hash must also fail its CRC.
 	Read(ctx context.Context, addr string, ref frame.ShardRef, ranges []frame.ReadRange, buf []byte) error
 	// List returns the encoded headers of a shard's stripes from a seq on, and where
 	// the next page begins; 0: this is the last one.
@@ -55,6 +55,9 @@ func (w Work) rebuild(ctx context.Context, r *pb.RebuildShard, out *pb.RebuiltSh
 		if out.MissingBlocks > 0 {
 			err = errs.Wrap(t.firstHole, "rebuilt except for %s", layout.CountText(out.MissingBlocks, "block", "blocks"))
 			t.last = nil
+			if log := w.Device.Logger; log != nil {
+				log.Warn("shard rebuilt with missing blocks", "segment", b.spec.Key.Segment, "shard", b.spec.Key.Shard, "err", err)
+			}
 		}
 	}
 	if err != nil && t.last != nil && errs.KindOf(err) == errs.Unavailable {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -14,6 +15,19 @@ import (
 
 // placementTimeout bounds the question where a segment's shards are.
 const placementTimeout = 30 * time.Second
+
+// addHashes gives a finalized shard the block hashes that it lacks, if the cell stores them.
+func (s *deviceScrub) addHashes(ctx context.Context, ref frame.ShardRef) {
+	if permitted := s.owner.cfg.BlockHashes; permitted == nil || !permitted() || s.state(ref) != store.StateFinalized {
+		return
+	}
+	_, err := rebuild.AddHashes(s.dev.Store, ref, s.pacedReader(ctx, ref))
+	// The verification that follows reports a corrupt shard, and its repair adds the hashes.
+	if err != nil && errs.KindOf(err) != errs.Corrupt && ctx.Err() == nil && s.state(ref) != 0 {
+		s.skip(1)
+		s.owner.log.Warn("block hashes not added", "segment", ref.Segment, "shard", ref.Shard, "err", err)
+	}
+}
 
 // compare checks a segment's parity against its data. Only the server of the first parity
 // shard does so, so that each segment is compared once.
@@ -59,6 +73,10 @@ func parityFindings(checks []rebuild.ShardCheck, volume uint64) (found []finding
 		if c.Corrupt {
 			found = append(found, finding{shard: c.Shard, kind: errs.Corrupt, text: "deep scrub: read corrupt data"})
 		}
+		if wrong := c.Wrong; wrong.Stripes > 0 {
+			text := fmt.Sprintf("deep scrub: the other shards prove blocks wrong in %s, from seq %d on", layout.CountText(wrong.Stripes, "stripe", "stripes"), wrong.First)
+			found = append(found, finding{shard: c.Shard, at: wrong.At, kind: errs.Corrupt, text: text})
+		}
 		if c.Stripes > 0 {
 			found = append(found, finding{shard: c.Shard, at: c.At, kind: errs.Internal, text: mismatchText(c.Mismatch, volume)})
 		}
@@ -102,11 +120,10 @@ func (sc *Scrubber) locate(ctx context.Context, ref frame.ShardRef) (*pb.Rebuild
 	return r, nil
 }
 
-// mismatchText describes wrong parity and its remedy. Right parity would not match the sealed headers, and
-// the cleaner leaves a segment without garbage alone, so the volume has to go.
+// mismatchText describes rows in which no single block can be blamed. A copy of the volume gets the data
+// blocks, while only the parity may hold the right content, so the advice is to keep the original.
 func mismatchText(o rebuild.Mismatch, volume uint64) string {
-	return fmt.Sprintf("deep scrub: the parity of %s, from seq %d on, does not match the data and can't be repaired. Copy the volume "+
-		"with id %d (`strake volume ls -o json`) while it has no writer, and likewise its clones and the snapshots "+
-		"that you need: `strake volume create NEW --size SIZE`, `strake volume export NAME FILE`, `strake volume "+
-		"import NEW FILE`; when all are copied, `strake volume rm NAME --yes`", layout.CountText(o.Stripes, "stripe", "stripes"), o.First, volume)
+	return fmt.Sprintf("deep scrub: the parity of %s, from seq %d on, does not match the data, and the scrub cannot tell which is wrong. "+
+		"Keep the volume with id %d (`strake volume ls -o json`), and compare its content with the source or a backup",
+		layout.CountText(o.Stripes, "stripe", "stripes"), o.First, volume)
 }

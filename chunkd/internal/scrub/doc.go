@@ -1,6 +1,7 @@
 // Package scrub checks a chunk server's devices in the background. A scrub reads every shard
-// once per cycle and verifies its checksums; a deep scrub also compares parity with data. A
-// sweep compares a device's shards with the metadata, removes orphans and reports missing
+// once per cycle and verifies its checksums; a deep scrub also compares parity with data, and
+// adds block hashes to older shards.
+// A sweep compares a device's shards with the metadata, removes orphans and reports missing
 // shards. Findings go to the metadata leader, which orders the repairs.
 //
 // # Invariants

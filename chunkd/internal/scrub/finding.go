@@ -139,7 +139,7 @@ func (s *deviceScrub) followUnsealed(ctx context.Context, f finding) {
 	case s.dev.Store.Err() != nil:
 		return
 	case state == store.StateFinalized:
-		_, _, err := rebuild.Verify(s.dev.Store, ref, func(at layout.ShardOffset, buf []byte) error { return s.dev.Read(ctx, ref, at, buf) })
+		_, _, err := rebuild.Verify(&s.dev, ref, func(at layout.ShardOffset, buf []byte) error { return s.dev.Read(ctx, ref, at, buf) })
 		if transient(err) || err != nil && !s.send(ctx, []*pb.ShardReport{f.report()}) {
 			return
 		}

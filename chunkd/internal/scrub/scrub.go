@@ -250,6 +250,12 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 		return false // it is being worked on, or the server shuts down
 	}
 	defer end()
+	s.mu.Lock()
+	deep := s.stats.Deep
+	s.mu.Unlock()
+	if deep {
+		s.addHashes(ctx, ref)
+	}
 	n, at, err := s.verify(ctx, ref)
 	if transient(err) || ctx.Err() != nil || s.dev.Store.Err() != nil {
 		return false
@@ -257,7 +263,6 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 	s.mu.Lock()
 	s.stats.Shards++
 	s.stats.Bytes += uint64(n)
-	deep := s.stats.Deep
 	s.mu.Unlock()
 	switch kind := errs.KindOf(err); {
 	case err == nil && deep:
@@ -293,16 +298,21 @@ func transient(err error) bool {
 // meanwhile drops what lies beyond its seal, which then reads wrong: it counts as busy.
 func (s *deviceScrub) verify(ctx context.Context, ref frame.ShardRef) (n int64, at layout.ShardOffset, err error) {
 	before := s.state(ref)
-	n, at, err = rebuild.Verify(s.dev.Store, ref, func(at layout.ShardOffset, buf []byte) error {
-		if err := s.limiter.Wait(ctx, int64(len(buf))); err != nil {
-			return err
-		}
-		return s.dev.Read(ctx, ref, at, buf)
-	})
+	n, at, err = rebuild.Verify(&s.dev, ref, s.pacedReader(ctx, ref))
 	if err != nil && s.state(ref) != before {
 		err = errs.New(errs.Busy, "", "shard %v changed while it was read", ref.ShardKey)
 	}
 	return n, at, err
+}
+
+// pacedReader returns a function that reads a shard at the cycle's rate.
+func (s *deviceScrub) pacedReader(ctx context.Context, ref frame.ShardRef) func(at layout.ShardOffset, buf []byte) error {
+	return func(at layout.ShardOffset, buf []byte) error {
+		if err := s.limiter.Wait(ctx, int64(len(buf))); err != nil {
+			return err
+		}
+		return s.dev.Read(ctx, ref, at, buf)
+	}
 }
 
 // state is a shard's; 0 when it is gone.

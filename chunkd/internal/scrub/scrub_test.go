@@ -74,7 +74,7 @@ func workOn(r *shardtest.Segment) rebuild.Work {
 // scrubOf gives the scrub of a shard's device, which begins no cycle by itself.
 func scrubOf(r *shardtest.Segment, i layout.ShardIndex, s sched.Scheduler) (*deviceScrub, *listener) {
 	heard := &listener{}
-	sc := startScrubber(Config{Devices: []rebuild.Device{{ID: layout.DeviceID(i + 1), Store: r.Stores[i], Sched: s}}, Meta: heard, Cycle: -1})
+	sc := startScrubber(Config{Devices: []rebuild.Device{{ID: layout.DeviceID(i + 1), Store: r.Stores[i], Sched: s}}, Meta: heard, Cycle: -1, BlockHashes: r.Hashes.Load})
 	r.T.Cleanup(sc.Close)
 	return sc.scrubs[0], heard
 }
@@ -250,8 +250,8 @@ func TestADeepScrubFindsParityThatIsNotTheDatas(t *testing.T) {
 			expectFindings(r, s, heard, "internal 5/2.1 device 3 at 4096")
 		}
 		for _, f := range s.status().Findings {
-			if !strings.Contains(f.Message, "volume with id 1 ") || !strings.Contains(f.Message, "strake volume export") {
-				t.Errorf("%q: want the volume and the remedy", f.Message)
+			if !strings.Contains(f.Message, "volume with id 1 ") || !strings.Contains(f.Message, "cannot tell") || strings.Contains(f.Message, " rm ") {
+				t.Errorf("%q: want the volume, the doubt, and no advice to remove it", f.Message)
 			}
 		}
 		if st := s.status(); st.ParityCompared != shardtest.Stripes*layout.BlockSize {

@@ -3,6 +3,7 @@ package shardtest
 import (
 	"bytes"
 	"context"
+	"sync/atomic"
 	"testing"
 
 	"strake/chunkd/format"
@@ -29,8 +30,9 @@ type Segment struct {
 	Seal   stripe.Seal
 	Units  [3][][]byte // by shard and stripe
 	Coders erasure.Set
-	odd    layout.Seq // the stripe whose parity is not what its data encodes to; 0: none is
-	data   []byte     // of every stripe; nil: one block for each data shard
+	Hashes atomic.Bool // the stores may store block hashes
+	odd    layout.Seq  // the stripe whose parity is not what its data encodes to; 0: none is
+	data   []byte      // of every stripe; nil: one block for each data shard
 }
 
 const (
@@ -78,7 +80,7 @@ func NewOpenWith(t *testing.T, odd layout.Seq, data []byte) *Segment {
 		r.Disks[i] = memfs.New(memfs.Options{Capacity: 64 << 20})
 		r.Must(store.Format(r.Disks[i], format.Superblock{Cell: Cell, UUID: layout.UUID{byte(i + 1)}, Server: layout.UUID{9}, LogKey: [16]byte{1}}))
 		var err error
-		r.Stores[i], err = store.Open(r.Disks[i], format.Superblock{}, store.Options{LogBytes: 1 << 20, SmallAppend: 1})
+		r.Stores[i], err = store.Open(r.Disks[i], format.Superblock{}, store.Options{LogBytes: 1 << 20, SmallAppend: 1, BlockHashes: r.Hashes.Load})
 		r.Must(err)
 		t.Cleanup(func() { _ = r.Stores[i].Close() })
 		r.Must(r.Stores[i].Create(store.ShardSpec{Key: r.Ref(layout.ShardIndex(i), 1).ShardKey, Generation: 1, Cell: Cell, Volume: 1, Epoch: 1,

@@ -1,0 +1,71 @@
+package rebuild
+
+import (
+	"slices"
+
+	"strake/chunkd/store"
+	"strake/internal/blocksum"
+	"strake/internal/layout"
+	"strake/proto/frame"
+	"strake/proto/stripe"
+)
+
+// sumStore is a Store that shows its blocks' sums; *store.Store is one.
+type sumStore interface {
+	OpenSource(src *store.Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error
+}
+
+// hashesOf returns the hashes of a unit's blocks, except those of its holes.
+func hashesOf(unit []byte, holes []int) []uint32 {
+	hashes := blocksum.AppendHashes(nil, unit)
+	for _, row := range holes {
+		hashes[row] = blocksum.NoHash
+	}
+	return hashes
+}
+
+// AddHashes stores hashes for the units of a finalized shard that lack them and match their CRCs. It
+// calls read for the shard's bytes, and returns the number of those units.
+//
+// Such a hash shows only that a block has not changed since. The caller should therefore compare the
+// segment's rows too, and verify the shard afterwards in case that a read was wrong.
+func AddHashes(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) (added int, _ error) {
+	var units []store.Unit
+	var buf []byte
+	err := eachHeader(st, ref, func(h *stripe.Header, raw []byte) error {
+		lacks, err := lacksHashes(st, ref, h)
+		if err != nil || !lacks {
+			return err
+		}
+		buf = aligned(buf, int(h.Shape.Unit))
+		if err := read(h.Offset, buf); err != nil {
+			return err
+		}
+		if unitMatches(h, ref.Shard, buf) {
+			units = append(units, store.Unit{Header: raw, Hashes: hashesOf(buf, nil)})
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	for part := range slices.Chunk(units, batchStripes) {
+		if err := st.Record(ref, part); err != nil {
+			return added, err
+		}
+		added += len(part)
+	}
+	return added, nil
+}
+
+// lacksHashes reports whether a block of a stripe's unit has no hash.
+func lacksHashes(st Store, ref frame.ShardRef, h *stripe.Header) (bool, error) {
+	sums, ok := st.(sumStore)
+	if !ok || h.Shape.Unit == 0 {
+		return false, nil
+	}
+	var src store.Source
+	defer src.Close()
+	err := sums.OpenSource(&src, ref, []frame.ReadRange{{Offset: h.Offset, Length: h.Shape.Unit}}, false)
+	return slices.ContainsFunc(src.Sums, func(s blocksum.Sum) bool { return s.Hash == blocksum.NoHash }), err
+}
