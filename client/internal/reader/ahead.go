@@ -13,6 +13,7 @@ import (
 	"strake/internal/ahead"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/poison"
 )
 
 const (
@@ -185,6 +186,7 @@ func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
 		if rd.Shared.rt.Wait(ctx, k.chunk.done) != nil {
 			return nil, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for read-ahead")
 		}
+		poison.Handoff()
 		n := r.take(k)
 		rd.Stats.AheadUsed.Add(n)
 		rd.Stats.CopiedBytes.Add(n)
@@ -252,7 +254,8 @@ func (a *readAhead) covers(r layout.Range) (*aheadChunk, layout.BlockCount) {
 
 // part returns n blocks of a piece, starting at block i.
 func (p Piece) part(i, n layout.BlockCount) Piece {
-	return Piece{p.Extent.Part(i, n), p.At + int(i.Bytes())}
+	p.Extent, p.At = p.Extent.Part(i, n), p.At+int(i.Bytes())
+	return p
 }
 
 // take copies what a chunk holds of a part, adds the rest to r.rest, and returns the bytes

@@ -9,8 +9,12 @@ import (
 
 	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
+	"strake/client/internal/session"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/planted"
+	"strake/internal/poison"
 	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/transport"
@@ -37,6 +41,8 @@ type shardCall struct {
 	body frame.ReadBody
 
 	// Owned by the reading goroutine.
+	segment  *session.Segment  // the placement by which it was sent
+	revision blocksum.Revision // in its reply
 	sentAt   time.Time
 	lateAt   time.Time
 	retries  int                // after Overloaded
@@ -63,11 +69,15 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 		c.fail(errs.New(errs.Unavailable, "", "segment %d has no placement of shard %d", r.Segment, r.Shard))
 		return
 	}
-	c.sentAt = f.rt.Now()
+	c.segment, c.sentAt = s, f.rt.Now()
 	c.to = peers.Target{Server: s.Shards[r.Shard].Server, Segment: r.Segment}
 	c.body = frame.ReadBody{Shard: s.Ref(r.Shard), Ranges: r.Ranges}
+	if planted.Is(planted.ShiftedReply) && r.Ranges[0].Offset > 0 {
+		c.body.Ranges = slices.Clone(r.Ranges)
+		c.body.Ranges[0].Offset -= layout.BlockSize
+	}
 	c.Meta = c.body.AppendTo(c.Meta[:0])
-	c.Request = frame.Request{Kind: frame.Read, Class: f.class, Tenant: rd.Tenant, Job: rd.Job}
+	c.Request = frame.Request{Kind: frame.Read, Class: f.class, Tenant: rd.Tenant, Job: rd.Job, Sums: true}
 	if deadline, ok := ctx.Deadline(); ok {
 		c.Request.Deadline = max(deadline.Sub(c.sentAt), time.Microsecond)
 	}
@@ -239,6 +249,7 @@ func (c *shardCall) fail(err error) {
 
 // handBack passes a finished call to the reading goroutine.
 func (c *shardCall) handBack() {
+	poison.Handoff()
 	f := c.f
 	f.mu.Lock()
 	f.ready = append(f.ready, c)

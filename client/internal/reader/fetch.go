@@ -11,6 +11,8 @@ import (
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
+	"strake/internal/poison"
 	"strake/internal/task"
 	"strake/proto/transport"
 )
@@ -35,6 +37,7 @@ type fetcher struct {
 	inFlight int                // calls that have not been taken back
 	extra    int                // hedged and degraded requests sent
 	seen     read.Symptoms
+	suspects []suspect
 	gone     error // set if the metadata service no longer knows a segment
 	failed   error
 	over     bool
@@ -80,6 +83,9 @@ func (f *fetcher) run(ctx context.Context, pieces []Piece, avoid bool) error {
 		f.wait(ctx)
 	}
 	f.drain()
+	if len(f.suspects) > 0 {
+		f.classifySuspects(ctx)
+	}
 	if f.failed != nil && f.gone != nil {
 		return f.gone
 	}
@@ -105,7 +111,7 @@ func (f *fetcher) place(ctx context.Context, pieces []Piece, avoid bool) error {
 			f.segments = append(f.segments, s)
 		}
 		piece := read.Piece{Segment: s.ID, Volume: s.Volume, Geometry: s.Geometry, Offset: p.Place.Offset,
-			Shape: p.Place.Shape, Index: layout.BlockCount(p.Place.Index), Count: p.Count, Into: int64(p.At)}
+			Shape: p.Place.Shape, Index: layout.BlockCount(p.Place.Index), Count: p.Count, Tag: p.tag(), Into: int64(p.At)}
 		if avoid {
 			piece.Down = f.peers.Health.Avoid(s)
 		}
@@ -212,6 +218,10 @@ func (f *fetcher) act(ctx context.Context, actions []read.Action) {
 			f.cancel(ctx, a.Request.ID)
 		case read.Report:
 			f.report(&a)
+		case read.WrongMap:
+			f.recordMismatch(mismatch.Map, &a)
+		case read.Unexplained:
+			f.recordMismatch(mismatch.Unknown, &a)
 		case read.Decode, read.Refresh:
 			later = append(later, a)
 		case read.Done:
@@ -244,8 +254,8 @@ func (f *fetcher) report(a *read.Action) {
 	}
 	switch s := f.segment(a.Segment); {
 	case s == nil:
-	case a.InPlace && f.SharedBuffers:
-		f.confirm(s, a.Shard, a.Offset)
+	case a.Request != nil:
+		f.addSuspect(a)
 	default:
 		f.session.ReportShard(s, a.Shard, a.Reason, a.Offset)
 	}
@@ -322,6 +332,7 @@ func (f *fetcher) drain() {
 			c.f, c.req, c.own, c.conn, c.stop = nil, nil, nil, nil, nil
 			c.mu.Unlock()
 			clear(c.Into)
+			poison.Released(c.room[:cap(c.room)])
 			f.calls.Put(c)
 		}
 	}

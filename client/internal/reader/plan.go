@@ -5,6 +5,7 @@ import (
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
+	"strake/internal/blocksum"
 	"strake/internal/layout"
 )
 
@@ -42,7 +43,16 @@ type Copy struct {
 // Piece is an extent that is stored on the chunk servers.
 type Piece struct {
 	extent.Extent
-	At int // byte offset in the destination
+	At   int  // byte offset in the destination
+	Page bool // it is a page of the extent map, whose blocks have no numbers
+}
+
+// tag returns the tag that the piece's first block must have.
+func (p *Piece) tag() blocksum.Tag {
+	if p.Page {
+		return blocksum.NoTag
+	}
+	return blocksum.TagOf(p.Start)
 }
 
 // Reset empties the plan and keeps its memory.

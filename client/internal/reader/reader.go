@@ -20,9 +20,8 @@ import (
 
 // Shared is the state that all readers of one cell share.
 type Shared struct {
-	// SharedBuffers says that other processes can change the buffers of reads; see confirm.
+	// SharedBuffers says that other processes can change the buffers of reads; see classifySuspects.
 	SharedBuffers bool
-	confirms      atomic.Int32 // in flight
 
 	rt       task.Runtime
 	session  *session.Session
@@ -203,7 +202,10 @@ func (rd *Reader) fillOnce(ctx context.Context, r *request) error {
 			return errs.As(files.ErrHole, errs.OutOfRange, "")
 		}
 		for _, p := range r.plan.Pieces {
-			r.pieces = append(r.pieces, Piece{p.Extent, at + p.At})
+			// The block that is checked for follows from the caller's offset, not from the map.
+			p.Start = run.Start + layout.BlockNumber(p.At/layout.BlockSize)
+			p.At += at
+			r.pieces = append(r.pieces, p)
 		}
 		at += int(run.Count.Bytes())
 	}

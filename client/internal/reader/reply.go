@@ -5,6 +5,8 @@ import (
 
 	"strake/client/internal/reader/read"
 	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/planted"
 )
 
 // replied verifies a finished call and passes the verdict to the Op.
@@ -26,7 +28,12 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	if kind == errs.Deadline && f.missedDeadline(ctx, c) {
 		return
 	}
-	f.act(ctx, f.op.Replied(c.id, c.req.Check(c.ReplyMeta, c.Into, c.Err)))
+	if planted.Is(planted.StaleReadBuffer) && c.Err == nil && len(c.Into[0]) >= 2*layout.BlockSize {
+		copy(c.Into[0][layout.BlockSize:], c.Into[0][:layout.BlockSize])
+	}
+	verdict := c.req.Check(read.Reply{Meta: c.ReplyMeta, Sums: c.Reply.Sums, Bufs: c.Into}, c.Err)
+	c.revision = verdict.Revision
+	f.act(ctx, f.op.Replied(c.id, verdict))
 }
 
 // noteHealth records what a finished call says about its server.
@@ -83,7 +90,7 @@ func (f *fetcher) missedDeadline(ctx context.Context, c *shardCall) (handled boo
 	case c.req.Degraded() || c.late: // other shards have been asked already
 	case health.MayRetry(c.to.Server):
 		before := f.extra
-		f.act(ctx, f.op.Replied(c.id, c.req.Check(nil, nil, c.Err)))
+		f.act(ctx, f.op.Replied(c.id, c.req.Check(read.Reply{}, c.Err)))
 		health.Spend(f.extra - before)
 		return true
 	default:

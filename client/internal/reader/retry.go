@@ -37,6 +37,10 @@ func (rd *Reader) fetch(ctx context.Context, class layout.Class, into *dest, pie
 	f.reader, f.class, f.dest, f.end = rd, class, into, ctx.Done()
 	f.crowded = f.watch.add(f) >= crowd
 	err := f.run(ctx, pieces, true)
+	if err != nil && read.WrongOnce(err) {
+		f.reset()
+		err = f.run(ctx, pieces, true)
+	}
 	if errs.KindOf(err) == errs.Unavailable {
 		err = f.retry(ctx, pieces, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 	"strake/proto/pb"
 )
 
@@ -37,14 +38,31 @@ type reporter struct {
 type reportKey struct {
 	shard layout.ShardKey
 	kind  errs.Kind
+	cause mismatch.Cause
 }
 
 // ReportShard reports a shard that failed a read, so that it gets repaired.
 func (s *Session) ReportShard(segment *Segment, shard layout.ShardIndex, kind errs.Kind, at layout.ShardOffset) {
+	key := reportKey{shard: layout.ShardKey{Segment: segment.ID, Shard: shard}, kind: kind}
+	s.queueReport(key, &pb.ShardReport{Shard: segment.RefPB(shard), Kind: uint32(kind), Offset: uint64(at)})
+}
+
+// RecordMismatch counts and logs a wrong block. It also passes it to the metadata leader, because
+// many clients have neither a log nor metrics. That starts no repair.
+func (s *Session) RecordMismatch(e mismatch.Event) {
+	if e.Cause == mismatch.None {
+		return
+	}
+	mismatch.Found.Record(s.Log, e)
+	shard := &pb.ShardRef{Segment: uint64(e.At.Segment), Shard: uint32(e.At.Shard)}
+	s.queueReport(reportKey{shard: e.At.ShardKey, cause: e.Cause}, &pb.ShardReport{Shard: shard, Offset: uint64(e.At.Offset), Detail: e.Detail, Mismatch: string(e.Cause)})
+}
+
+func (s *Session) queueReport(key reportKey, report *pb.ShardReport) {
 	r := &s.reports
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	key, now := reportKey{layout.ShardKey{Segment: segment.ID, Shard: shard}, kind}, s.RT.Now()
+	now := s.RT.Now()
 	if last, ok := r.queued[key]; len(r.shards) >= maxReports || ok && now.Sub(last) < reportAgain {
 		return
 	}
@@ -52,7 +70,7 @@ func (s *Session) ReportShard(segment *Segment, shard layout.ShardIndex, kind er
 		r.queued = map[reportKey]time.Time{}
 	}
 	r.queued[key] = now
-	r.shards = append(r.shards, &pb.ShardReport{Shard: segment.RefPB(shard), Kind: uint32(kind), Offset: uint64(at)})
+	r.shards = append(r.shards, report)
 	r.sending = r.sending || s.tasks.Go(s.sendReports)
 }
 

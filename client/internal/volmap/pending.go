@@ -13,7 +13,7 @@ type Payload struct {
 	ID     write.WriteID
 	Range  stripe.Range   // of a relocation, only Count and Kind are set
 	Buf    *buffer.Buffer // starts with the blocks; nil for a discard or write-zeroes
-	Sums   []uint32       // of a relocation: the checksums that its blocks must keep
+	Sums   []uint32       // of a relocation: the hashes that its blocks must keep
 	Waiter any            // the writer's own
 
 	uncut     uint32            // blocks that are in no stripe yet

@@ -125,7 +125,7 @@ func (h *Handle) Fetch(ctx context.Context, dst []byte, e extent.Extent) error {
 }
 
 func (h *Handle) readPage(ctx context.Context, dst []byte, where extent.Extent) error {
-	err := h.Fetch(ctx, dst, where)
+	err := h.Reader.Fetch(ctx, h.Class(), buffer.Vec{dst}, []reader.Piece{{Extent: where, Page: true}})
 	if err == nil {
 		h.Stats.MapPages.Add(1)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -20,7 +21,8 @@ const (
 	// Decode a group; the result is told by Decoded. All Cancels before it must
 	// have returned.
 	Decode
-	// Report a bad shard, so that it gets repaired.
+	// Report a bad shard, so that it gets repaired. If Request is set, the evidence is a wrong block
+	// in its reply, which Err describes. The stored block may then be right.
 	Report
 	// Refresh a segment's placement; the end is told by Refreshed.
 	Refresh
@@ -28,19 +30,24 @@ const (
 	Done
 	// Fail with Err. The Op may be started again.
 	Fail
+	// WrongMap is evidence, in Err, that the extent map is wrong. It blames no shard.
+	WrongMap
+	// Unexplained is evidence, in Err, of a wrong block that cannot be traced to one reply.
+	Unexplained
 )
 
 // Action is one thing to do. Which fields count depends on Kind.
 type Action struct {
 	Kind    ActionKind
-	Request *Request // Send, Cancel
+	Request *Request // Send, Cancel, Report
 	Group   *Group   // Decode
 	Segment layout.SegmentID
 	Shard   layout.ShardIndex  // Report
 	Reason  errs.Kind          // Report
 	Offset  layout.ShardOffset // Report: where it was found
+	Tag     blocksum.Tag       // Report: the wanted tag, if the reply had another
 	InPlace bool               // Report: a checksum failed in the caller's buffer
-	Err     error              // Fail
+	Err     error
 }
 
 // String tells an action in one line, for golden tests and logs.
@@ -56,6 +63,10 @@ func (a Action) String() string {
 		return fmt.Sprintf("report %d/%d %v at %d", a.Segment, a.Shard, a.Reason, a.Offset)
 	case Refresh:
 		return fmt.Sprintf("refresh %d", a.Segment)
+	case WrongMap:
+		return fmt.Sprintf("wrong map: %v", a.Err)
+	case Unexplained:
+		return fmt.Sprintf("unexplained: %v", a.Err)
 	case Done:
 		return "done"
 	case Fail:

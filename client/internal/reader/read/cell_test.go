@@ -6,6 +6,8 @@ import (
 	"math/rand"
 	"testing"
 
+	"strake/internal/blocksum"
+	"strake/internal/blocksum/selfsum"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -27,6 +29,12 @@ type memory struct {
 	dead    map[layout.ShardKey]bool
 	rotten  map[layout.ShardKey]map[layout.ShardOffset]bool // blocks
 	moved   map[layout.ShardKey]bool                        // answer 'not here' until refreshed
+
+	selfSummed bool // data blocks end in their own CRC
+	unhashed   bool // the shards have no hashes
+	oldServers bool // replies have only CRCs
+	// shift says whether a reply's first block is replaced by its neighbour. It may be nil.
+	shift func(r *Request) (data, sums bool)
 }
 
 func newMemory(r *rand.Rand) *memory {
@@ -41,6 +49,9 @@ func (m *memory) append(t testing.TB, id layout.SegmentID, g layout.Geometry, n 
 	t.Helper()
 	payload := make([]byte, n.Bytes())
 	m.r.Read(payload)
+	if m.selfSummed {
+		selfsum.Blocks(payload)
+	}
 	h := &stripe.Header{Cell: 1, Volume: 2, Segment: id, Geometry: g, Epoch: 3, Seq: seq, Shape: g.ShapeFor(n, seq), Blocks: uint32(n),
 		Ranges: []stripe.Range{{Start: layout.BlockNumber(len(m.blocks)), Count: uint32(n), Kind: stripe.Write}}}
 	if list := m.headers[id]; len(list) > 0 {
@@ -75,20 +86,59 @@ func (m *memory) answer(r *Request) (meta, payload []byte, err error) {
 	case m.moved[key]:
 		return nil, nil, errs.New(errs.NotHere, "", "moved")
 	}
+	var sums []blocksum.Sum
 	for _, g := range r.Ranges {
 		for at := g.Offset; at < g.Offset+layout.ShardOffset(g.Length); at += layout.BlockSize {
-			b := bytes.Clone(m.shards[key][at : at+layout.BlockSize])
-			meta = binary.LittleEndian.AppendUint32(meta, stripe.BlockCRC(b))
+			b, sum := m.stored(blocksum.Place{ShardKey: key, Offset: at})
 			if m.rotten[key][at] {
 				b[m.r.Intn(len(b))] ^= 1
 			}
-			payload = append(payload, b...)
+			payload, sums = append(payload, b...), append(sums, sum)
+		}
+	}
+	if m.shift != nil {
+		neighbour, sum := m.stored(blocksum.Place{ShardKey: key, Offset: r.Ranges[0].Offset ^ layout.BlockSize})
+		data, withSums := m.shift(r)
+		if data {
+			copy(payload, neighbour)
+		}
+		if withSums {
+			sums[0] = sum
 		}
 	}
 	if r.Headers {
 		meta, err = m.headersOf(r)
 	}
+	if !m.oldServers {
+		return blocksum.AppendReply(meta, sums, 0), payload, err
+	}
+	for i := 0; i < len(sums) && !r.Headers; i++ {
+		meta = binary.LittleEndian.AppendUint32(meta, sums[i].CRC)
+	}
 	return meta, payload, err
+}
+
+// stored returns a copy of a block, and its sum.
+func (m *memory) stored(at blocksum.Place) ([]byte, blocksum.Sum) {
+	for _, h := range m.headers[at.Segment] {
+		if h.Offset <= at.Offset && at.Offset < h.End() && h.Participants().Has(at.Shard) {
+			b, tags := bytes.Clone(m.shards[at.ShardKey][at.Offset:][:layout.BlockSize]), blocksum.TagsFrom(h, at.Shard, at.Offset)
+			sum := blocksum.Sum{CRC: stripe.BlockCRC(b), Tag: tags.Next()}
+			if !m.unhashed {
+				sum.Hash = blocksum.Bind(blocksum.Hash(b), at)
+			}
+			return b, sum
+		}
+	}
+	return make([]byte, layout.BlockSize), blocksum.Sum{}
+}
+
+// tag is the tag of a block in a stripe of one range.
+func (p place) tag() blocksum.Tag {
+	if len(p.stripe.Ranges) == 0 {
+		return blocksum.NoTag
+	}
+	return blocksum.TagOf(p.stripe.Ranges[0].Start + layout.BlockNumber(p.index))
 }
 
 func (m *memory) headersOf(r *Request) ([]byte, error) {
@@ -129,17 +179,18 @@ func (m *memory) bad(p place) (n int) {
 // shell carries an Op's actions out over a memory, in random order.
 type shell struct {
 	*memory
-	op     Op
-	buffer []byte
-	flying []*Request
-	bytes  map[*Request][]byte // of good degraded requests
-	todo   []func() []Action   // decodes and refreshes under way
-	late   bool                // say of some requests that they are late
-	spoil  func(r *Request)    // runs after a good reply; nil: nothing does
-	lates  int
-	sent   int
-	over   bool
-	err    error
+	op       Op
+	buffer   []byte
+	flying   []*Request
+	bytes    map[*Request][]byte // of good degraded requests
+	todo     []func() []Action   // decodes and refreshes under way
+	late     bool                // say of some requests that they are late
+	spoil    func(r *Request)    // runs after a good reply; nil: nothing does
+	evidence []Action
+	lates    int
+	sent     int
+	over     bool
+	err      error
 }
 
 // read reads blocks and gives the shell after Done or Fail.
@@ -193,7 +244,7 @@ func (s *shell) reply(t testing.TB, r *Request) {
 	if r.Degraded() {
 		s.bytes[r] = payload
 	}
-	v := r.Check(meta, bufs, err)
+	v := r.Check(Reply{Meta: meta, Sums: !s.oldServers, Bufs: bufs}, err)
 	if s.spoil != nil && v.Err == nil && len(v.Bad) == 0 {
 		s.spoil(r)
 	}
@@ -227,6 +278,8 @@ func (s *shell) carry(t testing.TB, actions []Action) {
 				clear(s.moved)
 				return s.op.Refreshed(a.Segment, nil)
 			})
+		case Report, WrongMap, Unexplained:
+			s.evidence = append(s.evidence, a)
 		case Done, Fail:
 			s.over, s.err = true, a.Err
 			s.todo = nil

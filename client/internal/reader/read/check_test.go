@@ -18,11 +18,13 @@ func TestVerifyTakesBlocksThatSpanBuffers(t *testing.T) {
 		crcs = binary.LittleEndian.AppendUint32(crcs, stripe.BlockCRC(block))
 	}
 	bufs := [][]byte{data[:1], data[1 : b+7], nil, data[b+7 : b+9], data[b+9:]}
-	if bad, err := Verify(bufs, crcs); err != nil || bad != nil {
-		t.Errorf("intact blocks: %v, %v", bad, err)
+	var r Request
+	r.add(run{length: len(data)})
+	if v := r.Check(Reply{Meta: crcs, Bufs: bufs}, nil); v.Err != nil || v.Bad != nil {
+		t.Errorf("intact blocks: %v, %v", v.Bad, v.Err)
 	}
 	data[b+8] ^= 1
-	if bad, err := Verify(bufs, crcs); err != nil || !slices.Equal(bad, []int{1}) {
-		t.Errorf("with block 1 corrupt: %v, %v", bad, err)
+	if v := r.Check(Reply{Meta: crcs, Bufs: bufs}, nil); v.Err != nil || !slices.Equal(v.Bad, []int{1}) {
+		t.Errorf("with block 1 corrupt: %v, %v", v.Bad, v.Err)
 	}
 }

@@ -42,7 +42,41 @@ func (g *Group) Decode(c Coder, buffer []byte, bytes *[layout.MaxShards][]byte) 
 					r.segment, owner.Shard, r.offset+layout.ShardOffset(b*layout.BlockSize))
 			}
 		}
+		if err := g.group.confirmLoans(r, buffer, &units); err != nil {
+			return err
+		}
 		at += r.length
 	}
 	return nil
+}
+
+// decoded takes in the result of a Decode.
+func (o *Op) decoded(g *group, err error) {
+	if err != nil {
+		o.decodeFailed(g, err)
+		return
+	}
+	g.state = decodedOK
+	g.owner.groups--
+	if g.owner.groups == 0 {
+		o.left--
+		o.pay(g.owner)
+	}
+}
+
+// decodeFailed records the evidence, and tries again if a unit came without its header.
+func (o *Op) decodeFailed(g *group, err error) {
+	first := &g.runs[0]
+	loan, unconfirmed := err.(*unconfirmedLoan)
+	switch {
+	case !unconfirmed:
+		o.do(Action{Kind: Unexplained, Segment: first.segment, Shard: first.shard, Offset: first.offset, Err: err})
+	case loan.differs:
+		o.reportBlock(loan.from, loan.offset, err)
+	}
+	if g.good&(g.lent|g.bare) != 0 {
+		o.doubt(g)
+		return
+	}
+	o.giveUp(errs.As(err, errs.Corrupt, "read segment %d at %d", first.segment, first.offset))
 }

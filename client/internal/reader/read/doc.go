@@ -4,8 +4,9 @@
 //
 // Story of a read. Start cuts the pieces of a read into runs (parts of one unit
 // of one stripe), groups them by shard, joins neighbours, and gives one Send
-// per request. Each reply is checked block by block against the checksums that
-// came with it. When all requests are good the read is Done, and nothing was
+// per request. Each reply is checked block by block, for content and
+// identity, against the sums that came with it (see package blocksum).
+// When all requests are good the read is Done, and nothing was
 // copied or allocated but what the caller's buffer holds.
 //
 // Gaps. Overwrites leave holes between the runs of a shard. A request reads over
@@ -20,7 +21,12 @@
 // mask are zeros and are not asked for. When enough units are right, the shell
 // decodes straight into the caller's buffer and checks the result by the lost
 // unit's own checksums. If that is wrong, a unit is of another stripe, and all are
-// asked for again with their headers, which tell whose.
+// asked for again with their headers, which tell whose. Blocks that the failed
+// decode took from the caller's buffer must then equal their second copies.
+//
+// Disputed. A shard that has another block at a place than the map names, or none,
+// is decoded around like a corrupt one. The headers of the others then show which
+// of the two is wrong.
 //
 // Late. A request said to be late gets its groups while it stays under way. The
 // first to be complete wins and the other is canceled; the request is canceled
@@ -32,11 +38,13 @@
 //
 // Invariants:
 //
-//	I1  Done is given only when every byte was right by a checksum of its own unit.
+//	I1  Done is given only when every block matched its CRC, and its hash and tag if
+//	    the server sent them. A decoded block has no hash, but its sources have.
 //	I2  Exactly one of Done and Fail is given, after a Cancel for every request
 //	    still under way; no action follows.
 //	I3  A group never waits for more units than it needs, but for late ones.
 //	I4  Equal pieces and events give equal actions.
+//	I5  A shard is never reported only because it contradicts a wrong map.
 //
 // # Design notes
 //

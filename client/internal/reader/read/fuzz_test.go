@@ -25,11 +25,10 @@ func FuzzCheck(f *testing.F) {
 	f.Add(binary.LittleEndian.AppendUint32(nil, 1<<31), payload)
 	f.Add(append(meta, meta[4:]...), payload[:len(payload)-1])
 	f.Fuzz(func(t *testing.T, gotMeta, gotPayload []byte) {
-		v := peer.Check(gotMeta, [][]byte{gotPayload}, nil)
+		v := peer.Check(Reply{Meta: gotMeta, Sums: true, Bufs: [][]byte{gotPayload}}, nil)
 		if v.Err == nil && len(v.Bad) == 0 && string(gotMeta) == string(meta) && string(gotPayload) != string(payload) {
 			t.Fatal("other bytes passed for the stripe's")
 		}
-		direct := Request{}
-		direct.Check(gotMeta, [][]byte{gotPayload}, nil)
+		o.requests[0].Check(Reply{Meta: gotMeta, Bufs: [][]byte{gotPayload}}, nil)
 	})
 }

@@ -1,7 +1,5 @@
 package read
 
-import "strake/internal/layout"
-
 // MaxGap is the longest gap between two runs of a shard that a request reads over. Each
 // range costs the server a device read, which takes about as long as transferring this much.
 const MaxGap = 32 << 10
@@ -36,7 +34,7 @@ func (r *run) wide() bool { return r.shape.Data == r.geometry.DataMask() }
 func (r *Request) addGap(n int) {
 	r.Ranges[len(r.Ranges)-1].Length += uint32(n)
 	r.Scatter = append(r.Scatter, Span{gapOffset, n})
-	r.bytes, r.gaps = r.bytes+n, r.gaps+n
+	r.bytes, r.gaps, r.lastGap = r.bytes+n, r.gaps+n, n
 }
 
 // dropGaps makes the request ask for its runs only.
@@ -47,25 +45,4 @@ func (r *Request) dropGaps() {
 		r.add(p)
 		r.scatter(p)
 	}
-}
-
-// checkAroundGaps verifies the wanted blocks of a reply. No buffer crosses a span's end.
-func (r *Request) checkAroundGaps(crcs []byte, bufs [][]byte) (v Verdict) {
-	v.Err = checkLength(r.bytes, crcs)
-	if v.Err != nil {
-		return v
-	}
-	wanted := 0
-	for _, s := range r.Scatter {
-		n, blocks := 0, s.Length/layout.BlockSize
-		for left := s.Length; left > 0; n++ {
-			left -= len(bufs[n])
-		}
-		if !s.IsGap() {
-			v.Bad = appendBad(v.Bad, wanted, bufs[:n], crcs)
-			wanted += blocks
-		}
-		bufs, crcs = bufs[n:], crcs[4*blocks:]
-	}
-	return v
 }

@@ -149,7 +149,7 @@ func piecesOf(blocks []place, down layout.Mask) (pieces []Piece) {
 		}
 		h := first.stripe
 		pieces = append(pieces, Piece{Segment: h.Segment, Volume: h.Volume, Geometry: h.Geometry, Offset: h.Offset, Shape: h.Shape,
-			Index: first.index, Count: layout.BlockCount(n), Into: int64(i) * layout.BlockSize, Down: down})
+			Tag: first.tag(), Index: first.index, Count: layout.BlockCount(n), Into: int64(i) * layout.BlockSize, Down: down})
 		i += n
 	}
 	return pieces
@@ -166,6 +166,9 @@ func (s *script) reply(t *testing.T, d *datadriven.TestData) []Action {
 				v.Bad = append(v.Bad, n)
 			}
 		}
+	}
+	if len(v.Bad) > 0 {
+		v.damaged, v.damagedAt = len(v.Bad), s.op.requests[id].badRuns(v.Bad)[0].offset
 	}
 	seq := layout.Seq(1)
 	d.MaybeScanArgs(t, "seq", &seq)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -39,10 +40,11 @@ type group struct {
 	kind  errs.Kind   // Deadline if anybody only lacked time, else Unavailable if anything may come back, else Corrupt
 	mixed bool        // a participant failed in some blocks, not in all
 
-	loans []loan      // of shards that are asked by direct requests
-	lent  layout.Mask // of asked: those whose loan stands
-	bare  layout.Mask // participants whose units came right and without a header
-	proud bool        // borrows no more, and has every participant send its headers
+	loans   []loan       // of shards that are asked by direct requests
+	lent    layout.Mask  // of asked: those whose loan stands
+	bare    layout.Mask  // participants whose units came right and without a header
+	proud   bool         // borrows no more, and has every participant send its headers
+	doubted []doubtedRun // loans from which a decode failed
 
 	peers    [layout.MaxShards]*Request
 	versions []version        // what right units say they are of; one, but for stale shards
@@ -144,7 +146,7 @@ func (o *Op) scatter(g *group, parts []run) {
 	first := len(o.groups)
 	for _, p := range parts {
 		one := o.newGroup(g.owner, p)
-		one.proud = g.proud
+		one.proud, one.doubted = g.proud, g.doubted
 		one.runs = append(one.runs, p)
 		if g.owner.state == failed {
 			one.why, one.kind = append(one.why, g.why[0]), g.kind
@@ -165,11 +167,11 @@ func (g *group) blocks() (parts []run) {
 	return parts
 }
 
-// headerLen is the most that a run's stripe header is likely to take.
+// headerLen is the most that a run's stripe header and sums are likely to take.
 func headerLen(p *run) int {
 	unit := int(p.shape.UnitBlocks())
 	participants, blocks := p.geometry.Participants(p.shape).Count(), p.shape.Data.Count()*unit
-	return (&stripe.Header{}).EncodedLen() + 16*blocks + 4*participants*unit
+	return (&stripe.Header{}).EncodedLen() + 16*blocks + 4*participants*unit + blocksum.EncodedLen(p.length/layout.BlockSize)
 }
 
 // recruit asks as many participants as are still needed: data shards first, and
@@ -451,23 +453,5 @@ func (o *Op) abandonAll(owner *Request) {
 		if g.owner == owner {
 			o.abandon(g)
 		}
-	}
-}
-
-// decoded takes in the result of a Decode.
-func (o *Op) decoded(g *group, err error) {
-	switch {
-	case err != nil && g.good&(g.lent|g.bare) != 0:
-		o.doubt(g)
-		return
-	case err != nil:
-		o.giveUp(errs.As(err, errs.Corrupt, "read segment %d at %d", g.runs[0].segment, g.runs[0].offset))
-		return
-	}
-	g.state = decodedOK
-	g.owner.groups--
-	if g.owner.groups == 0 {
-		o.left--
-		o.pay(g.owner)
 	}
 }

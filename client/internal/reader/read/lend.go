@@ -143,18 +143,6 @@ func (o *Op) recall(r *Request, err error) {
 	}
 }
 
-// doubt has every unit that came without a header asked for with it, after what
-// was decoded from them was wrong: one of them is of another stripe, and the
-// headers tell which.
-func (o *Op) doubt(g *group) {
-	g.proud, g.lent, g.bare, g.state = true, 0, 0, collecting
-	g.asked = g.gone
-	for i := range g.versions {
-		g.asked |= g.versions[i].good
-	}
-	o.recruit(g)
-}
-
 // Loans are the parts of the caller's buffer that Decode reads.
 func (g *Group) Loans() (spans []Span) {
 	for i := range g.group.loans {
@@ -163,6 +151,9 @@ func (g *Group) Loans() (spans []Span) {
 				spans = append(spans, Span{at, g.group.runs[j].length})
 			}
 		}
+	}
+	for _, d := range g.group.doubted {
+		spans = append(spans, d.Span)
 	}
 	return spans
 }

@@ -32,7 +32,7 @@ func TestReadOfWholeStripesAsksOneUnitMoreForALostShard(t *testing.T) {
 
 // TestLoanOfAnotherStripeIsDoubted: what a direct request left in the buffer does
 // not fit the stripe that parity is of. The rows are then decoded from units whose
-// headers were seen.
+// headers were seen, which exposes the block in the buffer.
 func TestLoanOfAnotherStripeIsDoubted(t *testing.T) {
 	for seed := range int64(50) {
 		m := newMemory(rand.New(rand.NewSource(seed)))
@@ -45,9 +45,8 @@ func TestLoanOfAnotherStripeIsDoubted(t *testing.T) {
 			}
 		}
 		s.run(t, s.op.Start(1, piecesOf(m.blocks, 0)))
-		lost := m.volume[layout.BlockSize:][:layout.BlockSize]
-		if s.err != nil || !bytes.Equal(s.buffer[layout.BlockSize:][:layout.BlockSize], lost) {
-			t.Fatalf("seed %d: the lost rows are wrong, or %v", seed, s.err)
+		if !WrongOnce(s.err) || !s.noted(func(a Action) bool { return condemns(a) && a.Shard == 2 }) {
+			t.Fatalf("seed %d: got %v and %v, want the changed block to fail the attempt", seed, s.err, s.evidence)
 		}
 		if g := s.op.groups[0]; !g.proud || !g.asked.Has(2) {
 			t.Fatalf("seed %d: shard 2 was not asked for its header", seed)

@@ -27,6 +27,7 @@ type Op struct {
 	requests []*Request // direct and degraded, by ID
 	groups   []*group   // by ID
 	segments []segment
+	disputes []*dispute
 	direct   int // how many of requests are direct; they come first
 	left     int // of these, whose bytes are not yet right
 	over     bool
@@ -159,6 +160,7 @@ func (o *Op) finish(last Action) {
 	for _, r := range o.requests {
 		o.drop(r)
 	}
+	o.settleDisputes(last.Kind == Done)
 	o.do(last)
 }
 
@@ -187,9 +189,19 @@ func (o *Op) settle(r *Request, v *Verdict) {
 		o.succeed(r, v)
 		return
 	}
+	if v.damaged > 0 {
+		o.reportBlock(r, v.damagedAt, errs.New(errs.Corrupt, "", "%s in a reply", layout.CountText(v.damaged, "wrong block", "wrong blocks")))
+	}
+	if v.dispute != nil {
+		r.state = failed
+		o.addDispute(v.dispute, r)
+	}
 	switch kind := errs.KindOf(v.Err); {
+	case o.over:
 	case kind == errs.OK:
 		o.corrupt(r, v)
+	case v.dispute != nil:
+		o.lose(r.group, r, v.Err)
 	case hopeless(kind):
 		r.state = failed
 		o.giveUp(v.Err)
@@ -204,6 +216,11 @@ func (o *Op) settle(r *Request, v *Verdict) {
 	default:
 		o.fail(r, v.Err)
 	}
+}
+
+// reportBlock reports a wrong block in a request's reply.
+func (o *Op) reportBlock(r *Request, at layout.ShardOffset, evidence error) {
+	o.do(Action{Kind: Report, Request: r, Segment: r.Segment, Shard: r.Shard, Reason: errs.Corrupt, Offset: at, InPlace: !r.Degraded(), Err: evidence})
 }
 
 // hopeless kinds are the reader's own fault: other shards would say the same.
@@ -248,7 +265,6 @@ func (o *Op) corrupt(r *Request, v *Verdict) {
 	if planted.Is(planted.FirstRotOnly) {
 		bad = bad[:1]
 	}
-	o.do(Action{Kind: Report, Segment: r.Segment, Shard: r.Shard, Reason: errs.Corrupt, Offset: bad[0].offset, InPlace: !r.Degraded()})
 	err := errs.New(errs.Corrupt, "", "%d blocks from %d on", len(v.Bad), bad[0].offset)
 	r.state = failed
 	switch {

@@ -72,6 +72,7 @@ func TestReadsAreRightOrFail(t *testing.T) {
 		if seed%2 == 1 { // overwritten blocks leave gaps
 			m.keep(func(i int) bool { return i == 0 || r.Intn(3) > 0 })
 		}
+		m.oldServers, m.unhashed = seed%5 == 0, seed%5 == 1
 		gentle := r.Intn(3) > 0
 		m.damage(gentle)
 		s.late = r.Intn(2) == 0
@@ -136,8 +137,9 @@ func TestHeaderOfAnotherStripeIsRefused(t *testing.T) {
 	o.Start(1, piecesOf(m.blocks, 0))
 	v := Verdict{Err: errs.New(errs.Unavailable, "", "")}
 	peer := o.Replied(0, v)[1].Request
+	m.oldServers = true
 	meta, payload, _ := m.answer(peer)
-	if v := peer.Check(meta, [][]byte{payload}, nil); v.Err != nil || v.Bad != nil {
+	if v := peer.Check(Reply{Meta: meta, Bufs: [][]byte{payload}}, nil); v.Err != nil || v.Bad != nil {
 		t.Fatalf("a good unit is refused: %+v", v)
 	}
 	for name, change := range map[string]func(h *stripe.Header){
@@ -151,12 +153,12 @@ func TestHeaderOfAnotherStripeIsRefused(t *testing.T) {
 		h.Shard = peer.Shard
 		change(&h)
 		meta := h.AppendTo(binary.LittleEndian.AppendUint32(nil, 1))
-		if v := peer.Check(meta, [][]byte{payload}, nil); !errors.Is(v.Err, errs.Corrupt) {
+		if v := peer.Check(Reply{Meta: meta, Bufs: [][]byte{payload}}, nil); !errors.Is(v.Err, errs.Corrupt) {
 			t.Errorf("another %s: got %v, want corrupt", name, v.Err)
 		}
 	}
 	for n := range meta {
-		if v := peer.Check(meta[:n], [][]byte{payload}, nil); v.Err == nil {
+		if v := peer.Check(Reply{Meta: meta[:n], Bufs: [][]byte{payload}}, nil); v.Err == nil {
 			t.Fatalf("%d of %d bytes of headers are taken for good", n, len(meta))
 		}
 	}
@@ -197,7 +199,7 @@ func (s *shell) stale(t *testing.T) {
 		unit := make([]byte, layout.BlockSize)
 		if !r.Headers {
 			s.bytes[r] = unit
-			s.carry(t, s.op.Replied(r.ID, r.Check(binary.LittleEndian.AppendUint32(nil, stripe.BlockCRC(unit)), [][]byte{unit}, nil)))
+			s.carry(t, s.op.Replied(r.ID, r.Check(Reply{Meta: binary.LittleEndian.AppendUint32(nil, stripe.BlockCRC(unit)), Bufs: [][]byte{unit}}, nil)))
 			continue
 		}
 		old.Shard, old.Seq = 1, 77
@@ -205,7 +207,7 @@ func (s *shell) stale(t *testing.T) {
 		copy(old.UnitCRCs(1), stripe.AppendBlockCRCs(nil, unit))
 		s.bytes[r] = unit
 		meta := old.AppendTo(binary.LittleEndian.AppendUint32(nil, 1))
-		s.carry(t, s.op.Replied(r.ID, r.Check(meta, [][]byte{unit}, nil)))
+		s.carry(t, s.op.Replied(r.ID, r.Check(Reply{Meta: meta, Bufs: [][]byte{unit}}, nil)))
 	}
 }
 
@@ -218,7 +220,7 @@ func TestSmallHealthyReadAllocatesNothing(t *testing.T) {
 	var o Op
 	if n := testing.AllocsPerRun(100, func() {
 		r := o.Start(1, pieces)[0].Request
-		if a := o.Replied(r.ID, r.Check(crcs, bufs, nil)); a[0].Kind != Done {
+		if a := o.Replied(r.ID, r.Check(Reply{Meta: crcs, Bufs: bufs}, nil)); a[0].Kind != Done {
 			t.Fatal("not done")
 		}
 	}); n > 0 && !raceEnabled {
@@ -236,6 +238,6 @@ func BenchmarkSmallHealthyRead(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		r := o.Start(1, pieces)[0].Request
-		o.Replied(r.ID, r.Check(crcs, bufs, nil))
+		o.Replied(r.ID, r.Check(Reply{Meta: crcs, Bufs: bufs}, nil))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"strake/internal/blocksum"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
@@ -21,8 +22,9 @@ type Piece struct {
 	Shape    layout.Shape
 	Index    layout.BlockCount // first payload block in the stripe
 	Count    layout.BlockCount
-	Into     int64       // byte offset in the caller's buffer
-	Down     layout.Mask // shards known to be unreachable: not asked
+	Tag      blocksum.Tag // that the first block must have
+	Into     int64        // byte offset in the caller's buffer
+	Down     layout.Mask  // shards known to be unreachable: not asked
 }
 
 // Span is a part of the caller's buffer, or a gap (see IsGap).
@@ -43,7 +45,8 @@ type run struct {
 	offset   layout.ShardOffset
 	length   int
 	into     int64
-	gap      int // unwanted bytes before it that are read too
+	tag      blocksum.Tag // that its first block must have
+	gap      int          // unwanted bytes before it that are read too
 }
 
 func (r *run) sameShard(other *run) bool { return r.segment == other.segment && r.shard == other.shard }
@@ -52,7 +55,7 @@ func (r *run) sameShard(other *run) bool { return r.segment == other.segment && 
 func (r run) part(skip, length int) run {
 	r.offset += layout.ShardOffset(skip)
 	r.into += int64(skip)
-	r.length = length
+	r.length, r.tag = length, r.tag.Plus(skip/layout.BlockSize)
 	return r
 }
 
@@ -65,6 +68,7 @@ func cut(runs []run, p *Piece) []run {
 		runs = append(runs, run{
 			segment: p.Segment, volume: p.Volume, geometry: p.Geometry, stripe: p.Offset, shape: p.Shape, down: p.Down, shard: shard,
 			offset: p.Offset + layout.ShardOffset(at.Bytes()), length: int(n.Bytes()), into: p.Into + (i - p.Index).Bytes(),
+			tag: p.Tag.Plus(int(i - p.Index)),
 		})
 		i += n
 	}
@@ -141,15 +145,17 @@ type Request struct {
 	// request only.
 	Headers bool
 
-	runs   []run // in range order
-	bytes  int
-	gaps   int // of bytes
-	cell   layout.CellID
-	state  state
-	resent bool   // after a refresh
-	group  *group // of a degraded request
-	groups int    // of a direct request: groups not yet decoded, when it was replaced or is late
-	right  bool   // of a direct request: all its bytes are in the buffer and right
+	runs    []run // in range order
+	bytes   int
+	gaps    int    // of bytes
+	lastGap int    // added since the last run
+	joined  []byte // see blockReader
+	cell    layout.CellID
+	state   state
+	resent  bool   // after a refresh
+	group   *group // of a degraded request
+	groups  int    // of a direct request: groups not yet decoded, when it was replaced or is late
+	right   bool   // of a direct request: all its bytes are in the buffer and right
 }
 
 // Bytes is the length of the reply's payload.
@@ -163,6 +169,7 @@ func (r *Request) down() bool { return r.runs[0].down.Has(r.Shard) }
 
 // add joins a run to the request.
 func (r *Request) add(p run) {
+	p.gap, r.lastGap = r.lastGap, 0
 	r.runs = append(r.runs, p)
 	r.bytes += p.length
 	if n := len(r.Ranges); n > 0 {
@@ -198,6 +205,6 @@ func (o *Op) newRequest(segment layout.SegmentID, g layout.Geometry, shard layou
 	}
 	r := o.requests[n]
 	*r = Request{ID: n, Segment: segment, Geometry: g, Shard: shard, cell: o.cell,
-		Ranges: r.Ranges[:0], Scatter: r.Scatter[:0], runs: r.runs[:0]}
+		Ranges: r.Ranges[:0], Scatter: r.Scatter[:0], runs: r.runs[:0], joined: r.joined}
 	return r
 }
