@@ -182,6 +182,9 @@ func (r *round) copyGroup(ctx context.Context, list []clean.Live, seqs seqRange)
 			index += uint32(e.Count)
 		}
 		err = r.data.write(r.data.current(), h, [][]byte{buf.Bytes[:blocks.Bytes()]})
+		if err == nil {
+			err = clean.SameHashes(batch, buf.Bytes)
+		}
 		buf.Release()
 		if err != nil {
 			return err

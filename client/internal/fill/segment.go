@@ -8,6 +8,7 @@ import (
 
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -80,7 +81,8 @@ func (s *Segment) Append(ctx context.Context, h *stripe.Header, payload [][]byte
 		h.Shard, _ = m.Nth(0)
 		shard := h.Shard
 		body := frame.AppendBody{Shard: s.Ref(shard), Header: h.AppendTo(nil)}
-		call := &transport.Call{Request: frame.Request{Kind: frame.Append}, Meta: body.AppendTo(nil), Payload: units.Of(shard)}
+		request := frame.Request{Kind: frame.Append, Sums: true, Digest: blocksum.Digest(units.Hashes[shard])}
+		call := &transport.Call{Request: request, Meta: body.AppendTo(nil), Payload: units.Of(shard)}
 		group.Go(func() error {
 			return errs.Wrap(s.send(ctx, shard, call), "append stripe %d to shard %d/%d", h.Seq, s.ID, shard)
 		})

@@ -115,7 +115,7 @@ func (c *Collector) liveBlocks(ctx context.Context, r *round, victims []collect.
 	return all, nil
 }
 
-// read reads a batch and verifies its checksums.
+// read reads a batch, verifies its checksums and sets its hashes.
 func (c *Collector) read(ctx context.Context, r *round, batch []clean.Live) (*buffer.Buffer, error) {
 	pieces, size := make([]reader.Piece, len(batch)), 0
 	for i, e := range batch {
@@ -124,6 +124,9 @@ func (c *Collector) read(ctx context.Context, r *round, batch []clean.Live) (*bu
 	}
 	buf := c.cfg.Buffers.Get(size)
 	err := c.cfg.Reader.Fetch(ctx, c.class(r), buffer.Vec{buf.Bytes[:size]}, pieces)
+	if err == nil {
+		clean.Hash(batch, buf.Bytes[:size])
+	}
 	switch {
 	case err != nil:
 	case batch[0].Sums == nil:

@@ -10,6 +10,7 @@ import (
 	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch/recheck"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -88,12 +89,13 @@ func (r *recoverer) readStripe(ctx context.Context, s *session.Segment, t recove
 // readUnit reads one whole unit of a fenced shard and checks it.
 func (r *recoverer) readUnit(ctx context.Context, s *session.Segment, h *stripe.Header, shard layout.ShardIndex) ([]byte, error) {
 	unit := make([]byte, h.Shape.Unit)
-	body := frame.ReadBody{Shard: s.Ref(shard), Ranges: []frame.ReadRange{{Offset: h.Offset, Length: h.Shape.Unit}}}
-	call := &transport.Call{
-		Request: frame.Request{Kind: frame.Read, Flags: frame.Recovery | frame.NoCRCs},
-		Meta:    body.AppendTo(nil), Into: [][]byte{unit},
+	to := peers.Target{Server: s.Shards[shard].Server, Segment: s.ID}
+	source := recheck.Shard{
+		Ref:     s.Ref(shard),
+		Request: frame.Request{Flags: frame.Recovery},
+		Do:      func(call *transport.Call) error { return r.caller().Call(ctx, to, call) },
 	}
-	if err := r.caller().Call(ctx, peers.Target{Server: s.Shards[shard].Server, Segment: s.ID}, call); err != nil {
+	if err := source.ReadUnits([]frame.ReadRange{{Offset: h.Offset, Length: h.Shape.Unit}}, unit, r.Session.RecordMismatch); err != nil {
 		return nil, err
 	}
 	return unit, checkUnit(h, shard, unit)

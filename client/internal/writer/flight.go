@@ -1,14 +1,18 @@
 package writer
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/peers"
 	"strake/client/internal/writer/write"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/planted"
+	"strake/internal/poison"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 	"strake/proto/stripe/build"
@@ -26,7 +30,7 @@ type flight struct {
 	shards  layout.Mask
 	parts   [][]byte         // the stripe's payload
 	buffers []*buffer.Buffer // that hold the parts
-	sums    []uint32         // of a relocation: the checksums that its blocks must have
+	sums    []uint32         // of a relocation: the hashes that its blocks must have
 
 	units  *build.Units
 	header []byte        // encoded for the first participant
@@ -82,17 +86,18 @@ func (f *flight) send() {
 	for _, c := range calls {
 		shard, _ := shards.Nth(0)
 		shards = shards.Without(shard)
+		poison.Handoff()
 		c.send(shard)
 	}
 }
 
-// verifySums compares a relocation's checksums with those that its blocks had at their source,
+// verifySums compares a relocation's hashes with those that its blocks had at their source,
 // so that bytes that were corrupted in memory do not get a valid checksum.
 func (f *flight) verifySums(h *stripe.Header) {
 	for i, want := range f.sums {
 		shard, block := h.Shape.Locate(layout.BlockCount(i))
-		if got := h.UnitCRCs(shard)[block]; got != want {
-			must(errs.New(errs.Corrupt, "relocate", "block %d of stripe %d changed in memory: checksum %08x, it was %08x", i, h.Seq, got, want))
+		if got := f.units.Hashes[shard][block]; got != want {
+			must(errs.New(errs.Corrupt, "relocate", "block %d of stripe %d changed in memory: hash %08x, it was %08x", i, h.Seq, got, want))
 		}
 	}
 }
@@ -107,6 +112,11 @@ func (c *appendCall) send(shard layout.ShardIndex) {
 	stripe.Readdress(c.meta[len(c.meta)-len(f.header):], shard)
 	c.shard, c.Reply = shard, frame.Reply{}
 	c.Meta, c.Payload, c.Request = c.meta, f.units.Of(shard), w.request(frame.Append)
+	c.Request.Sums, c.Request.Digest = true, blocksum.Digest(f.units.Hashes[shard])
+	if planted.Is(planted.StaleWriteBuffer) && shard == 0 && f.s.Header.Shape.UnitBlocks() > 1 {
+		c.Payload = [][]byte{slices.Concat(c.Payload...)}
+		copy(c.Payload[0][layout.BlockSize:], c.Payload[0][:layout.BlockSize])
+	}
 	if f.s.Durable {
 		c.Request.Flags |= frame.Durable
 	}

@@ -73,7 +73,7 @@ func (w *Writer) admitRelocation(list []clean.Live, room layout.BlockCount, buf 
 				copy(buf.Bytes[moved.Bytes():], buf.Bytes[(start + skip).Bytes():][:r.Count.Bytes()])
 			}
 			ranges = append(ranges, stripe.Range{Start: r.Start, Count: uint32(r.Count), Kind: stripe.Write})
-			sums = append(sums, e.Sums[skip:][:r.Count]...)
+			sums = append(sums, e.Hashes[skip:][:r.Count]...)
 			moved += r.Count
 		}
 		start += e.Count

@@ -2,6 +2,7 @@ package clean
 
 import (
 	"strake/client/internal/extent"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"
@@ -17,6 +18,9 @@ const batchRanges = 1024
 type Live struct {
 	extent.Extent
 	Sums []uint32
+	// Hashes is set by Hash once a batch has been read. Unlike a checksum, a hash shows if a block is
+	// then exchanged for any other in memory.
+	Hashes []uint32
 }
 
 // Part returns n blocks from the i-th on.
@@ -24,7 +28,7 @@ func (l Live) Part(i, n layout.BlockCount) Live {
 	if l.Sums == nil {
 		return Live{Extent: l.Extent.Part(i, n)}
 	}
-	return Live{l.Extent.Part(i, n), l.Sums[i:][:n]}
+	return Live{Extent: l.Extent.Part(i, n), Sums: l.Sums[i:][:n]}
 }
 
 // AppendWritten appends what a stripe wrote.
@@ -96,6 +100,27 @@ func Sum(batch []Live, data []byte) {
 	for i := range batch {
 		batch[i].Sums, sums = sums[:batch[i].Count], sums[batch[i].Count:]
 	}
+}
+
+// Hash sets the hashes of a batch from its bytes.
+func Hash(batch []Live, data []byte) {
+	hashes := blocksum.AppendHashes(nil, data)
+	for i := range batch {
+		batch[i].Hashes, hashes = hashes[:batch[i].Count], hashes[batch[i].Count:]
+	}
+}
+
+// SameHashes checks that a batch's bytes have not changed since Hash. Error: Corrupt.
+func SameHashes(batch []Live, data []byte) error {
+	for _, e := range batch {
+		for i, want := range e.Hashes {
+			if blocksum.Hash(data[:layout.BlockSize]) != want {
+				return errs.New(errs.Corrupt, "", "block %d changed in memory while it was copied", int(e.Start)+i)
+			}
+			data = data[layout.BlockSize:]
+		}
+	}
+	return nil
 }
 
 // SameSums checks that the header of a stripe that holds a batch has the batch's checksums.
