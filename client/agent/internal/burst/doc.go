@@ -2,7 +2,7 @@
 // local drive and continues; the buffer then drains the part to the cell.
 //
 // A part is two files in the buffer's directory: N.data has the bytes at their offsets, and
-// N.json names the save and lists each written range with its CRC32C.
+// N.json names the save and lists each written range with its CRC32C and XXH3.
 //
 // # Invariants
 //

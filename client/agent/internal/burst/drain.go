@@ -3,7 +3,6 @@ package burst
 import (
 	"context"
 	"errors"
-	"hash/crc32"
 	"os"
 	"time"
 
@@ -100,7 +99,7 @@ func (p *Part) copy(ctx context.Context, cell *client.Cell) (err error) {
 		if _, err := f.ReadAt(data, x.Offset); err != nil {
 			return errors.Join(errLost, err)
 		}
-		if crc32.Checksum(data, castagnoli) != x.CRC {
+		if !x.matches(data) {
 			return errors.Join(errLost, errs.New(errs.Corrupt, "read "+f.Name(), "%d bytes at %d do not match their checksum", x.Length, x.Offset))
 		}
 		if _, err := volume.WriteAtContext(ctx, data, x.Offset); err != nil {

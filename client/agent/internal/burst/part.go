@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"slices"
 	"sync"
@@ -41,7 +40,7 @@ func (p *Part) WriteAt(data []byte, offset int64) error {
 		return errs.New(errs.Closed, p.op(), "it is closed")
 	}
 	for piece := range slices.Chunk(data, maxExtentBytes) {
-		x := extent{offset, int64(len(piece)), crc32.Checksum(piece, castagnoli)}
+		x := extentOf(piece, offset)
 		if err := p.add(x); err != nil {
 			return err
 		}

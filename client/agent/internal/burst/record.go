@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"hash/crc32"
 
+	"github.com/zeebo/xxh3"
+
 	"strake/internal/errs"
 )
 
@@ -38,6 +40,18 @@ type extent struct {
 	Offset int64  `json:"offset"`
 	Length int64  `json:"length"`
 	CRC    uint32 `json:"crc32c"`
+	// Hash shows what the CRC cannot: that blocks which end in their own CRC32C were exchanged. It is
+	// optional, and older programs ignore it.
+	Hash uint64 `json:"xxh3,omitempty"`
+}
+
+func extentOf(data []byte, offset int64) extent {
+	return extent{offset, int64(len(data)), crc32.Checksum(data, castagnoli), xxh3.Hash(data)}
+}
+
+// matches reports whether data is what was written.
+func (x extent) matches(data []byte) bool {
+	return crc32.Checksum(data, castagnoli) == x.CRC && (x.Hash == 0 || xxh3.Hash(data) == x.Hash)
 }
 
 // envelope is the content of N.json.

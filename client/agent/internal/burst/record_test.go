@@ -1,10 +1,13 @@
 package burst
 
 import (
+	"bytes"
 	"errors"
 	"reflect"
+	"slices"
 	"testing"
 
+	"strake/internal/blocksum/selfsum"
 	"strake/internal/errs"
 )
 
@@ -12,7 +15,7 @@ import (
 const sample = `{"crc32c":2298539056,"record":{"version":1,"tenant":"acme","save":"ckpt.run.s7.0a1b2c3d","rank":3,"size":100,"extents":[{"offset":0,"length":10,"crc32c":7},{"offset":64,"length":36,"crc32c":9}]}}`
 
 func TestAStoredRecordIsRead(t *testing.T) {
-	want := record{1, ID{"acme", "ckpt.run.s7.0a1b2c3d", 3}, 100, []extent{{0, 10, 7}, {64, 36, 9}}}
+	want := record{1, ID{"acme", "ckpt.run.s7.0a1b2c3d", 3}, 100, []extent{{0, 10, 7, 0}, {64, 36, 9, 0}}}
 	if got, err := decodeRecord([]byte(sample)); err != nil || !reflect.DeepEqual(got, want) {
 		text, _ := want.encode()
 		t.Errorf("got %+v, %v from a sample that should be %s", got, err, text)
@@ -26,6 +29,18 @@ func TestAStoredRecordIsRead(t *testing.T) {
 	text, _ := want.encode()
 	if _, err := decodeRecord(text); !errors.Is(err, errs.Version) {
 		t.Errorf("a newer version: %v", err)
+	}
+}
+
+func TestExchangedBlocksWithOneCRCDoNotMatch(t *testing.T) {
+	a, b := selfsum.Blocks(bytes.Repeat([]byte{1}, 4096)), selfsum.Blocks(bytes.Repeat([]byte{2}, 4096))
+	x := extentOf(slices.Concat(a, b), 0)
+	if !x.matches(slices.Concat(a, b)) || x.matches(slices.Concat(a, a)) {
+		t.Error("the extent does not tell its data from a misdirected write")
+	}
+	x.Hash = 0
+	if !x.matches(slices.Concat(a, b)) {
+		t.Error("an extent without a hash refuses its data")
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"strake/internal/blocksum/selfsum"
 	"strake/internal/errs"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
@@ -28,14 +29,14 @@ func open(t *testing.T, disk vfs.FS, slots int) *Cache {
 
 func newDisk() *memfs.FS { return memfs.New(memfs.Options{}) }
 
-// content is what the cell holds at s: every block starts with its own identity.
+// content is what the cell holds at s: every block starts with its own identity. All have one CRC.
 func content(s Span) []byte {
 	whole := s.Aligned()
 	data := make([]byte, whole.Len())
 	for at := 0; at < len(data); at += BlockSize {
 		binary.LittleEndian.AppendUint64(s.append(data[at:at]), uint64(whole.Start+at))
 	}
-	return data[s.Start-whole.Start:][:s.Len()]
+	return selfsum.Blocks(data)[s.Start-whole.Start:][:s.Len()]
 }
 
 // read reads n bytes of a segment as the agent does, and returns how many were hits. The
@@ -43,7 +44,7 @@ func content(s Span) []byte {
 func read(t *testing.T, c *Cache, segment uint64, off, n int) (hit int) {
 	t.Helper()
 	for end := off + n; off < end; {
-		s := Span{Key{1, segment, uint64(off / SlotSize)}, off % SlotSize, min(off%SlotSize+end-off, SlotSize)}
+		s := Span{Key{1, segment, uint64(off / SlotSize)}, off % SlotSize, min(off%SlotSize+end-off, SlotSize), 0}
 		got := make([]byte, s.Len())
 		switch cached, fill := c.Lookup(segment, s); {
 		case cached && c.Read(s, got):
@@ -139,7 +140,7 @@ func TestARestartKeepsWhatFits(t *testing.T) {
 		if hit := read(t, c, 1, 5000, 8*SlotSize-10000); hit != want {
 			t.Errorf("with %d slots: %d bytes hit, want %d", slots, hit, want)
 		}
-		if cached, fill := c.Lookup(1, Span{Key{2, 1, 1}, 0, 1}); cached {
+		if cached, fill := c.Lookup(1, Span{Key{2, 1, 1}, 0, 1, 0}); cached {
 			t.Error("the same segment of another cell hit")
 		} else if fill != nil {
 			fill.Abort()
@@ -212,7 +213,7 @@ func TestAFullOrFailingDiskCostsOnlyHits(t *testing.T) {
 			if s := c.Stats(); s.Problem == nil || (hit > 0) != (name == "full") || time.Since(began) > diskTimeout {
 				t.Errorf("%s: %d bytes hit in %v, %+v", name, hit, time.Since(began), s)
 			}
-			if _, err := c.Prefetch(1, Span{Key{1, 9, 0}, 0, 1}); !errors.Is(err, errs.Unavailable) {
+			if _, err := c.Prefetch(1, Span{Key{1, 9, 0}, 0, 1, 0}); !errors.Is(err, errs.Unavailable) {
 				t.Errorf("%s: prefetch: %v, want unavailable", name, err)
 			}
 			disk.Heal()
@@ -261,7 +262,7 @@ func TestPinsSurviveRestartsAndShareSlots(t *testing.T) {
 }
 
 // The files in testdata/v1 hold blocks 0 and 1 of segment 7 of cell 1, and pin them.
-func TestVersion1FilesAreRead(t *testing.T) {
+func TestVersion1PinsAreKeptAndTheirBlocksFetchedAgain(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata/v1")); err != nil {
 		t.Fatal(err)
@@ -272,8 +273,34 @@ func TestVersion1FilesAreRead(t *testing.T) {
 	}
 	c := open(t, disk, 4)
 	defer c.Close()
+	if hit := read(t, c, 7, 0, 2*BlockSize); hit != 0 {
+		t.Errorf("%d bytes hit that only a CRC vouches for", hit)
+	}
 	if hit, pins := read(t, c, 7, 0, 2*BlockSize), c.Pins(); hit != 2*BlockSize || len(pins) != 1 || c.CachedBytes(pins[0]) != 2*BlockSize {
 		t.Errorf("%d bytes hit, pins %+v", hit, pins)
+	}
+}
+
+func TestASlotsFormerContentIsAMiss(t *testing.T) {
+	c := open(t, newDisk(), 4)
+	defer c.Close()
+	read(t, c, 2, 0, SlotSize)
+	former := content(Span{Key: Key{1, 1, 0}, End: SlotSize}) // as if a power cut had lost the write
+	if _, err := c.data.WriteAt(bytes.Repeat(former, 4), 0); err != nil {
+		t.Fatal(err)
+	}
+	if hit := read(t, c, 2, 0, SlotSize); hit != 0 || c.Stats().CorruptReads != 1 {
+		t.Errorf("%d bytes hit, and the statistics are %+v", hit, c.Stats())
+	}
+}
+
+func TestABlockThatAWrongExtentNamesIsAMiss(t *testing.T) {
+	c := open(t, newDisk(), 4)
+	defer c.Close()
+	read(t, c, 1, 0, SlotSize)
+	shifted := Span{Key: Key{1, 1, 0}, End: BlockSize, Origin: BlockSize}
+	if cached, _ := c.Lookup(1, shifted); !cached || c.Read(shifted, make([]byte, BlockSize)) {
+		t.Errorf("block 0 was returned for block 1, or was not cached (%v)", cached)
 	}
 }
 

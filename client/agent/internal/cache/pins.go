@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	pinsFile = "pins.json"
+	pinsFile    = "pins.json"
+	pinsVersion = 1
 	// maxPins bounds the number of pins.
 	maxPins = 1024
 )
@@ -176,7 +177,7 @@ type savedPins struct {
 
 func (c *Cache) savePins() error {
 	const temporary = pinsFile + ".new"
-	text, err := json.Marshal(savedPins{Version, c.Pins()})
+	text, err := json.Marshal(savedPins{pinsVersion, c.Pins()})
 	if err != nil {
 		return err
 	}
@@ -232,8 +233,8 @@ func decodePins(text []byte) ([]Pin, error) {
 	if err := json.Unmarshal(text, &saved); err != nil {
 		return nil, err
 	}
-	if saved.Version != Version {
-		return nil, errs.New(errs.Version, "", "%s has version %d, not %d", pinsFile, saved.Version, Version)
+	if saved.Version != pinsVersion {
+		return nil, errs.New(errs.Version, "", "%s has version %d, not %d", pinsFile, saved.Version, pinsVersion)
 	}
 	return saved.Pins, nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/poison"
 )
 
 var (
@@ -111,6 +112,9 @@ func (c *Cache) readVerified(i int32, s Span, buf []byte) error {
 // finishRead counts a read. Blocks that could not be read are dropped, so that the next
 // miss fills them again.
 func (c *Cache) finishRead(i int32, s Span, err error) {
+	if err == errChecksum {
+		c.log.Warn("cached blocks are wrong; reading them from the cell", "slot", i, "segment", s.Segment, "offset", s.Origin+int64(s.Start), "bytes", s.Len())
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.slots[i].users--
@@ -146,4 +150,7 @@ func (p *bufferPool) get(n int) *[]byte {
 	return new(make([]byte, BlockSize<<sizeClass(n)))
 }
 
-func (p *bufferPool) put(buf *[]byte) { p[sizeClass(len(*buf))].Put(buf) }
+func (p *bufferPool) put(buf *[]byte) {
+	poison.Released(*buf)
+	p[sizeClass(len(*buf))].Put(buf)
+}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"math/bits"
+
+	"github.com/zeebo/xxh3"
 )
 
 // A slot's record in the index file. Integers are little-endian.
@@ -13,10 +15,13 @@ import (
 //
 // The slot holds the bytes from number*SlotSize of the segment. Bit i of valid says that
 // block i is present. The CRC32C covers the 40 bytes before it. Each of the 64 checksums is
-// the CRC32C of cell, segment, number, i (8 bytes each) and the data of block i.
+// the low half of XXH3(block i) xor XXH3(cell, segment, number, i, the block's offset in its volume),
+// where each number takes 8 bytes. So a slot's former content is a miss, and so is a block to which
+// a wrong extent map leads. A CRC would not do: it is the same for all blocks that end in their own.
 const (
-	// Version is the version of the cache's files. Records of another version are ignored.
-	Version = 1
+	// Version is the version of the records. Those of another version are ignored, and their blocks
+	// are fetched again. Version 1 had CRCs, which cannot show that a slot holds the right block.
+	Version = 2
 	// BlockSize is the unit of checksums and of fills.
 	BlockSize = 4096
 	// SlotSize is the unit of allocation and eviction.
@@ -45,11 +50,13 @@ func (k Key) append(b []byte) []byte {
 type Span struct {
 	Key
 	Start, End int
+	// Origin is the offset in the volume of the span's first byte, less Start.
+	Origin int64
 }
 
 // Aligned returns the span widened to whole blocks.
 func (s Span) Aligned() Span {
-	return Span{s.Key, s.Start / BlockSize * BlockSize, (s.End + BlockSize - 1) / BlockSize * BlockSize}
+	return Span{s.Key, s.Start / BlockSize * BlockSize, (s.End + BlockSize - 1) / BlockSize * BlockSize, s.Origin}
 }
 
 // Len returns the span's length in bytes.
@@ -89,10 +96,11 @@ func decodeHeader(b []byte) (Key, blocks, bool) {
 
 // checksums returns the encoded checksums of data, which holds the aligned span s.
 func checksums(s Span, data []byte) []byte {
-	sums, identity := make([]byte, 0, len(data)/BlockSize*4), s.append(make([]byte, 0, 32))
+	sums, identity := make([]byte, 0, len(data)/BlockSize*4), s.append(make([]byte, 0, 40))
 	for at := 0; at < len(data); at += BlockSize {
-		sum := crc32.Checksum(binary.LittleEndian.AppendUint64(identity, uint64((s.Start+at)/BlockSize)), castagnoli)
-		sums = binary.LittleEndian.AppendUint32(sums, crc32.Update(sum, castagnoli, data[at:at+BlockSize]))
+		le, inSlot := binary.LittleEndian, s.Start+at
+		name := le.AppendUint64(le.AppendUint64(identity, uint64(inSlot/BlockSize)), uint64(s.Origin+int64(inSlot)))
+		sums = le.AppendUint32(sums, uint32(xxh3.Hash(data[at:at+BlockSize])^xxh3.Hash(name)))
 	}
 	return sums
 }

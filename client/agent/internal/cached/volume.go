@@ -62,7 +62,7 @@ func (s *Volume) spans(ctx context.Context, off, end int64, visit func(off int64
 			start := address % cache.SlotSize
 			n := min(stop-at, cache.SlotSize-start)
 			key := cache.Key{Cell: s.partition, Segment: l.Segment, Number: uint64(address / cache.SlotSize)}
-			visit(at, cache.Span{Key: key, Start: int(start), End: int(start + n)})
+			visit(at, cache.Span{Key: key, Start: int(start), End: int(start + n), Origin: at - start})
 			at += n
 		}
 	}
