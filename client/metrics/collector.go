@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"strake/client"
+	"strake/internal/mismatch"
 	"strake/internal/network/rdma"
 	"strake/internal/telemetry"
 )
@@ -11,15 +12,18 @@ import (
 type collector struct {
 	meter       *client.Meter
 	connections prometheus.Collector
+	mismatches  prometheus.Collector
 	all         []*prometheus.Desc
 
 	done, failed, bytes, times                          *prometheus.Desc
 	hedged, degraded, replies, queued, throttled, paced *prometheus.Desc
 }
 
-// NewCollector returns a Prometheus collector for a meter's counts, by volume and class, and for the process's data connections.
+// NewCollector returns a Prometheus collector for a meter's counts, by volume and class, and for the process's data
+// connections and block mismatches.
 func NewCollector(meter *client.Meter) prometheus.Collector {
 	c := &collector{meter: meter, connections: telemetry.Connections("strake_client_", &rdma.Dialed)}
+	c.mismatches = telemetry.Mismatches("strake_client_block_mismatches_total", "Reads in which this process found wrong blocks.", &mismatch.Found)
 	desc := func(name, help string, more ...string) *prometheus.Desc {
 		d := prometheus.NewDesc("strake_client_"+name, help, append([]string{"volume", "class"}, more...), nil)
 		c.all = append(c.all, d)
@@ -41,6 +45,7 @@ func NewCollector(meter *client.Meter) prometheus.Collector {
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	c.connections.Describe(ch)
+	c.mismatches.Describe(ch)
 	for _, d := range c.all {
 		ch <- d
 	}
@@ -49,6 +54,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	c.connections.Collect(ch)
+	c.mismatches.Collect(ch)
 	for _, u := range c.meter.Usage() {
 		c.operations(ch, u.Reads, u.Volume, u.Class, "read")
 		c.operations(ch, u.Writes, u.Volume, u.Class, "write")

@@ -245,3 +245,20 @@ tests:
               summary: "the GPUs of waits are idle while job j waits for data"
               action: "strake slo; strake top; strake reserve ls"
               runbook_url: "docs/runbook.md#strakegpuswaitforstorage"
+  # A damaged stored block is repaired, and raises no alert of its own.
+  - interval: 1m
+    input_series:
+      - {series: 'strake_block_mismatches_total{instance="c1",cause="stored"}', values: '0+1x20'}
+      - {series: 'strake_meta_reported_block_mismatches_total{instance="m1",cause="transient"}', values: '0x9 1x10'}
+    alert_rule_test:
+      - alertname: StrakeWrongRead
+        eval_time: 8m
+        exp_alerts: []
+      - alertname: StrakeWrongRead
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: m1, cause: transient}
+            exp_annotations:
+              summary: "a read got a wrong block although the stored one is right, which means a bug or bad hardware"
+              action: "search the log of m1 for 'block mismatch'"
+              runbook_url: "docs/runbook.md#strakewrongread"

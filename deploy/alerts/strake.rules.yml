@@ -40,6 +40,16 @@ groups:
           summary: "cell {{ $labels.cell }}: {{ $value }} segments are missing shards"
           action: "strake rebuild status"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedatadegraded'
+      - alert: StrakeWrongRead
+        # Clients report to the metadata leader, so this also covers those that are not scraped.
+        expr: >
+          sum by (instance, cause) (increase(strake_block_mismatches_total{cause=~"transient|map"}[1h])) > 0
+          or sum by (instance, cause) (increase(strake_meta_reported_block_mismatches_total{cause=~"transient|map"}[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "a read got a wrong block although the stored one is right, which means a bug or bad hardware"
+          action: "search the log of {{ $labels.instance }} for 'block mismatch'"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakewrongread'
       - alert: StrakeDeviceFailed
         expr: max by (cell) (strake_cell_conditions{kind=~"device_failed|device_refusing|device_unused"}) > 0
         for: 2m

@@ -78,7 +78,7 @@ var (
 	inert  = strings.Fields(`command epoch after most owner janitor wait_ms seen_event size_bytes k m class overcommit removed shrink now
 		url stage tier tags barrier seq digest digest_v2 blocks blocks_v2 to_name stop by release force token resume resume_seq last_seq first_seq abandon
 		map count shard_length avoid_servers urgent cleaning ahead length cut undecided accept_loss accept_after number covers page
-		live_blocks own_blocks map_blocks flat server shard generation device kind offset detail took_ns others_ns sound ms reason
+		live_blocks own_blocks map_blocks flat server shard generation device kind offset detail mismatch took_ns others_ns sound ms reason
 		bytes ops ttl_ms left_ms stall_ns bound dry_run unshare failed revocations certificate secret public_keys public_key replaces user ca_key
 		reserve_space reserve space copies needed garbage reclaimable write_limit waiting shortage snapshots_stamp volume_stamp
 		unmeasured data_shards rebased hidden checkpoint_bytes limit_bytes limit_ops files cache file_system any_geometry since_unix_ms until_unix_ms

@@ -12,9 +12,11 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
+	"strake/internal/mismatch"
 	"strake/internal/network"
 	"strake/internal/rpcpolicy"
 	"strake/internal/task"
+	"strake/internal/telemetry"
 	"strake/meta/internal/admission"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
@@ -155,6 +157,7 @@ func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied
 func (s *Server) Figures() prometheus.Collector {
 	all := prometheus.NewRegistry()
 	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.tiering.Metrics(), s.tiering.Standbys.Metrics(), s.names.Metrics())
+	all.MustRegister(telemetry.Mismatches("strake_meta_reported_block_mismatches_total", "Wrong blocks that clients reported to this server.", &mismatch.Reported))
 	return all
 }
 

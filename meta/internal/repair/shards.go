@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/mismatch"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/wire"
@@ -129,7 +131,12 @@ func permanent(err error) bool {
 // Report takes the bad shards that a client or a scrub found, and marks them lost if it can.
 func (s *Shards) Report(ctx context.Context, r *pb.ReportShardsRequest) error {
 	for _, report := range r.GetReports() {
-		if at := wire.ShardAt(report.GetShard()); s.reports.Take(s.store.View(), report) {
+		at := wire.ShardAt(report.GetShard())
+		if cause := mismatch.Cause(report.GetMismatch()); cause != "" {
+			place := blocksum.Place{ShardKey: layout.ShardKey{Segment: at.Segment, Shard: at.Shard}, Offset: layout.ShardOffset(report.GetOffset())}
+			mismatch.Reported.Record(s.store.Log.With("session", r.GetSession()), mismatch.Event{Cause: cause, At: place, Detail: report.GetDetail()})
+		}
+		if s.reports.Take(s.store.View(), report) {
 			s.store.Log.Warn("bad shard reported", "segment", at.Segment, "shard", at.Shard,
 				"device", report.GetShard().GetDevice(), "err", errs.Kind(report.GetKind()).String()+": "+report.GetDetail())
 		}
