@@ -79,7 +79,7 @@ func (n *conn) finish(call *transport.Call, r *ChunkReply, err error) {
 	delete(n.pending, call)
 	call.Reply, call.ReplyMeta, call.Err = frame.Reply{}, call.ReplyMeta[:0], err
 	if r != nil {
-		call.Reply = frame.Reply{Kind: call.Request.Kind, Status: errs.KindOf(err), Incarnation: r.Incarnation, Generation: r.Generation}
+		call.Reply = frame.Reply{Kind: call.Request.Kind, Status: errs.KindOf(err), Incarnation: r.Incarnation, Generation: r.Generation, Sums: r.Sums}
 	}
 	if err == nil {
 		call.ReplyMeta = append(call.ReplyMeta, r.Meta...)
@@ -118,10 +118,10 @@ func decodeRequest(call *transport.Call) (any, error) {
 	switch q.Kind {
 	case frame.Append:
 		b, err := frame.DecodeAppend(call.Meta)
-		return &Append{Ref: b.Shard, Epoch: q.Epoch, Header: slices.Clone(b.Header), Payload: bytes.Join(call.Payload, nil), Durable: q.Flags&frame.Durable != 0}, err
+		return &Append{Ref: b.Shard, Epoch: q.Epoch, Header: slices.Clone(b.Header), Payload: bytes.Join(call.Payload, nil), Durable: q.Flags&frame.Durable != 0, Digest: q.Digest}, err
 	case frame.Read:
 		b, err := frame.DecodeRead(call.Meta, nil)
-		return &Read{Ref: b.Shard, Epoch: q.Epoch, Ranges: b.Ranges,
+		return &Read{Ref: b.Shard, Epoch: q.Epoch, Ranges: b.Ranges, Sums: q.Sums,
 			Recovery: q.Flags&frame.Recovery != 0, Headers: q.Flags&frame.Headers != 0, Bare: q.Flags&frame.NoCRCs != 0}, err
 	case frame.Sync:
 		b, err := frame.DecodeSync(call.Meta)

@@ -2,6 +2,7 @@ package simclient
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"strake/client/internal/buffer"
@@ -41,6 +42,7 @@ type Options struct {
 	Janitor   bool
 	MemoryCap int64 // of each volume
 	Clean     Cleaning
+	Log       *slog.Logger // may be nil
 	// The clients of one thread share these, because they are expensive to make.
 	Builder *build.Builder
 	Coders  *erasure.Set
@@ -65,7 +67,7 @@ func New(w World, watch Observer, opts Options) *Client {
 
 // Open opens the client's session.
 func (c *Client) Open() (err error) {
-	c.volumes, err = c.dial(context.Background(), session.Config{Owner: c.opts.Owner, Janitor: c.opts.Janitor})
+	c.volumes, err = c.dial(context.Background(), session.Config{Owner: c.opts.Owner, Janitor: c.opts.Janitor, Log: c.opts.Log})
 	return err
 }
 
@@ -91,7 +93,7 @@ func (c *Client) dial(ctx context.Context, cfg session.Config) (*volume.Set, err
 }
 
 func (c *Client) recoverApart(ctx context.Context, id layout.VolumeID) error {
-	set, err := c.dial(ctx, session.Config{Owner: layout.RecoveryOwner(c.opts.Owner)})
+	set, err := c.dial(ctx, session.Config{Owner: layout.RecoveryOwner(c.opts.Owner), Log: c.opts.Log})
 	if err == nil {
 		_, _, err = set.Takeover.Recover(ctx, id)
 		_ = set.Close() // it has no open volume

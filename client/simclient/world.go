@@ -36,6 +36,7 @@ type (
 		Header  []byte
 		Payload []byte
 		Durable bool
+		Digest  uint32 // of the unit's block hashes
 	}
 	Read struct {
 		Ref      frame.ShardRef
@@ -44,6 +45,7 @@ type (
 		Recovery bool
 		Headers  bool // in place of checksums
 		Bare     bool // neither
+		Sums     bool // see frame.Request
 	}
 	Sync struct {
 		Epoch       layout.Epoch
@@ -64,6 +66,7 @@ type ChunkReply struct {
 	Incarnation layout.Incarnation
 	Generation  layout.Generation
 	Meta        []byte // Read: checksums or headers
+	Sums        bool   // Read: Meta ends with block sums
 	Bytes       []byte // Read and List
 	Next        layout.Seq
 	Fenced      []*pb.FenceReply

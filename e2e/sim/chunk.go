@@ -61,7 +61,7 @@ func (c *chunkServer) start() {
 	if c.Up || c.lost {
 		return
 	}
-	st, err := c.s.stores.Open(c.disk, c.Now)
+	st, err := c.s.stores.Open(c.disk, c.Now, c.s.mismatchLog())
 	if err != nil {
 		c.s.Fail("server %d can't open its device: %v", c.id, err)
 		return

@@ -6,6 +6,7 @@ import (
 	"strake/chunkd/store"
 	"strake/client/simclient"
 	"strake/e2e/sim/des"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -66,7 +67,7 @@ func (c *chunkServer) append(q *simclient.Append) error {
 		c.s.Fail("a client appends an invalid header to shard %v: %v", q.Ref.ShardKey, err)
 		return err
 	}
-	err = c.store.Append(store.Append{Ref: q.Ref, Epoch: q.Epoch, Header: q.Header, Payload: q.Payload})
+	err = c.store.Append(store.Append{Ref: q.Ref, Epoch: q.Epoch, Header: q.Header, Payload: q.Payload, Digest: q.Digest})
 	if err == nil && q.Durable {
 		err = c.underCut(true, func() error { return c.store.Sync(q.Epoch, c.store.Incarnation(), []frame.ShardRef{q.Ref}) })
 	}
@@ -108,16 +109,18 @@ func (c *chunkServer) read(q *simclient.Read, r *simclient.ChunkReply) error {
 	if _, err := c.store.Read(q.Ref, q.Ranges, r.Bytes); err != nil {
 		return err
 	}
-	if q.Bare {
-		return nil
-	}
-	var err error
-	if q.Headers {
+	var source store.Source
+	defer source.Close()
+	err := c.store.OpenSource(&source, q.Ref, q.Ranges, !q.Bare && !q.Headers)
+	if err == nil && q.Headers {
 		r.Meta, err = c.headers(q)
+	}
+	r.Sums = q.Sums && len(source.Sums) > 0
+	if r.Sums {
+		r.Meta = blocksum.AppendReply(r.Meta, source.Sums, source.Revision)
 		return err
 	}
-	crcs, err := c.store.CRCs(q.Ref, q.Ranges, nil)
-	for _, v := range crcs {
+	for _, v := range source.CRCs {
 		r.Meta = binary.LittleEndian.AppendUint32(r.Meta, v)
 	}
 	return err

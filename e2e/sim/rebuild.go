@@ -60,7 +60,7 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		q.cancel = cancel
-		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, rt}, Sched: inTurn{}}, Coders: &c.s.bench.coders,
+		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, rt}, Sched: inTurn{}, Logger: c.s.mismatchLog()}, Coders: &c.s.bench.coders,
 			Remote: remote{c, rt, key}, Pace: func(ctx context.Context, _ int64) error { return ctx.Err() }, Together: oneByOne}
 		out := w.Rebuild(ctx, r)
 		if rt.Alive() {

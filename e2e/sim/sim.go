@@ -165,6 +165,7 @@ func (s *Sim) close() {
 // build makes the cell: metadata servers, chunk servers, volumes, clients.
 func (s *Sim) build() {
 	s.stores = disk.Kind{Mode: disk.Mode(s.Rand.IntN(int(disk.Modes))), Pebble: s.Chance(pebbles)}
+	s.stores.Hashes, s.SelfSummed = DataOf(s.opts.Seed) != Unhashed, DataOf(s.opts.Seed) == SelfSummed
 	s.Blocks = smallVolume
 	if s.Chance(100) {
 		s.Blocks = largeVolume

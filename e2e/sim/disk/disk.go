@@ -2,6 +2,7 @@ package disk
 
 import (
 	"io/fs"
+	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -92,6 +93,7 @@ type diskKey struct {
 type Kind struct {
 	Mode   Mode
 	Pebble bool // for an index; else e2e/sim/ordered
+	Hashes bool // they store block hashes
 }
 
 // Mode is how stores treat small appends.
@@ -105,8 +107,8 @@ const (
 )
 
 // Open opens a disk's store.
-func (k Kind) Open(d *Disk, clock func() time.Duration) (*store.Store, error) {
-	o := store.Options{LogBytes: leastLog, HeaderCacheBytes: 32 << 10, Clock: clock}
+func (k Kind) Open(d *Disk, clock func() time.Duration, log *slog.Logger) (*store.Store, error) {
+	o := store.Options{LogBytes: leastLog, HeaderCacheBytes: 32 << 10, Clock: clock, Logger: log, BlockHashes: func() bool { return k.Hashes }}
 	if !k.Pebble {
 		o.Engine = d.Ordered.Open
 	}
@@ -139,7 +141,7 @@ func (p *Factory) New(server int, stores Kind) (*Disk, error) {
 	if err := store.Format(d.fs(), id); err != nil {
 		return nil, err
 	}
-	s, err := stores.Open(d, nil)
+	s, err := stores.Open(d, nil, nil)
 	if err != nil {
 		return nil, err
 	}

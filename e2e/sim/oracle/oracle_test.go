@@ -27,7 +27,7 @@ func TestCuttingOffAFlushedStripeViolatesP1(t *testing.T) {
 
 func TestATornOrMisplacedBlockHasNoVersion(t *testing.T) {
 	b := make([]byte, layout.BlockSize)
-	Fill(b, 1, 3, 7)
+	new(Oracle).Fill(b, 1, 3, 7)
 	if got, ok := VersionOf(b, 1, 3); got != 7 || !ok {
 		t.Errorf("got version %d, %v, want 7", got, ok)
 	}

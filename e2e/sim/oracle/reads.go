@@ -6,19 +6,20 @@ import (
 	"slices"
 
 	"strake/client/simclient"
+	"strake/internal/blocksum/selfsum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
 // P3: a read returns the right bytes or an error.
 
-// A block of a version repeats its stamp: magic, volume, block, version.
+// A block of a version repeats its stamp: magic, volume, block, version. It may end in its own CRC.
 const stampLen = 32
 
 const stampMagic = 0x6d69732d656b7274
 
 // Fill writes the content of an operation's blocks.
-func Fill(data []byte, v layout.VolumeID, first layout.BlockNumber, number uint64) {
+func (o *Oracle) Fill(data []byte, v layout.VolumeID, first layout.BlockNumber, number uint64) {
 	le := binary.LittleEndian
 	for at := 0; at < len(data); at += layout.BlockSize {
 		b := data[at : at+layout.BlockSize]
@@ -30,6 +31,9 @@ func Fill(data []byte, v layout.VolumeID, first layout.BlockNumber, number uint6
 			copy(b[n:], b[:n])
 		}
 	}
+	if o.SelfSummed {
+		selfsum.Blocks(data)
+	}
 }
 
 // VersionOf returns a block's version. ok is false if the block is torn or belongs
@@ -37,6 +41,9 @@ func Fill(data []byte, v layout.VolumeID, first layout.BlockNumber, number uint6
 func VersionOf(b []byte, v layout.VolumeID, block layout.BlockNumber) (number uint64, ok bool) {
 	le := binary.LittleEndian
 	first := b[:stampLen]
+	if le.Uint64(b) != 0 && selfsum.Is(b) {
+		b = b[:selfsum.BodyLen]
+	}
 	if !bytes.Equal(b[stampLen:], b[:len(b)-stampLen]) {
 		return 0, false
 	}

@@ -35,6 +35,14 @@ func main() {
 		all++
 		planted.Plant(bug)
 		began := time.Now()
+		if bug.GivesWrongBlock() {
+			ok, text := productCatches(bug, *first)
+			if ok {
+				caught++
+			}
+			fmt.Printf("%-48s %s (%.0f s)\n", bug, text, time.Since(began).Seconds())
+			continue
+		}
 		h := hunt(*first, *most, bug.InFileSystem())
 		if h.complaint != "" {
 			if err := unplanted(sim.Options{Seed: h.seed, Files: bug.InFileSystem()}); err != nil {

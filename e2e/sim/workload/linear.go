@@ -71,7 +71,7 @@ func (x *Script) writeOne(h *handle, b layout.BlockNumber, log *linear.Log) {
 	his := x.o.Volume(h.v.ID)
 	from, number := his.Submit(h.w, b, 1, false)
 	data := make([]byte, layout.BlockSize)
-	oracle.Fill(data, his.Stamp, b, uint64(number))
+	x.o.Fill(data, his.Stamp, b, uint64(number))
 	var op *linear.Op
 	if log != nil {
 		op = log.Write(x.Client.Number, h.name(b), uint64(number))

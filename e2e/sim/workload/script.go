@@ -153,7 +153,7 @@ func (x *Script) write(h *handle) {
 	his := x.o.Volume(h.v.ID)
 	from, number := his.Submit(h.w, first, count, false)
 	data := make([]byte, layout.BlockCount(count).Bytes())
-	oracle.Fill(data, his.Stamp, first, uint64(number))
+	x.o.Fill(data, his.Stamp, first, uint64(number))
 	durable := x.o.Chance(80)
 	x.submitted(h, from, count, durable, func(done func(error)) error { return h.v.Write(first, data, durable, done) })
 }
@@ -271,7 +271,7 @@ func (x *Script) Overwrite(h *oracle.History, blocks int) {
 		first := layout.BlockNumber(s.Rand.IntN(s.Blocks - count + 1))
 		from, number := h.Submit(hd.w, first, count, false)
 		data := make([]byte, layout.BlockCount(count).Bytes())
-		oracle.Fill(data, h.Stamp, first, uint64(number))
+		x.o.Fill(data, h.Stamp, first, uint64(number))
 		x.submitted(hd, from, count, false, func(done func(error)) error {
 			return v.Write(first, data, false, func(err error) {
 				done(err)
