@@ -281,6 +281,10 @@ fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
 torture: ## injects faults into a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n]
 	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
 
+torture-endings: ## repeats the ending of torture, with poisoned buffers: ENDINGS=n [ENGINE=aio|io_uring] [TLS=1] [SEED=n]
+	GOFLAGS="$(GOFLAGS) -tags=poison" $(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -endings=$(or $(ENDINGS),10) \
+	  -endings.engine=$(or $(ENGINE),auto) $(if $(TLS),-endings.tls) -torture.seed=$(or $(SEED),0)
+
 stress-files: ## random file operations by several processes on two mounts, and a check of their history: MINUTES=n [SEED=n]
 	$(GO) test ./e2e/filesystems -run TestStress -count=1 -timeout 0 -v -args -stress.duration=$(or $(MINUTES),10)m -stress.seed=$(or $(SEED),1)
 

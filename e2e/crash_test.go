@@ -90,6 +90,12 @@ func startLoad(t *testing.T, c *cluster.Cluster, name string) *load {
 func startPlan(t *testing.T, c *cluster.Cluster, p workload.Plan) *load {
 	t.Helper()
 	create(t, c, p.Volume, volumeBlocks)
+	return startWriting(t, c, p)
+}
+
+// startWriting is startPlan for a volume that exists.
+func startWriting(t *testing.T, c *cluster.Cluster, p workload.Plan) *load {
+	t.Helper()
 	l := &load{vol: open(t, c, p.Volume, client.OpenOptions{Write: true}), plan: p}
 	ctx, cancel := context.WithCancel(t.Context())
 	l.cancel = cancel

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"sync"
@@ -20,6 +21,9 @@ import (
 
 // writerEnv makes this test binary a writer, to be killed: CELL PLAN, the plan as JSON.
 const writerEnv = "STRAKE_E2E_WRITER"
+
+// credentialsEnv names the directory with the credentials for a cell with TLS.
+const credentialsEnv = "STRAKE_E2E_CREDENTIALS"
 
 // exitDeposed is how a writer ends whose lease is over.
 const exitDeposed = 3
@@ -84,7 +88,7 @@ func writer(ctx context.Context, spec string) error {
 	if err := json.Unmarshal([]byte(text), &plan); err != nil {
 		return err
 	}
-	cell, err := client.Dial(ctx, client.Config{Addresses: address})
+	cell, err := client.Dial(ctx, client.Config{Addresses: address, CredentialsDir: os.Getenv(credentialsEnv), Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))})
 	if err != nil {
 		return err
 	}

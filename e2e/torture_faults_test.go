@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/chunkd/format"
 	"strake/client"
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/workload"
@@ -333,7 +335,12 @@ func (x *torture) later(restore func() error, after time.Duration) {
 
 // damage does harm to one of the damaged server's shard files.
 func (x *torture) damage(what string, harm func(path string) error) {
-	if files := x.shardFiles(); len(files) > 0 && x.harmed(harm(files[x.r.IntN(len(files))])) {
+	files := x.shardFiles()
+	if len(files) == 0 {
+		return
+	}
+	path := files[x.r.IntN(len(files))]
+	if x.harmed(path, harm(path)) {
 		x.note(what, x.c.Chunkds[damagedServer])
 	}
 }
@@ -346,11 +353,13 @@ func (x *torture) shardFiles() []string {
 }
 
 // harmed tells by its error whether a harm was done: the file may be gone, or empty.
-func (x *torture) harmed(err error) bool {
+func (x *torture) harmed(path string, err error) bool {
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, io.EOF) {
 		return false
 	}
 	check(x.t, err)
+	key, _, _ := format.ParseShardFileName(filepath.Base(path))
+	x.damaged[fmt.Sprintf("%d/%d", key.Segment, key.Shard)] = true
 	return true
 }
 
@@ -385,4 +394,21 @@ func corrupt(path string, r *rand.Rand) error {
 		}
 	}
 	return nil
+}
+
+// misdirect copies a block of a file over the next. If there are no two different written blocks at the
+// file's start, it flips bytes instead.
+func misdirect(path string, r *rand.Rand) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	const n = workload.BlockSize
+	pair := make([]byte, 2*n)
+	if _, err := f.ReadAt(pair, 0); err != nil || bytes.Equal(pair[:n], pair[n:]) || slices.Max(pair[n:]) == 0 {
+		return corrupt(path, r)
+	}
+	_, err = f.WriteAt(pair[:n], n)
+	return err
 }

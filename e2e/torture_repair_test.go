@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"strake/client"
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/workload"
+	"strake/internal/identity"
 	"strake/internal/network"
 	"strake/proto/pb"
 	metadial "strake/proto/rpc"
@@ -29,7 +31,7 @@ const (
 
 // rest writes the resting volume.
 func (x *torture) rest() *workload.History {
-	l := startLoad(x.t, x.c, resting)
+	l := startWriting(x.t, x.c, workload.Plan{Volume: resting, Seed: 1, First: 1, Blocks: volumeBlocks, Most: mostBlocks, Ordinary: x.ordinary()})
 	l.progress(x.t, 40, time.Minute)
 	return l.end(x.t)
 }
@@ -60,7 +62,7 @@ func (x *torture) lose(what string) *cluster.Process {
 
 // holders are the servers with shards of the resting volume, but for the damaged one.
 func (x *torture) holders() []*cluster.Process {
-	r := x.restingSegments()
+	r := x.segmentsOf(resting)
 	return slices.DeleteFunc(slices.Clone(x.c.Chunkds[:damagedServer]), func(p *cluster.Process) bool {
 		return !slices.ContainsFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == p.Addr })
 	})
@@ -69,7 +71,7 @@ func (x *torture) holders() []*cluster.Process {
 // rests tells whether a server has bytes of the resting volume. Unlike the writer's, they
 // stay needed, whatever is cleaned meanwhile.
 func (x *torture) rests(on *cluster.Process) bool {
-	r := x.restingSegments()
+	r := x.segmentsOf(resting)
 	at := slices.IndexFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == on.Addr })
 	return at >= 0 && slices.ContainsFunc(r.Segments, func(s *pb.Segment) bool {
 		i := slices.IndexFunc(s.Placements, func(p *pb.Placement) bool { return p.Server == r.Servers[at].Server })
@@ -77,15 +79,25 @@ func (x *torture) rests(on *cluster.Process) bool {
 	})
 }
 
-func (x *torture) restingSegments() *pb.ListSegmentsReply {
-	m, err := metadial.NewMeta(x.c.Cell, network.Policy{})
+// policy is an administrator's.
+func (x *torture) policy() (p network.Policy) {
+	if dir := os.Getenv(credentialsEnv); dir != "" {
+		var err error
+		p.Credentials, err = identity.Load(dir)
+		check(x.t, err)
+	}
+	return p
+}
+
+func (x *torture) segmentsOf(volume string) *pb.ListSegmentsReply {
+	m, err := metadial.NewMeta(x.c.Cell, x.policy())
 	check(x.t, err)
 	defer m.Close()
 	ctx, cancel := context.WithTimeout(x.t.Context(), repairWithin)
 	defer cancel()
 	var r *pb.ListSegmentsReply
 	check(x.t, m.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
-		v, err := m.GetVolume(ctx, &pb.GetVolumeRequest{Name: resting, Tenant: "default"})
+		v, err := m.GetVolume(ctx, &pb.GetVolumeRequest{Name: strings.TrimPrefix(volume, "default/"), Tenant: "default"})
 		if err == nil {
 			r, err = m.ListSegments(ctx, &pb.ListSegmentsRequest{Volume: v.Volume.Id})
 		}
@@ -103,10 +115,13 @@ func (x *torture) repair() {
 	needed, before := x.rests(v), x.noticed()
 	x.note("corrupt or delete every shard file", v)
 	for i, path := range x.shardFiles() {
-		if i%2 == 0 {
-			x.harmed(os.Remove(path))
-		} else {
-			x.harmed(corrupt(path, x.r))
+		switch i % 3 {
+		case 0:
+			x.harmed(path, os.Remove(path))
+		case 1:
+			x.harmed(path, corrupt(path, x.r))
+		default:
+			x.harmed(path, misdirect(path, x.r))
 		}
 	}
 	for n := 1; x.scrub() > 0; n++ {

@@ -1,10 +1,13 @@
 package e2e
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -46,28 +49,19 @@ const (
 // of them at once too. Every second writer flushes each of its writes, and ends in a
 // blackout. Now and then a server is away until its shards were made again. At the end
 // one is lost for ever, all damage must be repaired, and the volumes are read without two
-// more. One reader stays open through all of it.
+// more. One reader stays open through all of it. A wrong block that the product catches itself
+// fails the test too, unless the test has damaged its shard.
 func TestTorture(t *testing.T) {
 	skiptest.Long(t, "the long tests torture")
-	seed := *tortureSeed
-	if seed == 0 {
-		seed = rand.Uint64()
+	if *endings > 0 {
+		repeatEndings(t)
+		return
 	}
 	h, err := disks.NewHost()
 	check(t, err)
 	t.Cleanup(func() { check(t, h.Close()) })
-	x := &torture{t: t, r: rand.New(rand.NewPCG(seed, 1)), disks: map[string]*disks.Disk{},
-		history: workload.NewHistory("v", volumeBlocks), began: time.Now(), counts: map[string]int{}}
-	x.c = start(t, cluster.Options{Meta: 3, Chunkds: tortureServers, Program: x.program(h),
-		MetaArgs: []string{"--rebuild-after", rebuildAfter.String()}})
-	defer func() {
-		if t.Failed() {
-			t.Logf("replay: make torture SEED=%d (the faults are the same, their instants are not)\ntimeline:\n%s\nlogs: %s", seed, strings.Join(x.timeline, "\n"), x.c.Dir())
-		}
-	}()
-	rested := x.rest()
-	veteran := open(t, x.c, resting, client.OpenOptions{})
-	create(t, x.c, "v", volumeBlocks)
+	x := newTorture(t)
+	rested, veteran := x.begin(cluster.Options{Meta: 3, Program: x.program(h)})
 	x.flushEach = true
 	x.spawn()
 	until := time.Now().Add(time.Duration(*tortureMinutes) * time.Minute)
@@ -82,17 +76,49 @@ func TestTorture(t *testing.T) {
 			check(t, rested.Check(veteran))
 		}
 	}
-	x.lose("lost for ever")
-	check(t, x.writer.Kill())
-	x.checkLeft()
-	x.repair()
-	for _, p := range x.holders()[:2] {
-		check(t, p.Kill())
-	}
-	check(t, rested.Check(veteran))
-	verify(t, x.c, rested, resting)
-	verify(t, x.c, x.history, "v")
+	x.ending(rested, veteran)
 	t.Logf("%d faults in %.0f s: %v; %d operations there at the end", len(x.timeline), time.Since(x.began).Seconds(), x.counts, x.history.Last())
+}
+
+func newTorture(t *testing.T) *torture {
+	seed := cmp.Or(*tortureSeed, rand.Uint64())
+	return &torture{t: t, seed: seed, r: rand.New(rand.NewPCG(seed, 1)), disks: map[string]*disks.Disk{}, damaged: map[string]bool{},
+		history: workload.NewHistory("v", volumeBlocks), began: time.Now(), counts: map[string]int{}}
+}
+
+// ordinary reports whether this run's blocks are ordinary. In the other half of the runs, they all have one CRC.
+func (x *torture) ordinary() bool { return x.seed%2 == 1 }
+
+// dataShards is 3 in half of the runs. The first parity is then a plain XOR, which keeps that one CRC.
+func (x *torture) dataShards() int { return 4 - int(x.seed/2%2) }
+
+// begin starts the cell, creates the volumes and writes the resting one. It returns that volume's history
+// and a reader of it. The cell's directory is kept if the test fails.
+func (x *torture) begin(opts cluster.Options) (*workload.History, *client.Volume) {
+	t := x.t
+	dir, err := os.MkdirTemp("", "strake-torture-")
+	check(t, err)
+	log, err := os.Create(filepath.Join(dir, "readers.log"))
+	check(t, err)
+	t.Cleanup(func() {
+		check(t, log.Close())
+		if !t.Failed() {
+			check(t, os.RemoveAll(dir))
+			return
+		}
+		t.Logf("replay with SEED=%d (the faults are the same, their instants are not)\ntimeline:\n%s\nlogs and data: %s", x.seed, strings.Join(x.timeline, "\n"), dir)
+	})
+	t.Logf("seed %d: %d+2, ordinary blocks: %v", x.seed, x.dataShards(), x.ordinary())
+	opts.Dir, opts.Logger = dir, slog.New(slog.NewTextHandler(log, nil))
+	opts.Chunkds, opts.MetaArgs = tortureServers, []string{"--rebuild-after", rebuildAfter.String()}
+	x.c = start(t, opts)
+	cell := dial(t, x.c)
+	for _, name := range []string{resting, "v"} {
+		_, err := cell.CreateVolume(t.Context(), name, client.VolumeOptions{Size: volumeBlocks * workload.BlockSize, K: x.dataShards(), M: 2})
+		check(t, err)
+	}
+	check(t, cell.Close())
+	return x.rest(), open(t, x.c, resting, client.OpenOptions{})
 }
 
 // TestAWriterThatStoodStillIsRefused: its lease is over meanwhile, and another writes.
@@ -122,7 +148,9 @@ func (x *torture) program(h *disks.Host) func(string) (string, []string) {
 
 type torture struct {
 	t        *testing.T
+	seed     uint64
 	r        *rand.Rand
+	damaged  map[string]bool // shards, as segment/index
 	c        *cluster.Cluster
 	disks    map[string]*disks.Disk // by server
 	history  *workload.History
@@ -150,7 +178,7 @@ func (x *torture) note(what string, who *cluster.Process) {
 
 // spawn starts the next writer and waits until it writes.
 func (x *torture) spawn() {
-	x.plan = workload.Plan{Volume: "v", Seed: x.r.Uint64(), First: x.history.Last() + 1, Blocks: volumeBlocks, Most: mostBlocks, Every: 2 * time.Millisecond}
+	x.plan = workload.Plan{Volume: "v", Seed: x.r.Uint64(), First: x.history.Last() + 1, Blocks: volumeBlocks, Most: mostBlocks, Every: 2 * time.Millisecond, Ordinary: x.ordinary()}
 	if x.flushEach {
 		x.plan.FlushEach, x.plan.Most = true, eagerBlocks
 	}

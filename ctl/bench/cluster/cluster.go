@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/identity"
 	"strake/internal/network"
 	"strake/internal/porttest"
 	"strake/proto/rpc"
@@ -37,6 +39,10 @@ type Options struct {
 	ChunkdArgs, MetaArgs []string
 	// AdvertiseHost is the name by which chunk servers advertise themselves; "" is 127.0.0.1.
 	AdvertiseHost string
+	// Credentials is the directory with an administrator's credentials, if Program gives the servers theirs.
+	Credentials string
+	// Logger is the log of the clients that Dial returns. It may be nil.
+	Logger *slog.Logger
 	// Program returns what runs as a server, with what environment on top of this
 	// process's, where it is not the strake command; nil, or an empty binary: it is.
 	Program func(server string) (binary string, env []string)
@@ -49,6 +55,7 @@ type Cluster struct {
 	Cell    string // the metadata servers' addresses, as --cell takes them
 
 	opts    Options
+	policy  network.Policy
 	spawner *Spawner
 	ports   reservations
 
@@ -72,6 +79,9 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	}
 	c := &Cluster{opts: opts, spawner: NewSpawner()}
 	err := c.define()
+	if err == nil && opts.Credentials != "" {
+		c.policy.Credentials, err = identity.Load(opts.Credentials)
+	}
 	if err == nil {
 		err = c.start(ctx)
 	}
@@ -204,7 +214,7 @@ func (c *Cluster) Run(ctx context.Context, args ...string) (Result, error) {
 
 // Dial connects to the cell.
 func (c *Cluster) Dial(ctx context.Context) (*client.Cell, error) {
-	return client.Dial(ctx, client.Config{Addresses: c.Cell})
+	return client.Dial(ctx, client.Config{Addresses: c.Cell, CredentialsDir: c.opts.Credentials, Logger: c.opts.Logger})
 }
 
 // WaitHealthy waits until all servers serve and the cell says that it is healthy.
@@ -228,7 +238,7 @@ func (c *Cluster) serving(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	for _, p := range c.Chunkds {
-		if rpc.CheckHealth(ctx, network.Policy{}, p.Control, rpc.Ready) != nil {
+		if rpc.CheckHealth(ctx, c.policy, p.Control, rpc.Ready) != nil {
 			return false
 		}
 	}

@@ -18,7 +18,9 @@ type T interface {
 // logs are shown when the test failed.
 func New(t T, opts Options) *Cluster {
 	t.Helper()
-	opts.Dir = t.TempDir()
+	if opts.Dir == "" {
+		opts.Dir = t.TempDir()
+	}
 	c, err := Start(t.Context(), opts)
 	if err != nil {
 		t.Fatalf("start a cell: %v", err)

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -27,15 +28,20 @@ type Stamp struct {
 //	0 magic (8)  8 volume (8)  16 block (8)  24 op (8)  32 index (8)
 //	40 noise that follows from the stamp   4092 CRC32C of all before
 func Fill(p []byte, volume string, s Stamp) {
+	fillOrdinary(p, volume, s)
+	binary.LittleEndian.PutUint32(p[BlockSize-4:], crc32.Checksum(p[:BlockSize-4], castagnoli))
+}
+
+// fillOrdinary is Fill with more noise in place of the CRC.
+func fillOrdinary(p []byte, volume string, s Stamp) {
 	le := binary.LittleEndian
 	for i, v := range []uint64{magic, nameOf(volume), s.Block, s.Op, s.Index} {
 		le.PutUint64(p[8*i:], v)
 	}
 	noise := rand.NewPCG(s.Block, s.Op)
-	for at := 40; at < BlockSize-4; at += 4 {
+	for at := 40; at < BlockSize; at += 4 {
 		le.PutUint32(p[at:], uint32(noise.Uint64()))
 	}
-	le.PutUint32(p[BlockSize-4:], crc32.Checksum(p[:BlockSize-4], castagnoli))
 }
 
 // Read returns a block's stamp. It is an error when the block is torn, of another
@@ -49,12 +55,24 @@ func Read(p []byte, volume string, block uint64) (Stamp, error) {
 	switch {
 	case le.Uint64(p) != magic:
 		return s, fmt.Errorf("block %d is no block of a workload: it begins %x", block, p[:16])
-	case le.Uint32(p[BlockSize-4:]) != crc32.Checksum(p[:BlockSize-4], castagnoli):
-		return s, fmt.Errorf("block %d is torn: it says block %d, operation %d", block, s.Block, s.Op)
 	case le.Uint64(p[8:]) != nameOf(volume) || s.Block != block:
 		return s, fmt.Errorf("block %d holds block %d of volume %x, operation %d", block, s.Block, le.Uint64(p[8:]), s.Op)
+	case !isWhole(p, volume, s):
+		return s, fmt.Errorf("block %d is torn: it says block %d, operation %d", block, s.Block, s.Op)
 	}
 	return s, nil
+}
+
+// isWhole compares every byte with what the stamp implies. The block's own CRC would not do: the XOR
+// of three blocks has a valid one too.
+func isWhole(p []byte, volume string, s Stamp) bool {
+	const body = BlockSize - 4
+	var want [BlockSize]byte
+	fillOrdinary(want[:], volume, s)
+	if !bytes.Equal(p[:body], want[:body]) {
+		return false
+	}
+	return bytes.Equal(p[body:BlockSize], want[body:]) || binary.LittleEndian.Uint32(p[body:]) == crc32.Checksum(p[:body], castagnoli)
 }
 
 func isZero(p []byte) bool {

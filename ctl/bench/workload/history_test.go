@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"crypto/subtle"
 	"io"
 	"strings"
 	"testing"
@@ -145,5 +146,20 @@ func TestAWriteUnderALaterDiscardIsNotTheEnd(t *testing.T) {
 			}
 			before = op
 		}
+	}
+}
+
+func TestTheXOROfThreeBlocksDoesNotPassAsAFourth(t *testing.T) {
+	sum, b := make([]byte, BlockSize), make([]byte, BlockSize)
+	for i := range uint64(3) {
+		Fill(b, "v", Stamp{Block: i, Op: 1, Index: i})
+		subtle.XORBytes(sum, sum, b)
+	}
+	if stamp, err := Read(sum, "v", 3); err == nil {
+		t.Errorf("it passes as %+v", stamp)
+	}
+	fillOrdinary(b, "v", Stamp{Block: 3, Op: 1})
+	if _, err := Read(b, "v", 3); err != nil {
+		t.Errorf("a block without a CRC: %v", err)
 	}
 }

@@ -26,6 +26,9 @@ type Plan struct {
 	// FlushEach has every operation followed by a flush, as a database's log has. The
 	// client then sends small writes as durable appends, and no Sync follows them.
 	FlushEach bool
+
+	// Ordinary leaves the CRC at the end of each block out. With it, all blocks have the same CRC32C.
+	Ordinary bool
 }
 
 // Ops returns the operations one after another.

@@ -32,7 +32,7 @@ func Write(ctx context.Context, vol *client.Volume, p Plan, w io.Writer) error {
 				return fmt.Errorf("operation %d: %w", op.Number, err)
 			}
 		} else {
-			under = append(under, vol.WriteAsync(fillOp(buf, p.Volume, op), int64(op.Block)*BlockSize))
+			under = append(under, vol.WriteAsync(fillOp(buf, p, op), int64(op.Block)*BlockSize))
 		}
 		if len(under) > flights {
 			if err := under[0].Wait(ctx); err != nil {
@@ -57,9 +57,13 @@ func Write(ctx context.Context, vol *client.Volume, p Plan, w io.Writer) error {
 	return ctx.Err()
 }
 
-func fillOp(buf []byte, volume string, op Op) []byte {
+func fillOp(buf []byte, p Plan, op Op) []byte {
+	fill := Fill
+	if p.Ordinary {
+		fill = fillOrdinary
+	}
 	for i := range op.Count {
-		Fill(buf[i*BlockSize:(i+1)*BlockSize], volume, Stamp{op.Block + i, op.Number, i})
+		fill(buf[i*BlockSize:(i+1)*BlockSize], p.Volume, Stamp{op.Block + i, op.Number, i})
 	}
 	return buf[:op.Count*BlockSize]
 }
