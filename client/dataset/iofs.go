@@ -104,6 +104,9 @@ type boundFile struct {
 func (f boundFile) Info() fs.FileInfo { return fileInfo(f.name, f.entry) }
 
 func (f boundFile) ReadAt(p []byte, offset int64) (int, error) {
+	if err := f.ctx.Err(); err != nil { // A native read may succeed if it does not have to wait.
+		return 0, iofs.PathError("read", f.name, err)
+	}
 	n, err := f.dataset.ReadAt(f.ctx, f.entry, p, offset)
 	if err == nil && n < len(p) {
 		return n, io.EOF

@@ -93,7 +93,8 @@ func fileInfo(name string, a node.Attr) fs.FileInfo {
 	return iofs.Info(name, int64(a.Size), mode, time.Unix(0, a.Mtime))
 }
 
-// boundFile implements iofs.Content.
+// boundFile implements iofs.Content. It checks its context before each transfer, because a native
+// call may succeed if it does not have to wait, and a canceled io.Copy would then go on.
 type boundFile struct {
 	ctx  context.Context
 	file *File
@@ -104,6 +105,18 @@ func (b boundFile) Info() fs.FileInfo {
 	return fileInfo(b.file.name, a)
 }
 
-func (b boundFile) ReadAt(p []byte, off int64) (int, error) { return b.file.ReadAt(b.ctx, p, off) }
+func (b boundFile) ReadAt(p []byte, off int64) (int, error) {
+	if err := b.ctx.Err(); err != nil {
+		return 0, iofs.PathError("read", b.file.name, err)
+	}
+	return b.file.ReadAt(b.ctx, p, off)
+}
+
+func (b boundFile) WriteAt(p []byte, off int64) (int, error) {
+	if err := b.ctx.Err(); err != nil {
+		return 0, iofs.PathError("write", b.file.name, err)
+	}
+	return b.file.WriteAt(b.ctx, p, off)
+}
 
 func (b boundFile) Close() error { return b.file.Close(b.ctx) }

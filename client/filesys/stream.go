@@ -42,7 +42,7 @@ func (s *stream) Write(p []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	n, err := s.bound.file.WriteAt(s.bound.ctx, p, offset)
+	n, err := s.bound.WriteAt(p, offset)
 	offset += int64(n)
 	if s.appends() && n > 0 {
 		offset = s.bound.file.Size()
@@ -55,5 +55,5 @@ func (s *stream) WriteAt(p []byte, offset int64) (int, error) {
 	if s.appends() {
 		return 0, iofs.PathError("write", s.bound.file.name, syscall.EINVAL)
 	}
-	return s.bound.file.WriteAt(s.bound.ctx, p, offset)
+	return s.bound.WriteAt(p, offset)
 }

@@ -2,6 +2,7 @@ package filesys
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -37,6 +38,20 @@ func TestCopyWorksInBothDirections(t *testing.T) {
 		if !bytes.Equal(got.Bytes(), want) {
 			t.Errorf("another node reads %d bytes that differ from the %d written", got.Len(), len(want))
 		}
+	})
+}
+
+func TestAStreamStopsWithItsContext(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, _ *client.Cell, fsys *FS) {
+		f := openFile(t, fsys, "f", os.O_RDWR|os.O_CREATE)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, readErr := io.Copy(io.Discard, f.Stream(ctx))
+		_, writeErr := io.WriteString(f.Stream(ctx), "x")
+		if !errors.Is(readErr, context.Canceled) || !errors.Is(writeErr, context.Canceled) {
+			t.Errorf("got %v and %v, want context.Canceled", readErr, writeErr)
+		}
+		must(t, f.Close(t.Context()))
 	})
 }
 
