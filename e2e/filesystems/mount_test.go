@@ -88,7 +88,7 @@ func TestRealProgramsWriteOnOneNodeAndReadOnAnother(t *testing.T) {
 	for name, script := range map[string]string{
 		"tar":   `mkdir a/t; tar c -C $S . | tar x -C a/t; diff -r $S b/t; test $(stat -c %Y $S/guides/qos.md) = $(stat -c %Y b/t/guides/qos.md)`,
 		"rsync": `rsync -a $S/ a/r; echo x >> b/r/guides/qos.md; rsync -a --inplace $S/ a/r; diff -r $S b/r; test -z "$(rsync -ai $S/ b/r)"`,
-		"git": `export GIT_CONFIG_GLOBAL=/dev/null; git init -q a/g; cp $S/a*.md a/g; git -C a/g add .; git -C b/g -c user.name=n -c user.email=e commit -qm m
+		"git": `export GIT_CONFIG_GLOBAL=/dev/null; git init -q a/g; cp $S/guides/a*.md a/g; git -C a/g add .; git -C b/g -c user.name=n -c user.email=e commit -qm m
 			git -C a/g gc -q; git -C b/g fsck; test -z "$(git -C a/g status --porcelain)"`,
 		"no cached absence":      `test ! -e b/new; echo 1 > a/new; test $(cat b/new) = 1; echo 2 > a/new; test $(cat b/new) = 2; rm a/new; test ! -e b/new`,
 		"a renamed directory":    `mkdir a/c a/tmp; echo 1 > a/c/f; echo 2 > a/tmp/f; cat b/c/f; mv a/c a/old; mv a/tmp a/c; test $(cat b/c/f) = 2`,
