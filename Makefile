@@ -158,6 +158,9 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 	$(GO) vet ./...
 	$(GO) tool staticcheck -tags chromium ./...
 
+vulncheck: ## known vulnerabilities in the code that strake calls; needs the internet
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
 lint-shell: ## shellcheck on every shell script
 	git ls-files -z '*.sh' .ci/run | xargs -0 -r shellcheck -x
 
