@@ -188,7 +188,7 @@ generate-check: ## fails when one of those files is stale
 	$(GO) run ./client/internal/generate -check
 	$(GENERATE) -check
 
-api: ## add new exported Go names to api.txt; refuses removals and changes
+api: ## add new exported Go names to the lists in api/; refuses removals and changes
 	$(GO) run ./e2e/compat/api
 
 coverage: ## the statements of client, chunkd and meta that seeds and fake-time cells cover

@@ -6,7 +6,7 @@ set -eu
 umask 022
 
 # The source code is not installed, so a link into it becomes its text and its path.
-source_code='\.ci|api\.txt|chunkd|client|cmd|ctl|deploy|e2e|internal|meta|proto|Makefile'
+source_code='\.ci|api|chunkd|client|cmd|ctl|deploy|e2e|internal|meta|proto|Makefile'
 unlink="s,\[([^]]*)\]\((\.\./)*(($source_code)(/[^)]*)?)\),\1 (\`\3\` in the source),g"
 
 find README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs examples \

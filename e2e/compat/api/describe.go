@@ -15,7 +15,7 @@ type api struct {
 	lines []string
 }
 
-// describe returns the sorted lines of api.txt for some packages. The promised lines, also
+// describe returns the sorted lines of the lists for some packages. The promised lines, also
 // sorted, only decide under which of its names a type is listed.
 func describe(packages []*types.Package, promised []string) []string {
 	var objects []types.Object

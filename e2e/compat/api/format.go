@@ -11,10 +11,10 @@ import (
 const unnamed = "<internal>"
 
 // typeNames gives each of the module's public types one name, so that moving or renaming
-// a type behind an alias does not change api.txt.
+// a type behind an alias does not change the lists.
 type typeNames map[*types.TypeName]string
 
-// nameTypes prefers the name that api.txt already has, then the declared one, then the first alias.
+// nameTypes prefers the name that is already promised, then the declared one, then the first alias.
 func nameTypes(objects []types.Object, promised []string) typeNames {
 	listed := func(o *types.TypeName) bool {
 		prefix := qualified(o) + " type "

@@ -37,8 +37,7 @@ func (d difference) thawed() error {
 	var list strings.Builder
 	for _, line := range d.added {
 		name, _, _ := strings.Cut(line, " ")
-		pkg, _, _ := strings.Cut(name, ".")
-		if !slices.Contains(forUsers, pkg) && !allowed[name] {
+		if listOf(line) == frozenList && !allowed[name] {
 			fmt.Fprintf(&list, "  + %s\n", line)
 		}
 	}
@@ -47,5 +46,5 @@ func (d difference) thawed() error {
 	}
 	return fmt.Errorf("frozen packages have new names:\n%s"+
 		"Move them under an internal directory; new services and messages go into a package for their subject, like internal/standbypb.\n"+
-		"If a name cannot be anywhere else, like a new metadata command, add its lines to api.txt by hand", &list)
+		"If a name cannot be anywhere else, like a new metadata command, add its lines to api/frozen.txt by hand", &list)
 }

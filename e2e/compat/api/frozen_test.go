@@ -51,7 +51,8 @@ func TestAFrozenPackageGainsOnlyFields(t *testing.T) {
 			dir := t.TempDir()
 			must(t, os.CopyFS(dir, fstest.MapFS{
 				"go.mod":        {Data: []byte("module strake\ngo 1.26\n")},
-				"api.txt":       {Data: []byte(promised + test.byHand)},
+				usersList:       {},
+				frozenList:      {Data: []byte(promised + test.byHand)},
 				"proto/pb/a.go": {Data: []byte(test.source)},
 			}))
 			err := accept(dir, io.Discard)

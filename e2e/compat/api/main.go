@@ -1,20 +1,17 @@
-// Command api adds the tree's new exported Go names to api.txt, the list of names
-// that releases promise to keep. It refuses to remove or change a line, and to add
-// names to a frozen package.
+// Command api adds the tree's new exported Go names to the lists in the folder api, which hold the
+// names that releases promise to keep. It refuses to remove or change a line, and to add names to a
+// frozen package.
 //
-// `make api` runs it. Its tests fail while the tree and api.txt differ.
+// `make api` runs it. Its tests fail while the tree and the lists differ.
 package main
 
 import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
-
-const header = "# The exported Go names that strake promises to keep. `make api` adds new ones; see CONTRIBUTING.md.\n"
 
 func main() {
 	if err := accept(".", os.Stdout); err != nil {
@@ -23,7 +20,7 @@ func main() {
 	}
 }
 
-// accept adds the new names of the module at root to its api.txt, and prints them.
+// accept adds the new names of the module at root to its lists, and prints them.
 func accept(root string, out io.Writer) error {
 	d, err := compare(root)
 	if err != nil {
@@ -38,29 +35,21 @@ func accept(root string, out io.Writer) error {
 	for _, line := range d.added {
 		fmt.Fprintln(out, "+", line)
 	}
-	return os.WriteFile(filepath.Join(root, "api.txt"), []byte(header+strings.Join(d.tree, "\n")+"\n"), 0o644)
+	return writeLists(root, d.tree)
 }
 
-// difference compares a module with its api.txt. Each list is sorted.
+// difference compares a module with its lists. Each field is sorted.
 type difference struct {
 	tree    []string // the module's whole API
 	added   []string // only in the module
-	missing []string // only in api.txt
+	missing []string // only in the lists
 }
 
 func compare(root string) (difference, error) {
-	text, err := os.ReadFile(filepath.Join(root, "api.txt"))
+	promised, err := readLists(root)
 	if err != nil {
-		return difference{}, fmt.Errorf("read the promised names: %w", err)
+		return difference{}, err
 	}
-	var promised []string
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(line)
-		if line != "" && line[0] != '#' {
-			promised = append(promised, line)
-		}
-	}
-	slices.Sort(promised) // a merge can leave lines out of order
 	packages, err := load(root)
 	if err != nil {
 		return difference{}, err
@@ -84,8 +73,8 @@ func (d difference) broken() error {
 			}
 		}
 	}
-	return fmt.Errorf("names in api.txt were removed or changed:\n%s"+
-		"Restore them, and deprecate what is no longer needed. If a line was never released, delete it from api.txt", &list)
+	return fmt.Errorf("promised names were removed or changed:\n%s"+
+		"Restore them, and deprecate what is no longer needed. If a line was never released, delete it from its list in api/", &list)
 }
 
 func without(lines, sorted []string) []string {

@@ -11,7 +11,7 @@ import (
 
 const root = "../../.."
 
-func TestTheTreeExportsExactlyTheNamesInAPITxt(t *testing.T) {
+func TestTheTreeExportsExactlyThePromisedNames(t *testing.T) {
 	dependOnSources(t)
 	d, err := compare(root)
 	must(t, err)
@@ -21,7 +21,7 @@ func TestTheTreeExportsExactlyTheNamesInAPITxt(t *testing.T) {
 	if err := d.thawed(); err != nil {
 		t.Error(err)
 	} else if len(d.added) > 0 {
-		t.Errorf("exported names are not in api.txt:\n  + %s\nMove them under an internal directory, or run `make api` to promise them",
+		t.Errorf("exported names are not listed in api/:\n  + %s\nMove them under an internal directory, or run `make api` to promise them",
 			strings.Join(d.added, "\n  + "))
 	}
 }
@@ -68,8 +68,9 @@ func writeSample(t *testing.T, dir string, pairs ...string) {
 func acceptChange(t *testing.T, pairs ...string) (string, error) {
 	t.Parallel()
 	dir := t.TempDir()
-	file := filepath.Join(dir, "api.txt")
-	must(t, os.WriteFile(file, nil, 0o644))
+	file := filepath.Join(dir, usersList)
+	must(t, os.Mkdir(filepath.Dir(file), 0o755))
+	must(t, writeLists(dir, nil))
 	writeSample(t, dir)
 	must(t, accept(dir, io.Discard))
 	before, err := os.ReadFile(file)
@@ -81,7 +82,7 @@ func acceptChange(t *testing.T, pairs ...string) (string, error) {
 	after, err := os.ReadFile(file)
 	must(t, err)
 	if added := strings.Count(out.String(), "\n"); len(after)-len(before) != out.Len()-added*len("+ ") {
-		t.Errorf("printed %q, but api.txt changed from\n%s\nto\n%s", &out, before, after)
+		t.Errorf("printed %q, but the list changed from\n%s\nto\n%s", &out, before, after)
 	}
 	return out.String(), refusal
 }
