@@ -9,12 +9,13 @@ import (
 type Set []Lock
 
 // With returns the set after an owner has taken a lock. That replaces the owner's other locks within its range, and
-// merges with those of the same mode that it touches, as POSIX requires.
+// merges with those of the same mode that it touches, as POSIX requires. A closing lock stays
+// apart from one that is not.
 func (s Set) With(l Lock) Set {
 	rest := s.Without(l)
 	rest = slices.DeleteFunc(rest, func(other Lock) bool {
 		adjacent := other.Last+1 == l.First || l.Last+1 == other.First
-		merges := adjacent && other.SameOwner(l) && other.Exclusive == l.Exclusive
+		merges := adjacent && other.SameOwner(l) && other.Exclusive == l.Exclusive && other.Closing == l.Closing
 		if merges {
 			l.First, l.Last = min(l.First, other.First), max(l.Last, other.Last)
 		}

@@ -178,7 +178,7 @@ func (c *inodes) unlocked(h *handle) <-chan struct{} {
 // flushLocks does what the close of a descriptor means for the locks of a process and of the open file.
 func (f *fileSystem) flushLocks(in *fuse.FlushIn) fuse.Status {
 	h, ofProcess := f.handle(in.Fh), locks.Whole(locks.Range, in.LockOwner, false)
-	if !h.Holds(ofProcess) && len(h.Locks()) == 0 {
+	if !h.Holds(ofProcess) && !h.HasLocks() {
 		return fuse.OK
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {

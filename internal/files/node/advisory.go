@@ -200,33 +200,11 @@ func (h *Handle) commitBeforeUnlock(ctx context.Context) error {
 	return f.commitAndWait(ctx, filespb.Commit_WRITING)
 }
 
-// Locks returns a lock on the whole file for each owner that has taken some through the handle. It is exclusive if any of those is.
-func (h *Handle) Locks() (list []locks.Lock) {
-	h.f.fs.mu.Lock()
-	defer h.f.fs.mu.Unlock()
-	table := h.f.locks
-	if table == nil {
-		return nil
-	}
-	for _, g := range table.owners {
-		if g.handle == h {
-			list = append(list, locks.Whole(g.Kind, g.Owner, table.holdsExclusive(g.Lock)))
-		}
-	}
-	return list
-}
-
-func (h *Handle) unlockAll(ctx context.Context) {
-	for _, l := range h.Locks() {
-		_ = h.Unlock(ctx, l) // The close reports a loss, and a release that has failed is repeated.
-	}
-}
-
 // MayClose tells other programs that the handle's locks may be about to end, so that they wait a moment instead of failing.
 // Linux reports the close of a descriptor before the call returns, but only later that it was the last one. With certain, the
 // caller will close the handle.
 func (h *Handle) MayClose(ctx context.Context, certain bool) error {
-	if len(h.Locks()) == 0 {
+	if !h.HasLocks() {
 		return nil
 	}
 	fs := h.f.fs

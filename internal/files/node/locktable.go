@@ -32,7 +32,7 @@ type lockTable struct {
 	// The rest is guarded by fs.mu.
 	held    locks.Set
 	lost    locks.Set // were held when the session ended, and have not been released since
-	owners  []grant   // the last lock of each owner that has any in held or lost
+	owners  []holding // to which handles the locks in held and lost belong
 	stored  locks.Set // at the name server
 	claimed bool      // the node may grant locks by itself
 	users   int       // the calls in progress
@@ -105,7 +105,7 @@ func (t *lockTable) add(g grant) error {
 		return err
 	}
 	t.held = next
-	t.owners = append(slices.DeleteFunc(t.owners, func(other grant) bool { return other.SameOwner(g.Lock) }), g)
+	t.assign(g)
 	return nil
 }
 
@@ -120,7 +120,7 @@ func (t *lockTable) remove(l locks.Lock) error {
 	t.held = next
 	hadLost := len(t.lost) > 0
 	t.lost = t.lost.Without(l)
-	t.owners = slices.DeleteFunc(t.owners, func(g grant) bool { return !t.held.HasOwner(g.Lock) && !t.lost.HasOwner(g.Lock) })
+	t.unassign(l)
 	if hadLost {
 		t.fs.findLosers()
 	}
@@ -130,16 +130,6 @@ func (t *lockTable) remove(l locks.Lock) error {
 // holdsExclusive reports whether the owner of a lock has an exclusive one. The caller holds mu.
 func (t *lockTable) holdsExclusive(owner locks.Lock) bool {
 	return slices.ContainsFunc(t.held, func(l locks.Lock) bool { return l.Exclusive && l.SameOwner(owner) })
-}
-
-// markClosing sets locks.Lock.Closing in the locks that were taken through a handle. The caller holds mu.
-func (t *lockTable) markClosing(h *Handle, closing bool) {
-	t.held = slices.Clone(t.held)
-	for i, l := range t.held {
-		if slices.ContainsFunc(t.owners, func(g grant) bool { return g.handle == h && g.SameOwner(l) }) {
-			t.held[i].Closing = closing
-		}
-	}
 }
 
 // acquire stores a lock at the name server, and then grants it unless ctx has ended. It fails with EAGAIN if the lock conflicts.

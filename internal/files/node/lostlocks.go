@@ -36,7 +36,7 @@ func (t *lockTable) lose() {
 
 // lostBy reports whether a lock that was taken through a handle is lost. The caller holds mu.
 func (t *lockTable) lostBy(h *Handle) bool {
-	return len(t.lost) > 0 && slices.ContainsFunc(t.owners, func(g grant) bool { return g.handle == h && t.lost.HasOwner(g.Lock) })
+	return len(t.lost) > 0 && slices.ContainsFunc(t.owners, func(g holding) bool { return g.handle == h && t.lost.HasOwner(g.Lock) })
 }
 
 // findLosers brings FS.losers up to date. The caller holds mu.

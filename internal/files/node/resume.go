@@ -102,7 +102,12 @@ func (f *file) resumeHandle(s suspendedHandle) *Handle {
 		f.copies.trackers++
 	}
 	for _, l := range s.Owners {
-		f.locks.owners = append(f.locks.owners, grant{l, holder{handle: h}})
+		ranges := s.Ranges
+		if len(ranges) == 0 {
+			ranges = slices.Concat(f.locks.held, f.locks.lost)
+		}
+		ofOwner := ranges.Overlapping(locks.Whole(l.Kind, l.Owner, false))
+		f.locks.owners = append(f.locks.owners, holding{grant{l, holder{handle: h}}, ofOwner})
 	}
 	return h
 }
@@ -154,7 +159,8 @@ func (h *Handle) Exposure() Exposure {
 	return Exposure{Version: f.attr.Version}
 }
 
-// Owners is Locks that also counts the locks that were lost, and names the processes.
+// Owners returns a lock on the whole file for each owner that has taken some through the handle,
+// even if they were lost. It is exclusive if any lock of that owner is.
 func (h *Handle) Owners() (list []locks.Lock) {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
@@ -203,7 +209,7 @@ func (fs *FS) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	h := f.resumeHandle(suspendedHandle{Write: o.Write, Tracks: o.Tracks, Owners: o.Owners})
+	h := f.resumeHandle(suspendedHandle{Write: o.Write, Tracks: o.Tracks, Owners: o.Owners, Ranges: o.Owners})
 	if len(o.Owners) > 0 {
 		f.locks.lost = append(f.locks.lost, o.Owners...)
 	}

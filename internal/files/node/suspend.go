@@ -68,6 +68,9 @@ type suspendedHandle struct {
 	Write, Tracks, Failed bool
 	// Owners has the last lock of each owner that has taken some through the handle.
 	Owners []locks.Lock
+	// Ranges has the locks that belong to the handle. Release 0.4.0 leaves it out, and gives all locks
+	// of an owner to one handle.
+	Ranges locks.Set
 }
 
 // ErrMidAppend says that the rest of an append may be on its way, and must not let another node's come first.
@@ -177,6 +180,7 @@ func (h *Handle) describe() suspendedHandle {
 	for _, g := range h.f.locks.owners {
 		if g.handle == h {
 			s.Owners = append(s.Owners, g.Lock)
+			s.Ranges = append(s.Ranges, g.ranges...)
 		}
 	}
 	return s

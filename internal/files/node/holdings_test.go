@@ -1,0 +1,96 @@
+package node
+
+import (
+	"log/slog"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"strake/internal/files/filestest"
+	"strake/internal/files/locks"
+	"strake/internal/task"
+)
+
+// reusedOwner stands for an owner that Linux gives to a new open file before it has reported the
+// release of the old one.
+const reusedOwner = 7
+
+func bytesBy(owner, first, last uint64) locks.Lock {
+	return locks.Lock{Kind: locks.Range, Owner: owner, Exclusive: true, First: first, Last: last}
+}
+
+func TestASlowCloseLeavesTheLockThatItsOwnerHasTakenThroughAnotherHandle(t *testing.T) {
+	for name, l := range map[string]locks.Lock{"flock": exclusiveBy(reusedOwner), "fcntl": bytesBy(reusedOwner, 0, 9)} {
+		t.Run(name, func(t *testing.T) {
+			inCell(t, func(t *testing.T, cell *filestest.Cell) {
+				old, otherNode := twoWriters(t, cell)
+				reopened := openName(t, old.f.fs, "f", true)
+				tryLock(t, old, l, nil)
+				appendWithin(t, old, "written", 0)
+				disk := make(chan struct{})
+				cell.SetFaults(filestest.Faults{Write: func(string) error {
+					<-disk
+					return nil
+				}})
+				var closer sync.WaitGroup
+				closer.Go(func() { must(t, old.Close(t.Context())) })
+				synctest.Wait()
+
+				tryLock(t, reopened, l, nil)
+				close(disk)
+				closer.Wait()
+				tryLock(t, otherNode, l, syscall.EAGAIN)
+				must(t, reopened.Close(t.Context()))
+				tryLock(t, otherNode, l, nil)
+			})
+		})
+	}
+}
+
+// restarted moves some handles of one node to a new one. edit may change the state in between.
+func restarted(t *testing.T, edit func(*Suspended), handles ...*Handle) []*Handle {
+	t.Helper()
+	old := handles[0].f.fs
+	state, err := old.Suspend(t.Context(), handles)
+	must(t, err)
+	edit(state)
+	fs, err := Open(t.Context(), Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: old.cfg.Cell, Name: old.cfg.Name,
+		Predecessor: &Predecessor{SharedLocks: true, Suspended: state}})
+	must(t, err)
+	t.Cleanup(func() { _ = fs.Close(t.Context()) }) // The name server is already stopping.
+	return fs.Resumed()
+}
+
+func TestACloseReleasesExactlyTheBytesThatWereLastLockedThroughItsHandle(t *testing.T) {
+	for name, restarts := range map[string]bool{"in one process": false, "after a restart": true} {
+		t.Run(name, func(t *testing.T) {
+			inCell(t, func(t *testing.T, cell *filestest.Cell) {
+				old, otherNode := twoWriters(t, cell)
+				reopened := openName(t, old.f.fs, "f", true)
+				tryLock(t, old, bytesBy(reusedOwner, 0, 9), nil)
+				tryLock(t, reopened, bytesBy(reusedOwner, 4, 5), nil)
+				if restarts {
+					old = restarted(t, func(*Suspended) {}, old, reopened)[0]
+				}
+				must(t, old.Close(t.Context()))
+				tryLock(t, otherNode, bytesBy(1, 0, 3), nil)
+				tryLock(t, otherNode, bytesBy(1, 4, 4), syscall.EAGAIN)
+				tryLock(t, otherNode, bytesBy(1, 5, 5), syscall.EAGAIN)
+				tryLock(t, otherNode, bytesBy(1, 6, 9), nil)
+			})
+		})
+	}
+}
+
+func TestTheLocksInAStateOfRelease040EndWithTheirHandle(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		h, otherNode := twoWriters(t, cell)
+		tryLock(t, h, bytesBy(1, 0, 1), nil)
+		tryLock(t, h, bytesBy(1, 8, 9), nil)
+		h = restarted(t, func(s *Suspended) { s.Handles[0].Ranges = nil }, h)[0]
+		tryLock(t, otherNode, bytesBy(1, 0, 0), syscall.EAGAIN)
+		must(t, h.Close(t.Context()))
+		tryLock(t, otherNode, bytesBy(1, 0, 9), nil)
+	})
+}
