@@ -218,6 +218,8 @@ func (h *Handle) MayClose(ctx context.Context, certain bool) error {
 	if certain {
 		return nil
 	}
+	// The kernel sends the release only after this call has returned, so the time begins then.
+	err := table.sync(ctx)
 	fs.tasks.Go(func() {
 		_ = fs.cfg.RT.Sleep(fs.ctx, closingTime) // If the FS is closed, so is the session.
 		fs.mu.Lock()
@@ -227,7 +229,7 @@ func (h *Handle) MayClose(ctx context.Context, certain bool) error {
 		fs.mu.Unlock()
 		_ = table.sync(fs.ctx) // It is repeated.
 	})
-	return table.sync(ctx)
+	return err
 }
 
 // checkCount refuses a set that is too large for a row of the index.

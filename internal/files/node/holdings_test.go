@@ -6,7 +6,9 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/locks"
 	"strake/internal/task"
@@ -93,4 +95,47 @@ func TestTheLocksInAStateOfRelease040EndWithTheirHandle(t *testing.T) {
 		must(t, h.Close(t.Context()))
 		tryLock(t, otherNode, bytesBy(1, 0, 9), nil)
 	})
+}
+
+// delayLockReplies holds up each reply to a change of a node's locks.
+func delayLockReplies(cell *filestest.Cell, fs *FS, delay time.Duration) {
+	session := uint64(fs.currentSession())
+	cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+		if r.Session == session && r.GetSetLocks() != nil {
+			defer time.Sleep(delay)
+		}
+		return deliver()
+	}})
+}
+
+func TestALockIsNotRefusedBetweenTheLastCloseAndItsRelease(t *testing.T) {
+	for name, before := range map[string]func(*testing.T, *filestest.Cell, *Handle){
+		"the close is slow": func(_ *testing.T, cell *filestest.Cell, h *Handle) {
+			delayLockReplies(cell, h.f.fs, 2*closingTime)
+		},
+		"the mark of an earlier close is being removed": func(t *testing.T, cell *filestest.Cell, h *Handle) {
+			must(t, h.MayClose(t.Context(), false))
+			delayLockReplies(cell, h.f.fs, closingTime/4)
+			time.Sleep(closingTime + time.Millisecond)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCell(t, func(t *testing.T, cell *filestest.Cell) {
+				holder, otherNode := twoWriters(t, cell)
+				tryLock(t, holder, exclusiveBy(1), nil)
+				tryLock(t, otherNode, exclusiveBy(1), syscall.EAGAIN) // This ends the holder's claim.
+				before(t, cell, holder)
+				must(t, holder.MayClose(t.Context(), false))
+				synctest.Wait()
+
+				var release sync.WaitGroup
+				defer release.Wait()
+				release.Go(func() {
+					time.Sleep(closingTime / 2)
+					must(t, holder.Close(t.Context()))
+				})
+				tryLock(t, otherNode, exclusiveBy(1), nil)
+			})
+		})
+	}
 }

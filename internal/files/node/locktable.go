@@ -15,7 +15,7 @@ import (
 const (
 	// claimAge is how long a node keeps a claim that it does not use. If it dies with one, others wait for its session to end.
 	claimAge = 5 * time.Second
-	// closingTime is how long locks count as closing after the close of a descriptor that was not the last.
+	// closingTime is how long locks count as closing once the close of a descriptor has returned.
 	closingTime = 200 * time.Millisecond
 )
 
@@ -51,7 +51,8 @@ type grant struct {
 	holder
 }
 
-// anything is what counts as stored under a claim, and after a call whose outcome is not known. It equals no held set.
+// anything is what counts as stored under a claim, and while the outcome of a call is not known.
+// It equals no held set.
 func anything() locks.Set { return locks.Set{locks.Whole(locks.Claim, 0, true)} }
 
 // useLocks returns the file's table. The caller must call done.
@@ -193,6 +194,12 @@ func (t *lockTable) send(session files.Session, set locks.Set, r *filespb.SetLoc
 		r.Locks = append(r.Locks, l.Message())
 	}
 	request := &filespb.Request{Session: uint64(session), Op: &filespb.Request_SetLocks{SetLocks: r}}
+	fs.mu.Lock()
+	before := t.stored
+	if fs.session == session {
+		t.stored = anything()
+	}
+	fs.mu.Unlock()
 	_, err := fs.call(fs.ctx, request, func(reply *filespb.Reply) {
 		t.stored, t.claimed = set, reply.Claimed
 		if t.claimed {
@@ -202,8 +209,8 @@ func (t *lockTable) send(session files.Session, set locks.Set, r *filespb.SetLoc
 	})
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if _, refused := err.(syscall.Errno); err != nil && !refused && fs.session == session {
-		t.stored = anything()
+	if _, refused := err.(syscall.Errno); refused && fs.session == session {
+		t.stored = before
 	}
 	return err
 }
