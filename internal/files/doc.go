@@ -30,4 +30,5 @@
 //	F8  Only the session that has a file's write lock commits the file, and only changes that it made while it had that lock.
 //	F9  No two advisory locks that programs hold conflict. A node grants a lock only once the index has it, or under a claim.
 //	F10 A program that has lost an exclusive lock with its node's session changes nothing until it has released that lock.
+//	F11 A commit changes none of the attributes that the committing node has shown, whatever the clocks say.
 package files

@@ -2434,8 +2434,11 @@ type Commit struct {
 	Stage     Commit_Stage           `protobuf:"varint,7,opt,name=stage,proto3,enum=strake.files.v1.Commit_Stage" json:"stage,omitempty"`
 	Release   bool                   `protobuf:"varint,8,opt,name=release,proto3" json:"release,omitempty"` // new: it also gives up the write lock
 	// new: attributes that were set since the file was created. A mode, user or group applies only if the file still has the former one.
-	Deferred      *SetAttr `protobuf:"bytes,9,opt,name=deferred,proto3" json:"deferred,omitempty"`
-	Former        *SetAttr `protobuf:"bytes,10,opt,name=former,proto3" json:"former,omitempty"`
+	Deferred *SetAttr `protobuf:"bytes,9,opt,name=deferred,proto3" json:"deferred,omitempty"`
+	Former   *SetAttr `protobuf:"bytes,10,opt,name=former,proto3" json:"former,omitempty"`
+	// The change time that the node has shown. The file keeps its own if that is later. Without this
+	// field, the file gets the name server's time. Name servers before release 0.5.0 refuse it.
+	Ctime         *int64 `protobuf:"varint,11,opt,name=ctime,proto3,oneof" json:"ctime,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2538,6 +2541,13 @@ func (x *Commit) GetFormer() *SetAttr {
 		return x.Former
 	}
 	return nil
+}
+
+func (x *Commit) GetCtime() int64 {
+	if x != nil && x.Ctime != nil {
+		return *x.Ctime
+	}
+	return 0
 }
 
 // Release gives up a file's write lock, unless the node has taken it again after the clock since.
@@ -3442,7 +3452,7 @@ const file_names_proto_rawDesc = "" +
 	"\x06remove\x18\x03 \x01(\bR\x06remove\x12\x1e\n" +
 	"\vmust_be_new\x18\x04 \x01(\bR\tmustBeNew\x12\x1d\n" +
 	"\n" +
-	"must_exist\x18\x05 \x01(\bR\tmustExist\"\xc4\x03\n" +
+	"must_exist\x18\x05 \x01(\bR\tmustExist\"\xe9\x03\n" +
 	"\x06Commit\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04keep\x18\x02 \x01(\x04R\x04keep\x121\n" +
@@ -3454,13 +3464,15 @@ const file_names_proto_rawDesc = "" +
 	"\arelease\x18\b \x01(\bR\arelease\x124\n" +
 	"\bdeferred\x18\t \x01(\v2\x18.strake.files.v1.SetAttrR\bdeferred\x120\n" +
 	"\x06former\x18\n" +
-	" \x01(\v2\x18.strake.files.v1.SetAttrR\x06former\".\n" +
+	" \x01(\v2\x18.strake.files.v1.SetAttrR\x06former\x12\x19\n" +
+	"\x05ctime\x18\v \x01(\x03H\x01R\x05ctime\x88\x01\x01\".\n" +
 	"\x05Stage\x12\v\n" +
 	"\aWRITING\x10\x00\x12\n" +
 	"\n" +
 	"\x06CLOSED\x10\x01\x12\f\n" +
 	"\bRELEASED\x10\x02B\b\n" +
-	"\x06_mtime\"5\n" +
+	"\x06_mtimeB\b\n" +
+	"\x06_ctime\"5\n" +
 	"\aRelease\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\"\a\n" +

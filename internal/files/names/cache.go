@@ -22,6 +22,7 @@ func (s *State) renew(in *inode, oldVersion files.Clock, stage filespb.Commit_St
 		in.stage = visible
 	case filespb.Commit_CLOSED:
 		in.stage = hiddenClosed
+		in.closedAt = s.now
 	default:
 		in.stage = hiddenWriting
 	}

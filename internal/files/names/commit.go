@@ -29,6 +29,9 @@ func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.
 	in.size = r.Size
 	in.version = s.clock
 	in.ctime = s.now
+	if r.Ctime != nil {
+		in.ctime = max(before.ctime, *r.Ctime)
+	}
 	if r.Mtime != nil {
 		in.mtime = *r.Mtime
 	}

@@ -11,7 +11,8 @@
 //
 //	H                      the clock, the last inode, the last volume, the blocks of all files, the names, [format]
 //	i inode                mode, uid, gid, size, blocks, extents, version, parent, writer, stage, mtime, mtime^ctime, mtime^atime,
-//	                       [its names less one, the bytes of its extended attributes]
+//	                       [its names less one, the bytes of its extended attributes],
+//	                       ctime^(the time of its close), only while a cache hides a closed file
 //	e dir NAME             inode, mode>>12
 //	l inode                TARGET
 //	t inode NAME           [VALUE: an extended attribute]
@@ -31,7 +32,8 @@
 //	d volume address       count: to be discarded
 //
 // What is in brackets belongs to format version 2, and so do inodes of pipes and sockets. Release 0.3.0 ignores the rows n, a
-// and b, which end with their session and so mean nothing in a snapshot.
+// and b, which end with their session and so mean nothing in a snapshot. Releases before 0.5.0 ignore
+// the time of a close.
 //
 // Rows that contradict each other give wrong answers or errors, but no panic and no endless loop. Check finds them.
 package names

@@ -33,6 +33,9 @@ type inode struct {
 	xattrBytes     uint64 // the names and values of its extended attributes
 
 	mtime, ctime, atime int64 // in Unix nanoseconds
+	// closedAt is the name server's time at which the file became hiddenClosed. It means nothing in
+	// other stages. A row leaves it out if it equals ctime, as it always did before release 0.5.0.
+	closedAt int64
 }
 
 func (in *inode) kind() uint32        { return in.mode & syscall.S_IFMT }
@@ -45,6 +48,9 @@ func (in *inode) encode() string {
 	value := pack("", uint64(in.mode), uint64(in.uid), uint64(in.gid), in.size, in.blocks, in.extents,
 		uint64(in.version), uint64(in.parent), uint64(in.writer), uint64(in.stage),
 		uint64(in.mtime), uint64(in.mtime^in.ctime), uint64(in.mtime^in.atime))
+	if in.stage == hiddenClosed && in.closedAt != in.ctime {
+		return pack(value, uint64(in.extraLinks), in.xattrBytes, uint64(in.ctime^in.closedAt))
+	}
 	if in.extraLinks > 0 || in.xattrBytes > 0 {
 		return pack(value, uint64(in.extraLinks), in.xattrBytes)
 	}
@@ -71,6 +77,7 @@ func inodeOf(key, value string) inode {
 	in.atime = in.mtime ^ int64(v.number())
 	in.extraLinks = uint32(v.number())
 	in.xattrBytes = v.number()
+	in.closedAt = in.ctime ^ int64(v.number())
 	return in
 }
 
@@ -114,6 +121,6 @@ const releaseDelay = time.Second
 
 // listedFor reports whether a session sees the inode in its directory, at a time in Unix nanoseconds.
 func (in *inode) listedFor(session files.Session, now int64) bool {
-	justClosed := in.stage == hiddenClosed && now-in.ctime < int64(releaseDelay)
+	justClosed := in.stage == hiddenClosed && now-in.closedAt < int64(releaseDelay)
 	return !in.hiddenFrom(session) || justClosed
 }

@@ -277,3 +277,21 @@ func BenchmarkTenMillionNames(b *testing.B) {
 	b.ReportMetric(float64(memory.HeapAlloc>>20), "MiB-live")
 	b.ReportMetric(float64(len(checkpoint)>>20), "MiB-stored")
 }
+
+func TestACacheListsAClosedFileByTheTimeOfItsCloseAndNotOfItsLastWrite(t *testing.T) {
+	const closedAt = int64(100 * releaseDelay)
+	for _, written := range []int64{2, closedAt, 2 * closedAt} {
+		s := newDriver(&kv.Tree{}, true).State
+		session := s.Change(&filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{}}}, 1).Session
+		create := &filespb.Create{Dir: files.RootInode, Name: []byte("f"), Mode: syscall.S_IFREG}
+		file := s.Change(&filespb.Request{Session: session, Op: &filespb.Request_Create{Create: create}}, 1).Attr.Inode
+		commit := &filespb.Commit{Inode: file, Ctime: &written, Stage: filespb.Commit_CLOSED}
+		s.Change(&filespb.Request{Session: session, Op: &filespb.Request_Commit{Commit: commit}}, closedAt)
+
+		in, _ := s.inode(files.Inode(file))
+		atOnce, later := in.listedFor(0, closedAt+1), in.listedFor(0, closedAt+int64(releaseDelay))
+		if in.ctime != written || !atOnce || later {
+			t.Errorf("written at %d: the change time is %d; listed at once: %t, and later: %t", written, in.ctime, atOnce, later)
+		}
+	}
+}

@@ -78,15 +78,12 @@ func (fs *FS) current(reported *filespb.Attr) Attr {
 	outdated := a.Version < f.attr.Version
 	if f.changed || outdated {
 		a.Size, a.Blocks = f.attr.Size, f.attr.Blocks
+		a.Ctime = max(a.Ctime, f.attr.Ctime) // The commit makes the same choice (F11).
 	}
 	if f.touched || outdated {
 		a.Mtime = f.attr.Mtime
-		a.Ctime = max(a.Ctime, f.attr.Ctime)
 	}
-	if f.deferred.set != nil {
-		a = f.deferred.over(a)
-		a.Ctime = max(a.Ctime, f.attr.Ctime)
-	}
+	a = f.deferred.over(a)
 	// Any node can change these without a commit.
 	f.attr.Mode, f.attr.UID, f.attr.GID = a.Mode, a.UID, a.GID
 	f.attr.Atime, f.attr.Mtime, f.attr.Ctime = a.Atime, a.Mtime, a.Ctime

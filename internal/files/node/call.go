@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -242,7 +244,25 @@ func (fs *FS) attempt(ctx context.Context, r *filespb.Request, timeout time.Dura
 		return nil, errs.New(errs.Unavailable, "", "the file system has no name server yet")
 	}
 	addressed := &filespb.Request{FileSystem: fs.id, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Op: r.Op}
+	if r.GetCommit() != nil {
+		return fs.attemptCommit(ctx, server, addressed)
+	}
 	return fs.cfg.Cell.Call(ctx, server.Address, addressed)
+}
+
+// attemptCommit leaves the change time out for a name server before release 0.5.0, which refuses a
+// request with a field that it does not know.
+func (fs *FS) attemptCommit(ctx context.Context, server *filespb.NameServer, r *filespb.Request) (*filespb.Reply, error) {
+	if fs.refusesCtime.Load() != server {
+		reply, err := fs.cfg.Cell.Call(ctx, server.Address, r)
+		if errs.KindOf(err) != errs.Version {
+			return reply, err
+		}
+		fs.refusesCtime.Store(server)
+	}
+	r = proto.CloneOf(r)
+	r.GetCommit().Ctime = nil
+	return fs.cfg.Cell.Call(ctx, server.Address, r)
 }
 
 // locate asks the leader for the name server. Without an answer, the last one stays. It fails if the node is new, and none can start.

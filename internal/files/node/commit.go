@@ -90,6 +90,7 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 	}
 	r = &filespb.Commit{Inode: uint64(f.inode), Keep: f.truncatedAt, Size: f.attr.Size, Stage: stage, Release: f.releasing != nil}
 	r.Deferred, r.Former = f.deferred.set, f.deferred.former
+	r.Ctime = new(f.attr.Ctime)
 	if f.touched {
 		r.Mtime = new(f.attr.Mtime)
 	}

@@ -57,7 +57,7 @@ func (f *file) tryToDefer(ctx context.Context, r *filespb.SetAttr) (_ Attr, ok b
 	replace(&d.set.Atime, r.Atime)
 	f.touched = f.touched || r.Mtime != nil
 	f.attr = next
-	f.attr.Ctime = f.noteUncommitted().UnixNano()
+	f.noteUncommitted()
 	return f.attr, true, nil
 }
 

@@ -64,6 +64,8 @@ type FS struct {
 	following  *task.Semaphore // counts the volumes that are being opened for reading
 
 	explainedFormat atomic.Bool // the log has said what the file system's format lacks
+	// refusesCtime is the last value of connection.server that has refused a commit's change time.
+	refusesCtime atomic.Pointer[filespb.NameServer]
 
 	mu sync.Mutex // guards all below
 	connection

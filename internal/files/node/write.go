@@ -65,13 +65,14 @@ func (f *file) touch() {
 	now := f.noteUncommitted()
 	f.touched = true
 	f.attr.Mtime = now.UnixNano()
-	f.attr.Ctime = now.UnixNano()
 	f.renew()
 }
 
-// noteUncommitted records that the file needs a commit, and returns the time. The caller holds mu.
+// noteUncommitted records that the file needs a commit, and returns the time. It advances the
+// change time even if the node's clock is behind the one that has set it last. The caller holds mu.
 func (f *file) noteUncommitted() time.Time {
 	now := f.fs.cfg.RT.Now()
+	f.attr.Ctime = max(now.UnixNano(), f.attr.Ctime+1)
 	if !f.changed {
 		f.changed = true
 		f.since = now
