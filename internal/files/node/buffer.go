@@ -23,6 +23,8 @@ type buffer struct {
 	start uint64 // the offset of data in the file, which is a multiple of the block size
 	data  []byte
 	big   *[bigBuffer]byte // the array that data is in, or nil if data is small
+	// counted is the block of the file before which attr.Blocks includes the buffer's blocks.
+	counted uint64
 }
 
 // end returns the offset in the file after the last byte.
@@ -60,6 +62,7 @@ func (f *file) moveBuffer(ctx context.Context, off uint64) error {
 		return err
 	}
 	f.start = off - off%files.BlockSize
+	f.counted = off / files.BlockSize
 	if streaming { // It would outgrow a small buffer again.
 		f.enlarge()
 	}

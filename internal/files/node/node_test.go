@@ -106,7 +106,11 @@ func TestRandomChangesReadLikeAByteArray(t *testing.T) {
 			case 2:
 				reads(t, h, want)
 			case 3:
+				shown := statOn(t, writer, h)
 				must(t, h.Close(ctx))
+				if got := statOn(t, other, h); got != shown {
+					t.Fatalf("the close has changed the attributes from\n%+v to\n%+v", shown, got)
+				}
 				writer, other = other, writer
 				sees(t, writer, "f", want)
 				h = openName(t, writer, "f", true)

@@ -66,10 +66,10 @@ func (h *Handle) WriteStaged(ctx context.Context, s *Staged, from, n, off uint64
 		if err := s.use(); err != nil {
 			return err
 		}
+		f.noteWrite(off/files.BlockSize, end)
 		address := s.address.Plus(from / files.BlockSize)
 		f.beginWrite(s.volume, extent{block: off / files.BlockSize, count: files.Blocks(n), volume: s.volume.number, address: address, dirty: true})
 		f.endWrite(nil)
-		f.noteWrite(off, end)
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()
 		f.copies.wrote(s.data[from:][:n], off)

@@ -27,7 +27,8 @@ func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err erro
 			return n, err
 		}
 		n += f.fill(p[n:], at)
-		f.noteWrite(at, off+uint64(n))
+		f.noteWrite(f.counted, off+uint64(n))
+		f.counted = files.Blocks(f.buffer.end())
 	}
 	if f.reachedMaxSpills() {
 		return n, f.commit(filespb.Commit_WRITING)
@@ -36,18 +37,21 @@ func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err erro
 }
 
 // blocksAdded returns how many blocks a write of a range of bytes adds past the end of a file of some size.
-// Blocks that fill a hole count only once they are committed.
+// Blocks that fill a hole can be refused only by the commit.
 func blocksAdded(size, from, to uint64) int64 {
 	firstNew := max(files.Blocks(size), from/files.BlockSize)
 	return max(0, int64(files.Blocks(to))-int64(firstNew))
 }
 
-// noteWrite records that the buffer has taken a range of bytes.
-func (f *file) noteWrite(from, to uint64) {
+// noteWrite records a write that ends at an offset, before its blocks are mapped. Those from a
+// block on count as new, unless they replace others.
+func (f *file) noteWrite(fromBlock, end uint64) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	f.grow(blocksAdded(f.attr.Size, from, to))
-	f.attr.Size = max(f.attr.Size, to)
+	if toBlock := files.Blocks(end); fromBlock < toBlock {
+		f.grow(int64(toBlock - fromBlock - f.extents.within(fromBlock, toBlock).blocks()))
+	}
+	f.attr.Size = max(f.attr.Size, end)
 	f.touch()
 }
 
@@ -147,6 +151,7 @@ func (f *file) cut(ctx context.Context, off uint64) error {
 	}
 	f.start = block * files.BlockSize
 	f.data = head
+	f.counted = files.Blocks(off)
 
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
