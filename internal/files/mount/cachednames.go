@@ -2,6 +2,7 @@ package mount
 
 import (
 	"context"
+	"slices"
 	"syscall"
 	"time"
 
@@ -10,6 +11,13 @@ import (
 )
 
 // This file has what changes if the kernel may cache names (M15).
+//
+// The request for an open has only the inode, so the mount cannot tell by which path the kernel has
+// reached that. It therefore remembers every name that the kernel may have cached, and an open
+// checks all that lead to the file.
+
+// maxCachedNames bounds the names of one inode that the kernel may cache, and so the calls of an open.
+const maxCachedNames = 4
 
 // lateReply is more than the time that a thread takes to apply a reply, from which the kernel counts a lifetime.
 const lateReply = 10 * time.Second
@@ -23,7 +31,40 @@ func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
 	if isLink(a) || isRegular(a) && time.Since(in.describedAt) >= c.cacheNames {
 		return 0
 	}
-	in.namedUntil = time.Now().Add(c.cacheNames)
+	return c.cacheName(in)
+}
+
+// cachedName is a name under which the kernel may reach an inode without a lookup.
+type cachedName struct {
+	entryName
+	until time.Time // when its lifetime ends
+}
+
+func (n cachedName) expired() bool { return time.Since(n.until) >= lateReply }
+
+// cachedIndex returns the place of a name in in.cached, or -1.
+func (in *inode) cachedIndex(name entryName) int {
+	return slices.IndexFunc(in.cached, func(n cachedName) bool { return n.entryName == name })
+}
+
+// cacheName records that the kernel may cache the name that an inode has just been given, and
+// returns for how long. The caller holds mu.
+func (c *inodes) cacheName(in *inode) time.Duration {
+	var others []cachedName
+	for _, n := range in.cached {
+		switch {
+		case n.entryName == in.name:
+		case n.expired():
+			c.dropName(in, n.entryName)
+		default:
+			others = append(others, n)
+		}
+	}
+	in.cached = others
+	if c.cacheNames == 0 || len(others) >= maxCachedNames {
+		return 0
+	}
+	in.cached = append(others, cachedName{in.name, time.Now().Add(c.cacheNames)})
 	return c.cacheNames
 }
 
@@ -44,29 +85,79 @@ func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ life
 		return lifetimes{}, false
 	}
 	in := c.give(name, a)
-	in.namedUntil = time.Now().Add(c.cacheNames)
 	in.kernelSize = a.Size
-	return lifetimes{name: left, attributes: min(left, c.reportFound(in, a))}, true
+	return lifetimes{name: min(left, c.cacheName(in)), attributes: min(left, c.reportFound(in, a))}, true
 }
 
-// cachedState reports whether the kernel may reach an inode without a lookup, and whether that inode has stopped changing.
-func (c *inodes) cachedState(number files.Inode) (cached, settled bool) {
+// inheritUnknownNames records that an earlier process has let the kernel cache names which this one
+// does not know. It runs before the first request.
+func (c *inodes) inheritUnknownNames() {
+	if c.cacheNames > 0 {
+		c.unknownNamesUntil = time.Now().Add(c.cacheNames + lateReply)
+	}
+}
+
+// skippedLookups returns the lookups that the kernel may have left out on its way to an inode,
+// beginning with those of the inode itself. dir is the directory in which the thread has last found
+// the inode, or 0.
+func (c *inodes) skippedLookups(number, dir files.Inode) (skipped []lookup) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	visited := map[files.Inode]bool{}
+	for next := []files.Inode{number, dir}; len(next) > 0; next = next[1:] {
+		in := c.byNumber[next[0]]
+		if in == nil || visited[next[0]] {
+			continue
+		}
+		visited[next[0]] = true
+		next = append(next, in.name.dir)
+		for _, n := range in.cached {
+			if !n.expired() {
+				skipped = append(skipped, lookup{n.entryName, next[0]})
+				next = append(next, n.dir)
+			}
+		}
+	}
+	return skipped
+}
+
+// settled reports whether an inode has stopped changing behind the kernel.
+func (c *inodes) settled(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(number)
-	return c.cacheNames > 0 && time.Since(in.namedUntil) < lateReply, !in.staleLease && time.Since(in.changedAt) >= settleTime
+	return !in.staleLease && time.Since(in.changedAt) >= settleTime
 }
 
-// verifyCached makes the lookup that the kernel may have left out before an open. It reports whether the name still leads to
-// the file, with the attributes that the kernel has seen.
-func (f *fileSystem) verifyCached(ctx context.Context, name entryName, seen node.Attr) (current bool, err error) {
-	cached, settled := f.inodes.cachedState(seen.Inode)
-	if !cached || !settled {
-		return !cached, nil
+// verifyCached makes the lookups that the kernel may have left out before a thread's open. It
+// reports whether every cached path to an inode still leads there, and to a file with the attributes
+// that the kernel has seen. dir is as for skippedLookups.
+//
+// The threads that the mount cannot see can take each other's restarts, and an open that is restarted
+// twice fails. So their opens restart only for the file's own names.
+func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.Attr, dir files.Inode) (current bool, err error) {
+	if f.inodes.cacheNames == 0 {
+		return true, nil
 	}
-	a, err := f.fs.Lookup(ctx, name.dir, name.name)
-	if _, refused := err.(syscall.Errno); refused {
+	if thread != 0 && time.Now().Before(f.inodes.unknownNamesUntil) {
 		return false, nil
 	}
-	return a.Inode == seen.Inode && !differ(seen, a) && a.HasXattrs == seen.HasXattrs, err
+	for _, skipped := range f.inodes.skippedLookups(seen.Inode, dir) {
+		ofFile := skipped.inode == seen.Inode && isRegular(seen)
+		if !ofFile && thread == 0 {
+			break
+		}
+		if ofFile && !f.inodes.settled(seen.Inode) {
+			return false, nil
+		}
+		a, err := f.fs.Lookup(ctx, skipped.name.dir, skipped.name.name)
+		if _, refused := err.(syscall.Errno); refused {
+			return false, nil
+		}
+		changed := ofFile && (differ(seen, a) || a.HasXattrs != seen.HasXattrs)
+		if err != nil || a.Inode != skipped.inode || changed {
+			return false, err
+		}
+	}
+	return true, nil
 }

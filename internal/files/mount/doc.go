@@ -31,6 +31,8 @@
 //	    without the inode's lock. If a write has put bytes there meanwhile, they may reach the mount as zeros.
 //	K13 Before Linux 6.16, it writes back a copy of a mapped page, and can drop the page before the mount has that request. It
 //	    reads the page again, and sends a write to it, only after the reply.
+//	K14 It reports the last close of an open file after that call has returned, and may give the file's lock owner to another open
+//	    file before then. The node's holdings.go deals with that.
 //
 // No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
 // extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.
@@ -72,8 +74,9 @@
 //	M13 The write-back of a mapped page changes only the bytes that the map has changed, and precedes the release of an exclusive lock.
 //	    It fails if it finds that the map has stored over a part of another node's value.
 //	M14 A file that a database uses as shared memory is open for writing, or locked, on one node at a time.
-//	M15 If names may be cached, an open for which the kernel may have made no lookup makes one itself. Unless that finds the same
-//	    file unchanged, the open restarts, and the kernel then looks the whole path up again. So M3 still holds for every open.
+//	M15 If names may be cached, an open makes every lookup that the kernel may have left out on any path to the file. Unless all
+//	    find what the kernel has, the open restarts, and the kernel then looks its whole path up again. So an open reaches the file
+//	    that its path names, and M3 still holds for it.
 //	M16 While a descriptor can write through the pages, no reply raises the kernel's size. A refresh does that before the reply.
 //
 // inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, overtaking.go M10, append.go M11,

@@ -27,10 +27,12 @@ type inodes struct {
 	cacheNames time.Duration // see Options
 	// afterCrash says that the kernel may hold inodes that a process has given it whose knowledge is lost.
 	afterCrash bool
+	// unknownNamesUntil is how long the kernel may use cached names of which this process has no record.
+	unknownNamesUntil time.Time
 
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
-	byName   map[entryName]*inode
+	byName   map[entryName]*inode // has the last name of each inode, and those that are cached
 }
 
 // entryName is a name in a directory.
@@ -46,8 +48,8 @@ type inode struct {
 	name    entryName // as last seen
 	attr    node.Attr // the newest that the kernel was given
 	target  string    // of a symbolic link
-	// namedUntil is when the last lifetime that one of its names has got ends.
-	namedUntil time.Time
+	// cached has the names that have got a lifetime, even if they are known to be gone since.
+	cached []cachedName
 	// unverifiedAt is when a lookup was last answered from memory.
 	unverifiedAt time.Time
 	// describedAt is when the node last reported the attributes, and hadXattrs says that any report has shown extended ones.
@@ -383,18 +385,31 @@ func (c *inodes) renamed(from, to entryName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.byName, to)
-	if in := c.byName[from]; in != nil {
-		c.setName(in, to)
+	in := c.byName[from]
+	if in == nil {
+		return
 	}
+	if i := in.cachedIndex(from); i >= 0 { // The kernel moves a name with its lifetime.
+		in.cached[i].entryName = to
+	}
+	delete(c.byName, from)
+	c.setName(in, to)
 }
 
 // setName moves an inode to a name. The caller holds mu.
 func (c *inodes) setName(in *inode, name entryName) {
-	if c.byName[in.name] == in {
-		delete(c.byName, in.name)
+	if in.cachedIndex(in.name) < 0 {
+		c.dropName(in, in.name)
 	}
 	in.name = name
 	c.byName[name] = in
+}
+
+// dropName removes a name from byName, unless it leads to another inode now. The caller holds mu.
+func (c *inodes) dropName(in *inode, name entryName) {
+	if c.byName[name] == in {
+		delete(c.byName, name)
+	}
 }
 
 // forget takes the kernel's word that it has dropped an inode, which so many replies gave it.
@@ -410,7 +425,8 @@ func (c *inodes) forget(number files.Inode, lookups uint64) {
 		return
 	}
 	delete(c.byNumber, number)
-	if c.byName[in.name] == in {
-		delete(c.byName, in.name)
+	c.dropName(in, in.name)
+	for _, n := range in.cached {
+		c.dropName(in, n.entryName)
 	}
 }

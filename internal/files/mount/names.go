@@ -42,7 +42,9 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 			return f.fs.Lookup(ctx, f.ids.inode(in.NodeId), name)
 		}
 		defer f.restarts.endLookup(in.Pid, r)
-		return f.lookUpAgain(ctx, in, r, ahead)
+		a, err := f.lookUpAgain(ctx, in, name, r, ahead)
+		f.restarts.lookedUp(r, name, err == syscall.ENOENT)
+		return a, err
 	})
 	at := place{in.NodeId, name}
 	switch status {

@@ -78,10 +78,9 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, 
 	}
 	if seen.Mode == 0 {
 		// The mount has no attributes, because an earlier process answered the lookup and then crashed. Restart the open.
-		f.restarts.add(in.Pid, &restart{flags: access, ahead: openedAhead{inode: seen.Inode}})
-		return nil, syscall.ESTALE
+		return nil, f.restartOpen(in.Pid, "", access, openedAhead{inode: seen.Inode})
 	}
-	current, err := f.verifyCached(ctx, name, seen)
+	current, err := f.verifyCached(ctx, in.Pid, seen, name.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -92,14 +91,24 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, 
 	}
 	switch {
 	case ahead.err == syscall.ESTALE:
-		ahead = openedAhead{}
+		ahead = openedAhead{inode: seen.Inode}
 	case ahead.err != nil:
 		return nil, ahead.err
 	case exact && ahead.inode == f.ids.inode(in.NodeId):
 		return ahead.handle, nil
 	}
-	f.restarts.add(in.Pid, &restart{name: name.name, flags: access, ahead: ahead})
-	return nil, syscall.ESTALE
+	return nil, f.restartOpen(in.Pid, name.name, access, ahead)
+}
+
+// restartOpen returns the error that makes the kernel repeat an open, with a lookup of each name in
+// its path.
+func (f *fileSystem) restartOpen(thread uint32, name string, access int, ahead openedAhead) error {
+	anyName := f.inodes.cacheNames > 0 && thread != 0
+	if anyName {
+		ahead.dir = 0 // The next lookup in that directory may be of another name.
+	}
+	f.restarts.add(thread, &restart{name: name, flags: access, anyName: anyName, ahead: ahead})
+	return syscall.ESTALE
 }
 
 // openAhead opens a file, and reports whether the kernel can use the handle without asking for its size again.
@@ -118,7 +127,7 @@ func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int)
 
 // lookUpAgain is the lookup of a restarted open. It opens the file that it finds, so that no other node can remove or
 // change that before the kernel asks for it.
-func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, r *restart, ahead openedAhead) (node.Attr, error) {
+func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, name string, r *restart, ahead openedAhead) (node.Attr, error) {
 	// What the same system call has found a moment ago is as valid as a new answer. But the mount cannot tell the
 	// calls of the threads that it cannot see apart.
 	if ahead.handle != nil && ahead.dir == f.ids.inode(in.NodeId) && in.Pid != 0 {
@@ -126,9 +135,15 @@ func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, r *rest
 		return a, nil
 	}
 	for {
-		a, err := f.fs.Lookup(ctx, f.ids.inode(in.NodeId), r.name)
-		if err != nil || !isRegular(a) || f.walkerWithGroups(in).User.MayOpen(a, r.flags) != nil {
+		a, err := f.fs.Lookup(ctx, f.ids.inode(in.NodeId), name)
+		if err != nil || !isRegular(a) {
 			return a, err
+		}
+		if f.walkerWithGroups(in).User.MayOpen(a, r.flags) != nil { // The kernel may know better.
+			if ahead.inode != a.Inode {
+				f.restarts.prepare(in.Pid, r, openedAhead{inode: a.Inode})
+			}
+			return a, nil
 		}
 		opened, _ := f.openAhead(ctx, a, r.flags)
 		if opened.err == syscall.ESTALE {
@@ -192,6 +207,14 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 	r := f.restarts.take(in.Pid, 0, name, accessOf(in.Flags))
 	if r != nil {
 		r.ahead.close()
+	} else {
+		current, err := f.verifyCached(ctx, in.Pid, node.Attr{Inode: f.ids.inode(in.NodeId)}, 0)
+		if err != nil {
+			return nil, err
+		}
+		if !current {
+			return nil, f.restartOpen(in.Pid, name, accessOf(in.Flags), openedAhead{})
+		}
 	}
 	for {
 		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.inode(in.NodeId), name, int(in.Flags), in.Mode)
@@ -199,8 +222,7 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 			return h, err
 		}
 		if r == nil {
-			f.restarts.add(in.Pid, &restart{name: name, flags: accessOf(in.Flags)})
-			return nil, syscall.ESTALE
+			return nil, f.restartOpen(in.Pid, name, accessOf(in.Flags), openedAhead{})
 		}
 		h, err = f.openInsteadOfCreating(ctx, in, name)
 		if err != syscall.ESTALE {

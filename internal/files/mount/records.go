@@ -220,6 +220,7 @@ func InterimOptions(l *ledger.Ledger) (fusemount.InterimOptions, error) {
 // adoptOrphans opens the files again that a process had open when it crashed.
 func (f *fileSystem) adoptOrphans() error {
 	f.inodes.afterCrash = true
+	f.inodes.inheritUnknownNames()
 	keys := f.records.Keys(handleKeys)
 	list, opened := make([]handleRecord, len(keys)), make([]*node.Handle, len(keys))
 	var group errgroup.Group

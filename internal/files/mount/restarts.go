@@ -18,6 +18,8 @@ const (
 	// preparedTimeout is how long it waits once a lookup has opened the file. After a second attempt that ended with
 	// ENOENT, that lookup may belong to a stat. So this is shorter than the 2 s for which other nodes wait for a lock.
 	preparedTimeout = 1500 * time.Millisecond
+	// maxMisses is how often one attempt looks a missing name up: to check what it has cached, and anew.
+	maxMisses = 2
 )
 
 // restarts holds the opens that were answered with ESTALE, and that the kernel is about to repeat. It is safe for
@@ -32,10 +34,16 @@ type restarts struct {
 type restart struct {
 	name  string // the last part of the path
 	flags int
+	// anyName says that the path may end in another name, because the kernel has made no lookup of it.
+	// The restart then follows all lookups of its thread, for as long as they can be the second attempt's.
+	anyName bool
 
 	// The rest is guarded by restarts.mu until the restart is taken.
 	ahead   openedAhead
 	lookups int // in progress
+	// missed is the name that the last lookups have not found, and misses counts those lookups.
+	missed string
+	misses int
 	// left is the time that remained at startedAt, when expiry was last started. It never grows, so a thread
 	// that keeps polling the name after a failed open does not keep the file's lock.
 	left      time.Duration
@@ -67,10 +75,18 @@ func (rs *restarts) add(thread uint32, r *restart) {
 	r.expiry = time.AfterFunc(r.left, func() {
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
-		if r.lookups == 0 && rs.remove(thread, r) {
-			r.ahead.close()
+		if r.lookups == 0 {
+			rs.abandon(thread, r)
 		}
 	})
+}
+
+// abandon ends a restart whose second attempt will not come. The caller holds mu.
+func (rs *restarts) abandon(thread uint32, r *restart) {
+	wasPending := rs.remove(thread, r)
+	if wasPending {
+		r.ahead.close()
+	}
 }
 
 // remove reports whether a restart was still pending. The caller holds mu.
@@ -93,7 +109,12 @@ func (rs *restarts) beginLookup(thread uint32, name string) (*restart, openedAhe
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, r := range rs.pending[thread] {
-		if r.name != name {
+		attemptFailed := r.misses > 0 && r.missed != name || r.misses == maxMisses
+		if r.anyName && attemptFailed {
+			rs.abandon(thread, r)
+			break
+		}
+		if r.name != name && !r.anyName {
 			continue
 		}
 		if r.lookups == 0 {
@@ -116,6 +137,18 @@ func (rs *restarts) endLookup(thread uint32, r *restart) {
 	}
 }
 
+// lookedUp records whether a lookup in progress has found that its name is missing.
+func (rs *restarts) lookedUp(r *restart, name string, missing bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if missing {
+		r.missed = name
+		r.misses++
+	} else {
+		r.missed, r.misses = "", 0
+	}
+}
+
 // prepare gives a restart the file that a lookup in progress has found.
 func (rs *restarts) prepare(thread uint32, r *restart, ahead openedAhead) {
 	rs.mu.Lock()
@@ -129,19 +162,32 @@ func (rs *restarts) prepare(thread uint32, r *restart, ahead openedAhead) {
 	r.left = min(r.left, preparedTimeout)
 }
 
-// take ends the restart that an open with these flags belongs to, and returns it. It returns nil for a first attempt.
-// The inode may have been renamed since its lookup, so either its number or its name identifies the restart.
+// take ends the restart that an open with these flags belongs to, and returns it. It returns nil for
+// a first attempt. The inode is 0 if the open creates its file.
 func (rs *restarts) take(thread uint32, inode files.Inode, name string, flags int) *restart {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for _, r := range rs.pending[thread] {
-		sameFile := r.name == name || inode != 0 && r.ahead.inode == inode
-		if sameFile && r.flags == flags {
+	for _, r := range slices.Clone(rs.pending[thread]) {
+		if r.leadsTo(inode, name) && r.flags == flags {
 			rs.remove(thread, r)
 			return r
 		}
+		if r.anyName { // The thread has gone on to another open.
+			rs.abandon(thread, r)
+		}
 	}
 	return nil
+}
+
+// leadsTo reports whether the second attempt can end with a file. The caller holds restarts.mu.
+func (r *restart) leadsTo(inode files.Inode, name string) bool {
+	switch {
+	case !r.anyName: // The inode may have been renamed since its lookup, so either identifies it.
+		return r.name == name || inode != 0 && r.ahead.inode == inode
+	case inode == 0:
+		return r.missed == name
+	}
+	return r.misses == 0 && r.ahead.inode == inode
 }
 
 // takeAll ends all restarts, and returns them by their threads.

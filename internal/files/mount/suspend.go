@@ -25,6 +25,9 @@ type suspended struct {
 	Handles     []suspendedHandle
 	Restarts    []suspendedRestart
 	Directories map[uint64]suspendedDirectory
+	// ListsCachedNames says that the inodes have Cached, which release 0.4.0 leaves out.
+	ListsCachedNames  bool
+	UnknownNamesUntil time.Time
 }
 
 type suspendedInode struct {
@@ -37,6 +40,14 @@ type suspendedInode struct {
 	NamedUntil, DescribedAt, ChangedAt          time.Time
 	HasName, HadXattrs, Leased, StaleLease      bool
 	MayHavePages, WasRead                       bool
+	Cached                                      []suspendedName
+}
+
+type suspendedName struct {
+	Dir     files.Inode
+	Name    string
+	Until   time.Time
+	Current bool // The name was last seen to lead to this inode.
 }
 
 type suspendedHeldDirectory struct {
@@ -59,6 +70,9 @@ type suspendedRestart struct {
 	Inode, Dir files.Inode
 	Changes    uint64
 	HasHandle  bool
+	AnyName    bool
+	Missed     string
+	Misses     int
 }
 
 type suspendedDirectory struct {
@@ -113,8 +127,9 @@ func (f *fileSystem) describeState(pending map[uint32][]*restart) (s suspended, 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s = suspended{AfterCrash: c.afterCrash, Held: f.ids.describe(), Directories: map[uint64]suspendedDirectory{}}
+	s.ListsCachedNames, s.UnknownNamesUntil = true, c.unknownNamesUntil
 	for _, in := range c.byNumber {
-		s.Inodes = append(s.Inodes, in.describe(c.byName[in.name] == in))
+		s.Inodes = append(s.Inodes, c.describe(in))
 	}
 	for _, h := range open {
 		s.Handles = append(s.Handles, suspendedHandle{*recordOf(h), h.pagesAt, h.opening, h.lossNoted, f.killed[h.number]})
@@ -123,7 +138,7 @@ func (f *fileSystem) describeState(pending map[uint32][]*restart) (s suspended, 
 	for thread, list := range pending {
 		for _, r := range list {
 			a := r.ahead
-			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.name, r.flags, a.inode, a.dir, a.changes, a.handle != nil})
+			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.name, r.flags, a.inode, a.dir, a.changes, a.handle != nil, r.anyName, r.missed, r.misses})
 			if a.handle != nil {
 				handles = append(handles, a.handle)
 			}
@@ -135,15 +150,22 @@ func (f *fileSystem) describeState(pending map[uint32][]*restart) (s suspended, 
 	return s, handles
 }
 
-func (in *inode) describe(hasName bool) suspendedInode {
-	return suspendedInode{
-		Attr: in.attr, Dir: in.name.dir, Name: in.name.name, Target: in.target, HasName: hasName,
+func (c *inodes) describe(in *inode) suspendedInode {
+	s := suspendedInode{
+		Attr: in.attr, Dir: in.name.dir, Name: in.name.name, Target: in.target, HasName: c.byName[in.name] == in,
 		Lookups: in.lookups, KernelSize: in.kernelSize, NextAppend: in.nextAppend, Changes: in.changes, Reloads: in.reloads,
 		InvalidatedAt: in.invalidatedAt, SizeAt: in.sizeAt, PagesAt: in.pagesAt, RefreshedAt: in.refreshedAt,
-		NamedUntil: in.namedUntil, DescribedAt: in.describedAt, ChangedAt: in.changedAt,
+		DescribedAt: in.describedAt, ChangedAt: in.changedAt,
 		HadXattrs: in.hadXattrs, Leased: in.leased, StaleLease: in.staleLease,
 		MayHavePages: in.fills != in.droppedFills, WasRead: len(in.reads) > 0,
 	}
+	for _, n := range in.cached {
+		s.Cached = append(s.Cached, suspendedName{n.dir, n.name, n.until, c.byName[n.entryName] == in})
+		if n.until.After(s.NamedUntil) {
+			s.NamedUntil = n.until
+		}
+	}
+	return s
 }
 
 func (s *suspendedInode) resume() *inode {
@@ -151,7 +173,7 @@ func (s *suspendedInode) resume() *inode {
 		attr: s.Attr, name: entryName{s.Dir, s.Name}, target: s.Target,
 		lookups: s.Lookups, kernelSize: s.KernelSize, changes: s.Changes, reloads: s.Reloads,
 		invalidatedAt: s.InvalidatedAt, sizeAt: s.SizeAt, pagesAt: s.PagesAt,
-		namedUntil: s.NamedUntil, describedAt: s.DescribedAt, changedAt: s.ChangedAt,
+		describedAt: s.DescribedAt, changedAt: s.ChangedAt,
 		hadXattrs: s.HadXattrs, leased: s.Leased, staleLease: s.StaleLease,
 		refreshes: refreshes{refreshedAt: s.RefreshedAt}, appends: appends{nextAppend: s.NextAppend},
 	}
@@ -228,16 +250,33 @@ func (f *fileSystem) inherit(o Options) error {
 	return nil
 }
 
-func (f *fileSystem) resume(s *suspended) {
-	c := f.inodes
-	c.afterCrash = s.AfterCrash
-	for i := range s.Inodes {
-		in := s.Inodes[i].resume()
+func (c *inodes) resume(s *suspended) {
+	c.afterCrash, c.unknownNamesUntil = s.AfterCrash, s.UnknownNamesUntil
+	if !s.ListsCachedNames {
+		c.inheritUnknownNames()
+	}
+	for _, saved := range s.Inodes {
+		in := saved.resume()
 		c.byNumber[in.attr.Inode] = in
-		if s.Inodes[i].HasName {
+		if saved.HasName {
 			c.byName[in.name] = in
 		}
+		if !s.ListsCachedNames && c.cacheNames > 0 {
+			in.cached = []cachedName{{in.name, saved.NamedUntil}}
+		}
+		for _, n := range saved.Cached {
+			name := entryName{n.Dir, n.Name}
+			in.cached = append(in.cached, cachedName{name, n.Until})
+			if n.Current {
+				c.byName[name] = in
+			}
+		}
 	}
+}
+
+func (f *fileSystem) resume(s *suspended) {
+	c := f.inodes
+	c.resume(s)
 	f.ids.resume(s.Held)
 	opened := f.fs.Resumed()
 	for _, saved := range s.Handles {
@@ -250,6 +289,7 @@ func (f *fileSystem) resume(s *suspended) {
 	}
 	for _, saved := range s.Restarts {
 		r := &restart{name: saved.Name, flags: saved.Flags, ahead: openedAhead{inode: saved.Inode, dir: saved.Dir, changes: saved.Changes}}
+		r.anyName, r.missed, r.misses = saved.AnyName, saved.Missed, saved.Misses
 		if saved.HasHandle {
 			r.ahead.handle, opened = opened[0], opened[1:]
 		}
