@@ -71,6 +71,7 @@
 //	M12 A file that has changed behind the kernel is refreshed before a lock on it is granted, before it is opened while a
 //	    descriptor can write, and otherwise a second after such a descriptor's file has learned of the change. A refresh drops
 //	    the pages and raises the size, so the replies that its invalidation discards could only have told of a truncation.
+//	    Each grant of a lock first finds out whether the file or any of its attributes has changed.
 //	M13 The write-back of a mapped page changes only the bytes that the map has changed, and precedes the release of an exclusive lock.
 //	    It fails if it finds that the map has stored over a part of another node's value.
 //	M14 A file that a database uses as shared memory is open for writing, or locked, on one node at a time.
@@ -80,7 +81,7 @@
 //	M16 While a descriptor can write through the pages, no reply raises the kernel's size. A refresh does that before the reply.
 //
 // inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, overtaking.go M10, append.go M11,
-// refresh.go M12, the node's copies.go M13, databases.go M14, cachednames.go M15, and growth.go M16. The kernel checks
+// refresh.go and revalidate.go M12, the node's copies.go M13, databases.go M14, cachednames.go M15, and growth.go M16. The kernel checks
 // permissions, and serves pipes and sockets. It also keeps the locks of directories, and all locks if the node does not share them.
 // A snapshot needs none of these rules: see snapshot.go.
 //

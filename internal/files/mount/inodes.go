@@ -78,6 +78,9 @@ type inode struct {
 	// unlocked is closed when all locks that programs have released so far are gone. It may be nil.
 	unlocked chan struct{}
 
+	// atLastLock is what the name server has reported when a lock was last granted. It may be nil.
+	atLastLock *status
+
 	// recorded is its record in the ledger, which it has while there are writers.
 	recorded *node.Exposure
 

@@ -126,10 +126,10 @@ func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
 	return holder
 }
 
-// finishLock shows a program that has got a lock what the last holder wrote. If that fails, it takes the lock back, unless the
-// program had one in its range before.
+// finishLock shows the file as it is now to a program that has got a lock. If that fails, it takes
+// the lock back, unless the program had one in its range before.
 func (f *fileSystem) finishLock(ctx context.Context, h *handle, l locks.Lock, held bool) error {
-	err := f.catchUp(ctx, h)
+	err := f.revalidate(ctx, h)
 	if err != nil && !held {
 		_ = f.unlock(ctx, h, l) // It continues in the background.
 	}

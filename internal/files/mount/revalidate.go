@@ -1,0 +1,73 @@
+package mount
+
+import (
+	"context"
+	"syscall"
+	"time"
+
+	"strake/internal/files/node"
+)
+
+// A granted lock shows all of its file as it is now (M12). The grant itself does not say whether the
+// file has changed: the node may make it without a call, and other nodes can change the file without
+// taking a lock.
+
+// status is all that stat shows of a file.
+type status struct {
+	node.Attr
+	linked bool
+}
+
+// revalidate makes the kernel show an open file as it is now.
+func (f *fileSystem) revalidate(ctx context.Context, h *handle) error {
+	if h.sharedMemory.Load() { // No other node uses it (M14).
+		return f.catchUp(ctx, h)
+	}
+	ended := f.inodes.endLeaseIfOwn(h)
+	if !ended {
+		known, _ := h.Attr()
+		a, linked, err := f.fs.GetAttr(ctx, known.Inode)
+		if err != nil && err != syscall.ESTALE {
+			return err
+		}
+		f.inodes.endLeaseIfChanged(h, status{a, linked})
+	}
+	return f.catchUp(ctx, h)
+}
+
+// endLeaseIfOwn saves the call for a file whose content has only ever changed through this kernel. The
+// next stat makes it instead, if there is one. It reports false for any other file.
+func (c *inodes) endLeaseIfOwn(h *handle) (ended bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := h.inode
+	exclusive := in.exclusiveWriter() != nil
+	in.noteHiddenChanges()
+	if !exclusive || in.changes > 0 {
+		return false
+	}
+	c.endLease(in)
+	return true
+}
+
+// endLeaseIfChanged invalidates the attributes once for each change. Doing that for each lock could
+// discard every reply that tells the kernel of a truncation (K2).
+func (c *inodes) endLeaseIfChanged(h *handle, now status) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	in := h.inode
+	if in.atLastLock == nil || *in.atLastLock != now {
+		in.atLastLock = &now
+		c.endLease(in)
+	}
+}
+
+// endLease makes the next use of a file's attributes, or of its extended ones, ask for them. The
+// caller holds mu.
+func (c *inodes) endLease(in *inode) {
+	in.describedAt = time.Time{}
+	if in.leased || in.staleLease {
+		c.revoke(in)
+		in.leased = false
+	}
+}
