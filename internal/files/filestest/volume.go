@@ -47,6 +47,11 @@ func (c *Cell) DataBlocks() (count int) {
 
 // Open implements files.Cell. A writer never waits for the lease of the one before it.
 func (c *Cell) Open(_ context.Context, name string, o files.OpenOptions) (files.Volume, error) {
+	if fault := c.currentFaults().Open; fault != nil {
+		if err := fault(name); err != nil {
+			return nil, err
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := c.volumes[name]

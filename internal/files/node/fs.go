@@ -180,7 +180,7 @@ func (fs *FS) indexName(info *filespb.FileSystem) string {
 
 // loadIndex reads the index into the node's own memory.
 func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
-	index, err := fs.cfg.Cell.Open(ctx, fs.indexName(info), files.OpenOptions{})
+	index, err := fs.openInCell(ctx, fs.indexName(info), files.OpenOptions{})
 	if err != nil {
 		return err
 	}

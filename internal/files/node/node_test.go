@@ -263,3 +263,22 @@ func TestAFileThatStaysOpenIsCommittedInTheBackground(t *testing.T) {
 		sees(t, openNode(t, cell), "log", []byte("a line"))
 	})
 }
+
+func TestReadsAndWritesWaitUntilTheProcessHasANewSessionWithTheCell(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		endSession := func() {
+			replacedAt := time.Now().Add(25 * time.Second)
+			cell.SetFaults(filestest.Faults{Open: func(string) error {
+				if time.Now().Before(replacedAt) {
+					return errs.New(errs.LeaseLost, "acquire lease", "the session has ended")
+				}
+				return nil
+			}})
+		}
+		writer, reader := openNode(t, cell), openNode(t, cell)
+		endSession()
+		must(t, create(t, writer, "f", "content").Close(t.Context()))
+		endSession()
+		sees(t, reader, "f", []byte("content"))
+	})
+}

@@ -19,6 +19,8 @@ const (
 	closeTimeout = 10 * time.Second
 	// maxOpening bounds the volumes that are being opened for reading, each of which replays a log.
 	maxOpening = 4
+	// cellSessionWait is far longer than a process takes to replace its session with the cell.
+	cellSessionWait = 2 * time.Minute
 )
 
 // volumes is the part of an FS that knows the data volumes. It is guarded by FS.mu.
@@ -78,7 +80,24 @@ func (fs *FS) releaseAll(list ...*volume) {
 
 func (fs *FS) openVolume(ctx context.Context, number files.VolumeNumber, write bool) (files.Volume, error) {
 	options := files.OpenOptions{Write: write, Data: true, Salvage: fs.cfg.Salvage || fs.cfg.NoWait}
-	return fs.cfg.Cell.Open(ctx, fs.cfg.Name.Tenant+"/"+files.DataVolume(fs.id, number), options)
+	return fs.openInCell(ctx, fs.cfg.Name.Tenant+"/"+files.DataVolume(fs.id, number), options)
+}
+
+// openInCell opens a volume. After a pause or a metadata restore, the cell refuses that until the
+// process has noticed the end of its session there, and has opened another. A volume that is not open
+// yet has lost nothing with that session, so the node waits.
+func (fs *FS) openInCell(ctx context.Context, name string, options files.OpenOptions) (files.Volume, error) {
+	rt := fs.cfg.RT
+	deadline := rt.Now().Add(cellSessionWait)
+	for try := 1; ; try++ {
+		v, err := fs.cfg.Cell.Open(ctx, name, options)
+		if errs.KindOf(err) != errs.LeaseLost || rt.Now().After(deadline) {
+			return v, err
+		}
+		if rt.Sleep(ctx, retryDelay.Delay(try)) != nil {
+			return nil, errs.New(errs.KindOf(ctx.Err()), "wait for a new session with the cell", "%v", err)
+		}
+	}
 }
 
 // learn records how far volumes are flushed. The caller holds mu.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"strake/client/simclient"
-	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/layout"
@@ -150,10 +149,6 @@ func (d *Disaster) views() []string {
 func (d *Disaster) CheckRestored(moved bool) {
 	for _, snapshot := range d.views() {
 		fs, report, err := d.frozen(d.cell, snapshot, false)
-		if errs.KindOf(err) == errs.LeaseLost { // the process has yet to replace the session that the restore has ended
-			_ = d.cell.Sleep(background, expiryMargin)
-			fs, report, err = d.frozen(d.cell, snapshot, false)
-		}
 		if err != nil || len(report.Problems) != len(report.Lost) {
 			d.Fail("F-restore: the check of %q finds %q, %v", snapshot, report.Problems, err)
 			return
