@@ -173,6 +173,7 @@ func (m *Model) CheckLocks() {
 	for i, h := range m.holds {
 		lostAt := h.lostAt()
 		if lostAt < h.granted { // A node cannot know that its session has just ended.
+			m.Rare("excused: a lock granted just after its session ended")
 			continue
 		}
 		calls = append(calls, porcupine.Operation{Input: lockCall{i, true}, Call: h.asked, Return: h.granted})
@@ -192,9 +193,7 @@ func (m *Model) CheckLocks() {
 		Step:  func(state, call, _ any) (bool, any) { return m.stepLocks(state.([]int), call.(lockCall)) },
 		Equal: func(a, b any) bool { return slices.Equal(a.([]int), b.([]int)) },
 	}
-	if m.Err == nil && porcupine.CheckOperationsTimeout(model, calls, checkTimeout) == porcupine.Illegal {
-		m.Fail("F-locks: the history of %d grants and releases is not linearizable", len(calls))
-	}
+	m.checkOrder("F-locks", model, calls, maxSearchSteps)
 }
 
 // stepLocks returns whether a call is possible while some locks are held, and those that are held after it, in order.

@@ -18,8 +18,6 @@ const (
 	nameCount = 4
 	// unknownInode stands for a file whose creator never got the reply.
 	unknownInode = math.MaxUint64
-	// checkTimeout is the real time for checking one history.
-	checkTimeout = 20 * time.Second
 )
 
 // Model knows what a file system may hold. Its clock counts the events that it is shown.
@@ -178,7 +176,7 @@ func (m *Model) step(state, input, output any) (bool, any) {
 func (m *Model) CheckNames() {
 	calls := slices.DeleteFunc(m.calls, func(o porcupine.Operation) bool { return o.Input.(call).op == lookup && !o.Output.(outcome).known })
 	model := porcupine.Model{Init: func() any { return [nameCount]files.Inode{} }, Step: m.step}
-	if !m.Cache && m.Err == nil && porcupine.CheckOperationsTimeout(model, calls, checkTimeout) == porcupine.Illegal {
-		m.Fail("F-names: the history of %d operations is not linearizable", len(calls))
+	if !m.Cache {
+		m.checkOrder("F-names", model, calls, maxSearchSteps)
 	}
 }
