@@ -135,7 +135,15 @@ func Descends(thread, ancestor uint32) bool {
 
 // HasOpen reports whether a thread or one of its ancestors has a descriptor of a file with some name, in any directory. It reads only
 // the descriptors' links, because a stat of their files would come back to the mount.
-func HasOpen(thread uint32, name string) bool {
+func HasOpen(thread uint32, name string) (found bool) {
+	_ = AsOriginalUser(func() error { // Without those rights, no descriptor is seen.
+		found = hasOpen(thread, name)
+		return nil
+	})
+	return found
+}
+
+func hasOpen(thread uint32, name string) bool {
 	for ; thread > 1; thread = numberIn(statusOf(thread), "PPid") {
 		dir := fmt.Sprintf("/proc/%d/fd/", thread)
 		descriptors, _ := os.ReadDir(dir) // none if the thread is gone
@@ -170,7 +178,7 @@ func statIfExiting(thread uint32, status map[string]string) threadStat {
 
 func statOf(thread uint32) threadStat {
 	const state, flags, wchan, exitCode = 3, 9, 35, 52 // the fields' numbers in the manual
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/stat", thread))
+	text := readProc(thread, fmt.Sprintf("task/%d/stat", thread))
 	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]) // from the state on: the name before it may have spaces
 	if len(fields) <= exitCode-state {
 		return threadStat{}
@@ -184,11 +192,28 @@ func statOf(thread uint32) threadStat {
 
 // statusOf returns the lines of proc_pid_status(5) by their labels.
 func statusOf(thread uint32) map[string]string {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+	text := readProc(thread, "status")
 	status := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		label, value, _ := strings.Cut(line, ":")
 		status[label] = strings.TrimSpace(value)
 	}
 	return status
+}
+
+// readProc returns a file in a thread's directory, or nil if the thread is gone. The option hidepid
+// hides even a user's own processes if they have another group, but it hides none from root.
+func readProc(thread uint32, name string) (text []byte) {
+	if thread == 0 {
+		return nil
+	}
+	read := func() (err error) {
+		text, err = os.ReadFile(fmt.Sprintf("/proc/%d/%s", thread, name))
+		return err
+	}
+	err := read()
+	if err != nil {
+		_ = AsOriginalUser(read) // It fails too if the thread is gone.
+	}
+	return text
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -216,28 +215,6 @@ func (p *Process) workDir() string {
 		return "/"
 	}
 	return dir
-}
-
-// asOriginalUser runs a step as the user who has started the mount. That is root if root has mounted for another user. Only the
-// step's thread changes its user, so the mount's own work gains no rights meanwhile.
-func asOriginalUser(step func() error) error {
-	actual, effective, original := unix.Getresuid()
-	if effective == original {
-		return step()
-	}
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	if err := setThreadUsers(original, original, original); err != nil {
-		return err
-	}
-	return errors.Join(step(), setThreadUsers(actual, effective, original))
-}
-
-func setThreadUsers(actual, effective, saved int) error {
-	if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(actual), uintptr(effective), uintptr(saved)); errno != 0 {
-		return os.NewSyscallError("setresuid", errno)
-	}
-	return nil
 }
 
 // ownProgram reaches the running program even if an upgrade has removed its file.

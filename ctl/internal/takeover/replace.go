@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
+	"strake/internal/fusemount"
 	"strake/internal/task"
 )
 
@@ -105,8 +106,8 @@ func (p *Process) try(ctx context.Context, program string) error {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program)
 	cmd.Args, cmd.Env, cmd.Dir, cmd.Stderr = os.Args, p.ordersFor(trial).environment(), p.workDir(), &stderr
-	cmd.Cancel = func() error { return asOriginalUser(cmd.Process.Kill) }
-	err := asOriginalUser(cmd.Start)
+	cmd.Cancel = func() error { return fusemount.AsOriginalUser(cmd.Process.Kill) }
+	err := fusemount.AsOriginalUser(cmd.Start)
 	if err == nil {
 		err = cmd.Wait()
 	}
@@ -154,7 +155,7 @@ func (p *Process) replace(ctx context.Context, program string, requester *net.Un
 	for _, fd := range copies {
 		_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // It is open.
 	}
-	err = asOriginalUser(func() error {
+	err = fusemount.AsOriginalUser(func() error {
 		_ = os.Chdir(dir) // Without it, only relative paths fail.
 		newErr := unix.Exec(program, os.Args, o.environment())
 		return errors.Join(newErr, unix.Exec(ownProgram, os.Args, o.environment()))

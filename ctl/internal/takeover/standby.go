@@ -69,7 +69,7 @@ func (p *Process) startStandby() (*child, error) {
 		o.Connection = append(o.Connection, o.Lifeline+1+i)
 	}
 	cmd.Env = append(o.environment(), p.options.StandbyEnv...)
-	if err := asOriginalUser(cmd.Start); err != nil {
+	if err := fusemount.AsOriginalUser(cmd.Start); err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
 	c := &child{process: cmd.Process, lifeline: ours, ended: make(chan struct{})}
@@ -105,7 +105,7 @@ func (p *Process) dismissStandby() {
 	if p.standby == nil {
 		return
 	}
-	_ = asOriginalUser(p.standby.process.Kill) // It may have ended already.
+	_ = fusemount.AsOriginalUser(p.standby.process.Kill) // It may have ended already.
 	<-p.standby.ended
 	_ = p.standby.lifeline.Close() // Nothing was written.
 	p.standby = nil
@@ -117,7 +117,7 @@ func (p *Process) dismissFormerStandby() {
 		return
 	}
 	if former, err := os.FindProcess(p.orders.Peer); err == nil {
-		_ = asOriginalUser(former.Kill) // It may have ended already.
+		_ = fusemount.AsOriginalUser(former.Kill) // It may have ended already.
 		_, _ = former.Wait()
 	}
 	_ = syscall.Close(p.orders.Lifeline) // Nothing was written.
