@@ -20,19 +20,25 @@ func TestMain(m *testing.M) {
 	}
 }
 
+func stress(t *testing.T, o filestress.Options) {
+	totals, err := filestress.Run(o)
+	t.Log(totals)
+	must(t, err)
+}
+
 func TestStressOnALocalDirectory(t *testing.T) {
 	dir := t.TempDir()
-	must(t, filestress.Run(filestress.Options{Dirs: []string{dir, dir}, Processes: 3, Seed: *stressSeed, Rounds: 3}))
+	stress(t, filestress.Options{Dirs: []string{dir, dir}, Processes: 3, Seed: *stressSeed, Rounds: 3})
 }
 
 func TestStressOnTwoMounts(t *testing.T) {
 	dir := mounts(t)
-	must(t, filestress.Run(filestress.Options{
+	stress(t, filestress.Options{
 		Dirs: []string{dir + "/a", dir + "/b"}, Processes: 3, Seed: *stressSeed, Rounds: 3, Duration: *stressDuration, Only: *stressOnly,
-		Progress: func(rounds, calls int) {
-			if rounds%30 == 0 {
-				t.Logf("%d rounds and %d calls without a fault", rounds, calls)
+		Progress: func(totals filestress.Totals) {
+			if totals.Rounds%30 == 0 {
+				t.Log(totals)
 			}
 		},
-	}))
+	})
 }

@@ -59,10 +59,12 @@ func (c *change) presenceOf(cell int) (presence uint64, decides bool) {
 type file struct {
 	sessions []*session
 	changes  []change
+	// zeroesWrites allows for the fault that kernelZeroesWrites describes.
+	zeroesWrites bool
 }
 
 // checkContent returns the first access of each file that breaks a guarantee.
-func checkContent(sessions []session) (faults []string) {
+func checkContent(sessions []session, excused excuses) (faults []string) {
 	files := map[uint64]*file{}
 	for i := range sessions {
 		s := &sessions[i]
@@ -72,7 +74,7 @@ func checkContent(sessions []session) (faults []string) {
 		files[s.Inode].add(s)
 	}
 	for _, inode := range slices.Sorted(maps.Keys(files)) {
-		if fault := files[inode].check(); fault != "" {
+		if fault := files[inode].checkAndExcuse(excused); fault != "" {
 			faults = append(faults, fmt.Sprintf("inode %d: %s", inode, fault))
 		}
 	}
@@ -98,11 +100,31 @@ func publication(changed access, later []access) int64 {
 	return never
 }
 
+// checkAndExcuse allows for the kernel's fault only if the history needs that.
+func (f *file) checkAndExcuse(excused excuses) string {
+	fault := f.check()
+	for _, c := range f.changes {
+		if c.unplaced {
+			excused[unknownPlace]++
+		}
+	}
+	if fault == "" || !kernelZeroesWrites() {
+		return fault
+	}
+	f.zeroesWrites = true
+	fault = f.check()
+	if fault == "" {
+		excused[zeroedWrite]++
+	}
+	return fault
+}
+
 func (f *file) check() string {
 	slices.SortFunc(f.sessions, func(a, b *session) int { return int(a.Open.Start - b.Open.Start) })
 	for i := range f.changes {
 		c := &f.changes[i]
 		c.unplaced = c.Kind == appendCells && f.changedElsewhere(c.by.Node, c.Time.End)
+		c.optional = false
 	}
 	for i := range f.changes {
 		c := &f.changes[i]

@@ -108,7 +108,7 @@ func (f counterFile) setCount(offset int, count uint64) (how string) {
 	return "write"
 }
 
-func checkCounters(h *history, dirs []string) []string {
+func checkCounters(h *history, dirs []string, _ excuses) []string {
 	type counter struct {
 		file  string
 		index int

@@ -19,15 +19,19 @@
 //   - Appends: two appends get the same place only if a truncation can have come between them. Once another node has
 //     changed the file, the position after an append proves nothing, and the other nodes' reads must only agree on its place.
 //
-// The checker excuses one fault of newer kernels and one limit of older ones, which kernel.go describes.
-//
 // # The other scenes
 //
 //   - log: appends from all nodes arrive whole, once and in real-time order. A read finds only the bytes that the log has
 //     there in the end, and it does not end before a record that it must see. A read through the kernel's
-//     pages is excused if its node has appended through those, and may find zeros for a record that it need not see.
+//     pages may find its own node's record where the kernel has put it, and zeros for a record that it need not see.
 //   - pages: each process changes its own bytes of shared pages, through a map or by writes, and none is ever undone.
 //   - counters: a holder of a lock reads the count and the size that the last holder left, however each of them gets at the file.
-//   - locks: the calls of flock and fcntl are linearizable. A refusal is excused while a conflicting call waits, and in a stall.
+//   - locks: the calls of flock and fcntl are linearizable. A refusal is excused while a conflicting call waits, and in a stall
+//     that can have delayed the release of a conflicting lock or silenced another node.
 //   - saves: nodes that each save one small file leave one whole version, unless a save takes two seconds.
+//
+// # Excuses
+//
+// A checker accepts what a local disk would not do only if the manual lists that effect. totals.go
+// names these excuses, and a run counts how often it has needed each.
 package filestress

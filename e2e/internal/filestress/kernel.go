@@ -26,15 +26,6 @@ var kernelVersion = sync.OnceValue(func() []int {
 // puts an append into its pages at the size that it holds, where the node's reads can find it until the mount has corrected that.
 func mapsDirectFiles() bool { return KernelSince(6, 6) }
 
-// mayFindPadding reports whether a read of the log can find the zeros that fill a file's last page. The kernel takes a page
-// before it looks at the size, so it may use one from before an append that the read need not see.
-func (t logTail) mayFindPadding(records []logRecord, offset int) bool {
-	page := os.Getpagesize()
-	return !t.Direct && slices.ContainsFunc(records, func(r logRecord) bool {
-		return r.offset <= offset && r.offset/page == offset/page && !t.mustSee(r)
-	})
-}
-
 // kernelZeroesWrites reports whether the kernel has a fault that no FUSE file system can work around, and that
 // go-fuse's loopback example shows too. Since Linux 6.17, the write-back of a mapped page zeroes the page past
 // the end of the file. A write that extends the file has by then put its data there, but not yet raised the size.
@@ -43,7 +34,7 @@ func kernelZeroesWrites() bool { return KernelSince(6, 17) }
 // mayBeZeroed reports whether that fault can have hit a cell of a write. The cell must have been past the end of the
 // file, in a page that a map on the same node had made dirty.
 func (f *file) mayBeZeroed(write *change, cell int) bool {
-	if !kernelZeroesWrites() || write.Kind != writeCells && write.Kind != appendCells {
+	if !f.zeroesWrites || write.Kind != writeCells && write.Kind != appendCells {
 		return false
 	}
 	cellsPerPage := os.Getpagesize() / cellBytes

@@ -10,9 +10,16 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// A mount may refuse a lock that nobody holds if the holder's node is silent, or if it learns of a close only much later. Both
-// take a stall. A call that waits for no lock and takes stallTime shows one, which excuses refusals for stallMemory after it.
-const stallTime, stallMemory = 100 * time.Millisecond, 2 * time.Second
+const (
+	// closingTime is how long after a close a mount has others wait for the kernel to report that it
+	// was the last one. If the report takes longer, they are refused until it comes.
+	closingTime = 200 * time.Millisecond
+	// silentAfter is the least time without a heartbeat after which a node counts as unresponsive. It
+	// may then have granted locks of which no other node knows.
+	silentAfter = time.Second
+	// stallTime is the duration from which a call that waits for no lock shows that the machine stalls.
+	stallTime = 100 * time.Millisecond
+)
 
 // lockTable is the state of the model. It has a lockMode for each process, kind and byte.
 type lockTable string
@@ -54,35 +61,78 @@ func (t lockTable) step(c lockCall) (possible bool, next lockTable) {
 	return true, lockTable(modes)
 }
 
-// excuses reports whether a call explains another's refusal, whatever locks were held.
-func (c lockCall) excuses(refused lockCall) bool {
-	if c.Request.Waits {
-		return !refused.Request.Tests && c.Time.overlaps(refused.Time) && c.conflicts(refused)
+// excuseFor returns what explains a refusal whatever locks were held, or "".
+func excuseFor(refused lockCall, calls []lockCall) excuse {
+	stalled := slices.ContainsFunc(calls, func(c lockCall) bool { return !c.Request.Waits && c.stalls(stallTime, refused) })
+	for _, c := range calls {
+		switch {
+		case c.Request.Waits && !refused.Request.Tests && c.Time.overlaps(refused.Time) && c.conflicts(refused):
+			return behindWaiter
+		case stalled && c.closesLockAgainst(refused) && refused.Time.End-c.Time.Start >= int64(closingTime):
+			return afterSlowClose
+		case c.Node != refused.Node && !c.Request.Waits && c.stalls(silentAfter, refused):
+			return besideSilence
+		}
 	}
-	return c.Time.duration() >= stallTime && refused.Time.overlaps(span{c.Time.Start, c.Time.End + int64(stallMemory)})
+	return ""
+}
+
+// stalls reports whether a call has taken some time at least, during a refusal or just before it.
+func (c lockCall) stalls(least time.Duration, refused lockCall) bool {
+	return c.Time.duration() >= least && refused.Time.overlaps(span{c.Time.Start, c.Time.End + int64(closingTime)})
+}
+
+// closesLockAgainst reports whether a call is a close that has left the kernel to report the end of a
+// lock which conflicts with another call. A process's own locks end before its close returns.
+func (c lockCall) closesLockAgainst(other lockCall) bool {
+	const closedFile = -1 // It is another owner than the same process's next open file.
+	for offset, mode := range c.Closed {
+		held := lockRequest{Kind: c.Request.Kind, Mode: mode, First: offset, Last: offset}
+		if held.Kind != posixLock && other.conflicts(lockCall{Worker: closedFile, Request: held}) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkLocks returns a fault if the calls have no valid order.
-func checkLocks(h *history, _ []string) []string {
+func checkLocks(h *history, _ []string, excused excuses) []string {
 	slices.SortFunc(h.Locks, func(a, b lockCall) int { return cmp.Compare(a.Time.Start, b.Time.Start) })
-	var operations []porcupine.Operation
+	var ordered, excusable []lockCall
 	var text strings.Builder
-	workers := 0
 	for _, c := range h.Locks {
-		workers = max(workers, c.Worker+1)
-		excused := c.Refused && slices.ContainsFunc(h.Locks, func(other lockCall) bool { return other.excuses(c) })
-		if !excused {
-			operations = append(operations, porcupine.Operation{ClientId: c.Worker, Input: c, Call: c.Time.Start, Return: c.Time.End})
+		hasExcuse := c.Refused && excuseFor(c, h.Locks) != ""
+		if hasExcuse {
+			excusable = append(excusable, c)
+		} else {
+			ordered = append(ordered, c)
 		}
 		fmt.Fprintf(&text, "%s  process %d on node %d: %+v, refused: %v, excused: %v\n",
-			c.Time.relativeTo(h.Locks[0].Time.Start), c.Worker, c.Node, c.Request, c.Refused, excused)
+			c.Time.relativeTo(h.Locks[0].Time.Start), c.Worker, c.Node, c.Request, c.Refused, hasExcuse)
+	}
+	if !haveValidOrder(ordered) {
+		return []string{"the calls for locks have no valid order\n" + text.String()}
+	}
+	for _, c := range excusable { // Most of them have met a holder too, and need no excuse.
+		if with := append(ordered, c); haveValidOrder(with) {
+			ordered = with
+		} else {
+			excused[excuseFor(c, h.Locks)]++
+		}
+	}
+	return nil
+}
+
+func haveValidOrder(calls []lockCall) bool {
+	var operations []porcupine.Operation
+	workers := 0
+	for _, c := range calls {
+		workers = max(workers, c.Worker+1)
+		operations = append(operations, porcupine.Operation{ClientId: c.Worker, Input: c, Call: c.Time.Start, Return: c.Time.End})
 	}
 	model := porcupine.Model{
 		Init: func() any { return lockTable(make([]byte, slotOf(workers, 0, 0))) },
 		Step: func(state, call, _ any) (bool, any) { return state.(lockTable).step(call.(lockCall)) },
 	}
-	if porcupine.CheckOperations(model, operations) {
-		return nil
-	}
-	return []string{"the calls for locks have no valid order\n" + text.String()}
+	return porcupine.CheckOperations(model, operations)
 }

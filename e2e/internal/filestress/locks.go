@@ -86,6 +86,8 @@ type lockCall struct {
 	Request      lockRequest
 	Time         span
 	Refused      bool
+	// Closed has the modes of the bytes that a close has released.
+	Closed [lockedBytes]lockMode
 }
 
 // locker is a worker with the locked file open.
@@ -103,7 +105,7 @@ func takeLocks(w *worker) {
 		}
 		at := w.closeFile(l.fd)
 		for kind := range lockKinds {
-			l.record(releaseAll(kind), at, false)
+			l.Locks = append(l.Locks, lockCall{Worker: w.Worker, Node: w.Node, Request: releaseAll(kind), Time: at, Closed: l.held[kind]})
 		}
 	}
 }
@@ -158,7 +160,7 @@ func (l *locker) call(r lockRequest) {
 }
 
 func (l *locker) record(r lockRequest, at span, refused bool) {
-	l.Locks = append(l.Locks, lockCall{l.Worker, l.Node, r, at, refused})
+	l.Locks = append(l.Locks, lockCall{Worker: l.Worker, Node: l.Node, Request: r, Time: at, Refused: refused})
 	for i := r.First; i <= r.Last && !refused && !r.Tests; i++ {
 		l.held[r.Kind][i] = r.Mode
 	}

@@ -30,6 +30,8 @@ type logRecord struct {
 	Length       int
 	Time         span
 	Published    int64 // when its descriptor was closed
+	// KernelOffset is where the kernel took the end of the log to be.
+	KernelOffset int
 
 	offset int // in the final log
 }
@@ -79,7 +81,7 @@ func appendToLog(w *worker) {
 				continue
 			}
 			r := logRecord{ID: uint32(w.Worker+1)<<16 | uint32(len(w.Records)), Worker: w.Worker, Node: w.Node, Flags: flags, Length: w.recordLength()}
-			r.Time = w.writeAt(fd, 0, r.content())
+			w.appendRecord(fd, &r)
 			w.Records = append(w.Records, r)
 		}
 		published := w.closeFile(fd).End
@@ -88,6 +90,23 @@ func appendToLog(w *worker) {
 		}
 		w.closeFile(reader)
 	}
+}
+
+// appendRecord writes a record, and sets its Time and its KernelOffset.
+func (w *worker) appendRecord(fd int, r *logRecord) {
+	data := r.content()
+	r.Time = w.must("append", func() error {
+		n, err := unix.Write(fd, data)
+		if err == nil && n < len(data) {
+			w.fault("an append of %d bytes returned %d", len(data), n)
+		}
+		return err
+	})
+	w.must("lseek", func() error {
+		end, err := unix.Seek(fd, 0, unix.SEEK_CUR)
+		r.KernelOffset = int(end) - r.Length
+		return err
+	})
 }
 
 // recordLength returns that of a line in most cases, and otherwise up to a few pages or up to maxRecord.
@@ -110,18 +129,21 @@ func (w *worker) readTail(fd int, t logTail) {
 	w.Tails = append(w.Tails, t)
 }
 
-func checkLog(h *history, dirs []string) []string {
+func checkLog(h *history, dirs []string, excused excuses) []string {
 	var log []byte
 	faults := checkFinal(dirs, logFile, func(content []byte) string {
 		log = content
 		return placeRecords(h.Records, content)
 	})
+	if len(faults) > 0 { // The records have no places to check the reads against.
+		return faults
+	}
 	for _, t := range h.Tails {
-		if fault := t.check(h.Records, log); fault != "" && len(faults) == 0 {
-			faults = append(faults, fmt.Sprintf("the read of process %d on node %d at 0 ms: %s\n%s", t.Worker, t.Node, fault, describeLog(h, t.Time.Start)))
+		if fault := t.check(h.Records, log, excused); fault != "" {
+			return []string{fmt.Sprintf("the read of process %d on node %d at 0 ms: %s\n%s", t.Worker, t.Node, fault, describeLog(h, t.Time.Start))}
 		}
 	}
-	return faults
+	return nil
 }
 
 // placeRecords sets the offsets of the records, which must make up the log in the order of their calls.
@@ -171,29 +193,6 @@ func describeRest(missing map[uint32]*logRecord, rest []byte) string {
 	return b.String()
 }
 
-func (t logTail) check(records []logRecord, log []byte) (fault string) {
-	misplaces := func(r logRecord) bool { return r.Node == t.Node && r.Time.Start <= t.Time.End }
-	if !t.Direct && slices.ContainsFunc(records, misplaces) {
-		return ""
-	}
-	end := t.Offset + len(t.Data)
-	for i, b := range t.Data {
-		if at := t.Offset + i; at >= len(log) || b != log[at] && (b != 0 || !t.mayFindPadding(records, at)) {
-			return fmt.Sprintf("it has %x at %d, where the log never had that; it read from %d to %d", t.Data[i:min(i+8, len(t.Data))], at, t.Offset, end)
-		}
-	}
-	for _, r := range records {
-		if t.mustSee(r) && len(t.Data) < 2*tailBytes && end < r.offset+r.Length {
-			return fmt.Sprintf("it ends at %d, before the end of record %x", end, r.ID)
-		}
-	}
-	return ""
-}
-
-func (t logTail) mustSee(r logRecord) bool {
-	return r.Node == t.Node && r.Time.End < t.Time.Start || r.Published < t.Opened
-}
-
 // describeLog lists the appends and reads around a time, for the report of a fault.
 func describeLog(h *history, at int64) string {
 	type line struct {
@@ -202,10 +201,12 @@ func describeLog(h *history, at int64) string {
 	}
 	var lines []line
 	for _, r := range h.Records {
-		lines = append(lines, line{r.Time, fmt.Sprintf("process %d on node %d appends %x with flags %#o from %d to %d", r.Worker, r.Node, r.ID, r.Flags, r.offset, r.offset+r.Length)})
+		lines = append(lines, line{r.Time, fmt.Sprintf("process %d on node %d appends %x with flags %#o from %d to %d, for the kernel at %d",
+			r.Worker, r.Node, r.ID, r.Flags, r.offset, r.offset+r.Length, r.KernelOffset)})
 	}
 	for _, t := range h.Tails {
-		lines = append(lines, line{t.Time, fmt.Sprintf("process %d on node %d reads from %d to %d", t.Worker, t.Node, t.Offset, t.Offset+len(t.Data))})
+		lines = append(lines, line{t.Time, fmt.Sprintf("process %d on node %d reads from %d to %d, opened at %.3f ms",
+			t.Worker, t.Node, t.Offset, t.Offset+len(t.Data), float64(t.Opened-at)/1e6)})
 	}
 	slices.SortFunc(lines, func(a, b line) int { return cmp.Compare(a.time.End, b.time.End) })
 	var b strings.Builder

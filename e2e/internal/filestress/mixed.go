@@ -36,8 +36,8 @@ func mix(m mixture) func(*worker) {
 	}
 }
 
-func checkMixed(h *history, _ []string) []string {
-	return append(checkContent(h.Sessions), checkNames(h.Names)...)
+func checkMixed(h *history, _ []string, excused excuses) []string {
+	return append(checkContent(h.Sessions, excused), checkNames(h.Names, excused)...)
 }
 
 func (w *worker) step() {

@@ -51,11 +51,7 @@ func (c modelCall) step(state pair) (possible bool, next pair) {
 }
 
 // checkNames returns a fault for each pair of names whose calls have no valid order.
-func checkNames(calls []nameCall) (faults []string) {
-	model := porcupine.Model{
-		Init: func() any { return pair{} },
-		Step: func(state, call, _ any) (bool, any) { return call.(modelCall).step(state.(pair)) },
-	}
+func checkNames(calls []nameCall, excused excuses) (faults []string) {
 	slices.SortFunc(calls, func(a, b nameCall) int { return int(a.Time.Start - b.Time.Start) })
 	for number := range sharedNames / 2 {
 		var operations []porcupine.Operation
@@ -68,11 +64,26 @@ func checkNames(calls []nameCall) (faults []string) {
 			fmt.Fprintf(&text, "%s  process %d on node %d: %s %d: inode %d %s\n",
 				c.Time.relativeTo(calls[0].Time.Start), c.Worker, c.Node, c.Op, c.Name, c.Inode, unix.ErrnoName(c.Errno))
 		}
-		if !porcupine.CheckOperations(model, operations) {
+		switch {
+		case porcupine.CheckOperations(nameModel(false), operations):
+		case porcupine.CheckOperations(nameModel(true), operations):
+			excused[doubleRename]++
+		default:
 			faults = append(faults, fmt.Sprintf("the calls on the names %d and %d have no valid order\n%s", 2*number, 2*number+1, &text))
 		}
 	}
 	return faults
+}
+
+func nameModel(allowRaces bool) porcupine.Model {
+	return porcupine.Model{
+		Init: func() any { return pair{} },
+		Step: func(state, call, _ any) (bool, any) {
+			c := call.(modelCall)
+			c.raced = c.raced && allowRaces
+			return c.step(state.(pair))
+		},
+	}
 }
 
 func inContext(c nameCall, calls []nameCall) modelCall {

@@ -67,7 +67,7 @@ func (w *worker) findOwnBytes(where string, content []byte) {
 	}
 }
 
-func checkOwnBytes(h *history, dirs []string) []string {
+func checkOwnBytes(h *history, dirs []string, _ excuses) []string {
 	return checkFinal(dirs, pagesFile, func(content []byte) string { return findBytes(h.Bytes, content, func(int) bool { return true }) })
 }
 

@@ -32,7 +32,7 @@ type Options struct {
 	// Only limits the rounds to the scenes whose names contain it.
 	Only string
 	// Progress is called after each round with the totals so far. It may be nil.
-	Progress func(rounds, calls int)
+	Progress func(Totals)
 }
 
 // process is a worker in another process. The workers cannot be goroutines, because a page fault blocks
@@ -65,33 +65,35 @@ func WorkIfAsked() (worked bool) {
 }
 
 // Run runs rounds until one breaks a guarantee, which the error describes.
-func Run(o Options) error {
+func Run(o Options) (Totals, error) {
+	totals := Totals{excused: excuses{}}
 	var processes []*process
 	for i := range o.Processes * len(o.Dirs) {
 		p, err := start(i % len(o.Dirs))
 		if err != nil {
-			return err
+			return totals, err
 		}
 		defer p.stop()
 		processes = append(processes, p)
 	}
-	began, calls := time.Now(), 0
+	began := time.Now()
 	for round := 0; round < o.Rounds || time.Since(began) < o.Duration; round++ {
 		for i, s := range scenes() {
 			if !strings.Contains(s.name, o.Only) {
 				continue
 			}
-			h, err := play(o, processes, task{Seed: o.Seed, Round: uint64(round), Scene: i})
+			h, err := play(o, processes, task{Seed: o.Seed, Round: uint64(round), Scene: i}, totals.excused)
 			if err != nil {
-				return fmt.Errorf("seed %d, round %d, scene %s:\n%w", o.Seed, round, s.name, err)
+				return totals, fmt.Errorf("seed %d, round %d, scene %s:\n%w", o.Seed, round, s.name, err)
 			}
-			calls += h.calls()
+			totals.Calls += h.calls()
 		}
+		totals.Rounds++
 		if o.Progress != nil {
-			o.Progress(round+1, calls)
+			o.Progress(totals)
 		}
 	}
-	return nil
+	return totals, nil
 }
 
 func start(node int) (*process, error) {
@@ -111,7 +113,7 @@ func (p *process) stop() {
 }
 
 // play runs one scene in a fresh directory, and checks it.
-func play(o Options, processes []*process, t task) (all history, err error) {
+func play(o Options, processes []*process, t task, excused excuses) (all history, err error) {
 	s := scenes()[t.Scene]
 	var dirs []string
 	for _, dir := range o.Dirs {
@@ -133,7 +135,7 @@ func play(o Options, processes []*process, t task) (all history, err error) {
 		all.add(h)
 	}
 	// The faults of calls come first, because a failed call can cause the others.
-	if faults := slices.Concat(all.Faults, s.check(&all, dirs)); len(faults) > 0 {
+	if faults := slices.Concat(all.Faults, s.check(&all, dirs, excused)); len(faults) > 0 {
 		err = errors.Join(err, errors.New(strings.Join(faults[:min(len(faults), maxReported)], "\n")))
 	}
 	return all, errors.Join(err, os.RemoveAll(dirs[0]))

@@ -40,7 +40,7 @@ func saveVersions(w *worker) {
 	}
 }
 
-func checkSaves(h *history, dirs []string) (faults []string) {
+func checkSaves(h *history, dirs []string, excused excuses) (faults []string) {
 	if len(slices.Compact(slices.Clone(dirs))) < len(dirs) { // The processes were on one node after all.
 		return nil
 	}
@@ -49,12 +49,35 @@ func checkSaves(h *history, dirs []string) (faults []string) {
 		byName[s.Name] = append(byName[s.Name], s)
 	}
 	for name, saves := range byName {
+		mixed := false
 		faults = append(faults, checkFinal(dirs, name, func(content []byte) string {
-			if slices.ContainsFunc(saves, func(s save) bool { return bytes.Equal(s.Content, content) || s.Time.duration() >= saveTime }) {
+			if slices.ContainsFunc(saves, func(s save) bool { return bytes.Equal(s.Content, content) }) {
+				return ""
+			}
+			if mayMix(saves, content) {
+				mixed = true
 				return ""
 			}
 			return fmt.Sprintf("its %d bytes are no whole version, but runs of %v", len(content), slices.Compact(content))
 		})...)
+		if mixed {
+			excused[slowSave]++
+		}
 	}
 	return faults
+}
+
+// mayMix reports whether some content is what saves can leave on a local disk, and one of them was slow
+// while another ran. Such content ends where a save does, and has their bytes or a truncation's zeros.
+func mayMix(saves []save, content []byte) bool {
+	for at, b := range content {
+		if b != 0 && !slices.ContainsFunc(saves, func(s save) bool { return at < len(s.Content) && s.Content[at] == b }) {
+			return false
+		}
+	}
+	interrupted := slices.ContainsFunc(saves, func(slow save) bool {
+		meets := func(other save) bool { return other.Time != slow.Time && other.Time.overlaps(slow.Time) }
+		return slow.Time.duration() >= saveTime && slices.ContainsFunc(saves, meets)
+	})
+	return interrupted && slices.ContainsFunc(saves, func(s save) bool { return len(s.Content) == len(content) })
 }

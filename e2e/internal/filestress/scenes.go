@@ -11,8 +11,9 @@ type scene struct {
 	// files has the sizes of the files that exist at the start, which are full of zeros.
 	files map[string]int
 	work  func(*worker)
-	// check returns the faults in a history. dirs are the scene's directory as each node has it.
-	check func(h *history, dirs []string) []string
+	// check returns the faults in a history, and counts the excuses that it needs. dirs are the
+	// scene's directory as each node has it.
+	check func(h *history, dirs []string, excused excuses) []string
 }
 
 func scenes() []scene {

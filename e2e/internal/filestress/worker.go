@@ -84,7 +84,7 @@ func (w *worker) readAt(fd int, offset int64, length int) []byte {
 	return data[:max(n, 0)]
 }
 
-// writeAt writes some bytes, at the end of the file if it was opened with O_APPEND.
+// writeAt writes some bytes, and returns when that ran.
 func (w *worker) writeAt(fd int, offset int64, data []byte) span {
 	return w.must("write", func() error {
 		n, err := unix.Pwrite(fd, data, offset)

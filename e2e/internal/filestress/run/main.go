@@ -28,16 +28,15 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: run [flags] DIRECTORY...\nThe directories are mounts of one file system.")
 		os.Exit(2)
 	}
-	var totals string
 	reported := time.Now()
-	o.Progress = func(rounds, calls int) {
-		totals = fmt.Sprintf("%d rounds and %d calls without a fault", rounds, calls)
+	o.Progress = func(totals filestress.Totals) {
 		if time.Since(reported) > time.Minute {
 			fmt.Println(totals)
 			reported = time.Now()
 		}
 	}
-	if err := filestress.Run(o); err != nil {
+	totals, err := filestress.Run(o)
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

@@ -1,0 +1,46 @@
+package filestress
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// excuse is an effect that a local disk does not have, and that the manual lists. Its text follows
+// a count.
+type excuse string
+
+const (
+	misplacedLine  excuse = "reads of a log that found their node's line in the wrong place"
+	zerosForLine   excuse = "reads of a log that found zeros in place of a new line"
+	behindWaiter   excuse = "locks refused behind a waiter"
+	afterSlowClose excuse = "locks refused after a close that had stalled"
+	besideSilence  excuse = "locks refused while another node was unresponsive"
+	slowSave       excuse = "files mixed from saves that took over 2 s"
+	doubleRename   excuse = "pairs of names on which one rename succeeded twice"
+	zeroedWrite    excuse = "files in which the kernel zeroed a write beside a map"
+	unknownPlace   excuse = "appends whose position was not checked, after another node's change"
+)
+
+// excuses counts the results that were accepted only with an excuse.
+type excuses map[excuse]int
+
+// Totals describes the rounds so far.
+type Totals struct {
+	Rounds, Calls int
+	excused       excuses
+}
+
+// String has a line for each excuse that was needed.
+func (t Totals) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%d rounds and %d calls without a fault", t.Rounds, t.Calls)
+	if len(t.excused) == 0 {
+		b.WriteString(", and nothing excused")
+	}
+	for _, e := range slices.Sorted(maps.Keys(t.excused)) {
+		fmt.Fprintf(&b, "\n  excused: %d %s", t.excused[e], e)
+	}
+	return b.String()
+}
