@@ -5,6 +5,7 @@
 //	kv         an ordered map in packed, copy-on-write pages
 //	journal    stores that map on the index volume
 //	locks      the rules of advisory locks
+//	dirlease   the rules of the leases on directories
 //	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
 //	server     the name server
 //	node       its client, which reads and writes the data

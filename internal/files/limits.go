@@ -47,6 +47,10 @@ const Slots = 64
 // DirectoryLease is how long a node may use the directories that it knows, from the start of a call that renews it.
 const DirectoryLease = 50 * time.Millisecond
 
+// DirectoryAge is how long a node may use one directory, from the start of the call that has found it.
+// Name servers rely on it, so it can never grow.
+const DirectoryAge = 500 * time.Millisecond
+
 // RestoreAnnotation identifies the archive that a file system came from. Its value begins with Restoring until all files are there.
 const RestoreAnnotation, Restoring = "restore", "incomplete:"
 

@@ -14,7 +14,7 @@ const (
 	// directoryLease allows for a clock that is slower than the name server's.
 	directoryLease = files.DirectoryLease * 9 / 10
 	// directoryAge is how long a directory's times may lag behind other nodes' changes of its entries.
-	directoryAge   = 500 * time.Millisecond
+	directoryAge   = files.DirectoryAge
 	maxDirectories = 1 << 14
 )
 

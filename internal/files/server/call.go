@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/dirlease"
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/identity"
@@ -31,15 +32,13 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	case r.GetWatch() != nil:
 		return s.watch(ctx, files.Session(r.Session))
 	}
-	var lease uint64
-	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {
-		lease = s.leaseDirectories(files.Session(r.Session))
-	}
 	reply, err := s.answer(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	reply.DirectoryLease = lease
+	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {
+		reply.DirectoryLease = s.leaseDirectories(r, reply)
+	}
 	s.raiseVersions(reply)
 	return reply, nil
 }
@@ -157,10 +156,8 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	switch {
 	case r.GetSetLocks() != nil:
 		reply = s.setLocks(r, s.cfg.RT.Now())
-	case !s.state.ChangesDirectory(r):
-		apply()
 	default:
-		if err := s.changeDirectoriesFor(ctx, r, apply); err != nil {
+		if err := s.changeAfterLeases(ctx, func() dirlease.Change { return s.changeOf(r) }, apply); err != nil {
 			return nil, err
 		}
 	}

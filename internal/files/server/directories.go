@@ -2,86 +2,73 @@ package server
 
 import (
 	"context"
+	"syscall"
 	"time"
 
 	"strake/internal/files"
+	"strake/internal/files/dirlease"
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 )
 
-// unleasedFor is how long no lease is granted after a change of a directory, so that removing a tree waits only once.
-const unleasedFor = time.Second
-
 // emptyFor is how long a cache keeps an empty directory at least.
 const emptyFor = time.Hour
 
-// directoryLeases lets nodes resolve the directories of a path without a call. A request that moves or removes a
-// directory, or changes who may use it, waits until all leases have ended. It is guarded by Server.mu.
-type directoryLeases struct {
-	changed    files.Clock // the clock after the last such request
-	until      time.Time   // when the last lease ends
-	quietUntil time.Time   // no lease is granted before this time
-
-	holder      files.Session // of the last lease
-	othersUntil time.Time     // when the last lease of any other session ends
-}
-
-// heldByOthers reports whether any session but one may have a lease.
-func (l *directoryLeases) heldByOthers(session files.Session, now time.Time) bool {
-	if session == l.holder {
-		return now.Before(l.othersUntil)
+// leaseDirectories returns what the reply to a request says about the node's lease on directories.
+func (s *Server) leaseDirectories(r *filespb.Request, reply *filespb.Reply) (token uint64) {
+	described := dirlease.Reply{To: files.Session(r.Session), Clock: files.Clock(reply.Clock)}
+	nodeKeepsIt := r.GetLookup() != nil || r.GetGetAttr().GetInode() == files.RootInode
+	if nodeKeepsIt && reply.Attr.GetMode()&syscall.S_IFMT == syscall.S_IFDIR {
+		described.Directory = files.Inode(reply.Attr.Inode)
 	}
-	return now.Before(l.until)
-}
-
-// leaseDirectories returns what a reply says about the lease. It must precede the request's reading of the state.
-func (s *Server) leaseDirectories(session files.Session) (token uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, l := s.cfg.RT.Now(), &s.directories
-	changeInFlight := s.durable.Load().Clock() < l.changed
-	if now.Before(l.quietUntil) || changeInFlight {
+	if s.sessions[described.To] == nil {
 		return 0
 	}
-	if session != l.holder {
-		l.holder, l.othersUntil = session, l.until
-	}
-	l.until = now.Add(files.DirectoryLease)
-	return uint64(l.changed) + 1
+	return s.directories.Grant(described, s.durable.Load().Clock(), s.cfg.RT.Now())
 }
 
-// changeDirectoriesFor is changeDirectories for a request. A node that shares locks ignores its cached attributes during its own
-// SetAttr, so that request need not wait for the node's lease. Nodes of release 0.3.0 share no locks, and keep using them.
-func (s *Server) changeDirectoriesFor(ctx context.Context, r *filespb.Request, change func()) error {
+// changeOf describes what a request would do to directories now. A node that shares locks ignores its
+// cached attributes during its own SetAttr. Nodes of release 0.3.0 share no locks, and keep using them.
+// The caller holds mu.
+func (s *Server) changeOf(r *filespb.Request) dirlease.Change {
 	session := files.Session(r.Session)
-	guardsItself := r.GetSetAttr() != nil && s.state.SharesLocks(session)
-	if !guardsItself || s.directories.heldByOthers(session, s.cfg.RT.Now()) {
-		return s.changeDirectories(ctx, change)
+	return dirlease.Change{
+		Directories:  s.state.ChangedDirectories(r),
+		Moves:        r.GetRename() != nil,
+		By:           session,
+		GuardsItself: r.GetSetAttr() != nil && s.state.SharesLocks(session),
 	}
-	change()
-	s.directories.changed = s.state.Clock()
-	return nil
 }
 
-// changeDirectories runs a change of directories once no node has a lease. The caller holds mu, which it releases while it waits.
-func (s *Server) changeDirectories(ctx context.Context, change func()) error {
-	l := &s.directories
+// changeAfterLeases applies a change once no node can use the directories that it affects. Those may be
+// others after each wait. The caller holds mu, which it releases while it waits.
+func (s *Server) changeAfterLeases(ctx context.Context, describe func() dirlease.Change, apply func()) error {
 	for {
-		now := s.cfg.RT.Now()
-		l.quietUntil = now.Add(unleasedFor)
-		wait := l.until.Sub(now)
-		if wait <= 0 {
-			change()
-			l.changed = s.state.Clock()
+		change := describe()
+		if len(change.Directories) == 0 {
+			apply()
 			return nil
 		}
-		s.mu.Unlock()
-		err := s.cfg.RT.Sleep(ctx, wait)
-		s.mu.Lock()
-		if err != nil {
+		now := s.cfg.RT.Now()
+		wait := s.directories.Prepare(change, now)
+		if wait == 0 {
+			apply()
+			s.directories.Record(change, s.state.Clock(), now)
+			return nil
+		}
+		if err := s.sleepUnlocked(ctx, wait); err != nil {
 			return err
 		}
 	}
+}
+
+// sleepUnlocked releases mu for some time. It also takes mu back if the simulator kills the task.
+func (s *Server) sleepUnlocked(ctx context.Context, d time.Duration) error {
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	return s.cfg.RT.Sleep(ctx, d)
 }
 
 // evictDirectories returns a task that keeps a cache's empty directories from taking the room of its files.
@@ -94,9 +81,15 @@ func (s *Server) evictDirectories() func() {
 		}
 		var list []*filespb.Remove
 		list, next = view.EmptyDirectories(next, now.Add(-emptyFor).UnixNano())
+		describe := func() (all dirlease.Change) {
+			for _, r := range list {
+				all.Directories = append(all.Directories, s.state.ChangedDirectories(&filespb.Request{Op: &filespb.Request_Remove{Remove: r}})...)
+			}
+			return all
+		}
 		if len(list) > 0 {
 			s.update(func(state *names.State) {
-				_ = s.changeDirectories(s.ctx, func() { state.EvictDirectories(list, now.UnixNano()) }) // it fails only when the server ends
+				_ = s.changeAfterLeases(s.ctx, describe, func() { state.EvictDirectories(list, now.UnixNano()) }) // it fails only when the server ends
 			})
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/dirlease"
 	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
 	"strake/internal/files/kv"
@@ -67,7 +68,7 @@ type Server struct {
 	sessions    map[files.Session]*session
 	renumbered  renumberings
 	queues      map[files.Inode]*queue
-	directories directoryLeases
+	directories *dirlease.Table
 	validUntil  time.Time                      // no other name server serves before this time
 	problem     string                         // why the server cannot load or write the index, for the reports
 	fromCell    *filespb.ReportFileSystemReply // the leader's reply to the last report
@@ -77,15 +78,16 @@ type Server struct {
 // New returns a Server that ends with ctx. The caller must call Run.
 func New(ctx context.Context, cfg Config) *Server {
 	s := &Server{
-		cfg:        cfg,
-		tasks:      task.Scope{RT: cfg.RT},
-		ready:      make(chan struct{}),
-		wakeLog:    make(chan struct{}, 1),
-		confirming: task.NewSemaphore(cfg.RT, 1),
-		next:       make(chan struct{}),
-		sessions:   map[files.Session]*session{},
-		renumbered: renumberings{},
-		queues:     map[files.Inode]*queue{},
+		cfg:         cfg,
+		tasks:       task.Scope{RT: cfg.RT},
+		ready:       make(chan struct{}),
+		wakeLog:     make(chan struct{}, 1),
+		confirming:  task.NewSemaphore(cfg.RT, 1),
+		next:        make(chan struct{}),
+		sessions:    map[files.Session]*session{},
+		renumbered:  renumberings{},
+		queues:      map[files.Inode]*queue{},
+		directories: dirlease.New(),
 	}
 	s.ctx, s.stop = context.WithCancelCause(ctx)
 	return s
@@ -165,7 +167,6 @@ func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
 	}
 	s.state.DropOrphanedLocks()
 	j.RequireVersion(view.Format())
-	s.directories.changed = s.state.Clock()
 	for id := range s.state.Sessions() {
 		s.addSession(id, 0)
 	}

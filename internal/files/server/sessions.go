@@ -81,6 +81,7 @@ func (s *Server) expireSessions() {
 		}
 		state.Evict(now)
 		s.forgetWaiters(s.cfg.RT.Now())
+		s.directories.Prune(s.durable.Load().Clock(), s.cfg.RT.Now())
 	})
 }
 
