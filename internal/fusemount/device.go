@@ -38,7 +38,7 @@ func kernelOptions(o Options) []string {
 	if o.AllowOther {
 		options = append(options, "allow_other")
 	}
-	if o.AllowOther || o.CheckModes {
+	if o.kernelChecksModes() {
 		options = append(options, "default_permissions")
 	}
 	return options

@@ -54,6 +54,8 @@ func (o Options) Check() error {
 	return nil
 }
 
+func (o Options) kernelChecksModes() bool { return o.AllowOther || o.CheckModes }
+
 // Mount is a mounted file system.
 type Mount struct {
 	connection *Connection
@@ -132,6 +134,9 @@ func protocolOptions(o Options) *fuse.MountOptions {
 	if o.Mutable && o.CachesNames { // The kernel then asks for attributes only while the program uses them.
 		m.ExtraCapabilities |= fuse.CAP_READDIRPLUS_AUTO
 	}
+	// With mapped IDs, the kernel leaves the user out of most requests, even on the mount without a
+	// mapping. A mutable file system needs that user to check the rights of an open that it restarts.
+	m.IDMappedMount = !o.Mutable && o.kernelChecksModes()
 	if o.Writable {
 		m.ExtraCapabilities |= fuse.CAP_DIRECT_IO_ALLOW_MMAP
 	}
