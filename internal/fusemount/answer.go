@@ -63,6 +63,7 @@ func isForget(request []byte) bool {
 // answer serves a request. It reports false if a pause has ended that, so that it must be served again.
 func (s *server) answer(request []byte) (answered bool) {
 	header := copyOf[fuse.InHeader](request)
+	s.children.Load().note(header.Pid)
 	if s.interim.turn(header) != nil && s.answerInterim(header, request) {
 		return true
 	}

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -36,6 +37,7 @@ type server struct {
 	// done is closed when the mount has ended, and all workers with it.
 	done       chan struct{}
 	maxReaders int
+	children   atomic.Pointer[childWatch] // nil except in Connection.UsedByChildDuring
 
 	mu      sync.Mutex // guards all below
 	free    []int      // slots; the last one is used next, so that few are ever touched

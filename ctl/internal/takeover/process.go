@@ -199,16 +199,30 @@ func (p *Process) ordersFor(r role) orders {
 	return orders{Role: r, Content: p.orders.Content, Device: p.orders.Device, WorkDir: p.orders.WorkDir}
 }
 
-// environment returns that of a process with some orders.
-func (o orders) environment() []string {
+// environment returns that of a process with some orders. A process looks into some directories when
+// it starts: the program for credentials, and one of its libraries for Go's sources. Those that lie on
+// the mount are replaced, because the first process has not seen the mount's files there either.
+func (p *Process) environment(o orders) []string {
+	const nowhere = "/proc/nonexistent" // Not even root can create it.
+	env := os.Environ()
+	config, _ := os.UserConfigDir() // Without one, no process looks there.
+	for name, dir := range map[string]string{"HOME": os.Getenv("HOME"), "XDG_CONFIG_HOME": config, "GOPATH": os.Getenv("GOPATH")} {
+		if p.isOnMount(dir) {
+			env = slices.DeleteFunc(env, func(entry string) bool { return strings.HasPrefix(entry, name+"=") })
+			env = append(env, name+"="+nowhere)
+		}
+	}
 	text, _ := json.Marshal(o) // Its types cannot fail.
-	return append(slices.Clone(os.Environ()), roleVariable+"="+string(text))
+	return append(env, roleVariable+"="+string(text))
 }
+
+// isOnMount reports whether the use of a path needs the mount.
+func (p *Process) isOnMount(path string) bool { return fusemount.PassesThrough(path, p.orders.Device) }
 
 // workDir returns the directory in which another process should start. It must not be in the mount, which no process may be serving.
 func (p *Process) workDir() string {
 	dir := p.orders.WorkDir
-	if dir == "" || strings.HasPrefix(dir+"/", p.Connection.Dir()+"/") {
+	if dir == "" || p.isOnMount(dir) {
 		return "/"
 	}
 	if _, err := os.Stat(dir); err != nil {

@@ -78,6 +78,9 @@ func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	if err := errors.Join(conn.SetReadDeadline(time.Now().Add(requestTimeout)), json.NewDecoder(conn).Decode(&r)); err != nil {
 		return errs.As(err, errs.InvalidArgument, "read the request")
 	}
+	if err := checkProgram(r.Program, p.orders.Device); err != nil {
+		return err
+	}
 	if r.IfOutdated && isRunning(r.Program) {
 		return nil
 	}
@@ -105,14 +108,20 @@ func (p *Process) try(ctx context.Context, program string) error {
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program)
-	cmd.Args, cmd.Env, cmd.Dir, cmd.Stderr = os.Args, p.ordersFor(trial).environment(), p.workDir(), &stderr
+	cmd.Args, cmd.Env, cmd.Dir, cmd.Stderr = os.Args, p.environment(p.ordersFor(trial)), p.workDir(), &stderr
 	cmd.Cancel = func() error { return fusemount.AsOriginalUser(cmd.Process.Kill) }
-	err := fusemount.AsOriginalUser(cmd.Start)
-	if err == nil {
-		err = cmd.Wait()
-	}
+	var err error
+	needsMount := p.Connection.UsedByChildDuring(func() {
+		err = fusemount.AsOriginalUser(cmd.Start)
+		if err == nil {
+			err = cmd.Wait()
+		}
+	})
 	const unchanged = "the mount goes on as before"
 	switch {
+	case err == nil && needsMount:
+		return errs.New(errs.Conflict, "", "%s uses files on the mount when it starts, and no process could serve those during the restart", program).
+			WithHint(unchanged + "; keep the program, its libraries, its configuration and its credentials on another file system")
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
@@ -145,7 +154,7 @@ func (p *Process) replace(ctx context.Context, program string, requester *net.Un
 	}
 	ctx, cancel := context.WithTimeout(ctx, suspendTimeout)
 	defer cancel()
-	dir := p.workDir()
+	dir, env := p.workDir(), p.environment(o)
 	if err := p.Connection.Suspend(ctx); err != nil {
 		return err
 	}
@@ -157,8 +166,8 @@ func (p *Process) replace(ctx context.Context, program string, requester *net.Un
 	}
 	err = fusemount.AsOriginalUser(func() error {
 		_ = os.Chdir(dir) // Without it, only relative paths fail.
-		newErr := unix.Exec(program, os.Args, o.environment())
-		return errors.Join(newErr, unix.Exec(ownProgram, os.Args, o.environment()))
+		newErr := unix.Exec(program, os.Args, env)
+		return errors.Join(newErr, unix.Exec(ownProgram, os.Args, env))
 	})
 	panic(fmt.Errorf("the mount is suspended, and can execute no program: %w", err)) // Its standby takes over.
 }

@@ -107,8 +107,21 @@ func deviceOf(dir string) string {
 	return m.Device
 }
 
+// checkProgram refuses a program that a mount would have to read from itself. Both ends check that,
+// because release 0.4.0 checks it at neither.
+func checkProgram(program, device string) error {
+	if fusemount.PassesThrough(program, device) {
+		return errs.New(errs.Conflict, "", "%s lies on the mount, which cannot serve its own program", program).
+			WithHint("the mount goes on as before; copy the program to a local disk, and run the command from there")
+	}
+	return nil
+}
+
 // Restart sends a request to a mount, and returns once that serves again.
 func Restart(ctx context.Context, m Mount, request Request) (Result, error) {
+	if err := checkProgram(request.Program, m.Device); err != nil {
+		return Result{}, err
+	}
 	conn, err := net.DialUnix("unix", nil, addressOf(m.Device))
 	if err != nil {
 		return Result{}, errs.New(errs.Unavailable, "", "no process answers for it").WithHint("unmount it, and mount it again; " +

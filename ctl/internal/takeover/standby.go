@@ -57,7 +57,7 @@ func (p *Process) startStandby() (*child, error) {
 		return nil, err
 	}
 	defer theirs.Close()
-	cmd := &exec.Cmd{Path: installedProgram(), Args: os.Args, Dir: p.workDir(), ExtraFiles: append([]*os.File{theirs}, p.Connection.Files()...)}
+	cmd := &exec.Cmd{Path: p.installedProgram(), Args: os.Args, Dir: p.workDir(), ExtraFiles: append([]*os.File{theirs}, p.Connection.Files()...)}
 	if log, err := os.OpenFile(p.options.Log(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err == nil {
 		defer log.Close()
 		cmd.Stdout, cmd.Stderr = log, log
@@ -68,7 +68,7 @@ func (p *Process) startStandby() (*child, error) {
 	for i := range p.Connection.Files() {
 		o.Connection = append(o.Connection, o.Lifeline+1+i)
 	}
-	cmd.Env = append(o.environment(), p.options.StandbyEnv...)
+	cmd.Env = append(p.environment(o), p.options.StandbyEnv...)
 	if err := fusemount.AsOriginalUser(cmd.Start); err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
@@ -81,10 +81,11 @@ func (p *Process) startStandby() (*child, error) {
 }
 
 // installedProgram returns the path of the running program, so that its name shows in lists of processes. If another program has
-// taken that path, it returns ownProgram: the other may be of an earlier release.
-func installedProgram() string {
+// taken that path, it returns ownProgram: the other may be of an earlier release. It also does so if the
+// mount has covered that path.
+func (p *Process) installedProgram() string {
 	path, err := os.Executable()
-	if err != nil || !isRunning(path) {
+	if err != nil || p.isOnMount(path) || !isRunning(path) {
 		return ownProgram
 	}
 	return path

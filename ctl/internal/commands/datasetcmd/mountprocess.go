@@ -23,7 +23,7 @@ func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 	if !o.salvage && !a.Tracing() {
 		options := takeover.Options{Logger: a.Logger(), Version: a.Program.Version, StandbyEnv: a.PassConfigOn()}
 		if cli.InBackground() {
-			options.Log = logPath
+			options.Log = func() string { return logPath(o.connection()) }
 		}
 		o.process, err = takeover.Join(ctx, options)
 	}
@@ -115,7 +115,7 @@ func (a *app) keepMounted(ctx context.Context, m mountPoint, source string, o mo
 		stop = o.process.Keep(ctx)
 	}
 	if !o.takesOver() {
-		a.announce(m, source, result)
+		a.announce(m, source, o, result)
 	}
 	select {
 	case <-m.Done():
@@ -127,10 +127,13 @@ func (a *app) keepMounted(ctx context.Context, m mountPoint, source string, o mo
 	}
 }
 
-func (a *app) announce(m mountPoint, source string, result mounted) {
+func (a *app) announce(m mountPoint, source string, o mountOptions, result mounted) {
 	result.Dir = m.Dir()
 	if cli.InBackground() {
-		result.Log = logPath()
+		result.Log = logPath(o.connection())
+	}
+	if result.Log == os.DevNull && o.connection().Serves(logFile()) {
+		a.Warnf("the mount keeps no log, because %s lies on it; set XDG_CACHE_HOME to a local directory", logFile())
 	}
 	err := a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "mounted %s on %s\n", source, m.Dir()) })
 	if err := errors.Join(err, cli.AnnounceReady(result.Log)); err != nil {
@@ -138,15 +141,23 @@ func (a *app) announce(m mountPoint, source string, result mounted) {
 	}
 }
 
-// logPath returns the file that this user's background mounts log to.
-func logPath() string {
+// logFile returns the file that this user's background mounts log to.
+func logFile() string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return os.DevNull
 	}
-	dir := filepath.Join(cache, "strake")
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	return filepath.Join(cache, "strake", "mount.log")
+}
+
+// logPath prepares and returns logFile, or the null device if a mount cannot use that. c may be nil.
+func logPath(c *fusemount.Connection) string {
+	path := logFile()
+	if c.Serves(path) {
 		return os.DevNull
 	}
-	return filepath.Join(dir, "mount.log")
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return os.DevNull
+	}
+	return path
 }

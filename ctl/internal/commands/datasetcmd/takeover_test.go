@@ -18,6 +18,7 @@ var (
 		"crashes_without_end", "unmounting_ends_the_standby", "crashes_with_a_broken_configuration", "crashes_during_an_outage",
 		"killed_programs_exit_during_an_outage", "timeouts_during_an_outage", "read_only_mounts_during_an_outage",
 		"outage_during_a_restart", "a_restart_reports_an_outage", "signal_after_a_rename",
+		"program_on_the_mount", "home_on_the_mount", "configuration_on_the_mount",
 	}
 )
 
@@ -42,7 +43,7 @@ func TestAMountOutlivesItsProcess(t *testing.T) {
 				for _, dir := range []string{"a", "b", "c", "parent/a", "new parent/a"} {
 					exec.Command("fusermount3", "-uz", filepath.Join(work, dir)).Run()
 				}
-				if log, _ := os.ReadFile(logPath()); t.Failed() {
+				if log, _ := os.ReadFile(logFile()); t.Failed() {
 					t.Logf("the mounts have logged:\n%s", log)
 				}
 			})

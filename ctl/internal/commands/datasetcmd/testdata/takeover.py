@@ -227,6 +227,45 @@ def failed_upgrade():
     standby_of(standby)
 
 
+def program_on_the_mount():
+    pid = mount("runs", "a")
+    shutil.copy(shutil.which("strake"), "a/strake")
+    refused = strake("remount", "a", program="a/strake", check=False)
+    assert refused.returncode == 1 and b"lies on the mount" in refused.stderr, refused
+    with socket.socket(socket.AF_UNIX) as request:  # A command of release 0.4.0 leaves the check to the mount.
+        device = os.stat("a").st_dev
+        request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
+        request.sendall(json.dumps({"program": os.path.abspath("a/strake")}).encode())
+        assert b"lies on the mount" in request.recv(4096)
+    assert remount("a") == pid
+
+
+def home_on_the_mount():
+    """The mount would keep its log there, and look for credentials there."""
+    os.symlink("a", "home")
+    os.environ["HOME"] = os.path.abspath("home")
+    for name in ("XDG_CACHE_HOME", "XDG_CONFIG_HOME", "STRAKE_CREDENTIALS"):
+        os.environ.pop(name, None)
+    pid = mount("runs", "a")
+    assert os.listdir("a") == []
+    pid = crash(pid)
+    write("a/file", b"content")
+    assert remount("a") == pid
+    assert read("a/file") == b"content"
+    unmount(pid, "a")
+
+
+def configuration_on_the_mount():
+    os.mkdir("a")
+    write("a/strake.toml", b"")
+    os.environ["STRAKE_CONFIG"] = os.path.abspath("a/strake.toml")
+    mount("runs", "a")
+    write("a/strake.toml", b"")
+    refused = strake("remount", "a", check=False)
+    assert refused.returncode == 1 and b"uses files on the mount" in refused.stderr, refused
+    assert os.listdir("a") == ["strake.toml"]
+
+
 def crash_of_read_only_mounts():
     mount("runs", "a")
     shutil.copytree("src", "a/src")
