@@ -33,7 +33,7 @@ func DataVolume(n files.VolumeNumber) string { return Tenant + "/" + files.DataV
 
 // Faults are called before the operations that they are named after. They may block, and their errors fail the operation.
 type Faults struct {
-	Open   func(volume string) error
+	Open   func(volume string, o files.OpenOptions) error
 	Write  func(volume string) error
 	Report func() error
 	// Call gets each request of a node, and what delivers it.

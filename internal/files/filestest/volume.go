@@ -48,7 +48,7 @@ func (c *Cell) DataBlocks() (count int) {
 // Open implements files.Cell. A writer never waits for the lease of the one before it.
 func (c *Cell) Open(_ context.Context, name string, o files.OpenOptions) (files.Volume, error) {
 	if fault := c.currentFaults().Open; fault != nil {
-		if err := fault(name); err != nil {
+		if err := fault(name, o); err != nil {
 			return nil, err
 		}
 	}

@@ -25,6 +25,7 @@ import (
 // The keys in the ledger. Those that end in a slash are followed by a number.
 const (
 	sharedLocksKey = "shares-locks"
+	sessionKey     = "session"
 	suspendedKey   = "suspended"
 	handleKeys     = "handle/"
 	fileKeys       = "file/"

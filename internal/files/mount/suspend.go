@@ -211,13 +211,22 @@ type Inheritance struct {
 	state *suspended // nil after a crash
 }
 
-// Inherit prepares the node of a mount that an earlier process has served. It returns nil for any other connection, and for none.
+// Inherit prepares the node of a mount. It returns nil unless an earlier process has served that. c may be nil.
 // A suspended state serves only once: if this process fails too, the next one goes on as after a crash.
 func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
-	if c.Takeovers() == 0 || cfg.Name.Snapshot != "" {
+	if c == nil || cfg.Name.Snapshot != "" {
+		return nil, nil
+	}
+	cfg.RecordSession = func(session files.Session) {
+		_ = c.Ledger.PutJSON(sessionKey, session) // Without it, the session expires instead.
+	}
+	if c.Takeovers() == 0 {
 		return nil, nil
 	}
 	cfg.Predecessor = &node.Predecessor{}
+	if _, err := c.Ledger.GetJSON(sessionKey, &cfg.Predecessor.Session); err != nil {
+		return nil, err
+	}
 	if _, err := c.Ledger.GetJSON(sharedLocksKey, &cfg.Predecessor.SharedLocks); err != nil {
 		return nil, err
 	}

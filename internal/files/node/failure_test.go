@@ -1,6 +1,7 @@
 package node
 
 import (
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -40,5 +41,38 @@ func TestAWriteThatOutlastsItsSessionIsNeverCommitted(t *testing.T) {
 			t.Errorf("the close returns %v", err)
 		}
 		sees(t, other, "f", []byte("one two"))
+	})
+}
+
+func TestATakeoverWaitsNeitherForItsFormerSessionNorForItsVolumes(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		first := openNode(t, cell)
+		must(t, create(t, first, "log", "").Close(t.Context()))
+		var leased sync.Map // No crashed process gives its volume's lease back.
+		cell.SetFaults(filestest.Faults{Open: func(volume string, o files.OpenOptions) error {
+			if !o.Write {
+				return nil
+			}
+			if _, held := leased.LoadOrStore(volume, true); held {
+				return errs.New(errs.LeaseHeld, "", "another process has the lease")
+			}
+			return nil
+		}})
+		cfg, want := first.cfg, ""
+		cfg.RecordSession = func(session files.Session) { cfg.Predecessor = &Predecessor{SharedLocks: true, Session: session} }
+		for range 2 * grantTries {
+			fs, err := Open(t.Context(), cfg)
+			must(t, err)
+			func() {
+				defer fs.tasks.Close()
+				defer fs.stop() // The process crashes.
+				h := openName(t, fs, "log", true)
+				appendWithin(t, h, "line ", time.Second)
+				tryLock(t, h, exclusiveBy(1), nil)
+				must(t, h.Sync(t.Context()))
+			}()
+			want += "line "
+		}
+		sees(t, first, "log", []byte(want))
 	})
 }

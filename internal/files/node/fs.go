@@ -20,7 +20,7 @@ import (
 	"strake/internal/task"
 )
 
-// Config configures Open. All fields but the flags, Cache and Predecessor are required.
+// Config configures Open. All fields but the flags, Cache, Predecessor and RecordSession are required.
 type Config struct {
 	RT    task.Runtime
 	Log   *slog.Logger
@@ -39,6 +39,8 @@ type Config struct {
 	Cache Cache
 	// Predecessor, if not nil, is the process whose live file system the node continues.
 	Predecessor *Predecessor
+	// RecordSession gets each session of the node, so that the process after a crash can end it.
+	RecordSession func(files.Session)
 }
 
 // FS is an open file system. It is safe for concurrent use.

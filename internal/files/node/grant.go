@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// grantTries is how many volumes the node tries. The last owner of one may still hold its lease, and one may have
-	// damage that the name server has yet to learn of. Each but the last gets activateTimeout.
+	// grantTries is how many volumes the node tries, because one may have damage that the name server
+	// has yet to learn of. Each but the last gets activateTimeout. A volume whose last owner still holds
+	// its lease does not count, because each crash of a mount leaves one for a while.
 	grantTries      = 4
 	activateTimeout = 10 * time.Second
 )
@@ -63,7 +64,7 @@ func (fs *FS) renewGrant(ctx context.Context) (err error) {
 		used = append(used, v)
 		wanted = v.number
 	}
-	for try := 1; try <= grantTries; try++ {
+	for try := 1; try <= grantTries && len(used) < files.MaxVolumes; {
 		var v *volume
 		v, err = fs.requestGrant(ctx, wanted)
 		unusable := false
@@ -75,6 +76,9 @@ func (fs *FS) renewGrant(ctx context.Context) (err error) {
 		kind := errs.KindOf(err)
 		if !unusable && kind != errs.LeaseHeld && kind != errs.AlreadyExists {
 			break
+		}
+		if v == nil || kind != errs.LeaseHeld {
+			try++
 		}
 		wanted = 0
 	}

@@ -268,7 +268,7 @@ func TestReadsAndWritesWaitUntilTheProcessHasANewSessionWithTheCell(t *testing.T
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		endSession := func() {
 			replacedAt := time.Now().Add(25 * time.Second)
-			cell.SetFaults(filestest.Faults{Open: func(string) error {
+			cell.SetFaults(filestest.Faults{Open: func(string, files.OpenOptions) error {
 				if time.Now().Before(replacedAt) {
 					return errs.New(errs.LeaseLost, "acquire lease", "the session has ended")
 				}

@@ -36,3 +36,7 @@ func createRequest(dir files.Inode, name string, kind, mode, uid, gid uint32) *f
 	create := &filespb.Create{Dir: uint64(dir), Name: []byte(name), Mode: kind | mode&permissionBits, Uid: uid, Gid: gid}
 	return &filespb.Request{Op: &filespb.Request_Create{Create: create}}
 }
+
+func closeSessionRequest(session files.Session) *filespb.Request {
+	return &filespb.Request{Session: uint64(session), Op: &filespb.Request_CloseSession{CloseSession: &filespb.CloseNodeSession{}}}
+}

@@ -21,6 +21,8 @@ type Predecessor struct {
 	SharedLocks bool
 	// Suspended is nil if it has crashed.
 	Suspended *Suspended
+	// Session is the last one that it has given to Config.RecordSession, or 0.
+	Session files.Session
 }
 
 // ProgramOf returns the holder of a lock that was taken in an earlier process.

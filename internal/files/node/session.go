@@ -51,11 +51,18 @@ func (fs *FS) openFirstSession(ctx context.Context, info *filespb.FileSystem) er
 	return err
 }
 
-// continueSession takes over a predecessor's session, or opens one like it after a crash.
+// continueSession takes over a predecessor's session, or replaces it after a crash.
 func (fs *FS) continueSession(ctx context.Context, before *Predecessor) error {
 	fs.shared = before.SharedLocks
 	if before.Suspended != nil {
 		fs.resume(before.Suspended)
+		fs.recordSession(before.Suspended.Session)
+	} else if before.Session != 0 {
+		// All nodes would otherwise wait for its locks until it expires. This also keeps a commit that
+		// was in flight at the crash from changing a file after the node has opened that again.
+		if _, _, err := fs.send(ctx, closeSessionRequest(before.Session)); err != nil {
+			return err
+		}
 	}
 	_, err := fs.connect(ctx)
 	return err
@@ -76,7 +83,16 @@ func (fs *FS) openSession(ctx context.Context, share bool) (*filespb.Reply, erro
 	if err == syscall.EUSERS {
 		err = errs.New(errs.TooLarge, "", "the file system has its most nodes already")
 	}
+	if err == nil {
+		fs.recordSession(files.Session(reply.Session))
+	}
 	return reply, err
+}
+
+func (fs *FS) recordSession(session files.Session) {
+	if fs.cfg.RecordSession != nil {
+		fs.cfg.RecordSession(session)
+	}
 }
 
 // expire handles the name server's answer that a session has ended.
@@ -117,6 +133,5 @@ func (fs *FS) closeSession(ctx context.Context) {
 	}
 	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, 2*attemptTimeout)
 	defer cancel()
-	r := &filespb.Request{Session: uint64(fs.session), Op: &filespb.Request_CloseSession{CloseSession: &filespb.CloseNodeSession{}}}
-	_, _, _ = fs.send(ctx, r)
+	_, _, _ = fs.send(ctx, closeSessionRequest(fs.session))
 }

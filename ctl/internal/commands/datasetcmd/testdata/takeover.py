@@ -292,6 +292,7 @@ def crash_of_a_file_system():
     fcntl.flock(lock, fcntl.LOCK_EX)
     waiter = subprocess.Popen(["flock", "a/lock", "true"])
     until(lambda: str(waiter.pid).encode() in strake("fs", "locks", "runs").stdout)
+    assert f'pid {pid}"'.encode() in strake("fs", "show", "runs").stdout
     unsynced = os.open("a/unsynced", os.O_WRONLY | os.O_CREAT)
     standby_of(pid)
     os.write(unsynced, b"lost")
@@ -299,6 +300,7 @@ def crash_of_a_file_system():
     crash(pid)
 
     assert os.read(reader, 100) == b"input"
+    assert f'pid {pid}"'.encode() not in strake("fs", "show", "runs").stdout, "the former session is still there"
     stored = read("a/unsynced")
     assert stored == read("b/unsynced")
     if stored != b"lost":  # A slow machine may have committed it.
