@@ -66,8 +66,8 @@ func (f *fileSystem) appendBuffered(ctx context.Context, h *handle, in *fuse.Wri
 	if f.inodes.mayHavePages(h) { // The wrong pages must go before the kernel's size covers them.
 		written := byteRange{in.Offset, in.Offset + uint64(n)}
 		lockedFrom := f.firstLocked(written)
-		f.dropPages(ctx, in.NodeId, byteRange{written.from, lockedFrom}, unlockedWait)
-		f.dropPages(ctx, in.NodeId, byteRange{lockedFrom, written.to}, doubtfulWait)
+		f.dropPages(ctx, in.NodeId, byteRange{written.from, lockedFrom}, unlockedWait, stalePages)
+		f.dropPages(ctx, in.NodeId, byteRange{lockedFrom, written.to}, doubtfulWait, lockedPage)
 	}
 	if !more {
 		f.refresh(h)
@@ -77,14 +77,17 @@ func (f *fileSystem) appendBuffered(ctx context.Context, h *handle, in *fuse.Wri
 
 // appendDirect appends a piece that has bypassed the kernel's pages.
 func (f *fileSystem) appendDirect(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
-	done := f.inodes.awaitEarlierPieces(ctx, h, in)
+	done, inOrder := f.inodes.awaitEarlierPieces(ctx, h, in)
 	defer done()
+	if !inOrder {
+		f.waits.expire(reorderedAppend, in.NodeId)
+	}
 	off, n, err := h.AppendPiece(ctx, node.Piece{Data: data, More: mayContinue(in, true)})
 	if err != nil {
 		return n, err
 	}
 	if f.inodes.mayHavePages(h) {
-		f.dropPages(ctx, in.NodeId, byteRange{min(off, in.Offset), math.MaxInt64}, unlockedWait)
+		f.dropPages(ctx, in.NodeId, byteRange{min(off, in.Offset), math.MaxInt64}, unlockedWait, stalePages)
 	}
 	if off > in.Offset { // The reply raises the kernel's size too little, so a read could end before the append.
 		_ = await(ctx, f.refresh(h)) // The append has succeeded, whether or not its process still waits.
@@ -93,7 +96,8 @@ func (f *fileSystem) appendDirect(ctx context.Context, h *handle, in *fuse.Write
 }
 
 // awaitEarlierPieces waits until it is the turn of a piece of a direct append. The caller must call done after it.
-func (c *inodes) awaitEarlierPieces(ctx context.Context, h *handle, piece *fuse.WriteIn) (done func()) {
+// It reports false if it has given up on an earlier piece.
+func (c *inodes) awaitEarlierPieces(ctx context.Context, h *handle, piece *fuse.WriteIn) (done func(), inOrder bool) {
 	in, offset, end := h.inode, piece.Offset, piece.Offset+uint64(piece.Size)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,6 +111,7 @@ func (c *inodes) awaitEarlierPieces(ctx context.Context, h *handle, piece *fuse.
 		task.WaitFor(ctx, task.Real, appended, orderWait)
 		c.mu.Lock()
 	}
+	inOrder = !in.comesLater(h, offset, time.Now().Add(orderWait))
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -117,7 +122,7 @@ func (c *inodes) awaitEarlierPieces(ctx context.Context, h *handle, piece *fuse.
 			close(in.appended)
 			in.appended = nil
 		}
-	}
+	}, inOrder
 }
 
 // comesLater reports whether a piece at an offset follows one that is in flight, or until a deadline one that has yet to arrive.

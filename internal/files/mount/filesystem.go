@@ -38,12 +38,24 @@ type Options struct {
 	Inheritance *Inheritance
 }
 
+// kernel is what the mount needs of a fusemount.Kernel, which documents the methods. With another one,
+// the mount also runs on the clock of a testing/synctest bubble.
+type kernel interface {
+	Offers(capability uint64) bool
+	Minor() uint32
+	Invalidate(node uint64, offset, length int64)
+	Store(node, offset uint64, data []byte)
+	Retrieve(node, offset uint64, length uint32) (data []byte, ok bool)
+	AwaitWriteBacks(node uint64)
+}
+
 // fileSystem answers the kernel's requests.
 type fileSystem struct {
 	fuse.RawFileSystem
 	fs       *node.FS
 	requests *fusemount.Requests
-	kernel   *fusemount.Kernel
+	kernel   kernel
+	waits    *waits
 	onlyUser *uint32
 	root     atomic.Pointer[node.Attr] // as last seen
 
@@ -91,6 +103,7 @@ func newFileSystem(fs *node.FS, o Options) *fileSystem {
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
 		fs:            fs,
 		requests:      fusemount.NewRequests(context.Background(), o.Timeout, o.Stalls, o.Logger),
+		waits:         newWaits(o.Logger),
 		onlyUser:      o.OnlyUser,
 		ids:           newNodeIDs(),
 		restarts:      restarts{pending: map[uint32][]*restart{}},

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"strake/internal/files/node"
-	"strake/internal/task"
 )
 
 // A reply that changes a file's size can turn a write of another thread into zeros (K12). So while a descriptor can write through
@@ -28,7 +27,7 @@ func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	refreshed := in.refreshed
 	c.mu.Unlock()
 	// A seek or a read needs the new size. But a write that waits for its turn can hold up the refresh, and must not hold up every stat.
-	task.WaitFor(ctx, task.Real, refreshed, unlockedWait)
+	f.waits.await(ctx, refreshed, unlockedWait, staleSize, uint64(a.Inode))
 }
 
 // writesThroughPages reports whether a descriptor can put bytes into the file's pages. The caller holds mu.

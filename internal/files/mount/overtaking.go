@@ -103,6 +103,7 @@ func (f *fileSystem) finishWrite(ctx context.Context, h *handle, in *fuse.WriteI
 			return err
 		}
 	}
+	f.waits.expire(undoneWrite, in.NodeId)
 	return nil
 }
 
@@ -124,7 +125,7 @@ func (f *fileSystem) dropOvertakenPages(ctx context.Context, h *handle, in *fuse
 		unlocked = unlocked.spanning(both.within(byteRange{written.from, lockedFrom}))
 		doubtful = doubtful.spanning(both.within(byteRange{lockedFrom, written.to}))
 	}
-	f.dropPages(ctx, in.NodeId, unlocked, overtakenWait)
+	f.dropPages(ctx, in.NodeId, unlocked, overtakenWait, undoneWrite)
 	if !doubtful.empty() {
 		f.dropDoubtfulPages(ctx, in.NodeId, doubtful, data[doubtful.from-in.Offset:doubtful.to-in.Offset])
 	}
@@ -146,6 +147,7 @@ func (f *fileSystem) dropDoubtfulPages(ctx context.Context, id uint64, r byteRan
 			return
 		}
 	}
+	f.waits.expire(undoneWrite, id)
 }
 
 // pagesAgree reports whether the kernel has some bytes at an offset, in all pages that it holds there. It also reports that
@@ -177,9 +179,10 @@ func (f *fileSystem) firstLocked(written byteRange) uint64 {
 }
 
 // dropPages has the kernel drop the pages of a range, and waits for that for some time.
-func (f *fileSystem) dropPages(ctx context.Context, id uint64, r byteRange, wait time.Duration) {
+func (f *fileSystem) dropPages(ctx context.Context, id uint64, r byteRange, wait time.Duration, effect expiry) {
 	if r.empty() {
 		return
 	}
-	f.notifyWithin(ctx, wait, func() { f.kernel.Invalidate(id, int64(r.from), int64(r.to-r.from)) })
+	dropped := f.startNotifying(func() { f.kernel.Invalidate(id, int64(r.from), int64(r.to-r.from)) })
+	f.waits.await(ctx, dropped, wait, effect, id)
 }

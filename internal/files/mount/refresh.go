@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/files"
-	"strake/internal/task"
 )
 
 // A refresh makes the kernel show what other nodes have written to a file that stays open: it has the kernel write back and
@@ -176,14 +175,10 @@ func (f *fileSystem) raiseSize(in *inode) {
 	c.mu.Unlock()
 	defer close(raised)
 	if a.Size > 0 {
-		f.notifyWithin(context.Background(), raiseWait, func() { f.kernel.Store(uint64(a.Inode), a.Size-1, unreadable()) })
+		stored := f.startNotifying(func() { f.kernel.Store(uint64(a.Inode), a.Size-1, unreadable()) })
+		f.waits.await(context.Background(), stored, raiseWait, staleSize, uint64(a.Inode))
 		c.extended(in, a.Size)
 	}
-}
-
-// notifyWithin makes a notification that may block, and waits for it for some time.
-func (f *fileSystem) notifyWithin(ctx context.Context, wait time.Duration, notify func()) {
-	task.WaitFor(ctx, task.Real, f.startNotifying(notify), wait)
 }
 
 // startNotifying makes a notification in the background, and returns a channel that is closed after it.

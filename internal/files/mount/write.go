@@ -93,11 +93,11 @@ func (f *fileSystem) writeDirect(ctx context.Context, h *handle, in *fuse.WriteI
 // writePastPages serves a descriptor with direct I/O that does not append.
 func (f *fileSystem) writePastPages(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
 	written := byteRange{in.Offset, in.Offset + uint64(len(data))}
-	f.dropPages(ctx, in.NodeId, written, unlockedWait)
+	f.dropPages(ctx, in.NodeId, written, unlockedWait, stalePages)
 	if err := f.ready(ctx, h); err != nil {
 		return 0, err
 	}
-	defer f.dropPages(ctx, in.NodeId, written, unlockedWait)
+	defer f.dropPages(ctx, in.NodeId, written, unlockedWait, stalePages)
 	return h.WriteAt(ctx, data, in.Offset)
 }
 
