@@ -18,7 +18,7 @@ beside | gate | idle | 1  | beside |
 one    | 1    | main | 1  | one    | a
 two    | 2    | idle | 1  | two    | b
 huge   | 2    | main | 99 | huge   | b
-guest  | all  | main | 1  | guest  |
+guest  | all  | main | 1  | guest SEED=@COMMITS@00 |
 `
 
 // ciRepository is a git repository with the real .ci/run and sampleParts. It installs nothing.
@@ -89,7 +89,7 @@ func TestCIRotatesItsSharesAndAddsWhatChanged(t *testing.T) {
 func TestCIRunsAllPartsOrTheNamedOnes(t *testing.T) {
 	r := newCIRepository(t)
 	r.expect("bash .ci/run all", 0, "ran huge", "ran guest", "left out: nothing")
-	r.expect("bash .ci/run guest two", 0, "installed two guest", "ran two", "ran guest", "left out: always beside one huge")
+	r.expect("bash .ci/run guest two", 0, "installed two guest", "make guest SEED=100", "ran two", "ran guest", "left out: always beside one huge")
 	r.expect("bash .ci/run install", 0, "installed always beside one two huge guest", "left out: always beside one two huge guest")
 	r.expect("bash .ci/run three", 2, "no such part: three.*")
 }
