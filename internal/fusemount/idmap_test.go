@@ -28,7 +28,7 @@ func userNamespace(t *testing.T, root int) *os.File {
 	holder := exec.Command("sleep", "infinity")
 	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER, UidMappings: ids, GidMappings: ids}
 	if err := holder.Start(); err != nil {
-		t.Skipf("the kernel allows no user namespace here: %v", err)
+		skiptest.Unsupported(t, skiptest.Kernel, "it needs a user namespace: %v", err)
 	}
 	defer holder.Wait()
 	defer holder.Process.Kill()
@@ -53,7 +53,7 @@ func TestAMountThatCannotChangeCanBeBoundWithMappedIDs(t *testing.T) {
 	}
 	defer m.Unmount()
 	if !m.connection.server.kernel.Offers(fuse.CAP_ALLOW_IDMAP) {
-		t.Skip("it needs Linux 6.12")
+		skiptest.Unsupported(t, skiptest.Kernel, "it needs Linux 6.12")
 	}
 	tree, err := unix.OpenTree(unix.AT_FDCWD, m.Dir(), unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {

@@ -14,7 +14,7 @@ func TestAMountForAnotherUserSeesProcessesThatProcHidesFromThatUser(t *testing.T
 	const inChild, user = "STRAKE_TEST_HIDEPID", 61000
 	if os.Getenv(inChild) == "" {
 		if exec.Command("unshare", "--mount", "--mount-proc", "true").Run() != nil {
-			skiptest.Missing(t, "it needs the right to mount /proc in a namespace of its own")
+			skiptest.Unsupported(t, skiptest.Kernel, "it needs the right to mount /proc in a namespace of its own")
 		}
 		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
 		child.Env, child.SysProcAttr = append(os.Environ(), inChild+"=1"), &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
