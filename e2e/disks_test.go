@@ -14,6 +14,7 @@ import (
 	"strake/chunkd"
 	"strake/client"
 	"strake/e2e/disks"
+	"strake/internal/identity"
 	"strake/internal/vfs"
 	"strake/meta"
 )
@@ -42,6 +43,9 @@ func serveOn(address string, args []string) error {
 		if err == nil {
 			cfg.Peers = strings.Split(*peers, ",")
 			cfg.FS, err = dial(cfg.Dir)
+		}
+		if dir := os.Getenv(credentialsEnv); dir != "" && err == nil {
+			cfg.Policy.Credentials, err = identity.Load(dir)
 		}
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"flag"
 	"strings"
 	"testing"
@@ -55,17 +56,19 @@ func (x *torture) verifyAll(when string, rested *workload.History, veteran *clie
 func repeatEndings(t *testing.T) {
 	x := newTorture(t)
 	opts := cluster.Options{ChunkdArgs: []string{"--io-engine", *endingEngine}}
+	credentials := func(identity.Role, string, ...string) string { return "" }
 	if *endingTLS {
-		authority := identitytest.New(t, nil)
-		opts.Credentials = authority.Dir(identity.Admin, "torture")
-		opts.Program = func(server string) (string, []string) {
-			role := identity.Chunk
-			if strings.HasPrefix(server, "meta") {
-				role = identity.Meta
-			}
-			return binary(t), []string{"STRAKE_CREDENTIALS=" + authority.Dir(role, server)}
+		credentials = identitytest.New(t, nil).Dir
+	}
+	opts.Credentials = credentials(identity.Admin, "torture")
+	t.Setenv(credentialsEnv, opts.Credentials)
+	onHost := x.program()
+	opts.Program = func(server string) (string, []string) {
+		if strings.HasPrefix(server, "meta") { // the command would refuse so short a rebuild delay
+			program, env := onHost(server)
+			return program, append(env, credentialsEnv+"="+credentials(identity.Meta, server))
 		}
-		t.Setenv(credentialsEnv, opts.Credentials)
+		return binary(t), []string{"STRAKE_CREDENTIALS=" + cmp.Or(credentials(identity.Chunk, server), "none")}
 	}
 	rested, veteran := x.begin(opts)
 	for n := 1; n <= *endings; n++ {

@@ -105,7 +105,7 @@ func (x *torture) verifyVolume(when string, cell *client.Cell, history *workload
 func (x *torture) describeBlock(cell *client.Cell, volume string, block int64) {
 	ctx, cancel := context.WithTimeout(x.t.Context(), time.Minute)
 	defer cancel()
-	_, err := cell.Snapshot(ctx, volume+"@evidence")
+	_, err := cell.CreateSnapshots(ctx, volume+"@evidence")
 	check(x.t, err)
 	snapshot, err := cell.Open(ctx, volume+"@evidence", client.OpenOptions{})
 	check(x.t, err)

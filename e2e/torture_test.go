@@ -57,11 +57,8 @@ func TestTorture(t *testing.T) {
 		repeatEndings(t)
 		return
 	}
-	h, err := disks.NewHost()
-	check(t, err)
-	t.Cleanup(func() { check(t, h.Close()) })
 	x := newTorture(t)
-	rested, veteran := x.begin(cluster.Options{Meta: 3, Program: x.program(h)})
+	rested, veteran := x.begin(cluster.Options{Meta: 3, Program: x.program()})
 	x.flushEach = true
 	x.spawn()
 	until := time.Now().Add(time.Duration(*tortureMinutes) * time.Minute)
@@ -132,8 +129,11 @@ func TestAWriterThatStoodStillIsRefused(t *testing.T) {
 	check(t, x.writer.Kill())
 }
 
-// program gives servers that have a disk with h this test binary to run.
-func (x *torture) program(h *disks.Host) func(string) (string, []string) {
+// program starts a disks.Host, and gives the servers that have a disk with it this test binary to run.
+func (x *torture) program() func(string) (string, []string) {
+	h, err := disks.NewHost()
+	check(x.t, err)
+	x.t.Cleanup(func() { check(x.t, h.Close()) })
 	exe, err := os.Executable()
 	check(x.t, err)
 	return func(server string) (string, []string) {
