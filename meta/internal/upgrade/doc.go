@@ -9,4 +9,5 @@
 //	I3  Records that release 0.3.0 would open but not honor raise the level as soon as every
 //	    metadata server supports that, so that this release refuses to start.
 //	I4  A call during which the level rises says so to its caller.
+//	I5  When finalizing returns, every upgraded chunk server that is up uses the newest formats.
 package upgrade

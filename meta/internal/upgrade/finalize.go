@@ -2,7 +2,9 @@ package upgrade
 
 import (
 	"context"
+	"slices"
 	"strings"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
@@ -19,7 +21,7 @@ func (s *Service) Finalize(ctx context.Context, r *opspb.FinalizeCellRequest) (*
 	}
 	reply := &opspb.FinalizeCellReply{PreviousLevel: view.Version(), FormatLevel: uint32(formatlevel.Newest), Features: levelOf(view).Off()}
 	if levelOf(view) == formatlevel.Newest {
-		return reply, nil
+		return reply, s.awaitChunkServers(ctx)
 	}
 	// A new leader has yet to hear from the chunk servers.
 	s.Alive.Await(ctx, s.Store.View, func(view *state.View) bool { return len(s.Report(view).Absent) > 0 })
@@ -40,7 +42,26 @@ func (s *Service) Finalize(ctx context.Context, r *opspb.FinalizeCellRequest) (*
 	if r.GetDryRun() {
 		return reply, nil
 	}
-	return reply, s.Store.Raise(ctx, formatlevel.Newest)
+	if err := s.Store.Raise(ctx, formatlevel.Newest); err != nil {
+		return nil, err
+	}
+	return reply, s.awaitChunkServers(ctx)
+}
+
+// awaitChunkServers keeps I5. A server learns the level from the reply to one heartbeat, and confirms it
+// with the next.
+func (s *Service) awaitChunkServers(ctx context.Context) error {
+	const poll = 50 * time.Millisecond
+	unaware := func(server state.Server) bool {
+		levels, heard := s.Alive.Levels(server.ID)
+		return heard && s.Alive.Up(server.ID) && levels.Newest >= formatlevel.Newest && levels.Stored < formatlevel.Newest
+	}
+	for slices.ContainsFunc(s.Store.View().Servers(), unaware) {
+		if err := s.Store.Runtime.Sleep(ctx, poll); err != nil {
+			return errs.As(err, errs.Deadline, "the cell is finalized, but not all chunk servers have confirmed that yet")
+		}
+	}
+	return nil
 }
 
 // refusal returns the error for the servers that prevent finalizing, or nil if there are none.

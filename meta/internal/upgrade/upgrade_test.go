@@ -122,3 +122,20 @@ func TestRecordsAreProtectedOnceEveryMemberAnswers(t *testing.T) {
 		}
 	})
 }
+
+// A deep scrub that starts right after the call would otherwise add no hashes to its first shards.
+func TestFinalizeReturnsOnceTheChunkServersUseTheNewLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		s.hear(1, formatlevel.Newest, 0)
+		s.hear(2, formatlevel.Newest, 0)
+		time.AfterFunc(silence/4, func() { s.hear(1, formatlevel.Newest, formatlevel.Newest) })
+		time.AfterFunc(silence/2, func() { s.hear(2, formatlevel.Newest, formatlevel.Newest) })
+		if _, err := s.Finalize(t.Context(), &opspb.FinalizeCellRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		if levels, _ := s.Alive.Levels(2); levels.Stored != formatlevel.Newest {
+			t.Errorf("the call returned while a server was at level %d", levels.Stored)
+		}
+	})
+}

@@ -52,7 +52,7 @@ func (a *app) scrubStart() *cobra.Command {
 		Example: "  strake scrub start\n  strake scrub start --deep",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.scrub(cmd.Context(), true, deep) },
 	}
-	c.Flags().BoolVar(&deep, "deep", false, "also recompute and compare parity")
+	c.Flags().BoolVar(&deep, "deep", false, "also compare data with parity, and add the block hashes that older shards lack")
 	return c
 }
 
