@@ -37,7 +37,7 @@ func TestAReadInAHurryDoesNotWaitForWhatIsFetchedInAnotherClass(t *testing.T) {
 		if c.fetched {
 			close(chunk.done)
 		}
-		r := &request{class: c.class, pieces: []Piece{{extent.Extent{Range: layout.Range{Start: 2, Count: 4}}, 0}}}
+		r := &request{class: c.class, pieces: []Piece{{Extent: extent.Extent{Range: layout.Range{Start: 2, Count: 4}}}}}
 		a := &readAhead{chunks: []*aheadChunk{chunk}}
 		a.claim(r, v.hurried(c.ctx, r))
 		if takes := len(r.kept) == 1; takes != c.takes || len(r.kept)+len(r.rest) != 1 {
