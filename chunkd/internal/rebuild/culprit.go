@@ -125,6 +125,23 @@ func (t *operation) rowFaults(w *stripeFetch) (faults []rowFault, differing layo
 	return faults, differing, err
 }
 
+// keepOwnBlocks puts the target's blocks that match their sums back into its decoded unit. If such a
+// block differs from its decode, a source may be the wrong one, and the block the only right copy.
+func (t *operation) keepOwnBlocks(w *stripeFetch) {
+	target := t.spec.Key.Shard
+	own, decoded := w.damagedUnits[target], w.units[target]
+	for row := range len(own) / layout.BlockSize {
+		block := blockOf(own, row)
+		if bytes.Equal(block, blockOf(decoded, row)) || stripe.BlockCRC(block) != w.header.UnitCRCs(target)[row] {
+			continue
+		}
+		copy(blockOf(decoded, row), block)
+		t.disputed = true
+		first := blocksum.Place{ShardKey: t.spec.Key, Offset: w.header.Offset}
+		t.Device.record(mismatch.Unknown, first.Plus(row), "rebuild: a block that matches its checksums differs from its decode")
+	}
+}
+
 // correctRows replaces the target's blocks that are the culprits of their rows. It runs after readOwn.
 func (t *operation) correctRows(ctx context.Context, batch []*stripeFetch) error {
 	if err := t.readAll(ctx, batch); err != nil {

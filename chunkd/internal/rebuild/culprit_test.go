@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"strake/chunkd/store"
 	"strake/internal/blocksum/selfsum"
 	"strake/internal/erasure"
 	"strake/internal/layout"
@@ -16,27 +17,21 @@ import (
 func TestTheCulpritOfARowIsFoundOrNoneIsNamed(t *testing.T) {
 	var coders erasure.Set
 	for _, g := range []layout.Geometry{{K: 1, M: 1}, {K: 1, M: 2}, {K: 2, M: 1}, {K: 3, M: 1}, {K: 3, M: 2}, {K: 4, M: 2}, {K: 7, M: 3}} {
-		data := make([]byte, 2*int(g.K)*layout.BlockSize)
-		rand.NewChaCha8([32]byte{}).Read(data)
-		h := &stripe.Header{Geometry: g, Shape: layout.Shape{Unit: 2 * layout.BlockSize, Data: g.DataMask()}, Blocks: 2 * uint32(g.K)}
-		units, err := build.New(&coders).Build(h, [][]byte{selfsum.Blocks(data)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		h, units := selfSummedStripe(t, &coders, g)
 		coder, _ := coders.For(g)
 		// Where the only parity is a plain XOR, any block's replacement has the right CRC too.
 		undecidable := g.M == 1 && g.K != 2
 		for victim := range layout.ShardIndex(g.Shards()) {
 			r := newRows(h)
 			for s := range layout.ShardIndex(g.Shards()) {
-				unit := bytes.Join(units.Of(s), nil)
+				unit := bytes.Clone(units[s])
 				if s == victim {
 					copy(blockOf(unit, 1), blockOf(unit, 0))
 				}
 				r.add(s, 0, unit)
 			}
 			faults, err := r.faults(coder)
-			switch right := blockOf(bytes.Join(units.Of(victim), nil), 1); {
+			switch right := blockOf(units[victim], 1); {
 			case err != nil:
 				t.Fatal(err)
 			case !r.good(1).Has(victim): // its CRC has exposed it
@@ -52,4 +47,40 @@ func TestTheCulpritOfARowIsFoundOrNoneIsNamed(t *testing.T) {
 			}
 		}
 	}
+}
+
+// In 3+1, parity that is computed from a wrong self-summed block has the right CRC.
+func TestARepairKeepsTheBlocksThatAreNotProvenWrong(t *testing.T) {
+	const parity = 3
+	var coders erasure.Set
+	g := layout.Geometry{K: 3, M: 1}
+	h, units := selfSummedStripe(t, &coders, g)
+	want := bytes.Clone(units[parity])
+	copy(blockOf(units[0], 1), blockOf(units[0], 0))
+	own := units[parity]
+	own[0] ^= 1
+	units[parity] = nil
+
+	repair := &job{spec: store.ShardSpec{Key: layout.ShardKey{Shard: parity}, Geometry: g}, inPlace: true}
+	op := newOperation(repair, Work{Coders: &coders, Device: &Device{}})
+	w := &stripeFetch{sealed: sealed{header: h}, units: units, have: g.DataMask()}
+	op.keepDamaged(w, parity, own)
+	if got, err := op.unit(t.Context(), w); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the repair of row 0 has replaced the only right copy of row 1 (%v)", err)
+	}
+}
+
+// selfSummedStripe returns the header and the units of a stripe with two rows.
+func selfSummedStripe(t *testing.T, coders *erasure.Set, g layout.Geometry) (h *stripe.Header, units [][]byte) {
+	data := make([]byte, 2*int(g.K)*layout.BlockSize)
+	rand.NewChaCha8([32]byte{}).Read(data)
+	h = &stripe.Header{Geometry: g, Shape: layout.Shape{Unit: 2 * layout.BlockSize, Data: g.DataMask()}, Blocks: 2 * uint32(g.K)}
+	built, err := build.New(coders).Build(h, [][]byte{selfsum.Blocks(data)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for s := range layout.ShardIndex(g.Shards()) {
+		units = append(units, bytes.Join(built.Of(s), nil))
+	}
+	return h, units
 }

@@ -22,6 +22,7 @@ type operation struct {
 	written    uint64
 	stripes    uint32
 	crossCheck bool // the target's own units are compared with the rest of their rows
+	disputed   bool // one of the target's blocks matches its sums, but differs from its decode
 
 	holes     map[layout.Seq][]int // blocks that could not be decoded, by stripe
 	firstHole error                // why the first hole could not be decoded
@@ -55,8 +56,8 @@ func (t *operation) run(ctx context.Context) error {
 	if err := t.fillAll(ctx, list); err != nil {
 		return err
 	}
-	if t.inPlace && t.stripes == 0 {
-		// The shard was reported, and yet every block matches its sums. Only its rows can say more.
+	if t.inPlace && (t.stripes == 0 || t.disputed) {
+		// Every block matches its sums now, and yet there is a doubt. Only the rows can say more.
 		t.crossCheck = true
 		if err := t.fillAll(ctx, list); err != nil {
 			return err
@@ -239,6 +240,7 @@ func (t *operation) unit(ctx context.Context, w *stripeFetch) ([]byte, error) {
 		w.units[target] = nil
 		return t.salvage(ctx, w)
 	}
+	t.keepOwnBlocks(w)
 	return w.units[target], nil
 }
 
