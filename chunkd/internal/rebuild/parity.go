@@ -8,7 +8,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/mismatch"
 	"strake/proto/pb"
-	"strake/proto/stripe"
 )
 
 // ShardCheck is what CheckParity found in one shard.
@@ -23,14 +22,19 @@ type ShardCheck struct {
 type Mismatch struct {
 	Stripes int
 	First   layout.Seq
-	At      layout.ShardOffset // of the first
+	At      layout.ShardOffset // of the first wrong row
+	last    layout.Seq
 }
 
-func (m *Mismatch) add(h *stripe.Header) {
-	m.Stripes++
-	if m.Stripes == 1 {
-		m.First, m.At = h.Seq, h.Offset
+// add takes a wrong row. The rows of a stripe come one after another.
+func (m *Mismatch) add(seq layout.Seq, at layout.ShardOffset) {
+	if m.Stripes == 0 {
+		m.First, m.At = seq, at
 	}
+	if m.Stripes == 0 || seq != m.last {
+		m.Stripes++
+	}
+	m.last = seq
 }
 
 // CheckParity reads all of r's sources, and checks that each row's parity is the encoding of its
@@ -96,26 +100,21 @@ func (t *operation) compareBatch(ctx context.Context, list []sealed, byShard []S
 // compare counts a stripe for the shards that its wrong rows concern.
 func (t *operation) compare(w *stripeFetch, byShard []ShardCheck) error {
 	faults, differing, err := t.rowFaults(w)
-	var culprits, undecided layout.Mask
+	h := w.header
 	for _, f := range faults {
-		shard, detail := f.culprit, "deep scrub: the other shards contradict the block"
+		at := blocksum.Place{ShardKey: layout.ShardKey{Segment: h.Segment, Shard: f.culprit}, Offset: h.Offset}.Plus(f.row)
 		if f.right != nil {
-			culprits = culprits.With(shard)
-		} else {
-			undecided = differing
-			shard, _ = differing.Nth(0)
-			detail = "deep scrub: data and parity disagree, and either may be wrong"
+			byShard[f.culprit].Wrong.add(h.Seq, at.Offset)
+			t.Device.record(mismatch.Stored, at, "deep scrub: the other shards contradict the block")
+			continue
 		}
-		first := blocksum.Place{ShardKey: layout.ShardKey{Segment: w.header.Segment, Shard: shard}, Offset: w.header.Offset}
-		t.Device.record(mismatch.Stored, first.Plus(f.row), detail)
-	}
-	for s := range layout.ShardIndex(len(byShard)) {
-		if culprits.Has(s) {
-			byShard[s].Wrong.add(w.header)
+		for s := range layout.ShardIndex(len(byShard)) {
+			if differing.Has(s) {
+				byShard[s].Mismatch.add(h.Seq, at.Offset)
+			}
 		}
-		if undecided.Has(s) {
-			byShard[s].Mismatch.add(w.header)
-		}
+		at.Shard, _ = differing.Nth(0)
+		t.Device.record(mismatch.Unknown, at, "deep scrub: data and parity disagree, and either may be wrong")
 	}
 	return err
 }

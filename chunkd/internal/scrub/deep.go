@@ -3,6 +3,8 @@ package scrub
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"strake/chunkd/internal/rebuild"
@@ -29,13 +31,18 @@ func (s *deviceScrub) addHashes(ctx context.Context, ref frame.ShardRef) {
 	}
 }
 
-// compare checks a segment's parity against its data. Only the server of the first parity
-// shard does so, so that each segment is compared once.
-func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) {
+// errDamaged says why a segment's rows could not all be compared.
+var errDamaged = errs.New(errs.Corrupt, "", "the segment has damaged blocks; repeat the deep scrub once they are repaired")
+
+// compares reports whether a segment is compared when the scrub reaches this shard. That is its first
+// parity shard, so that each segment is compared once.
+func (s *deviceScrub) compares(ref frame.ShardRef) bool {
 	st, err := s.dev.Store.Stat(ref)
-	if err != nil || int(ref.Shard) != int(st.Geometry.K) {
-		return
-	}
+	return err == nil && int(ref.Shard) == int(st.Geometry.K)
+}
+
+// compare checks a segment's parity against its data.
+func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) {
 	s.compareAt(ctx, ref, s.owner.cfg.Rebuilder.Work(&s.dev, false), func() (*pb.RebuildShard, error) { return s.owner.locate(ctx, ref) })
 }
 
@@ -59,6 +66,9 @@ func (s *deviceScrub) compareAt(ctx context.Context, ref frame.ShardRef, w rebui
 		checks, moved, err := w.CheckParity(ctx, segment, compared)
 		if moved && try < compareTries {
 			continue
+		}
+		if err == nil && slices.ContainsFunc(checks, func(c rebuild.ShardCheck) bool { return c.Corrupt }) {
+			err = errDamaged
 		}
 		if err != nil {
 			s.notCompared(ctx, ref, err)
@@ -126,4 +136,14 @@ func mismatchText(o rebuild.Mismatch, volume uint64) string {
 	return fmt.Sprintf("deep scrub: the parity of %s, from seq %d on, does not match the data, and the scrub cannot tell which is wrong. "+
 		"Keep the volume with id %d (`strake volume ls -o json`), and compare its content with the source or a backup",
 		layout.CountText(o.Stripes, "stripe", "stripes"), o.First, volume)
+}
+
+// withoutRemovalAdvice corrects a stored finding. Releases before 0.5.0 always blamed the parity, and
+// advised replacing the volume with a copy, which can destroy the only right content.
+func withoutRemovalAdvice(text string) string {
+	fact, _, hasAdvice := strings.Cut(text, " and can't be repaired")
+	if !hasAdvice {
+		return text
+	}
+	return strings.TrimSuffix(fact, ",") + ". An earlier release found this. Keep the volume, and run `strake scrub start --deep`, which may find and repair the wrong block"
 }

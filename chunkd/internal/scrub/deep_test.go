@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"strake/chunkd/format"
+	"strake/chunkd/internal/rebuild"
 	"strake/chunkd/internal/shardtest"
 	"strake/internal/blocksum/selfsum"
 	"strake/internal/layout"
@@ -33,11 +35,15 @@ func misdirect(r *shardtest.Segment) {
 func scrubWithHashes(r *shardtest.Segment) (*deviceScrub, *listener) {
 	r.Hashes.Store(true)
 	s, heard := scrubOf(r, 0, &shardtest.Scheduler{Bytes: 1 << 20})
+	deepCycle(r.T, s)
+	return s, heard
+}
+
+func deepCycle(t *testing.T, s *deviceScrub) {
 	s.mu.Lock()
 	s.deep = true
 	s.mu.Unlock()
-	s.cycle(r.T.Context())
-	return s, heard
+	s.cycle(t.Context())
 }
 
 func repair(r *shardtest.Segment, from ...layout.ShardIndex) *pb.RebuiltShard {
@@ -57,7 +63,7 @@ func TestADeepScrubBlamesTheWrongDataBlockAndARepairCorrectsIt(t *testing.T) {
 		s.compareAt(t.Context(), r.Ref(shardtest.Parity, 1), workOn(r), func() (*pb.RebuildShard, error) {
 			return r.Request(shardtest.Parity, 1, 0, 1, 2), nil
 		})
-		expectFindings(r, s, heard, "corrupt 5/0.1 device 1 at 0")
+		expectFindings(r, s, heard, "corrupt 5/0.1 device 1 at 4096")
 
 		out, got := repair(r, 1, 2), make([]byte, 2*layout.BlockSize)
 		_, err := r.Stores[0].Read(r.Ref(0, 1), []frame.ReadRange{{Length: uint32(len(got))}}, got)
@@ -77,4 +83,35 @@ func TestADeepScrubAddsHashesWhichOutlastAFailedRepair(t *testing.T) {
 	}
 	s.cycle(t.Context())
 	expectFindings(r, s, heard, "corrupt 5/0.1 device 1 at 4096")
+}
+
+// Damage keeps a stripe from being compared, and so can hide a wrong block in another of its rows.
+func TestASegmentWithDamageCountsAsSkippedInADeepScrub(t *testing.T) {
+	for _, damaged := range []layout.ShardIndex{0, shardtest.Parity} {
+		r := olderSegment(t)
+		r.Flip(damaged, 1)
+		s, _ := scrubOf(r, shardtest.Parity, &shardtest.Scheduler{Bytes: 1 << 20})
+		if damaged == shardtest.Parity {
+			deepCycle(t, s)
+		} else {
+			deepScrub(r, s)
+		}
+		if st := s.status(); st.Skipped != 1 || st.Found != 1 {
+			t.Errorf("damage in shard %d: %d skipped and %d found, want 1 and 1", damaged, st.Skipped, st.Found)
+		}
+	}
+}
+
+func TestAnEarlierReleasesAdviceToRemoveAVolumeIsWithdrawn(t *testing.T) {
+	r := shardtest.New(t)
+	dev := rebuild.Device{ID: 1, Store: r.Stores[0], Dir: r.Disks[0]}
+	const released = "deep scrub: the parity of 1 stripe, from seq 2 on, does not match the data and can't be repaired. " +
+		"Copy the volume with id 1; when all are copied, `strake volume rm NAME --yes`"
+	r.Must(writeHistory(dev.Dir, &pb.ScrubDevice{Findings: []*pb.ScrubFinding{{Shard: &pb.ShardRef{}, Message: released, Taken: true}}}))
+	sc := startScrubber(Config{Meta: &listener{}, Devices: []rebuild.Device{dev}, Cycle: -1})
+	defer sc.Close()
+	<-sc.scrubs[0].loaded
+	if got := sc.scrubs[0].status().Findings[0].Message; strings.Contains(got, " rm ") || !strings.Contains(got, "from seq 2 on") {
+		t.Errorf("got %q, want the finding without the advice", got)
+	}
 }

@@ -40,7 +40,7 @@ func (s *deviceScrub) load() {
 	defer s.mu.Unlock()
 	s.stats.Found, s.stats.FinishedUnix = h.Found, h.FinishedUnix
 	for _, f := range h.Findings {
-		s.findings = append(s.findings, finding{shard: f.Shard, at: layout.ShardOffset(f.Offset), kind: errs.Kind(f.Kind), text: f.Message,
+		s.findings = append(s.findings, finding{shard: f.Shard, at: layout.ShardOffset(f.Offset), kind: errs.Kind(f.Kind), text: withoutRemovalAdvice(f.Message),
 			accepted: f.Taken, unsealed: f.Unsealed, restored: true})
 	}
 }

@@ -264,14 +264,18 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 	s.stats.Shards++
 	s.stats.Bytes += uint64(n)
 	s.mu.Unlock()
+	compares := deep && s.compares(ref)
 	switch kind := errs.KindOf(err); {
-	case err == nil && deep:
+	case err == nil && compares:
 		s.compare(ctx, ref)
 	case kind == errs.OK, kind == errs.NotHere, kind == errs.StaleGeneration: // it has moved, or it is healthy
 	case kind == errs.Version: // a newer build wrote it: nothing to repair, and not for this one to judge
 		s.owner.log.Warn("shard not verified", "segment", ref.Segment, "shard", ref.Shard, "err", err)
 		s.skip(1)
 	default:
+		if compares {
+			s.notCompared(ctx, ref, errDamaged)
+		}
 		s.report(ctx, finding{shard: rebuild.RefToPB(ref, s.dev.ID), at: at, kind: errs.Corrupt, text: err.Error(), unsealed: s.state(ref) != store.StateFinalized})
 	}
 	return true

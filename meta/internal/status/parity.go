@@ -8,7 +8,7 @@ import (
 // badParityRemedy is what to do about rows in which a deep scrub could blame no single block. A copy
 // gets the data blocks, and only the parity may hold the right content. So it names no command that
 // removes anything.
-const badParityRemedy = "either the data or its parity may be wrong, so keep the original until you have a verified copy;\n" +
+const badParityRemedy = "either the data or its parity may be wrong, so keep the original, and its geometry, until you have a verified copy;\n" +
 	"compare its content with the source or a backup, and restore from there under a new name"
 
 // checkParity reports wrong parity, with the volumes that it affects.

@@ -35,7 +35,7 @@ func (c CopyResult) text(w io.Writer, verb string) {
 		fmt.Fprintf(w, "checksum omitted: hashing %s of holes is slow (-o json computes it)\n", layout.SizeText(uint64(c.unhashed)))
 	}
 	if c.Degraded > 0 {
-		fmt.Fprintf(w, "degraded reads (decoded from other shards because one was slow or unavailable): %d\n", c.Degraded)
+		fmt.Fprintf(w, "degraded reads (decoded from other shards because one was slow, unavailable or corrupt): %d\n", c.Degraded)
 	}
 	c.list(w)
 }
