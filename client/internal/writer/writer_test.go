@@ -151,6 +151,7 @@ func TestARelocationDropsOverwrittenBlocksThoughAMapPageIsMissing(t *testing.T) 
 		for i, e := range batch {
 			check(t, c.fetch(t.Context(), buf.Bytes[i*block:], e.Extent))
 		}
+		clean.Hash(batch, buf.Bytes)
 		mustWrite(t, w, 0, block, 0xff)
 		if len(w.cfg.Map.Missing(batch[3].Range)) == 0 {
 			t.Fatal("no page is missing")
