@@ -1,7 +1,6 @@
 package mount
 
 import (
-	"context"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -16,13 +15,13 @@ import (
 	"strake/internal/task"
 )
 
-// twoMounts returns a directory with two mounts of one file system: a, and b, which caches names
-// for an hour.
-func twoMounts(t *testing.T) (dir string) {
+// withTwoMounts runs a test in a directory with two mounts of one file system: a, and b, which caches
+// names for an hour. It unmounts them while the name server still runs.
+func withTwoMounts(t *testing.T, test func(dir string)) {
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
 		skiptest.Missing(t, "it needs /dev/fuse and root")
 	}
-	dir = t.TempDir()
+	dir := t.TempDir()
 	cell, quiet := filestest.New(t, 64<<20), slog.New(slog.DiscardHandler)
 	name := layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}
 	for path, cacheNames := range map[string]time.Duration{dir + "/a": 0, dir + "/b": time.Hour} {
@@ -30,15 +29,13 @@ func twoMounts(t *testing.T) (dir string) {
 		must(t, err)
 		m, err := Start(fs, path, Options{Options: fusemount.Options{Name: "fs", Logger: quiet, Writable: true}, CacheNames: cacheNames})
 		must(t, err)
-		t.Cleanup(func() {
+		defer func() {
 			must(t, m.Unmount())
-			ended, cancel := context.WithCancel(context.Background()) // The name server has stopped with the test.
-			cancel()
-			_ = fs.Close(ended)
 			<-m.Done()
-		})
+			must(t, fs.Close(t.Context()))
+		}()
 	}
-	return dir
+	test(dir)
 }
 
 // prelude begins each script of runScripts. A script makes all its calls in one thread.
@@ -55,7 +52,7 @@ def cache(*paths):
 def check(got, want): assert got == want, f"got {got!r}, want {want!r}"
 `
 
-// runScripts runs each Python script in the directory of its own twoMounts.
+// runScripts runs each Python script on two mounts of its own.
 func runScripts(t *testing.T, scripts map[string]string) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		skiptest.Missing(t, "%v", err)
@@ -63,9 +60,11 @@ func runScripts(t *testing.T, scripts map[string]string) {
 	for name, script := range scripts {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if out, err := exec.Command("python3", "-c", prelude+script, twoMounts(t)).CombinedOutput(); err != nil {
-				t.Fatalf("%v\n%s", err, out)
-			}
+			withTwoMounts(t, func(dir string) {
+				if out, err := exec.Command("python3", "-c", prelude+script, dir).CombinedOutput(); err != nil {
+					t.Fatalf("%v\n%s", err, out)
+				}
+			})
 		})
 	}
 }
