@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"strake/internal/errs"
@@ -39,7 +40,7 @@ func (c *Controller) GetPolicyStore(ctx context.Context, r *pb.SetPolicyRequest)
 	if set.URL != "" {
 		reply, err = c.inspect(ctx, view, inspected)
 	}
-	if errs.KindOf(err) == errs.Version { // the chunk server is of an earlier release, and only counts
+	if errors.Is(err, errs.Version) { // the chunk server is of an earlier release, and only counts
 		older := c.policyOut(set.policy)
 		older.Warning, older.Unencrypted = "", false
 		reply, err = c.inspect(ctx, view, older)

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 
@@ -25,7 +26,7 @@ func (c *Controller) applyPolicy(ctx context.Context, server layout.ServerID, p 
 	// An older server would leave these settings out of the archives, from which policies are restored.
 	newSettings := p.KeepYearly != 0 || p.Unencrypted
 	reply, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name(), Extended: p.isExtended(), Selective: selective || newSettings})
-	refused := reply == nil && errs.KindOf(err) == errs.Version
+	refused := reply == nil && errors.Is(err, errs.Version)
 	if !refused || !selective || newSettings {
 		return reply, err
 	}

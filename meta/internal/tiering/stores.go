@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -97,7 +98,7 @@ func (c *Controller) warningOf(p policy) string {
 
 // announceStoreJob is announce for a storeJob. Chunk servers of earlier releases do not know those, which is no fault.
 func (c *Controller) announceStoreJob(key jobKey, err error) {
-	if err != nil && errs.KindOf(err) != errs.Version {
+	if err != nil && !errors.Is(err, errs.Version) {
 		c.leader.Journal.Add("store-maintenance-failed", fmt.Sprintf("the %s: %s", key.key, oneLine(err)))
 	}
 }
