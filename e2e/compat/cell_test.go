@@ -39,6 +39,11 @@ type cell struct {
 // startOldCell starts a release's cell. If the release has TLS, the servers use it with
 // each other and accept clients with and without it.
 func startOldCell(t *testing.T, old baseline, current build) *cell {
+	return startOldCellOf(t, old, current, 3, 6)
+}
+
+// startOldCellOf is startOldCell with the given numbers of servers.
+func startOldCellOf(t *testing.T, old baseline, current build, metas, chunkds int) *cell {
 	c := &cell{t: t, baseline: old, old: old.binary, current: current.binary, server: filepath.Join(t.TempDir(), "strake"),
 		random: rand.NewChaCha8([32]byte{}), want: map[string][]byte{}}
 	must(t, os.Symlink(c.old, c.server))
@@ -48,14 +53,63 @@ func startOldCell(t *testing.T, old baseline, current build) *cell {
 		run(t, "", c.old, "ca", "init", "--name", "server", "--credentials", c.credentials)
 		tls = []string{"--credentials", c.credentials, "--insecure-anyone-can-read-and-destroy-data"}
 	}
-	c.Cluster = cluster.New(t, cluster.Options{Binary: c.server, Meta: 3, MetaArgs: append(tls, "--shard-length", "4MiB"), ChunkdArgs: tls})
+	c.Cluster = cluster.New(t, cluster.Options{Binary: c.server, Meta: metas, Chunkds: chunkds, MetaArgs: append(tls, "--shard-length", "4MiB"), ChunkdArgs: tls})
 	return c
 }
 
-// installCurrent makes servers run the working tree's build from their next start.
-func (c *cell) installCurrent() {
+// install makes servers run a binary from their next start.
+func (c *cell) install(binary string) {
 	must(c.t, os.Remove(c.server))
-	must(c.t, os.Symlink(c.current, c.server))
+	must(c.t, os.Symlink(binary, c.server))
+}
+
+// replace restarts servers with a binary, one at a time, as the manual says.
+func (c *cell) replace(binary string, servers ...*cluster.Process) {
+	c.t.Helper()
+	c.install(binary)
+	for _, p := range servers {
+		must(c.t, p.Stop())
+		must(c.t, p.Restart())
+		must(c.t, c.WaitHealthy(c.t.Context()))
+	}
+}
+
+// crashInto kills all servers, and starts them again with a binary.
+func (c *cell) crashInto(binary string) {
+	c.t.Helper()
+	for _, p := range c.Servers() {
+		must(c.t, p.Kill())
+	}
+	c.install(binary)
+	for _, p := range c.Servers() {
+		must(c.t, p.Restart())
+	}
+	must(c.t, c.WaitComplete(c.t.Context()))
+}
+
+// status waits until strake status exits with 0, and returns its output.
+func (c *cell) status() (s client.CellStatus) {
+	c.t.Helper()
+	var result cluster.Result
+	c.eventually(func() bool {
+		result = c.try(c.current, "status -o json")
+		return result.Code == 0
+	})
+	must(c.t, json.Unmarshal([]byte(result.Stdout), &s))
+	return s
+}
+
+// finalize finalizes the cell. It waits for servers that have just restarted, and so count as absent.
+func (c *cell) finalize(flags string) {
+	c.t.Helper()
+	var result cluster.Result
+	c.eventually(func() bool {
+		result = c.try(c.current, "cell finalize -o json "+flags)
+		return !strings.Contains(result.Stderr, `"conflict"`)
+	})
+	if result.Code != 0 {
+		c.t.Fatalf("cell finalize: exit code %d\n%s", result.Code, result.Stderr)
+	}
 }
 
 func (c *cell) try(binary, line string) cluster.Result {
@@ -125,10 +179,11 @@ func (c *cell) digest(binary, tag string) string {
 	return info.Digest
 }
 
-// eventually polls until done returns true. The test's timeout bounds it.
+// eventually polls until done returns true. The test's timeout bounds it. Most conditions start a
+// process, so the pauses grow, which leaves the processors to the servers.
 func (c *cell) eventually(done func() bool) {
-	for tick := time.Tick(100 * time.Millisecond); !done(); {
-		<-tick
+	for pause := 100 * time.Millisecond; !done(); pause = min(2*pause, time.Second) {
+		<-time.After(pause)
 	}
 }
 

@@ -199,13 +199,12 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 		early.addFiles(local, "early")
 		early.expect(describeTree(t, local))
 		early.unmount()
-		c.fails("version", c.current, "fs upgrade files --yes")
+		if old.release == release.Third {
+			c.fails("version", c.current, "fs upgrade files --yes")
+		}
 
-		c.installCurrent()
 		for _, p := range slices.Concat(c.Metas, c.Chunkds) {
-			must(t, p.Stop())
-			must(t, p.Restart())
-			must(t, c.WaitHealthy(t.Context()))
+			c.replace(c.current, p)
 			oldMount.addFiles(local, "after-"+p.Name)
 		}
 
@@ -213,12 +212,18 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 		newMount.addFiles(local, "new")
 		oldMount.expect(describeTree(t, local))
 		newMount.expect(describeTree(t, local))
-		takeTurnsAppending(t, oldMount, newMount)
-		c.checkMixedLocks(oldMount, newMount)
+		takeTurnsAppending(t, "log", oldMount, newMount)
+		if old.release == release.Third {
+			c.checkMixedLocks(oldMount, newMount)
+		}
 		for _, binary := range []string{c.current, c.old} {
 			c.run(binary, "fs check files --data")
 		}
-		c.checkUpgradeOfTheFormat(oldMount, newMount)
+		if old.release == release.Third {
+			c.checkUpgradeOfTheFormat(oldMount, newMount)
+		}
+		c.finalize("")
+		takeTurnsAppending(t, "finalized", oldMount, newMount)
 		oldMount.unmount()
 		newMount.unmount()
 	})
@@ -258,7 +263,7 @@ func (c *cell) checkUpgradeOfTheFormat(old, current mount) {
 		c.t.Errorf("a hard link before the upgrade: %v", err)
 	}
 	c.fails("invalid-argument", c.current, "fs upgrade files")
-	c.run(c.current, "fs upgrade files --yes")
+	c.endsRollback("0.4.0", "fs upgrade files --yes")
 	c.run(c.current, "snapshot create files@upgraded")
 	must(c.t, os.Link(current.path("log"), current.path("link")))
 	c.run(c.current, "snapshot create files@linked")
@@ -276,17 +281,17 @@ func (c *cell) checkUpgradeOfTheFormat(old, current mount) {
 }
 
 // takeTurnsAppending checks that each mount sees what the other has closed, and can continue the file.
-func takeTurnsAppending(t *testing.T, first, second mount) {
+func takeTurnsAppending(t *testing.T, name string, first, second mount) {
 	want := ""
 	for i := range 4 {
 		line := fmt.Sprintln("line", i)
-		log, err := os.OpenFile(first.path("log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+		log, err := os.OpenFile(first.path(name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 		must(t, err)
 		_, err = log.WriteString(line)
 		must(t, err)
 		must(t, log.Close())
 		want += line
-		if got, err := os.ReadFile(second.path("log")); err != nil || string(got) != want {
+		if got, err := os.ReadFile(second.path(name)); err != nil || string(got) != want {
 			t.Fatalf("%s reads %q, %v; want %q", second.process.Name, got, err, want)
 		}
 		first, second = second, first

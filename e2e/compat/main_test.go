@@ -48,19 +48,26 @@ func workingTree() build {
 	return build{filepath.Join("..", ".."), filepath.Join(workDir, "strake-current")}
 }
 
-var buildAll = sync.OnceValues(func() (all []baseline, err error) {
-	for r := range release.Release(len(release.Commits)) {
+var buildWorkingTree = sync.OnceValue(func() error { return workingTree().compile() })
+
+// buildSince builds the working tree, and those releases from since on that are not built yet.
+// Tests call it before they become parallel, so no cell competes with the compiler.
+func buildSince(since release.Release) (all []baseline, err error) {
+	for r := since; int(r) < len(release.Commits); r++ {
 		b := baseline{build{filepath.Join(workDir, r.String()), filepath.Join(workDir, "strake-"+r.String())}, r}
+		all = append(all, b)
+		if _, err := os.Stat(b.binary); err == nil {
+			continue
+		}
 		if _, err := release.Extract(context.Background(), workingTree().source, release.Commits[r], b.source); err != nil {
 			return nil, err
 		}
 		if err := b.compile(); err != nil {
 			return nil, err
 		}
-		all = append(all, b)
 	}
-	return all, workingTree().compile()
-})
+	return all, buildWorkingTree()
+}
 
 func skipUnlessEnabled(t *testing.T) {
 	t.Helper()
@@ -73,13 +80,13 @@ func skipUnlessEnabled(t *testing.T) {
 func eachRelease(t *testing.T, since release.Release, test func(t *testing.T, old baseline, current build)) {
 	t.Helper()
 	skipUnlessEnabled(t)
-	all, err := buildAll()
+	all, err := buildSince(since)
 	if errors.Is(err, release.ErrNoHistory) {
 		skiptest.Missing(t, "%v", err)
 	}
 	must(t, err)
 	t.Parallel()
-	for _, old := range all[since:] {
+	for _, old := range all {
 		t.Run(old.release.String(), func(t *testing.T) {
 			t.Parallel()
 			test(t, old, workingTree())

@@ -74,14 +74,7 @@ func crashAndUpgrade(t *testing.T, old baseline, current build) {
 	digest := c.fill()
 	checks := c.storeCases()
 	c.killWriter("killed")
-	for _, p := range c.Servers() {
-		must(t, p.Kill())
-	}
-	c.installCurrent()
-	for _, p := range c.Servers() {
-		must(t, p.Restart())
-	}
-	must(t, c.WaitComplete(t.Context()))
+	c.crashInto(c.current)
 	c.eventually(func() bool { return strings.Contains(c.run(c.current, "volume show killed -o json"), `"idle"`) })
 	for _, check := range checks {
 		check()
@@ -95,7 +88,7 @@ func crashAndUpgrade(t *testing.T, old baseline, current build) {
 }
 
 // TestARollingUpgradeServesOldAndNewClients replaces one server at a time,
-// metadata servers first. Both clients read and write at every step.
+// metadata servers first. Both clients read and write at every step, and after the cell is finalized.
 func TestARollingUpgradeServesOldAndNewClients(t *testing.T) {
 	eachRelease(t, release.First, rollUpgrade)
 }
@@ -113,11 +106,8 @@ func rollUpgrade(t *testing.T, old baseline, current build) {
 	before := c.outputs(c.old)
 	c.compareOutputs("the current client and release servers", before, c.outputs(c.current))
 
-	c.installCurrent()
 	for i, p := range slices.Concat(c.Metas, c.Chunkds) {
-		must(t, p.Stop())
-		must(t, p.Restart())
-		must(t, c.WaitHealthy(t.Context()))
+		c.replace(c.current, p)
 		for j, binary := range both {
 			c.write(binary, "nested", (2*i+j)*300_000, 200_000)
 		}
@@ -129,5 +119,6 @@ func rollUpgrade(t *testing.T, old baseline, current build) {
 	}
 	c.compareOutputs("the release client and current servers", before, c.outputs(c.old))
 	c.compareOutputs("the current client and current servers", before, c.outputs(c.current))
+	c.finalize("")
 	c.checkUpgraded(digest)
 }

@@ -1,0 +1,138 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"strake/client/archive"
+	"strake/ctl/bench/cluster"
+	"strake/e2e/release"
+)
+
+// archives returns the names of the complete archives in a store that begin with a prefix.
+func (c *cell) archives(store, prefix string) (names []string) {
+	c.t.Helper()
+	var list struct{ Archives []archive.Info }
+	must(c.t, json.Unmarshal([]byte(c.run(c.current, "archive ls %s -o json", store)), &list))
+	for _, a := range list.Archives {
+		if a.State == archive.StateComplete && strings.HasPrefix(a.Name, prefix) {
+			names = append(names, a.Name)
+		}
+	}
+	return names
+}
+
+// awaitArchive waits until a store has an archive.
+func (c *cell) awaitArchive(store, name string) {
+	c.eventually(func() bool { return slices.Contains(c.archives(store, name), name) })
+}
+
+// stages divides the servers so that upgrading one group after another passes through each kind of mixed cell.
+func (c *cell) stages() [][]*cluster.Process {
+	return [][]*cluster.Process{c.Metas[:1], c.Metas[1:], c.Chunkds[:1], c.Chunkds[1:]}
+}
+
+// sites is a cell whose policies archive to a store, and a cell that follows that store.
+type sites struct {
+	source, standby *cell
+	store           string
+	step            int64
+}
+
+// TestPoliciesAndAStandbyWorkAtEachStageOfAnUpgradeAndBack replaces the servers of both cells in step.
+func TestPoliciesAndAStandbyWorkAtEachStageOfAnUpgradeAndBack(t *testing.T) {
+	eachRelease(t, release.Third, func(t *testing.T, old baseline, current build) {
+		c := startOldCellOf(t, old, current, 3, 2)
+		s, moving := &sites{source: c, store: c.startStore()}, []*cell{c}
+		if old.release == release.Third { // It has no standbys, so the working tree follows it.
+			s.standby = startOldCellOf(t, baseline{current, old.release}, current, 1, 2)
+		} else {
+			s.standby = startOldCellOf(t, old, current, 3, 2)
+			moving = append(moving, s.standby)
+		}
+		c.create(c.old, "data", "")
+		c.run(c.old, "policy set data --tags --to %s", s.store)
+		for _, tenant := range []string{"vision", "speech"} {
+			c.run(c.old, "policy set %s/ --checkpoints --to %s", tenant, s.store)
+		}
+		s.standby.run(s.standby.old, "standby create data --every 1s --from %s", s.store)
+		s.advance()
+
+		move := func(stage int, binary string) {
+			for _, site := range moving {
+				site.replace(binary, site.stages()[stage]...)
+			}
+			s.advance()
+		}
+		for stage := range c.stages() {
+			move(stage, current.binary)
+		}
+		for stage := range slices.Backward(c.stages()) {
+			move(stage, old.binary)
+		}
+
+		if got := c.archives(s.store, ""); len(got) != 2*int(s.step) {
+			t.Errorf("after %d steps of a tag and a checkpoint each, the store has %q", s.step, got)
+		}
+		s.standby.verify([]string{s.standby.old})
+	})
+}
+
+// advance makes a checkpoint and a tag. It waits until both are archived, and the tag is in the standby.
+func (s *sites) advance() {
+	c := s.source
+	s.step++
+	c.t.Logf("step %d", s.step)
+	c.saveCheckpoint("vision/run", s.step)
+	tag := fmt.Sprintf("data@v%d", s.step)
+	c.write(c.old, "data", int(s.step)*100_000, 200_000)
+	c.snapshot(c.old, "tag", tag)
+
+	c.eventually(func() bool { return s.standby.try(c.current, "snapshot show "+tag).Code == 0 })
+	s.standby.want[tag] = c.want[tag]
+	s.standby.verify([]string{c.current}, tag)
+	c.awaitArchive(s.store, fmt.Sprintf("vision/run@step-%d", s.step))
+}
+
+// TestKeptArchivesOutlastOlderServers lets a shorter retention take over, which must leave the earlier
+// archives. Release 0.3.0 does not know that rule, so its chunk servers must archive without deleting,
+// and its metadata server must refuse to start.
+func TestKeptArchivesOutlastOlderServers(t *testing.T) {
+	eachRelease(t, release.Third, func(t *testing.T, old baseline, current build) {
+		c := startOldCellOf(t, old, current, 1, 2)
+		store := c.startStore()
+		c.create(c.old, "data", "")
+		c.write(c.old, "data", 0, 4096)
+		c.run(c.old, "policy set data --every 2s --keep 1 --keep-archives 1000 --to %s", store)
+		c.run(c.old, "policy set default/ --every 2s --keep 1 --to %s", store)
+		for _, overlapping := range []string{"vision/", "vision/r*"} {
+			c.run(c.old, "policy set %s --checkpoints --to %s", overlapping, store)
+		}
+		c.eventually(func() bool { return len(c.archives(store, "data@")) >= 2 })
+
+		c.replace(c.current, c.Metas...)
+		kept := c.archives(store, "data@")
+		c.endsRollback("0.4.0", "policy rm data")
+		c.saveCheckpoint("vision/run", 1)
+		c.awaitArchive(store, "vision/run@step-1")
+		if old.release == release.Third {
+			c.refusesRollback()
+		} else {
+			c.replace(c.old, c.Metas...)
+		}
+
+		for range 2 { // The job that makes the first new archive has pruned when the second appears.
+			newest := slices.Max(c.archives(store, "data@"))
+			c.eventually(func() bool { return slices.Max(c.archives(store, "data@")) > newest })
+		}
+		left := c.archives(store, "data@")
+		for _, name := range kept {
+			if !slices.Contains(left, name) {
+				t.Errorf("%s is deleted; the store has %q", name, left)
+			}
+		}
+	})
+}
