@@ -7,8 +7,10 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash/crc32"
+	"regexp"
 	"slices"
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/proto/stripe"
@@ -126,12 +128,7 @@ func TestTheDigestOfAThinVolumeReadsOnlyItsData(t *testing.T) {
 func TestVersion1DigestsOpenTheirTagsUnlessAmbiguous(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		// The leader cannot raise the state's version while a member is down.
-		c := start(t, Options{Chunkds: 3, Metas: 3, NoObjective: true, BeforeChunkds: func(c *Cell) {
-			c.Dial() // which waits until the cell has formed
-			if err := c.Metas[2].Stop(); err != nil {
-				t.Fatal(err)
-			}
-		}})
+		c := start(t, Options{Chunkds: 3, Metas: 3, NoObjective: true, BeforeChunkds: formWithoutOneMember})
 		cell, v := volume(t, c, mib, 2, 1)
 		data := selfChecked(1, 8)
 		write(t, v, data, 0)
@@ -149,7 +146,9 @@ func TestVersion1DigestsOpenTheirTagsUnlessAmbiguous(t *testing.T) {
 		fails(t, "remove by an ambiguous digest", cell.RemoveSnapshot(t.Context(), "v@"+old.Digest), client.ErrConflict)
 		unfreeze(t, cell, "v@other")
 
-		c.Metas[2].Start()
+		if err := cell.RemoveMember(t.Context(), c.Metas[2].address); err != nil {
+			t.Fatal(err)
+		}
 		write(t, v, data, 0)
 		tries := 0
 		c.Eventually("a tag gets a version 2 digest", func() error {
@@ -167,4 +166,17 @@ func TestVersion1DigestsOpenTheirTagsUnlessAmbiguous(t *testing.T) {
 			t.Errorf("%+v, %v", r, err)
 		}
 	})
+}
+
+// formWithoutOneMember stops the third metadata server between the start of Raft and its first election,
+// so the cell forms at the lowest format level. It needs fake time.
+func formWithoutOneMember(c *Cell) {
+	startsRaft := regexp.MustCompile("all peers are reachable|the cell is being formed|to form the cell")
+	for len(startsRaft.FindAllString(c.log.String(), -1)) < len(c.Metas) {
+		time.Sleep(firstPoll)
+	}
+	if err := c.Metas[2].Stop(); err != nil {
+		c.t.Fatalf("%v", err)
+	}
+	c.Dial() // It waits until the cell has formed.
 }
