@@ -111,6 +111,9 @@ func (x *torture) describeBlock(cell *client.Cell, volume string, block int64) {
 	check(x.t, err)
 	places, err := snapshot.Locate(ctx, block*workload.BlockSize, workload.BlockSize, nil)
 	check(x.t, err)
+	if len(places) == 0 {
+		x.t.Logf("the extent map says that block %d holds no data", block)
+	}
 	id, err := strconv.ParseUint(cell.ID(), 16, 64)
 	check(x.t, err)
 	const shardShift = 48 // an address is a shard and an offset
