@@ -21,7 +21,7 @@ const waitForRelocation = "memory for relocated blocks"
 // log, Relocate drops the blocks that a write or discard has replaced. It also drops those for
 // which the segment has no room, which happens only if that was replaced since RelocationRoom.
 // It returns how many blocks remain and, if there are any, a function that waits until they
-// are acknowledged.
+// are acknowledged. The batch must have its hashes, from clean.Hash.
 func (w *Writer) Relocate(ctx context.Context, list []clean.Live, buf *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error) {
 	defer buf.Release()
 	c := w.cfg.Shared.completion()
