@@ -136,7 +136,7 @@ down: ## remove that cell and its data
 ##@ Develop
 
 test: ## the unit tests, and the Go library against whole cells; ALL=1 adds the commands, mounts and simulations
-	@echo "make test: this takes a few minutes on two cores. The first run also compiles strake and its tests, which takes longer."
+	@echo "make test: this takes about 2 minutes on two cores. The first run also compiles strake and its tests, which takes longer."
 	@$(MAKE) --no-print-directory build
 	@echo "make test: testing $(words $(CHOSEN_PACKAGES)) packages. Each prints a line when it and those before it are done."
 	@$(GO) test -vet=off -short -timeout 20m $(CHOSEN_PACKAGES)
