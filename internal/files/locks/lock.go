@@ -10,7 +10,7 @@ import (
 // Kind says by which rules a lock conflicts with others.
 type Kind uint32
 
-// The values are stored. Locks of different kinds never conflict, except for Claim.
+// The values are stored. Locks of different kinds never conflict, except for Delegation.
 const (
 	// Flock is a lock of flock(2).
 	Flock Kind = 1
@@ -20,8 +20,8 @@ const (
 	OneNode Kind = 3
 	// Group has two sides, the exclusive and the shared. It conflicts only with locks of the other side.
 	Group Kind = 4
-	// Claim stands for all locks that a node may grant by itself, and so conflicts with every lock of another node.
-	Claim Kind = 5
+	// Delegation stands for all locks that a node may grant by itself, and so conflicts with every lock of another node.
+	Delegation Kind = 5
 	// Write is a file's write lock. It is no advisory lock, but nodes wait for it in the same queue.
 	Write Kind = 6
 )
@@ -66,7 +66,7 @@ func (l Lock) Conflicts(other Lock) bool {
 	switch {
 	case l.Kind == Write || other.Kind == Write:
 		return l.Kind == other.Kind && otherNode
-	case l.Kind == Claim || other.Kind == Claim:
+	case l.Kind == Delegation || other.Kind == Delegation:
 		return otherNode
 	case l.Kind != other.Kind || l.SameOwner(other):
 		return false

@@ -64,9 +64,9 @@ func TestEachKindConflictsByItsOwnRule(t *testing.T) {
 		{here(OneNode, true), elsewhere(OneNode, true), true},
 		{here(Group, true), elsewhere(Group, true), false},
 		{here(Group, true), beside(Group, false), true},
-		{here(Claim, true), beside(Range, true), false},
-		{here(Claim, true), elsewhere(Range, false), true},
-		{here(Claim, true), elsewhere(Write, true), false},
+		{here(Delegation, true), beside(Range, true), false},
+		{here(Delegation, true), elsewhere(Range, false), true},
+		{here(Delegation, true), elsewhere(Write, true), false},
 		{here(Write, true), elsewhere(Write, true), true},
 	} {
 		if c.a.Conflicts(c.b) != c.want || c.b.Conflicts(c.a) != c.want {

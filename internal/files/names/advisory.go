@@ -57,7 +57,7 @@ func (d *decoder) lock(session files.Session) locks.Lock {
 	}
 }
 
-// Locks returns the advisory locks and the claim on a file. The state must not change meanwhile.
+// Locks returns the advisory locks and the delegation on a file. The state must not change meanwhile.
 func (v *View) Locks(file files.Inode) iter.Seq[locks.Lock] {
 	return func(yield func(locks.Lock) bool) {
 		for key, value := range v.tree.From(fileLocksPrefix(file), "") {
@@ -73,7 +73,7 @@ func (v *View) Locks(file files.Inode) iter.Seq[locks.Lock] {
 	}
 }
 
-// LockedFiles returns the files that have advisory locks or a claim, in order.
+// LockedFiles returns the files that have advisory locks or a delegation, in order.
 func (v *View) LockedFiles() (list []files.Inode) {
 	for key := range v.tree.From(locksByFile, "") {
 		k := keyDecoder(key)
@@ -133,9 +133,9 @@ func (s *State) setLocks(session files.Session, r *filespb.SetLocks, reply *file
 	if conflicts && !planted.Is(planted.LockGrantedTwice) || s.unsharedWriter(file) != 0 {
 		return syscall.EAGAIN
 	}
-	claim := locks.Whole(locks.Claim, 0, true).In(session)
-	if _, shared := s.foreignConflict(file, claim); r.Claim && !shared {
-		set = locks.Set{claim}
+	delegation := locks.Whole(locks.Delegation, 0, true).In(session)
+	if _, shared := s.foreignConflict(file, delegation); r.Claim && !shared {
+		set = locks.Set{delegation}
 		reply.Claimed = true
 	}
 	s.putLocks(file, session, set)

@@ -129,7 +129,7 @@ func (v *View) openForReading(session files.Session, r *filespb.Open, reply *fil
 	return 0
 }
 
-// addContent answers an Open. A log that nodes write in turns has many extents, of which each turn changes few, so a
+// addContent answers an Open. A log that several nodes write has many extents, of which each commit changes few, so a
 // node that has a version gets only what is newer. A version from before its session may be one that a restore has undone.
 func (v *View) addContent(session files.Session, in *inode, since files.Clock, reply *filespb.Reply) {
 	reply.Attr = in.attr()

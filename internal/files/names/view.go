@@ -162,8 +162,8 @@ func (v *View) SharesLocks(session files.Session) bool {
 	return shares
 }
 
-// TakesTurns reports whether a session hands a file's write lock over when it is asked to.
-func (v *View) TakesTurns(session files.Session) bool { return !v.Cache && v.SharesLocks(session) }
+// UsesWriteLeases reports whether a session hands a file's write lock over when it is asked to.
+func (v *View) UsesWriteLeases(session files.Session) bool { return !v.Cache && v.SharesLocks(session) }
 
 // Sessions returns each session with its owner.
 func (v *View) Sessions() iter.Seq2[files.Session, string] {

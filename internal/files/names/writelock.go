@@ -51,7 +51,7 @@ func (v *View) Writer(file files.Inode) files.Session {
 func (v *View) Holder(session files.Session, file files.Inode) *filespb.LockHolder {
 	owner, _ := v.Owner(session)
 	since, writes := v.tree.Get(lockKey(session, file))
-	return &filespb.LockHolder{Session: uint64(session), Owner: owner, Since: uint64(clockOf(since)), TakesTurns: writes && v.TakesTurns(session)}
+	return &filespb.LockHolder{Session: uint64(session), Owner: owner, Since: uint64(clockOf(since)), TakesTurns: writes && v.UsesWriteLeases(session)}
 }
 
 func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *filespb.Reply) syscall.Errno {

@@ -113,14 +113,14 @@ func (h *Handle) TestLock(ctx context.Context, l locks.Lock) (conflict locks.Loc
 	for {
 		fs.mu.Lock()
 		conflict, found = locks.Conflict(slices.Values(table.held), l)
-		claimed := table.claimed
+		delegated := table.delegated
 		fs.mu.Unlock()
 		heldHere := found && !conflict.Closing
-		freeUnderClaim := !found && claimed
-		if heldHere || freeUnderClaim {
+		freeUnderDelegation := !found && delegated
+		if heldHere || freeUnderDelegation {
 			return conflict, found, nil
 		}
-		if err := table.giveUpClaim(ctx); err != nil {
+		if err := table.returnDelegation(ctx); err != nil {
 			return conflict, false, err
 		}
 		reply, err := table.await(ctx, l, filespb.AwaitLock_TEST)

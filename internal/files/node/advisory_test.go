@@ -45,7 +45,7 @@ func TestALockShowsWhatTheLastHolderWroteAndSurvivesAMoveOfTheNameServer(t *test
 		a, b := twoWriters(t, cell)
 		tryLock(t, a, exclusiveBy(1), nil)
 		appendWithin(t, a, "written", 0)
-		for range 2 { // The first move finds a claim, and the second a stored lock.
+		for range 2 { // The first move finds a delegation, and the second a stored lock.
 			cell.StartServer()
 			tryLock(t, b, sharedBy(1), syscall.EAGAIN)
 		}
@@ -82,7 +82,7 @@ func TestLocksThatOneNodeAloneUsesCostNoCalls(t *testing.T) {
 		}
 		// Once it has stopped using the locks, not even its death holds others up.
 		must(t, a.Unlock(t.Context(), exclusiveBy(1)))
-		time.Sleep(claimAge + 2*maintainInterval)
+		time.Sleep(delegationAge + 2*maintainInterval)
 		cutOff(cell, a.f.fs)
 		tryLock(t, b, exclusiveBy(1), nil)
 	})

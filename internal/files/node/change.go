@@ -23,7 +23,7 @@ func (h *Handle) change(ctx context.Context, piece int, change func() error) err
 		return err
 	}
 	f.yield(arrived)
-	if err := f.takeTurn(ctx); err != nil {
+	if err := f.acquireLease(ctx); err != nil {
 		return err
 	}
 	if err := h.Err(); err != nil { // The node may have learned meanwhile that its session has ended.

@@ -18,7 +18,7 @@ const evacuationTime = 365 * 24 * time.Hour
 //
 // Other nodes' writes to the file wait meanwhile.
 //
-// Errors: EBUSY if a node that does not take turns has the file open for writing, and those of reads and writes.
+// Errors: EBUSY if a node that uses no write leases has the file open for writing, and those of reads and writes.
 func (fs *FS) Evacuate(ctx context.Context, inode files.Inode, progress func(bytes int64)) error {
 	h, err := fs.Open(ctx, inode, true)
 	if err == syscall.ESTALE || err == syscall.ENOENT {

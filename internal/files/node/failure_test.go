@@ -25,7 +25,7 @@ func TestAWriteThatOutlastsItsSessionIsNeverCommitted(t *testing.T) {
 			}
 			return deliver()
 		}})
-		_ = h.change(ctx, 0, func() error { // It has its turn, and is held up as by a slow write of its buffer.
+		_ = h.change(ctx, 0, func() error { // It has the write lease, and is held up as by a slow write of its buffer.
 			cut.Store(true)
 			elsewhere := openName(t, other, "f", true)
 			_, err := elsewhere.Append(ctx, []byte(" two"))

@@ -123,7 +123,7 @@ func TestALockIsNotRefusedBetweenTheLastCloseAndItsRelease(t *testing.T) {
 			inCell(t, func(t *testing.T, cell *filestest.Cell) {
 				holder, otherNode := twoWriters(t, cell)
 				tryLock(t, holder, exclusiveBy(1), nil)
-				tryLock(t, otherNode, exclusiveBy(1), syscall.EAGAIN) // This ends the holder's claim.
+				tryLock(t, otherNode, exclusiveBy(1), syscall.EAGAIN) // This ends the holder's delegation.
 				before(t, cell, holder)
 				must(t, holder.MayClose(t.Context(), false))
 				synctest.Wait()

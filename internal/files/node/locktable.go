@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// claimAge is how long a node keeps a claim that it does not use. If it dies with one, others wait for its session to end.
-	claimAge = 5 * time.Second
+	// delegationAge is how long a node keeps a delegation that it does not use. If it dies with one, others wait for its session to end.
+	delegationAge = 5 * time.Second
 	// closingTime is how long locks count as closing once the close of a descriptor has returned.
 	closingTime = 200 * time.Millisecond
 )
@@ -22,7 +22,7 @@ const (
 // lockTable has the advisory locks of the node's programs on one file, to which it keeps a reference.
 //
 // What the name server has stored always covers what is held (F9). So the node adds a lock there first, and removes it there
-// last. If no other node uses the file's locks, the name server stores a claim instead, and the node needs no calls.
+// last. If no other node uses the file's locks, the name server stores a delegation instead, and the node needs no calls.
 type lockTable struct {
 	fs   *FS
 	file *file
@@ -30,13 +30,13 @@ type lockTable struct {
 	storing *task.Semaphore
 
 	// The rest is guarded by fs.mu.
-	held    locks.Set
-	lost    locks.Set // were held when the session ended, and have not been released since
-	owners  []holding // to which handles the locks in held and lost belong
-	stored  locks.Set // at the name server
-	claimed bool      // the node may grant locks by itself
-	users   int       // the calls in progress
-	usedAt  time.Time // when the last of them ended
+	held      locks.Set
+	lost      locks.Set // were held when the session ended, and have not been released since
+	owners    []holding // to which handles the locks in held and lost belong
+	stored    locks.Set // at the name server
+	delegated bool      // the node may grant locks by itself
+	users     int       // the calls in progress
+	usedAt    time.Time // when the last of them ended
 }
 
 // holder is who has taken a lock.
@@ -51,9 +51,9 @@ type grant struct {
 	holder
 }
 
-// anything is what counts as stored under a claim, and while the outcome of a call is not known.
+// anything is what counts as stored under a delegation, and while the outcome of a call is not known.
 // It equals no held set.
-func anything() locks.Set { return locks.Set{locks.Whole(locks.Claim, 0, true)} }
+func anything() locks.Set { return locks.Set{locks.Whole(locks.Delegation, 0, true)} }
 
 // useLocks returns the file's table. The caller must call done.
 func (f *file) useLocks() *lockTable {
@@ -78,7 +78,7 @@ func (t *lockTable) done() {
 func (t *lockTable) decideLocally(ctx context.Context, wanted grant, waits bool) (decided bool, err error) {
 	t.fs.mu.Lock()
 	conflict, conflicts := locks.Conflict(slices.Values(t.held), wanted.Lock)
-	granted := !conflicts && (t.claimed || t.held.Covers(wanted.Lock))
+	granted := !conflicts && (t.delegated || t.held.Covers(wanted.Lock))
 	switch {
 	case t.lost.HasOwner(wanted.Lock):
 		err = syscall.ENOLCK
@@ -95,7 +95,7 @@ func (t *lockTable) decideLocally(ctx context.Context, wanted grant, waits bool)
 		_ = t.sync(ctx) // The program has its lock, and the name server only learns that it needs less.
 		return true, nil
 	}
-	err = t.giveUpClaim(ctx)
+	err = t.returnDelegation(ctx)
 	return err != nil, err
 }
 
@@ -178,7 +178,7 @@ func (t *lockTable) storeWith(l locks.Lock, install func(*filespb.Reply)) error 
 		set = t.held.With(l)
 	}
 	_, conflicts := locks.Conflict(slices.Values(t.held), l)
-	outdated := t.claimed || session == 0 || t.lost.HasOwner(l) // The caller must look again.
+	outdated := t.delegated || session == 0 || t.lost.HasOwner(l) // The caller must look again.
 	t.fs.mu.Unlock()
 	if conflicts || outdated {
 		return syscall.EAGAIN
@@ -201,8 +201,8 @@ func (t *lockTable) send(session files.Session, set locks.Set, r *filespb.SetLoc
 	}
 	fs.mu.Unlock()
 	_, err := fs.call(fs.ctx, request, func(reply *filespb.Reply) {
-		t.stored, t.claimed = set, reply.Claimed
-		if t.claimed {
+		t.stored, t.delegated = set, reply.Claimed
+		if t.delegated {
 			t.stored = anything()
 		}
 		install(reply)
@@ -216,7 +216,7 @@ func (t *lockTable) send(session files.Session, set locks.Set, r *filespb.SetLoc
 }
 
 // inSync reports whether the name server has to learn nothing. The caller holds mu.
-func (t *lockTable) inSync() bool { return t.claimed || slices.Equal(t.held, t.stored) }
+func (t *lockTable) inSync() bool { return t.delegated || slices.Equal(t.held, t.stored) }
 
 // store has the name server store no more than what is held. If that fails, maintain repeats it. The caller holds storing.
 func (t *lockTable) store() {
@@ -242,23 +242,23 @@ func (t *lockTable) sync(ctx context.Context) error {
 	})
 }
 
-// giveUpClaim stores the held locks in place of the claim, if the node has one.
-func (t *lockTable) giveUpClaim(ctx context.Context) error {
+// returnDelegation stores the held locks in place of the delegation, if the node has one.
+func (t *lockTable) returnDelegation(ctx context.Context) error {
 	t.fs.mu.Lock()
-	t.claimed = false
+	t.delegated = false
 	t.fs.mu.Unlock()
 	return t.sync(ctx)
 }
 
-// askedForClaim gives up a claim in the background. The reply that grants it may still be on its way. The caller holds mu.
-func (fs *FS) askedForClaim(inode files.Inode) {
+// delegationRecalled gives up a delegation in the background. The reply that grants it may still be on its way. The caller holds mu.
+func (fs *FS) delegationRecalled(inode files.Inode) {
 	if f := fs.files[inode]; f != nil && f.locks != nil {
-		f.locks.giveUpClaimSoon()
+		f.locks.returnDelegationSoon()
 	}
 }
 
-// giveUpClaimSoon is giveUpClaim in a task of its own, after any call in flight. The caller holds mu.
-func (t *lockTable) giveUpClaimSoon() {
+// returnDelegationSoon is returnDelegation in a task of its own, after any call in flight. The caller holds mu.
+func (t *lockTable) returnDelegationSoon() {
 	t.users++
 	t.fs.tasks.Go(func() {
 		defer t.done()
@@ -267,20 +267,20 @@ func (t *lockTable) giveUpClaimSoon() {
 		}
 		defer t.storing.Release()
 		t.fs.mu.Lock()
-		t.claimed = false
+		t.delegated = false
 		t.fs.mu.Unlock()
 		t.store()
 	})
 }
 
-// maintain gives up a claim that is no longer used, repeats a store that has failed, and drops a table that is empty.
+// maintain gives up a delegation that is no longer used, repeats a store that has failed, and drops a table that is empty.
 // The caller holds mu.
 func (t *lockTable) maintain(now time.Time) {
-	idle := now.Sub(t.usedAt) >= claimAge
+	idle := now.Sub(t.usedAt) >= delegationAge
 	switch {
 	case t.users > 0:
-	case t.claimed && idle || !t.inSync():
-		t.giveUpClaimSoon()
+	case t.delegated && idle || !t.inSync():
+		t.returnDelegationSoon()
 	case idle && len(t.owners) == 0:
 		t.file.locks = nil
 		t.file.drop()

@@ -28,7 +28,7 @@ func TestALockThatIsStoredLongAfterItsCallerGaveUpIsReleased(t *testing.T) {
 		if h.Lock(brief, wanted, nil, WaitInQueue) == nil {
 			t.Error("the lock was granted without a reply")
 		}
-		time.Sleep(2 * claimAge)
+		time.Sleep(2 * delegationAge)
 		close(outage)
 		synctest.Wait()
 

@@ -31,7 +31,7 @@ func (t *lockTable) lose() {
 		t.file.fail(errLostLock())
 	}
 	t.lost = append(slices.Clone(t.lost), t.held...)
-	t.held, t.stored, t.claimed = nil, nil, false
+	t.held, t.stored, t.delegated = nil, nil, false
 }
 
 // lostBy reports whether a lock that was taken through a handle is lost. The caller holds mu.

@@ -19,7 +19,7 @@ type opening struct {
 	reopen bool
 }
 
-// Open opens a regular file. For writing, a node that does not take turns takes the file's write lock, or fails with EBUSY.
+// Open opens a regular file. For writing, a node that uses no write leases takes the file's write lock, or fails with EBUSY.
 // In a cache, that gives a complete file a new inode, which Handle.Attr shows.
 //
 // If another node has just removed the file, Open fails with ESTALE. Unless it takes the lock, it still succeeds if this node
@@ -116,7 +116,7 @@ func (fs *FS) checkOpenFiles() error {
 	return nil
 }
 
-// openLocked opens the file for writing on a node that does not take turns.
+// openLocked opens the file for writing on a node that uses no write leases.
 func (f *file) openLocked(ctx context.Context, o opening) (h *Handle, err error) {
 	fs := f.fs
 	if err := f.busy.Acquire(ctx); err != nil {

@@ -72,7 +72,7 @@ func (f *file) resume(s suspendedFile) {
 	for _, p := range s.Patches {
 		f.copies.patches[p.Block] = append(f.copies.patches[p.Block], patch{p.Number, p.At, p.Data, p.Doubtful})
 	}
-	if s.HasLockTable { // Its maintenance has the name server store what is held, in place of any claim.
+	if s.HasLockTable { // Its maintenance has the name server store what is held, in place of any delegation.
 		f.locks = &lockTable{fs: fs, file: fs.hold(f.inode), storing: task.NewSemaphore(fs.cfg.RT, 1), held: s.Held, lost: s.Lost}
 		if fs.session != 0 {
 			f.locks.stored = anything()

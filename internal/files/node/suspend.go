@@ -164,7 +164,7 @@ func (fs *FS) describe(handles []*Handle) *Suspended {
 		s.Handles = append(s.Handles, h.describe())
 	}
 	for _, f := range sortedValues(fs.files) {
-		if needed[f] || f.locks != nil { // The name server may have a claim, which the next process must give up.
+		if needed[f] || f.locks != nil { // The name server may have a delegation, which the next process must give up.
 			s.Files = append(s.Files, f.describe())
 		}
 	}
@@ -193,7 +193,7 @@ func (f *file) describe() suspendedFile {
 	s := suspendedFile{
 		Attr: f.attr, Extents: describeExtents(f.extents), Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
 		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed, LastCopy: f.copies.last,
-		// A node that takes turns gives its files up, because the next process would not know which of them were asked for.
+		// A node that uses write leases gives its files up, because the next process would not know which of them were asked for.
 		Locked: f.locked && !f.fs.TakesTurns(),
 	}
 	s.Attr.Inode = f.inode

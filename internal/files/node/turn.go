@@ -65,7 +65,7 @@ func (fs *FS) watch() {
 		fs.mu.Lock()
 		for _, wanted := range reply.Wanted {
 			if wanted.Claim {
-				fs.askedForClaim(files.Inode(wanted.Inode))
+				fs.delegationRecalled(files.Inode(wanted.Inode))
 			} else {
 				fs.askedForTurn(files.Inode(wanted.Inode), files.Clock(wanted.Since))
 			}

@@ -79,10 +79,10 @@ func (q *queue) noteInterest(session files.Session, now time.Time) {
 // in a moment. After EBUSY, even a program that does not wait for locks must ask again.
 func (c *lockCall) obstacle(q *queue, waited time.Duration, now time.Time) (locks.Lock, syscall.Errno) {
 	if held, found := c.state.Conflict(c.file, c.wanted); found {
-		if held.Kind == locks.Claim {
-			c.askForClaim(c.file, held.Session)
+		if held.Kind == locks.Delegation {
+			c.recallDelegation(c.file, held.Session)
 		}
-		doubtful := held.Kind == locks.Claim || held.Closing
+		doubtful := held.Kind == locks.Delegation || held.Closing
 		if doubtful && !c.isSilent(held.Session) {
 			return held, syscall.EBUSY
 		}
@@ -151,13 +151,13 @@ func (c *lockCall) deadlocks() bool {
 	return false
 }
 
-// askForClaim asks a node to store the locks that it has granted on a file, in place of its claim. The caller holds mu.
-func (s *Server) askForClaim(file files.Inode, holder files.Session) {
+// recallDelegation asks a node to store the locks that it has granted on a file, in place of its delegation. The caller holds mu.
+func (s *Server) recallDelegation(file files.Inode, holder files.Session) {
 	s.queueOf(file).sharedAt = s.cfg.RT.Now()
 	s.ask(holder, &filespb.Wanted{Inode: uint64(file), Claim: true})
 }
 
-// setLocks applies a SetLocks. It grants a claim only on a file whose locks no other node has wanted of late, and that no
+// setLocks applies a SetLocks. It grants a delegation only on a file whose locks no other node has wanted of late, and that no
 // program waits for. The caller holds mu.
 func (s *Server) setLocks(r *filespb.Request, now time.Time) *filespb.Reply {
 	set := r.GetSetLocks()
@@ -168,8 +168,8 @@ func (s *Server) setLocks(r *filespb.Request, now time.Time) *filespb.Reply {
 	added := locks.Of(set.Added).In(files.Session(r.Session))
 	othersWait := slices.ContainsFunc(q.waiters, func(w *waiter) bool { return w.Lock != added && w.Kind != locks.Write })
 	if othersWait || now.Sub(q.sharedAt) <= forgetAfter {
-		withoutClaim := &filespb.SetLocks{Inode: set.Inode, Locks: set.Locks, Added: set.Added}
-		r = &filespb.Request{Session: r.Session, Slot: r.Slot, Number: r.Number, Op: &filespb.Request_SetLocks{SetLocks: withoutClaim}}
+		withoutDelegation := &filespb.SetLocks{Inode: set.Inode, Locks: set.Locks, Added: set.Added}
+		r = &filespb.Request{Session: r.Session, Slot: r.Slot, Number: r.Number, Op: &filespb.Request_SetLocks{SetLocks: withoutDelegation}}
 	}
 	reply := s.state.Change(r, now.UnixNano())
 	if reply.Errno == 0 {
@@ -181,9 +181,9 @@ func (s *Server) setLocks(r *filespb.Request, now time.Time) *filespb.Reply {
 // maxLocksListed bounds the holders and waiters in a list of locks, so that it fits into a reply.
 const maxLocksListed = 20_000
 
-// listLocks returns the locks with their nodes. It first gives the nodes that have claims a moment to store their locks.
+// listLocks returns the locks with their nodes. It first gives the nodes that have delegations a moment to store their locks.
 func (s *Server) listLocks(ctx context.Context) (*filespb.Reply, error) {
-	for waited := time.Duration(0); s.askForAllClaims() && waited < pollTime; waited += retryInterval {
+	for waited := time.Duration(0); s.recallAllDelegations() && waited < pollTime; waited += retryInterval {
 		if err := s.cfg.RT.Sleep(ctx, retryInterval); err != nil {
 			return nil, err
 		}
@@ -198,17 +198,17 @@ func (s *Server) listLocks(ctx context.Context) (*filespb.Reply, error) {
 	return reply, nil
 }
 
-// askForAllClaims reports whether any node that answers has a claim.
-func (s *Server) askForAllClaims() (some bool) {
+// recallAllDelegations reports whether any node that answers has a delegation.
+func (s *Server) recallAllDelegations() (some bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, file := range s.state.LockedFiles() {
 		for l := range s.state.Locks(file) {
-			if l.Kind == locks.Claim && !s.isSilent(l.Session) {
-				s.askForClaim(file, l.Session)
+			if l.Kind == locks.Delegation && !s.isSilent(l.Session) {
+				s.recallDelegation(file, l.Session)
 				some = true
 			}
-			break // A claim is the only lock of its file.
+			break // A delegation is the only lock of its file.
 		}
 	}
 	return some

@@ -130,8 +130,8 @@ func (s *Server) changeOrWait(ctx context.Context, r *filespb.Request) (reply *f
 	switch {
 	case r.GetAwaitLock() != nil:
 		reply, err = s.awaitLock(ctx, session, r.GetAwaitLock())
-	case r.GetOpen().GetWrite() && s.durable.Load().TakesTurns(session):
-		reply, err = s.awaitTurn(ctx, r)
+	case r.GetOpen().GetWrite() && s.durable.Load().UsesWriteLeases(session):
+		reply, err = s.awaitWriteLease(ctx, r)
 	default:
 		reply, err = s.change(ctx, r)
 	}

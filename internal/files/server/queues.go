@@ -31,7 +31,7 @@ type queue struct {
 
 	usedAt      time.Time     // when a call last looked
 	lastSession files.Session // the last session that has asked for an advisory lock
-	sharedAt    time.Time     // when two sessions last competed; no claim is granted for forgetAfter from then
+	sharedAt    time.Time     // when two sessions last competed; no delegation is granted for forgetAfter from then
 }
 
 // waiter is a place in a queue. It outlasts the calls that ask for its lock.

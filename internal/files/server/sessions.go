@@ -29,19 +29,19 @@ type session struct {
 
 	unshared bool // it may write, and does not share its locks
 	// What other nodes want of it, by inode, until its next Watch. asked gets a signal with each entry.
-	wantedFiles, wantedClaims map[uint64]*filespb.Wanted
-	asked                     chan struct{}
+	wantedFiles, wantedDelegations map[uint64]*filespb.Wanted
+	asked                          chan struct{}
 }
 
 // addSession registers a session that the state has. The caller holds mu.
 func (s *Server) addSession(id files.Session, seen files.Clock) {
 	owner, _ := s.state.Owner(id)
 	s.sessions[id] = &session{
-		seen:         seen,
-		unshared:     !s.state.SharesLocks(id) && !strings.HasPrefix(owner, readOnlyMark),
-		wantedFiles:  map[uint64]*filespb.Wanted{},
-		wantedClaims: map[uint64]*filespb.Wanted{},
-		asked:        make(chan struct{}, 1),
+		seen:              seen,
+		unshared:          !s.state.SharesLocks(id) && !strings.HasPrefix(owner, readOnlyMark),
+		wantedFiles:       map[uint64]*filespb.Wanted{},
+		wantedDelegations: map[uint64]*filespb.Wanted{},
+		asked:             make(chan struct{}, 1),
 	}
 }
 

@@ -43,7 +43,7 @@ type shownLock struct {
 }
 
 var lockKinds = map[locks.Kind]string{
-	locks.Flock: "flock", locks.Range: "fcntl", locks.OneNode: "shared-memory", locks.Group: "lmdb", locks.Claim: "unknown", locks.Write: "write",
+	locks.Flock: "flock", locks.Range: "fcntl", locks.OneNode: "shared-memory", locks.Group: "lmdb", locks.Delegation: "unknown", locks.Write: "write",
 }
 
 func (a *app) locksCommand() *cobra.Command {

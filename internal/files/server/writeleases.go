@@ -13,8 +13,8 @@ import (
 	"strake/internal/task"
 )
 
-// awaitTurn gives a node a file's write lock when it is its turn. If that takes longer than pollTime, it answers EBUSY.
-func (s *Server) awaitTurn(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, err error) {
+// awaitWriteLease gives a node a file's write lease, in the order of the requests. If that takes longer than pollTime, it answers EBUSY.
+func (s *Server) awaitWriteLease(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, err error) {
 	file, session := files.Inode(r.GetOpen().Inode), files.Session(r.Session)
 	wanted := locks.Whole(locks.Write, 0, true).In(session)
 	try := func(q *queue, now time.Time) bool {
@@ -54,7 +54,7 @@ func (s *Server) askHolder(file files.Inode, holder *filespb.LockHolder) {
 	case holder.TakesTurns:
 		s.ask(session, &filespb.Wanted{Inode: uint64(file), Since: holder.Since})
 	case s.state.Writer(file) != session:
-		s.askForClaim(file, session)
+		s.recallDelegation(file, session)
 	}
 }
 
@@ -66,7 +66,7 @@ func (s *Server) ask(id files.Session, wanted *filespb.Wanted) {
 	}
 	list := node.wantedFiles
 	if wanted.Claim {
-		list = node.wantedClaims
+		list = node.wantedDelegations
 	}
 	list[wanted.Inode] = wanted
 	task.Notify(node.asked)
@@ -87,7 +87,7 @@ func (s *Server) watch(ctx context.Context, id files.Session) (*filespb.Reply, e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	reply := &filespb.Reply{}
-	for _, list := range []map[uint64]*filespb.Wanted{node.wantedFiles, node.wantedClaims} {
+	for _, list := range []map[uint64]*filespb.Wanted{node.wantedFiles, node.wantedDelegations} {
 		for _, file := range slices.Sorted(maps.Keys(list)) {
 			reply.Wanted = append(reply.Wanted, list[file])
 		}

@@ -58,8 +58,8 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 	}
 }
 
-// takeTurn is lock for a change through a handle. The caller holds busy.
-func (f *file) takeTurn(ctx context.Context) error {
+// acquireLease is lock for a change through a handle. The caller holds busy.
+func (f *file) acquireLease(ctx context.Context) error {
 	err := f.lock(ctx, false, nil)
 	if err != syscall.ESTALE || !f.fs.TakesTurns() {
 		return err
@@ -121,7 +121,7 @@ func (w *lockWaiter) pause(ctx context.Context, holder *filespb.LockHolder, logg
 	return rt.Sleep(ctx, min(retryDelay.Delay(w.tries), heartbeatGap))
 }
 
-// queued logs a wait for a turn once, if the holder has stopped answering.
+// queued logs a wait for a write lease once, if the holder has stopped answering.
 func (w *lockWaiter) queued(holder *filespb.LockHolder, inode files.Inode) {
 	if holder.GetSilent() && !w.logged {
 		w.logged = true
