@@ -12,7 +12,7 @@ import (
 	"strake/client/internal/volume"
 	"strake/internal/erasure"
 	"strake/internal/layout"
-	"strake/internal/room/collect"
+	"strake/internal/space/collect"
 	"strake/internal/task/fiber"
 	"strake/proto/stripe/build"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/govern"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/govern"
 )
 
 const (
@@ -259,7 +259,7 @@ const rebuildsPerStep = 10
 func (c *cell) rebuild() {
 	done := 0
 	for _, s := range c.degraded() {
-		targets := c.withRoom(room.RebuildFloor, s.length, func(to *server) bool { return !to.away && !slices.Contains(s.servers, to) })
+		targets := c.withRoom(backpressure.RebuildFloor, s.length, func(to *server) bool { return !to.away && !slices.Contains(s.servers, to) })
 		if len(targets) > 0 && done < rebuildsPerStep {
 			s.servers[slices.IndexFunc(s.servers, isLost)] = targets[0]
 			targets[0].used += s.length

@@ -6,8 +6,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/collect"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/collect"
 )
 
 const (
@@ -55,7 +55,7 @@ func (v *volume) noteOnce(text string) {
 // collect is one step of the collector. It cannot work while stripes wait, because its own come after them.
 func (v *volume) collect() {
 	idle := v.cell.clock - v.endedAt
-	due := v.woken || idle >= interval || idle >= shortInterval && v.core.Level() >= room.Short
+	due := v.woken || idle >= interval || idle >= shortInterval && v.core.Level() >= backpressure.Short
 	if !v.collecting && due {
 		v.core.Begin(true)
 		v.collecting, v.woken = true, false
@@ -104,7 +104,7 @@ func (v *volume) plan() {
 	}
 }
 
-func (v *volume) report(r room.Report) {
+func (v *volume) report(r backpressure.Report) {
 	v.failNext = v.core.Answered(v.cell.report(v, r))
 }
 
@@ -146,7 +146,7 @@ func (v *volume) measure() *collect.Usage {
 // reserve gets the segment for a round's next victims, and reports whether there is one.
 func (v *volume) reserve(r *collect.Round, victims []collect.Segment) bool {
 	var length layout.ShardOffset
-	if r.Level >= room.Short && v.cell.rules.victim && len(victims) > 0 {
+	if r.Level >= backpressure.Short && v.cell.rules.victim && len(victims) > 0 {
 		length = victims[0].Length(r.Geometry.K)
 	}
 	if v.cold != nil && len(v.cold.blocks) > 0 && v.cold.length-v.cold.written() < int64(length) {
@@ -202,14 +202,14 @@ func (v *volume) relocate() {
 // beginVictims lists the blocks to move next, and reports whether there is room for them.
 func (v *volume) beginVictims() bool {
 	n := len(v.victims)
-	if v.round.Level >= room.Short && v.cell.rules.victim {
+	if v.round.Level >= backpressure.Short && v.cell.rules.victim {
 		if !v.reserve(v.round, v.victims) || v.cold.geometry.K < v.round.Geometry.K {
 			return false
 		}
 		n = collect.Next(v.victims, v.cold.geometry.K, layout.ShardOffset(v.cold.length-v.cold.written()))
 	}
 	v.moving, v.victims = v.liveIn(v.victims[:n]), v.victims[n:]
-	if v.round.Level < room.Short { // Block order takes from all victims in turn.
+	if v.round.Level < backpressure.Short { // Block order takes from all victims in turn.
 		v.random.Shuffle(len(v.moving), func(i, j int) { v.moving[i], v.moving[j] = v.moving[j], v.moving[i] })
 	}
 	return true

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/govern"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/fit"
+	"strake/internal/space/govern"
 )
 
 // epoch is that of every writer.
@@ -45,7 +45,7 @@ func (c *cell) limits(v *volume) *govern.Limits {
 			tier.Servers++
 		}
 		if !c.down(s) {
-			free := s.total - s.used - int64(room.DataFloor.Bytes(uint64(s.total)))
+			free := s.total - s.used - int64(backpressure.DataFloor.Bytes(uint64(s.total)))
 			tier.Cell.Devices = append(tier.Cell.Devices, fit.Device{Server: s.id, Total: uint64(s.total), Used: uint64(s.used), Free: free})
 			tier.Coming = append(tier.Coming, coming[s])
 		} else if !s.lost {
@@ -76,7 +76,7 @@ func spreadEvenly(devices []fit.Device) {
 }
 
 // report is the leader's side of a collector's report.
-func (c *cell) report(v *volume, r room.Report) room.Answer {
+func (c *cell) report(v *volume, r backpressure.Report) backpressure.Answer {
 	c.governor.Record(c.now(), v.id, epoch, v.scopes(), r)
 	limits := c.limits(v)
 	a, shortageBegins := c.governor.Answer(c.now(), limits)
@@ -138,7 +138,7 @@ func (c *cell) allocate(v *volume, r request) *segment {
 		if r.failover {
 			c.note("volume %d fails over to a %v segment from the reserve", v.id, s.geometry)
 		}
-		v.woken = v.woken || !r.isMap && c.limits(v).Tightest().Level() >= room.Filling
+		v.woken = v.woken || !r.isMap && c.limits(v).Tightest().Level() >= backpressure.Filling
 		return s
 	}
 	return nil
@@ -146,7 +146,7 @@ func (c *cell) allocate(v *volume, r request) *segment {
 
 // place returns the widest segment that an attempt allows, with the longest shards for that width.
 func (c *cell) place(a govern.Attempt, r request, longest, least layout.ShardOffset) *segment {
-	if a.Floor == room.DataFloor {
+	if a.Floor == backpressure.DataFloor {
 		least = longest
 	}
 	for g := c.geometry; g.K >= a.LeastK; g.K-- {
@@ -154,7 +154,7 @@ func (c *cell) place(a govern.Attempt, r request, longest, least layout.ShardOff
 			longest = govern.Widened(r.length, c.geometry, g.K)
 			least = longest
 		}
-		for length := longest; ; length = max(room.WholeBlocks(int64(length/2)), least) {
+		for length := longest; ; length = max(backpressure.WholeBlocks(int64(length/2)), least) {
 			bytes := max(int64(length), blockBytes/int64(g.K))
 			list := c.withRoom(a.Floor, bytes, func(s *server) bool { return !c.avoided(s) })
 			if len(list) <= int(g.M) || len(list) < g.Shards() && a.AnyServer {
@@ -172,7 +172,7 @@ func (c *cell) place(a govern.Attempt, r request, longest, least layout.ShardOff
 }
 
 // withRoom returns those of some servers that can take a shard above a floor, the emptiest first.
-func (c *cell) withRoom(floor room.Floor, length int64, usable func(*server) bool) (list []*server) {
+func (c *cell) withRoom(floor backpressure.Floor, length int64, usable func(*server) bool) (list []*server) {
 	above := func(s *server) int64 { return s.total - s.used - int64(floor.Bytes(uint64(s.total))) }
 	for _, s := range c.servers {
 		if usable(s) && above(s) >= length {

@@ -7,7 +7,7 @@ import (
 
 // rules are those that -off can disable.
 type rules struct {
-	reserve    bool // narrow segments stay out of the collectors' part of the reserve (I1 of package room)
+	reserve    bool // narrow segments stay out of the collectors' part of the reserve (I1 of package backpressure)
 	victim     bool // a collector begins a victim only with a segment that holds all of it (I3)
 	failover   bool // few stripes are unflushed, and they take a narrow segment only all at once (I4)
 	devices    bool // room is counted by device, and not as a sum

@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 )
 
 // deviceBytes is the smallest device on which room.LongestShard is the same part as on any larger one.

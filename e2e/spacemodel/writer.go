@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/govern"
 )
 
 const (

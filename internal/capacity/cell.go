@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 )
 
 // Cell describes a cell of equal servers. All numbers are positive, and there are at least k+m

@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
 )
 
 // Substitution asks for a device for one shard of a segment that exists.
@@ -81,7 +81,7 @@ func (req *Substitution) fits(d *Device) bool {
 	if req.KeepReserve {
 		return d.free(layout.ForData) >= uint64(req.Length)
 	}
-	forIndexes := room.RebuildFloor.Bytes(d.Total) - room.IndexFloor.Bytes(d.Total)
+	forIndexes := backpressure.RebuildFloor.Bytes(d.Total) - backpressure.IndexFloor.Bytes(d.Total)
 	return d.free(layout.ForUpkeep) >= uint64(req.Length)+forIndexes
 }
 

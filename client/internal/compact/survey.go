@@ -9,7 +9,7 @@ import (
 	"strake/client/internal/gc/clean"
 	"strake/client/internal/volmap"
 	"strake/internal/layout"
-	"strake/internal/room/collect"
+	"strake/internal/space/collect"
 	"strake/proto/pb"
 )
 

@@ -16,8 +16,8 @@ import (
 	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/collect"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/collect"
 	"strake/internal/task"
 	"strake/proto/pb"
 )
@@ -228,7 +228,7 @@ func (c *Collector) collect(ctx context.Context, s *collection) error {
 // runRounds runs rounds until there is nothing left to do.
 func (c *Collector) runRounds(ctx context.Context, s *collection) error {
 	for {
-		if !s.busy && !s.reordered && c.core.Level() < room.Short {
+		if !s.busy && !s.reordered && c.core.Level() < backpressure.Short {
 			interrupted, err := c.reorder(ctx, &s.report)
 			if err != nil {
 				return err

@@ -16,8 +16,8 @@ import (
 	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/collect"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/collect"
 	"strake/internal/task"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -254,7 +254,7 @@ func TestTheRateYieldsToReadersAndWritersUnlessSpaceIsShort(t *testing.T) {
 			{100 * time.Millisecond, 5, false, idleRate}, {0, 6, true, readRate}, {0, 6, false, busyRate}} {
 			time.Sleep(step.after)
 			m.writes, m.readers = step.writes, step.readers
-			if got, urgent := c.rate(&round{}), c.rate(&round{Round: collect.Round{Level: room.Filling}}); got != step.want || urgent != idleRate {
+			if got, urgent := c.rate(&round{}), c.rate(&round{Round: collect.Round{Level: backpressure.Filling}}); got != step.want || urgent != idleRate {
 				t.Errorf("step %d: %d bytes a second, want %d; %d in a cell that fills up", i, got, step.want, urgent)
 			}
 		}

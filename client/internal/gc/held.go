@@ -10,7 +10,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/planted"
-	"strake/internal/room/collect"
+	"strake/internal/space/collect"
 	"strake/proto/pb"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/collect"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/collect"
 	"strake/internal/task"
 )
 
@@ -32,7 +32,7 @@ func (c *Collector) rate(r *round) int64 {
 // class returns the class of a round's reads. Writes wait for an urgent round, so it must not
 // wait behind them in the background class.
 func (c *Collector) class(r *round) layout.Class {
-	if r.Level == room.Urgent {
+	if r.Level == backpressure.Urgent {
 		return c.cfg.Class()
 	}
 	return layout.ClassBackground

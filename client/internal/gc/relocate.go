@@ -10,8 +10,8 @@ import (
 	"strake/client/internal/reader"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/collect"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/collect"
 )
 
 // relocate appends the victims' live blocks to the log. While space is short, it begins only those
@@ -19,7 +19,7 @@ import (
 func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err error) {
 	for victims := r.Victims; len(victims) > 0; {
 		n := len(victims)
-		if r.Level >= room.Short {
+		if r.Level >= backpressure.Short {
 			g, unused, err := c.reserve(ctx, &r.Round, victims)
 			if err != nil {
 				return moved, err
@@ -46,7 +46,7 @@ func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err er
 // reserve gets the segment for a round's next victims. While space is short it holds all of the first.
 func (c *Collector) reserve(ctx context.Context, r *collect.Round, victims []collect.Segment) (_ layout.Geometry, unused layout.ShardOffset, _ error) {
 	var length layout.ShardOffset
-	if r.Level >= room.Short {
+	if r.Level >= backpressure.Short {
 		length = victims[0].Length(cmp.Or(r.Geometry, c.core.Geometry).K)
 	}
 	return c.cfg.Writer.ReserveRelocation(ctx, length)
@@ -60,7 +60,7 @@ func (c *Collector) move(ctx context.Context, r *round, list []clean.Live) (move
 		if _, most, err = c.cfg.Writer.RelocationRoom(ctx); err != nil {
 			break
 		}
-		if r.Level == room.Urgent {
+		if r.Level == backpressure.Urgent {
 			most = min(most, c.urgentBlocks(list))
 		}
 		batch, blocks, rest := clean.Batch(list, min(most, c.batchBlocks()))
@@ -102,14 +102,14 @@ func (c *Collector) liveBlocks(ctx context.Context, r *round, victims []collect.
 				return nil, err
 			}
 		}
-		if r.Level >= room.Short {
+		if r.Level >= backpressure.Short {
 			slices.SortFunc(list, func(a, b clean.Live) int {
 				return cmp.Or(cmp.Compare(a.Place.Offset, b.Place.Offset), cmp.Compare(a.Place.Index, b.Place.Index))
 			})
 		}
 		all = append(all, list...)
 	}
-	if r.Level < room.Short {
+	if r.Level < backpressure.Short {
 		slices.SortFunc(all, func(a, b clean.Live) int { return cmp.Compare(a.Start, b.Start) })
 	}
 	return all, nil

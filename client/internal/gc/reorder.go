@@ -8,7 +8,7 @@ import (
 	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room/collect"
+	"strake/internal/space/collect"
 	"strake/proto/pb"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/collect"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/collect"
 	"strake/proto/pb"
 )
 
@@ -57,7 +57,7 @@ func (c *Collector) assess(ctx context.Context, s *collection) (u usage, err err
 
 // report sends a report to the metadata leader, and gives the answer to the core. u is what the
 // report is based on, or an empty usage.
-func (c *Collector) report(ctx context.Context, s *collection, r room.Report, u *usage) error {
+func (c *Collector) report(ctx context.Context, s *collection, r backpressure.Report, u *usage) error {
 	reply, err := c.cfg.Space.ReportSpace(ctx, &pb.ReportSpaceRequest{Needed: uint64(r.Needed), Garbage: uint64(r.Garbage),
 		Reclaimable: uint64(r.Reclaimable), WriteLimit: uint64(r.WriteLimit), Waiting: r.Waiting, Unmeasured: r.Unmeasured, Shortage: r.Shortage,
 		VolumeStamp: r.Stamp, DataShards: uint32(r.DataShards), Exclusive: u.survey.Exclusive, SnapshotsStamp: u.survey.Stamp})
@@ -67,9 +67,9 @@ func (c *Collector) report(ctx context.Context, s *collection, r room.Report, u 
 	if err != nil {
 		return err
 	}
-	fail := c.core.Answered(room.Answer{Room: int64(reply.Room), Headroom: int64(reply.Headroom), Collect: reply.Collect, Unpaced: reply.Unpaced,
+	fail := c.core.Answered(backpressure.Answer{Room: int64(reply.Room), Headroom: int64(reply.Headroom), Collect: reply.Collect, Unpaced: reply.Unpaced,
 		Shortage: reply.Shortage, Reclaiming: reply.Reclaiming, DataShards: uint8(reply.DataShards), DownPermille: int64(reply.DownPermille)})
-	short := c.core.Level() >= room.Short
+	short := c.core.Level() >= backpressure.Short
 	c.short.Store(short)
 	c.avoiding = (short || r.Waiting) && c.cfg.Writer.UseLateServers()
 	if fail {

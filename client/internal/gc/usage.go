@@ -8,7 +8,7 @@ import (
 	"strake/client/internal/compact"
 	"strake/client/internal/extent"
 	"strake/internal/layout"
-	"strake/internal/room/collect"
+	"strake/internal/space/collect"
 	"strake/proto/pb"
 )
 

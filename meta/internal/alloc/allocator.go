@@ -11,7 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/govern"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"

@@ -5,8 +5,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
-	"strake/internal/room/govern"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/govern"
 	"strake/meta/internal/space"
 	"strake/meta/placement"
 	"strake/meta/state"
@@ -24,7 +24,7 @@ func (a *allocation) placeOne(t *tierPlacer, view *state.View, req *placement.Re
 	}
 	for _, attempt := range a.grant.Attempts(a.purpose, availableK) {
 		p, err = asData, asDataErr
-		if attempt.Floor != room.DataFloor {
+		if attempt.Floor != backpressure.DataFloor {
 			p, err = a.placeAbove(attempt, t, view, *req, source)
 		}
 		if err == nil && (p.Geometry.K < attempt.LeastK || p.ShardLength < a.leastLength(req.Geometry, p.Geometry.K)) {
@@ -77,7 +77,7 @@ func (a *allocation) placeAbove(attempt govern.Attempt, t *tierPlacer, view *sta
 			least = a.leastLength(req.Geometry, p.Geometry.K)
 			p.ShardLength = least
 		case lacksRoom && p.ShardLength > least:
-			p.ShardLength = max(room.WholeBlocks(int64(p.ShardLength/2)), least)
+			p.ShardLength = max(backpressure.WholeBlocks(int64(p.ShardLength/2)), least)
 		case lacksRoom && attempt.AnyServer && len(req.AvoidServers) > 0:
 			req.AvoidServers = nil
 		default:
@@ -90,7 +90,7 @@ func (a *allocation) placeAbove(attempt govern.Attempt, t *tierPlacer, view *sta
 func (a *allocation) leastLength(g layout.Geometry, k uint8) layout.ShardOffset {
 	asked := layout.ShardOffset(layout.Blocks(int64(a.cmd.ShardLength)).Bytes())
 	switch {
-	case a.urgent: // Stripes that fail over move all at once, or not at all (I4 of package room).
+	case a.urgent: // Stripes that fail over move all at once, or not at all (I4 of package backpressure).
 		return govern.Widened(asked, g, k)
 	case a.purpose == layout.ForUpkeep && !a.copies: // A victim from before that limit takes several segments.
 		return min(asked, a.grant.Longest)

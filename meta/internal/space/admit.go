@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"strake/internal/errs"
-	"strake/internal/fit"
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/fit"
+	"strake/internal/space/govern"
 	"strake/meta/state"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/govern"
 	"strake/meta/state"
 )
 

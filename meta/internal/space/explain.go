@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/govern"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/meta/state/tenant"

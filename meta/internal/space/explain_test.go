@@ -6,7 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/govern"
 )
 
 func TestOnlyOtherVolumesAreToldToEndAReservation(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"sort"
 	"testing"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 	"strake/meta/placement"
 	"strake/meta/state"
 )

@@ -3,8 +3,8 @@ package space
 import (
 	"slices"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 	"strake/meta/placement"
 	"strake/meta/state"
 )

@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
-	"strake/internal/room/collect"
-	"strake/internal/room/govern"
+	"strake/internal/space/collect"
+	"strake/internal/space/fit"
+	"strake/internal/space/govern"
 	"strake/meta/placement"
 	"strake/meta/state"
 )

@@ -7,8 +7,8 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/planted"
-	"strake/internal/room"
-	"strake/internal/room/govern"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/govern"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/session"
@@ -64,7 +64,7 @@ func (g *Governor) cluster(view *state.View) placement.Cluster {
 // Report takes the report of a volume's writer, and returns how urgent its garbage is.
 func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRequest) *pb.ReportSpaceReply {
 	bounded := func(n uint64) int64 { return int64(min(n, v.StoredBytes+v.ReservedBytes)) }
-	report := room.Report{Needed: bounded(r.GetNeeded()), Garbage: bounded(r.GetGarbage()), Reclaimable: bounded(r.GetReclaimable()),
+	report := backpressure.Report{Needed: bounded(r.GetNeeded()), Garbage: bounded(r.GetGarbage()), Reclaimable: bounded(r.GetReclaimable()),
 		WriteLimit: int64(r.GetWriteLimit()), Waiting: r.GetWaiting(), Unmeasured: r.GetUnmeasured(), Shortage: r.GetShortage(),
 		Stamp: r.GetVolumeStamp(), DataShards: uint8(r.GetDataShards())}
 	g.mu.Lock()
@@ -157,7 +157,7 @@ func (g *Governor) Allocated(view *state.View, segments []state.Segment, forWrit
 	}
 	level := g.limits(view, &v).Tightest().Level()
 	g.mu.Unlock()
-	if level >= room.Filling {
+	if level >= backpressure.Filling {
 		g.wake(&v)
 	}
 }

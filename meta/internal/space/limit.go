@@ -2,7 +2,7 @@ package space
 
 import (
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/govern"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
 )

@@ -4,8 +4,8 @@ import (
 	"iter"
 
 	"strake/internal/errs"
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
 )

@@ -3,9 +3,9 @@ package space
 import (
 	"slices"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/fit"
+	"strake/internal/space/govern"
 	"strake/meta/placement"
 	"strake/meta/state"
 )

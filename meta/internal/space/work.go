@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
-	"strake/internal/room/govern"
+	"strake/internal/space/fit"
+	"strake/internal/space/govern"
 	"strake/meta/state"
 )
 

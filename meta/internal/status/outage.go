@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 	"strake/meta/internal/maintenance"
 	"strake/meta/internal/space"
 	"strake/meta/placement"

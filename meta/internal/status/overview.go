@@ -1,8 +1,8 @@
 package status
 
 import (
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 	"strake/meta/placement"
 	"strake/meta/state"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"strake/internal/errs"
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/placement"

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/fit"
 )
 
 const mib = 1 << 20
@@ -27,7 +27,7 @@ func tierOf(free ...int64) *Tier {
 }
 
 // answer gives a Core a report, and returns the answer with the limits that it is based on.
-func answer(c *Core, now time.Time, tier *Tier, r room.Report) (room.Answer, *Limits) {
+func answer(c *Core, now time.Time, tier *Tier, r backpressure.Report) (backpressure.Answer, *Limits) {
 	r.DataShards = tier.Cell.Geometry(twoPlusOne).K
 	c.Record(now, volume.ID, volume.Epoch, ScopesOf(volume.Tier, volume.Tenant), r)
 	limits := LimitsOf(volume, tier, nil)
@@ -38,8 +38,8 @@ func answer(c *Core, now time.Time, tier *Tier, r room.Report) (room.Answer, *Li
 func TestOneEmptyServerDoesNotHideThatTheOthersAreFull(t *testing.T) {
 	tier := tierOf(10, 10, 900)
 	tier.Pool = Pool{Garbage: 500 * mib, Reclaimable: 500 * mib, Largest: 500 * mib}
-	a, _ := answer(New(), start, tier, room.Report{Garbage: 500 * mib, Reclaimable: 500 * mib})
-	if a.Room/mib > 30 || a.Level() != room.Urgent || a.Unpaced {
+	a, _ := answer(New(), start, tier, backpressure.Report{Garbage: 500 * mib, Reclaimable: 500 * mib})
+	if a.Room/mib > 30 || a.Level() != backpressure.Urgent || a.Unpaced {
 		t.Errorf("got %+v, want 30 MiB of room and a paced collection", a)
 	}
 }
@@ -47,7 +47,7 @@ func TestOneEmptyServerDoesNotHideThatTheOthersAreFull(t *testing.T) {
 func TestASmallServerThatIsFullOfLiveDataMakesNoShortage(t *testing.T) {
 	tier := tierOf(500, 500, 0)
 	tier.Cell.Devices[2].Total, tier.Cell.Devices[2].Used = 100*mib, 95*mib
-	if a, _ := answer(New(), start, tier, room.Report{}); a.Level() != room.Ample {
+	if a, _ := answer(New(), start, tier, backpressure.Report{}); a.Level() != backpressure.Ample {
 		t.Errorf("got %+v, although narrow segments have ample room", a)
 	}
 }
@@ -63,7 +63,7 @@ func TestAReservationIsKeptOnEveryServerThatItNeeds(t *testing.T) {
 func TestTooFewServersAreNoLackOfSpace(t *testing.T) {
 	tier := tierOf(500)
 	tier.Servers, tier.Down = 3, 2000*mib
-	if l := LimitsOf(volume, tier, nil).Tightest(); l.Level() != room.Ample || l.Refuses(twoPlusOne) {
+	if l := LimitsOf(volume, tier, nil).Tightest(); l.Level() != backpressure.Ample || l.Refuses(twoPlusOne) {
 		t.Errorf("got %+v", l)
 	}
 }
@@ -74,7 +74,7 @@ func TestNarrowSegmentsStayAboveTheRebuildFloorWhileAServerIsDown(t *testing.T) 
 	grant := New().Grant(start, LimitsOf(volume, tier, nil))
 	for _, purpose := range []layout.Purpose{layout.ForData, layout.ForUpkeep, layout.ForNeed} {
 		for _, a := range grant.Attempts(purpose, 1) {
-			if a.LeastK == 1 && (a.Permille < room.RebuildFloor.Permille || grant.Enforced(purpose, a, 1) == layout.ForNeed) {
+			if a.LeastK == 1 && (a.Permille < backpressure.RebuildFloor.Permille || grant.Enforced(purpose, a, 1) == layout.ForNeed) {
 				t.Errorf("purpose %d gets %+v", purpose, a)
 			}
 		}
@@ -87,7 +87,7 @@ func TestAStuckWriterWaitsForAServerOnlyIfItsDataFitsThen(t *testing.T) {
 		tier.Servers, tier.Down = 3, 1000*mib
 		var wait bool
 		for _, now := range []time.Time{start, start.Add(settleFor)} {
-			_, limits := answer(c, now, tier, room.Report{Waiting: true})
+			_, limits := answer(c, now, tier, backpressure.Report{Waiting: true})
 			wait, _ = c.KeepsWaiting(now, limits, stored, nil)
 		}
 		if wait != wantWait {
@@ -100,7 +100,7 @@ func TestAShortageWaitsOnlyForALimitedTimeForAWriterThatSendsNoReports(t *testin
 	c, old := New(), []Writer{{Volume: 2, Epoch: 1}}
 	now := start
 	for wait := true; wait && now.Sub(start) < time.Minute; now = now.Add(time.Second) {
-		_, limits := answer(c, now, tierOf(0, 0, 0), room.Report{Waiting: true})
+		_, limits := answer(c, now, tierOf(0, 0, 0), backpressure.Report{Waiting: true})
 		wait, _ = c.KeepsWaiting(now, limits, 0, old)
 	}
 	if waited := now.Sub(start); waited < answerWithin+settleFor || waited > answerWithin+settleFor+2*time.Second {
@@ -118,7 +118,7 @@ func TestAWriteWaitsForAcceptedWorkOnlyWhileThatProceeds(t *testing.T) {
 	}{{0, 300, true}, {15, 300, false}, {20, 200, true}, {70, 250, true}, {85, 200, false}} {
 		now := start.Add(step.seconds * time.Second)
 		c.SawWork(now, volume.Tier, Progress{Left: step.left})
-		if a, _ := answer(c, now, tier, room.Report{Waiting: true}); a.Reclaiming != step.waits {
+		if a, _ := answer(c, now, tier, backpressure.Report{Waiting: true}); a.Reclaiming != step.waits {
 			t.Errorf("%+v: got %+v", step, a)
 		}
 	}
@@ -132,7 +132,7 @@ func TestAnIndexHasRoomThatNoRebuildTakes(t *testing.T) {
 	grant := New().Grant(start, limits)
 	attempts := grant.Attempts(layout.ForData, 2)
 	last := attempts[len(attempts)-1]
-	if grant.LimitedBy != nil || last.Permille >= room.RebuildFloor.Permille || grant.Enforced(layout.ForData, last, 1) == layout.ForNeed {
+	if grant.LimitedBy != nil || last.Permille >= backpressure.RebuildFloor.Permille || grant.Enforced(layout.ForData, last, 1) == layout.ForNeed {
 		t.Errorf("limited by %+v, and the last attempt is %+v", grant.LimitedBy, last)
 	}
 }

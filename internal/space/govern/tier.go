@@ -3,9 +3,9 @@ package govern
 import (
 	"slices"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
+	"strake/internal/space/fit"
 )
 
 // Tier is the devices of a tier at one moment. Its fields must not change once it is in use.
@@ -79,11 +79,11 @@ func (t *Tier) keepForWork(l *Limit, v *Volume, q question) {
 
 // usable returns how much live data a capacity holds without being short of space.
 func usable(capacity int64) int64 {
-	return capacity - int64(room.DataFloor.Bytes(uint64(capacity))) - capacity/headroomShare
+	return capacity - int64(backpressure.DataFloor.Bytes(uint64(capacity))) - capacity/headroomShare
 }
 
 func emergencyReserve(bytes int64) int64 {
-	return int64(room.DataFloor.Bytes(uint64(bytes)) - room.EmergencyFloor.Bytes(uint64(bytes)))
+	return int64(backpressure.DataFloor.Bytes(uint64(bytes)) - backpressure.EmergencyFloor.Bytes(uint64(bytes)))
 }
 
 func (t *Tier) roomsFor(q question) rooms {

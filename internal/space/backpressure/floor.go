@@ -1,4 +1,4 @@
-package room
+package backpressure
 
 import "strake/internal/layout"
 

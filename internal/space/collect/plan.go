@@ -6,7 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
 )
 
 const (
@@ -45,7 +45,7 @@ func (c *Core) Plan(now time.Time, u *Usage) (*Round, error) {
 func (c *Core) Replan(now time.Time, u *Usage, planned *Round, granted layout.Geometry) (*Round, error) {
 	c.target = granted
 	r, err := c.Plan(now, u)
-	if r == nil && err == nil && planned.Level == room.Urgent && planned.kind == cleaning {
+	if r == nil && err == nil && planned.Level == backpressure.Urgent && planned.kind == cleaning {
 		c.refused(planned)
 		err = errs.New(errs.NoSpace, "", "too few devices have room to move live blocks").WithHint("delete data, or add devices")
 	}
@@ -62,7 +62,7 @@ func (c *Core) roundBytes() int64 {
 	switch {
 	case c.answer.Headroom > 0:
 		return min(max(c.answer.Room/roomShare, c.answer.Headroom/headroomShare), RoundBytes)
-	case c.Level() == room.Urgent:
+	case c.Level() == backpressure.Urgent:
 		return blindRoundBytes
 	}
 	return RoundBytes
@@ -91,14 +91,14 @@ func (c *Core) planInPass(now time.Time, u *Usage) Round {
 // planCleaning chooses the segments to empty for the goal of the moment.
 func (c *Core) planCleaning(now time.Time, u *Usage, p *pass) Round {
 	r := Round{Level: c.Level(), Geometry: c.target}
-	list := c.skipped.filter(c.emptiable(u, r.Level >= room.Short), now, r.Level == room.Urgent)
+	list := c.skipped.filter(c.emptiable(u, r.Level >= backpressure.Short), now, r.Level == backpressure.Urgent)
 	goal, fresh := c.goal(u)
 	garbage, needed := Garbage(list, c.target)
 	excess := goal.Excess(garbage, needed+fresh)
 
 	// A narrow victim frees nothing on some servers that its copies take from, and those may be the full ones.
 	wide := slices.DeleteFunc(slices.Clone(list), func(s Segment) bool { return s.Shards < c.target.Shards() && !s.dead() })
-	inReserve := r.Level >= room.Short && c.answer.Room == 0
+	inReserve := r.Level >= backpressure.Short && c.answer.Room == 0
 	if inReserve && Reclaimable(wide, c.target) > goal.Least {
 		list = wide
 	}
@@ -129,11 +129,11 @@ func (c *Core) planCleaning(now time.Time, u *Usage, p *pass) Round {
 // segments. Without those, blocks would move that a sequential writer is about to overwrite.
 func (c *Core) goal(u *Usage) (goal Goal, fresh int64) {
 	switch level := c.Level(); {
-	case level == room.Urgent:
+	case level == backpressure.Urgent:
 		goal = Goal{Least: c.LeastGarbage()}
 	case u.Busy:
 		goal, fresh = c.cfg.Busy, Needs(u.Unsealed, c.target)
-		if level >= room.Filling {
+		if level >= backpressure.Filling {
 			goal.Start, goal.Stop = min(goal.Start, Filling.Start), min(goal.Stop, Filling.Stop)
 		}
 	default:
@@ -147,7 +147,7 @@ func (c *Core) goal(u *Usage) (goal Goal, fresh int64) {
 
 // LeastGarbage returns the bytes of garbage that are left alone.
 func (c *Core) LeastGarbage() int64 {
-	if c.Level() >= room.Short {
+	if c.Level() >= backpressure.Short {
 		return min(c.cfg.Idle.Least, Urgent.Least)
 	}
 	return c.cfg.Idle.Least
@@ -156,7 +156,7 @@ func (c *Core) LeastGarbage() int64 {
 // planEvacuation plans a round that removes lost segments from the map. Once their unreadable
 // blocks have been overwritten or discarded, the rest can be moved, and the volume is no longer lost.
 func (c *Core) planEvacuation(now time.Time, u *Usage) Round {
-	r := Round{kind: evacuating, Level: room.Urgent}
+	r := Round{kind: evacuating, Level: backpressure.Urgent}
 	if len(u.Lost) == 0 {
 		return r
 	}
@@ -177,9 +177,9 @@ func (c *Core) planEvacuation(now time.Time, u *Usage) Round {
 
 // addingLevel returns the level of a round that frees nothing. A cell that fills up is no reason to
 // hurry it.
-func (c *Core) addingLevel() room.Level {
-	if c.Level() == room.Filling {
-		return room.Ample
+func (c *Core) addingLevel() backpressure.Level {
+	if c.Level() == backpressure.Filling {
+		return backpressure.Ample
 	}
 	return c.Level()
 }

@@ -1,4 +1,4 @@
-package room
+package backpressure
 
 // Level says how scarce space is for one volume.
 type Level uint8

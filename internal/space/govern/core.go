@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
 )
 
 const (
@@ -26,7 +26,7 @@ type Core struct {
 
 // Reported is the last report of a volume's collector.
 type Reported struct {
-	room.Report
+	backpressure.Report
 	At time.Time
 	// FullSince is when the leader first saw no hope for the volume's waiting writes. It is zero
 	// again once the writer has a segment.
@@ -67,7 +67,7 @@ func (c *Core) scope(of Scope) *scopeState {
 
 // Record takes a collector's report. The caller then finds the volume's limits, which depend on
 // it, and calls Answer.
-func (c *Core) Record(now time.Time, id layout.VolumeID, epoch layout.Epoch, scopes [2]Scope, r room.Report) {
+func (c *Core) Record(now time.Time, id layout.VolumeID, epoch layout.Epoch, scopes [2]Scope, r backpressure.Report) {
 	last, _ := c.Last(id, epoch)
 	c.reports[id] = Reported{Report: r, At: now, FullSince: last.FullSince, epoch: epoch, scopes: scopes}
 }
@@ -75,7 +75,7 @@ func (c *Core) Record(now time.Time, id layout.VolumeID, epoch layout.Epoch, sco
 // Answer answers the report that was just recorded. If a shortage begins, the caller must wake all
 // collectors in the scope of all.Refusing. If the report is stuck and the answer is not
 // Reclaiming, the caller must ask KeepsWaiting.
-func (c *Core) Answer(now time.Time, all *Limits) (a room.Answer, shortageBegins bool) {
+func (c *Core) Answer(now time.Time, all *Limits) (a backpressure.Answer, shortageBegins bool) {
 	v, l := &all.Volume, all.Tightest()
 	own := c.reports[v.ID]
 	if own.Stuck() {
@@ -86,7 +86,7 @@ func (c *Core) Answer(now time.Time, all *Limits) (a room.Answer, shortageBegins
 		}
 		s.stuckAt, s.shortAt = now, now
 	}
-	a = room.Answer{Room: max(l.Room, 0), Headroom: l.Headroom, DataShards: all.Tier.Cell.Geometry(v.Geometry).K,
+	a = backpressure.Answer{Room: max(l.Room, 0), Headroom: l.Headroom, DataShards: all.Tier.Cell.Geometry(v.Geometry).K,
 		DownPermille: all.Tier.Down / max((all.Tier.Down+all.Tier.Size())/1000, 1), Reclaiming: own.Stuck() && c.expectsRoom(now, all)}
 	for _, of := range own.scopes {
 		a.Shortage = max(a.Shortage, c.scopes[of].shortage(now))

@@ -6,13 +6,13 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
 )
 
 var fourPlusTwo = layout.Geometry{K: 4, M: 2}
 
 // answered returns a Core in a background collection that has reported a usage.
-func answered(u *Usage, a room.Answer) *Core {
+func answered(u *Usage, a backpressure.Answer) *Core {
 	c := New(Config{Busy: Busy, Idle: Idle, MaxMapSegments: 8}, fourPlusTwo)
 	c.Begin(true)
 	c.Report(u, false)
@@ -25,17 +25,17 @@ func sealed(id layout.SegmentID, blocks, live layout.BlockCount) Segment {
 	return Segment{ID: id, Live: live, Stored: Needs(blocks, fourPlusTwo), Shards: fourPlusTwo.Shards()}
 }
 
-var urgent = room.Answer{Room: 1 << 20, Headroom: 8 << 20, Collect: true}
+var urgent = backpressure.Answer{Room: 1 << 20, Headroom: 8 << 20, Collect: true}
 
 // A volume that is overwritten in order empties its old segment by itself.
 func TestLiveBlocksInOpenSegmentsCountAsNeeded(t *testing.T) {
 	const blocks = 1 << 16
 	u := &Usage{Own: []Segment{sealed(1, blocks, blocks/4)}, Newest: 2, Busy: true}
-	if r, _ := answered(u, room.Answer{}).Plan(time.Time{}, u); r == nil || len(r.Victims) != 1 {
+	if r, _ := answered(u, backpressure.Answer{}).Plan(time.Time{}, u); r == nil || len(r.Victims) != 1 {
 		t.Errorf("round %+v of a volume that is three quarters garbage", r)
 	}
 	u.Unsealed = blocks * 3 / 4
-	if r, _ := answered(u, room.Answer{}).Plan(time.Time{}, u); r != nil {
+	if r, _ := answered(u, backpressure.Answer{}).Plan(time.Time{}, u); r != nil {
 		t.Errorf("round %+v though there is less garbage than live data", r)
 	}
 }
@@ -75,11 +75,11 @@ func TestAStuckCollectorPromisesNothingUntilARoundSucceeds(t *testing.T) {
 	if report := c.Report(u, true); !report.Stuck() {
 		t.Errorf("the next collection reports %+v", report)
 	}
-	if c.Answered(room.Answer{Headroom: 8 << 20}) {
+	if c.Answered(backpressure.Answer{Headroom: 8 << 20}) {
 		t.Error("writes fail before the collector has tried again")
 	}
 	r, _ := c.Plan(time.Time{}, u)
-	if r == nil || r.Level != room.Urgent {
+	if r == nil || r.Level != backpressure.Urgent {
 		t.Fatalf("got %+v, want an urgent round", r)
 	}
 	c.Finished(time.Time{}, r, Outcome{Moved: 4096})

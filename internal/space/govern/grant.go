@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
 )
 
 // Grant is what one allocation may take. Sizes are in bytes with parity.
@@ -26,7 +26,7 @@ type Grant struct {
 	index     bool  // the data is the index of a file system
 	fullK     uint8 // the k that the servers allow once those that are down have returned
 	// lastResort lets relocations go below room.RebuildFloor. That is for a collector which was last told that
-	// it has no room, because only then does it choose victims that give back what they take (I3 of package room).
+	// it has no room, because only then does it choose victims that give back what they take (I3 of package backpressure).
 	lastResort bool
 }
 
@@ -34,7 +34,7 @@ type Grant struct {
 func (c *Core) Grant(now time.Time, all *Limits) Grant {
 	v, tier := &all.Volume, &all.List[0]
 	own, reported := c.Last(v.ID, v.Epoch)
-	longest := room.LongestShard(all.Tier.Size() / int64(max(len(all.Tier.Cell.Devices), 1)))
+	longest := backpressure.LongestShard(all.Tier.Size() / int64(max(len(all.Tier.Cell.Devices), 1)))
 	g := Grant{Longest: longest, Data: longest, Least: longest, Bytes: math.MaxInt64, Ahead: math.MaxInt64,
 		index: v.Index, lastResort: own.room == 0 && !tier.outgrown, fullK: DataShards(v.Geometry, all.Tier.Servers)}
 	for i := range all.List {
@@ -48,9 +48,9 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 		}
 		least := l.leastShard(v.Geometry)
 		g.Least = min(g.Least, least)
-		g.Data = min(g.Data, max(room.WholeBlocks(free/segmentShare/int64(v.Geometry.Shards())), least))
+		g.Data = min(g.Data, max(backpressure.WholeBlocks(free/segmentShare/int64(v.Geometry.Shards())), least))
 		g.Ahead = min(g.Ahead, 2*free/segmentShare) // an open segment and a spare
-		if l.Level() == room.Short {
+		if l.Level() == backpressure.Short {
 			c.scope(l.Scope).shortAt = now
 		}
 	}
@@ -62,7 +62,7 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 
 // Attempt is one way to place a segment: above a floor, with at least so many data shards.
 type Attempt struct {
-	room.Floor
+	backpressure.Floor
 	LeastK uint8
 	// AnyServer also uses the servers that the writer would rather avoid, if that is necessary.
 	AnyServer bool
@@ -73,7 +73,7 @@ type Attempt struct {
 // Attempts returns the ways to place a segment for a purpose, the most modest first. availableK is
 // the k that the servers allow which are up, and which the writer does not avoid.
 func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
-	list := []Attempt{{Floor: room.DataFloor, LeastK: availableK}}
+	list := []Attempt{{Floor: backpressure.DataFloor, LeastK: availableK}}
 	add := func(allowed bool, a Attempt) {
 		if allowed {
 			list = append(list, a)
@@ -81,30 +81,30 @@ func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
 	}
 	switch purpose {
 	case layout.ForData:
-		add(g.emergency, Attempt{Floor: room.EmergencyFloor, LeastK: availableK})
-		add(!g.AwaitsGarbage, Attempt{Floor: room.DataFloor, LeastK: 1})
-		add(g.index, Attempt{Floor: room.IndexFloor, LeastK: availableK})
-		add(g.index && !g.AwaitsGarbage, Attempt{Floor: room.IndexFloor, LeastK: 1})
+		add(g.emergency, Attempt{Floor: backpressure.EmergencyFloor, LeastK: availableK})
+		add(!g.AwaitsGarbage, Attempt{Floor: backpressure.DataFloor, LeastK: 1})
+		add(g.index, Attempt{Floor: backpressure.IndexFloor, LeastK: availableK})
+		add(g.index && !g.AwaitsGarbage, Attempt{Floor: backpressure.IndexFloor, LeastK: 1})
 	case layout.ForUpkeep: // Relocated blocks leave the map pages of their round some room below them.
-		add(availableK < g.fullK, Attempt{Floor: room.EmergencyFloor, LeastK: availableK})
-		add(true, Attempt{Floor: room.RebuildFloor, LeastK: g.fullK, AnyServer: true})
-		add(g.lastResort, Attempt{Floor: room.CollectorFloor, LeastK: g.fullK, AnyServer: true})
-		add(true, Attempt{Floor: room.EmergencyFloor, LeastK: 1})
+		add(availableK < g.fullK, Attempt{Floor: backpressure.EmergencyFloor, LeastK: availableK})
+		add(true, Attempt{Floor: backpressure.RebuildFloor, LeastK: g.fullK, AnyServer: true})
+		add(g.lastResort, Attempt{Floor: backpressure.CollectorFloor, LeastK: g.fullK, AnyServer: true})
+		add(true, Attempt{Floor: backpressure.EmergencyFloor, LeastK: 1})
 	case layout.ForNeed:
-		add(true, Attempt{Floor: room.RebuildFloor, LeastK: availableK})
-		add(true, Attempt{Floor: room.LastFloor, LeastK: g.fullK, AnyServer: true})
-		add(true, Attempt{Floor: room.RebuildFloor, LeastK: 1})
+		add(true, Attempt{Floor: backpressure.RebuildFloor, LeastK: availableK})
+		add(true, Attempt{Floor: backpressure.LastFloor, LeastK: g.fullK, AnyServer: true})
+		add(true, Attempt{Floor: backpressure.RebuildFloor, LeastK: 1})
 		// With no server missing there is nothing to wait for, and a root may free space.
-		add(availableK >= g.fullK, Attempt{Floor: room.LastFloor, LeastK: 1, Hopeful: true})
+		add(availableK >= g.fullK, Attempt{Floor: backpressure.LastFloor, LeastK: 1, Hopeful: true})
 	}
 	return list
 }
 
 // Enforced returns the purpose for which the chunk servers create the shards that an attempt has
-// placed with k data shards. They apply I1 of package room even if the leader's figures are wrong.
+// placed with k data shards. They apply I1 of package backpressure even if the leader's figures are wrong.
 func (g *Grant) Enforced(purpose layout.Purpose, a Attempt, k uint8) layout.Purpose {
 	if k < g.fullK {
-		purpose = min(purpose, room.RebuildFloor.Purpose)
+		purpose = min(purpose, backpressure.RebuildFloor.Purpose)
 	}
 	return max(purpose, a.Purpose)
 }

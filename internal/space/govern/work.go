@@ -3,8 +3,8 @@ package govern
 import (
 	"time"
 
-	"strake/internal/fit"
 	"strake/internal/layout"
+	"strake/internal/space/fit"
 )
 
 // A rewrite that makes data larger is accepted only if the whole headroom stays free beside it. These parts

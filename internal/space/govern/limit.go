@@ -2,7 +2,7 @@ package govern
 
 import (
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
 )
 
 const (
@@ -95,7 +95,7 @@ type Limit struct {
 }
 
 // Level returns the level that the limit implies.
-func (l *Limit) Level() room.Level { return room.LevelOf(l.Room, l.Headroom) }
+func (l *Limit) Level() backpressure.Level { return backpressure.LevelOf(l.Room, l.Headroom) }
 
 // Refuses reports whether the limit leaves no room for a segment.
 func (l *Limit) Refuses(g layout.Geometry) bool { return l.Free < l.leastSegment(g) }
@@ -112,14 +112,14 @@ func (l *Limit) freesSegment(g layout.Geometry) bool {
 
 // pays reports whether a volume that can reclaim so much must do so now.
 func (l *Limit) pays(reclaimable int64) bool {
-	return l.Level() == room.Short && reclaimable > 0 && reclaimable*payerShare >= l.Pool.Largest
+	return l.Level() == backpressure.Short && reclaimable > 0 && reclaimable*payerShare >= l.Pool.Largest
 }
 
 // leastShard returns the length below which shards are not shortened. It is their length at the
 // room where payers are refused.
 func (l *Limit) leastShard(g layout.Geometry) layout.ShardOffset {
 	length := l.Headroom / payerShare / segmentShare / int64(g.Shards())
-	return room.WholeBlocks(min(max(length, shortestShard), layout.FirstShardLength))
+	return backpressure.WholeBlocks(min(max(length, shortestShard), layout.FirstShardLength))
 }
 
 func (l *Limit) leastSegment(g layout.Geometry) int64 {

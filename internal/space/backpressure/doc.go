@@ -1,4 +1,4 @@
-// Package room states the rules by which writers, collectors and rebuilds share the free space of
+// Package backpressure states the rules by which writers, collectors and rebuilds share the free space of
 // a cell (docs/internals/space.md#back-pressure). Package govern applies them for the metadata leader,
 // and package collect for the garbage collector of one volume. All three are pure, and
 // e2e/spacemodel checks the two cores against each other.
@@ -18,4 +18,4 @@
 //   - I4 Stripes that fail over take a narrow segment from the reserve only if it holds all of
 //     them, and a writer has few unflushed stripes while space is scarce. They block their
 //     collector until they are stored, so they must not be left half done.
-package room
+package backpressure

@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
 )
 
 const (
@@ -37,12 +37,12 @@ type Core struct {
 	Geometry layout.Geometry
 
 	cfg      Config
-	target   layout.Geometry // that relocated blocks get
-	report   room.Report     // the last, with what was really found reclaimable
-	answer   room.Answer     // to that report
-	returned uint64          // the shortage for which all unused space was returned
-	stuck    bool            // writes depended on the last collection, and no round has succeeded since it failed
-	limit    int64           // of the application's writes, in bytes a second; 0 means none
+	target   layout.Geometry     // that relocated blocks get
+	report   backpressure.Report // the last, with what was really found reclaimable
+	answer   backpressure.Answer // to that report
+	returned uint64              // the shortage for which all unused space was returned
+	stuck    bool                // writes depended on the last collection, and no round has succeeded since it failed
+	limit    int64               // of the application's writes, in bytes a second; 0 means none
 	pace     Pace
 	skipped  skipList
 	run      collection
@@ -72,11 +72,11 @@ func (c *Core) Begin(background bool) {
 }
 
 // Level returns how scarce space is, by the leader's last answer.
-func (c *Core) Level() room.Level {
+func (c *Core) Level() backpressure.Level {
 	level := c.answer.Level()
 	unheard := c.stuck || !c.run.background // The leader knows of neither the garbage nor the caller.
-	if level == room.Short && unheard {
-		return room.Urgent
+	if level == backpressure.Short && unheard {
+		return backpressure.Urgent
 	}
 	return level
 }
@@ -101,7 +101,7 @@ type Unsealed struct {
 // A writer that waits needs its data sealed, because only then can it be collected.
 func (c *Core) Unneeded(list []Unsealed, waiting bool) (ids []layout.SegmentID) {
 	for _, s := range list {
-		idle := c.answer.Level() == room.Short && s.Unused > c.answer.Headroom/idleShare
+		idle := c.answer.Level() == backpressure.Short && s.Unused > c.answer.Headroom/idleShare
 		if c.OwesSpace() || waiting && !s.Map || idle {
 			ids = append(ids, s.ID)
 		}
@@ -140,13 +140,13 @@ func (c *Core) Wasteful(u *Usage, list []Unsealed) (ids []layout.SegmentID) {
 
 // Report returns the report of a usage. waiting says whether writes wait for space. A collector
 // that is stuck promises nothing until a round succeeds, so that no writer waits for it for ever.
-func (c *Core) Report(u *Usage, waiting bool) room.Report {
+func (c *Core) Report(u *Usage, waiting bool) backpressure.Report {
 	needed, garbage := u.totals(c.Geometry)
 	reclaimable := Reclaimable(c.skipped.readable(c.emptiable(u, true)), c.target)
 	if reclaimable <= min(c.cfg.Idle.Least, Urgent.Least) {
 		reclaimable = 0
 	}
-	c.report = room.Report{Needed: needed, Garbage: garbage, Reclaimable: reclaimable, WriteLimit: c.limit, Waiting: waiting,
+	c.report = backpressure.Report{Needed: needed, Garbage: garbage, Reclaimable: reclaimable, WriteLimit: c.limit, Waiting: waiting,
 		Unmeasured: u.FailedSurveys > 0 && u.FailedSurveys <= transientFailures, Shortage: c.returned, Stamp: u.Stamp, DataShards: c.target.K}
 	sent := c.report
 	if c.stuck {
@@ -157,9 +157,9 @@ func (c *Core) Report(u *Usage, waiting bool) room.Report {
 
 // Answered takes the leader's answer to the last report. It reports whether the writes that wait
 // must fail, because nothing is going to free space for them.
-func (c *Core) Answered(a room.Answer) (fail bool) {
+func (c *Core) Answered(a backpressure.Answer) (fail bool) {
 	c.answer = a
-	if a.Level() < room.Short {
+	if a.Level() < backpressure.Short {
 		c.stuck = false
 	}
 	return c.report.Stuck() && !c.report.Unmeasured && !a.Reclaiming
@@ -189,7 +189,7 @@ type Outcome struct {
 // Finished takes the outcome of a round, which is nil if planning failed. It reports whether the
 // collection continues. After an error the shell first waits for RetryDelay.
 func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
-	if r != nil && r.Level == room.Urgent {
+	if r != nil && r.Level == backpressure.Urgent {
 		c.pace.Moved(o.Moved, o.Took)
 	}
 	if o.Err == nil || o.Moved > 0 {
@@ -202,7 +202,7 @@ func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
 		}
 		return true
 	}
-	nobodyWaits := r == nil && c.run.background && c.Level() != room.Urgent
+	nobodyWaits := r == nil && c.run.background && c.Level() != backpressure.Urgent
 	if errs.KindOf(o.Err) != errs.NoSpace || nobodyWaits {
 		return false
 	}
@@ -240,13 +240,13 @@ func (c *Core) Retry(r *Round) {
 // End ends a collection with its error. If the garbage that was reported cannot be freed now, it
 // returns a report that says so, which the shell must send. It does not while the writer is avoiding
 // a server, because that will end.
-func (c *Core) End(err error, waiting, avoiding bool) (_ room.Report, send bool) {
+func (c *Core) End(err error, waiting, avoiding bool) (_ backpressure.Report, send bool) {
 	c.limit = 0
 	failed := errs.KindOf(err) == errs.NoSpace || c.run.background && c.run.pass.number > maxPasses
 	if !failed || avoiding || c.report.Reclaimable == 0 {
-		return room.Report{}, false
+		return backpressure.Report{}, false
 	}
-	c.stuck = c.Level() == room.Urgent
+	c.stuck = c.Level() == backpressure.Urgent
 	c.report.Reclaimable, c.report.Waiting, c.report.Shortage = 0, waiting, c.returned
 	return c.report, true
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"strake/internal/layout"
-	"strake/internal/room"
+	"strake/internal/space/backpressure"
 )
 
 // kind is the reason for a round.
@@ -25,7 +25,7 @@ type Round struct {
 	Compact     bool               // snapshots hold the victims, and get new maps too
 	Flat        bool               // the root declares the clone independent of its ancestors
 	// Level is how pressing the round is. From room.Short on, it must follow Next.
-	Level room.Level
+	Level backpressure.Level
 	// Geometry is what the relocated blocks must get for the round to be of use, or zero if any will do.
 	Geometry layout.Geometry
 
@@ -64,7 +64,7 @@ func (s *Segment) Length(k uint8) layout.ShardOffset {
 }
 
 // Next returns how many of the victims to move into a segment that has so much of each shard unused
-// (I3 of package room). The shell has asked for the length of the first, so that always goes.
+// (I3 of package backpressure). The shell has asked for the length of the first, so that always goes.
 func Next(victims []Segment, k uint8, unused layout.ShardOffset) int {
 	for i := range victims {
 		unused -= victims[i].Length(k)
@@ -90,9 +90,9 @@ type Activity struct{ OthersRead, Writes, Reshapes bool }
 // Rate returns how many bytes a second the round may move now, or 0 if there is no limit.
 func (r *Round) Rate(a Activity) int64 {
 	switch {
-	case r.Level == room.Urgent:
+	case r.Level == backpressure.Urgent:
 		return 0
-	case r.Level >= room.Filling:
+	case r.Level >= backpressure.Filling:
 		return idleRate
 	case a.OthersRead:
 		return readRate
