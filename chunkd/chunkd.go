@@ -17,11 +17,11 @@ import (
 	"strake/chunkd/janitor"
 	"strake/chunkd/server"
 	"strake/chunkd/store"
+	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/telemetry"
-	"strake/internal/yield"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 	"strake/proto/transport"
@@ -118,7 +118,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.yield = yield.New()
+	cfg.yield = cpuyield.New()
 	s := &Server{cfg: cfg, log: cfg.Logger, meta: meta, renumbered: make(chan struct{}), failed: make(chan struct{}), stop: func() {}}
 	s.cfg.blockHashes = s.storesBlockHashes
 	if err := s.start(ctx); err != nil {

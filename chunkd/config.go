@@ -16,11 +16,11 @@ import (
 
 	"strake/chunkd/readcache"
 	"strake/chunkd/server"
+	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/vfs"
-	"strake/internal/yield"
 )
 
 const (
@@ -99,9 +99,9 @@ type Config struct {
 	// in its place. Calls overlap only if one blocks for a second.
 	FS func(dir string) (vfs.FS, error)
 
-	yield       *yield.Yielder // shared by all bulk work; created by Start
-	blockHashes func() bool    // Server.storesBlockHashes, for the stores
-	stalls      *stalls        // outlives a restart by Run
+	yield       *cpuyield.Yielder // shared by all bulk work; created by Start
+	blockHashes func() bool       // Server.storesBlockHashes, for the stores
+	stalls      *stalls           // outlives a restart by Run
 	files       fileBudget
 	cache       *readcache.Cache
 }

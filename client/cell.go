@@ -17,11 +17,11 @@ import (
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
 	"strake/client/internal/volume"
+	"strake/internal/cpuyield"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
-	"strake/internal/yield"
 	"strake/proto/transport"
 )
 
@@ -88,7 +88,7 @@ type Config struct {
 	Tuning Tuning
 
 	transport transport.Transport // set by Counted; nil: a new one
-	yield     *yield.Yielder      // shared with the transport; nil: a new one
+	yield     *cpuyield.Yielder   // shared with the transport; nil: a new one
 	rdma      *rdma.Host          // likewise
 	cell      layout.CellID       // the only cell that may answer; 0: any
 	janitor   bool                // other clients may take its leases without force
@@ -178,7 +178,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		return nil, err
 	}
 	if cfg.yield == nil {
-		cfg.yield = yield.New()
+		cfg.yield = cpuyield.New()
 	}
 	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
 	c.linkFiles()

@@ -2,7 +2,7 @@ package client
 
 import (
 	"strake/client/internal/extent"
-	"strake/internal/yield"
+	"strake/internal/cpuyield"
 	"strake/proto/transport"
 )
 
@@ -18,7 +18,7 @@ type TransportCounters = transport.Counters
 func Counted(cfg Config) (Config, func() TransportCounters) {
 	cfg, _ = cfg.withCredentials() // Dial tries again, and reports the error
 	cfg, _ = cfg.withRDMA()
-	cfg.yield = yield.New()
+	cfg.yield = cpuyield.New()
 	tcp := transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
 	cfg.transport = tcp
 	return cfg, tcp.Counters

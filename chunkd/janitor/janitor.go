@@ -9,9 +9,9 @@ import (
 
 	"strake/chunkd/internal/rebuild"
 	"strake/chunkd/internal/scrub"
+	"strake/internal/cpuyield"
 	"strake/internal/layout"
 	"strake/internal/network/rdma"
-	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/pb"
 )
@@ -27,11 +27,11 @@ type Config struct {
 	// Made and Gone are called for each shard that is added to a device or removed from it.
 	Made, Gone func(ref frame.ShardRef, device layout.DeviceID)
 
-	RebuildRate int64          // limit of rebuilds, in bytes written a second; 0: none
-	ScrubRate   int64          // of requested scrubs, in bytes a second of each device, unless the cycle needs more
-	ScrubCycle  time.Duration  // in which each device is read once; negative: only on request
-	SweepEvery  time.Duration  // how often to look for orphan shards; 0: every hour
-	Yield       *yield.Yielder // the server's; may be nil
+	RebuildRate int64             // limit of rebuilds, in bytes written a second; 0: none
+	ScrubRate   int64             // of requested scrubs, in bytes a second of each device, unless the cycle needs more
+	ScrubCycle  time.Duration     // in which each device is read once; negative: only on request
+	SweepEvery  time.Duration     // how often to look for orphan shards; 0: every hour
+	Yield       *cpuyield.Yielder // the server's; may be nil
 	Logger      *slog.Logger
 	BlockHashes func() bool // reports whether deep scrubs add block hashes to older shards; may be nil
 }

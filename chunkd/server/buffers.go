@@ -4,8 +4,8 @@ import (
 	"math/bits"
 	"sync"
 
+	"strake/internal/bufpool"
 	"strake/internal/poison"
-	"strake/internal/spare"
 	"strake/proto/frame"
 )
 
@@ -32,7 +32,7 @@ type buffer struct {
 // buffers is a pool of buffers by length. Safe for concurrent use.
 type buffers struct {
 	small [smallClasses]sync.Pool
-	large [classes]spare.List[*buffer] // from smallClasses on
+	large [classes]bufpool.List[*buffer] // from smallClasses on
 }
 
 // get is like fit, but returns at least bufferLen bytes.
@@ -48,7 +48,7 @@ func (p *buffers) fit(n int) *buffer {
 		b, _ = p.large[class].Get()
 	}
 	if b == nil {
-		b = &buffer{spare.Make(1 << (smallestClass + class)), class}
+		b = &buffer{bufpool.Make(1 << (smallestClass + class)), class}
 	}
 	return b
 }

@@ -8,10 +8,10 @@ import (
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
+	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
-	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -35,10 +35,10 @@ type device struct {
 	writes   latencyEstimate // decides whether appends run inline or in the lane
 	lastRead atomic.Int64    // time of a recent foreground read, in ns since made
 	made     time.Time
-	yield    *yield.Yielder // the server's
+	yield    *cpuyield.Yielder // the server's
 }
 
-func newDevice(d Device, y *yield.Yielder) *device {
+func newDevice(d Device, y *cpuyield.Yielder) *device {
 	sources, _ := d.Store.(sourceStore)
 	engine := sync.OnceValue(func() readEngine {
 		if d.Engine == nil {
@@ -109,7 +109,7 @@ type devices struct {
 	where map[frame.ShardRef]*device // guarded by mu; nil with one device
 }
 
-func newDevices(list []Device, fifo bool, y *yield.Yielder) *devices {
+func newDevices(list []Device, fifo bool, y *cpuyield.Yielder) *devices {
 	ds := &devices{}
 	for _, d := range list {
 		switch {

@@ -13,11 +13,11 @@ import (
 	"strake/chunkd/internal/access"
 	"strake/chunkd/internal/protect"
 	"strake/chunkd/sched/mclock"
+	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
-	"strake/internal/yield"
 )
 
 // Limits bounds the resources that peers can use. Zero fields take their defaults.
@@ -64,7 +64,7 @@ type Config struct {
 	Policy  network.Policy // of the listeners; clients need block tokens if it requires TLS
 	Logger  *slog.Logger   // nil: no log lines
 	// Yield makes bulk work yield the CPU while a class with a latency target uses a device. It may be nil.
-	Yield *yield.Yielder
+	Yield *cpuyield.Yielder
 	// Protected counts the requests of classes with an enforced objective. It may be nil.
 	Protected *protect.Counter
 }
@@ -92,7 +92,7 @@ type Server struct {
 	Transports rdma.Tally
 
 	pool      buffers
-	yield     *yield.Yielder
+	yield     *cpuyield.Yielder
 	memory    *budget
 	requests  sync.Pool // of *request
 	batches   sync.Pool // of *batch

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"strake/chunkd/internal/socket"
-	"strake/internal/yield"
+	"strake/internal/cpuyield"
 )
 
 // Socket makes a connection's transfers. One goroutine reads and one writes at a time.
@@ -20,7 +20,7 @@ type Socket struct {
 }
 
 // New returns a Socket that adds its system calls to calls. y may be nil.
-func New(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *Socket {
+func New(nc net.Conn, calls *atomic.Uint64, y *cpuyield.Yielder) *Socket {
 	return &Socket{inner: socket.New(nc, calls, y)}
 }
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"strake/chunkd/store/internal/device"
+	"strake/internal/cpuyield"
 	"strake/internal/vfs"
-	"strake/internal/yield"
 )
 
 // workload touches every path: creates, small and large appends, discards, syncs
@@ -71,7 +71,7 @@ func workload(m *model, fsys vfs.FS) {
 // besideInference has the log written in pieces, and files freed in steps.
 func besideInference() Options {
 	opts := testOptions
-	opts.Queue, opts.Yield = shortPieces{}, yield.New()
+	opts.Queue, opts.Yield = shortPieces{}, cpuyield.New()
 	opts.Yield.Ask()
 	return opts
 }

@@ -8,9 +8,9 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
+	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/vfs"
-	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -34,7 +34,7 @@ func TestBesideShortReadsAFileGoesInStepsButNeverUnderAReader(t *testing.T) {
 	for _, c := range []struct{ asked, read, steps bool }{{true, false, true}, {false, false, false}, {true, true, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			fsys, opts := vfs.NewFault(formatted(t, newMem())), testOptions
-			opts.Yield = yield.New()
+			opts.Yield = cpuyield.New()
 			s, err := Open(fsys, format.Superblock{}, opts)
 			ok(t, err)
 			ok(t, s.Create(testSpec(1)))

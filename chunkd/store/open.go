@@ -13,9 +13,9 @@ import (
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/bufpool"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/spare"
 	"strake/internal/vfs"
 )
 
@@ -99,7 +99,7 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 	s := &Store{
 		opts: opts, logger: opts.Logger.With("device", sb.UUID.String()), dev: dev, lock: lock,
 		data:  dev.Guard(fsys, device.DataTraffic, nil),
-		table: shardtable.New(opts.Cache.Versions()), runBufs: new(spare.List[[]byte]),
+		table: shardtable.New(opts.Cache.Versions()), runBufs: new(bufpool.List[[]byte]),
 		wake: make(chan struct{}, 1), removed: make(chan *datafile.File, maxShrinking), stop: make(chan struct{}),
 	}
 	_, dataFiles := divideFiles(opts.OpenFiles)

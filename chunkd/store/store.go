@@ -14,9 +14,9 @@ import (
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/bufpool"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/spare"
 	"strake/internal/vfs"
 )
 
@@ -34,7 +34,7 @@ type Store struct {
 	files   *datafile.Cache
 	reader  *shardread.Reader
 	pool    applog.Pool
-	runBufs *spare.List[[]byte] // a pointer, or its timer would keep a closed store alive
+	runBufs *bufpool.List[[]byte] // a pointer, or its timer would keep a closed store alive
 	ballast *device.Ballast
 
 	creating [64]sync.Mutex // by key; see Create

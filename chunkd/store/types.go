@@ -9,22 +9,22 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
+	"strake/internal/cpuyield"
 	"strake/internal/layout"
 	"strake/internal/vfs"
-	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
 // Options are the properties of a store; the zero value takes the defaults.
 type Options struct {
-	Logger           *slog.Logger     // nil: no log lines
-	LogBytes         int64            // bound of the log of small appends; default 32 MiB
-	SmallAppend      int              // payloads up to this many bytes go to the log; default 64 KiB
-	HeaderCacheBytes int64            // bound of the cache of checksums; default 8 MiB
-	IndexCacheBytes  int64            // bound of the index's block cache; default 8 MiB
-	Cache            *readcache.Cache // of hot data, shared by a server's stores; nil: none
-	Queue            Queue            // schedules the store's own writes; nil: they run immediately
-	Yield            *yield.Yielder   // while Yield.Asked, removed files are freed in steps; may be nil
+	Logger           *slog.Logger      // nil: no log lines
+	LogBytes         int64             // bound of the log of small appends; default 32 MiB
+	SmallAppend      int               // payloads up to this many bytes go to the log; default 64 KiB
+	HeaderCacheBytes int64             // bound of the cache of checksums; default 8 MiB
+	IndexCacheBytes  int64             // bound of the index's block cache; default 8 MiB
+	Cache            *readcache.Cache  // of hot data, shared by a server's stores; nil: none
+	Queue            Queue             // schedules the store's own writes; nil: they run immediately
+	Yield            *cpuyield.Yielder // while Yield.Asked, removed files are freed in steps; may be nil
 	// FlushEarly reports whether to flush the drive's write cache after every few writes. Many drives serve no
 	// reads during a flush, which takes tens of milliseconds if the cache is full. It may be nil.
 	FlushEarly func() bool

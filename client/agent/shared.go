@@ -8,8 +8,8 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/hidden"
 	"strake/internal/iotimeout"
+	"strake/internal/privatefield"
 	"strake/internal/task"
 	wire "strake/proto/agent"
 )
@@ -42,7 +42,7 @@ type Shared struct {
 }
 
 // contentID lets strake's own command check that a mount's next process reads the same content.
-type contentID = hidden.Value[string]
+type contentID = privatefield.Value[string]
 
 // lane is a connection with the dataset open and a buffer registered.
 type lane struct {
@@ -63,7 +63,7 @@ func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 		return nil, err
 	}
 	s.size, s.open.ExpectID = l.handle.Size, l.handle.ID
-	*hidden.In(&s.contentID) = l.handle.ID
+	*privatefield.In(&s.contentID) = l.handle.ID
 	s.agent = l.conn.Agent
 	s.idle <- l
 	return s, nil

@@ -21,9 +21,9 @@ import (
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/fusemount"
-	"strake/internal/hidden"
 	"strake/internal/iofs"
 	"strake/internal/layout"
+	"strake/internal/privatefield"
 	"strake/internal/task"
 )
 
@@ -43,7 +43,7 @@ type Options struct {
 }
 
 // connection lets strake's own command have other processes take the FS's mount over.
-type connection = hidden.Value[*fusemount.Connection]
+type connection = privatefield.Value[*fusemount.Connection]
 
 // NodeCache says which agent's cache to use.
 type NodeCache struct {
@@ -90,7 +90,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 			Job: cmp.Or(cell.Job(), "mount"), Class: o.Class}, f.log)
 		cfg.Cache = f.cache
 	}
-	f.connection = *hidden.In(&o.connection)
+	f.connection = *privatefield.In(&o.connection)
 	f.inheritance, err = mount.Inherit(f.connection, &cfg)
 	if err != nil {
 		return nil, err

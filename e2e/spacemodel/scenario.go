@@ -8,7 +8,7 @@ import (
 	"strake/internal/space/fit"
 )
 
-// deviceBytes is the smallest device on which room.LongestShard is the same part as on any larger one.
+// deviceBytes is the smallest device on which backpressure.LongestShard is the same part as on any larger one.
 const deviceBytes = 128 << 20
 
 // scenario is all that is chosen at random, apart from the addresses of writes.

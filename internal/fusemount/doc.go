@@ -3,7 +3,7 @@
 //
 // # Taking a mount over
 //
-// A mount lasts as long as any process has its device open, so another process can serve it: see [Connection]. Package takeover
+// A mount lasts as long as any process has its device open, so another process can serve it: see [Connection]. Package remount
 // starts those processes.
 //
 // The kernel hands each request out once, and before Linux 6.9 cannot be asked to do so again. So the server reads requests into

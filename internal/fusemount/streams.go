@@ -3,8 +3,8 @@ package fusemount
 import (
 	"iter"
 
-	"strake/internal/ahead"
 	"strake/internal/layout"
+	"strake/internal/readahead"
 )
 
 const (
@@ -27,7 +27,7 @@ type streams struct {
 }
 
 // directions holds a file's streams. The backward detector sees the file mirrored.
-type directions struct{ forward, backward ahead.Detector }
+type directions struct{ forward, backward readahead.Detector }
 
 func newStreams() *streams {
 	return &streams{files: map[uint64]*directions{}, recent: map[chunkKey]bool{}}
@@ -60,9 +60,9 @@ func (s *streams) read(file File, offset int64, n int) iter.Seq[chunkKey] {
 }
 
 // follow passes a read to a detector, and returns the range of the chunks that begin in its answer.
-func follow(d *ahead.Detector, after int, offset int64, n int, size int64) (first, end int64) {
+func follow(d *readahead.Detector, after int, offset int64, n int, size int64) (first, end int64) {
 	read := layout.Range{Start: layout.BlockNumber(offset / layout.BlockSize), Count: layout.Blocks(int64(n))}
-	next := d.Read(read, ahead.Start{After: after, First: 2 * ahead.Chunk}, aheadWidth, layout.BlockNumber(layout.Blocks(size)), 0)
+	next := d.Read(read, readahead.Start{After: after, First: 2 * readahead.Chunk}, aheadWidth, layout.BlockNumber(layout.Blocks(size)), 0)
 	from := int64(next.Start) * layout.BlockSize
 	return chunksIn(from), chunksIn(min(from+next.Count.Bytes(), size))
 }

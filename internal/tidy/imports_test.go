@@ -13,8 +13,8 @@ var mayImport = map[string][]string{
 	// The ground: what more than one role needs.
 	"internal/layout":    {"internal/errs"},
 	"internal/planted":   {},
-	"internal/spare":     {},
-	"internal/yield":     {},
+	"internal/bufpool":   {},
+	"internal/cpuyield":  {},
 	"internal/errs":      {},
 	"internal/erasure":   {"internal/errs", "internal/layout"},
 	"internal/vfs":       {"internal/errs", "internal/layout", "internal/uring", "internal/vfs/"},
@@ -30,8 +30,8 @@ var mayImport = map[string][]string{
 	"internal":           {"internal/"},
 	// The contract.
 	"proto/stripe":       {"internal/errs", "internal/layout"},
-	"proto/stripe/build": {"internal/blocksum", "internal/errs", "internal/layout", "internal/erasure", "internal/spare", "internal/yield", "proto/stripe"},
-	"proto/transport":    {"internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/yield", "proto/frame", "proto/tlsconn", "proto/transport/"},
+	"proto/stripe/build": {"internal/blocksum", "internal/errs", "internal/layout", "internal/erasure", "internal/bufpool", "internal/cpuyield", "proto/stripe"},
+	"proto/transport":    {"internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/cpuyield", "proto/frame", "proto/tlsconn", "proto/transport/"},
 	"proto/tlsconn":      {"internal/network"},
 	"proto/token":        {"internal/errs", "internal/identity", "internal/layout", "proto/frame", "proto/pb"},
 	"proto/frame":        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe"},

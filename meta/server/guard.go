@@ -20,7 +20,7 @@ import (
 func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
 		before := s.store.View()
-		reply, err := tenancy.Guard(ctx, s.store, method, req, s.tiering.Standbys.Guard(handle))
+		reply, err := tenancy.Guard(ctx, s.store, method, req, s.archiveJobs.Standbys.Guard(handle))
 		err = s.audit.Record(ctx, before, tenancy.LogOf(ctx, before), method, req, err)
 		policy, _ := rpcpolicy.Of(method)
 		s.upgrade.AfterCall(ctx, before, err == nil && policy.Audited())

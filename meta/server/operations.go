@@ -10,11 +10,11 @@ import (
 	"strake/internal/layout"
 	"strake/internal/opspb"
 	"strake/meta/internal/annotation"
+	"strake/meta/internal/archivejobs"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/maintenance"
 	"strake/meta/internal/space"
 	"strake/meta/internal/standby"
-	"strake/meta/internal/tiering"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -46,7 +46,7 @@ func (o operations) RenameVolume(ctx context.Context, r *opspb.RenameVolumeReque
 			tx.Also = state.RenameVolume{Volume: state.VolumeRef{ID: v.ID}, Name: r.GetNewName()}
 			space.Rename(tx, &v, r.GetNewName())
 			standby.Rename(tx, &v, r.GetNewName())
-			reply.Warnings = tiering.Rename(tx, &v, r.GetNewName())
+			reply.Warnings = archivejobs.Rename(tx, &v, r.GetNewName())
 			return annotation.Rename(tx, &v, r.GetNewName())
 		})
 	}

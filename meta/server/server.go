@@ -18,6 +18,7 @@ import (
 	"strake/internal/task"
 	"strake/internal/telemetry"
 	"strake/meta/internal/admission"
+	"strake/meta/internal/archivejobs"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/issuer"
@@ -25,7 +26,6 @@ import (
 	"strake/meta/internal/nameservers"
 	"strake/meta/internal/status"
 	"strake/meta/internal/tenancy"
-	"strake/meta/internal/tiering"
 	"strake/meta/internal/upgrade"
 	"strake/meta/replica"
 	"strake/meta/state"
@@ -83,18 +83,18 @@ type Options struct {
 // Server answers the metadata API. It is safe for concurrent use.
 type Server struct {
 	pb.UnimplementedMetaServer
-	opts      Options
-	store     *consensus.Store
-	leader    *leader.Leader
-	status    *status.Reporter
-	admission *admission.Checker
-	tiering   *tiering.Controller
-	names     *nameservers.Controller
-	upgrade   *upgrade.Service
-	audit     *audit.Log
-	issuer    *issuer.Service
-	changing  *task.Semaphore // held while a change of devices is checked and committed
-	reserving *task.Semaphore // held while a change that concerns reserved space is checked and committed
+	opts        Options
+	store       *consensus.Store
+	leader      *leader.Leader
+	status      *status.Reporter
+	admission   *admission.Checker
+	archiveJobs *archivejobs.Controller
+	names       *nameservers.Controller
+	upgrade     *upgrade.Service
+	audit       *audit.Log
+	issuer      *issuer.Service
+	changing    *task.Semaphore // held while a change of devices is checked and committed
+	reserving   *task.Semaphore // held while a change that concerns reserved space is checked and committed
 }
 
 // New returns a Server. Its Happened must be the machine's listener.
@@ -109,13 +109,15 @@ func New(opts Options) *Server {
 	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial,
 		Updating: task.NewSemaphore(opts.Runtime, 1)}
 	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded})
-	s := &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l), audit: audit.New(store),
+	s := &Server{opts: opts, store: store, leader: l, status: status.New(l), archiveJobs: archivejobs.New(l), audit: audit.New(store),
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1),
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
 	s.names = nameservers.New(l, s.status)
-	s.status.Policies, s.status.Standbys, s.status.NameServers = s.tiering, s.tiering.Standbys, s.names
+	s.status.Policies, s.status.Standbys, s.status.NameServers = s.archiveJobs, s.archiveJobs.Standbys, s.names
 	s.upgrade = &upgrade.Service{Store: store, Alive: l.Alive, Journal: &l.Journal,
-		NeedsLastAutomatic: func(view *state.View) bool { return tiering.KeepsEarlierArchives(view) || s.names.AllowsLinks(view) }}
+		NeedsLastAutomatic: func(view *state.View) bool {
+			return archivejobs.KeepsEarlierArchives(view) || s.names.AllowsLinks(view)
+		}}
 	s.status.Upgrade = s.upgrade
 	l.Space.CachesCanGiveWay = s.names.GiveWay
 	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
@@ -139,11 +141,11 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 		s.opts.Pool.Bind(uint64(s.store.View().Cell().ID))
 	}
 	if s.opts.Runtime == task.Real { // the simulator has no object store
-		var tiering sync.WaitGroup
-		defer tiering.Wait()
-		tiering.Go(func() { s.tiering.Run(ctx) })
-		tiering.Go(func() { s.names.Run(ctx) })
-		tiering.Go(func() { s.upgrade.Run(ctx) })
+		var controllers sync.WaitGroup
+		defer controllers.Wait()
+		controllers.Go(func() { s.archiveJobs.Run(ctx) })
+		controllers.Go(func() { s.names.Run(ctx) })
+		controllers.Go(func() { s.upgrade.Run(ctx) })
 	} else if len(s.store.View().FileSystems()) > 0 { // its polling would change the histories of the other seeds
 		s.opts.Runtime.Go(func() { s.names.Run(ctx) })
 	}
@@ -156,7 +158,7 @@ func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied
 // Figures returns the server's metrics.
 func (s *Server) Figures() prometheus.Collector {
 	all := prometheus.NewRegistry()
-	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.tiering.Metrics(), s.tiering.Standbys.Metrics(), s.names.Metrics())
+	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.archiveJobs.Metrics(), s.archiveJobs.Standbys.Metrics(), s.names.Metrics())
 	all.MustRegister(telemetry.Mismatches("strake_meta_reported_block_mismatches_total", "Wrong blocks that clients reported to this server.", &mismatch.Reported))
 	return all
 }

@@ -28,10 +28,10 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterIssuerServer(to, s.issuer)
 	opspb.RegisterAccessServer(to, s.issuer)
 	opspb.RegisterOperationsServer(to, operations{s: s})
-	standbypb.RegisterStandbysServer(to, s.tiering.Standbys)
+	standbypb.RegisterStandbysServer(to, s.archiveJobs.Standbys)
 	witnesspb.RegisterWitnessServer(to, witness{s: s})
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
-	pb.RegisterArchivesServer(to, archives{s.tiering, s})
+	pb.RegisterArchivesServer(to, archives{s.archiveJobs, s})
 	filespb.RegisterFileSystemsServer(to, s.names)
 	issuer := &tokens.Issuer{Store: s.store}
 	if s.opts.Pool != nil {

@@ -158,7 +158,7 @@ func (s *Server) OpenSnapshot(ctx context.Context, r *pb.OpenSnapshotRequest) (*
 	}
 	s.leader.Planner.SnapshotOpened(view, f.ID)
 	s.recordOldReader(ctx, layout.SessionID(r.GetSession()))
-	s.tiering.NoteOpened(view, layout.SessionID(r.GetSession()), &f)
+	s.archiveJobs.NoteOpened(view, layout.SessionID(r.GetSession()), &f)
 	return &pb.OpenSnapshotReply{Open: s.openOut(view, &open), Snapshot: wire.SnapshotOut(view, &f)}, nil
 }
 

@@ -48,7 +48,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 		create = s.createReserved
 	}
 	if standby.Creates(ctx, r.GetName()) {
-		create = s.tiering.Standbys.Create
+		create = s.archiveJobs.Standbys.Create
 	}
 	cmd := state.CreateVolume{
 		ID: state.CommandID(r.GetCommand()), Tenant: r.GetTenant(), Name: r.GetName(), SizeBytes: r.GetSizeBytes(),

@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/poison"
-	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -33,7 +33,7 @@ import (
 //	I4  A goroutine has the reading duty while a call is in flight, but for the moment
 //	    between the Submit and the ReadInline of a caller that promised to read inline.
 type conn struct {
-	yield    *yield.Yielder
+	yield    *cpuyield.Yielder
 	link     link
 	addr     string
 	route    *route

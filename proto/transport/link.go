@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
+	"strake/internal/cpuyield"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
-	"strake/internal/yield"
 )
 
 // errAgain: the socket has no room, or no bytes, at the moment. It is a temporary net.Error,
@@ -47,7 +47,7 @@ type link interface {
 }
 
 // newLink takes the direct way for sockets and RDMA; other streams go through buffers.
-func newLink(c net.Conn, y *yield.Yielder) link {
+func newLink(c net.Conn, y *cpuyield.Yielder) link {
 	raw := network.Raw(c)
 	var l link = &stream{conn: raw, closer: c}
 	if s, ok := raw.(syscall.Conn); ok {

@@ -3,15 +3,15 @@ package transport
 import (
 	"net"
 
+	"strake/internal/cpuyield"
 	"strake/internal/network/rdma"
-	"strake/internal/yield"
 )
 
 // rdmaLink is a link over RDMA. It copies between the callers' buffers and the registered ones.
 type rdmaLink struct {
 	conn   *rdma.Conn
 	closer net.Conn // what conn lies beneath
-	yield  *yield.Yielder
+	yield  *cpuyield.Yielder
 }
 
 func (l *rdmaLink) direct() bool  { return true }

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/internal/yield"
+	"strake/internal/cpuyield"
 )
 
 // maxPieces is how many buffers one system call takes (IOV_MAX).
@@ -29,13 +29,13 @@ type socket struct {
 }
 
 type half struct {
-	yield *yield.Yielder
+	yield *cpuyield.Yielder
 	fd    uintptr
 	step  func() bool
 	iov   [maxPieces]unix.Iovec
 }
 
-func newSocket(c net.Conn, s syscall.Conn, y *yield.Yielder) (*socket, error) {
+func newSocket(c net.Conn, s syscall.Conn, y *cpuyield.Yielder) (*socket, error) {
 	raw, err := s.SyscallConn()
 	if err != nil {
 		return nil, err

@@ -6,11 +6,11 @@ import (
 	"net"
 	"time"
 
+	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
-	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/tlsconn"
 )
@@ -25,9 +25,9 @@ const (
 
 // Settings of a TCP transport. The zero value means the defaults.
 type Settings struct {
-	Window int            // payload bytes in flight in each direction
-	Idle   time.Duration  // a connection closes after one to two times this without calls
-	Yield  *yield.Yielder // is asked when a reply says Quick, and followed by large transfers; may be nil
+	Window int               // payload bytes in flight in each direction
+	Idle   time.Duration     // a connection closes after one to two times this without calls
+	Yield  *cpuyield.Yielder // is asked when a reply says Quick, and followed by large transfers; may be nil
 	// IgnoreQuick keeps replies from asking Yield: a chunk server goes by its own devices.
 	IgnoreQuick bool
 	// RDMA moves connections there. Default for NewTCP: the policy's.

@@ -8,9 +8,9 @@ import (
 	"net"
 	"testing"
 
+	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/network"
-	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/transport"
 	"strake/proto/transport/transporttest"
@@ -104,11 +104,11 @@ func TestAReplyThatSaysQuickHasBulkWorkYield(t *testing.T) {
 		s := serveRaw(t, func(req frame.Request) []byte {
 			return transporttest.Encode(req, frame.Reply{Quick: quick}, nil, make([]byte, 4096))
 		})
-		y := yield.New()
+		y := cpuyield.New()
 		if err := oneRead(t, transport.NewTCP(network.Policy{}, transport.Settings{Yield: y}), s.addr); err != nil {
 			t.Fatal(err)
 		}
-		if n := y.Limit(1 << 20); (n == yield.Step) != quick {
+		if n := y.Limit(1 << 20); (n == cpuyield.Step) != quick {
 			t.Errorf("steps of %d after a reply with Quick %v", n, quick)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"strake/chunkd/internal/shardtest"
+	"strake/internal/bufpool"
 	"strake/internal/layout"
-	"strake/internal/spare"
 	"strake/proto/stripe"
 )
 
@@ -30,7 +30,7 @@ func TestTheSourceThatAnsweredLastIsAskedLast(t *testing.T) {
 }
 
 func TestMemoryIsUsedAgainOnlyAfterItsRelease(t *testing.T) {
-	m := memory{slabs: &spare.Bytes{}}
+	m := memory{slabs: &bufpool.Bytes{}}
 	first := &m.bytes(12 << 10)[0]
 	other := memory{slabs: m.slabs}
 	if &other.bytes(12 << 10)[0] == first {

@@ -3,14 +3,14 @@ package rebuild
 import (
 	"sync"
 
-	"strake/internal/spare"
+	"strake/internal/bufpool"
 	"strake/internal/vfs"
 )
 
 // memory holds the buffers of one batch. Later batches reuse them, because faulting in and clearing
 // new ones costs more than all the other processing.
 type memory struct {
-	slabs *spare.Bytes // if nil, every buffer is newly allocated
+	slabs *bufpool.Bytes // if nil, every buffer is newly allocated
 
 	mu   sync.Mutex
 	held [][]byte // guarded by mu

@@ -8,13 +8,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"strake/internal/bufpool"
+	"strake/internal/cpuyield"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network/rdma"
-	"strake/internal/spare"
 	"strake/internal/task"
-	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/pb"
 )
@@ -27,7 +27,7 @@ type Config struct {
 	RDMA    *rdma.Host                                               // of those connections; may be nil
 	Made    func(ref frame.ShardRef, device layout.DeviceID)         // is called for each new shard; may be nil
 	Rate    int64                                                    // limit of rebuilds that are not urgent, in bytes written a second; 0: none
-	Yield   *yield.Yielder                                           // the server's; may be nil
+	Yield   *cpuyield.Yielder                                        // the server's; may be nil
 }
 
 // Rebuilder runs the rebuilds that the metadata leader requests, and keeps two tasks from
@@ -36,7 +36,7 @@ type Rebuilder struct {
 	cfg     Config
 	peers   *peers
 	coders  erasure.Set
-	slabs   spare.Bytes
+	slabs   bufpool.Bytes
 	limiter Limiter
 	stagger stagger
 

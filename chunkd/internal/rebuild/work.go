@@ -3,11 +3,11 @@ package rebuild
 import (
 	"context"
 
+	"strake/internal/bufpool"
+	"strake/internal/cpuyield"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/spare"
-	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/pb"
 )
@@ -16,8 +16,8 @@ import (
 type Work struct {
 	Device   *Device
 	Coders   *erasure.Set
-	Slabs    *spare.Bytes   // buffer pool; may be nil
-	Yield    *yield.Yielder // may be nil
+	Slabs    *bufpool.Bytes    // buffer pool; may be nil
+	Yield    *cpuyield.Yielder // may be nil
 	Remote   Remote
 	Pace     func(ctx context.Context, bytes int64) error // rate limiter; urgent rebuilds skip it
 	Together func(list []func())                          // runs all, possibly concurrently, and waits

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/internal/cpuyield"
 	"strake/internal/network/rdma"
-	"strake/internal/yield"
 )
 
 // maxPieces is how many buffers one system call takes (IOV_MAX).
@@ -24,7 +24,7 @@ type Socket struct {
 	raw   syscall.RawConn // nil: not a socket
 	rdma  *rdma.Conn      // nil: not RDMA
 	calls *atomic.Uint64  // system calls of all sockets, counted
-	yield *yield.Yielder
+	yield *cpuyield.Yielder
 
 	// The call in progress in each direction.
 	in, out  []byte
@@ -51,7 +51,7 @@ var vectors = sync.Pool{New: func() any { return new(vector) }}
 
 // New makes a Socket that adds its system calls to calls. Long reads go in the steps of y,
 // which may be nil.
-func New(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *Socket {
+func New(nc net.Conn, calls *atomic.Uint64, y *cpuyield.Yielder) *Socket {
 	s := &Socket{nc: nc, calls: calls, yield: y}
 	if c, ok := nc.(syscall.Conn); ok {
 		s.raw, _ = c.SyscallConn()

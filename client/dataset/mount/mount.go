@@ -8,7 +8,7 @@ import (
 	"strake/client/dataset"
 	"strake/internal/errs"
 	"strake/internal/fusemount"
-	"strake/internal/hidden"
+	"strake/internal/privatefield"
 )
 
 // Options configure Start.
@@ -38,7 +38,7 @@ type Options struct {
 }
 
 // connection lets strake's own command have other processes take the mount over.
-type connection = hidden.Value[*fusemount.Connection]
+type connection = privatefield.Value[*fusemount.Connection]
 
 // Mount is a mounted dataset.
 type Mount struct{ m *fusemount.Mount }
@@ -54,7 +54,7 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	fs := newFileSystem(context.Background(), v, o)
-	options := fusemount.Options{Name: o.Name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: o.Logger, Connection: *hidden.In(&o.connection)}
+	options := fusemount.Options{Name: o.Name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: o.Logger, Connection: *privatefield.In(&o.connection)}
 	m, err := fusemount.Start(fs, dir, options, fs.requests.Close)
 	if err != nil {
 		return nil, err

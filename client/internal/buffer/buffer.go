@@ -5,9 +5,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"strake/internal/bufpool"
 	"strake/internal/layout"
 	"strake/internal/poison"
-	"strake/internal/spare"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 // Pool keeps buffers for reuse. The zero value is ready, and safe for concurrent use.
 type Pool struct {
 	small [smallBuffers]sync.Pool
-	large [bufferClasses]spare.List[*Buffer] // from smallBuffers on
+	large [bufferClasses]bufpool.List[*Buffer] // from smallBuffers on
 }
 
 // Buffer is reference-counted memory. It returns to its pool with the last Release.
@@ -46,7 +46,7 @@ func (p *Pool) Get(n int) *Buffer {
 		b, _ = p.large[class].Get()
 	}
 	if b == nil {
-		b = &Buffer{Bytes: spare.Make(smallestBuffer << class), home: p, class: class}
+		b = &Buffer{Bytes: bufpool.Make(smallestBuffer << class), home: p, class: class}
 	}
 	b.refs.Store(1)
 	return b

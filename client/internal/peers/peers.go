@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"strake/client/internal/session"
+	"strake/internal/cpuyield"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/internal/task"
-	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/stripe/build"
 	"strake/proto/transport"
@@ -46,7 +46,7 @@ type Target struct {
 }
 
 // New returns Peers that connect over t on first use.
-func New(s *session.Session, t transport.Transport, y *yield.Yielder) *Peers {
+func New(s *session.Session, t transport.Transport, y *cpuyield.Yielder) *Peers {
 	hello := func(_ string, lane transport.Lane) frame.HelloBody {
 		return frame.HelloBody{Cell: s.Cell(), Job: jobOf(lane), Class: classOf(lane)}
 	}
@@ -61,7 +61,7 @@ type Pool interface {
 }
 
 // NewWith returns Peers that use the given connections and coders.
-func NewWith(s *session.Session, pool Pool, coders *erasure.Set, y *yield.Yielder) *Peers {
+func NewWith(s *session.Session, pool Pool, coders *erasure.Set, y *cpuyield.Yielder) *Peers {
 	p := &Peers{Session: s, Coders: coders, Builder: build.New(coders), Health: NewHealth(),
 		pool: pool, tasks: task.Scope{RT: s.RT}}
 	p.Builder.Yield = y

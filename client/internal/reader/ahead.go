@@ -10,10 +10,10 @@ import (
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/client/internal/peers"
-	"strake/internal/ahead"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/poison"
+	"strake/internal/readahead"
 )
 
 const (
@@ -34,7 +34,7 @@ type readAhead struct {
 	some atomic.Bool  // there are chunks; lets a read skip the lock
 
 	mu       sync.Mutex // guards all below
-	detector ahead.Detector
+	detector readahead.Detector
 	chunks   []*aheadChunk // oldest first
 	bytes    int64         // of all of them
 	lastUse  time.Time     // when the latest chunk was started
@@ -65,9 +65,9 @@ func (a *readAhead) begin(rd *Reader, off int64, n int) {
 	r := layout.Range{Start: first, Count: layout.Blocks(off+int64(n)) - layout.BlockCount(first)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	next := a.detector.Read(r, ahead.StartOf(rd.Class()), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())), layout.Blocks(busy))
+	next := a.detector.Read(r, readahead.StartOf(rd.Class()), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())), layout.Blocks(busy))
 	for next.Count > 0 && !a.closed {
-		room := ahead.Chunk - layout.BlockCount(next.Start)%ahead.Chunk
+		room := readahead.Chunk - layout.BlockCount(next.Start)%readahead.Chunk
 		one := layout.Range{Start: next.Start, Count: min(next.Count, room)}
 		next.Start, next.Count = one.End(), next.Count-one.Count
 		a.start(rd, one)

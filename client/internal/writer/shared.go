@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"strake/internal/yield"
+	"strake/internal/cpuyield"
 	"strake/proto/stripe/build"
 )
 
@@ -19,7 +19,7 @@ const maxWorkers = 4
 // all processors but one. Nothing blocks while it holds a slot. Shared is safe for concurrent use.
 type Shared struct {
 	builder *build.Builder
-	yield   *yield.Yielder
+	yield   *cpuyield.Yielder
 	workers int
 	slots   chan struct{}
 	// A copy queues here first, so that few copies are ahead of a stripe that waits for a
@@ -31,7 +31,7 @@ type Shared struct {
 
 // NewShared returns the shared state for a process that runs on so many processors. The
 // Yielder may be nil.
-func NewShared(builder *build.Builder, y *yield.Yielder, processors int) *Shared {
+func NewShared(builder *build.Builder, y *cpuyield.Yielder, processors int) *Shared {
 	n := max(1, processors-1)
 	return &Shared{builder: builder, yield: y, workers: min(maxWorkers, processors), slots: make(chan struct{}, n), copiers: make(chan struct{}, n)}
 }

@@ -17,7 +17,7 @@
 //
 // # When it collects, and how far
 //
-// The volume's room.Level selects a [Goal]. While a volume is written and space is ample, garbage
+// The volume's backpressure.Level selects a [Goal]. While a volume is written and space is ample, garbage
 // may pile up to as much as is needed, so that blocks which will soon be overwritten are not moved.
 //
 // # Which segments

@@ -24,7 +24,7 @@ type Round struct {
 	MapSegments []layout.SegmentID // whose pages are written again
 	Compact     bool               // snapshots hold the victims, and get new maps too
 	Flat        bool               // the root declares the clone independent of its ancestors
-	// Level is how pressing the round is. From room.Short on, it must follow Next.
+	// Level is how pressing the round is. From backpressure.Short on, it must follow Next.
 	Level backpressure.Level
 	// Geometry is what the relocated blocks must get for the round to be of use, or zero if any will do.
 	Geometry layout.Geometry

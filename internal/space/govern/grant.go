@@ -25,7 +25,7 @@ type Grant struct {
 	emergency bool  // data may use the emergency reserve
 	index     bool  // the data is the index of a file system
 	fullK     uint8 // the k that the servers allow once those that are down have returned
-	// lastResort lets relocations go below room.RebuildFloor. That is for a collector which was last told that
+	// lastResort lets relocations go below backpressure.RebuildFloor. That is for a collector which was last told that
 	// it has no room, because only then does it choose victims that give back what they take (I3 of package backpressure).
 	lastResort bool
 }

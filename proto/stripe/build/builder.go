@@ -4,11 +4,11 @@ import (
 	"sync"
 
 	"strake/internal/blocksum"
+	"strake/internal/bufpool"
+	"strake/internal/cpuyield"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/spare"
-	"strake/internal/yield"
 	"strake/proto/stripe"
 )
 
@@ -20,13 +20,13 @@ var zeros [64 << 10]byte
 
 // Builder makes units. Safe for concurrent use.
 type Builder struct {
-	Yield *yield.Yielder // is told after each column; may be set before the first Build
+	Yield *cpuyield.Yielder // is told after each column; may be set before the first Build
 
 	coders   *erasure.Set
 	zeroCRC  uint32
 	zeroHash uint32
 	units    sync.Pool // *Units
-	parity   spare.Bytes
+	parity   bufpool.Bytes
 }
 
 // New makes a builder.

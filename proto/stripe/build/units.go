@@ -4,10 +4,10 @@ import (
 	"bytes"
 
 	"strake/internal/blocksum"
+	"strake/internal/bufpool"
 	"strake/internal/erasure"
 	"strake/internal/layout"
 	"strake/internal/planted"
-	"strake/internal/spare"
 	"strake/proto/stripe"
 )
 
@@ -77,7 +77,7 @@ func (u *Units) addParity(h *stripe.Header) {
 	if unit == 0 {
 		return
 	}
-	u.parity = u.builder.parity.Get(unit*int(h.Geometry.M), spare.Make)
+	u.parity = u.builder.parity.Get(unit*int(h.Geometry.M), bufpool.Make)
 	for m := range int(h.Geometry.M) {
 		s := int(h.Geometry.K) + m
 		u.pieces[s] = append(u.pieces[s][:0], u.parity[m*unit:(m+1)*unit])

@@ -2,9 +2,9 @@ package datafile
 
 import (
 	"strake/chunkd/store/internal/device"
+	"strake/internal/bufpool"
 	"strake/internal/layout"
 	"strake/internal/poison"
-	"strake/internal/spare"
 	"strake/internal/vfs"
 )
 
@@ -17,14 +17,14 @@ import (
 type RunWriter struct {
 	file  *File
 	queue device.Queue
-	bufs  *spare.List[[]byte]
+	bufs  *bufpool.List[[]byte]
 	buf   []byte // the pending runs, concatenated; nil if there are none
 	room  int    // bytes that still fit in the next dispatch slot
 	runs  []vfs.Extent
 }
 
 // NewRunWriter returns a writer for file that waits for queue and takes its buffers from bufs.
-func NewRunWriter(file *File, queue device.Queue, bufs *spare.List[[]byte]) RunWriter {
+func NewRunWriter(file *File, queue device.Queue, bufs *bufpool.List[[]byte]) RunWriter {
 	return RunWriter{file: file, queue: queue, bufs: bufs}
 }
 

@@ -17,11 +17,11 @@ import (
 	"strake/client/dataset"
 	"strake/client/dataset/mount"
 	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/takeover"
+	"strake/ctl/internal/remount"
 	"strake/internal/errs"
 	filesmount "strake/internal/files/mount"
-	"strake/internal/hidden"
 	"strake/internal/iotimeout"
+	"strake/internal/privatefield"
 )
 
 const mountHelp = `Mount a file system (NAME) for reading and writing, or read-only its snapshot, a dataset, or one
@@ -46,7 +46,7 @@ type mountOptions struct {
 	readOnly, salvage              bool
 
 	user    mountUser
-	process *takeover.Process // nil if no other process can take the mount over
+	process *remount.Process // nil if no other process can take the mount over
 }
 
 // mounted is the result of strake mount.
@@ -179,14 +179,14 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serve
 		case err == nil: // the process ends with the mount, which closes the connections
 			if d, cell := a.aroundAgent(ctx, shared, o.name); d != nil {
 				defer a.Release(session, cell.Close)
-				return f(d, *hidden.In(shared), shared, true)
+				return f(d, *privatefield.In(shared), shared, true)
 			}
 			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
 			if err != nil {
 				return err
 			}
 			a.WarnOfAgentsRDMA()
-			return f(d, *hidden.In(shared), shared, false)
+			return f(d, *privatefield.In(shared), shared, false)
 		case !errors.Is(err, agent.ErrNoAgent):
 			return err
 		}
@@ -231,7 +231,7 @@ func (a *app) serve(ctx context.Context, d *dataset.Dataset, from source, o moun
 	ownerOnly := o.user.ids != nil && !o.allowOther
 	options := mount.Options{Name: source, Root: o.root, Timeout: o.timeout, ReadAhead: int64(o.readAhead),
 		AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log, Stalls: from}
-	*hidden.In(&options) = o.connection()
+	*privatefield.In(&options) = o.connection()
 	err := o.user.asRoot(func() (err error) {
 		m, err = mount.Start(d, o.dir, options)
 		return err

@@ -14,8 +14,8 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
-	"strake/internal/hidden"
 	"strake/internal/layout"
+	"strake/internal/privatefield"
 )
 
 // closeTimeout is how long a mount that gets a signal tries to commit its open files.
@@ -56,7 +56,7 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 			return err
 		}
 		options := filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)}
-		*hidden.In(&options) = o.connection()
+		*privatefield.In(&options) = o.connection()
 		if !o.direct && !a.Tracing() { // only its own client can be traced
 			options.NodeCache = &filesys.NodeCache{Addresses: a.Config.Cell}
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/takeover"
+	"strake/ctl/internal/remount"
 	"strake/internal/errs"
 	filesmount "strake/internal/files/mount"
 	"strake/internal/fusemount"
@@ -21,11 +21,11 @@ import (
 func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 	// With --salvage, another process might recover different files. With --trace, it would overwrite the trace.
 	if !o.salvage && !a.Tracing() {
-		options := takeover.Options{Logger: a.Logger(), Version: a.Program.Version, StandbyEnv: a.PassConfigOn()}
+		options := remount.Options{Logger: a.Logger(), Version: a.Program.Version, StandbyEnv: a.PassConfigOn()}
 		if cli.InBackground() {
 			options.Log = func() string { return logPath(o.connection()) }
 		}
-		o.process, err = takeover.Join(ctx, options)
+		o.process, err = remount.Join(ctx, options)
 	}
 	if err == nil {
 		err = o.user.become()
@@ -33,7 +33,7 @@ func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 	if err == nil {
 		err = a.mountWhenReachable(ctx, o)
 	}
-	if errors.Is(err, takeover.ErrDone) {
+	if errors.Is(err, remount.ErrDone) {
 		return nil
 	}
 	return err

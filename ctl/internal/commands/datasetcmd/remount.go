@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/takeover"
+	"strake/ctl/internal/remount"
 	"strake/internal/errs"
 )
 
@@ -26,7 +26,7 @@ as before. Root can restart any mount, and other users their own.`
 type remounted struct {
 	Name string `json:"name"`
 	Dir  string `json:"dir"`
-	takeover.Result
+	remount.Result
 	Error string `json:"error,omitempty"`
 }
 
@@ -43,7 +43,7 @@ func (a *app) remountCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.remount(cmd.Context(), mounts, outdated)
+			return a.restartMounts(cmd.Context(), mounts, outdated)
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "restart all mounts on this machine, or without root your own")
@@ -53,13 +53,13 @@ func (a *app) remountCommand() *cobra.Command {
 
 // selectMounts returns the mounts on some directories, or without any all that the user may restart. It returns each once, even if it
 // is on several directories.
-func selectMounts(dirs []string) (selected []takeover.Mount, _ error) {
-	mounts, err := takeover.Mounts()
+func selectMounts(dirs []string) (selected []remount.Mount, _ error) {
+	mounts, err := remount.Mounts()
 	if err != nil {
 		return nil, err
 	}
-	add := func(m takeover.Mount) {
-		if !slices.ContainsFunc(selected, func(other takeover.Mount) bool { return other.Device == m.Device }) {
+	add := func(m remount.Mount) {
+		if !slices.ContainsFunc(selected, func(other remount.Mount) bool { return other.Device == m.Device }) {
 			selected = append(selected, m)
 		}
 	}
@@ -69,7 +69,7 @@ func selectMounts(dirs []string) (selected []takeover.Mount, _ error) {
 		}
 	}
 	for _, dir := range dirs {
-		m, found := takeover.At(mounts, mountPointOf(dir))
+		m, found := remount.At(mounts, mountPointOf(dir))
 		if !found {
 			return nil, errs.New(errs.NotFound, "remount "+dir, "no dataset or file system is mounted there, so no mount was restarted").WithHint("`findmnt -t fuse.strake` lists the mounts")
 		}
@@ -90,8 +90,8 @@ func mountPointOf(dir string) string {
 	return dir
 }
 
-// remount restarts one mount after the other, also after one has failed.
-func (a *app) remount(ctx context.Context, mounts []takeover.Mount, outdated bool) error {
+// restartMounts restarts one mount after the other, also after one has failed.
+func (a *app) restartMounts(ctx context.Context, mounts []remount.Mount, outdated bool) error {
 	program, err := os.Executable()
 	if err != nil {
 		return errs.As(err, errs.Unavailable, "find the strake program")
@@ -99,7 +99,7 @@ func (a *app) remount(ctx context.Context, mounts []takeover.Mount, outdated boo
 	results := []remounted{}
 	for _, m := range mounts {
 		r := remounted{Name: m.Name, Dir: m.Dir}
-		r.Result, err = takeover.Restart(ctx, m, takeover.Request{Program: program, IfOutdated: outdated})
+		r.Result, err = remount.Restart(ctx, m, remount.Request{Program: program, IfOutdated: outdated})
 		if ctx.Err() != nil {
 			return err
 		}

@@ -1,0 +1,242 @@
+package remount
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+	"strake/internal/fusemount"
+)
+
+// roleVariable holds the orders of a process that a mount has started.
+const roleVariable = "_STRAKE_MOUNT_ROLE"
+
+type role string
+
+const (
+	first     role = ""
+	trial     role = "trial"
+	successor role = "successor"
+	standby   role = "standby"
+)
+
+// orders tell a process what to do. They are a format: later releases must read what this one has written.
+type orders struct {
+	Role role `json:"role"`
+	// Content identifies what is mounted, and Device the mount itself.
+	Content string `json:"content"`
+	Device  string `json:"device"`
+	// WorkDir is where the command was started, for the relative paths in its arguments and its environment.
+	WorkDir string `json:"work_dir"`
+	// Peer is the process ID of a standby's mount, or that of a successor's standby.
+	Peer int `json:"peer,omitempty"`
+
+	// The rest are descriptors.
+	Connection []int `json:"connection,omitempty"`
+	// Lifeline is a pipe that ends when the mount's process does. A standby has the end for reading, and a successor the other.
+	Lifeline int `json:"lifeline,omitempty"`
+	// Requester is the socket of the command that waits for a successor.
+	Requester int `json:"requester,omitempty"`
+}
+
+// ErrDone says that the process has done its part without serving the mount, and should exit.
+var ErrDone = errors.New("the process is no longer needed")
+
+// Options configure Join.
+type Options struct {
+	Logger  *slog.Logger
+	Version string
+	// Log returns the file to which a mount in the background logs. Only such a mount has a standby, and for any other it is nil.
+	Log func() string
+	// StandbyEnv has further variables for a standby.
+	StandbyEnv []string
+}
+
+// Process is this process's part in a mount.
+type Process struct {
+	// Connection is for the mount. It is nil in a trial.
+	Connection *fusemount.Connection
+
+	options Options
+	orders  orders
+	// serving is closed when the process serves the mount.
+	serving chan struct{}
+	// tasks keep the standby and answer commands, until cancel ends tasksCtx.
+	tasks    sync.WaitGroup
+	tasksCtx context.Context
+	cancel   context.CancelFunc
+
+	// replacing is held while the standby or the process itself is being replaced, and guards the field below.
+	replacing sync.Mutex
+	standby   *child // nil while there is none
+}
+
+// Join finds the role of the process. In a standby, it returns when the mount's process has crashed, or with ErrDone when ctx ends.
+func Join(ctx context.Context, o Options) (*Process, error) {
+	p := &Process{options: o, serving: make(chan struct{})}
+	if text := os.Getenv(roleVariable); text != "" {
+		if err := errors.Join(os.Unsetenv(roleVariable), json.Unmarshal([]byte(text), &p.orders)); err != nil {
+			return nil, errs.As(err, errs.Version, "read %s", roleVariable)
+		}
+	}
+	for _, fd := range append([]int{p.orders.Lifeline, p.orders.Requester}, p.orders.Connection...) {
+		if fd > unix.Stderr {
+			unix.CloseOnExec(fd)
+		}
+	}
+	var err error
+	switch p.orders.Role {
+	case first:
+		p.orders.WorkDir, _ = os.Getwd() // Without one, only absolute paths can have worked.
+		p.Connection, err = fusemount.NewConnection()
+	case successor:
+		p.Connection, err = fusemount.Inherit(p.orders.Connection)
+	case standby:
+		err = p.standBy(ctx)
+	}
+	return p, err
+}
+
+// First reports whether the process makes the mount. Any other finds it there, and no user waits for its output.
+func (p *Process) First() bool { return p.orders.Role == first }
+
+// TakesOver reports whether programs are waiting for this process to serve them.
+func (p *Process) TakesOver() bool { return p.orders.Role == successor || p.orders.Role == standby }
+
+// Verify takes an ID of what the process has opened, before it serves that. The kernel keeps the names and pages that it has, so a
+// mount can never show anything else. A trial that passes gets ErrDone.
+func (p *Process) Verify(content string) error {
+	switch {
+	case p.First():
+		p.orders.Content = content
+	case content != p.orders.Content:
+		return errs.New(errs.Conflict, "", "the name now stands for something else than what is mounted").WithHint("unmount it, and mount it again")
+	case p.orders.Role == trial:
+		return ErrDone
+	}
+	return nil
+}
+
+// Content returns what the mount's first process has given to Verify.
+func (p *Process) Content() string { return p.orders.Content }
+
+// KeepWaiting protects a mount from the moment at which the process has taken it over, because the cell may be down. Keep continues
+// that. The caller must call stop in any case.
+func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
+	tasksCtx, cancel := context.WithCancel(ctx)
+	p.tasksCtx, p.cancel = tasksCtx, cancel
+	if p.orders.Role == successor { // It still has its former standby, which goes on if this program fails.
+		p.tasks.Go(func() { p.confirm(tasksCtx) })
+	} else {
+		p.protect()
+	}
+	p.answerCommands()
+	return func() {
+		p.stop()
+		if p.orders.Role == successor && !p.Serves() && ctx.Err() != nil {
+			p.dismissFormerStandby()
+		}
+	}
+}
+
+// Keep protects a mount that works, until stop is called.
+func (p *Process) Keep(ctx context.Context) (stop func()) {
+	switch p.orders.Role {
+	case first:
+		p.tasksCtx, p.cancel = context.WithCancel(ctx)
+		p.orders.Device = deviceOf(p.Connection.Dir())
+		p.protect()
+		p.answerCommands()
+	case successor:
+		p.dismissFormerStandby()
+		p.protect()
+	}
+	if p.TakesOver() && p.options.Log != nil {
+		_ = os.Chdir("/") // The working directory must not keep a file system busy.
+	}
+	close(p.serving)
+	return p.stop
+}
+
+// Serves reports whether Keep has been called.
+func (p *Process) Serves() bool {
+	select {
+	case <-p.serving:
+		return true
+	default:
+		return false
+	}
+}
+
+// protect keeps a standby running, if the mount is in the background.
+func (p *Process) protect() {
+	if p.options.Log != nil {
+		running := p.replaceStandby()
+		p.tasks.Go(func() { p.keepStandby(p.tasksCtx, running) })
+	}
+}
+
+func (p *Process) answerCommands() {
+	listener := p.listen()
+	p.tasks.Go(func() { p.serveRequests(p.tasksCtx, listener) })
+}
+
+func (p *Process) stop() {
+	p.cancel()
+	p.tasks.Wait()
+}
+
+// ordersFor returns the orders for another process, without its descriptors.
+func (p *Process) ordersFor(r role) orders {
+	return orders{Role: r, Content: p.orders.Content, Device: p.orders.Device, WorkDir: p.orders.WorkDir}
+}
+
+// environment returns that of a process with some orders. A process looks into some directories when
+// it starts: the program for credentials, and one of its libraries for Go's sources. Those that lie on
+// the mount are replaced, because the first process has not seen the mount's files there either.
+func (p *Process) environment(o orders) []string {
+	const nowhere = "/proc/nonexistent" // Not even root can create it.
+	env := os.Environ()
+	config, _ := os.UserConfigDir() // Without one, no process looks there.
+	for name, dir := range map[string]string{"HOME": os.Getenv("HOME"), "XDG_CONFIG_HOME": config, "GOPATH": os.Getenv("GOPATH")} {
+		if p.isOnMount(dir) {
+			env = slices.DeleteFunc(env, func(entry string) bool { return strings.HasPrefix(entry, name+"=") })
+			env = append(env, name+"="+nowhere)
+		}
+	}
+	text, _ := json.Marshal(o) // Its types cannot fail.
+	return append(env, roleVariable+"="+string(text))
+}
+
+// isOnMount reports whether the use of a path needs the mount.
+func (p *Process) isOnMount(path string) bool { return fusemount.PassesThrough(path, p.orders.Device) }
+
+// workDir returns the directory in which another process should start. It must not be in the mount, which no process may be serving.
+func (p *Process) workDir() string {
+	dir := p.orders.WorkDir
+	if dir == "" || p.isOnMount(dir) {
+		return "/"
+	}
+	if _, err := os.Stat(dir); err != nil {
+		return "/"
+	}
+	return dir
+}
+
+// ownProgram reaches the running program even if an upgrade has removed its file.
+const ownProgram = "/proc/self/exe"
+
+// isRunning reports whether a path leads to the file of the running program.
+func isRunning(path string) bool {
+	named, namedErr := os.Stat(path)
+	running, runningErr := os.Stat(ownProgram)
+	return namedErr == nil && runningErr == nil && os.SameFile(named, running)
+}

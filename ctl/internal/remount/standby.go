@@ -1,0 +1,183 @@
+package remount
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/fusemount"
+	"strake/internal/task"
+)
+
+const (
+	// A process that was killed keeps its descriptors while one of its threads waits for the mount's own reply. So a standby also
+	// looks at its state, and takes over once that has been ending for endingLooks looks in a row. An exec seems so only briefly.
+	lookInterval = 250 * time.Millisecond
+	endingLooks  = 4
+	// A mount ends for good at its maxCrashes-th crash within crashWindow.
+	maxCrashes  = 5
+	crashWindow = time.Minute
+	crashesKey  = "crashes"
+)
+
+// standbyDelay is how long a mount waits before it replaces a standby that has ended. One that cannot start must not fill the log.
+var standbyDelay = task.Backoff{First: time.Second, Max: time.Minute}
+
+// child is a standby, as its mount sees it.
+type child struct {
+	process  *os.Process
+	lifeline *os.File
+	ended    chan struct{}
+}
+
+// replaceStandby starts a standby, and returns a channel that is closed when that has ended.
+func (p *Process) replaceStandby() <-chan struct{} {
+	p.replacing.Lock()
+	defer p.replacing.Unlock()
+	p.dismissStandby()
+	c, err := p.startStandby()
+	if err != nil {
+		p.options.Logger.Warn("the mount has no standby, so it would not outlive a crash", "err", err)
+		ended := make(chan struct{})
+		close(ended)
+		return ended
+	}
+	p.standby = c
+	return c.ended
+}
+
+func (p *Process) startStandby() (*child, error) {
+	theirs, ours, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer theirs.Close()
+	cmd := &exec.Cmd{Path: p.installedProgram(), Args: os.Args, Dir: p.workDir(), ExtraFiles: append([]*os.File{theirs}, p.Connection.Files()...)}
+	if log, err := os.OpenFile(p.options.Log(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err == nil {
+		defer log.Close()
+		cmd.Stdout, cmd.Stderr = log, log
+	}
+	const firstExtraFile = 3
+	o := p.ordersFor(standby)
+	o.Peer, o.Lifeline = os.Getpid(), firstExtraFile
+	for i := range p.Connection.Files() {
+		o.Connection = append(o.Connection, o.Lifeline+1+i)
+	}
+	cmd.Env = append(p.environment(o), p.options.StandbyEnv...)
+	if err := fusemount.AsOriginalUser(cmd.Start); err != nil {
+		return nil, errors.Join(err, ours.Close())
+	}
+	c := &child{process: cmd.Process, lifeline: ours, ended: make(chan struct{})}
+	go func() {
+		defer close(c.ended)
+		_ = cmd.Wait() // However it has ended, it is replaced.
+	}()
+	return c, nil
+}
+
+// installedProgram returns the path of the running program, so that its name shows in lists of processes. If another program has
+// taken that path, it returns ownProgram: the other may be of an earlier release. It also does so if the
+// mount has covered that path.
+func (p *Process) installedProgram() string {
+	path, err := os.Executable()
+	if err != nil || p.isOnMount(path) || !isRunning(path) {
+		return ownProgram
+	}
+	return path
+}
+
+// keepStandby replaces each standby that ends, and dismisses the last one when ctx does.
+func (p *Process) keepStandby(ctx context.Context, ended <-chan struct{}) {
+	for try := 1; task.Real.Wait(ctx, ended) == nil && task.Real.Sleep(ctx, standbyDelay.Delay(try)) == nil; try++ {
+		ended = p.replaceStandby()
+	}
+	p.replacing.Lock()
+	defer p.replacing.Unlock()
+	p.dismissStandby()
+}
+
+// dismissStandby ends the standby before it can see its lifeline end. The caller holds replacing.
+func (p *Process) dismissStandby() {
+	if p.standby == nil {
+		return
+	}
+	_ = fusemount.AsOriginalUser(p.standby.process.Kill) // It may have ended already.
+	<-p.standby.ended
+	_ = p.standby.lifeline.Close() // Nothing was written.
+	p.standby = nil
+}
+
+// dismissFormerStandby is dismissStandby for the child that the process had before its exec.
+func (p *Process) dismissFormerStandby() {
+	if p.orders.Peer == 0 {
+		return
+	}
+	if former, err := os.FindProcess(p.orders.Peer); err == nil {
+		_ = fusemount.AsOriginalUser(former.Kill) // It may have ended already.
+		_, _ = former.Wait()
+	}
+	_ = syscall.Close(p.orders.Lifeline) // Nothing was written.
+}
+
+// standBy waits for the mount's process to crash, and inherits its connection.
+func (p *Process) standBy(ctx context.Context) (err error) {
+	_ = os.Chdir("/") // The working directory must not keep a file system busy.
+	awaitEnd(ctx, p.orders.Peer, os.NewFile(uintptr(p.orders.Lifeline), "lifeline"))
+	if ctx.Err() != nil {
+		return ErrDone
+	}
+	p.Connection, err = fusemount.Inherit(p.orders.Connection)
+	if err != nil {
+		return err
+	}
+	if err := p.countCrash(); err != nil {
+		return err
+	}
+	p.options.Logger.Warn("the mount's process has ended, and its standby takes over", "dir", p.Connection.Dir(), "ended", p.orders.Peer, "pid", os.Getpid())
+	return os.Chdir(p.workDir())
+}
+
+// awaitEnd returns when a process can no longer run, or ctx has ended.
+func awaitEnd(ctx context.Context, pid int, lifeline *os.File) {
+	gone := make(chan struct{})
+	go func() {
+		defer close(gone)
+		defer lifeline.Close()
+		_, _ = lifeline.Read(make([]byte, 1)) // Nothing is ever written.
+	}()
+	looks := time.NewTicker(lookInterval)
+	defer looks.Stop()
+	for ending := 0; ending < endingLooks; {
+		select {
+		case <-gone:
+			return
+		case <-ctx.Done():
+			return
+		case <-looks.C:
+		}
+		ending++
+		if !fusemount.Ending(uint32(pid)) {
+			ending = 0
+		}
+	}
+}
+
+// countCrash fails if the mount keeps crashing. Its programs then get an error instead of waiting.
+func (p *Process) countCrash() error {
+	var crashes []time.Time
+	if _, err := p.Connection.Ledger.GetJSON(crashesKey, &crashes); err != nil {
+		return err
+	}
+	crashes = slices.DeleteFunc(crashes, func(at time.Time) bool { return time.Since(at) > crashWindow })
+	crashes = append(crashes, time.Now())
+	if len(crashes) >= maxCrashes {
+		return errs.New(errs.Unavailable, "take over "+p.Connection.Dir(), "its process has ended %d times within a minute", len(crashes)).
+			WithHint("the log shows why; unmount it, and mount it again")
+	}
+	return p.Connection.Ledger.PutJSON(crashesKey, crashes)
+}

@@ -1,0 +1,168 @@
+package archivejobs
+
+import (
+	"slices"
+
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/standby"
+	"strake/meta/state"
+	"strake/meta/state/table"
+)
+
+// parked has the own policies of volumes whose name has another policy, by familyKey. That happens to a removed volume
+// whose name is used again, and to a volume that gets the name of a run. The policy returns when the volume has the name to itself.
+const parked table.Table[policy] = "parked-policies"
+
+// isNone reports whether p stands for the absence of a policy.
+func (p policy) isNone() bool { return p.Volume == "" }
+
+// isFor reports whether a policy that has a volume's name is that volume's.
+func (p policy) isFor(v *state.Volume) bool {
+	return !p.isNone() && !p.isPattern() && (p.Family == 0 || p.Family == v.FamilyID())
+}
+
+// storedFor returns the policy that the table has for a volume, or none.
+func storedFor(view *state.View, v *state.Volume) policy {
+	if p, _ := policies.Get(view, policyKey(v.Tenant, v.Name)); p.isFor(v) {
+		return p
+	}
+	return policy{}
+}
+
+// wantedFor returns the policy that a volume should have: its own, or else a copy of a pattern, or else none.
+func wantedFor(view *state.View, patterns []policy, v *state.Volume) policy {
+	stored, _ := policies.Get(view, policyKey(v.Tenant, v.Name))
+	own, isParked := parked.Get(view, familyKey(v.FamilyID()))
+	switch {
+	case stored.isPattern(): // a run has the name
+		return policy{}
+	case standby.IsReplica(view, v):
+		return policy{}
+	case stored.isFor(v) && stored.From == "":
+		return stored
+	case isParked:
+		own.Volume = v.Name
+		return own
+	}
+	return copyFromPatterns(patterns, v).continuing(stored)
+}
+
+// governing returns the policy that a volume should have, and its history under that policy. The tables may lag behind both.
+func governing(view *state.View, patterns []policy, v *state.Volume) (policy, history) {
+	stored, wanted := storedFor(view, v), wantedFor(view, patterns, v)
+	if own, isParked := parked.Get(view, familyKey(v.FamilyID())); isParked && stored.isNone() {
+		stored = own
+	}
+	return wanted, historyOf(view, v, stored).takenOver(stored, wanted)
+}
+
+// KeepsEarlierArchives reports whether a policy leaves snapshots or archives that the retention of
+// release 0.3.0 would delete. It includes the copies of patterns that the next scan will change.
+func KeepsEarlierArchives(view *state.View) bool {
+	for key := range histories.All(view, "") {
+		if storedHistory(view, key).KeptUpTo != 0 {
+			return true
+		}
+	}
+	patterns := patternsOf(view)
+	for _, p := range policies.All(view, "") {
+		v, err := p.volume(view)
+		if err != nil || p.isCurrent(view, patterns) {
+			continue
+		}
+		if _, h := governing(view, patterns, &v); h.KeptUpTo != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// assign gives a volume a policy, or none, with its history. Every change of a volume's policy is made here.
+func assign(tx *consensus.Tx, v *state.Volume, p policy, h history) {
+	key, family := policyKey(v.Tenant, v.Name), familyKey(v.FamilyID())
+	histories.Put(tx, family, h)
+	other, taken := policies.Get(tx, key)
+	own := !p.isNone() && p.From == ""
+	switch {
+	case other.isPattern():
+		if own {
+			parked.Put(tx, family, p)
+		}
+		return
+	case p.isNone():
+		if other.isFor(v) || other.From != "" {
+			policies.Delete(tx, key)
+		}
+		return
+	case taken && !other.isFor(v) && other.From == "" && !other.isOrphan(tx.View):
+		parked.Put(tx, familyKey(other.Family), other)
+	}
+	policies.Put(tx, key, p)
+	if _, isParked := parked.Get(tx, family); isParked && own {
+		parked.Delete(tx, family)
+	}
+}
+
+// Rename makes a volume's policy follow it to a new name, and returns what the user should know.
+func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) {
+	patterns, renamed := patternsOf(tx.View), *v
+	renamed.Name = name
+	old, h := governing(tx.View, patterns, v)
+	next := old
+	next.Volume, next.Family = name, v.FamilyID()
+	if old.isNone() || old.From != "" {
+		next = copyFromPatterns(patterns, &renamed).continuing(old)
+	}
+	warnings = renameWarnings(tx.View, v, &renamed, old, next)
+	if _, recorded := histories.Get(tx, familyKey(v.FamilyID())); old.isNone() && !recorded {
+		return warnings // the next scan gives it a copy, if a pattern covers it
+	}
+	if storedFor(tx.View, v).isNone() && policies.Count(tx, "") >= maxPolicies {
+		next = policy{}
+	}
+	h = h.takenOver(old, next)
+	// Under a name that it had before, the volume has archives that no preview has covered since.
+	if slices.Contains(h.FormerNames, name) || len(h.FormerNames) == maxFormerNames {
+		h.KeptUpTo = max(h.KeptUpTo, h.Checked)
+	}
+	if !slices.Contains(h.FormerNames, v.Name) && len(h.FormerNames) < maxFormerNames {
+		h.FormerNames = append(h.FormerNames, v.Name)
+	}
+	if !storedFor(tx.View, v).isNone() {
+		policies.Delete(tx, policyKey(v.Tenant, v.Name))
+	}
+	assign(tx, &renamed, next, h)
+	return warnings
+}
+
+// renameWarnings says which of the two names is left without backups.
+func renameWarnings(view *state.View, v, renamed *state.Volume, old, next policy) (warnings []string) {
+	if old.From != "" && next.From != old.From {
+		warnings = append(warnings, "the policy "+old.From+" no longer covers it")
+	}
+	other, _ := policies.Get(view, policyKey(renamed.Tenant, renamed.Name))
+	switch {
+	case other.isPattern() && !next.isNone():
+		warnings = append(warnings, renamed.FullName()+" has no backups while the policy of a run has its name")
+	case next.archivesVolume() || next.Every > 0 && !old.archivesVolume():
+	case old.backsUp() || other.backsUp() || wasBackedUp(view, renamed):
+		warnings = append(warnings, renamed.FullName()+" now has no backups; give it a policy with `strake policy set`")
+	}
+	if old.backsUp() && old.From == "" && !copyFromPatterns(patternsOf(view), v).backsUp() {
+		warnings = append(warnings, "its policy has moved to the new name, so a volume that takes the name "+v.FullName()+" has no backups")
+	}
+	if next.URL != "" && next.Every > 0 {
+		warnings = append(warnings, "its next archive uploads all data under the new name; those under the old name stay until you remove them")
+	}
+	return warnings
+}
+
+// wasBackedUp reports whether a volume with a policy has had the name that another is about to get.
+func wasBackedUp(view *state.View, renamed *state.Volume) bool {
+	for _, p := range policies.All(view, policyKey(renamed.Tenant, "")) {
+		if p.backsUp() && slices.Contains(storedHistory(view, p.historyKey()).FormerNames, renamed.Name) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,68 @@
+package archivejobs
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+const (
+	// afterBackup starts the problem of a job that failed only in retention or eviction.
+	afterBackup = "its newest snapshot is archived, but: "
+	// inVerification starts the problem that a verification has found or had.
+	inVerification = "verification: "
+	// A backup is overdue after overduePeriods, and not before minOverdue.
+	overduePeriods = 3
+	minOverdue     = 10 * time.Minute
+)
+
+// Health reports the policies that make no backups, and describes those that have a lesser problem.
+func (c *Controller) Health(view *state.View, failing func(tenant, volume, cause string)) (warnings []string) {
+	for p := range listed(view) {
+		replaced := p.displaced(view)
+		age := c.rt.Now().Sub(time.Unix(int64(cmp.Or(p.ArchivedUnix, p.SetUnix)), 0))
+		switch problem := c.problemOf(p); {
+		case problem != "" && p.backsUp() && replaced == nil && !strings.HasPrefix(problem, afterBackup) && !strings.HasPrefix(problem, inVerification):
+			failing(p.Tenant, p.name(), problem)
+		case problem != "":
+			warnings = append(warnings, fmt.Sprintf("the policy of %s: %s", p.name(), problem))
+		case p.Every > 0 && p.URL != "" && !p.isPattern() && age/overduePeriods > p.Every && age > minOverdue:
+			warnings = append(warnings, fmt.Sprintf("the policy of %s has archived nothing from the last %s", p.name(), layout.DurationText(age)))
+		}
+		if warning := c.warningOf(p); warning != "" && p.From == "" {
+			warnings = append(warnings, fmt.Sprintf("the policy of %s: %s", p.name(), warning))
+		}
+	}
+	if n := c.lastScan().uncovered; n > 0 && len(patternsOf(view)) > 0 {
+		failing("", "*/*", fmt.Sprintf("%s that patterns cover get no backups, because a cell has at most %d policies", layout.CountText(n, "volume", "volumes"), maxPolicies))
+	}
+	return warnings
+}
+
+// announce adds an event when a job begins to fail, and when it works again. The caller holds mu.
+func (c *Controller) announce(key jobKey, j *job, err error) {
+	if errs.KindOf(err) == errs.Canceled || j.announced == (err != nil) {
+		return
+	}
+	j.announced = err != nil
+	switch {
+	case key.kind == stagingJob && err != nil:
+		c.leader.Journal.Add("staging-failed", fmt.Sprintf("snapshot %s: %s", key.key, oneLine(err)))
+	case key.kind == stagingJob:
+	case key.kind == listingJob || key.kind == stepJob:
+		c.announceStandbyJob(key, err)
+	case key.kind == storeJob:
+		c.announceStoreJob(key, err)
+	case err != nil:
+		c.leader.Journal.Add("policy-failed", fmt.Sprintf("the policy of %s: %s", key.key, oneLine(err)))
+	default:
+		c.leader.Journal.Add("policy-recovered", fmt.Sprintf("the policy of %s works again", key.key))
+	}
+}
+
+func oneLine(err error) string { return strings.ReplaceAll(problemText(err), "\n", "; ") }

@@ -1,0 +1,194 @@
+package archivejobs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/internal/layout"
+	"strake/internal/retention"
+	"strake/meta/internal/consensus"
+	"strake/meta/state"
+	"strake/meta/state/table"
+)
+
+const (
+	// maxOwnSnapshots keeps a history within one row. Older snapshots stop counting, and so stay.
+	maxOwnSnapshots = 6000
+	maxFormerNames  = 64
+)
+
+// histories are keyed by familyKey for volumes, and by patternKey for patterns. A volume's outlasts its policies.
+// The table needs no new version of the state, so that taking a snapshot does not end the chance to roll an upgrade back.
+// Only KeptUpTo ends it; see KeepsEarlierArchives.
+const histories table.Table[history] = "policy-histories"
+
+// history is what policies have done with a volume. That of a pattern has only the last three fields.
+type history struct {
+	// Snapshots are those that policies have taken and that still exist, oldest first.
+	Snapshots []layout.SnapshotID `cbor:"1,keyasint,omitempty"`
+	// Checked is the newest snapshot that is named like those of a policy. It was added to Snapshots, or found to be a user's.
+	Checked layout.SnapshotID `cbor:"2,keyasint,omitempty"`
+	// PeriodUnix is the start of the last period that got a snapshot. Removing that snapshot does not bring another,
+	// because a user could otherwise have as many taken as it needs to push the archives out.
+	PeriodUnix int64 `cbor:"3,keyasint,omitempty"`
+	// FormerNames are the volume's earlier names, under which archives may remain.
+	FormerNames []string `cbor:"4,keyasint,omitempty"`
+
+	// KeptUpTo is the newest snapshot that retention must leave, with all older ones and their archives.
+	KeptUpTo layout.SnapshotID `cbor:"5,keyasint,omitempty"`
+	// Restoration is that of the state in which the history was stored.
+	Restoration uint64 `cbor:"6,keyasint,omitempty"`
+	// NewlyPlain says that the policy has no key, and that its store has not been found free of encrypted archives since.
+	NewlyPlain bool `cbor:"7,keyasint,omitempty"`
+}
+
+const familyPrefix, patternPrefix = "volume/", "pattern/"
+
+func familyKey(family layout.VolumeID) string { return fmt.Sprint(familyPrefix, uint64(family)) }
+func patternKey(policyKey string) string      { return patternPrefix + policyKey }
+
+func (p policy) historyKey() string {
+	if p.isPattern() {
+		return patternKey(p.key())
+	}
+	return familyKey(p.Family)
+}
+
+// patternHistoryKey returns the key for the pattern that a policy is a copy of. No history has the key that it returns for other policies.
+func (p policy) patternHistoryKey() string {
+	if strings.Contains(p.From, "/") {
+		return patternKey(p.From)
+	}
+	return patternKey(policyKey("", p.From))
+}
+
+// storedHistory allows for a restore of the metadata, which may have brought back a retention that had been raised
+// or removed. Snapshots from before a restore have lower IDs than its Restoration.
+func storedHistory(view *state.View, key string) history {
+	h, exists := histories.Get(view, key)
+	if exists && h.Restoration != view.Restoration() {
+		h.KeptUpTo = layout.SnapshotID(view.Restoration())
+	}
+	h.Restoration = view.Restoration()
+	return h
+}
+
+// historyOf returns the history of a volume that has had a policy, or none, since the history was stored. Snapshots that
+// are newer than the history count if they are on that policy's schedule: a leader of an earlier release has taken
+// them, or one that failed before it could record them.
+func historyOf(view *state.View, v *state.Volume, had policy) history {
+	h := storedHistory(view, familyKey(v.FamilyID()))
+	recorded := h.Snapshots
+	h.Snapshots = nil
+	for f := range snapshotsOfFamily(view, v.FamilyID()) {
+		if _, own := slices.BinarySearch(recorded, f.ID); own {
+			h.Snapshots = append(h.Snapshots, f.ID)
+		}
+		if f.ID <= h.Checked || !layout.IsScheduledSnapshot(f.Name) {
+			continue
+		}
+		h.Checked = f.ID
+		start, ok := retention.OnSchedule(f.Name, time.Unix(int64(f.AtUnix), 0), had.Every)
+		if ok && f.Kind == state.PlainSnapshot && start.Unix() > h.PeriodUnix {
+			h.add(f.ID, start)
+		}
+	}
+	return h
+}
+
+// disownSnapshots records that no policy has taken a volume's snapshots, whatever their names are.
+func disownSnapshots(tx *consensus.Tx, family layout.VolumeID) {
+	h := storedHistory(tx.View, familyKey(family))
+	for f := range snapshotsOfFamily(tx.View, family) {
+		h.Checked = max(h.Checked, f.ID)
+	}
+	histories.Put(tx, familyKey(family), h)
+}
+
+// add records the snapshot of the period that begins at start.
+func (h *history) add(id layout.SnapshotID, start time.Time) {
+	if i, known := slices.BinarySearch(h.Snapshots, id); !known {
+		h.Snapshots = slices.Insert(h.Snapshots, i, id)
+	}
+	h.Snapshots, h.PeriodUnix = h.Snapshots[max(len(h.Snapshots)-maxOwnSnapshots, 0):], start.Unix()
+}
+
+// newest returns the last snapshot that a policy has taken and that still exists. It is zero if there is none.
+func (h history) newest(view *state.View) (f state.Frozen) {
+	if len(h.Snapshots) > 0 {
+		f, _ = view.SnapshotByID(h.Snapshots[len(h.Snapshots)-1])
+	}
+	return f
+}
+
+// isDue reports whether a policy has yet to take the snapshot of the current period.
+func (h history) isDue(p policy, now time.Time) bool {
+	return p.Every > 0 && (h.PeriodUnix < now.Truncate(p.Every).Unix() || h.PeriodUnix > now.Unix())
+}
+
+// shortensHistoryOf reports whether p has a shorter period than old, and too few snapshots or archives to reach as far back.
+func (p policy) shortensHistoryOf(old policy) bool {
+	if p.Every == 0 || p.Every >= old.Every {
+		return false
+	}
+	tooFew := func(now, before int) bool {
+		return float64(now)*p.Every.Seconds() < float64(before)*old.Every.Seconds()
+	}
+	now, before := p.rule(), old.rule()
+	return tooFew(now.Snapshots, before.Snapshots) ||
+		p.URL != "" && old.URL != "" && tooFew(max(now.Snapshots, now.Archives), max(before.Snapshots, before.Archives))
+}
+
+// takenOver returns the history of a volume whose policy changes without an administrator having seen the effect (I2).
+func (h history) takenOver(old, next policy) history {
+	if !next.rule().KeepsSnapshotsOf(old.rule()) || !next.rule().KeepsArchivesOf(old.rule()) || next.shortensHistoryOf(old) {
+		h.KeptUpTo = max(h.KeptUpTo, h.Checked)
+	}
+	h.NewlyPlain = next.KeyFile == "" && (h.NewlyPlain || old.KeyFile != "")
+	return h
+}
+
+// historyOf returns the history that a volume has under the policy that is being set.
+func (s *setting) historyOf(view *state.View, v *state.Volume) history {
+	old, h := governing(view, s.before, v)
+	if _, recorded := histories.Get(view, familyKey(v.FamilyID())); !recorded && old.Every == 0 {
+		h = historyOf(view, v, s.policy) // an earlier release has removed the policy that took its snapshots
+	}
+	if old.Every == 0 && len(h.Snapshots) == 0 && h.PeriodUnix != 0 {
+		h.KeptUpTo = max(h.KeptUpTo, h.Checked) // a preview that cannot list the store sees no sign of the earlier archives
+	}
+	if s.Every > 0 && int64(h.newest(view).AtUnix) < h.PeriodUnix {
+		h.PeriodUnix = 0 // the last snapshot was removed, and a new policy should not wait a period for its first
+	}
+	seen := s.seen(view, old, h)
+	if s.isPattern() {
+		seen.NewlyPlain = h.takenOver(old, s.policy).NewlyPlain // the pattern's own history speaks for its copies
+	}
+	return seen
+}
+
+// historyOfPattern is historyOf for the pattern itself.
+func (s *setting) historyOfPattern(view *state.View) history {
+	old, _ := policies.Get(view, s.key())
+	h := s.seen(view, old, storedHistory(view, patternKey(s.key())))
+	if !s.Checkpoints {
+		h.KeptUpTo = 0 // its volumes have their own
+	}
+	return h
+}
+
+// seen is takenOver for a change whose effect an administrator could see. What was kept before stays kept unless the call
+// adopts it, so that setting the same policy again never deletes anything.
+func (s *setting) seen(view *state.View, old policy, h history) history {
+	if s.adopt {
+		h.KeptUpTo = 0
+	} else if s.shortensHistoryOf(old) { // a preview shows only what the first job deletes
+		h.KeptUpTo = max(h.KeptUpTo, h.Checked)
+	}
+	wasPlain := old.isPlain() && !old.Unencrypted && old.storeID() == s.storeID() &&
+		!h.NewlyPlain && !storedHistory(view, old.patternHistoryKey()).NewlyPlain
+	h.NewlyPlain = s.isPlain() && !wasPlain
+	return h
+}

@@ -1,0 +1,68 @@
+package archivejobs
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"strake/internal/errs"
+	"strake/meta/internal/standby"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// inspectTimeout is shorter than the time that a client gives one attempt of a call.
+const inspectTimeout = 8 * time.Second
+
+// GetPolicyStore implements pb.ArchivesServer.
+func (c *Controller) GetPolicyStore(ctx context.Context, r *pb.SetPolicyRequest) (*pb.RunArchiveJobReply, error) {
+	set := &setting{policy: c.policyIn(r.GetPolicy()), adopt: r.GetPolicy().GetAdopt()}
+	if err := set.check(); err != nil {
+		return nil, err
+	}
+	view, err := c.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := standby.CheckStore(view, set.URL, set.Endpoint); err != nil {
+		return nil, err
+	}
+	set.before = patternsOf(view)
+	var h history
+	if set.isPattern() {
+		h = set.historyOfPattern(view)
+	} else if v, err := view.Resolve(set.ref()); err == nil {
+		h = set.historyOf(view, &v)
+	} else {
+		return nil, err
+	}
+	reply, inspected := &pb.RunArchiveJobReply{}, c.withHistory(view, set.policy, h)
+	if set.URL != "" {
+		reply, err = c.inspect(ctx, view, inspected)
+	}
+	if errors.Is(err, errs.Version) { // the chunk server is of an earlier release, and only counts
+		older := c.policyOut(set.policy)
+		older.Warning, older.Unencrypted = "", false
+		reply, err = c.inspect(ctx, view, older)
+	}
+	if err != nil {
+		reply = &pb.RunArchiveJobReply{Failure: &pb.ErrorDetail{Kind: uint32(errs.KindOf(err)), Message: err.Error(), Hint: errs.HintOf(err)}}
+	}
+	reply.Inspected = inspected
+	return reply, nil
+}
+
+func (c *Controller) inspect(ctx context.Context, view *state.View, p *pb.Policy) (*pb.RunArchiveJobReply, error) {
+	ctx, cancel := c.rt.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	for _, s := range view.Servers() {
+		if s.Up && c.leader.Alive.Up(s.ID) {
+			reply, err := c.call(ctx, s.ID, &pb.RunArchiveJobRequest{Inspect: p})
+			if err != nil && ctx.Err() != nil {
+				err = errs.New(errs.Deadline, "", "chunk server %d has not listed it within %v", s.ID, inspectTimeout)
+			}
+			return reply, err
+		}
+	}
+	return nil, errs.New(errs.Unavailable, "", "no chunk server is up")
+}
