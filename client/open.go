@@ -7,7 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 	"strake/proto/pb"
 )
 

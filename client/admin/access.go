@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 )
 
 // Access is a certificate, or an unused token for one.

@@ -9,7 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/witnesspb"
+	"strake/internal/pb/witnesspb"
 	"strake/proto/pb"
 )
 

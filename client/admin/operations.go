@@ -6,7 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 	"strake/proto/pb"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strake/client/archive"
 	"strake/e2e/inprocess"
 	"strake/internal/leaderlink"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 )
 
 // maxFallbacks is how many archives a standby tries if the newest ones are damaged.

@@ -17,8 +17,8 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
+	"strake/internal/pb/standbypb"
 	"strake/internal/skiptest"
-	"strake/internal/standbypb"
 )
 
 func TestAStandbyFollowsAVolumeThroughAllThatItsSourceDoes(t *testing.T) {

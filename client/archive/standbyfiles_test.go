@@ -24,7 +24,7 @@ import (
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 	"strake/internal/task"
 )
 

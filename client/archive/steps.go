@@ -22,7 +22,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/files/node"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 	"strake/internal/task"
 )
 

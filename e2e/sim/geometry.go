@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 )
 
 // changeGeometries gives volumes other geometries until the cell is healed, often before their last change has

@@ -35,7 +35,7 @@ var mayImport = map[string][]string{
 	"proto/tlsconn":      {"internal/network"},
 	"proto/token":        {"internal/errs", "internal/identity", "internal/layout", "proto/frame", "proto/pb"},
 	"proto/frame":        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe"},
-	"proto/pb":           {"internal/errs", "internal/objectivepb"},
+	"proto/pb":           {"internal/errs", "internal/pb/objectivepb"},
 	"proto/agent":        {"internal/errs"},
 	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "internal/notice", "internal/rpcpolicy", "internal/task", "proto/pb"},
 	"proto/trust":        {"internal/errs", "internal/identity/", "internal/network", "proto/pb", "proto/rpc"},
@@ -92,7 +92,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			allowed = append(allowed, "proto/") // the transport's conformance suite runs over it
 		}
 		if f.test && f.dir == "proto/rpc" {
-			allowed = append(allowed, "internal/files/filespb", "internal/opspb", "internal/standbypb", "internal/witnesspb") // it checks the policy of every service
+			allowed = append(allowed, "internal/files/filespb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb") // it checks the policy of every service
 		}
 		if f.test && f.dir == "client/archive" {
 			allowed = append(allowed, "chunkd") // the interface through which chunk servers run its jobs

@@ -8,7 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/archivejobs"
 	"strake/meta/internal/consensus"

@@ -4,9 +4,9 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/files/filespb"
-	"strake/internal/opspb"
-	"strake/internal/standbypb"
-	"strake/internal/witnesspb"
+	"strake/internal/pb/opspb"
+	"strake/internal/pb/standbypb"
+	"strake/internal/pb/witnesspb"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tokens"

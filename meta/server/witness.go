@@ -6,7 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/witnesspb"
+	"strake/internal/pb/witnesspb"
 	"strake/meta/internal/wire"
 )
 

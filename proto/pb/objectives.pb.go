@@ -12,7 +12,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
-	objectivepb "strake/internal/objectivepb"
+	objectivepb "strake/internal/pb/objectivepb"
 	sync "sync"
 	unsafe "unsafe"
 )

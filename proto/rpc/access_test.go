@@ -18,10 +18,10 @@ import (
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
+	"strake/internal/pb/standbypb"
+	"strake/internal/pb/witnesspb"
 	"strake/internal/rpcpolicy"
-	"strake/internal/standbypb"
-	"strake/internal/witnesspb"
 	"strake/proto/pb"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"strake/internal/layout"
-	"strake/internal/objectivepb"
+	"strake/internal/pb/objectivepb"
 	"strake/internal/qos"
 	"strake/proto/pb"
 )

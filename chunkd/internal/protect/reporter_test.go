@@ -13,7 +13,7 @@ import (
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/internal/layout"
-	"strake/internal/objectivepb"
+	"strake/internal/pb/objectivepb"
 	"strake/internal/qos"
 	"strake/proto/pb"
 )

@@ -11,8 +11,8 @@ import (
 	"strake/ctl/internal/console/watch"
 	"strake/ctl/internal/standbys"
 	"strake/internal/layout"
+	"strake/internal/pb/standbypb"
 	"strake/internal/retention"
-	"strake/internal/standbypb"
 )
 
 // quota is the use of something that may have a limit.

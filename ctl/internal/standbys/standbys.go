@@ -9,7 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 )
 
 // Standby is a pattern that a cell follows in a store.

@@ -45,6 +45,6 @@ func (d difference) thawed() error {
 		return nil
 	}
 	return fmt.Errorf("frozen packages have new names:\n%s"+
-		"Move them under an internal directory; new services and messages go into a package for their subject, like internal/standbypb.\n"+
+		"Move them under an internal directory; new services and messages go into a package for their subject, like internal/pb/standbypb.\n"+
 		"If a name cannot be anywhere else, like a new metadata command, add its lines to api/frozen.txt by hand", &list)
 }

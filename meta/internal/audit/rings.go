@@ -11,9 +11,9 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/logfilter"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
+	"strake/internal/pb/witnesspb"
 	"strake/internal/rpcpolicy"
-	"strake/internal/witnesspb"
 	"strake/meta/state"
 	"strake/proto/pb"
 )

@@ -12,7 +12,7 @@ import (
 
 	"strake/internal/identity"
 	"strake/internal/layout"
-	"strake/internal/witnesspb"
+	"strake/internal/pb/witnesspb"
 	"strake/meta/state"
 	"strake/proto/pb"
 )

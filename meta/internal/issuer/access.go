@@ -13,7 +13,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/tenancy"
 	"strake/meta/state"

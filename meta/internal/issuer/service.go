@@ -15,7 +15,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/tenancy"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/objectivepb"
+	"strake/internal/pb/objectivepb"
 	"strake/internal/qos"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/journal"

@@ -9,7 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 	"strake/meta/state"
 	"strake/meta/state/table"
 )

@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"

@@ -8,7 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/leader"
 	"strake/meta/internal/tenancy"

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/internal/errs"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 	"strake/internal/rpcpolicy"
 	"strake/proto/pb"
 )

@@ -8,7 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 	"strake/meta/state"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
 	"strake/internal/layout"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 	"strake/meta/internal/consensus/consensustest"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/journal"

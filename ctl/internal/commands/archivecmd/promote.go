@@ -14,7 +14,7 @@ import (
 	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 )
 
 // promotionTimeout is how long the command waits. The cell goes on by itself after that.

@@ -17,7 +17,7 @@ import (
 	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 	"strake/internal/task"
 )
 

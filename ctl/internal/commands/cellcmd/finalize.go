@@ -12,7 +12,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/leaderlink"
-	"strake/internal/opspb"
+	"strake/internal/pb/opspb"
 )
 
 func (a *app) cellFinalize() *cobra.Command {

@@ -3,7 +3,7 @@ package volumecmd
 import (
 	"strake/client"
 	"strake/ctl/internal/standbys"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 )
 
 // listedVolume is a row of volume ls.

@@ -7,7 +7,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/standbys"
-	"strake/internal/standbypb"
+	"strake/internal/pb/standbypb"
 )
 
 // TestWhatWasNeverCountedIsNotToldAsNothing: before a volume's first map root nobody

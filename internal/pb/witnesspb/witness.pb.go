@@ -242,7 +242,7 @@ const file_witness_proto_rawDesc = "" +
 	"\aWitness\x12M\n" +
 	"\x0eOpenForWriting\x12\x1d.strake.witness.v1.OpenReport\x1a\x1c.strake.witness.v1.Witnessed\x12M\n" +
 	"\x0eOpenForReading\x12\x1d.strake.witness.v1.OpenReport\x1a\x1c.strake.witness.v1.Witnessed\x12O\n" +
-	"\rRemoveArchive\x12 .strake.witness.v1.RemovalReport\x1a\x1c.strake.witness.v1.WitnessedB\x1bZ\x19strake/internal/witnesspbb\x06proto3"
+	"\rRemoveArchive\x12 .strake.witness.v1.RemovalReport\x1a\x1c.strake.witness.v1.WitnessedB\x1eZ\x1cstrake/internal/pb/witnesspbb\x06proto3"
 
 var (
 	file_witness_proto_rawDescOnce sync.Once

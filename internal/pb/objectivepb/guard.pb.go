@@ -92,7 +92,7 @@ const file_guard_proto_rawDesc = "" +
 	"\x05Guard\x12\x1c\n" +
 	"\tprotected\x18\x01 \x01(\rR\tprotected\x12\x14\n" +
 	"\x05lower\x18\x02 \x03(\rR\x05lower\x12'\n" +
-	"\x0fexcused_tenants\x18\x03 \x03(\rR\x0eexcusedTenantsB\x1dZ\x1bstrake/internal/objectivepbb\x06proto3"
+	"\x0fexcused_tenants\x18\x03 \x03(\rR\x0eexcusedTenantsB Z\x1estrake/internal/pb/objectivepbb\x06proto3"
 
 var (
 	file_guard_proto_rawDescOnce sync.Once

@@ -868,7 +868,7 @@ const file_operations_proto_rawDesc = "" +
 	"\fRenameVolume\x12\".strake.ops.v1.RenameVolumeRequest\x1a .strake.ops.v1.RenameVolumeReply\x12Q\n" +
 	"\vSetGeometry\x12!.strake.ops.v1.SetGeometryRequest\x1a\x1f.strake.ops.v1.SetGeometryReply\x12Z\n" +
 	"\x0eSetMaintenance\x12$.strake.ops.v1.SetMaintenanceRequest\x1a\".strake.ops.v1.SetMaintenanceReply\x12T\n" +
-	"\fFinalizeCell\x12\".strake.ops.v1.FinalizeCellRequest\x1a .strake.ops.v1.FinalizeCellReplyB\x17Z\x15strake/internal/opspbb\x06proto3"
+	"\fFinalizeCell\x12\".strake.ops.v1.FinalizeCellRequest\x1a .strake.ops.v1.FinalizeCellReplyB\x1aZ\x18strake/internal/pb/opspbb\x06proto3"
 
 var (
 	file_operations_proto_rawDescOnce sync.Once

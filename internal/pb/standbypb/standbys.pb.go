@@ -856,7 +856,7 @@ const file_standbys_proto_rawDesc = "" +
 	"\fReportOffers\x12\x19.strake.standby.v1.Offers\x1a\x1f.strake.standby.v1.StandbyReply\x12G\n" +
 	"\tBeginStep\x12\x1e.strake.standby.v1.StepRequest\x1a\x1a.strake.standby.v1.Replica\x12J\n" +
 	"\aEndStep\x12\x1e.strake.standby.v1.StepRequest\x1a\x1f.strake.standby.v1.StandbyReply\x12P\n" +
-	"\fReportSource\x12\x1f.strake.standby.v1.SourceReport\x1a\x1f.strake.standby.v1.StandbyReplyB\x1bZ\x19strake/internal/standbypbb\x06proto3"
+	"\fReportSource\x12\x1f.strake.standby.v1.SourceReport\x1a\x1f.strake.standby.v1.StandbyReplyB\x1eZ\x1cstrake/internal/pb/standbypbb\x06proto3"
 
 var (
 	file_standbys_proto_rawDescOnce sync.Once
