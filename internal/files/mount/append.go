@@ -31,7 +31,7 @@ type appends struct {
 // allowsDirectAppends reports whether descriptors can get direct I/O. Any that can read may be mapped, which older kernels
 // refuse with direct I/O.
 func (f *fileSystem) allowsDirectAppends() bool {
-	return f.fs.TakesTurns() && f.kernel.Offers(fuse.CAP_DIRECT_IO_ALLOW_MMAP)
+	return f.fs.UsesLeases() && f.kernel.Offers(fuse.CAP_DIRECT_IO_ALLOW_MMAP)
 }
 
 // bypassesPages reports whether a new descriptor gets direct I/O. An append then comes in one request, and never lands in the

@@ -12,7 +12,7 @@ import (
 )
 
 // SQLite in WAL mode and LMDB coordinate their processes through a file that all of them map. That is shared memory, which
-// two nodes cannot have, and with working locks nothing would tell them so. FUSE does not report maps, so the mount knows these
+// two nodes cannot have, and with working locks nothing would tell them so. FUSE does not report mappings, so the mount knows these
 // files by their names, and keeps each to one node with a lock of the kind locks.OneNode.
 //
 // LMDB can read without its shared memory, and does so if opening that fails with EROFS. That is safe while there is no

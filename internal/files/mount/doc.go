@@ -35,7 +35,7 @@
 //	    file before then. The node's holdings.go deals with that.
 //
 // No rule can make up for one fault of Linux 6.17 and later. If it writes back a file's last, partial page while a write
-// extends the file within that page, the write may reach the mount as zeros. That takes a writable shared map.
+// extends the file within that page, the write may reach the mount as zeros. That takes a writable shared mapping.
 // M16 leaves two cases of K12, because only a reply can lower a size, and the mount cannot see when a thread has applied one.
 // One is a write that races with another node's truncation to the middle of a page. The other is a thread that stalls
 // between the two steps of K12 for as long as another takes to open the file and write.
@@ -47,13 +47,13 @@
 //
 //	M1  By default no name is cached, so each step of a path is a lookup. The node answers most of those for directories itself.
 //	M2  Every write goes through the kernel's pages, or with O_DIRECT under its own rules for that, and it makes every
-//	    truncation under the inode's lock. So the kernel keeps a node's descriptors and maps coherent, with
+//	    truncation under the inode's lock. So the kernel keeps a node's descriptors and mappings coherent, with
 //	    the help of M10. The exception is a descriptor with direct I/O for its appends, for which the mount drops the pages itself.
 //	M3  An open finds attributes that are no older than its own start. When the mount sees that a file has changed behind
 //	    the kernel, it invalidates the attributes once, and gives them no lifetime until the file has settled. The open then
 //	    asks twice in a row, and by K2 the second reply can only yield to one that is as new. Invalidating more often
 //	    would not be safer, because each invalidation discards the replies in flight.
-//	M4  On a node that does not take turns, the kernel has the exact size while a descriptor can write. If the file has
+//	M4  On a node that uses no write leases, the kernel has the exact size while a descriptor can write. If the file has
 //	    changed, an open for writing takes the write lock, invalidates the attributes and restarts. The size cannot change
 //	    during the second attempt.
 //	M5  An open keeps the pages only if an earlier open has finished dropping those of older versions.
@@ -64,7 +64,7 @@
 //	M8  A lookup that cannot reach the cell repeats its last answer, and the request for attributes that follows fails.
 //	M9  A directory that is found under another parent than the kernel has it in gets another node ID.
 //	M10 Before a write returns, the kernel has dropped those of its pages that a read may have filled with older bytes.
-//	M11 On a node that takes turns, an append lands at the file's end whatever size the kernel holds, and with all its pieces.
+//	M11 On a node that uses write leases, an append lands at the file's end whatever size the kernel holds, and with all its pieces.
 //	    With direct I/O, no page ever has it elsewhere, and the kernel's size covers it when it returns. A descriptor lacks that
 //	    if it got O_APPEND after its open, if another one was reading through the pages at its open, and on Linux before 6.6. If
 //	    another node has appended meanwhile, this node's reads are then right only after a refresh.
@@ -72,8 +72,8 @@
 //	    descriptor can write, and otherwise a second after such a descriptor's file has learned of the change. A refresh drops
 //	    the pages and raises the size, so the replies that its invalidation discards could only have told of a truncation.
 //	    Each grant of a lock first finds out whether the file or any of its attributes has changed.
-//	M13 The write-back of a mapped page changes only the bytes that the map has changed, and precedes the release of an exclusive lock.
-//	    It fails if it finds that the map has stored over a part of another node's value.
+//	M13 The write-back of a mapped page changes only the bytes that the mapping has changed, and precedes the release of an exclusive lock.
+//	    It fails if it finds that the mapping has stored over a part of another node's value.
 //	M14 A file that a database uses as shared memory is open for writing, or locked, on one node at a time.
 //	M15 If names may be cached, an open makes every lookup that the kernel may have left out on any path to the file. Unless all
 //	    find what the kernel has, the open restarts, and the kernel then looks its whole path up again. So an open reaches the file
@@ -81,7 +81,7 @@
 //	M16 While a descriptor can write through the pages, no reply raises the kernel's size. A refresh does that before the reply.
 //
 // inodes.go has M3 and M5, open.go and restarts.go M4 and M6, writeback.go M7, nodeids.go M9, overtaking.go M10, append.go M11,
-// refresh.go and revalidate.go M12, the node's copies.go M13, databases.go M14, cachednames.go M15, and growth.go M16. The kernel checks
+// refresh.go and revalidate.go M12, the node's pages.go M13, databases.go M14, cachednames.go M15, and growth.go M16. The kernel checks
 // permissions, and serves pipes and sockets. It also keeps the locks of directories, and all locks if the node does not share them.
 // A snapshot needs none of these rules: see snapshot.go.
 //

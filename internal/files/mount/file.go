@@ -47,7 +47,7 @@ type content struct {
 
 func (c content) ReadAt(ctx context.Context, p []byte, offset int64) (int, error) {
 	if c.intoPages {
-		return c.h.ReadCopy(ctx, p, uint64(offset))
+		return c.h.ReadPages(ctx, p, uint64(offset))
 	}
 	return c.h.ReadAt(ctx, p, uint64(offset))
 }
@@ -65,7 +65,7 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (resul
 		f.inodes.noteRead(h, pageRead{byteRange{in.Offset, in.Offset + uint64(in.Size)}, in.Unique})
 		defer f.refreshSoon(h)
 		a, generation := h.Attr()
-		tracked, _, _ := h.Copies()
+		tracked, _, _ := h.CachedPages()
 		source := content{h.Handle, in.ReadFlags&fuse.READ_LOCKOWNER == 0} // only direct reads have an owner
 		read := f.requests.Read
 		isStale := generation == 0
@@ -112,7 +112,7 @@ func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	})
 }
 
-// Release commits what a shared map wrote after the last close. No program waits for it, so only the node's log
+// Release commits what a shared mapping wrote after the last close. No program waits for it, so only the node's log
 // reports a loss.
 func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	f.mu.Lock()

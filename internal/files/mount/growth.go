@@ -16,7 +16,7 @@ func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	c := f.inodes
 	c.mu.Lock()
 	in := c.held(a.Inode)
-	endangersWrite := f.fs.TakesTurns() && a.Size > in.kernelSize && in.writesThroughPages()
+	endangersWrite := f.fs.UsesLeases() && a.Size > in.kernelSize && in.writesThroughPages()
 	if !endangersWrite {
 		in.kernelSize = a.Size
 		c.mu.Unlock()
@@ -26,7 +26,7 @@ func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	f.startRefresh(in)
 	refreshed := in.refreshed
 	c.mu.Unlock()
-	// A seek or a read needs the new size. But a write that waits for its turn can hold up the refresh, and must not hold up every stat.
+	// A seek or a read needs the new size. But a write that waits for the write lease can hold up the refresh, and must not hold up every stat.
 	f.waits.await(ctx, refreshed, unlockedWait, staleSize, uint64(a.Inode))
 }
 

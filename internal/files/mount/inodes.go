@@ -201,7 +201,7 @@ func (in *inode) noteChange() {
 }
 
 // noteHiddenChanges counts the changes that attributes may not show: a return to the last commit, after which the kernel still
-// has what was lost, and other nodes' writes that have come with a turn, after which the node is the only writer again.
+// has what was lost, and other nodes' writes that have come with a write lease, after which the node is the only writer again.
 func (in *inode) noteHiddenChanges() {
 	for _, h := range in.writers {
 		if !h.lossNoted && h.Err() != nil {
@@ -319,7 +319,7 @@ func (c *inodes) closed(h *handle, exclusive bool) {
 	if len(in.writers) == 0 {
 		in.reads = nil
 	}
-	if !exclusive { // it was not the node's turn, so the attributes may be another node's
+	if !exclusive { // the node did not have the write lease, so the attributes may be another node's
 		in.observe(a)
 	} else if a.Version >= in.attr.Version {
 		in.attr = a

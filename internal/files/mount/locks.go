@@ -108,7 +108,7 @@ func (f *fileSystem) lock(ctx context.Context, h *handle, l locks.Lock, wait nod
 		return err
 	}
 	if downgrades := !l.Exclusive && h.HoldsExclusive(l); downgrades && !h.sharedMemory.Load() {
-		if err := f.writeBackMaps(ctx, h); err != nil {
+		if err := f.writeBackMappings(ctx, h); err != nil {
 			return err
 		}
 	}
@@ -149,7 +149,7 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 		ctx := context.Background()
 		_ = await(ctx, earlier)
 		if h.HoldsExclusive(l) && !h.sharedMemory.Load() {
-			_ = f.writeBackMaps(ctx, h) // It fails only with its context.
+			_ = f.writeBackMappings(ctx, h) // It fails only with its context.
 		}
 		err = h.Unlock(ctx, l)
 		f.recordLocks(h)

@@ -116,7 +116,7 @@ func (f *fileSystem) restartOpen(thread uint32, name string, access int, ahead o
 func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int) (ahead openedAhead, exact bool) {
 	ahead = openedAhead{inode: found.Inode}
 	ahead.handle, ahead.err = f.fs.OpenFound(ctx, found, paths.Writes(access))
-	if ahead.err != nil || !paths.Writes(access) || f.fs.TakesTurns() {
+	if ahead.err != nil || !paths.Writes(access) || f.fs.UsesLeases() {
 		return ahead, true
 	}
 	a, _ := ahead.handle.Attr()
@@ -256,8 +256,8 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 	f.last++
 	h.number = f.last
 	f.mu.Unlock()
-	if f.tracksCopies(flags) {
-		h.TrackCopies()
+	if f.tracksPages(flags) {
+		h.TrackPages()
 	}
 	if err := f.guardOpen(ctx, h); err != nil {
 		openedAhead{handle: opened}.close()
@@ -266,15 +266,15 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 	return h, nil
 }
 
-// tracksCopies reports whether a descriptor can have a shared map whose pages other nodes write too.
-func (f *fileSystem) tracksCopies(flags uint32) bool {
-	return f.fs.TakesTurns() && accessOf(flags) == syscall.O_RDWR
+// tracksPages reports whether a descriptor can have a shared mapping whose pages other nodes write too.
+func (f *fileSystem) tracksPages(flags uint32) bool {
+	return f.fs.UsesLeases() && accessOf(flags) == syscall.O_RDWR
 }
 
 // register gives the kernel a handle.
 func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut) {
 	keepPages, written := f.inodes.opened(h, f.allowsDirectAppends())
-	if written && f.fs.TakesTurns() {
+	if written && f.fs.UsesLeases() {
 		_ = f.catchUp(ctx, h) // If the process is killed or the time is over, the first read meets that too.
 	}
 	if keepPages {

@@ -13,7 +13,7 @@ import (
 
 // A read can overtake a write (K8). The kernel copies a write into its pages and unlocks them before the mount has it. If it
 // then drops one of those pages and reads it again, the mount may answer with the old bytes. The page would hide the write
-// from maps, and undo it if a map changed another part of the page. So before a write returns, the mount has the kernel drop
+// from mappings, and undo it if a mapping changed another part of the page. So before a write returns, the mount has the kernel drop
 // those of its pages that were read since the write before it.
 
 const (
@@ -28,7 +28,7 @@ const (
 	unlocksPagesSince = 34
 	// maxPageReads bounds the reads that are remembered one by one.
 	maxPageReads = 64
-	// maxRewrites bounds how often a write is repeated because a map keeps changing its pages.
+	// maxRewrites bounds how often a write is repeated because a mapping keeps changing its pages.
 	maxRewrites = 3
 )
 

@@ -68,7 +68,7 @@ func mountWithSlowWrites(t *testing.T) (dir string, s slowWrites) {
 	return m.Dir(), s
 }
 
-// mapper runs statements on the shared map m of a file, in another process. It returns what each prints on one line.
+// mapper runs statements on the shared mapping m of a file, in another process. It returns what each prints on one line.
 func mapper(t *testing.T, path string) (run func(statement string) string) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		skiptest.Missing(t, "%v", err)
@@ -105,7 +105,7 @@ func TestAPageThatIsReadAgainDuringAWriteDoesNotHideOrUndoIt(t *testing.T) {
 	page := os.Getpagesize()
 	for name, test := range map[string]struct {
 		length int    // of the write, which begins at byte 100
-		during string // what the map does meanwhile
+		during string // what the mapping does meanwhile
 	}{
 		"a load from the first page":  {2 * page, "m[0]"},
 		"a load from the last page":   {100, "m[0]"},

@@ -254,7 +254,7 @@ func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, err
 		return nil, err
 	}
 	access := accessOf(r.Flags)
-	o := node.Orphan{Inode: r.Inode, Write: access != syscall.O_RDONLY, Tracks: f.tracksCopies(r.Flags), Owners: r.Owners,
+	o := node.Orphan{Inode: r.Inode, Write: access != syscall.O_RDONLY, Tracks: f.tracksPages(r.Flags), Owners: r.Owners,
 		Exposure: node.Exposure{Uncommitted: true}}
 	var recorded node.Exposure
 	found, err := f.records.GetJSON(keyOf(fileKeys, uint64(r.Inode)), &recorded)

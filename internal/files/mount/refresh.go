@@ -48,9 +48,9 @@ func (f *fileSystem) catchUp(ctx context.Context, h *handle) error {
 	return await(ctx, refreshed)
 }
 
-// writeBackMaps waits until the mount has what maps have stored in a file. Only dropping the pages makes the kernel send that.
-func (f *fileSystem) writeBackMaps(ctx context.Context, h *handle) error {
-	if tracked, _, _ := h.Copies(); tracked && f.inodes.mayHavePages(h) {
+// writeBackMappings waits until the mount has what mappings have stored in a file. Only dropping the pages makes the kernel send that.
+func (f *fileSystem) writeBackMappings(ctx context.Context, h *handle) error {
+	if tracked, _, _ := h.CachedPages(); tracked && f.inodes.mayHavePages(h) {
 		if err := await(ctx, f.refresh(h)); err != nil {
 			return err
 		}
@@ -68,7 +68,7 @@ func (f *fileSystem) refresh(h *handle) <-chan struct{} {
 
 // refreshSoon has a file that is open for writing refreshed within settleTime, if it has changed behind the kernel.
 func (f *fileSystem) refreshSoon(h *handle) {
-	if !f.fs.TakesTurns() {
+	if !f.fs.UsesLeases() {
 		return
 	}
 	c, in := f.inodes, h.inode
@@ -100,7 +100,7 @@ func (in *inode) needsRefresh() bool {
 		return false
 	}
 	in.noteHiddenChanges()
-	_, outdated, _ := in.writers[0].Copies()
+	_, outdated, _ := in.writers[0].CachedPages()
 	return outdated || in.refreshedAt != in.changes
 }
 
@@ -127,7 +127,7 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 		return
 	}
 	h, id, changes, fills := in.handles[0], uint64(in.attr.Inode), in.changes, in.fills
-	tracked, _, mark := h.Copies()
+	tracked, _, mark := h.CachedPages()
 	in.refreshedAt = changes
 	c.revoke(in)
 	c.mu.Unlock()
@@ -145,7 +145,7 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	c.mu.Unlock()
 	close(done)
 	_ = await(context.Background(), writtenBack) // The node needs to know the old pages until it has merged them.
-	h.CopiesDropped(mark)
+	h.PagesDropped(mark)
 }
 
 // unreadable returns a byte that the kernel cannot read, or nil.

@@ -7,13 +7,13 @@ func TestAGrantedLockShowsAllOfTheFileAsItIsNow(t *testing.T) {
 write("a/f", "old"); fd = os.open("b/f", os.O_RDWR)
 def lock(): fcntl.flock(fd, fcntl.LOCK_EX)
 `
-	const claimed = "lock(); fcntl.flock(fd, fcntl.LOCK_UN)\n"
+	const delegated = "lock(); fcntl.flock(fd, fcntl.LOCK_UN)\n"
 	const cached = "m = mmap.mmap(fd, 0); m[:]; os.fstat(fd); os.listxattr(fd)\n"
 	scripts := map[string]string{}
 	for state, before := range map[string]string{
 		"the first lock":            "",
-		"a lock under a claim":      claimed,
-		"a lock of the last writer": claimed + "os.write(fd, b'old'); os.fsync(fd)\n",
+		"a lock under a delegation": delegated,
+		"a lock of the last writer": delegated + "os.write(fd, b'old'); os.fsync(fd)\n",
 	} {
 		for change, script := range map[string]string{
 			"a write":               `write("a/f", "newer"); lock(); check((m[:], os.pread(fd, 9, 0)), (b"new", b"newer"))`,

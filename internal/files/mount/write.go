@@ -77,7 +77,7 @@ func (f *fileSystem) writeDirect(ctx context.Context, h *handle, in *fuse.WriteI
 		}
 	}
 	switch {
-	case in.Flags&syscall.O_APPEND != 0 && f.fs.TakesTurns():
+	case in.Flags&syscall.O_APPEND != 0 && f.fs.UsesLeases():
 		n, err = f.appendDirect(ctx, h, in, data)
 	case h.direct:
 		n, err = f.writePastPages(ctx, h, in, data)

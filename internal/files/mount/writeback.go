@@ -12,7 +12,7 @@ import (
 // kernel waits.
 const maxWriteBack = 256 << 20
 
-// writeBack accepts pages of a shared map, and writes them in the background, in the order of their arrival.
+// writeBack accepts pages of a shared mapping, and writes them in the background, in the order of their arrival.
 //
 // The kernel waits for such a request in close, munmap and exit, where it ignores signals. The request names no
 // process either, so the mount could not tell when to give up. It must therefore not wait for the cell.

@@ -46,7 +46,7 @@ func (h *Handle) WriteAt(ctx context.Context, p []byte, off uint64) (n int, err 
 		n, err = h.f.write(ctx, p, off)
 		h.f.fs.mu.Lock()
 		defer h.f.fs.mu.Unlock()
-		h.f.copies.wrote(p[:n], off)
+		h.f.pages.wrote(p[:n], off)
 		return err
 	})
 	return n, err
@@ -63,7 +63,7 @@ type Piece struct {
 	Data []byte
 	// More says that another part may follow, before which no other node should append.
 	More bool
-	// Copied says that the caller has put the data into its copies of the file's blocks, at Offset.
+	// Copied says that the caller has put the data into its cached pages, at Offset.
 	Copied bool
 	Offset uint64
 }
@@ -80,9 +80,9 @@ func (h *Handle) AppendPiece(ctx context.Context, p Piece) (off uint64, n int, e
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()
 		if p.Copied && p.Offset == off {
-			f.copies.wrote(p.Data[:n], off)
+			f.pages.wrote(p.Data[:n], off)
 		} else {
-			f.copies.missedAppend(off)
+			f.pages.missedAppend(off)
 		}
 		return err
 	})
@@ -113,7 +113,7 @@ func (h *Handle) resize(ctx context.Context, size uint64) error {
 	}
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	f.copies.truncated(size)
+	f.pages.truncated(size)
 	if size == 0 || size < before {
 		h.keep(saveTime)
 	}

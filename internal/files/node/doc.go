@@ -15,14 +15,14 @@
 //
 //   - To spill is to give a file's buffer addresses, and to start writing it to a data volume.
 //   - A grant is a range of addresses that the name server has given the node. In locktable.go, it is a lock that a program has got.
-//   - A copy is a block that the kernel holds in its page cache, and that a program may change through a map (copies.go).
+//   - A cached page is one that the kernel holds, and that a program may change through a mapping (pages.go).
 //   - A delegation lets the node grant a file's advisory locks by itself, until another node asks for one.
 //   - A cache is a file system that evicts its oldest files (FS.cache). Config.Cache is the unrelated cache of data on the node.
 //
 // # Other nodes
 //
 // Only the node with a file's write lock changes the file. A node that uses write leases asks for that lock at its first change,
-// and hands it over on request, after a commit (turn.go). Any other node takes it at the open, and keeps it until the close.
+// and hands it over on request, after a commit (handover.go). Any other node takes it at the open, and keeps it until the close.
 // Advisory locks are the programs' own, and independent of that (advisory.go).
 //
 // Another process can continue a node's work: see suspend.go and resume.go.

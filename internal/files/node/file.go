@@ -56,9 +56,9 @@ type file struct {
 	maintaining bool // a task is committing it in the background
 
 	failures
-	turn
-	copies copies
-	locks  *lockTable // nil while the file's advisory locks are not used
+	handover
+	pages cachedPages
+	locks *lockTable // nil while the file's advisory locks are not used
 }
 
 // commit is a file as of its last commit. The file shares its extents until it changes them.
@@ -153,15 +153,15 @@ func (f *file) load(reply *filespb.Reply) {
 			return
 		}
 		if f.loaded() && reported.Version > f.attr.Version {
-			f.copies.replaced(f.attr.Version, f.extents, next)
+			f.pages.replaced(f.attr.Version, f.extents, next)
 			f.reloads++
 		}
 		f.fs.learn(reply.Positions)
 		f.extents = next
 		f.renew()
-		f.copies.loadedAt = f.fs.cfg.RT.Now()
+		f.pages.loadedAt = f.fs.cfg.RT.Now()
 	}
-	f.copies.confirmedAt = f.fs.cfg.RT.Now()
+	f.pages.confirmedAt = f.fs.cfg.RT.Now()
 	f.attr = reported
 	f.stale = f.attr.Version < f.newest
 	f.markCommitted()
@@ -185,7 +185,7 @@ func (f *file) extentsIn(reply *filespb.Reply) (next extents, complete bool) {
 
 // knownVersion returns the version from which the changes would do instead of all extents, or 0. The caller holds mu.
 func (f *file) knownVersion() files.Clock {
-	if !f.fs.TakesTurns() || f.needsAll || f.changed || len(f.extents) < manyExtents {
+	if !f.fs.UsesLeases() || f.needsAll || f.changed || len(f.extents) < manyExtents {
 		return 0
 	}
 	return f.attr.Version

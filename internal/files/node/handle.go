@@ -20,7 +20,7 @@ type Handle struct {
 	losses int
 
 	// The rest is guarded by FS.mu.
-	tracks bool // TrackCopies was called
+	tracks bool // TrackPages was called
 	closes int  // counts the calls of MayClose
 }
 
@@ -41,8 +41,8 @@ func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) 
 	return h.read(ctx, p, off, false)
 }
 
-// ReadCopy is ReadAt for whole blocks of which the caller keeps a copy, in place of any that it had.
-func (h *Handle) ReadCopy(ctx context.Context, p []byte, off uint64) (int, error) {
+// ReadPages is ReadAt for whole pages that the caller caches, in place of any that it had.
+func (h *Handle) ReadPages(ctx context.Context, p []byte, off uint64) (int, error) {
 	if h.f.isDoubtful() {
 		if err := h.f.fetch(ctx); err != nil {
 			return 0, err
@@ -51,8 +51,8 @@ func (h *Handle) ReadCopy(ctx context.Context, p []byte, off uint64) (int, error
 	return h.read(ctx, p, off, true)
 }
 
-func (h *Handle) read(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
-	n, err := h.f.read(ctx, p, off, asCopy)
+func (h *Handle) read(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
+	n, err := h.f.read(ctx, p, off, intoPages)
 	if h.f.fs.cache && files.Damaged(err) {
 		h.f.fs.cfg.Log.Warn("a file of the cache cannot be read, and is removed", "inode", h.f.inode, "err", err)
 		h.f.evict(ctx)
@@ -197,7 +197,7 @@ func (h *Handle) removeWriter() {
 		f.failedWriters--
 	}
 	if h.tracks {
-		f.copies.untrack()
+		f.pages.untrack()
 	}
 	h.stopKeeping()
 	f.writers--

@@ -78,7 +78,7 @@ func (fs *FS) needs() (files.Session, *filespb.NodeHeartbeat) {
 	}
 	for inode, f := range fs.files {
 		beat.Open = append(beat.Open, uint64(inode), uint64(f.attr.Version))
-		f.listCopies(beat)
+		f.listPageVersions(beat)
 		if f.locked {
 			beat.Locks = append(beat.Locks, uint64(inode))
 		}
@@ -118,7 +118,7 @@ func (fs *FS) startDiscarding(ranges []*filespb.Range) {
 	})
 }
 
-// maintain is the task that commits old changes, tidies the tables of locks and the records of copies, and closes idle volumes.
+// maintain is the task that commits old changes, tidies the tables of locks and the records of cached pages, and closes idle volumes.
 func (fs *FS) maintain() {
 	for fs.cfg.RT.Sleep(fs.ctx, maintainInterval) == nil {
 		fs.mu.Lock()
@@ -130,7 +130,7 @@ func (fs *FS) maintain() {
 			if f.locks != nil {
 				f.locks.maintain(now)
 			}
-			f.copies.expire(now)
+			f.pages.expire(now)
 		}
 		fs.closeIdleVolumes(now)
 		fs.mu.Unlock()

@@ -54,7 +54,7 @@ func (fs *FS) open(ctx context.Context, o opening) (h *Handle, err error) {
 	if err := fs.checkOpenFiles(); err != nil {
 		return nil, err
 	}
-	locks := o.write && !fs.TakesTurns()
+	locks := o.write && !fs.UsesLeases()
 	fs.mu.Lock()
 	f := fs.hold(o.inode)
 	f.heardOf(o.least)
@@ -186,7 +186,7 @@ func (fs *FS) createFile(ctx context.Context, dir files.Inode, name string, mode
 	defer fs.countCreation(-1)
 	reply, err := fs.call(ctx, r, func(reply *filespb.Reply) {
 		h = fs.adopt(reply)
-		h.f.isNew = fs.TakesTurns() // Older name servers know no deferred attributes.
+		h.f.isNew = fs.UsesLeases() // Older name servers know no deferred attributes.
 	})
 	return h, reply.GetHolder(), err
 }

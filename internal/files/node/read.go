@@ -19,10 +19,10 @@ const (
 )
 
 // read returns len(p) bytes, or fewer at the end of the file. If it finds blocks discarded, the file has probably been
-// overwritten since the node fetched its extents, and it fetches them again. asCopy is for ReadCopy.
-func (f *file) read(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
+// overwritten since the node fetched its extents, and it fetches them again. intoPages is for ReadPages.
+func (f *file) read(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
 	for try := 1; ; try++ {
-		n, generation, err := f.readOnce(ctx, p, off, asCopy)
+		n, generation, err := f.readOnce(ctx, p, off, intoPages)
 		if !errors.Is(err, files.ErrHole) {
 			return n, err
 		}
@@ -34,7 +34,7 @@ func (f *file) read(ctx context.Context, p []byte, off uint64, asCopy bool) (int
 }
 
 // readOnce also returns the generation that the file had before it was read.
-func (f *file) readOnce(ctx context.Context, p []byte, off uint64, asCopy bool) (n int, generation uint64, err error) {
+func (f *file) readOnce(ctx context.Context, p []byte, off uint64, intoPages bool) (n int, generation uint64, err error) {
 	f.fs.mu.Lock()
 	stale, written := f.stale, f.writers > 0
 	f.fs.mu.Unlock()
@@ -47,9 +47,9 @@ func (f *file) readOnce(ctx context.Context, p []byte, off uint64, asCopy bool) 
 	generation = f.generation
 	f.fs.mu.Unlock()
 	if written {
-		n, err = f.readWritten(ctx, p, off, asCopy)
+		n, err = f.readWritten(ctx, p, off, intoPages)
 	} else {
-		n, err = f.readMapped(ctx, p, off, asCopy)
+		n, err = f.readMapped(ctx, p, off, intoPages)
 	}
 	return n, generation, err
 }
@@ -82,16 +82,16 @@ func (f *file) evict(ctx context.Context) {
 }
 
 // readWritten reads a file that is open for writing.
-func (f *file) readWritten(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
+func (f *file) readWritten(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
 	if err := f.busy.Acquire(ctx); err != nil {
 		return 0, err
 	}
 	defer f.busy.Release()
-	return f.readChanged(ctx, p, off, asCopy)
+	return f.readChanged(ctx, p, off, intoPages)
 }
 
 // readChanged first has the bytes stored that it needs. The caller holds busy.
-func (f *file) readChanged(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
+func (f *file) readChanged(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
 	if f.buffer.overlaps(off, uint64(len(p))) {
 		if err := f.spill(ctx); err != nil {
 			return 0, err
@@ -100,14 +100,14 @@ func (f *file) readChanged(ctx context.Context, p []byte, off uint64, asCopy boo
 	if err := f.settle(ctx); err != nil {
 		return 0, err
 	}
-	return f.readMapped(ctx, p, off, asCopy)
+	return f.readMapped(ctx, p, off, intoPages)
 }
 
 // readMapped reads the extents, and zeros between them. It knows nothing of the buffer, nor of writes in flight.
-func (f *file) readMapped(ctx context.Context, p []byte, off uint64, asCopy bool) (int, error) {
+func (f *file) readMapped(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
 	f.fs.mu.Lock()
-	if asCopy {
-		f.copies.renewed(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
+	if intoPages {
+		f.pages.renewed(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
 	}
 	untilEnd := f.attr.Size - min(f.attr.Size, off)
 	p = p[:min(uint64(len(p)), untilEnd)]

@@ -65,12 +65,12 @@ func (f *file) resume(s suspendedFile) {
 		fs.own[number].users++
 		f.wrote = append(f.wrote, fs.own[number])
 	}
-	f.copies = copies{last: s.LastCopy, patches: map[uint64][]patch{}}
+	f.pages = cachedPages{last: s.LastCopy, patches: map[uint64][]patch{}}
 	for _, l := range s.Layers {
-		f.copies.layers = append(f.copies.layers, layer{l.Number, l.Version, resumeExtents(l.Extents)})
+		f.pages.layers = append(f.pages.layers, layer{l.Number, l.Version, resumeExtents(l.Extents)})
 	}
 	for _, p := range s.Patches {
-		f.copies.patches[p.Block] = append(f.copies.patches[p.Block], patch{p.Number, p.At, p.Data, p.Doubtful})
+		f.pages.patches[p.Block] = append(f.pages.patches[p.Block], patch{p.Number, p.At, p.Data, p.Doubtful})
 	}
 	if s.HasLockTable { // Its maintenance has the name server store what is held, in place of any delegation.
 		f.locks = &lockTable{fs: fs, file: fs.hold(f.inode), storing: task.NewSemaphore(fs.cfg.RT, 1), held: s.Held, lost: s.Lost}
@@ -101,7 +101,7 @@ func (f *file) resumeHandle(s suspendedHandle) *Handle {
 	}
 	if s.Tracks {
 		h.tracks = true
-		f.copies.trackers++
+		f.pages.trackers++
 	}
 	for _, l := range s.Owners {
 		ranges := s.Ranges
@@ -146,7 +146,7 @@ func (h *Handle) SetPrograms(of ProgramOf) {
 type Exposure struct {
 	// Uncommitted says that they would lose changes, or have lost some.
 	Uncommitted bool
-	// Version is otherwise the one that their copies of its blocks have.
+	// Version is otherwise the one that their cached pages have.
 	Version files.Clock
 }
 
@@ -155,7 +155,7 @@ func (h *Handle) Exposure() Exposure {
 	f := h.f
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	if f.changed || f.unsettled != nil || f.failedWriters > 0 || f.copies.outdated() {
+	if f.changed || f.unsettled != nil || f.failedWriters > 0 || f.pages.outdated() {
 		return Exposure{Uncommitted: true}
 	}
 	return Exposure{Version: f.attr.Version}
@@ -216,9 +216,9 @@ func (fs *FS) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 		f.locks.lost = append(f.locks.lost, o.Owners...)
 	}
 	// The write-back of an old copy would undo what other nodes have written since.
-	copiesAreOld := o.Tracks && f.attr.Version != o.Exposure.Version
-	lostWrites := o.Exposure.Uncommitted || copiesAreOld
-	lostWriteLock := !fs.TakesTurns() // Such a node takes that lock only at an open.
+	pagesAreOld := o.Tracks && f.attr.Version != o.Exposure.Version
+	lostWrites := o.Exposure.Uncommitted || pagesAreOld
+	lostWriteLock := !fs.UsesLeases() // Such a node takes that lock only at an open.
 	if o.Write && (lostWrites || lostWriteLock || !f.loaded()) {
 		h.failAlone(errs.New(errs.LeaseLost, "", "the file was being written when the mount's process crashed").WithHint("open the file again"))
 	}

@@ -192,18 +192,18 @@ func (f *file) describe() suspendedFile {
 	}
 	s := suspendedFile{
 		Attr: f.attr, Extents: describeExtents(f.extents), Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
-		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed, LastCopy: f.copies.last,
+		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed, LastCopy: f.pages.last,
 		// A node that uses write leases gives its files up, because the next process would not know which of them were asked for.
-		Locked: f.locked && !f.fs.TakesTurns(),
+		Locked: f.locked && !f.fs.UsesLeases(),
 	}
 	s.Attr.Inode = f.inode
 	for _, v := range f.wrote {
 		s.Wrote = append(s.Wrote, v.number)
 	}
-	for _, l := range f.copies.layers {
+	for _, l := range f.pages.layers {
 		s.Layers = append(s.Layers, suspendedLayer{l.number, l.version, describeExtents(l.extents)})
 	}
-	for block, list := range f.copies.patches {
+	for block, list := range f.pages.patches {
 		for _, p := range list {
 			s.Patches = append(s.Patches, suspendedPatch{block, p.number, p.at, p.data, p.doubtful})
 		}

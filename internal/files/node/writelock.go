@@ -48,7 +48,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 			// The changes did not add up to the file. The next attempt asks for all extents.
 		case err != syscall.EBUSY:
 			return err
-		case fs.TakesTurns() && (reply.Holder == nil || reply.Holder.TakesTurns): // The name server has kept the node's place.
+		case fs.UsesLeases() && (reply.Holder == nil || reply.Holder.TakesTurns): // The name server has kept the node's place.
 			wait.queued(reply.Holder, f.inode)
 		default:
 			if err := wait.pause(ctx, reply.Holder, "inode", f.inode); err != nil {
@@ -61,7 +61,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 // acquireLease is lock for a change through a handle. The caller holds busy.
 func (f *file) acquireLease(ctx context.Context) error {
 	err := f.lock(ctx, false, nil)
-	if err != syscall.ESTALE || !f.fs.TakesTurns() {
+	if err != syscall.ESTALE || !f.fs.UsesLeases() {
 		return err
 	}
 	f.fs.mu.Lock()
@@ -81,7 +81,7 @@ func (f *file) keepRemoved() {
 // tookLock takes the reply that grants the file's write lock. The caller holds mu.
 func (f *file) tookLock(reply *filespb.Reply) {
 	version := files.Clock(reply.Attr.Version)
-	if f.writers > 0 && f.owned != version && !f.fs.TakesTurns() {
+	if f.writers > 0 && f.owned != version && !f.fs.UsesLeases() {
 		f.failWriters(errs.New(errs.LeaseLost, "", "another node has written the file while this one had no session").WithHint("open the file again"))
 	}
 	f.locked = true

@@ -196,7 +196,7 @@ func (p *program) write(name int) error {
 	}
 	defer delete(p.writing, inode)
 	var content []byte
-	if p.fs.TakesTurns() {
+	if p.fs.UsesLeases() {
 		if err = h.Lock(background, locks.Whole(locks.Flock, p.newOwner(), true), nil, node.WaitBriefly); err == nil {
 			err = h.CatchUp(background)
 		}

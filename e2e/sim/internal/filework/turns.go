@@ -105,7 +105,7 @@ func (p *program) fillSlots() {
 	if err != nil {
 		return
 	}
-	h.TrackCopies()
+	h.TrackPages()
 	if err := h.Extend(background, slotFileBytes); err != nil {
 		_ = h.Close(background) // no record was written
 		return
@@ -116,7 +116,7 @@ func (p *program) fillSlots() {
 		mapped := p.Chance(600)
 		if mapped && copies[start] == nil {
 			copies[start] = make([]byte, files.BlockSize)
-			if _, err := h.ReadCopy(background, copies[start], start); err != nil {
+			if _, err := h.ReadPages(background, copies[start], start); err != nil {
 				return err
 			}
 			p.pause(time.Second)
@@ -128,7 +128,7 @@ func (p *program) fillSlots() {
 			_, err := h.WriteAt(background, r.data, r.offset)
 			return err
 		}
-		if _, outdated, _ := h.Copies(); outdated {
+		if _, outdated, _ := h.CachedPages(); outdated {
 			p.Rare("a block merged with another node's")
 		}
 		return h.WriteBack(background, copies[start], start)

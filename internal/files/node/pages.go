@@ -11,38 +11,38 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// A shared map changes the kernel's copy of a page, and the kernel later writes the whole page back. If another node has
-// written to that page meanwhile, the copy's old bytes would undo the write. So the node knows what each copy held before the map
+// A shared mapping changes the kernel's copy of a page, and the kernel later writes the whole page back. If another node has
+// written to that page meanwhile, the cached page's old bytes would undo the write. So the node knows what each cached page held before the mapping
 // changed it, and writes back only the bytes that differ from that.
 //
-// A copy equals the file's block, except as recorded here. The node need not keep the old bytes: a block is never overwritten
-// in place (F1), so it keeps the old extents, and its heartbeats list their version. The caller drops its copies soon after
-// the file has changed. Their records end a little later, because the last write-back of a copy can arrive after that.
+// A cached page equals the file's block, except as recorded here. The node need not keep the old bytes: a block is never overwritten
+// in place (F1), so it keeps the old extents, and its heartbeats list their version. The caller drops its cached pages soon after
+// the file has changed. Their records end a little later, because the last write-back of a cached page can arrive after that.
 //
-// A store of the value that a copy already held leaves no trace. So a store over another node's newer bytes may be found only in part.
-// The node makes that rare by giving out new copies, and fails the write-back where it finds such a store.
+// A store of the value that a cached page already held leaves no trace. So a store over another node's newer bytes may be found only in part.
+// The node makes that rare by giving out new cached pages, and fails the write-back where it finds such a store.
 
 const (
 	// wordBytes is the size of the aligned values that a merge never puts together from two nodes' stores.
 	wordBytes = 8
-	// A new copy is made without asking the name server for a tenth of the time that the file has been seen unchanged, within these bounds.
+	// A new cached page is made without asking the name server for a tenth of the time that the file has been seen unchanged, within these bounds.
 	minTrust, maxTrust = 2 * time.Millisecond, time.Second
-	// lateWriteBack is the least time for which the node keeps the records of copies that were dropped. Such a copy's last
+	// lateWriteBack is the least time for which the node keeps the records of cached pages that were dropped. Such a cached page's last
 	// write-back may still be on its way.
 	lateWriteBack = 10 * time.Second
 )
 
-// copies describes the blocks whose copies differ from the file. It is guarded by FS.mu.
-type copies struct {
-	trackers int    // the handles through which copies can be changed; without any, nothing is recorded
+// cachedPages describes the blocks whose cached pages differ from the file. It is guarded by FS.mu.
+type cachedPages struct {
+	trackers int    // the handles through which cached pages can be changed; without any, nothing is recorded
 	last     uint64 // numbers the layers and the patches
-	// The records that are numbered up to dropped belong to copies that the kernel has dropped. expiring is the value
+	// The records that are numbered up to dropped belong to cached pages that the kernel has dropped. expiring is the value
 	// that dropped had at expiringSince. The records up to it are deleted lateWriteBack after that.
 	dropped, expiring uint64
 	expiringSince     time.Time
-	// layers holds what other nodes have replaced, oldest first. A copy has the oldest layer that covers it.
+	// layers holds what other nodes have replaced, oldest first. A cached page has the oldest layer that covers it.
 	layers []layer
-	// patches holds, by block, the bytes that went into a copy on top of its layer, or on top of the file's block.
+	// patches holds, by block, the bytes that went into a cached page on top of its layer, or on top of the file's block.
 	patches map[uint64][]patch
 	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that there was no newer one.
 	loadedAt, confirmedAt time.Time
@@ -59,38 +59,38 @@ type patch struct {
 	number uint64
 	at     int // within the block
 	data   []byte
-	// doubtful marks zeros that the caller may or may not have put there. They count wherever its copy has a zero.
+	// doubtful marks zeros that the caller may or may not have put there. They count wherever its cached page has a zero.
 	doubtful bool
 }
 
-// TrackCopies must be called before WriteBack is used with the handle. From then on, all copies of the file's blocks must come
-// from ReadCopy or from writes.
-func (h *Handle) TrackCopies() {
+// TrackPages must be called before WriteBack is used with the handle. From then on, all cached pages of the file's blocks must come
+// from ReadPages or from writes.
+func (h *Handle) TrackPages() {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
 	h.tracks = true
-	h.f.copies.trackers++
+	h.f.pages.trackers++
 }
 
-// untrack undoes TrackCopies. The caller holds mu.
-func (c *copies) untrack() {
+// untrack undoes TrackPages. The caller holds mu.
+func (c *cachedPages) untrack() {
 	c.trackers--
 	if c.trackers == 0 {
 		c.layers, c.patches = nil, nil
 	}
 }
 
-// Copies reports whether any handle tracks the file's copies, and whether some of those may differ from the file.
-// mark is for CopiesDropped.
-func (h *Handle) Copies() (tracked, outdated bool, mark uint64) {
+// CachedPages reports whether any handle tracks the file's cached pages, and whether some of those may differ from the file.
+// mark is for PagesDropped.
+func (h *Handle) CachedPages() (tracked, outdated bool, mark uint64) {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
-	c := &h.f.copies
+	c := &h.f.pages
 	return c.trackers > 0, c.outdated(), c.last
 }
 
-// outdated reports whether any copy that was not dropped may differ from the file.
-func (c *copies) outdated() bool {
+// outdated reports whether any cached page that was not dropped may differ from the file.
+func (c *cachedPages) outdated() bool {
 	if c.last == c.dropped {
 		return false
 	}
@@ -102,22 +102,22 @@ func (c *copies) outdated() bool {
 	return len(c.layers) > 0 && c.layers[len(c.layers)-1].number > c.dropped
 }
 
-// isHeld reports whether any of a block's patches is of a copy that was not dropped.
-func (c *copies) isHeld(patches []patch) bool {
+// isHeld reports whether any of a block's patches is of a cached page that was not dropped.
+func (c *cachedPages) isHeld(patches []patch) bool {
 	return slices.ContainsFunc(patches, func(p patch) bool { return p.number > c.dropped })
 }
 
-// CopiesDropped says that the caller has dropped all copies that it had when Copies returned a mark.
-func (h *Handle) CopiesDropped(mark uint64) {
+// PagesDropped says that the caller has dropped all cached pages that it had when CachedPages returned a mark.
+func (h *Handle) PagesDropped(mark uint64) {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
-	c := &h.f.copies
+	c := &h.f.pages
 	c.dropped = max(c.dropped, mark)
 	c.layers = slices.DeleteFunc(c.layers, func(l layer) bool { return l.number <= mark && len(l.extents) == 0 })
 }
 
-// expire forgets the copies that were dropped more than lateWriteBack ago. The caller holds mu, and calls it regularly.
-func (c *copies) expire(now time.Time) {
+// expire forgets the cached pages that were dropped more than lateWriteBack ago. The caller holds mu, and calls it regularly.
+func (c *cachedPages) expire(now time.Time) {
 	if now.Sub(c.expiringSince) < lateWriteBack {
 		return
 	}
@@ -130,13 +130,13 @@ func (c *copies) expire(now time.Time) {
 	maps.DeleteFunc(c.patches, func(_ uint64, list []patch) bool { return len(list) == 0 })
 }
 
-// isDoubtful reports whether a new copy must wait for the name server's version of the file. That is so if a map may change the copy,
+// isDoubtful reports whether a new cached page must wait for the name server's version of the file. That is so if a mapping may change the cached page,
 // and another node may have written the file unnoticed: the kernel asks for nothing before a page fault. Programs that take
 // locks get the new version with those.
 func (f *file) isDoubtful() bool {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	c := &f.copies
+	c := &f.pages
 	holdsAdvisoryLock := f.locks != nil && len(f.locks.held) > 0
 	needsNoFetch := f.locked || f.changed || f.removed || holdsAdvisoryLock
 	if c.trackers == 0 || needsNoFetch {
@@ -146,13 +146,13 @@ func (f *file) isDoubtful() bool {
 	return f.fs.cfg.RT.Now().Sub(c.confirmedAt) > trust
 }
 
-// ExpectAppend says that the caller has put the bytes of an append into its copies, at the offset that it takes for the end.
+// ExpectAppend says that the caller has put the bytes of an append into its cached pages, at the offset that it takes for the end.
 func (h *Handle) ExpectAppend(p []byte, off uint64) {
 	f := h.f
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	if certain := f.exclusive() && f.attr.Size == off; !certain && f.copies.trackers > 0 {
-		forEachBlock(p, off, f.copies.patch)
+	if certain := f.exclusive() && f.attr.Size == off; !certain && f.pages.trackers > 0 {
+		forEachBlock(p, off, f.pages.patch)
 	}
 }
 
@@ -166,7 +166,7 @@ func forEachBlock(p []byte, off uint64, visit func(block uint64, at int, part []
 	}
 }
 
-func (c *copies) patch(block uint64, at int, data []byte) {
+func (c *cachedPages) patch(block uint64, at int, data []byte) {
 	if c.patches == nil {
 		c.patches = map[uint64][]patch{}
 	}
@@ -177,7 +177,7 @@ func (c *copies) patch(block uint64, at int, data []byte) {
 	c.patches[block] = append(c.patches[block], patch{number: c.last, at: at, data: slices.Clone(data)})
 }
 
-func (c *copies) hasLayer(from, to uint64) bool {
+func (c *cachedPages) hasLayer(from, to uint64) bool {
 	return slices.ContainsFunc(c.layers, func(l layer) bool { return l.covers(from, to) })
 }
 
@@ -186,14 +186,14 @@ func (l layer) covers(from, to uint64) bool {
 	return first < end
 }
 
-// heldCopyDiffers reports whether a block may have a copy that differs from the file, and was not dropped.
-func (c *copies) heldCopyDiffers(block uint64) bool {
+// heldPageDiffers reports whether a block may have a cached page that differs from the file, and was not dropped.
+func (c *cachedPages) heldPageDiffers(block uint64) bool {
 	hasLayer := slices.ContainsFunc(c.layers, func(l layer) bool { return l.number > c.dropped && l.covers(block, block+1) })
 	return hasLayer || c.isHeld(c.patches[block])
 }
 
-// differ reports whether any copy in a range of blocks may differ from the file, even one that was dropped.
-func (c *copies) differ(from, to uint64) bool {
+// differ reports whether any cached page in a range of blocks may differ from the file, even one that was dropped.
+func (c *cachedPages) differ(from, to uint64) bool {
 	for block := from; block < to && len(c.patches) > 0; block++ {
 		if len(c.patches[block]) > 0 {
 			return true
@@ -203,7 +203,7 @@ func (c *copies) differ(from, to uint64) bool {
 }
 
 // replaced records that the file is about to change from a version with some extents to one with others.
-func (c *copies) replaced(version files.Clock, old, next extents) {
+func (c *cachedPages) replaced(version files.Clock, old, next extents) {
 	if c.trackers == 0 {
 		return
 	}
@@ -213,8 +213,8 @@ func (c *copies) replaced(version files.Clock, old, next extents) {
 	}
 }
 
-// renewed records that the copies of a range of blocks equal the file.
-func (c *copies) renewed(from, to uint64) {
+// renewed records that the cached pages of a range of blocks equal the file.
+func (c *cachedPages) renewed(from, to uint64) {
 	for i := range c.layers {
 		c.layers[i].extents.replace(from, to, extent{})
 	}
@@ -223,29 +223,29 @@ func (c *copies) renewed(from, to uint64) {
 	}
 }
 
-// wrote records bytes that went both into the file and into the copies.
-func (c *copies) wrote(p []byte, off uint64) {
+// wrote records bytes that went both into the file and into the cached pages.
+func (c *cachedPages) wrote(p []byte, off uint64) {
 	if !c.differ(off/files.BlockSize, files.Blocks(off+uint64(len(p)))) {
 		return
 	}
 	forEachBlock(p, off, func(block uint64, at int, part []byte) {
 		if len(part) == files.BlockSize {
 			c.renewed(block, block+1)
-		} else if c.heldCopyDiffers(block) {
+		} else if c.heldPageDiffers(block) {
 			c.patch(block, at, part)
 		}
 	})
 }
 
-// truncated records that the file and the copies were cut at an offset.
-func (c *copies) truncated(size uint64) {
+// truncated records that the file and the cached pages were cut at an offset.
+func (c *cachedPages) truncated(size uint64) {
 	if at := size % files.BlockSize; at > 0 {
 		c.wrote(make([]byte, files.BlockSize-at), size)
 	}
 }
 
-// missedAppend records that the file has grown from a size, but the copy of its last block has not.
-func (c *copies) missedAppend(size uint64) {
+// missedAppend records that the file has grown from a size, but the cached page of its last block has not.
+func (c *cachedPages) missedAppend(size uint64) {
 	block, at := size/files.BlockSize, int(size%files.BlockSize)
 	if c.trackers == 0 || at == 0 || c.hasLayer(block, block+1) {
 		return
@@ -256,20 +256,20 @@ func (c *copies) missedAppend(size uint64) {
 	c.patches[block] = append(c.patches[block], onTop...)
 }
 
-// mayBeCut records that the caller takes an offset for the end of the file, and may have zeroed the rest of its copy there.
+// mayBeCut records that the caller takes an offset for the end of the file, and may have zeroed the rest of its cached page there.
 func (f *file) mayBeCut(end uint64) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	c, block, at := &f.copies, end/files.BlockSize, int(end%files.BlockSize)
+	c, block, at := &f.pages, end/files.BlockSize, int(end%files.BlockSize)
 	shared := c.trackers > 0 && f.reloads > 0 // Otherwise the caller knows the size.
-	if shared && at > 0 && (end < f.attr.Size || c.heldCopyDiffers(block)) {
+	if shared && at > 0 && (end < f.attr.Size || c.heldPageDiffers(block)) {
 		c.patch(block, at, make([]byte, files.BlockSize-at))
 		c.patches[block][len(c.patches[block])-1].doubtful = true
 	}
 }
 
-// WriteBack writes the bytes that a map has changed in the copies of some blocks. It never extends the file. If p ends within a
-// block, the caller may have zeroed the rest of its copy.
+// WriteBack writes the bytes that a mapping has changed in the cached pages of some blocks. It never extends the file. If p ends within a
+// block, the caller may have zeroed the rest of its cached page.
 func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
 	f := h.f
 	return h.change(ctx, 0, func() error {
@@ -277,7 +277,7 @@ func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
 		f.fs.mu.Lock()
 		untilEnd := f.attr.Size - min(f.attr.Size, off)
 		p = p[:min(uint64(len(p)), untilEnd)]
-		differ := f.copies.differ(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
+		differ := f.pages.differ(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
 		f.fs.mu.Unlock()
 		if differ {
 			return f.merge(ctx, p, off)
@@ -287,14 +287,14 @@ func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
 	})
 }
 
-// merge is WriteBack for copies that may differ from the file. The caller holds busy.
+// merge is WriteBack for cached pages that may differ from the file. The caller holds busy.
 func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	merged := make([]byte, len(p))
 	if _, err := f.readChanged(ctx, merged, off, false); err != nil {
 		return err
 	}
 	before := slices.Clone(merged)
-	if err := f.readCopied(ctx, before, p, off); err != nil {
+	if err := f.readBase(ctx, before, p, off); err != nil {
 		return err
 	}
 	for at := 0; at < len(p); at += wordBytes {
@@ -310,15 +310,15 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	forEachBlock(p, off, func(block uint64, at int, part []byte) {
-		if f.copies.heldCopyDiffers(block) {
-			f.copies.patch(block, at, part)
+		if f.pages.heldPageDiffers(block) {
+			f.pages.patch(block, at, part)
 		}
 	})
 	return nil
 }
 
-// mergeWord puts into a word of the file the bytes in which a copy differs from what it held before. It fails if the two have
-// changed one byte differently, and the file alone another: the map may have stored that one too.
+// mergeWord puts into a word of the file the bytes in which a cached page differs from what it held before. It fails if the two have
+// changed one byte differently, and the file alone another: the mapping may have stored that one too.
 func mergeWord(stored, before, copied []byte) (ok bool) {
 	var bothChangedAByte, onlyFileChangedAByte bool
 	for i := range stored {
@@ -334,19 +334,19 @@ func mergeWord(stored, before, copied []byte) (ok bool) {
 	return !conflicts
 }
 
-// readCopied turns p, the file's bytes at an offset, into those that their copies were given. current is what those hold now.
-func (f *file) readCopied(ctx context.Context, p, current []byte, off uint64) error {
+// readBase turns p, the file's bytes at an offset, into those that their cached pages were given. current is what those hold now.
+func (f *file) readBase(ctx context.Context, p, current []byte, off uint64) error {
 	from, to := off/files.BlockSize, files.Blocks(off+uint64(len(p)))
 	var old extents
 	patches := map[uint64][]patch{}
 	f.fs.mu.Lock()
-	for _, l := range slices.Backward(f.copies.layers) {
+	for _, l := range slices.Backward(f.pages.layers) {
 		for _, e := range l.extents.within(from, to) {
 			old.replace(e.block, e.end(), e)
 		}
 	}
 	for block := from; block < to; block++ {
-		patches[block] = slices.Clone(f.copies.patches[block])
+		patches[block] = slices.Clone(f.pages.patches[block])
 	}
 	f.fs.mu.Unlock()
 	for _, e := range old {
@@ -370,9 +370,9 @@ func (f *file) readCopied(ctx context.Context, p, current []byte, off uint64) er
 	return nil
 }
 
-// listCopies adds the versions that the copies need to a heartbeat. The caller holds mu.
-func (f *file) listCopies(beat *filespb.NodeHeartbeat) {
-	for _, l := range f.copies.layers {
+// listPageVersions adds the versions that the cached pages need to a heartbeat. The caller holds mu.
+func (f *file) listPageVersions(beat *filespb.NodeHeartbeat) {
+	for _, l := range f.pages.layers {
 		beat.Open = append(beat.Open, uint64(f.inode), uint64(l.version))
 	}
 }

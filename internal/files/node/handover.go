@@ -26,8 +26,8 @@ const (
 	bulkTime  = 750 * time.Millisecond
 )
 
-// turn is what decides when a file's write lock is handed over. It is guarded by FS.mu.
-type turn struct {
+// handover is what decides when a file's write lock is handed over. It is guarded by FS.mu.
+type handover struct {
 	// keepers are the handles that have created or truncated the file, or that evacuate it.
 	// While there is one, the lock is not handed over before keptUntil.
 	keepers   []*Handle
@@ -36,22 +36,22 @@ type turn struct {
 	streaming bool      // the last change followed the one before it at once
 	piece     int       // the size of the last change if it was a piece that more may follow, and otherwise 0
 
-	asked *request // nil unless a task is handing the file over
+	asked *recall // nil unless a task is handing the file over
 	// releasing is not nil while a commit that gives up the lock is in flight, and is closed after it. Another node may
 	// already have changed the file.
 	releasing chan struct{}
 }
 
-// request is another node's wish for a file's write lock.
-type request struct {
+// recall is another node's wish for a file's write lock.
+type recall struct {
 	at    time.Time
 	since files.Clock   // at which the name server gave this node the lock
 	wake  chan struct{} // gets a signal when the file may be ready sooner
 }
 
-// TakesTurns reports whether any number of nodes may have a file open for writing. Otherwise an open for writing takes the
+// UsesLeases reports whether any number of nodes may have a file open for writing. Otherwise an open for writing takes the
 // file's write lock, and keeps it until the close.
-func (fs *FS) TakesTurns() bool { return fs.shared && !fs.cache }
+func (fs *FS) UsesLeases() bool { return fs.shared && !fs.cache }
 
 // watch is the task that learns what other nodes want of this one.
 func (fs *FS) watch() {
@@ -67,22 +67,22 @@ func (fs *FS) watch() {
 			if wanted.Claim {
 				fs.delegationRecalled(files.Inode(wanted.Inode))
 			} else {
-				fs.askedForTurn(files.Inode(wanted.Inode), files.Clock(wanted.Since))
+				fs.leaseRecalled(files.Inode(wanted.Inode), files.Clock(wanted.Since))
 			}
 		}
 		fs.mu.Unlock()
 	}
 }
 
-// askedForTurn starts to hand a file over, which the node may have closed already. The caller holds mu.
-func (fs *FS) askedForTurn(inode files.Inode, since files.Clock) {
+// leaseRecalled starts to hand a file over, which the node may have closed already. The caller holds mu.
+func (fs *FS) leaseRecalled(inode files.Inode, since files.Clock) {
 	f := fs.hold(inode)
 	if f.asked != nil {
 		f.asked.since = max(f.asked.since, since)
 		f.drop()
 		return
 	}
-	asked := &request{at: fs.cfg.RT.Now(), since: since, wake: make(chan struct{}, 1)}
+	asked := &recall{at: fs.cfg.RT.Now(), since: since, wake: make(chan struct{}, 1)}
 	f.asked = asked
 	started := fs.tasks.Go(func() { f.handOver(asked) })
 	if !started {
@@ -91,7 +91,7 @@ func (fs *FS) askedForTurn(inode files.Inode, since files.Clock) {
 }
 
 // handOver gives up the write lock between two changes, as soon as the file is ready for that. It drops one reference.
-func (f *file) handOver(asked *request) {
+func (f *file) handOver(asked *recall) {
 	fs := f.fs
 	defer f.unhold()
 	for f.busy.Acquire(fs.ctx) == nil {
@@ -161,7 +161,7 @@ func (f *file) release() {
 	fs.mu.Lock()
 	since := f.asked.since
 	f.wakeHandOver()
-	f.turn = turn{changedAt: f.changedAt}
+	f.handover = handover{changedAt: f.changedAt}
 	if f.locked && f.changed {
 		f.releasing = make(chan struct{})
 		fs.mu.Unlock()

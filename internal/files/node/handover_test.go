@@ -125,7 +125,7 @@ func TestAnOpenDuringAHandoverSeesWhatTheNextWriterHasClosed(t *testing.T) {
 	})
 }
 
-func TestATurnFetchesOnlyWhatHasChanged(t *testing.T) {
+func TestAHandoverFetchesOnlyWhatHasChanged(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		ctx := t.Context()
 		a, b := twoWriters(t, cell)
@@ -154,7 +154,7 @@ func TestATurnFetchesOnlyWhatHasChanged(t *testing.T) {
 	})
 }
 
-func TestWaitingNodesGetTheirTurnsInOrder(t *testing.T) {
+func TestWaitingNodesGetTheLeaseInOrder(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		first := create(t, openNode(t, cell), "f", "0")
 		var writers sync.WaitGroup

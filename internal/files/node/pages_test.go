@@ -24,7 +24,7 @@ type pageCache struct {
 func (c *pageCache) page(block int) []byte {
 	if c.pages[block] == nil {
 		c.pages[block] = make([]byte, files.BlockSize)
-		_, err := c.h.ReadCopy(c.t.Context(), c.pages[block], uint64(block*files.BlockSize))
+		_, err := c.h.ReadPages(c.t.Context(), c.pages[block], uint64(block*files.BlockSize))
 		must(c.t, err)
 	}
 	return c.pages[block]
@@ -35,17 +35,17 @@ func (c *pageCache) writeBack(block int) {
 }
 
 func (c *pageCache) dropAll() {
-	_, _, mark := c.h.Copies()
+	_, _, mark := c.h.CachedPages()
 	for _, block := range slices.Sorted(maps.Keys(c.pages)) {
 		c.writeBack(block)
 	}
 	clear(c.pages)
-	c.h.CopiesDropped(mark)
+	c.h.PagesDropped(mark)
 }
 
-// TestWritingCopiesBackChangesOnlyWhatWasStoredInThem has nodes change bytes of shared blocks, each through copies that may be
+// TestWritingPagesBackChangesOnlyWhatWasStoredInThem has nodes change bytes of shared blocks, each through cached pages that may be
 // many versions old. Two values make it likely that a byte returns to what it was.
-func TestWritingCopiesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
+func TestWritingPagesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
 	const blocks, bytesUsed = 3, 4
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		ctx, random := t.Context(), rand.New(rand.NewPCG(1, 2))
@@ -55,7 +55,7 @@ func TestWritingCopiesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
 		must(t, b.Refresh(ctx))
 		var caches []*pageCache
 		for _, h := range []*Handle{a, b} {
-			h.TrackCopies()
+			h.TrackPages()
 			caches = append(caches, &pageCache{t, h, map[int][]byte{}})
 		}
 		want := make([]byte, blocks*files.BlockSize)
@@ -67,7 +67,7 @@ func TestWritingCopiesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
 				c.dropAll()
 			case 1:
 				delete(c.pages, block)
-				time.Sleep(3 * time.Second) // Garbage that no copy needs is freed meanwhile.
+				time.Sleep(3 * time.Second) // Garbage that no cached page needs is freed meanwhile.
 				continue
 			case 2, 3, 4, 5, 6, 7:
 				c.page(block)[at] = value
@@ -88,10 +88,10 @@ func TestWritingCopiesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
 		}
 		for _, c := range caches {
 			c.dropAll()
-			if _, outdated, _ := c.h.Copies(); outdated {
+			if _, outdated, _ := c.h.CachedPages(); outdated {
 				c.dropAll()
 			}
-			if _, outdated, _ := c.h.Copies(); outdated {
+			if _, outdated, _ := c.h.CachedPages(); outdated {
 				t.Error("the node still keeps old versions for copies that are gone")
 			}
 		}
@@ -105,7 +105,7 @@ func filledElsewhere(t *testing.T, cell *filestest.Cell) (c *pageCache, fill fun
 	must(t, a.Truncate(ctx, files.BlockSize))
 	must(t, a.Sync(ctx))
 	must(t, b.Refresh(ctx))
-	b.TrackCopies()
+	b.TrackPages()
 	return &pageCache{t, b, map[int][]byte{}}, func() {
 		_, err := a.WriteAt(ctx, bytes.Repeat([]byte{0xff}, files.BlockSize), 0)
 		must(t, err)
@@ -113,7 +113,7 @@ func filledElsewhere(t *testing.T, cell *filestest.Cell) (c *pageCache, fill fun
 	}
 }
 
-func TestANewCopyHasWhatAnotherNodeHasJustWritten(t *testing.T) {
+func TestANewPageHasWhatAnotherNodeHasJustWritten(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		c, fill := filledElsewhere(t, cell)
 		fill()
@@ -129,7 +129,7 @@ func TestAMergeInventsNoValue(t *testing.T) {
 		c, fill := filledElsewhere(t, cell)
 		page := c.page(0)
 		fill()
-		binary.LittleEndian.PutUint64(page, 5) // Only its first byte differs from the copy's zeros.
+		binary.LittleEndian.PutUint64(page, 5) // Only its first byte differs from the cached page's zeros.
 		if err := c.h.WriteBack(t.Context(), page, 0); errs.KindOf(err) != errs.Conflict {
 			t.Errorf("the write-back returned %v", err)
 		}
@@ -142,7 +142,7 @@ func TestAMergeInventsNoValue(t *testing.T) {
 	})
 }
 
-func TestACopyThatIsWrittenBackAfterItWasDroppedUndoesNothing(t *testing.T) {
+func TestAPageThatIsWrittenBackAfterItWasDroppedUndoesNothing(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		ctx := t.Context()
 		c, fill := filledElsewhere(t, cell)
@@ -151,10 +151,10 @@ func TestACopyThatIsWrittenBackAfterItWasDroppedUndoesNothing(t *testing.T) {
 		must(t, c.h.Refresh(ctx))
 		clear(c.pages)
 		c.dropAll()
-		if _, outdated, _ := c.h.Copies(); outdated {
+		if _, outdated, _ := c.h.CachedPages(); outdated {
 			t.Error("copies that were dropped still count as outdated")
 		}
-		time.Sleep(lateWriteBack / 2) // Garbage that no copy needs is freed meanwhile.
+		time.Sleep(lateWriteBack / 2) // Garbage that no cached page needs is freed meanwhile.
 		must(t, c.h.WriteBack(ctx, late, 0))
 		if got := c.page(0); bytes.Count(got, []byte{0xff}) != files.BlockSize {
 			t.Errorf("only %d of the other node's bytes are left", bytes.Count(got, []byte{0xff}))
@@ -162,7 +162,7 @@ func TestACopyThatIsWrittenBackAfterItWasDroppedUndoesNothing(t *testing.T) {
 	})
 }
 
-func TestDroppedCopiesSoonHoldNoVersion(t *testing.T) {
+func TestDroppedPagesSoonHoldNoVersion(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		c, fill := filledElsewhere(t, cell)
 		c.page(0)
@@ -172,7 +172,7 @@ func TestDroppedCopiesSoonHoldNoVersion(t *testing.T) {
 		c.dropAll()
 		_, err := c.h.WriteAt(t.Context(), []byte{1}, 0)
 		must(t, err)
-		if _, outdated, _ := c.h.Copies(); outdated {
+		if _, outdated, _ := c.h.CachedPages(); outdated {
 			t.Error("a write into a block without a copy asks for another refresh")
 		}
 		time.Sleep(2 * (lateWriteBack + maintainInterval))
