@@ -1,6 +1,7 @@
 package fusemount
 
 import (
+	"cmp"
 	"errors"
 	"os"
 
@@ -16,6 +17,8 @@ import (
 type Connection struct {
 	// Ledger is nil in a connection that no other process can take over.
 	Ledger *ledger.Ledger
+	// Table applies to a new mount.
+	Table TableOptions
 
 	device *os.File // nil until the first mount
 	slots  *slots
@@ -116,6 +119,7 @@ func (c *Connection) mount(dir string, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	o.Name, o.noExec = cmp.Or(c.Table.Source, o.Name), c.Table.NoExec
 	c.device, err = mountDevice(c.dir, o)
 	if err != nil {
 		return errors.Join(err, c.slots.close())

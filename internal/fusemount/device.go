@@ -53,6 +53,9 @@ func mountDirectly(dir string, o Options) (int, error) {
 	if !o.Writable {
 		flags |= unix.MS_RDONLY
 	}
+	if o.noExec {
+		flags |= unix.MS_NOEXEC
+	}
 	owner := fmt.Sprintf("fd=%d,rootmode=%o,user_id=%d,group_id=%d", fd, unix.S_IFDIR, os.Geteuid(), os.Getegid())
 	source := o.Name
 	if source == "" {
@@ -78,6 +81,9 @@ func mountByHelper(dir string, o Options) (int, error) {
 	}
 	if !o.Writable {
 		options = append(options, "ro")
+	}
+	if o.noExec {
+		options = append(options, "noexec")
 	}
 	helper := helperCommand("-o", strings.Join(options, ","), "--", dir)
 	helper.Env, helper.ExtraFiles = []string{"_FUSE_COMMFD=3"}, []*os.File{theirs}

@@ -44,6 +44,8 @@ type Options struct {
 	Locks bool
 	// Connection, if not nil, lets other processes take the mount over.
 	Connection *Connection
+
+	noExec bool // from Connection.Table
 }
 
 // Check refuses options that Start would.

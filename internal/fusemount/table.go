@@ -12,6 +12,13 @@ func Unescape(text string) string {
 	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\043`, "#", `\134`, `\`).Replace(text)
 }
 
+// TableOptions is what a line of fstab adds to a mount's entry in the mount table.
+type TableOptions struct {
+	// Source, if not empty, replaces Options.Name. `mount -a` recognizes a line that is mounted by its source.
+	Source string
+	NoExec bool
+}
+
 // tableEntry identifies a mount in the mount table. Its bind mounts have the same device, and its ID is used again once it is
 // unmounted. It is a format: later releases must read what this one has written.
 type tableEntry struct {
