@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path"
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
@@ -39,11 +40,11 @@ type Options struct {
 	// NodeCache, if not nil, reads files through the cache of an agent on this machine, whenever there is one.
 	NodeCache *NodeCache
 
-	connection
+	command
 }
 
-// connection lets strake's own command have other processes take the FS's mount over.
-type connection = privatefield.Value[*fusemount.Connection]
+// command carries the options of strake's own command.
+type command = privatefield.Value[mount.CommandOptions]
 
 // NodeCache says which agent's cache to use.
 type NodeCache struct {
@@ -61,6 +62,7 @@ type FS struct {
 	name   string
 	log    *slog.Logger
 	cache  *nodecache.Cache // may be nil
+	top    node.Attr        // the subdirectory that its mount shows, or zero
 	// These are nil unless other processes can take its mount over.
 	connection  *fusemount.Connection
 	inheritance *mount.Inheritance
@@ -90,7 +92,8 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 			Job: cmp.Or(cell.Job(), "mount"), Class: o.Class}, f.log)
 		cfg.Cache = f.cache
 	}
-	f.connection = *privatefield.In(&o.connection)
+	command := privatefield.In(&o.command)
+	f.connection = command.Connection
 	f.inheritance, err = mount.Inherit(f.connection, &cfg)
 	if err != nil {
 		return nil, err
@@ -98,6 +101,14 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	f.walker.FS, err = node.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
+	}
+	if command.Subdir != "" {
+		f.name += ":" + path.Join("/", command.Subdir)
+		f.top, err = mount.FindTop(ctx, f.walker, command.Subdir, f.connection)
+		if err != nil {
+			_ = f.walker.FS.Close(ctx) // It has no open files.
+			return nil, errs.Wrap(err, "mount %s", name)
+		}
 	}
 	if f.cache != nil && !f.walker.FS.Cache() {
 		f.cache.Start(ctx, f.walker.FS.ID())

@@ -37,7 +37,7 @@ func (f *FS) Mount(dir string, o MountOptions) (*Mount, error) {
 	options := fusemount.Options{Name: f.name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: f.log, Writable: !o.ReadOnly,
 		Connection: f.connection}
 	m, err := mount.Start(f.walker.FS, dir, mount.Options{Timeout: o.Timeout, Stalls: f.cell, OnlyUser: o.OnlyUser, CacheNames: o.CacheNames,
-		Options: options, Inheritance: f.inheritance})
+		Options: options, Top: f.top, Inheritance: f.inheritance})
 	if err != nil {
 		return nil, err
 	}

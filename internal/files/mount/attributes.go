@@ -39,7 +39,7 @@ func (f *fileSystem) attributes(a node.Attr) (out fuse.Attr) {
 	out.Atime, out.Atimensec = split(a.Atime)
 	out.Mtime, out.Mtimensec = split(a.Mtime)
 	out.Ctime, out.Ctimensec = split(a.Ctime)
-	if a.Inode == files.RootInode && f.onlyUser != nil {
+	if a.Inode == f.ids.top && f.onlyUser != nil {
 		out.Uid = *f.onlyUser
 		out.Mode = syscall.S_IFDIR | ownerBits(a, *f.onlyUser)
 	}
@@ -82,7 +82,7 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 
 // getAttr answers for the top directory from memory if the cell takes longer than statTimeout.
 func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Attr, linked bool, err error) {
-	if inode != files.RootInode {
+	if inode != f.ids.top {
 		return f.fs.GetAttr(ctx, inode)
 	}
 	last := f.root.Load()
@@ -95,7 +95,7 @@ func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Att
 	switch {
 	case err == nil:
 		f.root.Store(&a)
-	case last != nil:
+	case last != nil && err != syscall.ESTALE: // A mounted subdirectory can be removed.
 		return *last, true, nil
 	}
 	return a, linked, err

@@ -73,7 +73,7 @@ for name in "fgfg": write(name, "new"); check((read(name), read(f"{a}/prev/{name
 
 func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
 	file := node.Attr{Inode: 2, Mode: syscall.S_IFREG}
-	before := &fileSystem{ids: newNodeIDs(), inodes: newInodes(nil, time.Hour)}
+	before := &fileSystem{ids: newNodeIDs(topID), inodes: newInodes(Options{}.top(), nil, time.Hour)}
 	var want []lookup
 	for _, name := range []entryName{{files.RootInode, "f"}, {files.RootInode, "g"}} {
 		before.inodes.listed(name, file, time.Hour)
@@ -81,14 +81,14 @@ func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
 	}
 	state, _ := before.describeState(nil)
 
-	next := newInodes(nil, time.Hour)
+	next := newInodes(Options{}.top(), nil, time.Hour)
 	next.resume(&state)
 	if got := next.skippedLookups(file.Inode, 0); !slices.Equal(got, want) || !next.unknownNamesUntil.IsZero() {
 		t.Errorf("the next process would check %v, want %v, and restart opens until %v", got, want, next.unknownNamesUntil)
 	}
 
 	state.ListsCachedNames = false
-	upgraded := &fileSystem{inodes: newInodes(nil, time.Hour)}
+	upgraded := &fileSystem{inodes: newInodes(Options{}.top(), nil, time.Hour)}
 	upgraded.inodes.resume(&state)
 	if current, err := upgraded.verifyCached(t.Context(), thread, file, 0); current || err != nil {
 		t.Errorf("after a process of release 0.4.0, an open is not restarted: %v", err)

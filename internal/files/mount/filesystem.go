@@ -34,6 +34,8 @@ type Options struct {
 	CacheNames time.Duration
 	// OnlyUser, if not nil, closes the top directory to all but root and that user.
 	OnlyUser *uint32
+	// Top is the directory that the mount shows, from FindTop. The zero value shows the whole file system.
+	Top node.Attr
 	// Inheritance is what Inherit has returned for the Connection.
 	Inheritance *Inheritance
 }
@@ -105,14 +107,14 @@ func newFileSystem(fs *node.FS, o Options) *fileSystem {
 		requests:      fusemount.NewRequests(context.Background(), o.Timeout, o.Stalls, o.Logger),
 		waits:         newWaits(o.Logger),
 		onlyUser:      o.OnlyUser,
-		ids:           newNodeIDs(),
+		ids:           newNodeIDs(o.top().Inode),
 		restarts:      restarts{pending: map[uint32][]*restart{}},
 		writeBackRoom: semaphore.NewWeighted(maxWriteBack),
 		handles:       map[uint64]*handle{},
 		killed:        map[uint64]bool{},
 		dirs:          map[uint64]*directory{},
 	}
-	f.inodes = newInodes(f.invalidateAttributes, o.CacheNames)
+	f.inodes = newInodes(o.top(), f.invalidateAttributes, o.CacheNames)
 	// The kernel may still use the numbers that earlier processes have given it.
 	f.last = o.Connection.Takeovers() << numberBits
 	f.ids.aliases = f.last

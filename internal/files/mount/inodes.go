@@ -88,9 +88,9 @@ type inode struct {
 	appends
 }
 
-func newInodes(invalidate func(number files.Inode), cacheNames time.Duration) *inodes {
-	root := &inode{lookups: 1, attr: node.Attr{Inode: files.RootInode}} // the kernel never looks it up
-	return &inodes{invalidate: invalidate, cacheNames: cacheNames, byNumber: map[files.Inode]*inode{files.RootInode: root}, byName: map[entryName]*inode{}}
+func newInodes(top node.Attr, invalidate func(number files.Inode), cacheNames time.Duration) *inodes {
+	root := &inode{lookups: unknownLookups, attr: top} // the kernel never looks it up
+	return &inodes{invalidate: invalidate, cacheNames: cacheNames, byNumber: map[files.Inode]*inode{top.Inode: root}, byName: map[entryName]*inode{}}
 }
 
 // held returns an inode that a request names. The kernel names only those that it holds, but a mistake in that

@@ -9,15 +9,22 @@ import (
 	"strake/internal/files/node"
 )
 
+// topID is the node ID of a mount's top directory.
+const topID = 1
+
 // firstAlias is above every inode number.
 const firstAlias = 1 << 63
 
 // nodeIDs chooses the numbers by which the kernel names inodes. It is safe for concurrent use.
 //
-// A node ID is the inode number, with one exception. If another node has moved a directory that the kernel holds to
-// another parent, the directory gets an alias there. The kernel then has two directories, and never has to move
+// A node ID is the inode number, with two exceptions. The kernel calls the top directory 1, even
+// if that is a subdirectory of the file system. And if another node has moved a directory that the
+// kernel holds to another parent, the directory gets an alias there.
+// The kernel then has two directories, and never has to move
 // one during a lookup, which can fail (K7). Both reach the same inode, and stat shows its number for both.
 type nodeIDs struct {
+	top files.Inode // the directory that is mounted
+
 	mu      sync.Mutex // guards all below
 	aliases uint64     // the next alias, less firstAlias; each process of a mount starts a range of its own
 	byID    map[uint64]*heldDirectory
@@ -39,8 +46,9 @@ type heldDirectory struct {
 	lookups uint64 // the replies that gave the kernel this ID, less those that it has forgotten
 }
 
-func newNodeIDs() *nodeIDs {
+func newNodeIDs(top files.Inode) *nodeIDs {
 	return &nodeIDs{
+		top:     top,
 		byID:    map[uint64]*heldDirectory{},
 		byInode: map[files.Inode][]*heldDirectory{},
 		byPlace: map[place]*heldDirectory{},
@@ -49,6 +57,9 @@ func newNodeIDs() *nodeIDs {
 
 // inode returns the inode that a request names.
 func (n *nodeIDs) inode(id uint64) files.Inode {
+	if id == topID {
+		return n.top
+	}
 	if id < firstAlias {
 		return files.Inode(id)
 	}
@@ -65,6 +76,9 @@ func (n *nodeIDs) all(inode files.Inode) []uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	ids := []uint64{uint64(inode)}
+	if inode == n.top && inode != topID {
+		ids = append(ids, topID)
+	}
 	for _, d := range n.byInode[inode] {
 		if d.id >= firstAlias {
 			ids = append(ids, d.id)

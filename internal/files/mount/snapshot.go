@@ -22,7 +22,7 @@ const (
 
 // snapshot answers the kernel's requests for a file system that cannot change. The kernel caches all names, their absence,
 // attributes, listings and pages for good, and opens files by itself. So none of the package's rules is needed, and a node
-// ID is always the inode number.
+// ID is the inode number, except for the top directory.
 type snapshot struct {
 	fuse.RawFileSystem
 	live *fileSystem // answers the requests that cache nothing
@@ -43,7 +43,7 @@ func (s *snapshot) describe(a node.Attr, out *fuse.EntryOut) {
 
 func (s *snapshot) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	return s.live.requests.Run(in, func(ctx context.Context) error {
-		a, err := s.live.fs.Lookup(ctx, files.Inode(in.NodeId), name)
+		a, err := s.live.fs.Lookup(ctx, s.live.ids.inode(in.NodeId), name)
 		if err == syscall.ENOENT {
 			*out = fuse.EntryOut{} // The node ID 0 makes the kernel cache the absence.
 			out.SetEntryTimeout(forever)
@@ -56,7 +56,7 @@ func (s *snapshot) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out
 
 func (s *snapshot) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return s.live.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		a, _, err := s.live.fs.GetAttr(ctx, files.Inode(in.NodeId))
+		a, _, err := s.live.fs.GetAttr(ctx, s.live.ids.inode(in.NodeId))
 		out.Attr = s.live.attributes(a)
 		out.SetTimeout(forever)
 		return err

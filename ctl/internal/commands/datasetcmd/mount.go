@@ -20,14 +20,18 @@ import (
 	"strake/ctl/internal/remount"
 	"strake/internal/errs"
 	filesmount "strake/internal/files/mount"
+	"strake/internal/fusemount"
 	"strake/internal/iotimeout"
 	"strake/internal/privatefield"
 )
 
-const mountHelp = `Mount a file system (NAME) for reading and writing, or read-only its snapshot, a dataset, or one
-of a dataset's directories, and return once it works. DIR is created if it does not exist.
+const mountHelp = `Mount a file system (NAME) for reading and writing, or read-only its snapshot or a dataset,
+and return once it works. DIR is created if it does not exist.
 "umount DIR" ends the mount; without root, "fusermount3 -u DIR" does. It needs /dev/fuse, and
 root or fusermount3.
+
+With --subdir PATH, or NAME:/PATH, the mount shows only that directory, and follows it if it is
+renamed. That is not a security boundary: the same credentials can mount all the rest.
 
 If an agent for the cell is running, a dataset is read through it and shares the node cache.
 It reads from the cell directly if there is none, if that is some program's private agent,
@@ -46,13 +50,14 @@ type mountOptions struct {
 	readOnly, salvage              bool
 
 	user    mountUser
+	table   fusemount.TableOptions
 	process *remount.Process // nil if no other process can take the mount over
 }
 
 // mounted is the result of strake mount.
 type mounted struct {
 	Name  string `json:"name"`
-	Path  string `json:"path,omitempty"` // the directory of the dataset that is mounted
+	Path  string `json:"path,omitempty"` // the subdirectory that is mounted
 	Dir   string `json:"dir"`
 	Files int64  `json:"files"`
 	Agent bool   `json:"agent"` // it uses an agent
@@ -66,14 +71,18 @@ type mounted struct {
 
 func (a *app) mountCommand() *cobra.Command {
 	var o mountOptions
-	var user string
+	var user, subdir string
 	c := &cobra.Command{
 		Use: "mount NAME[@TAG[/PATH]] DIR", Short: "mount a file system, or a dataset as a read-only directory tree", Long: mountHelp, Args: cli.ExactArgs(2),
-		Example: "  strake mount runs /mnt/runs\n  strake mount imagenet@v1 /mnt/imagenet\n  strake mount imagenet@v1/train /mnt/train\n  umount /mnt/imagenet",
+		Example: "  strake mount runs /mnt/runs\n  strake mount runs /mnt/llama --subdir models/llama\n  strake mount imagenet@v1 /mnt/imagenet\n  strake mount imagenet@v1/train /mnt/train\n  umount /mnt/imagenet",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.name, o.root, err = mountName(args[0]); err != nil {
 				return err
 			}
+			if subdir == "" && cmd.Flags().Changed("subdir") { // An unset variable must not expose everything.
+				return cli.Usagef("--subdir is empty: give a path, or / for the top directory")
+			}
+			o.root = strings.Trim(o.root+"/"+subdir, "/")
 			if o.timeout < 0 {
 				return cli.Usagef("--io-timeout must not be negative")
 			}
@@ -102,6 +111,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f := c.Flags()
 	f.BoolVar(&o.foreground, "foreground", false, "keep running until it is unmounted; a signal unmounts it")
 	f.StringVar(&user, "user", "", "UID:GID[,GID...]: root mounts for this user, whose rights and tenant apply, and who owns a dataset's files")
+	f.StringVar(&subdir, "subdir", "", "mount only this directory of the file system, snapshot or dataset")
 	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users use the files as their modes permit (default: only if root mounts without --user)")
 	f.BoolVar(&o.readOnly, "read-only", false, "refuse changes to a file system")
@@ -110,6 +120,10 @@ func (a *app) mountCommand() *cobra.Command {
 	f.StringVar(&o.class, "class", "", "class of its I/O (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
 	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault, in steps of 4KiB: 1MiB for models, 16KiB for random access to mapped files (default 256KiB)")
+	// These two are for the mount helper.
+	f.StringVar(&o.table.Source, "source", "", "name of the mount in the mount table")
+	f.BoolVar(&o.table.NoExec, "noexec", false, "refuse to execute its files")
+	f.Lookup("source").Hidden, f.Lookup("noexec").Hidden = true, true
 	cli.JobFlag(c)
 	return c
 }

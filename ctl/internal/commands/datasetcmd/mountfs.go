@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/mount"
 	"strake/internal/layout"
 	"strake/internal/privatefield"
 )
@@ -21,13 +23,22 @@ import (
 // closeTimeout is how long a mount that gets a signal tries to commit its open files.
 const closeTimeout = 20 * time.Second
 
-// mountName is splitName that also takes a file system, and the URL of one.
+const mountNameHint = "`strake fs ls` lists the file systems; choose a directory of one with --subdir PATH, and name a dataset as NAME@TAG"
+
+// mountName is splitName that also takes a file system, the URL of one, and NAME:/PATH. Without a
+// tag, the path needs that colon, because A/B is the file system B of the tenant A.
 func mountName(arg string) (name, path string, err error) {
 	if rest, ok := strings.CutPrefix(arg, "strakefs://"); ok {
 		arg = strings.TrimSuffix(rest, "/")
 	}
-	if _, invalid := layout.ParseVolumeName(arg); invalid == nil {
-		return arg, "", nil
+	name, path, _ = strings.Cut(arg, ":/")
+	_, invalid := layout.ParseVolumeName(name)
+	switch isDatasetURL := strings.HasPrefix(arg, "strake://"); {
+	case isDatasetURL:
+	case invalid == nil:
+		return name, path, nil
+	case strings.Contains(arg, "/") && !strings.Contains(arg, "@"):
+		return "", "", cli.Usage(errs.As(invalid, errs.InvalidArgument, "").(*errs.Error).WithHint(mountNameHint))
 	}
 	return splitName(arg)
 }
@@ -43,20 +54,18 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		info, err := cell.FileSystem(session, volume)
 		switch kind := errs.KindOf(err); {
 		case kind == errs.NotFound && snapshot == "" && !isVolume(session, cell, volume):
-			return cli.Usage(errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint("`strake fs ls` lists the file systems, which are mounted whole; name a dataset as NAME@TAG"))
+			return cli.Usage(errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint(mountNameHint))
 		case kind == errs.NotFound || kind == errs.Version:
 			return notDataset
 		case err != nil:
 			return err
-		case o.root != "":
-			return cli.Usagef("a file system is mounted whole: leave out /%s", o.root)
 		}
 		name, err := resolveFileSystem(session, cell, info, o)
 		if err != nil {
 			return err
 		}
 		options := filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)}
-		*privatefield.In(&options) = o.connection()
+		*privatefield.In(&options) = mount.CommandOptions{Connection: o.connection(), Subdir: o.root}
 		if !o.direct && !a.Tracing() { // only its own client can be traced
 			options.NodeCache = &filesys.NodeCache{Addresses: a.Config.Cell}
 		}
@@ -129,6 +138,11 @@ func isVolume(ctx context.Context, cell *client.Cell, name string) bool {
 
 func (a *app) serveFileSystem(ctx context.Context, fs *filesys.FS, o mountOptions, result mounted) error {
 	a.SetStopTimeout(closeTimeout + time.Second)
+	source := o.name
+	result.Path = path.Join("/", o.root)[1:]
+	if result.Path != "" {
+		source += ":/" + result.Path
+	}
 	var m *filesys.Mount
 	options := filesys.MountOptions{ReadOnly: o.readOnly || o.salvage, Timeout: o.timeout, ReadAhead: int64(o.readAhead), AllowOther: o.allowOther,
 		CacheNames: o.cacheNames}
@@ -142,5 +156,5 @@ func (a *app) serveFileSystem(ctx context.Context, fs *filesys.FS, o mountOption
 	if err != nil {
 		return err
 	}
-	return a.keepMounted(ctx, m, o.name, o, result)
+	return a.keepMounted(ctx, m, source, o, result)
 }

@@ -27,6 +27,9 @@ func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 		}
 		o.process, err = remount.Join(ctx, options)
 	}
+	if c := o.connection(); c != nil {
+		c.Table = o.table
+	}
 	if err == nil {
 		err = o.user.become()
 	}
