@@ -39,7 +39,7 @@ func (f *fileSystem) attributes(a node.Attr) (out fuse.Attr) {
 	out.Atime, out.Atimensec = split(a.Atime)
 	out.Mtime, out.Mtimensec = split(a.Mtime)
 	out.Ctime, out.Ctimensec = split(a.Ctime)
-	if a.Inode == f.ids.top && f.onlyUser != nil {
+	if a.Inode == f.ids.Top && f.onlyUser != nil {
 		out.Uid = *f.onlyUser
 		out.Mode = syscall.S_IFDIR | ownerBits(a, *f.onlyUser)
 	}
@@ -55,16 +55,16 @@ func ownerBits(a node.Attr, uid uint32) uint32 {
 }
 
 func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
-	if f.inodes.unverified(f.ids.inode(in.NodeId)) {
+	if f.inodes.unverified(f.ids.Inode(in.NodeId)) {
 		return fuse.EIO
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		a, linked, err := f.getAttr(ctx, f.ids.inode(in.NodeId))
+		a, linked, err := f.getAttr(ctx, f.ids.Inode(in.NodeId))
 		if err != nil && err != syscall.ESTALE {
 			return err
 		}
 		// Of a removed file, the node may have nothing, or the older version that its open files read.
-		_, last := f.inodes.last(f.ids.inode(in.NodeId))
+		_, last := f.inodes.last(f.ids.Inode(in.NodeId))
 		ofOpenFile := in.Flags()&fuse.FUSE_GETATTR_FH != 0
 		olderThanShown := !linked && a.Version < last.Version
 		if err == syscall.ESTALE || olderThanShown && !ofOpenFile {
@@ -82,7 +82,7 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 
 // getAttr answers for the top directory from memory if the cell takes longer than statTimeout.
 func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Attr, linked bool, err error) {
-	if inode != f.ids.top {
+	if inode != f.ids.Top {
 		return f.fs.GetAttr(ctx, inode)
 	}
 	last := f.root.Load()
@@ -103,9 +103,9 @@ func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Att
 
 func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
-		defer f.recordFileByNumber(f.ids.inode(in.NodeId))
+		defer f.recordFileByNumber(f.ids.Inode(in.NodeId))
 		var a node.Attr
-		r, setsAttributes := changesOf(f.ids.inode(in.NodeId), in)
+		r, setsAttributes := changesOf(f.ids.Inode(in.NodeId), in)
 		size, resize := in.GetSize()
 		// The kernel leaves it to the mount to clear the set-user-ID bit. Before a write, it sends a request that sets nothing.
 		setsNothing := !setsAttributes && !resize
@@ -120,7 +120,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 			a, err = f.fs.SetAttr(ctx, r)
 		}
 		if err == syscall.ESTALE { // the change came just before the removal
-			_, last := f.inodes.last(f.ids.inode(in.NodeId))
+			_, last := f.inodes.last(f.ids.Inode(in.NodeId))
 			a, err = last.With(r), nil
 		}
 		if err == nil {
@@ -145,16 +145,16 @@ func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 
 // truncate sets the size through the request's handle, or through one of its own.
 func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, size uint64) (node.Attr, error) {
-	defer f.inodes.awaitRaise(f.ids.inode(in.NodeId))
+	defer f.inodes.awaitRaise(f.ids.Inode(in.NodeId))
 	number, hasHandle := in.GetFh()
 	h := f.handle(number)
 	if !hasHandle && size == 0 {
 		// For O_TRUNC, the kernel truncates by path right after the open. Through that handle, the truncation is
 		// committed together with the new content, so that other nodes never see the file empty.
-		h = f.inodes.opening(f.ids.inode(in.NodeId), in.Pid)
+		h = f.inodes.opening(f.ids.Inode(in.NodeId), in.Pid)
 	}
 	if h == nil {
-		return f.truncateByPath(ctx, f.ids.inode(in.NodeId), size)
+		return f.truncateByPath(ctx, f.ids.Inode(in.NodeId), size)
 	}
 	err := f.ready(ctx, h)
 	if err == nil {

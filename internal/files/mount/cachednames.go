@@ -97,6 +97,12 @@ func (c *inodes) inheritUnknownNames() {
 	}
 }
 
+// lookup is a name and the inode that it led to.
+type lookup struct {
+	name  entryName
+	inode files.Inode
+}
+
 // skippedLookups returns the lookups that the kernel may have left out on its way to an inode,
 // beginning with those of the inode itself. dir is the directory in which the thread has last found
 // the inode, or 0.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/files"
+	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/node"
 )
 
@@ -73,7 +74,7 @@ for name in "fgfg": write(name, "new"); check((read(name), read(f"{a}/prev/{name
 
 func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
 	file := node.Attr{Inode: 2, Mode: syscall.S_IFREG}
-	before := &fileSystem{ids: newNodeIDs(topID), inodes: newInodes(Options{}.top(), nil, time.Hour)}
+	before := &fileSystem{ids: nodeid.NewTable(files.RootInode, 0), inodes: newInodes(Options{}.top(), nil, time.Hour)}
 	var want []lookup
 	for _, name := range []entryName{{files.RootInode, "f"}, {files.RootInode, "g"}} {
 		before.inodes.listed(name, file, time.Hour)
@@ -90,7 +91,7 @@ func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
 	state.ListsCachedNames = false
 	upgraded := &fileSystem{inodes: newInodes(Options{}.top(), nil, time.Hour)}
 	upgraded.inodes.resume(&state)
-	if current, err := upgraded.verifyCached(t.Context(), thread, file, 0); current || err != nil {
+	if current, err := upgraded.verifyCached(t.Context(), 7, file, 0); current || err != nil {
 		t.Errorf("after a process of release 0.4.0, an open is not restarted: %v", err)
 	}
 }

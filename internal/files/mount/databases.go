@@ -3,10 +3,10 @@ package mount
 import (
 	"context"
 	"slices"
-	"strings"
 	"syscall"
 
 	"strake/internal/files/locks"
+	"strake/internal/files/mount/guess"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 )
@@ -17,35 +17,6 @@ import (
 //
 // LMDB can read without its shared memory, and does so if opening that fails with EROFS. That is safe while there is no
 // writer. So such readers and the writers take the two sides of a lock of the kind locks.Group on the data file.
-
-const (
-	walSuffix = "-shm"
-	// LMDB keeps a database either in a directory, or in a file with a second one beside it.
-	lmdbLock, lmdbData = "lock.mdb", "data.mdb"
-	lmdbSuffix         = "-lock"
-)
-
-// protectedBy returns the files of a database whose shared memory has a name, or nil for any other name.
-func protectedBy(name string) []string {
-	if database, ok := strings.CutSuffix(name, walSuffix); ok {
-		return []string{database, database + "-wal"}
-	}
-	if data := lmdbDataOf(name); data != "" {
-		return []string{data}
-	}
-	return nil
-}
-
-// lmdbDataOf returns the data file that belongs to one of LMDB's lock files, or "" for any other name.
-func lmdbDataOf(name string) string {
-	if name == lmdbLock {
-		return lmdbData
-	}
-	if data, ok := strings.CutSuffix(name, lmdbSuffix); ok {
-		return data
-	}
-	return ""
-}
 
 // guardOpen refuses a new handle if it would let two nodes use a database's shared memory.
 func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
@@ -77,8 +48,8 @@ func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
 // isSharedMemory reports whether a name is that of a database's shared memory. Ordinary lock files can have the same suffixes,
 // but they have no data file beside them.
 func (f *fileSystem) isSharedMemory(ctx context.Context, name entryName) (bool, error) {
-	protected := protectedBy(name.name)
-	if protected == nil || name.name == lmdbLock {
+	protected := guess.ProtectedBy(name.name)
+	if protected == nil || name.name == guess.LMDBLock {
 		return protected != nil, nil
 	}
 	data, err := f.fs.Lookup(ctx, name.dir, protected[0])
@@ -99,15 +70,15 @@ func (f *fileSystem) guard(ctx context.Context, h *handle, kind locks.Kind, excl
 // openLMDBLock returns a handle that can write the lock file of a data file, or nil.
 func (f *fileSystem) openLMDBLock(data entryName) *handle {
 	writes := func(h *handle) bool { return h.Writable() }
-	if h := f.inodes.handleAt(entryName{data.dir, lmdbLock}, writes); h != nil && data.name == lmdbData {
+	if h := f.inodes.handleAt(entryName{data.dir, guess.LMDBLock}, writes); h != nil && data.name == guess.LMDBData {
 		return h
 	}
-	return f.inodes.handleAt(entryName{data.dir, data.name + lmdbSuffix}, writes)
+	return f.inodes.handleAt(entryName{data.dir, data.name + guess.LMDBSuffix}, writes)
 }
 
 func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
 	// LMDB opens the data file first only if it will not write.
-	reader := f.inodes.handleAt(entryName{h.name.dir, lmdbDataOf(h.name.name)}, func(other *handle) bool {
+	reader := f.inodes.handleAt(entryName{h.name.dir, guess.LMDBDataOf(h.name.name)}, func(other *handle) bool {
 		return other.opener == h.opener && !other.Writable()
 	})
 	if reader == nil {
@@ -164,7 +135,7 @@ func (f *fileSystem) commitProtected(ctx context.Context, h *handle) {
 
 // protected returns a handle of each open file that belongs to a handle's shared memory.
 func (f *fileSystem) protected(h *handle) (list []*handle) {
-	for _, name := range protectedBy(h.name.name) {
+	for _, name := range guess.ProtectedBy(h.name.name) {
 		if other := f.inodes.handleAt(entryName{h.name.dir, name}, func(*handle) bool { return true }); other != nil {
 			list = append(list, other)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files"
+	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/node"
 )
 
@@ -32,7 +33,7 @@ type page struct {
 }
 
 func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	d := &directory{inode: f.ids.inode(in.NodeId)}
+	d := &directory{inode: f.ids.Inode(in.NodeId)}
 	d.cut(0)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -63,7 +64,7 @@ func (f *fileSystem) directory(in *fuse.ReadIn) (_ *directory, ok bool) {
 		return nil, false
 	}
 	if !known {
-		d = &directory{inode: f.ids.inode(in.NodeId)}
+		d = &directory{inode: f.ids.Inode(in.NodeId)}
 		f.dirs[in.Fh] = d
 	}
 	if in.Offset == 0 || !known {
@@ -125,7 +126,7 @@ func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 // ReadDirPlus is a listing that also looks its names up. The kernel asks for it only if it may cache names.
 func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	return f.listWithAttributes(in, out, f.inodes.cacheNames, func(e node.Entry, left time.Duration, out *fuse.EntryOut) {
-		at := place{in.NodeId, e.Name}
+		at := nodeid.At(in.NodeId, e.Name)
 		if lifetimes, ok := f.inodes.listed(f.nameAt(at), e.Attr, left); ok {
 			f.fillEntry(at, e.Attr, lifetimes, out)
 		}

@@ -11,6 +11,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/mount/nodeid"
+	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 )
@@ -61,10 +63,10 @@ type fileSystem struct {
 	onlyUser *uint32
 	root     atomic.Pointer[node.Attr] // as last seen
 
-	ids           *nodeIDs
+	ids           *nodeid.Table
 	inodes        *inodes
-	restarts      restarts
-	lastLookups   lastLookups
+	restarts      *reopen.Table
+	lastLookups   reopen.LastLookups[entryName]
 	writeBackRoom *semaphore.Weighted // in bytes
 	background    background
 	records       *records // nil unless another process can take the mount over
@@ -107,8 +109,7 @@ func newFileSystem(fs *node.FS, o Options) *fileSystem {
 		requests:      fusemount.NewRequests(context.Background(), o.Timeout, o.Stalls, o.Logger),
 		waits:         newWaits(o.Logger),
 		onlyUser:      o.OnlyUser,
-		ids:           newNodeIDs(o.top().Inode),
-		restarts:      restarts{pending: map[uint32][]*restart{}},
+		restarts:      reopen.NewTable(),
 		writeBackRoom: semaphore.NewWeighted(maxWriteBack),
 		handles:       map[uint64]*handle{},
 		killed:        map[uint64]bool{},
@@ -117,7 +118,7 @@ func newFileSystem(fs *node.FS, o Options) *fileSystem {
 	f.inodes = newInodes(o.top(), f.invalidateAttributes, o.CacheNames)
 	// The kernel may still use the numbers that earlier processes have given it.
 	f.last = o.Connection.Takeovers() << numberBits
-	f.ids.aliases = f.last
+	f.ids = nodeid.NewTable(o.top().Inode, f.last)
 	return f
 }
 
@@ -132,7 +133,7 @@ func (f *fileSystem) Connect(k *fusemount.Kernel) {
 
 func (f *fileSystem) invalidateAttributes(inode files.Inode) {
 	const onlyAttributes = -1 // as an offset
-	for _, id := range f.ids.all(inode) {
+	for _, id := range f.ids.All(inode) {
 		f.kernel.Invalidate(id, onlyAttributes, 0)
 	}
 }
@@ -140,7 +141,7 @@ func (f *fileSystem) invalidateAttributes(inode files.Inode) {
 // ended runs after the last request.
 func (f *fileSystem) ended() {
 	f.records.stop()
-	f.restarts.close()
+	f.restarts.Close()
 	f.requests.Close()
 }
 

@@ -2,43 +2,29 @@ package mount
 
 import (
 	"context"
-	"slices"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files/locks"
+	"strake/internal/files/mount/guess"
 	"strake/internal/files/node"
-	"strake/internal/fusemount"
 )
 
 // The kernel passes flock and fcntl locks on to a mount whose node shares its locks, and keeps no record of them. So the mount
 // also ends them: a process's fcntl locks when it closes any descriptor of the file, and all others with their open file.
 
-// program is a process that has taken a lock, with the one that has opened the file if the lock belongs to that open file.
-// A shell script opens a lock file, and has flock(1) lock it.
-type program struct {
-	locker, opener uint32
-	// inherited reports whether a thread has the open file from a parent that may have exited. It is nil for a process's own lock.
-	inherited func(thread uint32) bool
-}
-
-// Made implements node.Program. The processes that those two have started count too.
-func (p program) Made(ctx context.Context) bool {
-	thread, ok := fusemount.ThreadOf(ctx)
-	if !ok {
-		return false
-	}
-	return fusemount.Descends(thread, p.locker) || fusemount.Descends(thread, p.opener) || p.inherited != nil && p.inherited(thread)
-}
-
 // mayHaveInherited reports whether a thread has a file with a handle's name open, which no other open of the file explains.
 func (c *inodes) mayHaveInherited(h *handle, thread uint32) bool {
 	c.mu.Lock()
-	all := slices.Clone(h.inode.handles)
+	var openers []uint32
+	for _, other := range h.inode.handles {
+		if other != h {
+			openers = append(openers, other.opener)
+		}
+	}
 	c.mu.Unlock()
-	explains := func(other *handle) bool { return other != h && fusemount.Descends(thread, other.opener) }
-	return fusemount.HasOpen(thread, h.name.name) && !slices.ContainsFunc(all, explains)
+	return guess.Inherited(thread, h.name.name, openers)
 }
 
 func lockIn(in *fuse.LkIn) locks.Lock {
@@ -118,10 +104,10 @@ func (f *fileSystem) lock(ctx context.Context, h *handle, l locks.Lock, wait nod
 
 // holderOf returns the program that takes a lock through a handle.
 func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
-	holder := program{locker: l.PID, opener: l.PID}
+	holder := guess.Program{Locker: l.PID, Opener: l.PID}
 	if l.Kind == locks.Flock {
-		holder.opener = h.opener
-		holder.inherited = func(thread uint32) bool { return f.inodes.mayHaveInherited(h, thread) }
+		holder.Opener = h.opener
+		holder.Inherited = func(thread uint32) bool { return f.inodes.mayHaveInherited(h, thread) }
 	}
 	return holder
 }

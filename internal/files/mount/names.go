@@ -7,29 +7,32 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files"
+	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/node"
 )
 
 // describe fills the reply to a request that finds or creates a name.
-func (f *fileSystem) describe(ctx context.Context, at place, a node.Attr, out *fuse.EntryOut) {
+func (f *fileSystem) describe(ctx context.Context, at nodeid.Place, a node.Attr, out *fuse.EntryOut) {
 	f.fillEntry(at, a, f.inodes.found(f.nameAt(at), a), out)
 	f.reportSize(ctx, a)
 }
 
-func (f *fileSystem) fillEntry(at place, a node.Attr, l lifetimes, out *fuse.EntryOut) {
-	out.NodeId, out.Attr = f.ids.found(at, a), f.attributes(a)
+func (f *fileSystem) fillEntry(at nodeid.Place, a node.Attr, l lifetimes, out *fuse.EntryOut) {
+	out.NodeId, out.Attr = f.ids.Found(at, a), f.attributes(a)
 	out.SetEntryTimeout(l.name)
 	out.SetAttrTimeout(l.attributes)
 }
 
-func (f *fileSystem) nameAt(at place) entryName { return entryName{f.ids.inode(at.parent), at.name} }
+func (f *fileSystem) nameAt(at nodeid.Place) entryName {
+	return entryName{f.ids.Inode(at.Parent), at.Name}
+}
 
 // entry serves a request that finds or creates a name.
 func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, get func(context.Context) (node.Attr, error)) fuse.Status {
 	return f.requests.Run(in, func(ctx context.Context) error {
 		a, err := get(ctx)
 		if err == nil {
-			f.describe(ctx, place{in.NodeId, name}, a, out)
+			f.describe(ctx, nodeid.At(in.NodeId, name), a, out)
 		}
 		return err
 	})
@@ -37,19 +40,19 @@ func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, g
 
 func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
-		r, ahead := f.restarts.beginLookup(in.Pid, name)
+		r, ahead := f.restarts.BeginLookup(in.Pid, name)
 		if r == nil {
-			return f.fs.Lookup(ctx, f.ids.inode(in.NodeId), name)
+			return f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
 		}
-		defer f.restarts.endLookup(in.Pid, r)
+		defer f.restarts.EndLookup(in.Pid, r)
 		a, err := f.lookUpAgain(ctx, in, name, r, ahead)
-		f.restarts.lookedUp(r, name, err == syscall.ENOENT)
+		f.restarts.LookedUp(r, name, err == syscall.ENOENT)
 		return a, err
 	})
-	at := place{in.NodeId, name}
+	at := nodeid.At(in.NodeId, name)
 	switch status {
 	case fuse.OK:
-		f.lastLookups.record(in.Pid, f.nameAt(at), files.Inode(out.Ino))
+		f.lastLookups.Record(in.Pid, f.nameAt(at), files.Inode(out.Ino))
 	case fuse.ENOENT:
 		f.inodes.removed(f.nameAt(at))
 	case fuse.EIO, fuse.EINTR: // the cell has not answered, which says nothing about the name
@@ -63,19 +66,19 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 }
 
 func (f *fileSystem) Forget(id, lookups uint64) {
-	f.inodes.forget(f.ids.inode(id), lookups)
-	f.ids.forget(id, lookups)
+	f.inodes.forget(f.ids.Inode(id), lookups)
+	f.ids.Forget(id, lookups)
 }
 
 func (f *fileSystem) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
-		return f.fs.Mkdir(ctx, f.ids.inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
+		return f.fs.Mkdir(ctx, f.ids.Inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
 	})
 }
 
 func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
-		a, err := f.fs.Symlink(ctx, f.ids.inode(in.NodeId), name, target, in.Uid, in.Gid)
+		a, err := f.fs.Symlink(ctx, f.ids.Inode(in.NodeId), name, target, in.Uid, in.Gid)
 		a.Target = target
 		return a, err
 	})
@@ -88,9 +91,9 @@ func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out
 	}
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
 		if kind != syscall.S_IFREG {
-			return f.fs.Mknod(ctx, f.ids.inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
+			return f.fs.Mknod(ctx, f.ids.Inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
 		}
-		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.inode(in.NodeId), name, syscall.O_EXCL, in.Mode)
+		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.Inode(in.NodeId), name, syscall.O_EXCL, in.Mode)
 		if err != nil {
 			return node.Attr{}, err
 		}
@@ -102,17 +105,17 @@ func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out
 
 func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
-		return f.fs.Link(ctx, f.ids.inode(in.Oldnodeid), f.ids.inode(in.NodeId), name)
+		return f.fs.Link(ctx, f.ids.Inode(in.Oldnodeid), f.ids.Inode(in.NodeId), name)
 	})
 }
 
 func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fuse.Status) {
-	_, a := f.inodes.last(f.ids.inode(in.NodeId))
+	_, a := f.inodes.last(f.ids.Inode(in.NodeId))
 	if a.Target != "" {
 		return []byte(a.Target), fuse.OK
 	}
 	status := f.requests.Run(in, func(ctx context.Context) (err error) { // a name server of release 0.3.0 has to be asked
-		a.Target, err = f.fs.Readlink(ctx, f.ids.inode(in.NodeId))
+		a.Target, err = f.fs.Readlink(ctx, f.ids.Inode(in.NodeId))
 		if err == syscall.ESTALE {
 			return syscall.ENOENT
 		}
@@ -130,9 +133,9 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 }
 
 func (f *fileSystem) remove(in *fuse.InHeader, name string, directory bool) fuse.Status {
-	status := f.requests.Run(in, func(ctx context.Context) error { return f.fs.Remove(ctx, f.ids.inode(in.NodeId), name, directory) })
+	status := f.requests.Run(in, func(ctx context.Context) error { return f.fs.Remove(ctx, f.ids.Inode(in.NodeId), name, directory) })
 	if status == fuse.OK {
-		f.inodes.removed(f.nameAt(place{in.NodeId, name}))
+		f.inodes.removed(f.nameAt(nodeid.At(in.NodeId, name)))
 	}
 	return status
 }
@@ -143,11 +146,11 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, toName s
 		return fuse.EINVAL
 	}
 	status := f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		return f.fs.Rename(ctx, f.ids.inode(in.NodeId), name, f.ids.inode(in.Newdir), toName, in.Flags == noReplace)
+		return f.fs.Rename(ctx, f.ids.Inode(in.NodeId), name, f.ids.Inode(in.Newdir), toName, in.Flags == noReplace)
 	})
 	if status == fuse.OK {
-		from, to := place{in.NodeId, name}, place{in.Newdir, toName}
-		f.ids.renamed(from, to)
+		from, to := nodeid.At(in.NodeId, name), nodeid.At(in.Newdir, toName)
+		f.ids.Renamed(from, to)
 		f.inodes.renamed(f.nameAt(from), f.nameAt(to))
 	}
 	return status

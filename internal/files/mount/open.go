@@ -8,6 +8,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/files/mount/nodeid"
+	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/fusemount"
@@ -54,8 +56,8 @@ func (f *fileSystem) walkerWithGroups(in *fuse.InHeader) paths.Walker {
 
 func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		name, seen := f.inodes.last(f.ids.inode(in.NodeId))
-		if used, ok := f.lastLookups.nameOf(in.Pid, f.ids.inode(in.NodeId)); ok {
+		name, seen := f.inodes.last(f.ids.Inode(in.NodeId))
+		if used, ok := f.lastLookups.NameOf(in.Pid, f.ids.Inode(in.NodeId)); ok {
 			name = used
 		}
 		opened, err := f.open(ctx, in, name, seen)
@@ -73,88 +75,88 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 // open returns the file, or fails with ESTALE to restart the open if this is its first attempt.
 func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, seen node.Attr) (*node.Handle, error) {
 	access := accessOf(in.Flags)
-	if r := f.restarts.take(in.Pid, f.ids.inode(in.NodeId), name.name, access); r != nil {
+	if r := f.restarts.Take(in.Pid, f.ids.Inode(in.NodeId), name.name, access); r != nil {
 		return f.finishRestart(ctx, r, seen)
 	}
 	if seen.Mode == 0 {
 		// The mount has no attributes, because an earlier process answered the lookup and then crashed. Restart the open.
-		return nil, f.restartOpen(in.Pid, "", access, openedAhead{inode: seen.Inode})
+		return nil, f.restartOpen(in.Pid, "", access, reopen.Ahead{Inode: seen.Inode})
 	}
 	current, err := f.verifyCached(ctx, in.Pid, seen, name.dir)
 	if err != nil {
 		return nil, err
 	}
-	ahead, exact := openedAhead{inode: seen.Inode}, false
+	ahead, exact := reopen.Ahead{Inode: seen.Inode}, false
 	if current {
 		ahead, exact = f.openAhead(ctx, seen, access)
-		ahead.dir = name.dir
+		ahead.Dir = name.dir
 	}
 	switch {
-	case ahead.err == syscall.ESTALE:
-		ahead = openedAhead{inode: seen.Inode}
-	case ahead.err != nil:
-		return nil, ahead.err
-	case exact && ahead.inode == f.ids.inode(in.NodeId):
-		return ahead.handle, nil
+	case ahead.Err == syscall.ESTALE:
+		ahead = reopen.Ahead{Inode: seen.Inode}
+	case ahead.Err != nil:
+		return nil, ahead.Err
+	case exact && ahead.Inode == f.ids.Inode(in.NodeId):
+		return ahead.Handle, nil
 	}
 	return nil, f.restartOpen(in.Pid, name.name, access, ahead)
 }
 
 // restartOpen returns the error that makes the kernel repeat an open, with a lookup of each name in
 // its path.
-func (f *fileSystem) restartOpen(thread uint32, name string, access int, ahead openedAhead) error {
+func (f *fileSystem) restartOpen(thread uint32, name string, access int, ahead reopen.Ahead) error {
 	anyName := f.inodes.cacheNames > 0 && thread != 0
 	if anyName {
-		ahead.dir = 0 // The next lookup in that directory may be of another name.
+		ahead.Dir = 0 // The next lookup in that directory may be of another name.
 	}
-	f.restarts.add(thread, &restart{name: name, flags: access, anyName: anyName, ahead: ahead})
+	f.restarts.Add(thread, &reopen.Restart{Name: name, Flags: access, AnyName: anyName, Ahead: ahead})
 	return syscall.ESTALE
 }
 
 // openAhead opens a file, and reports whether the kernel can use the handle without asking for its size again.
 // A cache may give the file a new inode.
-func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int) (ahead openedAhead, exact bool) {
-	ahead = openedAhead{inode: found.Inode}
-	ahead.handle, ahead.err = f.fs.OpenFound(ctx, found, paths.Writes(access))
-	if ahead.err != nil || !paths.Writes(access) || f.fs.UsesLeases() {
+func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int) (ahead reopen.Ahead, exact bool) {
+	ahead = reopen.Ahead{Inode: found.Inode}
+	ahead.Handle, ahead.Err = f.fs.OpenFound(ctx, found, paths.Writes(access))
+	if ahead.Err != nil || !paths.Writes(access) || f.fs.UsesLeases() {
 		return ahead, true
 	}
-	a, _ := ahead.handle.Attr()
-	ahead.inode = a.Inode
-	exact, ahead.changes = f.inodes.lockedForWriting(a)
+	a, _ := ahead.Handle.Attr()
+	ahead.Inode = a.Inode
+	exact, ahead.Changes = f.inodes.lockedForWriting(a)
 	return ahead, exact
 }
 
 // lookUpAgain is the lookup of a restarted open. It opens the file that it finds, so that no other node can remove or
 // change that before the kernel asks for it.
-func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, name string, r *restart, ahead openedAhead) (node.Attr, error) {
+func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, name string, r *reopen.Restart, ahead reopen.Ahead) (node.Attr, error) {
 	// What the same system call has found a moment ago is as valid as a new answer. But the mount cannot tell the
 	// calls of the threads that it cannot see apart.
-	if ahead.handle != nil && ahead.dir == f.ids.inode(in.NodeId) && in.Pid != 0 {
-		a, _ := ahead.handle.Attr()
+	if ahead.Handle != nil && ahead.Dir == f.ids.Inode(in.NodeId) && in.Pid != 0 {
+		a, _ := ahead.Handle.Attr()
 		return a, nil
 	}
 	for {
-		a, err := f.fs.Lookup(ctx, f.ids.inode(in.NodeId), name)
+		a, err := f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
 		if err != nil || !isRegular(a) {
 			return a, err
 		}
-		if f.walkerWithGroups(in).User.MayOpen(a, r.flags) != nil { // The kernel may know better.
-			if ahead.inode != a.Inode {
-				f.restarts.prepare(in.Pid, r, openedAhead{inode: a.Inode})
+		if f.walkerWithGroups(in).User.MayOpen(a, r.Flags) != nil { // The kernel may know better.
+			if ahead.Inode != a.Inode {
+				f.restarts.Prepare(in.Pid, r, reopen.Ahead{Inode: a.Inode})
 			}
 			return a, nil
 		}
-		opened, _ := f.openAhead(ctx, a, r.flags)
-		if opened.err == syscall.ESTALE {
+		opened, _ := f.openAhead(ctx, a, r.Flags)
+		if opened.Err == syscall.ESTALE {
 			continue
 		}
-		if opened.handle != nil {
-			a, _ = opened.handle.Attr()
+		if opened.Handle != nil {
+			a, _ = opened.Handle.Attr()
 		}
-		f.restarts.prepare(in.Pid, r, opened)
+		f.restarts.Prepare(in.Pid, r, opened)
 		if ctx.Err() != nil {
-			return a, opened.err
+			return a, opened.Err
 		}
 		return a, nil // the open gets the error
 	}
@@ -163,14 +165,14 @@ func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, name st
 func isRegular(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFREG }
 
 // finishRestart is the second attempt of an open.
-func (f *fileSystem) finishRestart(ctx context.Context, r *restart, seen node.Attr) (*node.Handle, error) {
-	if wasOpened := r.ahead.handle != nil || r.ahead.err != nil; wasOpened && r.ahead.inode == seen.Inode {
-		f.inodes.confirmSize(seen.Inode, r.ahead.changes)
-		return r.ahead.handle, r.ahead.err
+func (f *fileSystem) finishRestart(ctx context.Context, r *reopen.Restart, seen node.Attr) (*node.Handle, error) {
+	if wasOpened := r.Ahead.Handle != nil || r.Ahead.Err != nil; wasOpened && r.Ahead.Inode == seen.Inode {
+		f.inodes.confirmSize(seen.Inode, r.Ahead.Changes)
+		return r.Ahead.Handle, r.Ahead.Err
 	}
 	// The path has led to the inode without a lookup of that name, as through /proc or a bind mount.
-	r.ahead.close()
-	h, err := f.fs.Reopen(ctx, seen.Inode, paths.Writes(r.flags))
+	r.Ahead.Close()
+	h, err := f.fs.Reopen(ctx, seen.Inode, paths.Writes(r.Flags))
 	if err == syscall.ESTALE {
 		return nil, syscall.ENOENT
 	}
@@ -185,7 +187,7 @@ func (f *fileSystem) finishRestart(ctx context.Context, r *restart, seen node.At
 
 func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		at := place{in.NodeId, name}
+		at := nodeid.At(in.NodeId, name)
 		opened, err := f.create(ctx, in, name)
 		if err != nil {
 			return err
@@ -204,25 +206,25 @@ func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, o
 // create serves an open whose lookup has found no file. If another node has created one since, the open is
 // restarted, because the kernel is the better judge of permissions. If that happens twice, the mount opens the file.
 func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
-	r := f.restarts.take(in.Pid, 0, name, accessOf(in.Flags))
+	r := f.restarts.Take(in.Pid, 0, name, accessOf(in.Flags))
 	if r != nil {
-		r.ahead.close()
+		r.Ahead.Close()
 	} else {
-		current, err := f.verifyCached(ctx, in.Pid, node.Attr{Inode: f.ids.inode(in.NodeId)}, 0)
+		current, err := f.verifyCached(ctx, in.Pid, node.Attr{Inode: f.ids.Inode(in.NodeId)}, 0)
 		if err != nil {
 			return nil, err
 		}
 		if !current {
-			return nil, f.restartOpen(in.Pid, name, accessOf(in.Flags), openedAhead{})
+			return nil, f.restartOpen(in.Pid, name, accessOf(in.Flags), reopen.Ahead{})
 		}
 	}
 	for {
-		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.inode(in.NodeId), name, int(in.Flags), in.Mode)
+		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.Inode(in.NodeId), name, int(in.Flags), in.Mode)
 		if err != syscall.EEXIST || in.Flags&syscall.O_EXCL != 0 {
 			return h, err
 		}
 		if r == nil {
-			return nil, f.restartOpen(in.Pid, name, accessOf(in.Flags), openedAhead{})
+			return nil, f.restartOpen(in.Pid, name, accessOf(in.Flags), reopen.Ahead{})
 		}
 		h, err = f.openInsteadOfCreating(ctx, in, name)
 		if err != syscall.ESTALE {
@@ -233,8 +235,8 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 
 // openInsteadOfCreating makes the kernel's checks for O_CREAT and a name that exists. It fails with ESTALE if the name is gone again.
 func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
-	a, err := f.fs.Lookup(ctx, f.ids.inode(in.NodeId), name)
-	_, dir := f.inodes.last(f.ids.inode(in.NodeId))
+	a, err := f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
+	_, dir := f.inodes.last(f.ids.Inode(in.NodeId))
 	foreign := dir.Mode&syscall.S_ISVTX != 0 && a.UID != in.Uid && a.UID != dir.UID
 	switch {
 	case err == syscall.ENOENT:
@@ -260,7 +262,7 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 		h.TrackPages()
 	}
 	if err := f.guardOpen(ctx, h); err != nil {
-		openedAhead{handle: opened}.close()
+		reopen.Ahead{Handle: opened}.Close()
 		return nil, err
 	}
 	return h, nil

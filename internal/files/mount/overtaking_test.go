@@ -214,7 +214,7 @@ func TestAWriteWaitsForAnOldPageThatIsSlowToDrop(t *testing.T) {
 		// The mount now takes the read for one that the kernel has sent before the write, as it can after a delay.
 		mount.inodes.mu.Lock()
 		defer mount.inodes.mu.Unlock()
-		reads := mount.inodes.held(mount.ids.inode(in.NodeId)).reads
+		reads := mount.inodes.held(mount.ids.Inode(in.NodeId)).reads
 		for i := range reads {
 			reads[i].unique = 0
 		}

@@ -43,7 +43,7 @@ func (s *snapshot) describe(a node.Attr, out *fuse.EntryOut) {
 
 func (s *snapshot) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	return s.live.requests.Run(in, func(ctx context.Context) error {
-		a, err := s.live.fs.Lookup(ctx, s.live.ids.inode(in.NodeId), name)
+		a, err := s.live.fs.Lookup(ctx, s.live.ids.Inode(in.NodeId), name)
 		if err == syscall.ENOENT {
 			*out = fuse.EntryOut{} // The node ID 0 makes the kernel cache the absence.
 			out.SetEntryTimeout(forever)
@@ -56,7 +56,7 @@ func (s *snapshot) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out
 
 func (s *snapshot) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return s.live.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		a, _, err := s.live.fs.GetAttr(ctx, s.live.ids.inode(in.NodeId))
+		a, _, err := s.live.fs.GetAttr(ctx, s.live.ids.Inode(in.NodeId))
 		out.Attr = s.live.attributes(a)
 		out.SetTimeout(forever)
 		return err

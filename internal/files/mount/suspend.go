@@ -9,6 +9,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/mount/nodeid"
+	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 )
@@ -21,7 +23,7 @@ type suspended struct {
 	Node        *node.Suspended // has the handles of Handles, and then those of the Restarts that have one
 	AfterCrash  bool
 	Inodes      []suspendedInode
-	Held        []suspendedHeldDirectory
+	Held        []nodeid.Saved
 	Handles     []suspendedHandle
 	Restarts    []suspendedRestart
 	Directories map[uint64]suspendedDirectory
@@ -48,13 +50,6 @@ type suspendedName struct {
 	Name    string
 	Until   time.Time
 	Current bool // The name was last seen to lead to this inode.
-}
-
-type suspendedHeldDirectory struct {
-	ID, Parent, Lookups uint64
-	Inode               files.Inode
-	Name                string
-	HasPlace            bool
 }
 
 type suspendedHandle struct {
@@ -88,7 +83,7 @@ func (f *fileSystem) Suspend(ctx context.Context) error {
 			return fusemount.ErrNotIdle
 		}
 	}
-	pending := f.restarts.takeAll()
+	pending := f.restarts.TakeAll()
 	s, handles := f.describeState(pending)
 	var err error
 	s.Node, err = f.fs.Suspend(ctx, handles)
@@ -110,10 +105,10 @@ func (f *fileSystem) Suspend(ctx context.Context) error {
 }
 
 // carryOn undoes the beginning of Suspend.
-func (f *fileSystem) carryOn(pending map[uint32][]*restart) {
+func (f *fileSystem) carryOn(pending map[uint32][]*reopen.Restart) {
 	for thread, list := range pending {
 		for _, r := range list {
-			f.restarts.add(thread, r)
+			f.restarts.Add(thread, r)
 		}
 	}
 	f.background.restart()
@@ -121,12 +116,12 @@ func (f *fileSystem) carryOn(pending map[uint32][]*restart) {
 }
 
 // describeState returns what the next process needs. No request or task is running, so it reads f.killed and f.dirs without f.mu.
-func (f *fileSystem) describeState(pending map[uint32][]*restart) (s suspended, handles []*node.Handle) {
+func (f *fileSystem) describeState(pending map[uint32][]*reopen.Restart) (s suspended, handles []*node.Handle) {
 	open := f.allHandles()
 	c := f.inodes
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s = suspended{AfterCrash: c.afterCrash, Held: f.ids.describe(), Directories: map[uint64]suspendedDirectory{}}
+	s = suspended{AfterCrash: c.afterCrash, Held: f.ids.Describe(), Directories: map[uint64]suspendedDirectory{}}
 	s.ListsCachedNames, s.UnknownNamesUntil = true, c.unknownNamesUntil
 	for _, in := range c.byNumber {
 		s.Inodes = append(s.Inodes, c.describe(in))
@@ -137,10 +132,10 @@ func (f *fileSystem) describeState(pending map[uint32][]*restart) (s suspended, 
 	}
 	for thread, list := range pending {
 		for _, r := range list {
-			a := r.ahead
-			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.name, r.flags, a.inode, a.dir, a.changes, a.handle != nil, r.anyName, r.missed, r.misses})
-			if a.handle != nil {
-				handles = append(handles, a.handle)
+			a := r.Ahead
+			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.Name, r.Flags, a.Inode, a.Dir, a.Changes, a.Handle != nil, r.AnyName, r.Missed, r.Misses})
+			if a.Handle != nil {
+				handles = append(handles, a.Handle)
 			}
 		}
 	}
@@ -184,26 +179,6 @@ func (s *suspendedInode) resume() *inode {
 		in.reads = []pageRead{{byteRange: byteRange{0, math.MaxInt64}}}
 	}
 	return in
-}
-
-func (n *nodeIDs) describe() (list []suspendedHeldDirectory) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, d := range n.byID {
-		list = append(list, suspendedHeldDirectory{d.id, d.place.parent, d.lookups, d.inode, d.place.name, n.byPlace[d.place] == d})
-	}
-	return list
-}
-
-func (n *nodeIDs) resume(list []suspendedHeldDirectory) {
-	for _, s := range list {
-		d := &heldDirectory{id: s.ID, inode: s.Inode, place: place{s.Parent, s.Name}, lookups: s.Lookups}
-		n.byID[d.id] = d
-		n.byInode[d.inode] = append(n.byInode[d.inode], d)
-		if s.HasPlace {
-			n.byPlace[d.place] = d
-		}
-	}
 }
 
 // Inheritance is what an earlier process of a file system's mount has left.
@@ -286,7 +261,7 @@ func (c *inodes) resume(s *suspended) {
 func (f *fileSystem) resume(s *suspended) {
 	c := f.inodes
 	c.resume(s)
-	f.ids.resume(s.Held)
+	f.ids.Resume(s.Held)
 	opened := f.fs.Resumed()
 	for _, saved := range s.Handles {
 		h := f.restoreHandle(&saved.Record, opened[0], c.held(saved.Record.Inode))
@@ -297,12 +272,12 @@ func (f *fileSystem) resume(s *suspended) {
 		opened = opened[1:]
 	}
 	for _, saved := range s.Restarts {
-		r := &restart{name: saved.Name, flags: saved.Flags, ahead: openedAhead{inode: saved.Inode, dir: saved.Dir, changes: saved.Changes}}
-		r.anyName, r.missed, r.misses = saved.AnyName, saved.Missed, saved.Misses
+		r := &reopen.Restart{Name: saved.Name, Flags: saved.Flags, Ahead: reopen.Ahead{Inode: saved.Inode, Dir: saved.Dir, Changes: saved.Changes}}
+		r.AnyName, r.Missed, r.Misses = saved.AnyName, saved.Missed, saved.Misses
 		if saved.HasHandle {
-			r.ahead.handle, opened = opened[0], opened[1:]
+			r.Ahead.Handle, opened = opened[0], opened[1:]
 		}
-		f.restarts.add(saved.Thread, r)
+		f.restarts.Add(saved.Thread, r)
 	}
 	for number, d := range s.Directories {
 		f.dirs[number] = &directory{inode: d.Inode, entries: d.Entries, more: d.More}

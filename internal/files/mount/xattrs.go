@@ -53,7 +53,7 @@ func fit(dest, answer []byte) (uint32, fuse.Status) {
 }
 
 func (f *fileSystem) xattrs(in *fuse.InHeader) (list []*filespb.Xattr, _ fuse.Status) {
-	inode := f.ids.inode(in.NodeId)
+	inode := f.ids.Inode(in.NodeId)
 	if f.inodes.lacksXattrs(inode) {
 		return nil, fuse.OK
 	}
@@ -88,7 +88,7 @@ func (f *fileSystem) setXattr(in *fuse.InHeader, r *filespb.SetXattr) fuse.Statu
 	if !strings.HasPrefix(string(r.Xattr.Name), files.XattrPrefix) {
 		return fuse.ENOTSUP
 	}
-	r.Inode = uint64(f.ids.inode(in.NodeId))
+	r.Inode = uint64(f.ids.Inode(in.NodeId))
 	return f.requests.Run(in, func(ctx context.Context) error {
 		a, err := f.fs.SetXattr(ctx, r)
 		if err == nil {

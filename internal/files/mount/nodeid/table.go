@@ -1,4 +1,4 @@
-package mount
+package nodeid
 
 import (
 	"slices"
@@ -15,50 +15,55 @@ const topID = 1
 // firstAlias is above every inode number.
 const firstAlias = 1 << 63
 
-// nodeIDs chooses the numbers by which the kernel names inodes. It is safe for concurrent use.
+// Table chooses the numbers by which the kernel names inodes. It is safe for concurrent use.
 //
 // A node ID is the inode number, with two exceptions. The kernel calls the top directory 1, even
 // if that is a subdirectory of the file system. And if another node has moved a directory that the
 // kernel holds to another parent, the directory gets an alias there.
 // The kernel then has two directories, and never has to move
 // one during a lookup, which can fail (K7). Both reach the same inode, and stat shows its number for both.
-type nodeIDs struct {
-	top files.Inode // the directory that is mounted
+type Table struct {
+	Top files.Inode // the directory that is mounted
 
 	mu      sync.Mutex // guards all below
 	aliases uint64     // the next alias, less firstAlias; each process of a mount starts a range of its own
 	byID    map[uint64]*heldDirectory
 	byInode map[files.Inode][]*heldDirectory
-	byPlace map[place]*heldDirectory
+	byPlace map[Place]*heldDirectory
 }
 
-// place is a name in the directory with a node ID.
-type place struct {
-	parent uint64
-	name   string
+// Place is a name in the directory with a node ID.
+type Place struct {
+	Parent uint64
+	Name   string
 }
+
+// At returns a Place.
+func At(parent uint64, name string) Place { return Place{parent, name} }
 
 // heldDirectory is a directory that the kernel holds.
 type heldDirectory struct {
 	id      uint64
 	inode   files.Inode
-	place   place  // where the kernel has it
+	place   Place  // where the kernel has it
 	lookups uint64 // the replies that gave the kernel this ID, less those that it has forgotten
 }
 
-func newNodeIDs(top files.Inode) *nodeIDs {
-	return &nodeIDs{
-		top:     top,
+// NewTable returns the table of a mount. Earlier processes may have used so many aliases.
+func NewTable(top files.Inode, aliases uint64) *Table {
+	return &Table{
+		Top:     top,
+		aliases: aliases,
 		byID:    map[uint64]*heldDirectory{},
 		byInode: map[files.Inode][]*heldDirectory{},
-		byPlace: map[place]*heldDirectory{},
+		byPlace: map[Place]*heldDirectory{},
 	}
 }
 
-// inode returns the inode that a request names.
-func (n *nodeIDs) inode(id uint64) files.Inode {
+// Inode returns the inode that a request names.
+func (n *Table) Inode(id uint64) files.Inode {
 	if id == topID {
-		return n.top
+		return n.Top
 	}
 	if id < firstAlias {
 		return files.Inode(id)
@@ -71,12 +76,12 @@ func (n *nodeIDs) inode(id uint64) files.Inode {
 	return 0
 }
 
-// all returns the node IDs under which the kernel may hold an inode.
-func (n *nodeIDs) all(inode files.Inode) []uint64 {
+// All returns the node IDs under which the kernel may hold an inode.
+func (n *Table) All(inode files.Inode) []uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	ids := []uint64{uint64(inode)}
-	if inode == n.top && inode != topID {
+	if inode == n.Top && inode != topID {
 		ids = append(ids, topID)
 	}
 	for _, d := range n.byInode[inode] {
@@ -87,8 +92,8 @@ func (n *nodeIDs) all(inode files.Inode) []uint64 {
 	return ids
 }
 
-// found returns the node ID for a reply that finds or creates a name.
-func (n *nodeIDs) found(at place, a node.Attr) uint64 {
+// Found returns the node ID for a reply that finds or creates a name.
+func (n *Table) Found(at Place, a node.Attr) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if a.Mode&syscall.S_IFMT != syscall.S_IFDIR {
@@ -106,12 +111,12 @@ func (n *nodeIDs) found(at place, a node.Attr) uint64 {
 
 // heldIn returns a directory that the kernel has under the parent of a place, or nil. It prefers the one with that
 // name, because the kernel drops a name whose node ID changes. The caller holds mu.
-func (n *nodeIDs) heldIn(at place, inode files.Inode) *heldDirectory {
+func (n *Table) heldIn(at Place, inode files.Inode) *heldDirectory {
 	if d := n.byPlace[at]; d != nil && d.inode == inode {
 		return d
 	}
 	for _, d := range n.byInode[inode] {
-		if d.place.parent == at.parent {
+		if d.place.Parent == at.Parent {
 			return d
 		}
 	}
@@ -119,7 +124,7 @@ func (n *nodeIDs) heldIn(at place, inode files.Inode) *heldDirectory {
 }
 
 // add gives a directory a node ID that the kernel does not hold. The caller holds mu.
-func (n *nodeIDs) add(inode files.Inode) *heldDirectory {
+func (n *Table) add(inode files.Inode) *heldDirectory {
 	d := &heldDirectory{id: uint64(inode), inode: inode}
 	if n.byID[d.id] != nil {
 		d.id = firstAlias + n.aliases
@@ -131,20 +136,20 @@ func (n *nodeIDs) add(inode files.Inode) *heldDirectory {
 }
 
 // move records where the kernel has a directory. The caller holds mu.
-func (n *nodeIDs) move(d *heldDirectory, to place) {
+func (n *Table) move(d *heldDirectory, to Place) {
 	n.leave(d)
 	d.place = to
 	n.byPlace[to] = d
 }
 
-func (n *nodeIDs) leave(d *heldDirectory) {
+func (n *Table) leave(d *heldDirectory) {
 	if n.byPlace[d.place] == d {
 		delete(n.byPlace, d.place)
 	}
 }
 
-// renamed records a rename by this mount, after which the kernel moves what it has.
-func (n *nodeIDs) renamed(from, to place) {
+// Renamed records a rename by this mount, after which the kernel moves what it has.
+func (n *Table) Renamed(from, to Place) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if d := n.byPlace[from]; d != nil {
@@ -152,8 +157,8 @@ func (n *nodeIDs) renamed(from, to place) {
 	}
 }
 
-// forget takes the kernel's word that it has dropped a node ID, which so many replies gave it.
-func (n *nodeIDs) forget(id, lookups uint64) {
+// Forget takes the kernel's word that it has dropped a node ID, which so many replies gave it.
+func (n *Table) Forget(id, lookups uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := n.byID[id]
@@ -169,5 +174,35 @@ func (n *nodeIDs) forget(id, lookups uint64) {
 	n.byInode[d.inode] = slices.DeleteFunc(n.byInode[d.inode], func(other *heldDirectory) bool { return other == d })
 	if len(n.byInode[d.inode]) == 0 {
 		delete(n.byInode, d.inode)
+	}
+}
+
+// Saved is a directory that the kernel holds. It is part of the format of a suspended mount.
+type Saved struct {
+	ID, Parent, Lookups uint64
+	Inode               files.Inode
+	Name                string
+	HasPlace            bool
+}
+
+// Describe returns what the next process of the mount needs.
+func (n *Table) Describe() (list []Saved) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, d := range n.byID {
+		list = append(list, Saved{d.id, d.place.Parent, d.lookups, d.inode, d.place.Name, n.byPlace[d.place] == d})
+	}
+	return list
+}
+
+// Resume takes the result of Describe, before any other call.
+func (n *Table) Resume(list []Saved) {
+	for _, s := range list {
+		d := &heldDirectory{id: s.ID, inode: s.Inode, place: Place{s.Parent, s.Name}, lookups: s.Lookups}
+		n.byID[d.id] = d
+		n.byInode[d.inode] = append(n.byInode[d.inode], d)
+		if s.HasPlace {
+			n.byPlace[d.place] = d
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package mount
+package reopen
 
 import (
 	"syscall"
@@ -12,39 +12,39 @@ const (
 	found  = 42 // the inode that a lookup opens
 )
 
-func withRestart(t *testing.T, test func(*testing.T, *restarts)) {
+func withRestart(t *testing.T, test func(*testing.T, *Table)) {
 	synctest.Test(t, func(t *testing.T) {
-		rs := &restarts{pending: map[uint32][]*restart{}}
-		defer rs.close()
-		rs.add(thread, &restart{name: "log", flags: syscall.O_WRONLY})
+		rs := NewTable()
+		defer rs.Close()
+		rs.Add(thread, &Restart{Name: "log", Flags: syscall.O_WRONLY})
 		test(t, rs)
 	})
 }
 
 // lookUp serves a lookup that takes some time, and reports whether it belonged to a restart.
-func lookUp(rs *restarts, takes time.Duration) bool {
-	r, _ := rs.beginLookup(thread, "log")
+func lookUp(rs *Table, takes time.Duration) bool {
+	r, _ := rs.BeginLookup(thread, "log")
 	if r == nil {
 		return false
 	}
-	defer rs.endLookup(thread, r)
+	defer rs.EndLookup(thread, r)
 	time.Sleep(takes)
-	rs.prepare(thread, r, openedAhead{inode: found})
+	rs.Prepare(thread, r, Ahead{Inode: found})
 	return true
 }
 
 func TestARestartOutlastsALookupThatWaitsForTheLock(t *testing.T) {
-	withRestart(t, func(t *testing.T, rs *restarts) {
+	withRestart(t, func(t *testing.T, rs *Table) {
 		lookUp(rs, 3*restartTimeout)
-		r := rs.take(thread, found, "log", syscall.O_WRONLY)
-		if r == nil || r.ahead.inode != found {
+		r := rs.Take(thread, found, "log", syscall.O_WRONLY)
+		if r == nil || r.Ahead.Inode != found {
 			t.Errorf("the second attempt has found the restart %+v", r)
 		}
 	})
 }
 
 func TestPollingANameDoesNotKeepItsRestart(t *testing.T) {
-	withRestart(t, func(t *testing.T, rs *restarts) {
+	withRestart(t, func(t *testing.T, rs *Table) {
 		const interval = 100 * time.Millisecond
 		for start := time.Now(); lookUp(rs, 0); time.Sleep(interval) {
 			if held := time.Since(start); held > preparedTimeout+interval {
@@ -55,7 +55,7 @@ func TestPollingANameDoesNotKeepItsRestart(t *testing.T) {
 }
 
 func TestARestartWithoutASecondAttemptExpires(t *testing.T) {
-	withRestart(t, func(t *testing.T, rs *restarts) {
+	withRestart(t, func(t *testing.T, rs *Table) {
 		time.Sleep(restartTimeout + time.Millisecond)
 		if lookUp(rs, 0) {
 			t.Error("a later lookup has found the restart")
