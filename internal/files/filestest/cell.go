@@ -58,9 +58,21 @@ func New(t *testing.T, bytes uint64) *Cell {
 	return c
 }
 
+// NewOn is New for a simulation. The name server ends with the runtime, and cannot be replaced.
+func NewOn(rt task.Runtime, bytes uint64) *Cell {
+	c := &Cell{bytes: bytes, volumes: map[string]*volume{Index: newVolume()}}
+	c.server = c.newServer(context.Background(), rt)
+	rt.Go(func() { _ = c.server.Run() }) // Its callers get the reason.
+	return c
+}
+
+func (c *Cell) newServer(ctx context.Context, rt task.Runtime) *server.Server {
+	return server.New(ctx, server.Config{RT: rt, Log: slog.New(slog.DiscardHandler), Cell: c, ID: ID, Tenant: Tenant, Name: Name})
+}
+
 // StartServer starts a name server, which takes the index volume from the one before it. That one is not told.
 func (c *Cell) StartServer() *server.Server {
-	s := server.New(c.t.Context(), server.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: c, ID: ID, Tenant: Tenant, Name: Name})
+	s := c.newServer(c.t.Context(), task.Real)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

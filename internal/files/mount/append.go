@@ -3,7 +3,6 @@ package mount
 import (
 	"context"
 	"math"
-	"os"
 	"slices"
 	"syscall"
 	"time"
@@ -46,8 +45,8 @@ func (in *inode) bypassesPages(h *handle) bool {
 
 // mayContinue reports whether the kernel may have cut an append after a piece. It does so at the largest size of a request, and
 // for a buffered write also after a first, partial page.
-func mayContinue(in *fuse.WriteIn, direct bool) bool {
-	page, size := uint64(os.Getpagesize()), uint64(in.Size)
+func (f *fileSystem) mayContinue(in *fuse.WriteIn, direct bool) bool {
+	page, size := uint64(f.fs.PageSize()), uint64(in.Size)
 	fillsRequest := size+page > fusemount.MaxRequest
 	endsPartialPage := !direct && size < page && (in.Offset+size)%page == 0
 	return fillsRequest || endsPartialPage
@@ -55,7 +54,7 @@ func mayContinue(in *fuse.WriteIn, direct bool) bool {
 
 // appendBuffered appends a piece that the kernel has put into its pages. writtenBack is what the piece has waited for.
 func (f *fileSystem) appendBuffered(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte, writtenBack <-chan struct{}) (int, error) {
-	more := mayContinue(in, false)
+	more := f.mayContinue(in, false)
 	off, n, err := h.AppendPiece(ctx, node.Piece{Data: data, More: more, Copied: true, Offset: in.Offset})
 	if err != nil {
 		return n, err
@@ -82,7 +81,7 @@ func (f *fileSystem) appendDirect(ctx context.Context, h *handle, in *fuse.Write
 	if !inOrder {
 		f.waits.expire(reorderedAppend, in.NodeId)
 	}
-	off, n, err := h.AppendPiece(ctx, node.Piece{Data: data, More: mayContinue(in, true)})
+	off, n, err := h.AppendPiece(ctx, node.Piece{Data: data, More: f.mayContinue(in, true)})
 	if err != nil {
 		return n, err
 	}
@@ -90,7 +89,7 @@ func (f *fileSystem) appendDirect(ctx context.Context, h *handle, in *fuse.Write
 		f.dropPages(ctx, in.NodeId, byteRange{min(off, in.Offset), math.MaxInt64}, unlockedWait, stalePages)
 	}
 	if off > in.Offset { // The reply raises the kernel's size too little, so a read could end before the append.
-		_ = await(ctx, f.refresh(h)) // The append has succeeded, whether or not its process still waits.
+		_ = f.await(ctx, f.refresh(h)) // The append has succeeded, whether or not its process still waits.
 	}
 	return n, nil
 }
@@ -102,16 +101,16 @@ func (c *inodes) awaitEarlierPieces(ctx context.Context, h *handle, piece *fuse.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in.appending = append(in.appending, offset)
-	for deadline := time.Now().Add(orderWait); in.comesLater(h, offset, deadline) && ctx.Err() == nil; {
+	for deadline := c.rt.Now().Add(orderWait); c.comesLater(in, h, offset, deadline) && ctx.Err() == nil; {
 		if in.appended == nil {
 			in.appended = make(chan struct{})
 		}
 		appended := in.appended
 		c.mu.Unlock()
-		task.WaitFor(ctx, task.Real, appended, orderWait)
+		task.WaitFor(ctx, c.rt, appended, orderWait)
 		c.mu.Lock()
 	}
-	inOrder = !in.comesLater(h, offset, time.Now().Add(orderWait))
+	inOrder = !c.comesLater(in, h, offset, c.rt.Now().Add(orderWait))
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -126,7 +125,7 @@ func (c *inodes) awaitEarlierPieces(ctx context.Context, h *handle, piece *fuse.
 }
 
 // comesLater reports whether a piece at an offset follows one that is in flight, or until a deadline one that has yet to arrive.
-func (in *inode) comesLater(h *handle, offset uint64, deadline time.Time) bool {
+func (c *inodes) comesLater(in *inode, h *handle, offset uint64, deadline time.Time) bool {
 	if slices.Min(in.appending) < offset {
 		return true
 	}
@@ -134,5 +133,5 @@ func (in *inode) comesLater(h *handle, offset uint64, deadline time.Time) bool {
 		return false
 	}
 	a, _ := h.Attr()
-	return offset > max(a.Size, in.attr.Size) && time.Now().Before(deadline)
+	return offset > max(a.Size, in.attr.Size) && c.rt.Now().Before(deadline)
 }

@@ -88,7 +88,7 @@ func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Att
 	last := f.root.Load()
 	if last != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, statTimeout)
+		ctx, cancel = f.rt.WithTimeout(ctx, statTimeout)
 		defer cancel()
 	}
 	a, linked, err = f.fs.GetAttr(ctx, inode)
@@ -145,7 +145,7 @@ func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 
 // truncate sets the size through the request's handle, or through one of its own.
 func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, size uint64) (node.Attr, error) {
-	defer f.inodes.awaitRaise(f.ids.Inode(in.NodeId))
+	defer f.awaitRaise(f.ids.Inode(in.NodeId))
 	number, hasHandle := in.GetFh()
 	h := f.handle(number)
 	if !hasHandle && size == 0 {
@@ -170,7 +170,7 @@ func (f *fileSystem) truncateByPath(ctx context.Context, number files.Inode, siz
 	if err != nil {
 		return last, err
 	}
-	err = await(ctx, f.inodes.writtenBack(number))
+	err = f.await(ctx, f.inodes.writtenBack(number))
 	if err == nil {
 		err = h.Truncate(ctx, size)
 	}

@@ -1,10 +1,16 @@
 package mount
 
-import "sync"
+import (
+	"sync"
 
-// background counts the work that goes on after its request, so that the mount knows when it is idle. The zero value is ready, and
+	"strake/internal/task"
+)
+
+// background counts the work that goes on after its request, so that the mount knows when it is idle. It is
 // safe for concurrent use.
 type background struct {
+	rt task.Runtime
+
 	mu      sync.Mutex
 	running int  // guarded by mu
 	stopped bool // guarded by mu
@@ -15,10 +21,10 @@ func (b *background) run(work func()) {
 	b.mu.Lock()
 	b.running++
 	b.mu.Unlock()
-	go func() {
+	b.rt.Go(func() {
 		defer b.done()
 		work()
-	}()
+	})
 }
 
 func (b *background) done() {

@@ -28,7 +28,7 @@ type lifetimes struct{ name, attributes time.Duration }
 // nameLifetime returns the lifetime of a name that was looked up. An open of a cached file needs a call of its own, so
 // a file is cached only from its second lookup on. The caller holds mu, and has not yet reported the attributes.
 func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
-	if isLink(a) || isRegular(a) && time.Since(in.describedAt) >= c.cacheNames {
+	if isLink(a) || isRegular(a) && c.rt.Now().Sub(in.describedAt) >= c.cacheNames {
 		return 0
 	}
 	return c.cacheName(in)
@@ -40,7 +40,7 @@ type cachedName struct {
 	until time.Time // when its lifetime ends
 }
 
-func (n cachedName) expired() bool { return time.Since(n.until) >= lateReply }
+func (n cachedName) expired(now time.Time) bool { return now.Sub(n.until) >= lateReply }
 
 // cachedIndex returns the place of a name in in.cached, or -1.
 func (in *inode) cachedIndex(name entryName) int {
@@ -54,7 +54,7 @@ func (c *inodes) cacheName(in *inode) time.Duration {
 	for _, n := range in.cached {
 		switch {
 		case n.entryName == in.name:
-		case n.expired():
+		case n.expired(c.rt.Now()):
 			c.dropName(in, n.entryName)
 		default:
 			others = append(others, n)
@@ -64,7 +64,7 @@ func (c *inodes) cacheName(in *inode) time.Duration {
 	if c.cacheNames == 0 || len(others) >= maxCachedNames {
 		return 0
 	}
-	in.cached = append(others, cachedName{in.name, time.Now().Add(c.cacheNames)})
+	in.cached = append(others, cachedName{in.name, c.rt.Now().Add(c.cacheNames)})
 	return c.cacheNames
 }
 
@@ -93,7 +93,7 @@ func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ life
 // does not know. It runs before the first request.
 func (c *inodes) inheritUnknownNames() {
 	if c.cacheNames > 0 {
-		c.unknownNamesUntil = time.Now().Add(c.cacheNames + lateReply)
+		c.unknownNamesUntil = c.rt.Now().Add(c.cacheNames + lateReply)
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *inodes) skippedLookups(number, dir files.Inode) (skipped []lookup) {
 		visited[next[0]] = true
 		next = append(next, in.name.dir)
 		for _, n := range in.cached {
-			if !n.expired() {
+			if !n.expired(c.rt.Now()) {
 				skipped = append(skipped, lookup{n.entryName, next[0]})
 				next = append(next, n.dir)
 			}
@@ -132,7 +132,7 @@ func (c *inodes) settled(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(number)
-	return !in.staleLease && time.Since(in.changedAt) >= settleTime
+	return !in.staleLease && c.rt.Now().Sub(in.changedAt) >= settleTime
 }
 
 // verifyCached makes the lookups that the kernel may have left out before a thread's open. It
@@ -145,7 +145,7 @@ func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.
 	if f.inodes.cacheNames == 0 {
 		return true, nil
 	}
-	if thread != 0 && time.Now().Before(f.inodes.unknownNamesUntil) {
+	if thread != 0 && f.rt.Now().Before(f.inodes.unknownNamesUntil) {
 		return false, nil
 	}
 	for _, skipped := range f.inodes.skippedLookups(seen.Inode, dir) {

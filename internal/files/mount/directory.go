@@ -84,14 +84,14 @@ func (d *directory) cut(offset uint64) {
 }
 
 // fill lists the directory until it has two entries from an offset on, or all.
-func (d *directory) fill(ctx context.Context, fs *node.FS, offset uint64, attributes bool) error {
+func (f *fileSystem) fill(ctx context.Context, d *directory, offset uint64, attributes bool) error {
 	for d.more && uint64(len(d.entries)) <= offset+1 {
 		after := ""
 		if len(d.entries) > dots {
 			after = d.entries[len(d.entries)-1].Name
 		}
-		next := page{uint64(len(d.entries)), attributes, time.Now(), fs.OwnChanges()}
-		entries, more, err := fs.List(ctx, d.inode, after, attributes)
+		next := page{uint64(len(d.entries)), attributes, f.rt.Now(), f.fs.OwnChanges()}
+		entries, more, err := f.fs.List(ctx, d.inode, after, attributes)
 		if err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 		return fuse.EIO
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		if err := d.fill(ctx, f.fs, in.Offset, false); err != nil {
+		if err := f.fill(ctx, d, in.Offset, false); err != nil {
 			return err
 		}
 		for i := in.Offset; i < uint64(len(d.entries)); i++ {
@@ -143,14 +143,14 @@ func (f *fileSystem) listWithAttributes(in *fuse.ReadIn, out *fuse.DirEntryList,
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		// A page from before one of the node's own changes would bring back what that has replaced.
-		usable := d.last.attributes && d.last.ownChanges == f.fs.OwnChanges() && time.Since(d.last.at) < lifetime/2
+		usable := d.last.attributes && d.last.ownChanges == f.fs.OwnChanges() && f.rt.Now().Sub(d.last.at) < lifetime/2
 		if !usable && in.Offset < uint64(len(d.entries)) {
 			d.cut(in.Offset)
 		}
-		if err := d.fill(ctx, f.fs, in.Offset, true); err != nil {
+		if err := f.fill(ctx, d, in.Offset, true); err != nil {
 			return err
 		}
-		left := lifetime - time.Since(d.last.at)
+		left := lifetime - f.rt.Now().Sub(d.last.at)
 		for i := in.Offset; i < uint64(len(d.entries)); i++ {
 			entry := out.AddDirLookupEntry(d.entry(i))
 			if entry == nil {

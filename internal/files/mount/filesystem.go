@@ -15,6 +15,7 @@ import (
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
+	"strake/internal/task"
 )
 
 // statTimeout is how long statfs, and stat of the top directory, wait before they answer with what the node
@@ -42,23 +43,13 @@ type Options struct {
 	Inheritance *Inheritance
 }
 
-// kernel is what the mount needs of a fusemount.Kernel, which documents the methods. With another one,
-// the mount also runs on the clock of a testing/synctest bubble.
-type kernel interface {
-	Offers(capability uint64) bool
-	Minor() uint32
-	Invalidate(node uint64, offset, length int64)
-	Store(node, offset uint64, data []byte)
-	Retrieve(node, offset uint64, length uint32) (data []byte, ok bool)
-	AwaitWriteBacks(node uint64)
-}
-
 // fileSystem answers the kernel's requests.
 type fileSystem struct {
 	fuse.RawFileSystem
 	fs       *node.FS
-	requests *fusemount.Requests
-	kernel   kernel
+	rt       task.Runtime
+	requests Requests
+	kernel   Kernel
 	waits    *waits
 	onlyUser *uint32
 	root     atomic.Pointer[node.Attr] // as last seen
@@ -91,7 +82,7 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 	if o.Writable && !o.Locks {
 		o.Logger.Warn("locks hold only within this node, because a server runs release 0.3.0; mount again once all are upgraded")
 	}
-	f := newFileSystem(fs, o)
+	f := newFileSystem(fs, o, realHost(o))
 	if fs.ReadOnly() {
 		return fusemount.Start(newSnapshot(f), dir, o.Options, f.ended)
 	}
@@ -102,20 +93,22 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 	return fusemount.Start(f, dir, o.Options, f.ended)
 }
 
-func newFileSystem(fs *node.FS, o Options) *fileSystem {
+func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 	f := &fileSystem{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
 		fs:            fs,
-		requests:      fusemount.NewRequests(context.Background(), o.Timeout, o.Stalls, o.Logger),
-		waits:         newWaits(o.Logger),
+		rt:            h.RT,
+		requests:      h.Requests,
+		background:    background{rt: h.RT},
+		waits:         newWaits(h.RT, o.Logger),
 		onlyUser:      o.OnlyUser,
-		restarts:      reopen.NewTable(),
+		restarts:      reopen.NewTable(h.RT),
 		writeBackRoom: semaphore.NewWeighted(maxWriteBack),
 		handles:       map[uint64]*handle{},
 		killed:        map[uint64]bool{},
 		dirs:          map[uint64]*directory{},
 	}
-	f.inodes = newInodes(o.top(), f.invalidateAttributes, o.CacheNames)
+	f.inodes = newInodes(h.RT, o.top(), f.invalidateAttributes, o.CacheNames)
 	// The kernel may still use the numbers that earlier processes have given it.
 	f.last = o.Connection.Takeovers() << numberBits
 	f.ids = nodeid.NewTable(o.top().Inode, f.last)
@@ -123,7 +116,9 @@ func newFileSystem(fs *node.FS, o Options) *fileSystem {
 }
 
 // Connect implements fusemount.Connected.
-func (f *fileSystem) Connect(k *fusemount.Kernel) {
+func (f *fileSystem) Connect(k *fusemount.Kernel) { f.connect(k) }
+
+func (f *fileSystem) connect(k Kernel) {
 	f.kernel = k
 	f.refreshWrittenFiles()
 	if f.records != nil {
@@ -147,7 +142,7 @@ func (f *fileSystem) ended() {
 
 func (f *fileSystem) StatFs(_ <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return f.requests.Run(in, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, statTimeout)
+		ctx, cancel := f.rt.WithTimeout(ctx, statTimeout)
 		defer cancel()
 		u, err := f.fs.Usage(ctx)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/node"
+	"strake/internal/task"
 )
 
 const (
@@ -21,6 +22,7 @@ const (
 
 // inodes tracks what the kernel may hold of each inode. It is safe for concurrent use.
 type inodes struct {
+	rt task.Runtime
 	// invalidate makes the kernel drop an inode's attributes, and the replies that are in flight for it. It takes
 	// no lock that a request could hold, so it runs under mu, and no reply can overtake it.
 	invalidate func(number files.Inode)
@@ -88,9 +90,9 @@ type inode struct {
 	appends
 }
 
-func newInodes(top node.Attr, invalidate func(number files.Inode), cacheNames time.Duration) *inodes {
+func newInodes(rt task.Runtime, top node.Attr, invalidate func(number files.Inode), cacheNames time.Duration) *inodes {
 	root := &inode{lookups: unknownLookups, attr: top} // the kernel never looks it up
-	return &inodes{invalidate: invalidate, cacheNames: cacheNames, byNumber: map[files.Inode]*inode{top.Inode: root}, byName: map[entryName]*inode{}}
+	return &inodes{rt: rt, invalidate: invalidate, cacheNames: cacheNames, byNumber: map[files.Inode]*inode{top.Inode: root}, byName: map[entryName]*inode{}}
 }
 
 // held returns an inode that a request names. The kernel names only those that it holds, but a mistake in that
@@ -145,7 +147,7 @@ func (c *inodes) give(name entryName, a node.Attr) *inode {
 
 // reportFound takes the attributes in such a reply, and returns their lifetime. The caller holds mu.
 func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
-	newest := in.report(a)
+	newest := c.report(in, a)
 	if in.staleLease {
 		c.revoke(in)
 	}
@@ -158,27 +160,27 @@ func (c *inodes) described(a node.Attr) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(a.Inode)
-	return c.lifetime(in, in.report(a))
+	return c.lifetime(in, c.report(in, a))
 }
 
 // report is observe for attributes that the node has just got from the name server.
-func (in *inode) report(a node.Attr) (newest bool) {
-	in.describedAt = time.Now()
+func (c *inodes) report(in *inode, a node.Attr) (newest bool) {
+	in.describedAt = c.rt.Now()
 	in.hadXattrs = in.hadXattrs || a.HasXattrs
-	return in.observe(a)
+	return c.observe(in, a)
 }
 
 // observe takes attributes from the node, and reports whether they are the newest that the mount has seen.
-func (in *inode) observe(a node.Attr) (newest bool) {
-	in.noteHiddenChanges()
+func (c *inodes) observe(in *inode, a node.Attr) (newest bool) {
+	c.noteHiddenChanges(in)
 	newest = a.Version >= in.attr.Version
 	switch {
 	case in.attr.Mode == 0: // the top directory, of which the kernel has no attributes yet, or an inode from before a crash
 	case in.exclusiveWriter() != nil: // every change comes through the kernel
 	case newest && differ(in.attr, a):
-		in.noteChange()
+		c.noteChange(in)
 	case !newest && in.changes == 0: // this reply may create the kernel's inode before the newer one does
-		in.noteChange()
+		c.noteChange(in)
 	}
 	if newest {
 		in.attr = a
@@ -193,20 +195,20 @@ func differ(a, b node.Attr) bool {
 	return content && isRegular(a) || rights
 }
 
-func (in *inode) noteChange() {
+func (c *inodes) noteChange(in *inode) {
 	in.changes++
-	in.changedAt = time.Now()
+	in.changedAt = c.rt.Now()
 	in.staleLease = in.staleLease || in.leased
 	in.leased = false
 }
 
 // noteHiddenChanges counts the changes that attributes may not show: a return to the last commit, after which the kernel still
 // has what was lost, and other nodes' writes that have come with a write lease, after which the node is the only writer again.
-func (in *inode) noteHiddenChanges() {
+func (c *inodes) noteHiddenChanges(in *inode) {
 	for _, h := range in.writers {
 		if !h.lossNoted && h.Err() != nil {
 			h.lossNoted = true
-			in.noteChange()
+			c.noteChange(in)
 		}
 	}
 	if len(in.writers) == 0 {
@@ -214,7 +216,7 @@ func (in *inode) noteHiddenChanges() {
 	}
 	if reloads := in.writers[0].Reloads(); reloads != in.reloads {
 		in.reloads = reloads
-		in.noteChange()
+		c.noteChange(in)
 	}
 }
 
@@ -230,7 +232,7 @@ func (in *inode) exclusiveWriter() *handle {
 
 // lifetime returns for how long the kernel may use the attributes in a reply. The caller holds mu.
 func (c *inodes) lifetime(in *inode, newest bool) time.Duration {
-	if !newest || time.Since(in.changedAt) < settleTime {
+	if !newest || c.rt.Now().Sub(in.changedAt) < settleTime {
 		return 0
 	}
 	in.leased = true
@@ -253,7 +255,7 @@ func (c *inodes) lockedForWriting(a node.Attr) (exact bool, changes uint64) {
 	if in == nil { // the kernel will create its inode from a reply that follows
 		return false, 0
 	}
-	in.observe(a)
+	c.observe(in, a)
 	exact = in.sizeAt == in.changes
 	if !exact && in.invalidatedAt != in.changes {
 		c.revoke(in)
@@ -277,7 +279,7 @@ func (c *inodes) opened(h *handle, allowDirect bool) (keepPages, written bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(a.Inode)
-	in.observe(a)
+	c.observe(in, a)
 	if in.staleLease {
 		c.revoke(in)
 	}
@@ -314,13 +316,13 @@ func (c *inodes) closed(h *handle, exclusive bool) {
 	if !h.Writable() {
 		return
 	}
-	in.noteHiddenChanges()
+	c.noteHiddenChanges(in)
 	in.writers = slices.DeleteFunc(in.writers, func(other *handle) bool { return other == h })
 	if len(in.writers) == 0 {
 		in.reads = nil
 	}
 	if !exclusive { // the node did not have the write lease, so the attributes may be another node's
-		in.observe(a)
+		c.observe(in, a)
 	} else if a.Version >= in.attr.Version {
 		in.attr = a
 	}
@@ -365,7 +367,7 @@ func (c *inodes) recall(name entryName) (a node.Attr, ok bool) {
 		return a, false
 	}
 	in.lookups++
-	in.unverifiedAt = time.Now()
+	in.unverifiedAt = c.rt.Now()
 	return in.current(), true
 }
 
@@ -373,7 +375,7 @@ func (c *inodes) recall(name entryName) (a node.Attr, ok bool) {
 func (c *inodes) unverified(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Since(c.held(number).unverifiedAt) < outageWindow
+	return c.rt.Now().Sub(c.held(number).unverifiedAt) < outageWindow
 }
 
 // removed records that a name does not exist.

@@ -83,7 +83,7 @@ func (f *fileSystem) SetLkw(interrupt <-chan struct{}, in *fuse.LkIn) fuse.Statu
 
 // beforeLocking waits for the releases that programs have stopped waiting for, and keeps a database to one node.
 func (f *fileSystem) beforeLocking(ctx context.Context, h *handle) error {
-	if err := await(ctx, f.inodes.unlocked(h)); err != nil {
+	if err := f.await(ctx, f.inodes.unlocked(h)); err != nil {
 		return err
 	}
 	return f.guardLocking(ctx, h)
@@ -133,14 +133,14 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 	f.background.run(func() {
 		defer close(done)
 		ctx := context.Background()
-		_ = await(ctx, earlier)
+		_ = f.await(ctx, earlier)
 		if h.HoldsExclusive(l) && !h.sharedMemory.Load() {
 			_ = f.writeBackMappings(ctx, h) // It fails only with its context.
 		}
 		err = h.Unlock(ctx, l)
 		f.recordLocks(h)
 	})
-	if waitErr := await(ctx, done); waitErr != nil {
+	if waitErr := f.await(ctx, done); waitErr != nil {
 		return waitErr
 	}
 	return err

@@ -171,7 +171,7 @@ func (f *fileSystem) finishRestart(ctx context.Context, r *reopen.Restart, seen 
 		return r.Ahead.Handle, r.Ahead.Err
 	}
 	// The path has led to the inode without a lookup of that name, as through /proc or a bind mount.
-	r.Ahead.Close()
+	r.Ahead.Close(f.rt)
 	h, err := f.fs.Reopen(ctx, seen.Inode, paths.Writes(r.Flags))
 	if err == syscall.ESTALE {
 		return nil, syscall.ENOENT
@@ -208,7 +208,7 @@ func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, o
 func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
 	r := f.restarts.Take(in.Pid, 0, name, accessOf(in.Flags))
 	if r != nil {
-		r.Ahead.Close()
+		r.Ahead.Close(f.rt)
 	} else {
 		current, err := f.verifyCached(ctx, in.Pid, node.Attr{Inode: f.ids.Inode(in.NodeId)}, 0)
 		if err != nil {
@@ -262,7 +262,7 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 		h.TrackPages()
 	}
 	if err := f.guardOpen(ctx, h); err != nil {
-		reopen.Ahead{Handle: opened}.Close()
+		reopen.Ahead{Handle: opened}.Close(f.rt)
 		return nil, err
 	}
 	return h, nil

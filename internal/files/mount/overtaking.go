@@ -3,7 +3,6 @@ package mount
 import (
 	"bytes"
 	"context"
-	"os"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -96,7 +95,7 @@ func (f *fileSystem) finishWrite(ctx context.Context, h *handle, in *fuse.WriteI
 			return nil
 		}
 		writtenBack = latest
-		if err := await(ctx, writtenBack); err != nil {
+		if err := f.await(ctx, writtenBack); err != nil {
 			return err
 		}
 		if _, err := h.WriteAt(ctx, data, in.Offset); err != nil {
@@ -139,11 +138,11 @@ func (f *fileSystem) dropOvertakenPages(ctx context.Context, h *handle, in *fuse
 // dropDoubtfulPages has the kernel drop pages that a write may keep locked. A locked page goes only after the write's reply, but it has
 // the written bytes. So the wait ends when the pages are gone, or are seen to have those.
 func (f *fileSystem) dropDoubtfulPages(ctx context.Context, id uint64, r byteRange, written []byte) {
-	ctx, cancel := context.WithTimeout(ctx, overtakenWait)
+	ctx, cancel := f.rt.WithTimeout(ctx, overtakenWait)
 	defer cancel()
 	dropped := f.startNotifying(func() { f.kernel.Invalidate(id, int64(r.from), int64(r.to-r.from)) })
 	for ctx.Err() == nil {
-		if task.WaitFor(ctx, task.Real, dropped, doubtfulWait) || f.pagesAgree(id, r.from, written) {
+		if task.WaitFor(ctx, f.rt, dropped, doubtfulWait) || f.pagesAgree(id, r.from, written) {
 			return
 		}
 	}
@@ -153,7 +152,7 @@ func (f *fileSystem) dropDoubtfulPages(ctx context.Context, id uint64, r byteRan
 // pagesAgree reports whether the kernel has some bytes at an offset, in all pages that it holds there. It also reports that
 // if it cannot find out, because the mount is pausing or has ended.
 func (f *fileSystem) pagesAgree(id, offset uint64, want []byte) bool {
-	pageSize := uint64(os.Getpagesize())
+	pageSize := uint64(f.fs.PageSize())
 	for len(want) > 0 {
 		length := min(uint64(len(want)), pageSize-offset%pageSize)
 		held, _ := f.kernel.Retrieve(id, offset, uint32(length))
@@ -170,7 +169,7 @@ func (f *fileSystem) firstLocked(written byteRange) uint64 {
 	if f.kernel.Minor() < unlocksPagesSince {
 		return written.from
 	}
-	pageSize := uint64(os.Getpagesize())
+	pageSize := uint64(f.fs.PageSize())
 	lastPage := (written.to - 1) / pageSize * pageSize
 	if written.from <= lastPage && written.to == lastPage+pageSize {
 		return written.to

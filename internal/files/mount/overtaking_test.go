@@ -55,7 +55,7 @@ func mountWithSlowWrites(t *testing.T) (dir string, s slowWrites) {
 	fs, err := node.Open(t.Context(), node.Config{RT: task.Real, Log: quiet, Cell: filestest.New(t, 1<<20), Name: name})
 	must(t, err)
 	options := Options{Options: fusemount.Options{Name: "fs", Logger: quiet, Mutable: true, Writable: true, Locks: true}}
-	s = slowWrites{newFileSystem(fs, options), make(chan func(*fuse.WriteIn), 1), make(chan func(), 1)}
+	s = slowWrites{newFileSystem(fs, options, realHost(options)), make(chan func(*fuse.WriteIn), 1), make(chan func(), 1)}
 	m, err := fusemount.Start(s, t.TempDir(), options.Options, s.ended)
 	must(t, err)
 	t.Cleanup(func() {

@@ -39,19 +39,19 @@ func (f *fileSystem) catchUp(ctx context.Context, h *handle) error {
 	a, _ := h.Attr()
 	c, in := f.inodes, h.inode
 	c.mu.Lock()
-	in.observe(a)
+	c.observe(in, a)
 	if in.refreshedAt != in.changes {
 		f.startRefresh(in)
 	}
 	refreshed := in.refreshed
 	c.mu.Unlock()
-	return await(ctx, refreshed)
+	return f.await(ctx, refreshed)
 }
 
 // writeBackMappings waits until the mount has what mappings have stored in a file. Only dropping the pages makes the kernel send that.
 func (f *fileSystem) writeBackMappings(ctx context.Context, h *handle) error {
 	if tracked, _, _ := h.CachedPages(); tracked && f.inodes.mayHavePages(h) {
-		if err := await(ctx, f.refresh(h)); err != nil {
+		if err := f.await(ctx, f.refresh(h)); err != nil {
 			return err
 		}
 	}
@@ -74,15 +74,16 @@ func (f *fileSystem) refreshSoon(h *handle) {
 	c, in := f.inodes, h.inode
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if in.scheduled || !in.needsRefresh() {
+	if in.scheduled || !c.needsRefresh(in) {
 		return
 	}
 	in.scheduled = true
-	time.AfterFunc(settleTime, func() {
+	f.rt.Go(func() {
+		_ = f.rt.Sleep(context.Background(), settleTime) // It fails only with its context.
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		in.scheduled = false
-		if in.needsRefresh() {
+		if c.needsRefresh(in) {
 			f.background.unlessStopped(func() { f.startRefresh(in) })
 		}
 	})
@@ -95,11 +96,11 @@ func (f *fileSystem) refreshWrittenFiles() {
 	}
 }
 
-func (in *inode) needsRefresh() bool {
+func (c *inodes) needsRefresh(in *inode) bool {
 	if len(in.writers) == 0 {
 		return false
 	}
-	in.noteHiddenChanges()
+	c.noteHiddenChanges(in)
 	_, outdated, _ := in.writers[0].CachedPages()
 	return outdated || in.refreshedAt != in.changes
 }
@@ -112,7 +113,7 @@ func (f *fileSystem) startRefresh(in *inode) {
 	earlier, done := in.refreshed, make(chan struct{})
 	in.refreshed, in.queued = done, true
 	f.background.run(func() {
-		_ = await(context.Background(), earlier)
+		_ = f.await(context.Background(), earlier)
 		f.runRefresh(in, done)
 	})
 }
@@ -144,7 +145,7 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	writtenBack := in.writtenBack
 	c.mu.Unlock()
 	close(done)
-	_ = await(context.Background(), writtenBack) // The node needs to know the old pages until it has merged them.
+	_ = f.await(context.Background(), writtenBack) // The node needs to know the old pages until it has merged them.
 	h.PagesDropped(mark)
 }
 
@@ -192,11 +193,12 @@ func (f *fileSystem) startNotifying(notify func()) <-chan struct{} {
 }
 
 // awaitRaise must precede the reply to a truncation. A raise that began earlier may have the old size, and must not follow that reply.
-func (c *inodes) awaitRaise(number files.Inode) {
+func (f *fileSystem) awaitRaise(number files.Inode) {
+	c := f.inodes
 	c.mu.Lock()
 	raised := c.held(number).raised
 	c.mu.Unlock()
-	_ = await(context.Background(), raised) // It takes raiseWait at most.
+	_ = f.await(context.Background(), raised) // It takes raiseWait at most.
 }
 
 // mayHavePages reports whether the kernel may hold valid pages of a handle's file.

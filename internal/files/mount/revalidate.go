@@ -42,7 +42,7 @@ func (c *inodes) endLeaseIfOwn(h *handle) (ended bool) {
 	defer c.mu.Unlock()
 	in := h.inode
 	exclusive := in.exclusiveWriter() != nil
-	in.noteHiddenChanges()
+	c.noteHiddenChanges(in)
 	if !exclusive || in.changes > 0 {
 		return false
 	}

@@ -27,17 +27,20 @@ const (
 
 // waits counts the waits that have expired. It is safe for concurrent use.
 type waits struct {
+	rt  task.Runtime
 	log *slog.Logger
 
 	mu      sync.Mutex
 	expired map[expiry]uint64 // guarded by mu
 }
 
-func newWaits(log *slog.Logger) *waits { return &waits{log: log, expired: map[expiry]uint64{}} }
+func newWaits(rt task.Runtime, log *slog.Logger) *waits {
+	return &waits{rt: rt, log: log, expired: map[expiry]uint64{}}
+}
 
 // await waits until a channel is closed, for some time at most, or until ctx ends.
 func (w *waits) await(ctx context.Context, done <-chan struct{}, limit time.Duration, effect expiry, inode uint64) {
-	inTime := task.WaitFor(ctx, task.Real, done, limit)
+	inTime := task.WaitFor(ctx, w.rt, done, limit)
 	if !inTime {
 		w.expire(effect, inode)
 	}

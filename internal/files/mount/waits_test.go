@@ -7,11 +7,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"strake/internal/task"
 )
 
 // slowKernel takes some time to drop pages.
 type slowKernel struct {
-	kernel
+	Kernel
 	delay time.Duration
 }
 
@@ -21,7 +23,7 @@ func TestAWaitForTheKernelIsCountedAndLoggedOnlyIfItExpires(t *testing.T) {
 	for delay, want := range map[time.Duration]struct{ count, lines int }{unlockedWait / 2: {0, 0}, 2 * unlockedWait: {5, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
-			f := &fileSystem{kernel: slowKernel{delay: delay}, waits: newWaits(slog.New(slog.NewTextHandler(&log, nil)))}
+			f := &fileSystem{background: background{rt: task.Real}, kernel: slowKernel{delay: delay}, waits: newWaits(task.Real, slog.New(slog.NewTextHandler(&log, nil)))}
 			for range 5 {
 				f.dropPages(t.Context(), 2, byteRange{0, 1}, unlockedWait, stalePages)
 			}

@@ -2,7 +2,6 @@ package mount
 
 import (
 	"context"
-	"os"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -50,11 +49,11 @@ func (f *fileSystem) writeBuffered(ctx context.Context, h *handle, in *fuse.Writ
 	if appends {
 		h.ExpectAppend(data, in.Offset)
 	}
-	if len(data) >= os.Getpagesize() { // A part of a page does not make it valid.
+	if len(data) >= f.fs.PageSize() { // A part of a page does not make it valid.
 		f.inodes.noteFill(h)
 	}
 	writtenBack := f.inodes.used(h)
-	if err := await(ctx, writtenBack); err != nil {
+	if err := f.await(ctx, writtenBack); err != nil {
 		return 0, err
 	}
 	if appends {

@@ -26,7 +26,7 @@ func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 	f.background.run(func() {
 		defer f.writeBackRoom.Release(bytes)
 		defer close(done)
-		_ = await(context.Background(), earlier)
+		_ = f.await(context.Background(), earlier)
 		// The request names no process. The likeliest one is that which opened the file.
 		if err := h.WriteBack(fusemount.WithThread(context.Background(), h.opener), data, offset); err != nil && h.Err() == nil {
 			h.Fail(err)
@@ -52,17 +52,14 @@ func (c *inodes) writtenBack(number files.Inode) <-chan struct{} {
 }
 
 // ready waits until a request can use the content of a handle's file.
-func (f *fileSystem) ready(ctx context.Context, h *handle) error { return await(ctx, f.inodes.used(h)) }
+func (f *fileSystem) ready(ctx context.Context, h *handle) error {
+	return f.await(ctx, f.inodes.used(h))
+}
 
 // await waits until a channel is closed, unless it is nil.
-func await(ctx context.Context, done <-chan struct{}) error {
+func (f *fileSystem) await(ctx context.Context, done <-chan struct{}) error {
 	if done == nil {
 		return nil
 	}
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return f.rt.Wait(ctx, done)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -69,7 +68,7 @@ func (c *inodes) lacksXattrs(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(number)
-	return !in.hadXattrs && time.Since(in.describedAt) < max(attrTimeout, c.cacheNames)
+	return !in.hadXattrs && c.rt.Now().Sub(in.describedAt) < max(attrTimeout, c.cacheNames)
 }
 
 func (f *fileSystem) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {

@@ -37,6 +37,8 @@ type Config struct {
 	NoWait bool
 	// Cache is asked first for the data of files that the node does not write.
 	Cache Cache
+	// PageSize is that of the kernel which caches the files. With 0, it is this machine's.
+	PageSize int
 	// Predecessor, if not nil, is the process whose live file system the node continues.
 	Predecessor *Predecessor
 	// RecordSession gets each session of the node, so that the process after a crash can end it.

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"os"
 	"slices"
 	"time"
 
@@ -62,6 +64,9 @@ type patch struct {
 	// doubtful marks zeros that the caller may or may not have put there. They count wherever its cached page has a zero.
 	doubtful bool
 }
+
+// PageSize returns the size of the cached pages.
+func (fs *FS) PageSize() int { return cmp.Or(fs.cfg.PageSize, os.Getpagesize()) }
 
 // TrackPages must be called before WriteBack is used with the handle. From then on, all cached pages of the file's blocks must come
 // from ReadPages or from writes.

@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/node"
+	"strake/internal/task"
 )
 
 const (
@@ -25,6 +26,8 @@ const (
 // Table holds the opens that were answered with ESTALE, and that the kernel is about to repeat. It is safe for
 // concurrent use.
 type Table struct {
+	rt task.Runtime
+
 	mu sync.Mutex
 	// pending has one restart for each thread, and several for the ID 0 of the threads that the mount cannot see.
 	pending map[uint32][]*Restart
@@ -44,11 +47,11 @@ type Restart struct {
 	// Missed is the name that the last lookups have not found, and misses counts those lookups.
 	Missed string
 	Misses int
-	// left is the time that remained at startedAt, when expiry was last started. It never grows, so a thread
+	// left is the time that remained at startedAt, when its timer was last started. It never grows, so a thread
 	// that keeps polling the name after a failed open does not keep the file's lock.
 	left      time.Duration
 	startedAt time.Time
-	expiry    *time.Timer
+	stopTimer context.CancelFunc
 }
 
 // Ahead is the outcome of opening a file before the kernel asks for that. Its zero value is none.
@@ -62,25 +65,34 @@ type Ahead struct {
 }
 
 // Close closes the file, if there is one, in the background.
-func (a Ahead) Close() {
+func (a Ahead) Close(rt task.Runtime) {
 	if a.Handle != nil {
-		go func() { _ = a.Handle.Close(context.Background()) }() // nothing was written through it
+		rt.Go(func() { _ = a.Handle.Close(context.Background()) }) // nothing was written through it
 	}
 }
 
 // NewTable returns an empty Table.
-func NewTable() *Table { return &Table{pending: map[uint32][]*Restart{}} }
+func NewTable(rt task.Runtime) *Table { return &Table{rt: rt, pending: map[uint32][]*Restart{}} }
 
 // Add records that a thread's open is being answered with ESTALE.
 func (rs *Table) Add(thread uint32, r *Restart) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.pending[thread] = append(rs.pending[thread], r)
-	r.left, r.startedAt = restartTimeout, time.Now()
-	r.expiry = time.AfterFunc(r.left, func() {
+	r.left = restartTimeout
+	rs.startTimer(thread, r)
+}
+
+// startTimer has a restart abandoned when its time is over. The caller holds mu.
+func (rs *Table) startTimer(thread uint32, r *Restart) {
+	ctx, stop := context.WithCancel(context.Background())
+	r.startedAt, r.stopTimer = rs.rt.Now(), stop
+	left := r.left
+	rs.rt.Go(func() {
+		_ = rs.rt.Sleep(ctx, left) // The context is checked under the lock.
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
-		if r.lookups == 0 {
+		if ctx.Err() == nil {
 			rs.abandon(thread, r)
 		}
 	})
@@ -90,7 +102,7 @@ func (rs *Table) Add(thread uint32, r *Restart) {
 func (rs *Table) abandon(thread uint32, r *Restart) {
 	wasPending := rs.remove(thread, r)
 	if wasPending {
-		r.Ahead.Close()
+		r.Ahead.Close(rs.rt)
 	}
 }
 
@@ -100,7 +112,7 @@ func (rs *Table) remove(thread uint32, r *Restart) bool {
 	if i < 0 {
 		return false
 	}
-	r.expiry.Stop()
+	r.stopTimer()
 	rs.pending[thread] = slices.Delete(rs.pending[thread], i, i+1)
 	if len(rs.pending[thread]) == 0 {
 		delete(rs.pending, thread)
@@ -123,8 +135,8 @@ func (rs *Table) BeginLookup(thread uint32, name string) (*Restart, Ahead) {
 			continue
 		}
 		if r.lookups == 0 {
-			r.expiry.Stop()
-			r.left -= time.Since(r.startedAt)
+			r.stopTimer()
+			r.left -= rs.rt.Now().Sub(r.startedAt)
 		}
 		r.lookups++
 		return r, r.Ahead
@@ -138,8 +150,7 @@ func (rs *Table) EndLookup(thread uint32, r *Restart) {
 	defer rs.mu.Unlock()
 	r.lookups--
 	if r.lookups == 0 && slices.Contains(rs.pending[thread], r) {
-		r.startedAt = time.Now()
-		r.expiry.Reset(r.left)
+		rs.startTimer(thread, r)
 	}
 }
 
@@ -160,10 +171,10 @@ func (rs *Table) Prepare(thread uint32, r *Restart, ahead Ahead) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if !slices.Contains(rs.pending[thread], r) {
-		ahead.Close()
+		ahead.Close(rs.rt)
 		return
 	}
-	r.Ahead.Close()
+	r.Ahead.Close(rs.rt)
 	r.Ahead = ahead
 	r.left = min(r.left, preparedTimeout)
 }
@@ -204,7 +215,7 @@ func (rs *Table) TakeAll() map[uint32][]*Restart {
 	rs.pending = map[uint32][]*Restart{}
 	for _, list := range all {
 		for _, r := range list {
-			r.expiry.Stop()
+			r.stopTimer()
 		}
 	}
 	return all

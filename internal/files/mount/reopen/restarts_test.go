@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"strake/internal/task"
 )
 
 const (
@@ -14,7 +16,7 @@ const (
 
 func withRestart(t *testing.T, test func(*testing.T, *Table)) {
 	synctest.Test(t, func(t *testing.T) {
-		rs := NewTable()
+		rs := NewTable(task.Real)
 		defer rs.Close()
 		rs.Add(thread, &Restart{Name: "log", Flags: syscall.O_WRONLY})
 		test(t, rs)

@@ -1,0 +1,48 @@
+package mount
+
+import (
+	"context"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"strake/internal/files/node"
+	"strake/internal/fusemount"
+	"strake/internal/task"
+)
+
+// Kernel is what the mount needs of a fusemount.Kernel, which documents the methods.
+type Kernel interface {
+	Offers(capability uint64) bool
+	Minor() uint32
+	Invalidate(node uint64, offset, length int64)
+	Store(node, offset uint64, data []byte)
+	Retrieve(node, offset uint64, length uint32) (data []byte, ok bool)
+	AwaitWriteBacks(node uint64)
+}
+
+// Requests is what the mount needs of a fusemount.Requests, which documents the methods.
+type Requests interface {
+	Run(in *fuse.InHeader, serve func(context.Context) error) fuse.Status
+	RunUntil(interrupt <-chan struct{}, in *fuse.InHeader, serve func(context.Context) error) fuse.Status
+	Read(ctx context.Context, file fusemount.File, p []byte, offset int64) (fuse.ReadResult, error)
+	ReadThrough(ctx context.Context, file fusemount.File, p []byte, offset int64) (fuse.ReadResult, error)
+	Close()
+}
+
+// Host is the machine on which a mount runs. Whatever serves a request must read the clock, start
+// tasks and wait only through RT, so that a simulation can replay it.
+type Host struct {
+	RT       task.Runtime
+	Requests Requests
+}
+
+func realHost(o Options) Host {
+	return Host{RT: task.Real, Requests: fusemount.NewRequests(context.Background(), o.Timeout, o.Stalls, o.Logger)}
+}
+
+// Simulate returns the file system that Start would mount, for a model of the kernel to call.
+func Simulate(fs *node.FS, o Options, h Host, k Kernel) fuse.RawFileSystem {
+	f := newFileSystem(fs, o, h)
+	f.connect(k)
+	return f
+}
