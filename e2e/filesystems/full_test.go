@@ -25,8 +25,14 @@ func TestFilesCanBeRemovedFromAFullCell(t *testing.T) {
 		if fails(w.t, err, client.ErrNoSpace); n < 8 {
 			w.t.Fatalf("only %d files fit", n)
 		}
-		for i := range 1200 { // the index needs new segments, and more than the cell has left
-			must(w.t, a.Mkdir(w.ctx, fmt.Sprint("d", i), 0))
+		// The index now needs more segments than the cell has left, and takes them from the reserve.
+		// If the name server reports in the meantime, it learns that it must refuse further names.
+		for i := range 1200 {
+			if err := a.Mkdir(w.ctx, fmt.Sprint("d", i), 0); err != nil {
+				fails(w.t, err, syscall.ENOSPC)
+				w.t.Logf("new names were refused after %d directories", i)
+				break
+			}
 		}
 		for i := range n - 2 {
 			must(w.t, a.Remove(w.ctx, fmt.Sprint(i)))
