@@ -22,6 +22,7 @@ import (
 	"strake/internal/leaderlink"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
+	"strake/internal/privatefield"
 	"strake/proto/transport"
 )
 
@@ -94,7 +95,12 @@ type Config struct {
 	janitor   bool                // other clients may take its leases without force
 	rdmaPKey  string              // set by LoadConfig; empty: STRAKE_RDMA_PKEY
 	loginErr  error               // why LoadConfig got no certificate from the agent
+
+	mismatchLog
 }
+
+// mismatchLog lets strake's own commands, which set no Logger, log wrong blocks.
+type mismatchLog = privatefield.Value[*slog.Logger]
 
 // Waiting describes a call that has been blocked for at least 5 s. Its fields are:
 //
@@ -183,7 +189,8 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
 	c.linkFiles()
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
-		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
+		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: *privatefield.In(&cfg.mismatchLog),
+			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {
 		return nil, cfg.explainLogin(err)
 	}

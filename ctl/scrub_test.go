@@ -1,6 +1,8 @@
 package ctl
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,5 +42,18 @@ func TestTheRemedyForWrongParityLeavesNoOldShard(t *testing.T) {
 		for _, name := range copies {
 			c.check(name, want)
 		}
+	})
+}
+
+func TestACommandLogsTheWrongBlockThatItReadsAround(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newUpkeepCell(t, 6)
+		c.says("volume create v --size 4MiB", 0)
+		_, seg := c.imported("v", 1)
+		shard, err := os.OpenFile(c.shardFile(seg, 1), os.O_WRONLY, 0)
+		must(t, err)
+		_, err = shard.WriteAt([]byte("damage"), 8192)
+		must(t, errors.Join(err, shard.Close()))
+		c.says("volume export v "+filepath.Join(t.TempDir(), "out"), 0, fmt.Sprintf("cause=stored segment=%d shard=1 offset=8192", seg.Id))
 	})
 }

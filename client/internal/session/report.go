@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -53,7 +54,7 @@ func (s *Session) RecordMismatch(e mismatch.Event) {
 	if e.Cause == mismatch.None {
 		return
 	}
-	mismatch.Found.Record(s.Log, e)
+	mismatch.Found.Record(cmp.Or(s.MismatchLog, s.Log), e)
 	shard := &pb.ShardRef{Segment: uint64(e.At.Segment), Shard: uint32(e.At.Shard)}
 	s.queueReport(reportKey{shard: e.At.ShardKey, cause: e.Cause}, &pb.ShardReport{Shard: shard, Offset: uint64(e.At.Offset), Detail: e.Detail, Mismatch: string(e.Cause)})
 }

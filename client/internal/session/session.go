@@ -53,7 +53,8 @@ type Config struct {
 	Writers    func() []Writer      // lists the volumes that are open for writing
 	QoSChanged func(changes uint64) // receives the cell's count of changes to volumes' classes and limits
 
-	WaitForServers bool // see RideOut
+	WaitForServers bool         // see RideOut
+	MismatchLog    *slog.Logger // receives wrong blocks in place of Log
 }
 
 // Session is a client's session with the metadata service. It is safe for concurrent use.

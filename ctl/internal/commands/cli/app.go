@@ -61,6 +61,7 @@ func (p Program) Tree() *cobra.Command {
 
 // Main runs a command line and returns its exit code.
 func (p Program) Main(args []string, stdout, stderr io.Writer) int {
+	stderr = forConcurrentUse(stderr)
 	a := &App{Program: p, Out: &sink{to: stdout}, Err: stderr}
 	root := a.root()
 	if len(args) > 0 && args[0] == "--version" {

@@ -9,6 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/notice"
+	"strake/internal/privatefield"
 )
 
 // ChooseCell settles which cell of a fleet is meant when --cell names etcd alone:
@@ -63,10 +64,14 @@ func (a *App) ClientConfig() client.Config {
 	if files := a.FromAgent(); files != nil {
 		own = &client.Credentials{Files: files}
 	}
-	return client.Config{Addresses: a.Config.Cell, Network: a.Program.Network, Tenant: a.Config.Tenant, Job: a.Config.Job, Class: a.Config.ProcessClass(),
+	cfg := client.Config{Addresses: a.Config.Cell, Network: a.Program.Network, Tenant: a.Config.Tenant, Job: a.Config.Job, Class: a.Config.ProcessClass(),
 		Credentials: own, CredentialsDir: a.Config.Credentials, TrustedFabric: a.Config.TrustedFabric,
 		RDMA: string(a.Config.RDMA.Mode), RDMADevice: a.Config.all["rdma-device"], RDMAMemory: a.Config.RDMA.Memory,
 		RDMAFallback: func(err error) { a.Warnf("%v\n  %s", err, errs.HintOf(err)) }}
+	if !a.JSON() { // Programs expect nothing but the error on standard error, as one JSON value.
+		*privatefield.In(&cfg) = a.Logger()
+	}
+	return cfg
 }
 
 // WithCell dials the cell, runs f and closes.
