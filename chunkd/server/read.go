@@ -113,7 +113,8 @@ func (r *request) open() (err error) {
 		return err
 	}
 	if r.Flags&frame.Headers != 0 {
-		if r.headers, err = r.encodeHeaders(); err != nil {
+		r.headers, err = r.encodeHeaders()
+		if err != nil {
 			return err
 		}
 	}
