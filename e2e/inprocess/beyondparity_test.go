@@ -1,14 +1,12 @@
 package inprocess
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"strake/client"
-	"strake/internal/errs"
 	"strake/proto/pb"
 )
 
@@ -137,12 +135,7 @@ func TestAVolumeWhoseLostBlocksWereOverwrittenIsNoLongerLost(t *testing.T) {
 func TestWrongParityStaysInTheStatusUntilItsVolumeIsGone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, cell, seg, _ := damageable(t, 3)
-		p := seg.Placements[2]
-		ask(t, c, func(ctx context.Context, m pb.MetaClient) error { // as a deep scrub does
-			_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Kind: uint32(errs.Internal),
-				Shard: &pb.ShardRef{Segment: seg.Id, Shard: 2, Generation: p.Generation, Device: p.Device}}}})
-			return err
-		})
+		dispute(t, c, seg)
 		if err := c.Metas[0].Stop(); err != nil {
 			t.Fatal(err)
 		}

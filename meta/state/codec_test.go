@@ -71,7 +71,7 @@ func samples() []Command {
 		Rebalance{ID: 1, On: true, Began: 5, Why: "even"},
 		FlattenVolume{ID: 1, Volume: ref, Stop: true},
 		AdoptShards{ID: 1, Segment: 2, Shards: []Stray{stray(3, 4, 5)}},
-		MarkBadParity{ID: 1, Segment: 2},
+		MarkBadParity{ID: 1, Segment: 2, Settled: true},
 		EvictTag{Tag: 1, Epoch: 2, Archive: Eviction{URL: "s3://b/", Digest: bytes.Repeat([]byte{7}, DigestBytes)}},
 		CancelEviction{Tag: 1, Epoch: 2},
 		AdoptSnapshot{Snapshot: 1, Volume: "v", Name: "s", Stage: true, Digest: "00"},

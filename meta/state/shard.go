@@ -165,11 +165,13 @@ func (t *machine) markShards(list []ShardAt, mark func(*Segment, layout.ShardInd
 }
 
 // MarkBadParity records that a deep scrub found parity in a segment that matches its
-// checksums but is not the encoding of the data. No repair undoes that: the mark lasts as
-// long as the segment. A segment that is gone is ignored.
+// checksums but is not the encoding of the data. The mark lasts as long as the segment, unless a
+// later deep scrub settles the dispute. A segment that is gone is ignored.
 type MarkBadParity struct {
 	ID      CommandID        `cbor:"1,keyasint,omitempty" since:"8"`
 	Segment layout.SegmentID `cbor:"2,keyasint,omitempty" since:"8"`
+	// Settled removes the mark instead.
+	Settled bool `cbor:"3,keyasint,omitempty" since:"12"`
 }
 
 func (c MarkBadParity) since() uint32 { return 8 }
@@ -188,8 +190,11 @@ func (c MarkBadParity) apply(t *machine, _ *Result) error {
 	}
 	v := t.Volume(s.Volume)
 	list := slices.DeleteFunc(slices.Clone(v.BadParity), func(id layout.SegmentID) bool { return id == s.ID || t.Segment(id) == nil })
-	list = append(list, s.ID)
-	v.BadParity = list[max(0, len(list)-MaxBadParity):]
+	if !c.Settled {
+		list = append(list, s.ID)
+	}
+	// An empty list must be nil, as it is after loading a snapshot.
+	v.BadParity = append([]layout.SegmentID(nil), list[max(0, len(list)-MaxBadParity):]...)
 	t.PutVolume(v)
 	return nil
 }

@@ -3961,6 +3961,8 @@ type Volume struct {
 	Weakest          *Geometry `protobuf:"bytes,90,opt,name=weakest,proto3" json:"weakest,omitempty"`                                            // of the segment with the fewest parity shards that it reads; its own if none has fewer
 	WeakestInherited bool      `protobuf:"varint,91,opt,name=weakest_inherited,json=weakestInherited,proto3" json:"weakest_inherited,omitempty"` // that segment belongs to its origin
 	WaitsFor         string    `protobuf:"bytes,92,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`                          // why its change of geometry or tier does not proceed
+	// Segments of the volume or its ancestors whose data and parity disagree. Collectors copy nothing out of them.
+	DisputedSegments []uint64 `protobuf:"varint,93,rep,packed,name=disputed_segments,json=disputedSegments,proto3" json:"disputed_segments,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4371,6 +4373,13 @@ func (x *Volume) GetWaitsFor() string {
 		return x.WaitsFor
 	}
 	return ""
+}
+
+func (x *Volume) GetDisputedSegments() []uint64 {
+	if x != nil {
+		return x.DisputedSegments
+	}
+	return nil
 }
 
 type Loss struct {
@@ -6837,7 +6846,8 @@ type Segment struct {
 	Placements    []*Placement           `protobuf:"bytes,7,rep,name=placements,proto3" json:"placements,omitempty"` // k+m, by shard
 	Seal          *Seal                  `protobuf:"bytes,8,opt,name=seal,proto3" json:"seal,omitempty"`             // set when sealed
 	Finalized     bool                   `protobuf:"varint,9,opt,name=finalized,proto3" json:"finalized,omitempty"`
-	Sound         uint32                 `protobuf:"varint,10,opt,name=sound,proto3" json:"sound,omitempty"` // once finalized: a bit for each shard that is not marked lost
+	Sound         uint32                 `protobuf:"varint,10,opt,name=sound,proto3" json:"sound,omitempty"`       // once finalized: a bit for each shard that is not marked lost
+	Disputed      bool                   `protobuf:"varint,11,opt,name=disputed,proto3" json:"disputed,omitempty"` // its data and parity were found to disagree, and the leader accepts it in ReportShardsRequest.settled
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6940,6 +6950,13 @@ func (x *Segment) GetSound() uint32 {
 		return x.Sound
 	}
 	return 0
+}
+
+func (x *Segment) GetDisputed() bool {
+	if x != nil {
+		return x.Disputed
+	}
+	return false
 }
 
 // ServerAddress is where a server that a placement names can be reached.
@@ -8916,6 +8933,7 @@ type ReportShardsRequest struct {
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Reports       []*ShardReport         `protobuf:"bytes,2,rep,name=reports,proto3" json:"reports,omitempty"`
 	Devices       []*DeviceReport        `protobuf:"bytes,3,rep,name=devices,proto3" json:"devices,omitempty"`
+	Settled       uint64                 `protobuf:"varint,4,opt,name=settled,proto3" json:"settled,omitempty"` // a disputed segment in which a deep scrub has now found all rows right; only without reports
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8969,6 +8987,13 @@ func (x *ReportShardsRequest) GetDevices() []*DeviceReport {
 		return x.Devices
 	}
 	return nil
+}
+
+func (x *ReportShardsRequest) GetSettled() uint64 {
+	if x != nil {
+		return x.Settled
+	}
+	return 0
 }
 
 type ReportShardsReply struct {
@@ -12086,7 +12111,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xe1\r\n" +
+	"\x11CloseSessionReply\"\x8e\x0e\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -12153,7 +12178,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x06family\x18U \x01(\x04R\x06family\x12-\n" +
 	"\aweakest\x18Z \x01(\v2\x13.strake.v1.GeometryR\aweakest\x12+\n" +
 	"\x11weakest_inherited\x18[ \x01(\bR\x10weakestInherited\x12\x1b\n" +
-	"\twaits_for\x18\\ \x01(\tR\bwaitsFor\"m\n" +
+	"\twaits_for\x18\\ \x01(\tR\bwaitsFor\x12+\n" +
+	"\x11disputed_segments\x18] \x03(\x04R\x10disputedSegments\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
@@ -12349,7 +12375,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
-	"generation\"\xbc\x02\n" +
+	"generation\"\xd8\x02\n" +
 	"\aSegment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x14\n" +
@@ -12363,7 +12389,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x04seal\x18\b \x01(\v2\x0f.strake.v1.SealR\x04seal\x12\x1c\n" +
 	"\tfinalized\x18\t \x01(\bR\tfinalized\x12\x14\n" +
 	"\x05sound\x18\n" +
-	" \x01(\rR\x05sound\"\x83\x01\n" +
+	" \x01(\rR\x05sound\x12\x1a\n" +
+	"\bdisputed\x18\v \x01(\bR\bdisputed\"\x83\x01\n" +
 	"\rServerAddress\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12!\n" +
 	"\fdata_address\x18\x02 \x01(\tR\vdataAddress\x12'\n" +
@@ -12523,11 +12550,12 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\atook_ns\x18\x02 \x01(\x04R\x06tookNs\x12\x1b\n" +
 	"\tothers_ns\x18\x03 \x01(\x04R\bothersNs\x12\x14\n" +
-	"\x05sound\x18\x04 \x01(\bR\x05sound\"\x94\x01\n" +
+	"\x05sound\x18\x04 \x01(\bR\x05sound\"\xae\x01\n" +
 	"\x13ReportShardsRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x120\n" +
 	"\areports\x18\x02 \x03(\v2\x16.strake.v1.ShardReportR\areports\x121\n" +
-	"\adevices\x18\x03 \x03(\v2\x17.strake.v1.DeviceReportR\adevices\"\x13\n" +
+	"\adevices\x18\x03 \x03(\v2\x17.strake.v1.DeviceReportR\adevices\x12\x18\n" +
+	"\asettled\x18\x04 \x01(\x04R\asettled\"\x13\n" +
 	"\x11ReportShardsReply\"\xa1\x01\n" +
 	"\x12CheckShardsRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +

@@ -41,16 +41,34 @@ func (s *deviceScrub) compares(ref frame.ShardRef) bool {
 	return err == nil && int(ref.Shard) == int(st.Geometry.K)
 }
 
-// compare checks a segment's parity against its data.
+// compare checks a segment's parity against its data, and ends a dispute about it if it can.
 func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) {
-	s.compareAt(ctx, ref, s.owner.cfg.Rebuilder.Work(&s.dev, false), func() (*pb.RebuildShard, error) { return s.owner.locate(ctx, ref) })
+	var placed *pb.GetSegmentsReply
+	agrees := s.compareAt(ctx, ref, s.owner.cfg.Rebuilder.Work(&s.dev, false), func() (_ *pb.RebuildShard, err error) {
+		placed, err = s.owner.locate(ctx, ref.Segment)
+		if err != nil {
+			return nil, err
+		}
+		return comparisonOf(placed, ref), nil
+	})
+	if !agrees || !placed.Segments[0].Disputed {
+		return
+	}
+	// A shard of a later generation may have been decoded, and then agrees with wrong sources too.
+	if slices.ContainsFunc(placed.Segments[0].Placements, func(p *pb.Placement) bool { return p.Generation > 1 }) {
+		return
+	}
+	if !s.owner.send(ctx, &pb.ReportShardsRequest{Settled: uint64(ref.Segment)}) {
+		s.skip(1)
+	}
 }
 
 // compareTries bounds how often a comparison is begun because shards moved under it.
 const compareTries = 3
 
-// compareAt compares a segment where locate finds it, and reports what is wrong with it.
-func (s *deviceScrub) compareAt(ctx context.Context, ref frame.ShardRef, w rebuild.Work, locate func() (*pb.RebuildShard, error)) {
+// compareAt compares a segment where locate finds it, and reports what is wrong with it. It
+// returns whether it has compared all rows and found them right.
+func (s *deviceScrub) compareAt(ctx context.Context, ref frame.ShardRef, w rebuild.Work, locate func() (*pb.RebuildShard, error)) (agrees bool) {
 	w.Pace = s.limiter.Wait
 	compared := func(bytes uint64) {
 		s.mu.Lock()
@@ -61,7 +79,7 @@ func (s *deviceScrub) compareAt(ctx context.Context, ref frame.ShardRef, w rebui
 		segment, err := locate()
 		if err != nil {
 			s.notCompared(ctx, ref, err)
-			return
+			return false
 		}
 		checks, moved, err := w.CheckParity(ctx, segment, compared)
 		if moved && try < compareTries {
@@ -73,8 +91,9 @@ func (s *deviceScrub) compareAt(ctx context.Context, ref frame.ShardRef, w rebui
 		if err != nil {
 			s.notCompared(ctx, ref, err)
 		}
-		s.report(ctx, parityFindings(checks, segment.Target.Volume)...)
-		return
+		found := parityFindings(checks, segment.Target.Volume)
+		s.report(ctx, found...)
+		return err == nil && len(found) == 0
 	}
 }
 
@@ -103,20 +122,25 @@ func (s *deviceScrub) notCompared(ctx context.Context, ref frame.ShardRef, err e
 }
 
 // locate asks the metadata service where the shards of a segment are.
-func (sc *Scrubber) locate(ctx context.Context, ref frame.ShardRef) (*pb.RebuildShard, error) {
+func (sc *Scrubber) locate(ctx context.Context, id layout.SegmentID) (*pb.GetSegmentsReply, error) {
 	asking, cancel := context.WithTimeout(ctx, placementTimeout)
 	defer cancel()
 	var reply *pb.GetSegmentsReply
 	err := sc.cfg.Meta.Do(asking, func(ctx context.Context, m pb.MetaClient) (err error) {
-		reply, err = m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: []uint64{uint64(ref.Segment)}})
+		reply, err = m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: []uint64{uint64(id)}})
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	if len(reply.Segments) == 0 || !reply.Segments[0].Finalized {
-		return nil, errs.New(errs.NotFound, "", "segment %d does not exist or is not finalized", ref.Segment)
+		return nil, errs.New(errs.NotFound, "", "segment %d does not exist or is not finalized", id)
 	}
+	return reply, nil
+}
+
+// comparisonOf describes the comparison of a located segment, as seen from one of its shards.
+func comparisonOf(reply *pb.GetSegmentsReply, ref frame.ShardRef) *pb.RebuildShard {
 	seg := reply.Segments[0]
 	r := &pb.RebuildShard{Seal: seg.Seal, InPlace: true, Target: &pb.ShardSpec{Shard: &pb.ShardRef{Segment: seg.Id, Shard: uint32(ref.Shard), Generation: uint32(ref.Generation)},
 		Volume: seg.Volume, Epoch: seg.Epoch, Geometry: seg.Geometry, Length: seg.ShardLength, Map: seg.Map}}
@@ -127,7 +151,7 @@ func (sc *Scrubber) locate(ctx context.Context, ref frame.ShardRef) (*pb.Rebuild
 	for i, p := range seg.Placements {
 		r.Sources = append(r.Sources, &pb.RebuildSource{Shard: uint32(i), Generation: p.Generation, Device: p.Device, DataAddress: addresses[p.Server]})
 	}
-	return r, nil
+	return r
 }
 
 // mismatchText describes rows in which no single block can be blamed. A copy of the volume gets the data

@@ -84,7 +84,7 @@ func (s *deviceScrub) resend(ctx context.Context) {
 
 // send tries once to report findings, and records that they were taken.
 func (s *deviceScrub) send(ctx context.Context, reports []*pb.ShardReport) (taken bool) {
-	if !s.owner.send(ctx, reports) {
+	if !s.owner.send(ctx, &pb.ReportShardsRequest{Reports: reports}) {
 		return false
 	}
 	s.update(func(f *finding) bool {
@@ -153,12 +153,12 @@ func (s *deviceScrub) followUnsealed(ctx context.Context, f finding) {
 	})
 }
 
-// send tries once to report bad shards.
-func (sc *Scrubber) send(ctx context.Context, reports []*pb.ShardReport) (taken bool) {
+// send tries once to deliver a report to the metadata leader.
+func (sc *Scrubber) send(ctx context.Context, report *pb.ReportShardsRequest) (taken bool) {
 	telling, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	err := sc.cfg.Meta.Do(telling, func(ctx context.Context, m pb.MetaClient) error {
-		_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Reports: reports})
+		_, err := m.ReportShards(ctx, report)
 		return err
 	})
 	if err != nil && ctx.Err() == nil {

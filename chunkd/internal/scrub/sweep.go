@@ -157,7 +157,7 @@ func (sc *Scrubber) reportMissing(ctx context.Context, d *rebuild.Device, report
 	}
 	for len(reports) > 0 && d.Store.Err() == nil {
 		n := min(sweepPage, len(reports))
-		sc.send(ctx, reports[:n])
+		sc.send(ctx, &pb.ReportShardsRequest{Reports: reports[:n]})
 		reports = reports[n:]
 	}
 }

@@ -148,6 +148,8 @@ type Collector struct {
 	consumed  write.Consumed // by the application, when the last round began
 	scan      scan           // for blocks that are out of order
 	avoiding  bool           // at the last report, a failure kept the writer off a server, and so off its space
+	// disputed lists the segments whose data and parity disagree.
+	disputed []layout.SegmentID
 	// failedSurveys counts how often in a row the snapshots could not be measured.
 	failedSurveys int
 }

@@ -117,6 +117,9 @@ func (c *Collector) liveBlocks(ctx context.Context, r *round, victims []collect.
 
 // read reads a batch, verifies its checksums and sets its hashes.
 func (c *Collector) read(ctx context.Context, r *round, batch []clean.Live) (*buffer.Buffer, error) {
+	if err := c.checkUndisputed(batch); err != nil {
+		return nil, err
+	}
 	pieces, size := make([]reader.Piece, len(batch)), 0
 	for i, e := range batch {
 		pieces[i] = reader.Piece{Extent: e.Extent, At: size}

@@ -90,7 +90,7 @@ func (c *Collector) reorderRound(ctx context.Context, writes uint64, report *Rep
 // planStep advances the scan and returns the blocks to move, in order. ok is false if
 // reordering must stop. With refresh it first looks up the volume's segments.
 func (c *Collector) planStep(ctx context.Context, writes uint64, refresh bool) (list []clean.Live, ok bool, err error) {
-	info, err := c.cfg.Catalog.Volume(ctx, c.cfg.Volume)
+	info, err := c.lookUpVolume(ctx)
 	if err != nil || !mayReorder(info) || c.cfg.Writer.Writes() != writes || c.cfg.Writer.Starved() {
 		return nil, false, err
 	}

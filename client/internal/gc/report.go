@@ -25,7 +25,7 @@ func (c *Collector) assess(ctx context.Context, s *collection) (u usage, err err
 			}
 		}
 		c.core.Returned()
-		info, err := c.cfg.Catalog.Volume(ctx, c.cfg.Volume)
+		info, err := c.lookUpVolume(ctx)
 		if err != nil {
 			return u, err
 		}

@@ -147,10 +147,11 @@ func Classify(view *state.View, p *reconcile.Planner, up func(layout.ServerID) b
 	return Abandoned
 }
 
-// redundant reports whether a segment has k+m good shards: it is finalized, none is marked lost, and
-// each is on a device that serves.
+// redundant reports whether a segment has k+m good shards: it is finalized, its data and parity are
+// not known to disagree, no shard is marked lost, and each is on a device that serves.
 func redundant(view *state.View, up func(layout.ServerID) bool, seg *state.Segment) bool {
-	if seg.State != state.Finalized || seg.Lost != 0 {
+	v, _ := view.Volume(seg.Volume)
+	if seg.State != state.Finalized || seg.Lost != 0 || slices.Contains(v.BadParity, seg.ID) {
 		return false
 	}
 	for _, p := range seg.Placements {

@@ -147,6 +147,9 @@ func (s *Shards) Report(ctx context.Context, r *pb.ReportShardsRequest) error {
 	if lost := Reported(s.store.View(), r.GetReports()); len(lost) > 0 {
 		return s.store.Do(ctx, state.MarkLost{Shards: lost})
 	}
+	if r.GetSettled() != 0 && r.GetSession() == 0 {
+		return s.store.Do(ctx, state.MarkBadParity{Segment: layout.SegmentID(r.GetSettled()), Settled: true})
+	}
 	return nil
 }
 

@@ -35,6 +35,7 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 	out := rp.Brief(view, v)
 	out.Pressed, out.OutlivedSeq = rp.Alive.ShortOfSpace(view, v.Tier), uint64(rp.Planner.Held(view, v.ID).Outlived)
 	out.SnapshotsStamp = space.HeldStamp(view, v)
+	out.DisputedSegments = wire.SegmentIDsOut(disputed(view, v))
 	if w, waits := rp.Blocked.Of(v.ID, time.Now()); waits {
 		out.Blocked = w.Text(view)
 	}

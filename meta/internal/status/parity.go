@@ -1,6 +1,8 @@
 package status
 
 import (
+	"slices"
+
 	"strake/internal/layout"
 	"strake/meta/state"
 )
@@ -8,8 +10,34 @@ import (
 // badParityRemedy is what to do about rows in which a deep scrub could blame no single block. A copy
 // gets the data blocks, and only the parity may hold the right content. So it names no command that
 // removes anything.
-const badParityRemedy = "either the data or its parity may be wrong, so keep the original, and its geometry, until you have a verified copy;\n" +
-	"compare its content with the source or a backup, and restore from there under a new name"
+const badParityRemedy = "either the data or its parity may be wrong, so keep the original until you have a verified copy;\n" +
+	"compare its content with the source or a backup, and restore from there under a new name;\n" +
+	"if an earlier release found this, a new deep scrub may repair it: strake scrub start --deep"
+
+// disputed returns the segments of a volume and of its ancestors that are marked for bad parity.
+func disputed(view *state.View, v *state.Volume) []layout.SegmentID {
+	list := slices.Clone(v.BadParity)
+	for origin := v.Origin; origin != 0; {
+		snapshot, _ := view.SnapshotByID(origin)
+		ancestor, _ := view.Volume(snapshot.Volume)
+		list, origin = append(list, ancestor.BadParity...), ancestor.Origin
+	}
+	return list
+}
+
+// disputeInTheWay says that a change of geometry waits for disputed segments, or returns "".
+func disputeInTheWay(view *state.View, branch *state.Volume) string {
+	count := 0
+	for _, id := range branch.BadParity {
+		if s, ok := view.Segment(id); ok && view.Needed(&s) && branch.HasFormerGeometry(&s) {
+			count++
+		}
+	}
+	if count == 0 {
+		return ""
+	}
+	return badParityText(count) + ", and a rewrite would discard that parity\n" + badParityRemedy
+}
 
 // checkParity reports wrong parity, with the volumes that it affects.
 func (rp *Reporter) checkParity(view *state.View, c *conditions) {

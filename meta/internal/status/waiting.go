@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,7 +22,7 @@ func (rp *Reporter) waitsFor(view *state.View, v *state.Volume, offTier uint64) 
 		if part.FormerSegments == 0 {
 			continue
 		}
-		if why := snapshotInTheWay(view, part); why != "" {
+		if why := cmp.Or(disputeInTheWay(view, part), snapshotInTheWay(view, part)); why != "" {
 			return why
 		}
 	}

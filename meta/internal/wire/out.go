@@ -109,6 +109,7 @@ func SegmentOut(view *state.View, s *state.Segment) *pb.Segment {
 	}
 	if out.Finalized {
 		out.Sound = uint32((s.Geometry.DataMask() | s.Geometry.ParityMask()) &^ s.Lost)
+		out.Disputed = canBeSettled(view, s)
 	}
 	return out
 }
