@@ -29,6 +29,8 @@ type Config struct {
 	Owner string            // names the node in messages
 	// Frozen reads the file system as it is now, like a snapshot. Until Close, no garbage is freed.
 	Frozen bool
+	// IndexProgress, if not nil, gets the size of each read while Open loads an index.
+	IndexProgress func(bytes int64)
 	// Restoring opens it even if the restore of an archive has yet to finish, or it is a standby's replica.
 	Restoring bool
 	// Salvage reads what is left of a damaged index, like a snapshot. It needs no name server, and changes nothing.
@@ -189,7 +191,7 @@ func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
 		return err
 	}
 	fs.pinned = index
-	tree, err := journal.Read(ctx, index)
+	tree, err := journal.Read(ctx, progressReader{index, fs.cfg.IndexProgress})
 	if err != nil {
 		return err
 	}

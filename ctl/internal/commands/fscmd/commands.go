@@ -24,7 +24,7 @@ type app struct{ *cli.App }
 func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{cli.Group("fs", "manage file systems that many nodes read and write",
-		a.createCommand(), a.listCommand(), a.showCommand(), a.locksCommand(), a.setCommand(), a.upgradeCommand(),
+		a.createCommand(), a.listCommand(), a.showCommand(), a.usageCommand(), a.locksCommand(), a.setCommand(), a.upgradeCommand(),
 		a.removeCommand(), a.checkCommand(), a.repairCommand())}
 }
 
