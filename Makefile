@@ -320,7 +320,7 @@ bench-trainer: build ## small files, a stream, a mapped model, listing, unpackin
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_trainer.py \
 	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES)) $(if $(CASES),--cases '$(CASES)')
 
-bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, and a KV cache
+bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
 	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -benchtime 1x -timeout 30m
 	bin/strake bench kv
 
