@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -25,10 +26,17 @@ import (
 	"strake/ctl/internal/commands/slurmcmd"
 	"strake/ctl/internal/commands/tenantcmd"
 	"strake/ctl/internal/commands/volumecmd"
+	"strake/ctl/internal/mounthelper"
 )
 
-// Main runs a command line and returns its exit code.
-func Main(args []string, stdout, stderr io.Writer) int { return program().Main(args, stdout, stderr) }
+// Main runs a command line and returns its exit code. In a program that was started as mount.strake,
+// the command line is that of a helper for mount(8).
+func Main(args []string, stdout, stderr io.Writer) int {
+	if mounthelper.IsName(os.Args[0]) {
+		return mounthelper.Main(args, stdout, stderr)
+	}
+	return program().Main(args, stdout, stderr)
+}
 
 // Tree returns the command tree, for generating documentation and checking
 // compatibility. To run a command, use Main.

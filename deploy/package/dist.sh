@@ -20,7 +20,7 @@ esac
 
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
-normalize() { chmod -R u=rwX,go=rX,a-s "$1" && find "$1" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +; }
+normalize() { chmod -R u=rwX,go=rX,a-s "$1" && find "$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +; }
 
 tarball() { # tarball ARCH PACKAGE: unpacks into /usr/local with --strip-components=1
   name=$2_${version}_linux_$1

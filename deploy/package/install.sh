@@ -35,6 +35,20 @@ case $binary in *-rdma)
 esac
 deploy/package/manual.sh "$to/share/doc/strake"
 
+# mount(8) looks for its helpers only in /sbin, which is /usr/sbin on current distributions. An
+# installation in /usr/local links them there too, unless a package has done so.
+sbin=${4:-}/sbin
+mkdir -p "$to/sbin"
+for helper in mount.strake mount.fuse.strake; do
+  ln -sf ../bin/strake "$to/sbin/$helper"
+  if [ "$prefix" = /usr/local ] && [ -w "$sbin" ] && [ ! -e "$sbin/$helper" ]; then
+    ln -sf "$prefix/sbin/$helper" "$sbin/$helper"
+  fi
+done
+if [ -z "${4:-}" ] && [ ! -e /sbin/mount.strake ]; then
+  echo "install: to mount from fstab or autofs, link $prefix/sbin/mount.strake into /sbin"
+fi
+
 command=$prefix/bin/strake
 case $command in *' '*) command=\"$command\" ;; esac
 command=$(printf %s "$command" | sed 's/[\\&|]/\\&/g; s/%/%%/g')

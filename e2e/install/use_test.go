@@ -43,6 +43,7 @@ func (u *user) checkFiles(dir, prefix string) {
 		ls lib/sysusers.d/strake.conf lib/udev/rules.d/61-strake.rules share/doc/strake/docs/guides/install.md
 		ls share/strake/dashboards/overview.json share/doc/strake/docs/runbook.md
 		ls share/doc/strake/docs/images/cell.svg share/doc/strake/examples/tutorial/make_images.py
+		for helper in mount.strake mount.fuse.strake; do sbin/$helper runs:/ /mnt -fv -o ro | grep -e --read-only; done
 		grep -q cockroachdb/pebble share/doc/strake/THIRD_PARTY_NOTICES
 		grep -x "## $(bin/strake version | cut -d' ' -f2)" share/doc/strake/CHANGELOG.md
 		(source share/bash-completion/completions/strake && complete -p strake)

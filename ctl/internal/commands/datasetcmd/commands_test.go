@@ -26,6 +26,7 @@ import (
 	"strake/ctl/internal/commands/fscmd"
 	"strake/ctl/internal/commands/volumecmd"
 	"strake/ctl/internal/devcell"
+	"strake/ctl/internal/mounthelper"
 	"strake/internal/skiptest"
 )
 
@@ -36,6 +37,9 @@ var program = cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands, 
 	benchcmd.Commands, daemoncmd.Commands}}
 
 func TestMain(m *testing.M) {
+	if mounthelper.IsName(os.Args[0]) {
+		os.Exit(mounthelper.Main(os.Args[1:], os.Stdout, os.Stderr))
+	}
 	if os.Getenv(asProgram) != "" {
 		os.Exit(program.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
