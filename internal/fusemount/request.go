@@ -11,6 +11,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/caller"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	"strake/internal/stall"
@@ -70,7 +71,7 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 	if r.timeout > 0 && r.timedOut.recently(in.NodeId) {
 		return fuse.EIO
 	}
-	ctx, cancel := WithTimeout(WithThread(r.ctx, in.Pid), r.timeout)
+	ctx, cancel := WithTimeout(caller.With(r.ctx, caller.ID{Thread: in.Pid, Request: in.Unique}), r.timeout)
 	defer cancel()
 	defer r.stalls.Begin().End()
 	thread, patience := in.Pid, exitPatience

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"strake/internal/caller"
 )
 
 // This file reads the state of a request's thread from /proc. A thread in a PID namespace that the mount cannot
@@ -95,17 +97,15 @@ func Groups(thread uint32) (groups []uint32) {
 	return groups
 }
 
-type threadKey struct{}
-
 // WithThread returns a context that names the thread on whose behalf the mount works.
 func WithThread(ctx context.Context, thread uint32) context.Context {
-	return context.WithValue(ctx, threadKey{}, thread)
+	return caller.With(ctx, caller.ID{Thread: thread})
 }
 
 // ThreadOf is the inverse of WithThread.
 func ThreadOf(ctx context.Context) (thread uint32, ok bool) {
-	thread, ok = ctx.Value(threadKey{}).(uint32)
-	return thread, ok
+	id, ok := caller.Of(ctx)
+	return id.Thread, ok
 }
 
 // ProcessOf returns the process of a thread, or 0 if that is gone.

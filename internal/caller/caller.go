@@ -1,0 +1,25 @@
+package caller
+
+import "context"
+
+// ID identifies a call.
+type ID struct {
+	// Thread is 0 if the mount cannot see the calling thread.
+	Thread uint32
+	// Request is the kernel's number for the call, or 0. It stays the same if another process serves
+	// the request again after a crash.
+	Request uint64
+	// Returned says that the call is over, so its thread may have exited.
+	Returned bool
+}
+
+type key struct{}
+
+// With returns the context of a call.
+func With(ctx context.Context, id ID) context.Context { return context.WithValue(ctx, key{}, id) }
+
+// Of is the inverse of With. It reports false for work that no program has asked for.
+func Of(ctx context.Context) (id ID, ok bool) {
+	id, ok = ctx.Value(key{}).(ID)
+	return id, ok
+}
