@@ -6,6 +6,7 @@
 //	journal    stores that map on the index volume
 //	locks      the rules of advisory locks
 //	dirlease   the rules of the leases on directories
+//	redo       the log of a file's uncommitted changes
 //	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
 //	server     the name server
 //	node       its client, which reads and writes the data
@@ -28,8 +29,11 @@
 //	F5  A read of a block that was discarded fails.
 //	F6  No clock, inode number or address is handed out twice, even after the index was set back.
 //	F7  Only an index that was loaded whole is written, or decides what is discarded.
-//	F8  Only the session that has a file's write lock commits the file, and only changes that it made while it had that lock.
+//	F8  Only the session that has a file's write lock commits the file, and only changes that no commit of another
+//	    node has overtaken in the same blocks.
 //	F9  No two advisory locks that programs hold conflict. A node grants a lock only once the index has it, or under a delegation.
 //	F10 A program that has lost an exclusive lock with its node's session changes nothing until it has released that lock.
 //	F11 A commit changes none of the attributes that the committing node has shown, whatever the clocks say.
+//	F12 A change that is in a complete redo log is committed exactly once, unless that would break F8 or
+//	    F10, or a close or an unlock has reported its loss.
 package files

@@ -46,6 +46,7 @@ const (
 	LostLockIgnored             // a program goes on changing files after its lock has ended with the session
 	UnlockBeforeCommit          // a lock is released before what was written under it is committed
 	TurnOnOldContent            // a node that gets its turn keeps the content that it had
+	ReplayOverConflict          // a node replays its redo log over what another node has written meanwhile
 	last
 )
 
@@ -57,7 +58,8 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"refused while space is reclaimed", "snapshots keep garbage", "freed under a clone",
 	"wrong extent", "shifted reply", "stale read buffer", "stale write buffer", "misdirected write",
 	"file committed before its flush", "name change answered before its log", "name change done twice", "open file freed", "file of a snapshot freed",
-	"replaced name server answers", "lock granted twice", "lost lock ignored", "unlock before commit", "turn on old content"}
+	"replaced name server answers", "lock granted twice", "lost lock ignored", "unlock before commit", "turn on old content",
+	"replay over a conflict"}
 
 // String names it.
 func (b Bug) String() string { return names[b] }

@@ -139,6 +139,9 @@ func (h *Handle) TestLock(ctx context.Context, l locks.Lock) (conflict locks.Loc
 
 // CatchUp makes the handle read the newest version of which the node has heard.
 func (h *Handle) CatchUp(ctx context.Context) error {
+	if err := h.f.decide(ctx); err != nil {
+		return err
+	}
 	_, generation := h.Attr()
 	isCurrent := generation != 0
 	if isCurrent {
@@ -197,7 +200,7 @@ func (h *Handle) commitBeforeUnlock(ctx context.Context) error {
 	if !needed {
 		return nil
 	}
-	return f.commitAndWait(ctx, filespb.Commit_WRITING)
+	return f.fs.detached(ctx, f.busy, func() error { return f.commitOrLose(filespb.Commit_WRITING) })
 }
 
 // MayClose tells other programs that the handle's locks may be about to end, so that they wait a moment instead of failing.

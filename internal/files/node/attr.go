@@ -138,6 +138,7 @@ func (f *file) setAttr(ctx context.Context, r *filespb.SetAttr) (attr Attr, err 
 		return Attr{}, err
 	}
 	defer f.busy.Release()
+	defer f.saveLog()
 	_, err = f.fs.call(ctx, setAttrRequest(r), func(reply *filespb.Reply) {
 		if r.Mtime != nil {
 			f.touched = false
@@ -146,6 +147,7 @@ func (f *file) setAttr(ctx context.Context, r *filespb.SetAttr) (attr Attr, err 
 			f.deferred.set.Atime = nil
 		}
 		attr = f.fs.current(reply.Attr)
+		f.logAttributes(ctx)
 	})
 	if err == syscall.ESTALE {
 		return f.setAttrLocally(r)

@@ -30,9 +30,10 @@ var retryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Mill
 
 // connection is the part of an FS that talks to the name server. It is guarded by FS.mu.
 type connection struct {
-	server  *filespb.NameServer // as the leader last named it; nil until there is one
-	session files.Session       // 0 while the node has none
-	gone    error               // is set for good once the file system has been removed
+	server    *filespb.NameServer // as the leader last named it; nil until there is one
+	session   files.Session       // 0 while the node has none
+	renewedAt time.Time           // when the last call began that has opened or renewed it
+	gone      error               // is set for good once the file system has been removed
 
 	lastNumber uint64   // of a numbered request
 	ownChanges uint64   // counts the numbered requests that have ended

@@ -22,7 +22,12 @@ func (h *Handle) change(ctx context.Context, piece int, change func() error) err
 	if err := h.Err(); err != nil {
 		return err
 	}
+	defer f.saveLog()
 	f.yield(arrived)
+	f.commitLines(ctx)
+	if err := f.regain(ctx); err != nil {
+		return err
+	}
 	if err := f.acquireLease(ctx); err != nil {
 		return err
 	}
@@ -75,6 +80,10 @@ func (h *Handle) AppendPiece(ctx context.Context, p Piece) (off uint64, n int, e
 		piece = len(p.Data)
 	}
 	err = h.change(ctx, piece, func() (err error) {
+		if r, found := f.receipt(ctx); found {
+			off, n = r.Offset, int(r.Length)
+			return nil
+		}
 		off = f.size()
 		n, err = f.write(ctx, p.Data, off)
 		f.fs.mu.Lock()

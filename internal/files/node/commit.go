@@ -5,13 +5,17 @@ import (
 	"syscall"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/planted"
 	"strake/internal/task"
 )
 
+// commitTries bounds the attempts of one commit. Each has a new session or a new data volume.
+const commitTries = 8
+
 // commitAndWait commits in a task of its own, because the outcome must be known even if ctx ends. It returns the errors
-// of ctx, and the cause of the loss if there was one.
+// of ctx, and those of commit.
 func (f *file) commitAndWait(ctx context.Context, stage filespb.Commit_Stage) error {
 	return f.fs.detached(ctx, f.busy, func() error { return f.commit(stage) })
 }
@@ -37,21 +41,56 @@ func (fs *FS) detached(ctx context.Context, held *task.Semaphore, work func() er
 	return result
 }
 
-// commit makes the changes durable and visible. After an error they are lost. The caller holds busy.
+// commit makes the changes durable and visible. After an error, the file is interrupted if its log
+// is complete, and otherwise the changes are lost. The caller holds busy.
 func (f *file) commit(stage filespb.Commit_Stage) error {
-	ctx := f.fs.ctx
-	err := f.spillAs(ctx, !planted.Is(planted.CommitBeforeFlush))
-	if err == nil {
-		err = f.drain(ctx)
+	defer f.saveLog()
+	for try := 1; ; try++ {
+		err := f.tryToCommit(stage)
+		if err == nil {
+			return nil
+		}
+		f.fs.mu.Lock()
+		f.interrupt(err)
+		isLast := f.unsettled != nil || isRefusal(err) || files.Damaged(err) || try == commitTries
+		if isLast && f.releasing != nil { // The other node may want the file in order to free its space.
+			f.locked = false
+		}
+		f.fs.mu.Unlock()
+		if f.settle(f.fs.ctx) != nil || isLast || !f.isInterrupted() {
+			return err
+		}
+		if f.fs.cfg.RT.Sleep(f.fs.ctx, retryDelay.Delay(try)) != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = f.record(stage)
-	}
-	if err != nil {
+}
+
+// commitOrLose is commit for changes that must not be committed later. The caller holds busy.
+func (f *file) commitOrLose(stage filespb.Commit_Stage) error {
+	err := f.commit(stage)
+	if err != nil && f.isInterrupted() {
 		f.lose(err)
-		_ = f.settle(ctx) // It fails only when the FS is closed.
+		_ = f.settle(f.fs.ctx) // It fails only when the FS is closed.
 	}
 	return err
+}
+
+func (f *file) tryToCommit(stage filespb.Commit_Stage) error {
+	ctx := f.fs.ctx
+	if err := f.regain(ctx); err != nil {
+		return err
+	}
+	if err := f.replay(ctx); err != nil {
+		return err
+	}
+	if err := f.spillAs(ctx, !planted.Is(planted.CommitBeforeFlush)); err != nil {
+		return err
+	}
+	if err := f.drain(ctx); err != nil {
+		return err
+	}
+	return f.record(stage)
 }
 
 // record flushes the file's volumes, and has the name server record its changes. No write may be in flight.
@@ -69,14 +108,38 @@ func (f *file) record(stage filespb.Commit_Stage) error {
 		return err
 	}
 	r.Positions = positions
-	install := func(reply *filespb.Reply) { f.noteCommitted(r, reply) }
-	_, err = f.fs.call(f.fs.ctx, &filespb.Request{Op: &filespb.Request_Commit{Commit: r}}, install)
+	err = f.sendCommit(r)
 	switch err {
 	case syscall.ESTALE:
 		f.noteRemoved()
 		return nil
 	case syscall.ENOLCK:
 		return errExpired()
+	}
+	return err
+}
+
+// sendCommit makes the request in the session that has the file's write lock.
+func (f *file) sendCommit(r *filespb.Commit) error {
+	fs := f.fs
+	fs.mu.Lock()
+	session, locked := fs.session, f.locked
+	fs.mu.Unlock()
+	if !locked {
+		return errExpired()
+	}
+	f.logCommit(r, session)
+	request := &filespb.Request{Session: uint64(session), Op: &filespb.Request_Commit{Commit: r}}
+	_, err := fs.call(fs.ctx, request, func(reply *filespb.Reply) { f.noteCommitted(r, reply) })
+	if err == nil {
+		return nil
+	}
+	f.logCommit(r, 0)
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	f.attempted = f.extents
+	if err != syscall.ENOSPC { // Taking the lock again shows whether the commit has succeeded.
+		f.locked = false
 	}
 	return err
 }
@@ -138,6 +201,9 @@ func (f *file) noteCommitted(r *filespb.Commit, reply *filespb.Reply) {
 		f.stale = f.attr.Version < f.newest
 	}
 	f.markCommitted()
+	if f.log != nil {
+		f.restartLog(f.log.Base.Since)
+	}
 	f.fs.committed[f.inode] = f.attr
 	delete(f.fs.recent, f.inode)
 }
@@ -154,11 +220,17 @@ func (f *file) noteRemoved() {
 
 // clearChanges forgets the changes since the last commit, which are committed or lost. The caller holds mu.
 func (f *file) clearChanges() {
+	f.releaseVolumes()
+	f.grow(-f.growth)
+	f.changes = changes{truncatedAt: keepAll}
+}
+
+// releaseVolumes follows the end of the file's last dirty extent. The caller holds mu.
+func (f *file) releaseVolumes() {
 	for _, v := range f.wrote {
 		f.fs.release(v)
 	}
-	f.grow(-f.growth)
-	f.changes = changes{truncatedAt: keepAll}
+	f.wrote = nil
 }
 
 // maintain commits a file that has been changed for a while. In a cache it only gives up overwritten blocks.
@@ -171,8 +243,12 @@ func (f *file) maintain() {
 	defer f.busy.Release()
 	if fs.cache {
 		_ = f.settle(fs.ctx) // It fails only when the FS is closed.
-	} else {
-		_ = f.commit(filespb.Commit_WRITING) // The handles get the error.
+		return
+	}
+	wasInterrupted := f.isInterrupted()
+	err := f.commit(filespb.Commit_WRITING)
+	if err != nil && f.isInterrupted() && !wasInterrupted {
+		fs.cfg.Log.Warn("a file cannot be committed now, so the node keeps its changes", "inode", f.inode, "err", err)
 	}
 }
 

@@ -39,6 +39,7 @@ func (f *file) tryToDefer(ctx context.Context, r *filespb.SetAttr) (_ Attr, ok b
 		return Attr{}, false, err
 	}
 	defer f.busy.Release()
+	defer f.saveLog()
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	next := f.attr.With(r)
@@ -46,6 +47,7 @@ func (f *file) tryToDefer(ctx context.Context, r *filespb.SetAttr) (_ Attr, ok b
 	if !willCommit || !onlyWidens(f.attr, next) {
 		return Attr{}, false, nil
 	}
+	f.beginLog()
 	d := &f.deferred
 	if d.set == nil {
 		d.set = &filespb.SetAttr{}
@@ -58,6 +60,7 @@ func (f *file) tryToDefer(ctx context.Context, r *filespb.SetAttr) (_ Attr, ok b
 	f.touched = f.touched || r.Mtime != nil
 	f.attr = next
 	f.noteUncommitted()
+	f.logAttributes(ctx)
 	return f.attr, true, nil
 }
 

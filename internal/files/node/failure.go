@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 
 	"strake/internal/errs"
 )
 
-// failures tracks the losses of a file's uncommitted changes.
+// failures tracks the losses of a file's uncommitted changes. Most troubles cause none: see
+// interruption.go.
 //
 // A loss has two steps. Whatever notices it calls fail, which only records it, because writes may still be in flight.
 // The next holder of busy calls settle, which waits for those, returns the file to its last commit, and counts the loss.
@@ -40,7 +42,8 @@ func (f *file) failWriters(err error) {
 	f.failedWriters = f.writers
 }
 
-// drain waits for the writes in flight, and returns the unsettled loss if there is one. The caller holds busy.
+// drain waits for the writes in flight, and returns the cause of an unsettled loss or of an
+// interruption. The caller holds busy.
 func (f *file) drain(ctx context.Context) error {
 	for f.writesInFlight() {
 		if err := f.fs.cfg.RT.Wait(ctx, f.drained); err != nil {
@@ -50,19 +53,30 @@ func (f *file) drain(ctx context.Context) error {
 	// Only the holder of busy starts writes, so none is in flight from here on.
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
+	f.abandonDropped()
+	f.checkVolumes()
+	return cmp.Or(f.unsettled, f.interrupted)
+}
+
+// abandonDropped gives up the dropped extents. No write may be in flight. The caller holds mu.
+func (f *file) abandonDropped() {
 	for _, e := range f.dropped {
 		f.fs.abandon(e.volume, e.address, e.count)
 	}
 	f.dropped = nil
-	for _, v := range f.wrote { // A volume that has stopped may have lost writes that it had acknowledged.
+}
+
+// checkVolumes interrupts the file if one of its volumes has stopped, because that may have lost
+// writes that it had acknowledged. The caller holds mu.
+func (f *file) checkVolumes() {
+	for _, v := range f.wrote {
 		if v.handle == nil { // An earlier process has written and flushed it.
 			continue
 		}
 		if err := v.handle.Err(); err != nil {
-			f.fail(errs.Wrap(err, "write inode %d", f.inode))
+			f.interrupt(errs.Wrap(err, "write inode %d", f.inode))
 		}
 	}
-	return f.unsettled
 }
 
 func (f *file) writesInFlight() bool {
@@ -77,39 +91,68 @@ func (f *file) hasUnsettledLoss() bool {
 	return f.unsettled != nil
 }
 
-// settle is drain that handles a loss: it drops the changes since the last commit. It returns only the
-// errors of ctx. The caller holds busy.
+// settle is drain that handles what it finds. After a loss, it drops the changes since the last
+// commit, and after an interruption only their blocks. It returns only the errors of ctx. The
+// caller holds busy.
 func (f *file) settle(ctx context.Context) error {
-	err := f.drain(ctx)
-	if !f.hasUnsettledLoss() || f.writesInFlight() {
+	if err := f.drain(ctx); err == nil || f.writesInFlight() {
 		return err
 	}
+	if f.hasUnsettledLoss() {
+		f.discardChanges()
+	} else if f.isInterrupted() {
+		f.discardBlocks()
+	}
+	return nil
+}
+
+// discardChanges settles a loss. No write may be in flight. The caller holds busy.
+func (f *file) discardChanges() {
 	f.discardBuffer()
+	defer f.saveLog()
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	f.fs.cfg.Log.Error("a file's uncommitted changes are lost", "inode", f.inode, "err", f.unsettled)
 	f.failWriters(f.unsettled)
 	f.unsettled = nil
 	f.revert()
-	return nil
+	if f.log != nil {
+		f.log.Drop()
+	}
 }
 
-// revert returns to the last commit, and gives up the dirty extents and the lock. No write may be in flight. The caller holds mu.
-func (f *file) revert() {
-	for _, e := range append(f.dropped, f.extents...) {
+// discardBlocks leaves the changes only in the log. No write may be in flight. The caller holds busy.
+func (f *file) discardBlocks() {
+	f.discardBuffer()
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	f.unmapDirty()
+	f.abandonDropped()
+	f.releaseVolumes()
+}
+
+// unmapDirty returns to the extents of the last commit. The caller holds mu.
+func (f *file) unmapDirty() {
+	for _, e := range f.extents {
 		if e.dirty {
-			f.fs.abandon(e.volume, e.address, e.count)
+			f.dropped = append(f.dropped, e)
 		}
 	}
-	f.dropped = nil
+	f.extents = f.committed.extents
+	f.committed.forked = false
+}
+
+// revert returns to the last commit, and gives up the dirty extents and the lock. No write may be in
+// flight. The caller holds mu.
+func (f *file) revert() {
+	f.unmapDirty()
+	f.abandonDropped()
 	if f.changed {
 		delete(f.fs.recent, f.inode) // An open must not return to the time before changes that others have seen.
 	}
 	f.clearChanges()
-	f.extents = f.committed.extents
 	f.attr.Size = f.committed.size
 	f.attr.Blocks = f.committed.blocks
-	f.committed.forked = false
 	f.stale = true // The commit that failed may have reached the name server.
 	f.locked = false
 	f.removed = false

@@ -56,6 +56,7 @@ type file struct {
 	maintaining bool // a task is committing it in the background
 
 	failures
+	logged
 	handover
 	pages cachedPages
 	locks *lockTable // nil while the file's advisory locks are not used
@@ -80,6 +81,7 @@ type changes struct {
 	isNew    bool
 	deferred deferred
 	wrote    []*volume // the volumes that have its dirty extents; the file counts as a user of each
+	interruption
 }
 
 // hold returns the file of an inode, with one more reference. The caller holds mu.

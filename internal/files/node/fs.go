@@ -20,7 +20,7 @@ import (
 	"strake/internal/task"
 )
 
-// Config configures Open. All fields but the flags, Cache, Predecessor and RecordSession are required.
+// Config configures Open. All fields but the flags and those from Cache on are required.
 type Config struct {
 	RT    task.Runtime
 	Log   *slog.Logger
@@ -45,6 +45,9 @@ type Config struct {
 	Predecessor *Predecessor
 	// RecordSession gets each session of the node, so that the process after a crash can end it.
 	RecordSession func(files.Session)
+	// SaveLog keeps a file's redo log for the process after a crash, or removes it if it is empty. It
+	// may keep the slice. The first bytes, up to saved, are those of the last call.
+	SaveLog func(inode files.Inode, log []byte, saved int)
 }
 
 // FS is an open file system. It is safe for concurrent use.
@@ -69,7 +72,8 @@ type FS struct {
 	flights    *task.Semaphore // counts the writes in flight
 	following  *task.Semaphore // counts the volumes that are being opened for reading
 
-	explainedFormat atomic.Bool // the log has said what the file system's format lacks
+	logBytes        atomic.Int64 // the data in all redo logs
+	explainedFormat atomic.Bool  // the log has said what the file system's format lacks
 	// refusesCtime is the last value of connection.server that has refused a commit's change time.
 	refusesCtime atomic.Pointer[filespb.NameServer]
 

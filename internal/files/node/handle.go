@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"syscall"
@@ -166,20 +167,23 @@ func (h *Handle) end(ctx context.Context, last func() error) error {
 		return nil
 	}
 	return h.f.fs.detached(ctx, h.f.busy, func() error {
+		defer h.f.unhold()
+		defer h.f.endLog()
 		defer h.removeWriter()
 		return last()
 	})
 }
 
+// commitAtClose leaves changes that it cannot commit to the file's other writers, if it has any.
 func (h *Handle) commitAtClose() error {
 	h.f.fs.mu.Lock()
-	stage := filespb.Commit_CLOSED
+	commit, stage := h.f.commit, filespb.Commit_CLOSED
 	if h.f.writers == 1 {
-		stage = filespb.Commit_RELEASED
+		commit, stage = h.f.commitOrLose, filespb.Commit_RELEASED
 	}
 	h.f.fs.mu.Unlock()
-	_ = h.f.commit(stage) // Err has its error, or that of an earlier loss.
-	return h.Err()
+	err := commit(stage)
+	return cmp.Or(h.Err(), err)
 }
 
 func (h *Handle) dropChanges() error {
@@ -206,5 +210,4 @@ func (h *Handle) removeWriter() {
 		f.wakeHandOver()
 		task.Notify(f.fs.wake)
 	}
-	f.drop()
 }

@@ -15,6 +15,8 @@ const (
 	heartbeatInterval = 500 * time.Millisecond
 	// heartbeatGap is the least time between heartbeats. Each close of a written file asks for one.
 	heartbeatGap = 50 * time.Millisecond
+	// sessionDoubt is half the time without a heartbeat after which a session ends.
+	sessionDoubt = 10 * time.Second
 	// maxReported bounds the abandoned ranges of one heartbeat.
 	maxReported = 16384
 	// commitAge is how long changes stay uncommitted, except in a cache.
@@ -39,6 +41,7 @@ func (fs *FS) heartbeat() error {
 		return err
 	}
 	session, beat := fs.needs()
+	began := fs.cfg.RT.Now()
 	r := &filespb.Request{Session: uint64(session), Op: &filespb.Request_Heartbeat{Heartbeat: beat}}
 	reply, _, err := fs.send(fs.ctx, r)
 	if err != nil || session == 0 { // Another call has found the session expired since connect.
@@ -49,6 +52,7 @@ func (fs *FS) heartbeat() error {
 		return nil
 	}
 	_, err = fs.finish(r, reply, func(reply *filespb.Reply) {
+		fs.renewedAt = began
 		fs.abandoned = fs.abandoned[len(beat.Abandoned):]
 		fs.discarded = fs.discarded[len(beat.Discarded):]
 		if len(reply.Ranges) > 0 {

@@ -16,6 +16,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
+	"strake/internal/files/redo"
 	"strake/internal/layout"
 	"strake/internal/task"
 )
@@ -185,12 +186,12 @@ func TestARequestWhoseReplyIsLostTakesEffectOnce(t *testing.T) {
 	})
 }
 
-func TestALostSessionCostsOnlyUncommittedChanges(t *testing.T) {
+func TestALostSessionCostsOnlyChangesThatOutgrowTheRedoLog(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		ctx, fs := t.Context(), openNode(t, cell)
 		idle := create(t, fs, "idle", "committed")
 		must(t, idle.Sync(ctx))
-		changed := create(t, fs, "changed", "never committed")
+		changed := create(t, fs, "changed", string(make([]byte, redo.MaxBytes+1)))
 
 		cell.SetFaults(filestest.Faults{Call: func(*filespb.Request, func() (*filespb.Reply, error)) (*filespb.Reply, error) {
 			return nil, errs.New(errs.Unavailable, "", "the node is cut off")

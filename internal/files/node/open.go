@@ -71,6 +71,12 @@ func (fs *FS) open(ctx context.Context, o opening) (h *Handle, err error) {
 	fs.mu.Unlock()
 	defer f.unhold() // a handle has a reference of its own
 
+	if f.isUndecided() {
+		if err := f.decide(ctx); err != nil {
+			return nil, err
+		}
+		current = false
+	}
 	if o.write {
 		if err := f.settleForOpen(ctx); err != nil {
 			return nil, err

@@ -35,6 +35,9 @@ func (f *file) read(ctx context.Context, p []byte, off uint64, intoPages bool) (
 
 // readOnce also returns the generation that the file had before it was read.
 func (f *file) readOnce(ctx context.Context, p []byte, off uint64, intoPages bool) (n int, generation uint64, err error) {
+	if err := f.decide(ctx); err != nil {
+		return 0, 0, err
+	}
 	f.fs.mu.Lock()
 	stale, written := f.stale, f.writers > 0
 	f.fs.mu.Unlock()
@@ -93,14 +96,18 @@ func (f *file) readWritten(ctx context.Context, p []byte, off uint64, intoPages 
 // readChanged first has the bytes stored that it needs. The caller holds busy.
 func (f *file) readChanged(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
 	if f.buffer.overlaps(off, uint64(len(p))) {
-		if err := f.spill(ctx); err != nil {
+		if _, err := f.buffered(ctx, func() error { return f.spill(ctx) }); err != nil {
 			return 0, err
 		}
 	}
 	if err := f.settle(ctx); err != nil {
 		return 0, err
 	}
-	return f.readMapped(ctx, p, off, intoPages)
+	n, err := f.readMapped(ctx, p, off, intoPages)
+	if f.isInterrupted() {
+		f.log.Overlay(p[:n], off)
+	}
+	return n, err
 }
 
 // readMapped reads the extents, and zeros between them. It knows nothing of the buffer, nor of writes in flight.

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"syscall"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/files"
@@ -75,11 +76,12 @@ func AllowsSharedLocks(info *filespb.FileSystem) bool {
 
 func (fs *FS) openSession(ctx context.Context, share bool) (*filespb.Reply, error) {
 	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: fs.cfg.Owner, SharesLocks: share}}}
+	began := fs.cfg.RT.Now()
 	reply, _, err := fs.send(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	_, err = fs.finish(r, reply, func(reply *filespb.Reply) { fs.session = files.Session(reply.Session) })
+	_, err = fs.finish(r, reply, func(reply *filespb.Reply) { fs.session, fs.renewedAt = files.Session(reply.Session), began })
 	if err == syscall.EUSERS {
 		err = errs.New(errs.TooLarge, "", "the file system has its most nodes already")
 	}
@@ -112,7 +114,7 @@ func (fs *FS) loseSession(why error) {
 	clear(fs.recent)
 	for _, f := range fs.files {
 		removedByCache := f.locked && fs.cache // A cache removes the files that a session was writing.
-		if f.changed || removedByCache {
+		if removedByCache {
 			f.fail(why)
 		}
 		f.locked = false
@@ -121,6 +123,12 @@ func (fs *FS) loseSession(why error) {
 		}
 	}
 	fs.findLosers()
+	for _, f := range fs.files {
+		if f.changed {
+			f.interrupt(why)
+			f.since = time.Time{} // Its commit is due, because other nodes can write it now.
+		}
+	}
 	for _, v := range fs.own {
 		v.lost = true
 	}

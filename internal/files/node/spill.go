@@ -78,7 +78,7 @@ func (f *file) endWrite(err error) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	if err != nil {
-		f.fail(errs.Wrap(err, "write inode %d", f.inode))
+		f.interrupt(errs.Wrap(err, "write inode %d", f.inode))
 	}
 	f.inFlight--
 	if f.inFlight == 0 {

@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/redo"
 )
 
 // Staged is data that is on a data volume, and belongs to no file yet. It lets small changes of many files share one large
@@ -58,6 +59,9 @@ func (h *Handle) WriteStaged(ctx context.Context, s *Staged, from, n, off uint64
 			return syscall.EFBIG
 		}
 		if err := f.admit(ctx, blocksAdded(f.size(), off, end)); err != nil {
+			return err
+		}
+		if err := f.reserveLog(ctx, redo.MaxBytes+1); err != nil { // Staged data is not logged.
 			return err
 		}
 		if err := f.spill(ctx); err != nil { // Older bytes in the buffer must not replace these later.

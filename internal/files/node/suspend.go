@@ -84,8 +84,11 @@ func (fs *FS) Suspend(ctx context.Context, handles []*Handle) (*Suspended, error
 	}
 	open := fs.openFiles()
 	err := forEach(ctx, fs.cfg.RT, len(open), func(ctx context.Context, i int) error {
-		_ = open[i].commitAndWait(ctx, filespb.Commit_WRITING) // The handles get the error of a loss.
-		return ctx.Err()
+		err := open[i].commitAndWait(ctx, filespb.Commit_WRITING)
+		if open[i].isInterrupted() { // The next process would lack its changes.
+			return err
+		}
+		return ctx.Err() // The handles get the error of a loss.
 	})
 	if err != nil {
 		return nil, err
@@ -172,7 +175,7 @@ func (fs *FS) describe(handles []*Handle) *Suspended {
 }
 
 func (h *Handle) describe() suspendedHandle {
-	failed := h.write && (h.failed() || h.f.unsettled != nil)
+	failed := h.write && (h.failed() || h.f.unsettled != nil || h.f.interrupted != nil)
 	s := suspendedHandle{Inode: h.f.inode, Write: h.write, Tracks: h.tracks, Failed: failed}
 	if h.f.locks == nil {
 		return s
@@ -187,7 +190,7 @@ func (h *Handle) describe() suspendedHandle {
 }
 
 func (f *file) describe() suspendedFile {
-	if f.unsettled != nil { // The session has expired since the commits.
+	if f.unsettled != nil || f.interrupted != nil { // The session has expired since the commits.
 		f.revert()
 	}
 	s := suspendedFile{

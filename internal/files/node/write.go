@@ -12,15 +12,35 @@ import (
 // maxSpills is the number of writes after which a file is committed, which bounds the request.
 const maxSpills = 16384
 
-// write copies p into the buffer, which it spills whenever that is full. The caller holds busy.
+// write changes the content. The caller holds busy.
 func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err error) {
-	end := off + uint64(len(p))
+	size, end := f.size(), off+uint64(len(p))
 	if end > files.MaxFileBytes {
 		return 0, syscall.EFBIG
 	}
-	if err := f.admit(ctx, blocksAdded(f.size(), off, end)); err != nil {
+	if err := f.admit(ctx, blocksAdded(size, off, end)); err != nil {
 		return 0, err
 	}
+	if err := f.reserveLog(ctx, len(p)); err != nil {
+		return 0, err
+	}
+	logOnly, err := f.buffered(ctx, func() (err error) {
+		n, err = f.writeBuffer(ctx, p, off)
+		return err
+	})
+	if logOnly && len(p) > 0 {
+		f.noteWrite(max(files.Blocks(f.size()), off/files.BlockSize), end)
+		n = len(p)
+	}
+	f.logWrite(ctx, p[:n], off, off == size)
+	if err == nil && f.reachedMaxSpills() {
+		return n, f.commit(filespb.Commit_WRITING)
+	}
+	return n, err
+}
+
+// writeBuffer copies p into the buffer, which it spills whenever that is full.
+func (f *file) writeBuffer(ctx context.Context, p []byte, off uint64) (n int, err error) {
 	for n < len(p) {
 		at := off + uint64(n)
 		if err := f.moveBuffer(ctx, at); err != nil {
@@ -29,9 +49,6 @@ func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err erro
 		n += f.fill(p[n:], at)
 		f.noteWrite(f.counted, off+uint64(n))
 		f.counted = files.Blocks(f.buffer.end())
-	}
-	if f.reachedMaxSpills() {
-		return n, f.commit(filespb.Commit_WRITING)
 	}
 	return n, nil
 }
@@ -61,10 +78,15 @@ func (f *file) reachedMaxSpills() bool {
 	return f.spills >= maxSpills
 }
 
-// touch records a change of the content. If the write lock has ended since the change began, it is lost (F8). The caller holds mu.
+// touch records a change of the content. The write lock may have ended since the change began (F8).
+// The caller holds mu.
 func (f *file) touch() {
-	if !f.locked && !f.removed {
-		f.fail(errExpired())
+	switch {
+	case f.locked || f.removed:
+	case f.attr.Version == f.owned:
+		f.interrupt(errExpired())
+	default:
+		f.fail(errConflict())
 	}
 	now := f.noteUncommitted()
 	f.touched = true
@@ -126,8 +148,11 @@ func (f *file) truncate(ctx context.Context, size uint64) error {
 	if size > files.MaxFileBytes {
 		return syscall.EFBIG
 	}
+	if err := f.reserveLog(ctx, 0); err != nil {
+		return err
+	}
 	if size < f.size() {
-		if err := f.cut(ctx, size); err != nil {
+		if _, err := f.buffered(ctx, func() error { return f.cut(ctx, size) }); err != nil {
 			return err
 		}
 	}
@@ -135,6 +160,9 @@ func (f *file) truncate(ctx context.Context, size uint64) error {
 	defer f.fs.mu.Unlock()
 	f.attr.Size = size
 	f.touch()
+	if f.log != nil {
+		f.log.Resize(size, f.stamp(ctx))
+	}
 	return nil
 }
 

@@ -34,7 +34,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 	wait := lockWaiter{fs: fs}
 	for {
 		fs.mu.Lock()
-		held := (f.locked || f.removed) && !f.stale
+		held := (f.locked || f.removed) && !f.stale && !f.lockMayHaveExpired()
 		since := f.knownVersion()
 		fs.mu.Unlock()
 		if held {
@@ -58,6 +58,13 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 	}
 }
 
+// lockMayHaveExpired reports whether a first change should have the name server confirm the lock.
+// After a pause, it could otherwise build on a version that another node has replaced, and be lost.
+// The caller holds mu.
+func (f *file) lockMayHaveExpired() bool {
+	return f.locked && !f.changed && f.fs.UsesLeases() && f.fs.cfg.RT.Now().Sub(f.fs.renewedAt) > sessionDoubt
+}
+
 // acquireLease is lock for a change through a handle. The caller holds busy.
 func (f *file) acquireLease(ctx context.Context) error {
 	err := f.lock(ctx, false, nil)
@@ -66,6 +73,9 @@ func (f *file) acquireLease(ctx context.Context) error {
 	}
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
+	if f.interrupted != nil && !f.removed { // The blocks under the log may have been freed.
+		f.fail(errConflict())
+	}
 	f.keepRemoved()
 	return nil
 }
@@ -81,13 +91,16 @@ func (f *file) keepRemoved() {
 // tookLock takes the reply that grants the file's write lock. The caller holds mu.
 func (f *file) tookLock(reply *filespb.Reply) {
 	version := files.Clock(reply.Attr.Version)
+	f.newest = 0 // no version is newer than the one that comes with the lock
+	if f.interrupted != nil {
+		f.reconcile(reply)
+	}
 	if f.writers > 0 && f.owned != version && !f.fs.UsesLeases() {
 		f.failWriters(errs.New(errs.LeaseLost, "", "another node has written the file while this one had no session").WithHint("open the file again"))
 	}
 	f.locked = true
 	f.owned = version
 	f.stage = filespb.Commit_WRITING
-	f.newest = 0 // no version is newer than the one that comes with the lock
 	if planted.Is(planted.TurnOnOldContent) && f.loaded() && !f.stale {
 		return
 	}
