@@ -22,6 +22,9 @@ const (
 	generationBytes = 8
 	// A record begins with the lengths of its key and its value. An empty value removes the key.
 	lengthBytes = 4
+	// extension begins the key of a record whose value is appended to that of the rest of the key. To
+	// release 0.4.0 that is only a key that it does not use.
+	extension = "+"
 	// A log is rewritten when it is longer than slack plus twice its live records.
 	slack = 1 << 20
 )
@@ -74,7 +77,12 @@ func (l *Ledger) replay(records []byte) {
 		if len(records) < keyBytes+valueBytes {
 			return
 		}
-		l.set(string(records[:keyBytes]), slices.Clone(records[keyBytes:keyBytes+valueBytes]))
+		key, extends := strings.CutPrefix(string(records[:keyBytes]), extension)
+		var former []byte
+		if extends {
+			former = l.values[key]
+		}
+		l.set(key, append(former, records[keyBytes:keyBytes+valueBytes]...))
 		records = records[keyBytes+valueBytes:]
 	}
 }
@@ -125,10 +133,19 @@ func (l *Ledger) Files() []*os.File {
 }
 
 // Put sets a value, which the caller must not change afterwards. An empty one removes the key.
-func (l *Ledger) Put(key string, value []byte) error {
+// No key may begin with a plus sign.
+func (l *Ledger) Put(key string, value []byte) error { return l.Extend(key, value, 0) }
+
+// Extend is Put for a value that begins with the key's present one, of the length kept. It writes only
+// the rest.
+func (l *Ledger) Extend(key string, value []byte, kept int) error {
+	recordKey := key
+	if kept > 0 {
+		recordKey = extension + key
+	}
+	record := appendRecord(nil, recordKey, value[kept:])
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	record := appendRecord(nil, key, value)
 	if _, err := l.log.WriteAt(record, int64(l.end)); err != nil {
 		return errors.Join(err, l.log.Truncate(int64(l.end)))
 	}

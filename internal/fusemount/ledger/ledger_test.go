@@ -40,7 +40,9 @@ func TestTheNextProcessFindsTheLastValuesAndTheLogStaysShort(t *testing.T) {
 	l, want, random := newLedger(t), map[string][]byte{}, rand.New(rand.NewPCG(1, 1))
 	for i := range 5000 {
 		key, value := fmt.Sprint(random.IntN(20)), bytes.Repeat([]byte{byte(i)}, 1000*random.IntN(4))
-		must(t, l.Put(key, value))
+		kept := len(want[key]) * random.IntN(2)
+		value = append(want[key][:kept:kept], value...)
+		must(t, l.Extend(key, value, kept))
 		want[key] = value
 		if len(value) == 0 {
 			delete(want, key)
