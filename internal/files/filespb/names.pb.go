@@ -1529,7 +1529,9 @@ func (x *OpenNodeSession) GetSharesLocks() bool {
 }
 
 type CloseNodeSession struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An open session that gets the write locks. Name servers before release 0.5.0 refuse it.
+	Successor     uint64 `protobuf:"varint,1,opt,name=successor,proto3" json:"successor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1562,6 +1564,13 @@ func (x *CloseNodeSession) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CloseNodeSession.ProtoReflect.Descriptor instead.
 func (*CloseNodeSession) Descriptor() ([]byte, []int) {
 	return file_names_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CloseNodeSession) GetSuccessor() uint64 {
+	if x != nil {
+		return x.Successor
+	}
+	return 0
 }
 
 // NodeHeartbeat lists all that the node still needs of what it was told or given up to the clock seen.
@@ -3381,8 +3390,9 @@ const file_names_proto_rawDesc = "" +
 	"takesTurns\"J\n" +
 	"\x0fOpenNodeSession\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12!\n" +
-	"\fshares_locks\x18\x02 \x01(\bR\vsharesLocks\"\x12\n" +
-	"\x10CloseNodeSession\"\xf8\x01\n" +
+	"\fshares_locks\x18\x02 \x01(\bR\vsharesLocks\"0\n" +
+	"\x10CloseNodeSession\x12\x1c\n" +
+	"\tsuccessor\x18\x01 \x01(\x04R\tsuccessor\"\xf8\x01\n" +
 	"\rNodeHeartbeat\x12\x12\n" +
 	"\x04seen\x18\x01 \x01(\x04R\x04seen\x12\x12\n" +
 	"\x04open\x18\x02 \x03(\x04R\x04open\x12\x14\n" +

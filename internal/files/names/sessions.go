@@ -30,6 +30,24 @@ func (s *State) openSession(r *filespb.OpenNodeSession, reply *filespb.Reply) sy
 	return 0
 }
 
+// closeSession ends a session, and passes its write leases to a successor unless that is 0.
+func (s *State) closeSession(session, successor files.Session) syscall.Errno {
+	if successor != 0 {
+		if successor == session || !s.UsesWriteLeases(successor) {
+			return syscall.EINVAL
+		}
+		for _, row := range s.rows(lockPrefix(session), "", all) {
+			if in, errno := s.inode(holdingOf[files.Inode](row.Key)); errno == 0 {
+				s.delete(row.Key)
+				s.lock(successor, &in)
+				s.putInode(&in)
+			}
+		}
+	}
+	s.endSession(session)
+	return 0
+}
+
 // Expire ends a session, at a time in Unix nanoseconds.
 func (s *State) Expire(session files.Session, now int64) {
 	s.now = now

@@ -182,8 +182,7 @@ func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno
 	case *filespb.Request_OpenSession:
 		return s.openSession(op.OpenSession, reply)
 	case *filespb.Request_CloseSession:
-		s.endSession(session)
-		return 0
+		return s.closeSession(session, files.Session(op.CloseSession.GetSuccessor()))
 	case *filespb.Request_Heartbeat:
 		s.heartbeat(session, op.Heartbeat, reply)
 		return 0

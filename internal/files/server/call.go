@@ -164,7 +164,7 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	switch {
 	case reply.Session != 0: // The node has seen nothing older than its session.
 		s.addSession(files.Session(reply.Session), files.Clock(reply.Session))
-	case r.GetCloseSession() != nil:
+	case r.GetCloseSession() != nil && reply.Errno == 0:
 		delete(s.sessions, id)
 	case reply.Holder != nil && r.GetOpen() != nil:
 		s.askHolder(files.Inode(r.GetOpen().Inode), reply.Holder)
