@@ -19,8 +19,9 @@ import (
 	"strake/internal/task"
 )
 
-// The ledger tells the process after a crash which files are open, and who has lost something. A change or a lock is recorded before
-// its request is answered. That it is gone may be recorded later, which at worst fails a descriptor that has lost nothing.
+// The ledger tells the process after a crash which files are open, has their redo logs, and says who
+// has lost something. A change or a lock is recorded before its request is answered. That it is gone
+// may be recorded later, which at worst fails a descriptor that has lost nothing.
 
 // The keys in the ledger. Those that end in a slash are followed by a number.
 const (
@@ -29,6 +30,7 @@ const (
 	suspendedKey   = "suspended"
 	handleKeys     = "handle/"
 	fileKeys       = "file/"
+	redoKeys       = "redo/"
 )
 
 const (
@@ -81,19 +83,34 @@ func (r *records) stop() {
 	}
 }
 
-// put records a value, or with nil removes it. It fails only if the machine has no memory left. The process must then end
-// before it answers the request, because the next one would take a file for safe that is not.
+// put records a value, or with nil removes it.
 func (r *records) put(key string, value any) {
-	var err error
 	if value == nil {
-		err = r.Put(key, nil)
+		mustRecord(r.Put(key, nil))
 	} else {
-		err = r.PutJSON(key, value)
+		mustRecord(r.PutJSON(key, value))
 	}
+}
+
+// mustRecord takes the result of a change of the ledger, which fails only if the machine has no memory
+// left. The process must then end before it answers the request, because the next one would take a file
+// for safe that is not.
+func mustRecord(err error) {
 	if err != nil {
 		go panic(err) // A request's own panic would be recovered.
 		select {}
 	}
+}
+
+// redoLogs returns those that a ledger has.
+func redoLogs(l *ledger.Ledger) map[files.Inode][]byte {
+	logs := map[files.Inode][]byte{}
+	for _, key := range l.Keys(redoKeys) {
+		if number, err := strconv.ParseUint(key[len(redoKeys):], 10, 64); err == nil {
+			logs[files.Inode(number)] = l.Get(key)
+		}
+	}
+	return logs
 }
 
 func (f *fileSystem) recordOpen(h *handle) {
@@ -239,6 +256,11 @@ func (f *fileSystem) adoptOrphans() error {
 		in := f.inodes.held(list[i].Inode)
 		h := f.restoreHandle(&list[i], opened[i], in)
 		f.inodes.setName(in, h.name)
+	}
+	f.fs.FinishAdoption()
+	f.recordWrittenFiles()
+	for _, h := range f.allHandles() {
+		in := h.inode
 		if a, _ := h.Attr(); a.Mode != 0 {
 			in.attr = a
 		}

@@ -195,6 +195,9 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 	cfg.RecordSession = func(session files.Session) {
 		_ = c.Ledger.PutJSON(sessionKey, session) // Without it, the session expires instead.
 	}
+	cfg.SaveLog = func(inode files.Inode, log []byte, saved int) {
+		mustRecord(c.Ledger.Extend(keyOf(redoKeys, uint64(inode)), log, saved))
+	}
 	if c.Takeovers() == 0 {
 		return nil, nil
 	}
@@ -207,7 +210,11 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 	}
 	encoded := c.Ledger.Get(suspendedKey)
 	if encoded == nil {
+		cfg.Predecessor.Logs = redoLogs(c.Ledger)
 		return &Inheritance{}, nil
+	}
+	for inode := range redoLogs(c.Ledger) { // The last process has committed all files.
+		cfg.SaveLog(inode, nil, 0)
 	}
 	var s suspended
 	if err := gob.NewDecoder(bytes.NewReader(encoded)).Decode(&s); err != nil {

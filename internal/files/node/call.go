@@ -211,7 +211,9 @@ func (fs *FS) send(ctx context.Context, r *filespb.Request) (reply *filespb.Repl
 			timeouts++
 		case errs.Unavailable, errs.Overloaded, errs.Canceled:
 		case errs.Version:
-			if !fs.shared { // Otherwise the name server has moved to an old chunk server, because no other was up.
+			// A node that shares its locks waits while the name server is on an old chunk server, because
+			// no other was up. But it can do without a predecessor's write locks.
+			if !fs.shared || r.GetCloseSession().GetSuccessor() != 0 {
 				return nil, false, err
 			}
 		default:

@@ -60,6 +60,7 @@ type FS struct {
 	pinned   files.Volume // the snapshot's handle, which keeps its data
 	salvaged *salvaged    // nil without Config.Salvage
 	resumed  []*Handle    // those of a predecessor that was suspended
+	adoption *adoption    // nil unless a predecessor has left redo logs, and after FinishAdoption
 
 	ctx   context.Context // ends with Close
 	stop  context.CancelFunc
@@ -170,7 +171,7 @@ func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
 	}
 	fs.tasks.Go(fs.heartbeats)
 	if !fs.cfg.Frozen {
-		if fs.shared {
+		if fs.shared && fs.adoption == nil {
 			fs.tasks.Go(fs.watch)
 		}
 		return nil

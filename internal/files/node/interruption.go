@@ -176,7 +176,7 @@ func showsCommit(log *redo.Log, now Attr, mapped extents) bool {
 // leavesAlone reports whether other nodes' changes, which have left a size and replaced some blocks,
 // commute with those in a log.
 func leavesAlone(log *redo.Log, size uint64, replaced extents) bool {
-	if _, resized := log.Kept(); resized || size < log.Size {
+	if log.Resized || size < log.Size {
 		return false
 	}
 	return !slices.ContainsFunc(log.Dirty(), func(r redo.Run) bool { return len(replaced.within(r.First, r.End)) > 0 })
@@ -192,6 +192,18 @@ func (f *file) rebase(reply *filespb.Reply) {
 	f.attr = f.deferred.over(f.attr)
 	f.attr.Mtime, f.attr.Ctime = max(f.attr.Mtime, own.Mtime), max(f.attr.Ctime, own.Ctime)
 	f.log.Rebase(redo.Base{Version: f.attr.Version, Since: f.attr.Version, Size: f.attr.Size})
+	f.recountBlocks()
+}
+
+// recountBlocks counts the blocks that the next commit of an interrupted file leaves. The caller holds mu.
+func (f *file) recountBlocks() {
+	kept := f.committed.extents.within(0, files.Blocks(f.log.Kept))
+	blocks := kept.blocks()
+	for _, r := range f.log.Dirty() {
+		blocks += r.End - r.First - kept.within(r.First, r.End).blocks()
+	}
+	f.grow(int64(blocks) - int64(f.committed.blocks) - f.growth)
+	f.attr.Blocks = blocks
 }
 
 // replay ends an interruption, by writing the blocks that the log changes to fresh addresses. If it
@@ -225,8 +237,8 @@ func (f *file) beginReplay() error {
 	}
 	f.interruption = interruption{}
 	f.truncatedAt, f.spills = keepAll, 0
-	if kept, resized := f.log.Kept(); resized {
-		f.truncatedAt = files.Blocks(kept)
+	if f.log.Resized {
+		f.truncatedAt = files.Blocks(f.log.Kept)
 		f.remap(f.truncatedAt, keepAll, extent{})
 	}
 	return nil

@@ -116,8 +116,8 @@ func TestAWriterKeepsAllItsBytesThroughPassingTroubles(t *testing.T) {
 					shown, _ := h.Attr()
 					must(t, h.Sync(t.Context()))
 					sees(t, other, "f", want)
-					if got := statOn(t, other, h); got.Mtime != shown.Mtime || got.Ctime != shown.Ctime {
-						t.Fatalf("the commit has changed the times from\n%+v to\n%+v", shown, got)
+					if got := statOn(t, other, h); got.Mtime != shown.Mtime || got.Ctime != shown.Ctime || got.Blocks != shown.Blocks {
+						t.Fatalf("the commit has changed the attributes from\n%+v to\n%+v", shown, got)
 					}
 				}
 				must(t, h.Close(t.Context()))

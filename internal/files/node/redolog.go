@@ -105,6 +105,9 @@ func (f *file) logWrite(ctx context.Context, p []byte, off uint64, atEnd bool) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	f.log.Write(p, off, f.stamp(ctx))
+	if f.interrupted != nil {
+		f.recountBlocks()
+	}
 	if id, _ := caller.Of(ctx); atEnd && id.Request != 0 {
 		f.log.Acknowledge(redo.Receipt{Request: id.Request, Offset: off, Length: uint64(len(p))})
 	}

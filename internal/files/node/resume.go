@@ -20,6 +20,9 @@ type Predecessor struct {
 	Suspended *Suspended
 	// Session is the last one that it has given to Config.RecordSession, or 0.
 	Session files.Session
+	// Logs has what it has given to Config.SaveLog before its crash. If there are any, the node serves
+	// other nodes only after FinishAdoption.
+	Logs map[files.Inode][]byte
 }
 
 // ProgramOf returns the holder of a lock that was taken in an earlier process.
@@ -138,4 +141,3 @@ func (h *Handle) SetPrograms(of ProgramOf) {
 		h.f.fs.findLosers()
 	}
 }
-

@@ -55,17 +55,27 @@ func (fs *FS) openFirstSession(ctx context.Context, info *filespb.FileSystem) er
 // continueSession takes over a predecessor's session, or replaces it after a crash.
 func (fs *FS) continueSession(ctx context.Context, before *Predecessor) error {
 	fs.shared = before.SharedLocks
-	if before.Suspended != nil {
+	var err error
+	switch {
+	case before.Suspended != nil:
 		fs.resume(before.Suspended)
 		fs.recordSession(before.Suspended.Session)
-	} else if before.Session != 0 {
-		// All nodes would otherwise wait for its locks until it expires. This also keeps a commit that
-		// was in flight at the crash from changing a file after the node has opened that again.
-		if _, _, err := fs.send(ctx, closeSessionRequest(before.Session)); err != nil {
-			return err
-		}
+	case len(before.Logs) > 0:
+		err = fs.succeed(ctx, before)
+	case before.Session != 0:
+		err = fs.endSession(ctx, before.Session)
 	}
-	_, err := fs.connect(ctx)
+	if err == nil {
+		_, err = fs.connect(ctx)
+	}
+	return err
+}
+
+// endSession ends that of a process that has crashed. All nodes would otherwise wait for its locks
+// until it expires. This also keeps a commit that was in flight at the crash from changing a file after
+// the node has opened that again.
+func (fs *FS) endSession(ctx context.Context, session files.Session) error {
+	_, _, err := fs.send(ctx, closeSessionRequest(session))
 	return err
 }
 
@@ -75,6 +85,14 @@ func AllowsSharedLocks(info *filespb.FileSystem) bool {
 }
 
 func (fs *FS) openSession(ctx context.Context, share bool) (*filespb.Reply, error) {
+	reply, err := fs.openUnrecordedSession(ctx, share)
+	if err == nil {
+		fs.recordSession(files.Session(reply.Session))
+	}
+	return reply, err
+}
+
+func (fs *FS) openUnrecordedSession(ctx context.Context, share bool) (*filespb.Reply, error) {
 	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: fs.cfg.Owner, SharesLocks: share}}}
 	began := fs.cfg.RT.Now()
 	reply, _, err := fs.send(ctx, r)
@@ -84,9 +102,6 @@ func (fs *FS) openSession(ctx context.Context, share bool) (*filespb.Reply, erro
 	_, err = fs.finish(r, reply, func(reply *filespb.Reply) { fs.session, fs.renewedAt = files.Session(reply.Session), began })
 	if err == syscall.EUSERS {
 		err = errs.New(errs.TooLarge, "", "the file system has its most nodes already")
-	}
-	if err == nil {
-		fs.recordSession(files.Session(reply.Session))
 	}
 	return reply, err
 }

@@ -29,7 +29,7 @@ func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err erro
 		return err
 	})
 	if logOnly && len(p) > 0 {
-		f.noteWrite(max(files.Blocks(f.size()), off/files.BlockSize), end)
+		f.noteWrite(files.Blocks(end), end) // logWrite counts its blocks.
 		n = len(p)
 	}
 	f.logWrite(ctx, p[:n], off, off == size)
@@ -162,6 +162,9 @@ func (f *file) truncate(ctx context.Context, size uint64) error {
 	f.touch()
 	if f.log != nil {
 		f.log.Resize(size, f.stamp(ctx))
+	}
+	if f.interrupted != nil {
+		f.recountBlocks()
 	}
 	return nil
 }

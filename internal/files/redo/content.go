@@ -1,8 +1,8 @@
 package redo
 
 import (
-	"cmp"
 	"slices"
+	"sort"
 
 	"strake/internal/files"
 )
@@ -32,42 +32,38 @@ func (l *Log) Overlay(p []byte, off uint64) {
 	}
 }
 
-// Kept returns how many bytes of the base are left after the resizes, and whether there are any.
-func (l *Log) Kept() (bytes uint64, resized bool) {
-	bytes = l.Base.Size
-	for _, e := range l.edits {
-		if e.resize {
-			bytes, resized = min(bytes, e.offset), true
-		}
-	}
-	return bytes, resized
-}
-
 // Run is the blocks of a file from First to just before End.
 type Run struct{ First, End uint64 }
 
 // Dirty returns the blocks that a commit must write, in order. Each other block is either the
 // base's, or a hole after the bytes that were kept.
-func (l *Log) Dirty() (merged []Run) {
-	var runs []Run
-	if kept, _ := l.Kept(); kept < l.Base.Size && kept%files.BlockSize != 0 {
-		runs = append(runs, Run{kept / files.BlockSize, files.Blocks(kept)})
+func (l *Log) Dirty() []Run { return l.dirty }
+
+// markDirty adds some blocks to those of Dirty.
+func (l *Log) markDirty(r Run) {
+	first := sort.Search(len(l.dirty), func(i int) bool { return l.dirty[i].End >= r.First })
+	end := sort.Search(len(l.dirty), func(i int) bool { return l.dirty[i].First > r.End })
+	if first < end {
+		r = Run{min(r.First, l.dirty[first].First), max(r.End, l.dirty[end-1].End)}
 	}
-	limit := l.Size // of the bytes that no later resize has dropped
-	for _, e := range slices.Backward(l.edits) {
-		if e.resize {
-			limit = min(limit, e.offset)
-		} else if end := min(e.end(), limit); e.offset < end {
-			runs = append(runs, Run{e.offset / files.BlockSize, files.Blocks(end)})
-		}
+	l.dirty = slices.Replace(l.dirty, first, end, r)
+}
+
+func (l *Log) applyWrite(e edit) {
+	l.edits = append(l.edits, e)
+	l.markDirty(Run{e.offset / files.BlockSize, files.Blocks(e.end())})
+	l.Size = max(l.Size, e.end())
+}
+
+func (l *Log) applyResize(size uint64) {
+	l.edits = append(l.edits, edit{offset: size, resize: true})
+	end := files.Blocks(size)
+	l.dirty = slices.DeleteFunc(l.dirty, func(r Run) bool { return r.First >= end })
+	if last := len(l.dirty) - 1; last >= 0 {
+		l.dirty[last].End = min(l.dirty[last].End, end)
 	}
-	slices.SortFunc(runs, func(a, b Run) int { return cmp.Compare(a.First, b.First) })
-	for _, r := range runs {
-		if last := len(merged) - 1; last >= 0 && r.First <= merged[last].End {
-			merged[last].End = max(merged[last].End, r.End)
-		} else {
-			merged = append(merged, r)
-		}
+	if size < l.Size && size%files.BlockSize != 0 { // The rest of the last block must become zeros.
+		l.markDirty(Run{end - 1, end})
 	}
-	return merged
+	l.Size, l.Kept, l.Resized = size, min(l.Kept, size), true
 }

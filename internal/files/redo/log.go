@@ -50,6 +50,9 @@ type Summary struct {
 	// Size and Ctime are the file's after the last change.
 	Size  uint64
 	Ctime int64
+	// Resized says that some change has set the size. Kept is how many bytes of the base are left.
+	Resized bool
+	Kept    uint64
 	// Attributes is the last value given to SetAttributes.
 	Attributes []byte
 	// Touched says that the content has changed after that, last at Mtime.
@@ -66,6 +69,7 @@ type Summary struct {
 type Log struct {
 	Summary
 	edits   []edit
+	dirty   []Run // in order, and not adjacent
 	encoded []byte
 	saved   int // the length of encoded at the last call of Unsaved
 }
@@ -137,7 +141,7 @@ func (l *Log) add(r record) {
 	switch r.kind {
 	case baseKind:
 		if len(l.edits) == 0 || files.Clock(r.a) != l.Base.Version {
-			l.Size = r.c
+			l.Size, l.Kept = r.c, r.c
 		}
 		l.Base, l.InDoubt = Base{files.Clock(r.a), files.Clock(r.b), r.c}, nil
 	case receiptKind:
@@ -163,12 +167,9 @@ func (l *Log) applyChange(r record) {
 	}
 	switch r.kind {
 	case writeKind:
-		e := edit{offset: r.a, length: uint64(len(r.data)), at: len(l.encoded) - len(r.data)}
-		l.edits = append(l.edits, e)
-		l.Size = max(l.Size, e.end())
+		l.applyWrite(edit{offset: r.a, length: uint64(len(r.data)), at: len(l.encoded) - len(r.data)})
 	case resizeKind:
-		l.edits = append(l.edits, edit{offset: r.a, resize: true})
-		l.Size = r.a
+		l.applyResize(r.a)
 	default:
 		l.Attributes = slices.Clone(r.data)
 	}

@@ -17,8 +17,7 @@ func resized(content []byte, size uint64) []byte {
 
 // committed returns the file that a commit of only the dirty blocks leaves.
 func committed(l *Log, base []byte) []byte {
-	kept, _ := l.Kept()
-	content := resized(resized(base, files.Blocks(kept)*files.BlockSize), files.Blocks(l.Size)*files.BlockSize)
+	content := resized(resized(base, files.Blocks(l.Kept)*files.BlockSize), files.Blocks(l.Size)*files.BlockSize)
 	for _, r := range l.Dirty() {
 		l.Overlay(content[r.First*files.BlockSize:r.End*files.BlockSize], r.First*files.BlockSize)
 	}
@@ -79,7 +78,7 @@ const sample = "\x01\x07\x05\x02\x00\x00" + "\x03\x01\x09\x0a\x0a\x00" + "\x04\x
 func TestTheReleasedFormatIsRead(t *testing.T) {
 	want := Summary{
 		Base: Base{7, 5, 2}, Changes: 3, Bytes: 3, Size: 3, Ctime: 13, Attributes: []byte("m"), Touched: true, Mtime: 12,
-		Threads: []uint32{9, 8}, Receipt: Receipt{32, 1, 2}, InDoubt: &Commit{3, 1, 64, 12},
+		Resized: true, Kept: 1, Threads: []uint32{9, 8}, Receipt: Receipt{32, 1, 2}, InDoubt: &Commit{3, 1, 64, 12},
 	}
 	if l, err := Decode([]byte(sample)); err != nil || !reflect.DeepEqual(l.Summary, want) {
 		t.Errorf("got %+v, %v; want %+v", l, err, want)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"strake/internal/caller"
 	"strake/internal/fusemount"
 )
 
@@ -17,9 +18,13 @@ type Program struct {
 
 // Made implements node.Program. The processes that those two have started count too.
 func (p Program) Made(ctx context.Context) bool {
-	thread, ok := fusemount.ThreadOf(ctx)
+	id, ok := caller.Of(ctx)
 	if !ok {
 		return false
+	}
+	thread := id.Thread
+	if id.Returned && fusemount.ProcessOf(thread) == 0 { // It has exited, so it may have been any program's.
+		return true
 	}
 	return fusemount.Descends(thread, p.Locker) || fusemount.Descends(thread, p.Opener) || p.Inherited != nil && p.Inherited(thread)
 }
