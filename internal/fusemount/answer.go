@@ -2,7 +2,6 @@ package fusemount
 
 import (
 	"runtime/debug"
-	"slices"
 	"sync"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -13,6 +12,7 @@ const (
 	opLookup      = 1
 	opForget      = 2
 	opGetAttr     = 3
+	opSetAttr     = 4
 	opReadlink    = 5
 	opOpen        = 14
 	opRead        = 15
@@ -36,24 +36,15 @@ const (
 	opPoll        = 40
 	opNotifyReply = 41
 	opBatchForget = 42
+	opFallocate   = 43
 	opReadDirPlus = 44
 	opLseek       = 46
 	opStatx       = 52
 )
 
-// repeatable lists the requests that do no harm if they are served twice.
-var repeatable = []uint32{
-	opLookup, opGetAttr, opStatx, opReadlink, opAccess, opStatFs, opGetXattr, opListXattr,
-	opOpen, opRead, opLseek, opPoll, opFlush, opFsync, opRelease, opGetLk, opSetLk, opSetLkw,
-	opOpenDir, opReadDir, opReadDirPlus, opFsyncDir, opReleaseDir,
-}
-
-const (
-	// maxTakeovers is how many processes try to answer a request. It may be what has ended them.
-	maxTakeovers = 2
-	// maxReplyHeader bounds the part of a reply whose size the request does not give. The longest is a symbolic link's target.
-	maxReplyHeader = 8192
-)
+// maxReplyHeader bounds the part of a reply whose size the request does not give. The longest is a
+// symbolic link's target.
+const maxReplyHeader = 8192
 
 func isForget(request []byte) bool {
 	opcode := copyOf[fuse.InHeader](request).Opcode
@@ -81,22 +72,6 @@ func (s *server) answer(request []byte) (answered bool) {
 	default:
 		s.answerByProtocol(header, request)
 	}
-	return true
-}
-
-// answerAgain is answer for a request that an earlier process, or this one before a pause, may have begun to serve.
-func (s *server) answerAgain(from slot) (answered bool) {
-	header := copyOf[fuse.InHeader](from.request())
-	if header.Opcode == opInterrupt || !s.kernel.awaits(header.Unique) {
-		return true
-	}
-	takeovers := from.countTakeover()
-	isWhole := from.length() == len(from.request())
-	if isWhole && takeovers <= maxTakeovers && slices.Contains(repeatable, header.Opcode) {
-		return s.answer(from.request())
-	}
-	s.log.Warn("a request fails because the mount's process ended while serving it", "opcode", header.Opcode, "pid", header.Pid)
-	s.kernel.reply(header.Unique, fuse.EIO)
 	return true
 }
 

@@ -23,8 +23,3 @@ func getBuffer(length int) *[]byte {
 }
 
 func putBuffer(buffer *[]byte) { bufferPools[bits.Len(uint(cap(*buffer)-1))].Put(buffer) }
-
-// inputBytes is what the kernel requires of a buffer for requests: room for the largest write with its header.
-const inputBytes = MaxRequest + 1<<leastBufferBits
-
-var inputPool = sync.Pool{New: func() any { return new([inputBytes]byte) }}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"os"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 
@@ -35,6 +36,8 @@ const (
 	takeoversKey = "takeovers"
 	dirKey       = "directory"
 	entryKey     = "table-entry"
+	// inputsKey has the value of takeovers in the last process that has recorded the slots' inputs.
+	inputsKey = "inputs"
 )
 
 // NewConnection returns a connection for a new mount that other processes can take over.
@@ -45,7 +48,10 @@ func NewConnection() (*Connection, error) {
 		return nil, err
 	}
 	l, err := ledger.Open(first, second)
-	return &Connection{Ledger: l}, err
+	if err != nil {
+		return nil, err
+	}
+	return &Connection{Ledger: l}, l.PutJSON(inputsKey, 0)
 }
 
 // Files returns what Inherit needs. The mount must have started.
@@ -77,8 +83,11 @@ func Inherit(descriptors []int) (*Connection, error) {
 	if _, err := l.GetJSON(entryKey, &c.entry); err != nil {
 		return nil, err
 	}
+	if string(l.Get(inputsKey)) != strconv.FormatUint(c.takeovers, 10) {
+		requests.forgetInputs()
+	}
 	c.takeovers++
-	return c, l.PutJSON(takeoversKey, c.takeovers)
+	return c, errors.Join(l.PutJSON(takeoversKey, c.takeovers), l.PutJSON(inputsKey, c.takeovers))
 }
 
 // Takeovers returns how many processes have served the mount before this one. c may be nil.

@@ -12,12 +12,8 @@ import (
 	"strake/internal/fusemount/ledger"
 )
 
-const (
-	// maxInputs bounds the buffers of the requests that are too large for a slot, to 256 MiB.
-	maxInputs = 256
-	// These bound the number of workers that may wait for a request.
-	leastReaders, mostReaders = 3, 16
-)
+// These bound the number of workers that may wait for a request.
+const leastReaders, mostReaders = 3, 16
 
 // server reads the kernel's requests, and has a file system answer them. The server of go-fuse cannot do that for a mount that
 // another process takes over: it begins with the kernel's first request, cannot pause, and loses the requests that it has read.
@@ -41,9 +37,9 @@ type server struct {
 
 	mu      sync.Mutex // guards all below
 	free    []int      // slots; the last one is used next, so that few are ever touched
+	inputs  []int      // likewise the free inputs
 	workers int
 	readers int // the workers that wait for a request
-	inputs  int // the workers that have a buffer for one
 	paused  bool
 	ended   bool
 	waits   map[uint64]*lockWait // by the number of their request
@@ -68,9 +64,8 @@ func (s *server) shakeHands() error {
 	first := s.slots.at(initSlot)
 	isNew := first.length() == 0
 	if isNew {
-		input := inputPool.Get().(*[inputBytes]byte)
-		defer inputPool.Put(input)
-		if _, err := s.read(first, input); err != nil {
+		first.setInput(0)
+		if _, err := s.read(first); err != nil {
 			return err
 		}
 	}
@@ -96,6 +91,17 @@ func (s *server) start(inherited bool) {
 			unanswered = append(unanswered, index)
 		} else {
 			s.free = append(s.free, index)
+		}
+	}
+	var used [inputCount]bool
+	for _, index := range unanswered {
+		if input, ok := s.slots.at(index).input(); ok && s.slots.at(index).overflows() {
+			used[input] = true
+		}
+	}
+	for input := inputCount - 1; input >= 0; input-- {
+		if !used[input] {
+			s.inputs = append(s.inputs, input)
 		}
 	}
 	s.run(unanswered)
@@ -129,7 +135,7 @@ func (s *server) work() {
 func (s *server) beginRead() (index int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	full := len(s.free) == 0 || s.inputs == maxInputs
+	full := len(s.free) == 0 || len(s.inputs) == 0
 	if s.paused || s.ended || full || s.readers == s.maxReaders {
 		s.workers--
 		if s.ended && s.workers == 0 {
@@ -138,26 +144,22 @@ func (s *server) beginRead() (index int, ok bool) {
 		return 0, false
 	}
 	s.readers++
-	s.inputs++
 	last := len(s.free) - 1
 	index, s.free = s.free[last], s.free[:last]
+	last = len(s.inputs) - 1
+	s.slots.at(index).setInput(s.inputs[last])
+	s.inputs = s.inputs[:last]
 	return index, true
 }
 
 func (s *server) serveNext(index int) {
-	input := inputPool.Get().(*[inputBytes]byte)
 	s.kernel.arrivals.beginRead(index)
-	request, err := s.read(s.slots.at(index), input)
+	request, err := s.read(s.slots.at(index))
 	writesBack := isWriteBack(request)
 	if !writesBack {
 		s.kernel.arrivals.settle(index)
 	}
-	s.endRead(request, err)
-	if len(request) > len(s.slots.at(index).room()) {
-		defer s.releaseInput(input)
-	} else {
-		s.releaseInput(input)
-	}
+	s.endRead(s.slots.at(index), request, err)
 	answered := err != nil || s.answer(request)
 	if writesBack {
 		s.kernel.arrivals.settle(index)
@@ -165,9 +167,10 @@ func (s *server) serveNext(index int) {
 	s.finish(index, answered)
 }
 
-// read returns the next request. It lies in the slot if it fits there, and otherwise in the buffer.
-func (s *server) read(into slot, input *[inputBytes]byte) (request []byte, err error) {
-	head := into.room()
+// read returns the next request. It lies in the slot if it fits there, and otherwise in its input.
+func (s *server) read(into slot) (request []byte, err error) {
+	index, _ := into.input()
+	head, input := into.room(), s.slots.inputAt(index)
 	n, err := unix.Readv(s.device, [][]byte{head, input[len(head):]})
 	for err == unix.EINTR {
 		n, err = unix.Readv(s.device, [][]byte{head, input[len(head):]})
@@ -178,14 +181,17 @@ func (s *server) read(into slot, input *[inputBytes]byte) (request []byte, err e
 	case n <= len(head):
 		return head[:n], nil
 	}
-	copy(input[:], head)
+	copy(input, head)
 	return input[:n], nil
 }
 
-func (s *server) endRead(request []byte, err error) {
+func (s *server) endRead(from slot, request []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.readers--
+	if !from.overflows() {
+		s.releaseInput(from)
+	}
 	switch err {
 	case nil:
 		if s.readers == 0 && !isForget(request) { // The kernel sends those without waiting, as fast as they are read.
@@ -219,11 +225,11 @@ func (s *server) hasEnded() bool {
 	return s.ended
 }
 
-func (s *server) releaseInput(input *[inputBytes]byte) {
-	inputPool.Put(input)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.inputs--
+// releaseInput frees the input of a slot, if it has one. The caller holds mu.
+func (s *server) releaseInput(of slot) {
+	if input, ok := of.input(); ok {
+		s.inputs = append(s.inputs, input)
+	}
 }
 
 // finish frees a slot, unless its request is still to be answered.
@@ -233,6 +239,9 @@ func (s *server) finish(index int, answered bool) {
 	request := s.slots.at(index)
 	switch {
 	case answered || s.ended:
+		if request.overflows() {
+			s.releaseInput(request)
+		}
 		request.empty()
 		s.free = append(s.free, index)
 	case s.paused:

@@ -13,8 +13,13 @@ const (
 	slotCount = 16384
 	// slotBytes holds any request but a write or an extended attribute of some size. Of those it holds the start.
 	slotBytes = 1024
-	// slotPrefix is the part of a slot before its request. Its first byte counts the processes that have taken the request over.
-	slotPrefix = 8
+	// slotPrefix is the part of a slot before its request. Its first byte counts the processes that
+	// have taken the request over. At inputAt, 16 bits have one more than the number of its input.
+	slotPrefix, inputAt = 8, 2
+	// An input takes what does not fit into the slot. The kernel requires room for the largest write
+	// with its header. The inputs follow the slots, and take memory only once they are used.
+	inputCount, inputBytes = 256, MaxRequest + 1<<leastBufferBits
+	sharedBytes            = slotCount*slotBytes + inputCount*inputBytes
 	// initSlot keeps the kernel's first request, which has its settings.
 	initSlot = 0
 )
@@ -43,15 +48,15 @@ func newSlots() (*slots, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := file.Truncate(slotCount * slotBytes); err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
 	return mapSlots(file)
 }
 
 // mapSlots takes over the file, even if it fails.
 func mapSlots(file *os.File) (*slots, error) {
-	memory, err := unix.Mmap(int(file.Fd()), 0, slotCount*slotBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	if err := file.Truncate(sharedBytes); err != nil { // That of release 0.4.0 has no inputs.
+		return nil, errors.Join(err, file.Close())
+	}
+	memory, err := unix.Mmap(int(file.Fd()), 0, sharedBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, errors.Join(os.NewSyscallError("mmap", err), file.Close())
 	}
@@ -59,6 +64,31 @@ func mapSlots(file *os.File) (*slots, error) {
 }
 
 func (s *slots) at(index int) slot { return s.memory[index*slotBytes:][:slotBytes:slotBytes] }
+
+func (s *slots) inputAt(index int) []byte {
+	return s.memory[slotCount*slotBytes+index*inputBytes:][:inputBytes:inputBytes]
+}
+
+// whole returns all of a slot's request, or nil if its input is not known.
+func (s *slots) whole(from slot) []byte {
+	if !from.overflows() {
+		return from.request()
+	}
+	index, ok := from.input()
+	if !ok {
+		return nil
+	}
+	input := s.inputAt(index)
+	copy(input, from.room())
+	return input[:from.length()]
+}
+
+// forgetInputs follows a process of release 0.4.0, which reuses slots without recording their inputs.
+func (s *slots) forgetInputs() {
+	for index := range slotCount {
+		s.at(index).setInput(-1)
+	}
+}
 
 func (s *slots) close() error { return errors.Join(unix.Munmap(s.memory), s.file.Close()) }
 
@@ -70,6 +100,17 @@ func (s slot) length() int { return int(binary.NativeEndian.Uint32(s.room())) }
 
 // request returns as much of the request as the slot holds.
 func (s slot) request() []byte { return s.room()[:min(s.length(), len(s.room()))] }
+
+// overflows reports whether a part of the request is in an input.
+func (s slot) overflows() bool { return s.length() > len(s.room()) }
+
+// input returns the one that was offered to the kernel together with the slot.
+func (s slot) input() (index int, ok bool) {
+	index = int(binary.NativeEndian.Uint16(s[inputAt:])) - 1
+	return index, index >= 0
+}
+
+func (s slot) setInput(index int) { binary.NativeEndian.PutUint16(s[inputAt:], uint16(index+1)) }
 
 // countTakeover records that one more process tries to answer the request, and returns how many have.
 func (s slot) countTakeover() int {

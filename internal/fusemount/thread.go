@@ -102,12 +102,6 @@ func WithThread(ctx context.Context, thread uint32) context.Context {
 	return caller.With(ctx, caller.ID{Thread: thread})
 }
 
-// ThreadOf is the inverse of WithThread.
-func ThreadOf(ctx context.Context) (thread uint32, ok bool) {
-	id, ok := caller.Of(ctx)
-	return id.Thread, ok
-}
-
 // ProcessOf returns the process of a thread, or 0 if that is gone.
 func ProcessOf(thread uint32) uint32 { return numberIn(statusOf(thread), "Tgid") }
 

@@ -12,7 +12,7 @@ import (
 
 // The scenes are functions in testdata/takeover.py. The short ones cover a restart, an upgrade and a crash.
 var (
-	shortScenes = []string{"restart_keeps_files_maps_and_locks", "upgrade", "crash_during_requests"}
+	shortScenes = []string{"restart_keeps_files_maps_and_locks", "upgrade", "crash_during_requests", "jobs_outlive_crashes"}
 	longScenes  = []string{
 		"restarts_under_load", "restart_of_a_cache", "failed_upgrade", "crash_of_read_only_mounts", "crash_of_a_file_system",
 		"crashes_without_end", "unmounting_ends_the_standby", "crashes_with_a_broken_configuration", "crashes_during_an_outage",

@@ -339,9 +339,48 @@ def crash_during_requests():
             kill(pid)  # A child would wait for the second mount, when it closes the log.
         finally:
             os.kill(other, signal.SIGCONT)
-    failed = writer.wait() != 0  # It may have waited for another request than the write, which is repeated.
-    assert failed == (b"Input/output error" in writer.stderr.read())
-    assert read("a/log") == (b"first\n" if failed else b"first\nline\n")
+    assert writer.wait() == 0, writer.stderr.read()
+    assert read("a/log") == b"first\nline\n"
+
+
+JOB = """
+import os, select, sys
+path, flags, width, gap = sys.argv[1], int(sys.argv[2]), int(sys.argv[3]), float(sys.argv[4])
+output, lines = os.open(path, os.O_CREAT | flags), 0
+while True:
+    line = b"%d %*d\\n" % (os.getpid(), width, lines)
+    assert os.write(output, line) == len(line)
+    lines += 1
+    if lines % 100 == 0:
+        os.fsync(output)
+    if select.select([0], [], [], gap)[0]:
+        if not os.read(0, 1):
+            break
+        print(flush=True)
+os.close(output)
+print(lines)
+"""
+
+
+def jobs_outlive_crashes():
+    """Some jobs print without a pause, so that a crash finds their writes in progress."""
+    pid = mount("runs", "a")
+    mount("runs", "b")
+    append = os.O_WRONLY | os.O_APPEND
+    kinds = [("a/plain", os.O_WRONLY, 10, 0), ("a/both", os.O_RDWR, 10, 0.01), ("a/long", append, 8000, 0),
+             ("a/shared", append, 10, 0), ("b/shared", append, 10, 0.01)]
+    jobs = [subprocess.Popen([sys.executable, "-c", JOB, *map(str, kind)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+            for kind in kinds]
+    for _ in range(3):
+        for job, kind in zip(jobs * 2, kinds * 2):
+            job.stdin.write(b"?")
+            assert job.stdout.readline(), f"the job on {kind[0]} has died"
+        pid = crash(pid)
+    counts = [int(job.communicate()[0]) for job in jobs]
+    for job, kind, count in zip(jobs, kinds, counts):
+        for top in "ab":
+            lines = [line.split() for line in read(top + kind[0][1:]).splitlines()]
+            assert [int(number) for author, number in lines if int(author) == job.pid] == list(range(count)), (top, kind)
 
 
 def crashes_without_end():

@@ -1,0 +1,52 @@
+package fusemount
+
+import (
+	"slices"
+	"syscall"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// maxTakeovers is how many processes try to answer a request. It may be what has ended them.
+const maxTakeovers = 2
+
+// repeatable lists the kinds of requests that do no harm if they are served twice.
+var repeatable = []uint32{
+	opLookup, opGetAttr, opStatx, opReadlink, opAccess, opStatFs, opGetXattr, opListXattr,
+	opOpen, opRead, opLseek, opPoll, opFlush, opFsync, opRelease, opGetLk, opSetLk, opSetLkw,
+	opOpenDir, opReadDir, opReadDirPlus, opFsyncDir, opReleaseDir, opFallocate,
+}
+
+// mayRepeat reports whether the request in a slot can be served again.
+//
+// A file system recognizes the last append to each file by its request's number. That does not cover
+// the pieces of a direct append, which come together, or what a process of release 0.4.0 has read.
+func (s slot) mayRepeat() bool {
+	switch opcode := copyOf[fuse.InHeader](s.request()).Opcode; opcode {
+	case opWrite:
+		const directAppend = syscall.O_DIRECT | syscall.O_APPEND
+		_, hasInput := s.input()
+		return hasInput && !isWriteBack(s.request()) && copyOf[fuse.WriteIn](s.request()).Flags&directAppend != directAppend
+	case opSetAttr:
+		const ftruncate = fuse.FATTR_FH | fuse.FATTR_SIZE
+		return copyOf[fuse.SetAttrIn](s.request()).Valid&ftruncate == ftruncate
+	default:
+		return slices.Contains(repeatable, opcode)
+	}
+}
+
+// answerAgain is answer for a request that an earlier process, or this one before a pause, may have
+// begun to serve.
+func (s *server) answerAgain(from slot) (answered bool) {
+	header := copyOf[fuse.InHeader](from.request())
+	if header.Opcode == opInterrupt || !s.kernel.awaits(header.Unique) {
+		return true
+	}
+	request, takeovers := s.slots.whole(from), from.countTakeover()
+	if request != nil && takeovers <= maxTakeovers && from.mayRepeat() {
+		return s.answer(request)
+	}
+	s.log.Warn("a request fails because the mount's process ended while serving it", "opcode", header.Opcode, "pid", header.Pid)
+	s.kernel.reply(header.Unique, fuse.EIO)
+	return true
+}
