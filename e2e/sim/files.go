@@ -42,8 +42,8 @@ func (s *Sim) playFiles() {
 	s.Opaque = true
 	s.build()
 	s.files.Scarce = s.room > 0
-	for _, c := range s.clients {
-		c.Program = s.files.Run
+	for machine, c := range s.clients {
+		c.Program = func(cell *simclient.Client) { s.files.Run(machine, cell) }
 		c.Start()
 	}
 	s.faults()

@@ -14,6 +14,8 @@
 //	            A refusal is not checked, because most faults excuse one.
 //	F-guarded   The holder of a lock reads all that earlier holders have written under it, in the locked file and in another.
 //	            So no update is lost, not even to a node that has lost its lock during a pause.
+//	F-job       A job that prints to its own file meets no error, except a sync that is refused for lack
+//	            of space. The file has each line exactly once, even if the node's process is killed.
 //	F-idle      Nodes that live on after their work keep no lock and no turn from another node.
 //	F-snapshot  A snapshot has such versions as of its creation, and never changes.
 //	F-end       In a healed cell the index is consistent, all files are readable, and new ones can be written.

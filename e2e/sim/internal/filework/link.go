@@ -19,7 +19,7 @@ func (l *link) Call(ctx context.Context, address string, r *filespb.Request) (*f
 	if open := r.GetOpenSession(); open != nil && l.unshared {
 		open.SharesLocks = false
 	}
-	if session := files.Session(r.Session); session != 0 && !slices.Contains(l.sessions, session) {
+	if session := files.Session(r.Session); session != 0 && r.GetCloseSession() == nil && !slices.Contains(l.sessions, session) {
 		l.sessions = append(l.sessions, session)
 	}
 	return l.Cell.Call(ctx, address, r)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"strake/internal/caller"
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/locks"
@@ -30,13 +31,16 @@ type hold struct {
 	releasing, released int64 // 0 until then
 }
 
-type holdKey struct{}
-
-// Made implements node.Program. Each hold is a program of its own.
-func (h *hold) Made(ctx context.Context) bool { return ctx.Value(holdKey{}) == h }
+// Made implements node.Program. Each hold is a program of its own, whose thread has its owner's number.
+func (h *hold) Made(ctx context.Context) bool {
+	id, _ := caller.Of(ctx)
+	return uint64(id.Thread) == h.Owner
+}
 
 // context returns the context of the program's calls.
-func (h *hold) context() context.Context { return context.WithValue(background, holdKey{}, h) }
+func (h *hold) context() context.Context {
+	return caller.With(background, caller.ID{Thread: uint32(h.Owner)})
+}
 
 // lostAt returns the time from which the lock may have ended with its session, or math.MaxInt64.
 func (h *hold) lostAt() int64 {

@@ -47,6 +47,7 @@ type Model struct {
 	owners    uint64                 // counts the owners of locks
 	holds     []*hold
 	revisions []revision
+	jobs      []*job // by machine
 }
 
 // NewModel returns the Model of an empty file system.
@@ -57,6 +58,10 @@ func NewModel(l *des.Loop, cache bool) *Model {
 // SessionExpired records that a name server is about to end a session.
 func (m *Model) SessionExpired(session files.Session) {
 	m.expired = m.Now
+	m.sessionEnds(session)
+}
+
+func (m *Model) sessionEnds(session files.Session) {
 	if m.endedAt[session] == 0 {
 		m.endedAt[session] = m.tick()
 	}

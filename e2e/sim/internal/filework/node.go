@@ -51,19 +51,32 @@ func nodeConfig(cell *simclient.Client, backend files.Cell, snapshot string, fro
 		Name: layout.VolumeName{Volume: Name, Snapshot: snapshot}, Owner: "a node", Frozen: frozen}
 }
 
-func (m *Model) start(cell *simclient.Client) *program {
+func (m *Model) start(cell *simclient.Client) *program { return m.startWith(cell, nil) }
+
+// startWith starts a node that continues a job, unless that is nil. The job waits for the next process
+// if this one does not share its locks.
+func (m *Model) startWith(cell *simclient.Client, j *job) *program {
 	p := &program{Model: m, cell: cell, writing: map[files.Inode]bool{}}
 	p.link = &link{Cell: cell.FileBackend(), unshared: !m.Resting && m.Chance(unsharedNodes)}
+	hasJob := j != nil && !p.link.unshared && !m.Cache
 	for p.fs == nil {
 		p.pause(200 * time.Millisecond)
-		p.fs, _ = node.Open(background, nodeConfig(cell, p.link, "", false)) // the cell may be down
+		cfg := nodeConfig(cell, p.link, "", false)
+		if hasJob {
+			p.inherit(j, &cfg)
+		}
+		p.fs, _ = node.Open(background, cfg) // the cell may be down
+	}
+	if hasJob {
+		h := p.adopt(j)
+		cell.Go(func() { p.runJob(j, h) })
 	}
 	return p
 }
 
 // Run does random operations in several tasks, until the process is killed or the nodes rest.
-func (m *Model) Run(cell *simclient.Client) {
-	p := m.start(cell)
+func (m *Model) Run(machine int, cell *simclient.Client) {
+	p := m.startWith(cell, m.jobOn(machine))
 	if !m.Cache {
 		cell.Go(p.share)
 		cell.Go(p.share)
@@ -283,6 +296,7 @@ func (m *Model) Finish(cell *simclient.Client, write bool) {
 		p.checkShared()
 	}
 	p.checkIndex()
+	p.checkJobs()
 	for _, s := range p.snapshots {
 		p.readSnapshot(s)
 		if err := cell.RemoveSnapshot(Name, s.name); err != nil && errs.KindOf(err) != errs.NotFound {

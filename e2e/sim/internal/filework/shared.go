@@ -48,11 +48,15 @@ func (p *program) inviteFault() {
 	p.Exposed(p.cell, func() bool { return p.endedAt[session] != 0 })
 }
 
-// openShared looks a file up and opens it. It creates the file for writing if there is none.
 func (p *program) openShared(f sharedFile, write bool) (*node.Handle, error) {
-	found, err := p.fs.Lookup(background, files.RootInode, f.name())
+	return p.openOrCreate(f.name(), write)
+}
+
+// openOrCreate looks a file up and opens it. It creates the file for writing if there is none.
+func (p *program) openOrCreate(name string, write bool) (*node.Handle, error) {
+	found, err := p.fs.Lookup(background, files.RootInode, name)
 	if err == syscall.ENOENT && write {
-		return p.fs.CreateFile(background, files.RootInode, f.name(), 0o644, 0, 0)
+		return p.fs.CreateFile(background, files.RootInode, name, 0o644, 0, 0)
 	}
 	if err != nil {
 		return nil, err
