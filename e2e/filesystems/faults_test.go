@@ -272,7 +272,7 @@ func TestACommitWithoutTheLockSaysThatTheSessionWasLost(t *testing.T) {
 		h := a.open("f", create)
 		a.forgetsLocks.Store(true)
 		time.Sleep(2 * time.Second)
-		a.write(h, []byte("late"), 0)
+		a.write(h, pattern(1, 2*mib), 0) // That is more than its redo log holds.
 		fails(w.t, h.Close(w.ctx), client.ErrLeaseLost)
 	})
 }

@@ -54,7 +54,7 @@ func TestAFileWhoseWritesWereLostReplacesNoOther(t *testing.T) {
 		a := w.node()
 		a.save("state", []byte("old"))
 		h := a.open("state.tmp", create)
-		a.write(h, []byte("new"), 0)
+		a.write(h, pattern(1, 2*mib), 0) // That is more than its redo log holds.
 		a.cut.Store(true)
 		time.Sleep(time.Minute)
 		a.cut.Store(false)
