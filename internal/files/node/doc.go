@@ -8,7 +8,8 @@
 // name up again. It must not reach a program, except from a read of data that was freed while the node had no session.
 //
 // All handles of an inode share one file, which has the extents as this node sees them. Writes
-// collect in its buffer, and go to fresh addresses in the background. If one fails, or a commit does,
+// collect in its buffer, and go to fresh addresses in the background. Small changes also go into a redo
+// log, from which the node writes them again after a trouble (interruption.go). If that is not possible,
 // the file returns to its last commit, and each handle that was open for writing fails from then on.
 //
 // # Terms
@@ -25,7 +26,7 @@
 // and hands it over on request, after a commit (handover.go). Any other node takes it at the open, and keeps it until the close.
 // Advisory locks are the programs' own, and independent of that (advisory.go).
 //
-// Another process can continue a node's work: see suspend.go and resume.go.
+// Another process can continue a node's work: see suspend.go and resume.go, and for a crash adopt.go.
 //
 // # Locking
 //
