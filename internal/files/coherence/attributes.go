@@ -1,0 +1,102 @@
+package coherence
+
+import "time"
+
+// SettleTime is how long a file must stay unchanged before its attributes get a lifetime again. It
+// spaces the invalidations of one inode far wider than the requests of one open.
+const SettleTime = time.Second
+
+// Attributes are those of an inode that the kernel must not use once they are old.
+type Attributes struct {
+	Regular        bool
+	Version, Size  uint64
+	Mtime          int64
+	Mode, UID, GID uint32 // The mode is 0 while nothing is known.
+}
+
+// Differ reports whether the kernel must stop using a in favor of b. A directory's times may lag.
+func (a Attributes) Differ(b Attributes) bool {
+	content := a.Version != b.Version || a.Size != b.Size || a.Mtime != b.Mtime
+	rights := a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID
+	return content && a.Regular || rights
+}
+
+// Observe compares attributes from the node with the newest so far, and reports whether they take
+// their place. exclusive says that no other node can change the file now.
+func (in *Inode) Observe(now time.Time, known, reported Attributes, exclusive bool) (newest bool) {
+	newest = reported.Version >= known.Version
+	switch {
+	case known.Mode == 0: // It is the top directory, or an inode from before a crash.
+	case exclusive: // Every change comes through the kernel.
+	case newest && known.Differ(reported):
+		in.Changed(now)
+	case !newest && !in.EverChanged(): // This reply may create the kernel's inode before the newer one does.
+		in.Changed(now)
+	}
+	return newest
+}
+
+// Changed records a change behind the kernel.
+func (in *Inode) Changed(now time.Time) {
+	s := &in.state
+	s.Revision++
+	s.ChangedAt = now
+	s.StaleLease = s.StaleLease || s.Leased
+	s.Leased = false
+}
+
+// Reloaded takes the node's count of other nodes' versions, while a descriptor can write. Observe
+// misses those that come with a write lease, because the node is then the only writer again.
+func (in *Inode) Reloaded(now time.Time, count uint64) {
+	if count != in.state.Reloads {
+		in.state.Reloads = count
+		in.Changed(now)
+	}
+}
+
+// EverChanged reports whether the inode was ever seen to change behind the kernel.
+func (in *Inode) EverChanged() bool { return in.state.Revision > 0 }
+
+// Settled reports whether the inode has stopped changing, and the kernel has no older attributes.
+func (in *Inode) Settled(now time.Time) bool {
+	return !in.state.StaleLease && now.Sub(in.state.ChangedAt) >= SettleTime
+}
+
+// Lease returns the lifetime of the attributes in a reply. newest is the result of Observe.
+func (in *Inode) Lease(now time.Time, newest bool) time.Duration {
+	unsettled := !newest || now.Sub(in.state.ChangedAt) < SettleTime
+	if unsettled && in.policy.Follows(FreshAttributes) {
+		return 0
+	}
+	in.state.Leased = true
+	return in.policy.Lifetime
+}
+
+// HasStaleLease reports whether a lookup or an open must invalidate the attributes.
+func (in *Inode) HasStaleLease() bool {
+	return in.state.StaleLease && in.policy.Follows(FreshAttributes)
+}
+
+// EndLease reports whether it takes an invalidation to make the kernel ask for the attributes again.
+func (in *Inode) EndLease() (invalidate bool) {
+	invalidate = in.state.Leased || in.state.StaleLease
+	in.state.Leased = false
+	return invalidate
+}
+
+// Invalidated records that the kernel has dropped the attributes, and the replies in flight.
+func (in *Inode) Invalidated() {
+	in.state.StaleLease = false
+	in.state.Invalidated = in.state.Revision
+}
+
+// CheckSize is for an open that has just got the write lock. If the kernel's size is not exact, it
+// is once the kernel has asked again, and the caller may then pass the revision to ConfirmSize.
+func (in *Inode) CheckSize() (exact, invalidate bool, _ Revision) {
+	s := &in.state
+	exact = s.Sized == s.Revision || !in.policy.Follows(ExactSize)
+	return exact, !exact && s.Invalidated != s.Revision, s.Revision
+}
+
+// ConfirmSize records that the kernel has asked for the size since CheckSize.
+func (in *Inode) ConfirmSize(r Revision) { in.state.Sized = max(in.state.Sized, r) }

@@ -1,0 +1,109 @@
+package coherence
+
+// Descriptor says how an open file uses the kernel's pages.
+type Descriptor struct {
+	Reads, Writes, Appends bool
+	// Direct says that the mount has given it direct I/O, whether or not it has O_DIRECT.
+	Direct bool
+}
+
+// descriptors counts an inode's open files by their kinds.
+type descriptors struct{ cachedReaders, cachedWriters, directWriters int }
+
+func (c *descriptors) add(d Descriptor, n int) {
+	if d.Reads && !d.Direct {
+		c.cachedReaders += n
+	}
+	if d.Writes && !d.Direct {
+		c.cachedWriters += n
+	}
+	if d.Writes && d.Direct {
+		c.directWriters += n
+	}
+}
+
+func (c *descriptors) written() bool { return c.cachedWriters+c.directWriters > 0 }
+
+// Opening is the answer to an open.
+type Opening struct {
+	Direct, KeepPages bool
+	// CatchUp says that the reply must wait for a refresh, if one is needed or running.
+	CatchUp bool
+	// Revision is for OpenReturned.
+	Revision Revision
+}
+
+// Open decides on a new descriptor, which the caller must then Add. reloads is as for Reloaded.
+func (in *Inode) Open(d Descriptor, reloads uint64) Opening {
+	p, s := in.policy, &in.state
+	if !in.open.written() {
+		s.Reloads = reloads
+	}
+	return Opening{
+		Direct:    in.bypassesPages(d),
+		KeepPages: s.Dropped == s.Revision || !p.Follows(FreshPages),
+		CatchUp:   p.Leases && in.open.written() && p.Follows(RefreshOnOpen),
+		Revision:  s.Revision,
+	}
+}
+
+// bypassesPages reports whether a new descriptor gets direct I/O. An append then never lands in the
+// wrong pages. But a read through the pages could find the zeros after an earlier end
+// (late-size-check). So a file never has both a descriptor that writes directly and one that reads
+// through the pages, and the earlier one decides.
+func (in *Inode) bypassesPages(d Descriptor) bool {
+	switch p := in.policy; {
+	case !p.Leases || !p.MapsDirect || !p.Follows(DirectAppend):
+		return false
+	case d.Appends && d.Writes:
+		return in.open.cachedReaders == 0
+	}
+	return d.Reads && in.open.directWriters > 0
+}
+
+// Add records that a descriptor is open.
+func (in *Inode) Add(d Descriptor) { in.open.add(d, 1) }
+
+// OpenReturned records that a descriptor is in use, so its open has dropped the older pages.
+func (in *Inode) OpenReturned(r Revision) { in.state.Dropped = max(in.state.Dropped, r) }
+
+// Remove undoes Add.
+func (in *Inode) Remove(d Descriptor) {
+	in.open.add(d, -1)
+	if !in.open.written() {
+		in.reads = nil
+	}
+}
+
+// Route is the way by which a write reaches the file.
+type Route int
+
+const (
+	// CachedWrite is in the kernel's pages, at the right offset.
+	CachedWrite Route = iota
+	// CachedAppend is in the kernel's pages, at what may not be the end of the file.
+	CachedAppend
+	// DirectWrite has O_DIRECT, so the kernel sees to its pages. Without write leases, that also
+	// serves an append, because the kernel's size is exact.
+	DirectWrite
+	// UncachedWrite has bypassed the pages by the mount's choice, so the mount must drop them.
+	UncachedWrite
+	// UncachedAppend has bypassed the pages, and may belong at another offset.
+	UncachedAppend
+)
+
+// RouteOf returns the route of a write. Its flags may differ from those of the descriptor's open.
+func (p *Policy) RouteOf(d Descriptor, oAppend, oDirect bool) Route {
+	appends, cached := oAppend && p.Follows(AppendAtEnd), !oDirect && !d.Direct
+	switch {
+	case cached && appends:
+		return CachedAppend
+	case cached:
+		return CachedWrite
+	case appends && p.Leases:
+		return UncachedAppend
+	case d.Direct && p.Follows(WriteThroughPages):
+		return UncachedWrite
+	}
+	return DirectWrite
+}

@@ -1,0 +1,88 @@
+package coherence
+
+import (
+	"math"
+	"time"
+)
+
+// Policy is what all inodes of a mount have in common. It does not change after the first request.
+type Policy struct {
+	// Lifetime is for how long the kernel may use attributes.
+	Lifetime time.Duration
+	// Leases says that other nodes can write a file while this one has it open for writing.
+	Leases   bool
+	PageSize uint64
+	// UnlocksEarly says that a write keeps at most its last page locked. Older kernels may keep all.
+	UnlocksEarly bool
+	// MapsDirect says that a descriptor with direct I/O can be mapped.
+	MapsDirect bool
+	// Without is a rule that a simulation has disabled. It is empty in a real mount.
+	Without Rule
+}
+
+// Follows reports whether a rule is in force.
+func (p *Policy) Follows(r Rule) bool { return p.Without != r }
+
+// Revision counts the times that an inode was seen to change behind the kernel.
+type Revision uint64
+
+// State is the part of an Inode that passes to the mount's next process as it is.
+type State struct {
+	Revision  Revision
+	ChangedAt time.Time // when Revision last rose
+	Reloads   uint64    // the last count that Reloaded was given
+
+	Invalidated Revision // at which the attributes were last invalidated
+	Sized       Revision // at which the kernel last had the exact size
+	Dropped     Revision // at which the kernel last dropped the pages
+	Refreshed   Revision // at which the last refresh began
+
+	// KernelSize is the size that the kernel has, unless it has discarded the last reply.
+	KernelSize uint64
+	// NextAppend is the kernel's offset after the last piece of a direct append, or 0.
+	NextAppend uint64
+	// Leased says that a reply since the last change has let the kernel cache the attributes.
+	// StaleLease says that the kernel may still cache attributes from before that change.
+	Leased, StaleLease bool
+}
+
+// Inode is what the kernel may hold of one inode.
+type Inode struct {
+	policy *Policy
+	state  State
+	open   descriptors
+	// fills counts the requests after which the kernel may have had more pages, and droppedFills
+	// those before its last full drop.
+	fills, droppedFills uint64
+	reads               []Request // since the last write, while a descriptor can write
+	guards              []guard
+}
+
+// New returns an inode of which the kernel has nothing yet.
+func New(p *Policy) Inode { return Inode{policy: p} }
+
+// Unknown returns an inode of which the kernel may have any version, as after a crash of the mount.
+func Unknown(p *Policy) Inode {
+	return Inode{policy: p, state: State{Revision: 1, StaleLease: true}, fills: 1}
+}
+
+// Saved is an Inode without its descriptors, while no request or notification is in progress.
+type Saved struct {
+	State
+	MayHavePages, WasRead bool
+}
+
+// Save is the inverse of Resume.
+func (in *Inode) Save() Saved { return Saved{in.state, in.MayHavePages(), len(in.reads) > 0} }
+
+// Resume returns an inode of an earlier process. The caller must Add its descriptors.
+func Resume(p *Policy, s Saved) Inode {
+	in := Inode{policy: p, state: s.State}
+	if s.MayHavePages {
+		in.fills = 1
+	}
+	if s.WasRead {
+		in.reads = []Request{{Range: Range{0, math.MaxInt64}}}
+	}
+	return in
+}

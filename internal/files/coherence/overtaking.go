@@ -1,0 +1,150 @@
+package coherence
+
+import (
+	"bytes"
+	"slices"
+)
+
+// A read can overtake a write (early-unlock). The kernel copies a write into its pages, and unlocks
+// them before the mount has it. If it then drops one of those pages and reads it again, the mount
+// may answer with the old bytes. The page would hide the write, and undo it if a mapping changed
+// another part of the page. So the mount has such pages dropped, and guards the write until then.
+
+// maxReads bounds the reads that are remembered one by one.
+const maxReads = 64
+
+// Request is a read or a write by the kernel.
+type Request struct {
+	Range
+	Unique uint64 // The kernel numbers its requests in the order in which it sends them.
+	Thread uint32 // 0 if it is unknown
+}
+
+// guard holds the bytes of a write within one page that may lack them.
+type guard struct {
+	Range
+	write    uint64 // the request's number
+	data     []byte
+	answered bool // The write has returned, so a mapping may have stored over it.
+}
+
+// Read must precede the reading of data into the kernel's pages, and follow all earlier write-backs.
+func (in *Inode) Read(r Request) {
+	in.fills++
+	in.guards = slices.DeleteFunc(in.guards, func(g guard) bool { return !g.within(r.Range).Empty() })
+	if !in.open.written() { // A write that it could overtake has an open descriptor.
+		return
+	}
+	if len(in.reads) == maxReads {
+		var all Request // With the number 0, it counts as older than any write.
+		for _, earlier := range in.reads {
+			all.Range = all.spanning(earlier.Range)
+		}
+		in.reads = append(in.reads[:0], all)
+	}
+	in.reads = append(in.reads, r)
+}
+
+// Copied records the arrival of a write that the kernel has put into its pages.
+func (in *Inode) Copied(w Range) {
+	if w.To-w.From >= in.policy.PageSize { // A part of a page does not make it valid.
+		in.fills++
+	}
+}
+
+// Stale names the pages of a write that the kernel must drop.
+type Stale struct {
+	// Unlocked can be dropped before the write's reply.
+	Unlocked Range
+	// Doubtful may be locked by the write itself, and then goes only after the reply.
+	Doubtful Range
+}
+
+// ByLock divides all pages of a write that the kernel has copied.
+func (p *Policy) ByLock(w Range) Stale {
+	lockedFrom, lastPage := w.From, p.lastPage(w)
+	switch {
+	case !p.UnlocksEarly:
+	case lastPage.To-lastPage.From == p.PageSize:
+		lockedFrom = w.To
+	default:
+		lockedFrom = lastPage.From
+	}
+	return Stale{Range{w.From, lockedFrom}, Range{lockedFrom, w.To}}
+}
+
+func (p *Policy) lastPage(w Range) Range {
+	return Range{max(w.From, (w.To-1)/p.PageSize*p.PageSize), w.To}
+}
+
+// Wrote records that the node has taken a write at the kernel's offset. No write-back may come
+// between that and this call. It guards the pages that it returns, until Unguard.
+func (in *Inode) Wrote(w Request, data []byte, cached bool) Stale {
+	for _, g := range in.guards {
+		if both := g.within(w.Range); !both.Empty() {
+			copy(both.Of(g.data, g.From), both.Of(data, w.From))
+		}
+	}
+	stale := Stale{Unlocked: w.Range}
+	if cached {
+		stale = in.overtaken(w)
+	}
+	in.reads = nil // The kernel sends one write of a file at a time.
+	if in.policy.Follows(GuardedWrite) {
+		for _, part := range append(in.policy.Pages(stale.Unlocked), in.policy.Pages(stale.Doubtful)...) {
+			in.guards = append(in.guards, guard{Range: part, write: w.Unique, data: slices.Clone(part.Of(data, w.From))})
+		}
+	}
+	return stale
+}
+
+// overtaken returns the pages of a write that were read since the write before it.
+func (in *Inode) overtaken(w Request) (stale Stale) {
+	if len(in.reads) == 0 || !in.policy.Follows(OvertakenPages) {
+		return stale
+	}
+	all := in.policy.ByLock(w.Range)
+	for _, read := range in.reads {
+		both := read.within(w.Range)
+		if read.Unique > w.Unique { // It has locked its pages while the write was in flight.
+			stale.Unlocked = stale.Unlocked.spanning(both)
+			continue
+		}
+		if read.Thread == w.Thread && w.Thread != 0 { // A writer reads nothing after its last copy.
+			both.To = min(both.To, in.policy.lastPage(w.Range).From)
+		}
+		stale.Unlocked = stale.Unlocked.spanning(both.within(all.Unlocked))
+		stale.Doubtful = stale.Doubtful.spanning(both.within(all.Doubtful))
+	}
+	return stale
+}
+
+// Unguard records that the pages of a range cannot undo a write any more.
+func (in *Inode) Unguard(write uint64, r Range) {
+	in.guards = slices.DeleteFunc(in.guards, func(g guard) bool { return g.write == write && !g.within(r).Empty() })
+}
+
+// Answered must precede the reply to a write whose doubtful pages may still be cached.
+func (in *Inode) Answered() {
+	for i := range in.guards {
+		in.guards[i].answered = true
+	}
+}
+
+// WriteBack puts the guarded writes into the data of a write-back. It reports false if the data
+// lacks a write that has returned. The page is then either stale or changed by a later store, and
+// each guess would lose bytes in one of the two cases.
+func (in *Inode) WriteBack(data []byte, offset uint64) (ok bool) {
+	for _, g := range in.guards {
+		both := g.within(Span(offset, len(data)))
+		if both.Empty() {
+			continue
+		}
+		cached, written := both.Of(data, offset), both.Of(g.data, g.From)
+		if g.answered && !bytes.Equal(cached, written) {
+			return false
+		}
+		copy(cached, written)
+	}
+	return true
+}

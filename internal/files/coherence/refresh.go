@@ -1,0 +1,75 @@
+package coherence
+
+// Refresh makes the kernel show what other nodes have written to a file that stays open. The mount
+// invalidates the attributes, has the kernel write back and drop all pages, and then raises its
+// size. Attributes alone would not do, because the kernel discards them while the node's own
+// programs write (discarded-replies). An inode has one refresh at a time.
+type Refresh struct {
+	revision Revision
+	fills    uint64
+}
+
+// NeedsRefresh reports whether the inode has changed since its last refresh began.
+func (in *Inode) NeedsRefresh() bool { return in.state.Refreshed != in.state.Revision }
+
+// BeginRefresh must precede the first notification of a refresh.
+func (in *Inode) BeginRefresh() Refresh {
+	in.state.Refreshed = in.state.Revision
+	return Refresh{in.state.Revision, in.fills}
+}
+
+// EndRefresh records that the kernel has obeyed all of them.
+func (in *Inode) EndRefresh(r Refresh) {
+	in.state.Dropped = max(in.state.Dropped, r.revision)
+	in.droppedFills = r.fills
+}
+
+// MayHavePages reports whether the kernel may hold valid pages.
+func (in *Inode) MayHavePages() bool { return in.fills != in.droppedFills }
+
+// NeedsRaise reports whether the kernel's size may be below the file's.
+func (in *Inode) NeedsRaise(size uint64) bool {
+	return size > in.state.KernelSize || size > 0 && in.EverChanged()
+}
+
+// ReportSize must precede a reply that the kernel applies without the inode's lock. If it asks for
+// a refresh, the caller must invalidate the attributes first, so that the kernel discards the reply.
+// A stat still returns the attributes in it.
+func (in *Inode) ReportSize(size uint64) (refresh bool) {
+	endangersWrite := in.policy.Leases && size > in.state.KernelSize && in.open.cachedWriters > 0
+	if endangersWrite && in.policy.Follows(GrowthByRefresh) {
+		return true
+	}
+	in.Resized(size)
+	return false
+}
+
+// Resized records a reply that sets the kernel's size.
+func (in *Inode) Resized(size uint64) {
+	in.ExtendedOnlyTo(size)
+	in.state.KernelSize = size
+}
+
+// Extended records that the kernel makes the file at least so long. It returns the former size.
+func (in *Inode) Extended(size uint64) (former uint64) {
+	former = in.state.KernelSize
+	in.state.KernelSize = max(former, size)
+	return former
+}
+
+// ExtendedOnlyTo takes back what Extended has recorded beyond a size, after a write that failed or
+// was short. A size that is too small only costs a refresh, but one that is too large would skip one.
+func (in *Inode) ExtendedOnlyTo(size uint64) {
+	in.state.KernelSize = min(in.state.KernelSize, size)
+	if size < in.state.NextAppend {
+		in.state.NextAppend = 0
+	}
+}
+
+// MayFollowPiece reports whether an earlier piece of an append with O_DIRECT may be unanswered.
+func (in *Inode) MayFollowPiece(offset uint64) bool {
+	return offset != in.state.NextAppend && in.policy.Follows(OrderedPieces)
+}
+
+// Appended records that a piece which ends at the kernel's offset is in the file.
+func (in *Inode) Appended(end uint64) { in.state.NextAppend = end }
