@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 	"unsafe"
 
@@ -24,13 +25,20 @@ type arrivals struct {
 	reads uint64
 	// pending has the number of each read, by its slot, that has or may have a write-back that is still unanswered.
 	pending map[int]uint64
+	// appends has the unanswered appends with O_DIRECT, by their slots.
+	appends map[int]pendingAppend
 	// retrievals has those who wait for the kernel's answer to a notification, by its number.
 	retrievals map[uint64]chan []byte
 	stopped    bool // No worker is reading.
 }
 
+type pendingAppend struct {
+	node, unique uint64
+	answered     chan struct{}
+}
+
 func newArrivals() *arrivals {
-	return &arrivals{pending: map[int]uint64{}, retrievals: map[uint64]chan []byte{}}
+	return &arrivals{pending: map[int]uint64{}, appends: map[int]pendingAppend{}, retrievals: map[uint64]chan []byte{}}
 }
 
 // Retrieve returns what the kernel's pages hold in a range of a node, up to the first page that it lacks, or to the file's end.
@@ -65,6 +73,52 @@ func (k *Kernel) AwaitWriteBacks(node uint64) {
 		}
 		_, ok = k.Retrieve(node, 0, 0)
 	}
+}
+
+// AwaitEarlierAppends waits until each append with O_DIRECT is answered that the kernel has sent for
+// a node before some request.
+func (k *Kernel) AwaitEarlierAppends(node, unique uint64) {
+	// Workers have taken those from the queue already, but may not have looked at them yet.
+	last := k.arrivals.lastRead()
+	for round := 0; k.arrivals.isPending(last); round++ {
+		if round > mostReaders {
+			time.Sleep(arrivalPolling)
+		}
+		k.Retrieve(node, 0, 0) // That wakes an idle worker, and so does a pause.
+	}
+	for _, answered := range k.arrivals.appendsBefore(node, unique) {
+		<-answered
+	}
+}
+
+// noteAppend must precede settle. If a request is an append with O_DIRECT, it returns a function that
+// must follow the answer.
+func (a *arrivals) noteAppend(slot int, request []byte) (answered func()) {
+	const flags = syscall.O_APPEND | syscall.O_DIRECT
+	in := copyOf[fuse.WriteIn](request)
+	if in.Opcode != opWrite || in.Flags&flags != flags {
+		return func() {}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.appends[slot] = pendingAppend{in.NodeId, in.Unique, make(chan struct{})}
+	return func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		close(a.appends[slot].answered)
+		delete(a.appends, slot)
+	}
+}
+
+func (a *arrivals) appendsBefore(node, unique uint64) (answered []chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, other := range a.appends {
+		if other.node == node && other.unique < unique {
+			answered = append(answered, other.answered)
+		}
+	}
+	return answered
 }
 
 // beginRead must precede a worker's read into a slot.

@@ -39,6 +39,14 @@ func (k *Kernel) Store(node, offset uint64, data []byte) {
 	_ = k.send(0, -fuse.NOTIFY_STORE_CACHE, bytesOf(&body), data) // The kernel may have forgotten the node.
 }
 
+// AwaitWriteCall waits until the system call has ended that is writing a regular file now, if any.
+// It asks the kernel to drop a name from the file. The kernel takes the inode's lock before it
+// refuses that, except in Linux 6.19 to early 7.1, where this does not wait.
+func (k *Kernel) AwaitWriteCall(node uint64) {
+	body := fuse.NotifyInvalEntryOut{Parent: node, NameLen: 1}
+	_ = k.send(0, -fuse.NOTIFY_INVAL_ENTRY, bytesOf(&body), []byte("-\x00")) // It fails with ENOTDIR.
+}
+
 // reply answers a request. The kernel refuses that if it has given up the request, which is no concern of the mount's.
 func (k *Kernel) reply(unique uint64, status fuse.Status, parts ...[]byte) {
 	_ = k.send(unique, -int32(status), parts...)

@@ -110,9 +110,15 @@ func (s *server) start(inherited bool) {
 // run starts a worker for new requests, and one for each slot that has an old one. The caller holds mu.
 func (s *server) run(unanswered []int) {
 	s.workers += 1 + len(unanswered)
+	appended := map[int]func(){}
+	for _, index := range unanswered {
+		appended[index] = s.kernel.arrivals.noteAppend(index, s.slots.at(index).request())
+	}
 	for _, index := range unanswered {
 		go func() {
-			s.finish(index, s.answerAgain(s.slots.at(index)))
+			answered := s.answerAgain(s.slots.at(index))
+			appended[index]()
+			s.finish(index, answered)
 			s.work()
 		}()
 	}
@@ -155,12 +161,14 @@ func (s *server) beginRead() (index int, ok bool) {
 func (s *server) serveNext(index int) {
 	s.kernel.arrivals.beginRead(index)
 	request, err := s.read(s.slots.at(index))
+	appended := s.kernel.arrivals.noteAppend(index, request)
 	writesBack := isWriteBack(request)
 	if !writesBack {
 		s.kernel.arrivals.settle(index)
 	}
 	s.endRead(s.slots.at(index), request, err)
 	answered := err != nil || s.answer(request)
+	appended()
 	if writesBack {
 		s.kernel.arrivals.settle(index)
 	}
