@@ -25,7 +25,7 @@ type arrivals struct {
 	reads uint64
 	// pending has the number of each read, by its slot, that has or may have a write-back that is still unanswered.
 	pending map[int]uint64
-	// appends has the unanswered appends with O_DIRECT, by their slots.
+	// appends has the unanswered appends, by their slots.
 	appends map[int]pendingAppend
 	// retrievals has those who wait for the kernel's answer to a notification, by its number.
 	retrievals map[uint64]chan []byte
@@ -75,7 +75,7 @@ func (k *Kernel) AwaitWriteBacks(node uint64) {
 	}
 }
 
-// AwaitEarlierAppends waits until each append with O_DIRECT is answered that the kernel has sent for
+// AwaitEarlierAppends waits until each append is answered that the kernel has sent for
 // a node before some request.
 func (k *Kernel) AwaitEarlierAppends(node, unique uint64) {
 	// Workers have taken those from the queue already, but may not have looked at them yet.
@@ -91,12 +91,11 @@ func (k *Kernel) AwaitEarlierAppends(node, unique uint64) {
 	}
 }
 
-// noteAppend must precede settle. If a request is an append with O_DIRECT, it returns a function that
+// noteAppend must precede settle. If a request is an append, it returns a function that
 // must follow the answer.
 func (a *arrivals) noteAppend(slot int, request []byte) (answered func()) {
-	const flags = syscall.O_APPEND | syscall.O_DIRECT
 	in := copyOf[fuse.WriteIn](request)
-	if in.Opcode != opWrite || in.Flags&flags != flags {
+	if in.Opcode != opWrite || in.Flags&syscall.O_APPEND == 0 {
 		return func() {}
 	}
 	a.mu.Lock()

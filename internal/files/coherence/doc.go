@@ -22,7 +22,7 @@
 //   - late-drop: It drops a file's pages when it sees another size or time, and after an open that
 //     does not keep them. It does so after the reply, while other threads go on.
 //   - split-writes: It may cut a write into pieces almost anywhere, and does not mark the last one.
-//     It sends them one at a time, except with O_DIRECT.
+//     It sends them one at a time, except with O_DIRECT or with asynchronous direct I/O.
 //   - inode-lock: It holds the inode's lock for a whole write or truncation. The invalidation of a
 //     name takes its parent's lock even if that is a file, except in Linux 6.19 to early 7.1.
 //   - anonymous-write-back: It writes mapped pages back on behalf of no process, and waits for that

@@ -66,7 +66,7 @@ func (in *Inode) ExtendedOnlyTo(size uint64) {
 	}
 }
 
-// MayFollowPiece reports whether an earlier piece of an append with O_DIRECT may be unanswered.
+// MayFollowPiece reports whether an earlier piece of a direct append may be unanswered.
 func (in *Inode) MayFollowPiece(offset uint64) bool {
 	return offset != in.state.NextAppend && in.policy.Follows(OrderedPieces)
 }

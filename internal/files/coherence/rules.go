@@ -70,7 +70,7 @@ const (
 	// WholeAppend keeps the write lease until the system call of an append has ended (split-writes,
 	// inode-lock).
 	WholeAppend Rule = "whole-append"
-	// OrderedPieces serves the pieces of an append with O_DIRECT in the kernel's order (split-writes).
+	// OrderedPieces serves the pieces of a direct append in the kernel's order (split-writes).
 	OrderedPieces Rule = "ordered-pieces"
 )
 

@@ -115,6 +115,9 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		}
 		if resize {
 			a, err = f.truncate(ctx, &in.SetAttrInCommon, size)
+			if err == nil {
+				err = f.awaitRaise(ctx, a.Inode)
+			}
 		}
 		if err == nil && (setsAttributes || !resize) {
 			a, err = f.fs.SetAttr(ctx, r)
@@ -145,7 +148,6 @@ func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 
 // truncate sets the size through the request's handle, or through one of its own.
 func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, size uint64) (node.Attr, error) {
-	defer f.awaitRaise(f.ids.Inode(in.NodeId))
 	number, hasHandle := in.GetFh()
 	h := f.handle(number)
 	if !hasHandle && size == 0 {

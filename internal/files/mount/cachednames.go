@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/node"
 )
 
-// This file has what changes if the kernel may cache names (M15).
+// This file has what changes if the kernel may cache names (verified-path).
 //
 // The request for an open has only the inode, so the mount cannot tell by which path the kernel has
 // reached that. It therefore remembers every name that the kernel may have cached, and an open
@@ -85,7 +86,7 @@ func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ life
 		return lifetimes{}, false
 	}
 	in := c.give(name, a)
-	in.kernelSize = a.Size
+	in.cache.Resized(a.Size)
 	return lifetimes{name: min(left, c.cacheName(in)), attributes: min(left, c.reportFound(in, a))}, true
 }
 
@@ -131,8 +132,7 @@ func (c *inodes) skippedLookups(number, dir files.Inode) (skipped []lookup) {
 func (c *inodes) settled(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	in := c.held(number)
-	return !in.staleLease && c.rt.Now().Sub(in.changedAt) >= settleTime
+	return c.held(number).cache.Settled(c.rt.Now())
 }
 
 // verifyCached makes the lookups that the kernel may have left out before a thread's open. It
@@ -142,7 +142,7 @@ func (c *inodes) settled(number files.Inode) bool {
 // The threads that the mount cannot see can take each other's restarts, and an open that is restarted
 // twice fails. So their opens restart only for the file's own names.
 func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.Attr, dir files.Inode) (current bool, err error) {
-	if f.inodes.cacheNames == 0 {
+	if f.inodes.cacheNames == 0 || !f.policy.Follows(coherence.VerifiedPath) {
 		return true, nil
 	}
 	if thread != 0 && f.rt.Now().Before(f.inodes.unknownNamesUntil) {
@@ -160,7 +160,7 @@ func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.
 		if _, refused := err.(syscall.Errno); refused {
 			return false, nil
 		}
-		changed := ofFile && (differ(seen, a) || a.HasXattrs != seen.HasXattrs)
+		changed := ofFile && (essentials(seen).Differ(essentials(a)) || a.HasXattrs != seen.HasXattrs)
 		if err != nil || a.Inode != skipped.inode || changed {
 			return false, err
 		}

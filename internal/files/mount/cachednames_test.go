@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/node"
 	"strake/internal/task"
@@ -75,7 +76,7 @@ for name in "fgfg": write(name, "new"); check((read(name), read(f"{a}/prev/{name
 
 func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
 	file := node.Attr{Inode: 2, Mode: syscall.S_IFREG}
-	before := &fileSystem{ids: nodeid.NewTable(files.RootInode, 0), inodes: newInodes(task.Real, Options{}.top(), nil, time.Hour)}
+	before := &fileSystem{ids: nodeid.NewTable(files.RootInode, 0), inodes: newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)}
 	var want []lookup
 	for _, name := range []entryName{{files.RootInode, "f"}, {files.RootInode, "g"}} {
 		before.inodes.listed(name, file, time.Hour)
@@ -83,14 +84,14 @@ func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
 	}
 	state, _ := before.describeState(nil)
 
-	next := newInodes(task.Real, Options{}.top(), nil, time.Hour)
+	next := newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)
 	next.resume(&state)
 	if got := next.skippedLookups(file.Inode, 0); !slices.Equal(got, want) || !next.unknownNamesUntil.IsZero() {
 		t.Errorf("the next process would check %v, want %v, and restart opens until %v", got, want, next.unknownNamesUntil)
 	}
 
 	state.ListsCachedNames = false
-	upgraded := &fileSystem{rt: task.Real, inodes: newInodes(task.Real, Options{}.top(), nil, time.Hour)}
+	upgraded := &fileSystem{rt: task.Real, policy: &coherence.Policy{}, inodes: newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)}
 	upgraded.inodes.resume(&state)
 	if current, err := upgraded.verifyCached(t.Context(), 7, file, 0); current || err != nil {
 		t.Errorf("after a process of release 0.4.0, an open is not restarted: %v", err)

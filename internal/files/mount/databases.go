@@ -5,6 +5,7 @@ import (
 	"slices"
 	"syscall"
 
+	"strake/internal/files/coherence"
 	"strake/internal/files/locks"
 	"strake/internal/files/mount/guess"
 	"strake/internal/files/node"
@@ -20,7 +21,7 @@ import (
 
 // guardOpen refuses a new handle if it would let two nodes use a database's shared memory.
 func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
-	if !f.fs.SharesLocks() {
+	if !f.fs.SharesLocks() || !f.policy.Follows(coherence.OneNodeDatabase) {
 		return nil
 	}
 	shared, err := f.isSharedMemory(ctx, h.name)

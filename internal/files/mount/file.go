@@ -10,6 +10,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/files/coherence"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 )
@@ -62,11 +63,13 @@ func (c content) Prefetch(ctx context.Context, p []byte, offset int64) error {
 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result fuse.ReadResult, _ fuse.Status) {
 	status := f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) (err error) {
-		f.inodes.noteRead(h, pageRead{byteRange{in.Offset, in.Offset + uint64(in.Size)}, in.Unique})
 		defer f.refreshSoon(h)
+		source := content{h.Handle, in.ReadFlags&fuse.READ_LOCKOWNER == 0} // only direct reads have an owner
+		if source.intoPages {
+			f.inodes.with(h.inode, func(c *coherence.Inode) { c.Read(requestOf(&in.InHeader, in.Offset, in.Size)) })
+		}
 		a, generation := h.Attr()
 		tracked, _, _ := h.CachedPages()
-		source := content{h.Handle, in.ReadFlags&fuse.READ_LOCKOWNER == 0} // only direct reads have an owner
 		read := f.requests.Read
 		isStale := generation == 0
 		directOrWritable := in.Flags&(syscall.O_DIRECT|syscall.O_ACCMODE) != 0
@@ -123,7 +126,11 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	if h == nil { // An earlier process has closed it, and crashed before its reply.
 		return
 	}
+	f.release(h, killed)
+}
 
+// release closes a handle that the kernel does not have.
+func (f *fileSystem) release(h *handle, killed bool) {
 	ctx := context.Background()
 	_ = h.MayClose(ctx, true) // these fail only with their context
 	_ = f.ready(ctx, h)

@@ -11,6 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
@@ -50,6 +51,7 @@ type fileSystem struct {
 	rt       task.Runtime
 	requests Requests
 	kernel   Kernel
+	policy   *coherence.Policy
 	waits    *waits
 	onlyUser *uint32
 	root     atomic.Pointer[node.Attr] // as last seen
@@ -108,7 +110,9 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		killed:        map[uint64]bool{},
 		dirs:          map[uint64]*directory{},
 	}
-	f.inodes = newInodes(h.RT, o.top(), f.invalidateAttributes, o.CacheNames)
+	f.policy = &coherence.Policy{Lifetime: max(attrTimeout, o.CacheNames), Leases: fs.UsesLeases(),
+		PageSize: uint64(fs.PageSize()), Without: h.Without}
+	f.inodes = newInodes(h.RT, f.policy, o.top(), f.invalidateAttributes, o.CacheNames)
 	// The kernel may still use the numbers that earlier processes have given it.
 	f.last = o.Connection.Takeovers() << numberBits
 	f.ids = nodeid.NewTable(o.top().Inode, f.last)
@@ -120,6 +124,8 @@ func (f *fileSystem) Connect(k *fusemount.Kernel) { f.connect(k) }
 
 func (f *fileSystem) connect(k Kernel) {
 	f.kernel = k
+	f.policy.UnlocksEarly = k.Minor() >= unlocksEarlySince
+	f.policy.MapsDirect = k.Offers(fuse.CAP_DIRECT_IO_ALLOW_MMAP)
 	f.refreshWrittenFiles()
 	if f.records != nil {
 		f.records.start(f.recordWrittenFiles)

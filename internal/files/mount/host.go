@@ -5,10 +5,15 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/files/coherence"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 	"strake/internal/task"
 )
+
+// The minor versions of FUSE from which the kernel is known to have early-unlock, and to lack
+// late-write-back.
+const unlocksEarlySince, writesBackInPlaceSince = 34, 44
 
 // Kernel is what the mount needs of a fusemount.Kernel, which documents the methods.
 type Kernel interface {
@@ -18,6 +23,8 @@ type Kernel interface {
 	Store(node, offset uint64, data []byte)
 	Retrieve(node, offset uint64, length uint32) (data []byte, ok bool)
 	AwaitWriteBacks(node uint64)
+	AwaitEarlierAppends(node, unique uint64)
+	AwaitWriteCall(node uint64)
 }
 
 // Requests is what the mount needs of a fusemount.Requests, which documents the methods.
@@ -34,6 +41,8 @@ type Requests interface {
 type Host struct {
 	RT       task.Runtime
 	Requests Requests
+	// Without is a rule that a simulation disables, to show that it notices.
+	Without coherence.Rule
 }
 
 func realHost(o Options) Host {

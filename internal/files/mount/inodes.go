@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/node"
 	"strake/internal/task"
 )
@@ -13,16 +14,14 @@ import (
 const (
 	// attrTimeout is how long the kernel may use attributes, and so how long fstat may lag behind other nodes' commits.
 	attrTimeout = time.Second
-	// settleTime is how long a file must stay unchanged before its attributes get a lifetime again. It spaces the
-	// invalidations of one inode far wider than the requests of one open.
-	settleTime = time.Second
 	// outageWindow is how soon after a lookup the kernel asks for the attributes, if it needs them.
 	outageWindow = 200 * time.Millisecond
 )
 
 // inodes tracks what the kernel may hold of each inode. It is safe for concurrent use.
 type inodes struct {
-	rt task.Runtime
+	rt     task.Runtime
+	policy *coherence.Policy
 	// invalidate makes the kernel drop an inode's attributes, and the replies that are in flight for it. It takes
 	// no lock that a request could hold, so it runs under mu, and no reply can overtake it.
 	invalidate func(number files.Inode)
@@ -58,23 +57,13 @@ type inode struct {
 	describedAt time.Time
 	hadXattrs   bool
 
-	// changes counts the times that the inode was seen to change behind the kernel, last at changedAt.
-	changes   uint64
-	changedAt time.Time
-	reloads   uint64 // the node's count when the mount last looked, while there are writers
-	// The next three fields are not times, but earlier values of changes.
-	invalidatedAt uint64 // when the mount last invalidated the attributes
-	sizeAt        uint64 // when the kernel last had the exact size
-	pagesAt       uint64 // when the kernel last dropped the pages
-	// kernelSize is the size that the kernel has, unless it has discarded the last reply.
-	kernelSize uint64
-	// leased says that a reply since the last change has let the kernel cache the attributes.
-	// staleLease says that the kernel may still cache attributes from before that change.
-	leased, staleLease bool
+	cache coherence.Inode
 
 	handles []*handle
-	writers []*handle  // those of them that can write
-	reads   []pageRead // since the last write, while there are writers
+	writers []*handle // those of them that can write
+	// applying is held while a write or a write-back goes into the node and into cache. It exists
+	// from the first open for writing on.
+	applying *task.Semaphore
 	// writtenBack is closed when all mapped pages that were accepted so far are written. It may be nil.
 	writtenBack chan struct{}
 	// unlocked is closed when all locks that programs have released so far are gone. It may be nil.
@@ -87,12 +76,12 @@ type inode struct {
 	recorded *node.Exposure
 
 	refreshes
-	appends
 }
 
-func newInodes(rt task.Runtime, top node.Attr, invalidate func(number files.Inode), cacheNames time.Duration) *inodes {
-	root := &inode{lookups: unknownLookups, attr: top} // the kernel never looks it up
-	return &inodes{rt: rt, invalidate: invalidate, cacheNames: cacheNames, byNumber: map[files.Inode]*inode{top.Inode: root}, byName: map[entryName]*inode{}}
+func newInodes(rt task.Runtime, p *coherence.Policy, top node.Attr, invalidate func(number files.Inode), cacheNames time.Duration) *inodes {
+	root := &inode{lookups: unknownLookups, attr: top, cache: coherence.New(p)} // the kernel never looks it up
+	return &inodes{rt: rt, policy: p, invalidate: invalidate, cacheNames: cacheNames,
+		byNumber: map[files.Inode]*inode{top.Inode: root}, byName: map[entryName]*inode{}}
 }
 
 // held returns an inode that a request names. The kernel names only those that it holds, but a mistake in that
@@ -115,9 +104,9 @@ const unknownLookups = 1 << 62
 // newInode returns an inode that is new to the mount. After a crash, the kernel may have any version of it.
 func (c *inodes) newInode(a node.Attr) *inode {
 	if c.afterCrash {
-		return &inode{attr: a, changes: 1, staleLease: true, refreshes: refreshes{fills: 1}}
+		return &inode{attr: a, cache: coherence.Unknown(c.policy)}
 	}
-	return &inode{attr: a}
+	return &inode{attr: a, cache: coherence.New(c.policy)}
 }
 
 // found records the reply to a request that finds or creates a name.
@@ -148,10 +137,10 @@ func (c *inodes) give(name entryName, a node.Attr) *inode {
 // reportFound takes the attributes in such a reply, and returns their lifetime. The caller holds mu.
 func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
 	newest := c.report(in, a)
-	if in.staleLease {
+	if in.cache.HasStaleLease() {
 		c.revoke(in)
 	}
-	return c.lifetime(in, newest)
+	return in.cache.Lease(c.rt.Now(), newest)
 }
 
 // described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It leaves a stale
@@ -160,7 +149,7 @@ func (c *inodes) described(a node.Attr) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(a.Inode)
-	return c.lifetime(in, c.report(in, a))
+	return in.cache.Lease(c.rt.Now(), c.report(in, a))
 }
 
 // report is observe for attributes that the node has just got from the name server.
@@ -173,33 +162,17 @@ func (c *inodes) report(in *inode, a node.Attr) (newest bool) {
 // observe takes attributes from the node, and reports whether they are the newest that the mount has seen.
 func (c *inodes) observe(in *inode, a node.Attr) (newest bool) {
 	c.noteHiddenChanges(in)
-	newest = a.Version >= in.attr.Version
-	switch {
-	case in.attr.Mode == 0: // the top directory, of which the kernel has no attributes yet, or an inode from before a crash
-	case in.exclusiveWriter() != nil: // every change comes through the kernel
-	case newest && differ(in.attr, a):
-		c.noteChange(in)
-	case !newest && in.changes == 0: // this reply may create the kernel's inode before the newer one does
-		c.noteChange(in)
-	}
+	newest = in.cache.Observe(c.rt.Now(), essentials(in.attr), essentials(a), in.exclusiveWriter() != nil)
 	if newest {
 		in.attr = a
 	}
 	return newest
 }
 
-// differ reports whether the kernel must stop using the first attributes. A directory's times may lag.
-func differ(a, b node.Attr) bool {
-	content := a.Version != b.Version || a.Size != b.Size || a.Mtime != b.Mtime
-	rights := a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID
-	return content && isRegular(a) || rights
-}
-
-func (c *inodes) noteChange(in *inode) {
-	in.changes++
-	in.changedAt = c.rt.Now()
-	in.staleLease = in.staleLease || in.leased
-	in.leased = false
+// essentials returns the attributes that matter for coherence.
+func essentials(a node.Attr) coherence.Attributes {
+	return coherence.Attributes{Regular: isRegular(a), Version: uint64(a.Version), Size: a.Size, Mtime: a.Mtime,
+		Mode: a.Mode, UID: a.UID, GID: a.GID}
 }
 
 // noteHiddenChanges counts the changes that attributes may not show: a return to the last commit, after which the kernel still
@@ -208,15 +181,11 @@ func (c *inodes) noteHiddenChanges(in *inode) {
 	for _, h := range in.writers {
 		if !h.lossNoted && h.Err() != nil {
 			h.lossNoted = true
-			c.noteChange(in)
+			in.cache.Changed(c.rt.Now())
 		}
 	}
-	if len(in.writers) == 0 {
-		return
-	}
-	if reloads := in.writers[0].Reloads(); reloads != in.reloads {
-		in.reloads = reloads
-		c.noteChange(in)
+	if len(in.writers) > 0 {
+		in.cache.Reloaded(c.rt.Now(), in.writers[0].Reloads())
 	}
 }
 
@@ -230,25 +199,15 @@ func (in *inode) exclusiveWriter() *handle {
 	return nil
 }
 
-// lifetime returns for how long the kernel may use the attributes in a reply. The caller holds mu.
-func (c *inodes) lifetime(in *inode, newest bool) time.Duration {
-	if !newest || c.rt.Now().Sub(in.changedAt) < settleTime {
-		return 0
-	}
-	in.leased = true
-	return max(attrTimeout, c.cacheNames)
-}
-
 // revoke invalidates the attributes. The caller holds mu.
 func (c *inodes) revoke(in *inode) {
 	c.invalidate(in.attr.Inode)
-	in.staleLease = false
-	in.invalidatedAt = in.changes
+	in.cache.Invalidated()
 }
 
 // lockedForWriting takes the attributes of a handle that has just got the file's lock. It reports whether the kernel
-// has the exact size. If not, it has once it has asked again, and the caller may then pass changes to confirmSize.
-func (c *inodes) lockedForWriting(a node.Attr) (exact bool, changes uint64) {
+// has the exact size. If not, it has once it has asked again, and the caller may then pass the revision to confirmSize.
+func (c *inodes) lockedForWriting(a node.Attr) (exact bool, revision coherence.Revision) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.byNumber[a.Inode]
@@ -256,44 +215,56 @@ func (c *inodes) lockedForWriting(a node.Attr) (exact bool, changes uint64) {
 		return false, 0
 	}
 	c.observe(in, a)
-	exact = in.sizeAt == in.changes
-	if !exact && in.invalidatedAt != in.changes {
+	exact, invalidate, revision := in.cache.CheckSize()
+	if invalidate {
 		c.revoke(in)
 	}
-	return exact, in.changes
+	return exact, revision
 }
 
 // confirmSize records that the kernel has asked for the size since lockedForWriting.
-func (c *inodes) confirmSize(number files.Inode, changes uint64) {
+func (c *inodes) confirmSize(number files.Inode, revision coherence.Revision) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	in := c.held(number)
-	in.sizeAt = max(in.sizeAt, changes)
+	c.held(number).cache.ConfirmSize(revision)
 }
 
-// opened registers a handle of an inode that the kernel holds, and gives it direct I/O if that is allowed and right. It reports
-// whether the kernel may keep its pages, and whether another handle can write.
-func (c *inodes) opened(h *handle, allowDirect bool) (keepPages, written bool) {
+// opened registers a handle of an inode that the kernel holds.
+func (c *inodes) opened(h *handle) coherence.Opening {
 	reloads := h.Reloads()
 	a, _ := h.Attr()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(a.Inode)
 	c.observe(in, a)
-	if in.staleLease {
+	if in.cache.HasStaleLease() {
 		c.revoke(in)
 	}
-	h.inode, h.pagesAt = in, in.changes
-	h.direct = allowDirect && in.bypassesPages(h)
-	written = len(in.writers) > 0
-	if !written {
-		in.reloads = reloads
-	}
+	o := in.cache.Open(h.descriptor(), reloads)
+	h.inode, h.revision, h.direct = in, o.Revision, o.Direct
+	c.add(h)
+	return o
+}
+
+// add lists a handle in its inode. The caller holds mu.
+func (c *inodes) add(h *handle) {
+	in := h.inode
+	in.cache.Add(h.descriptor())
 	in.handles = append(in.handles, h)
-	if h.Writable() {
-		in.writers = append(in.writers, h)
+	if !h.Writable() {
+		return
 	}
-	return in.pagesAt == in.changes, written
+	in.writers = append(in.writers, h)
+	if in.applying == nil {
+		in.applying = task.NewSemaphore(c.rt, 1)
+	}
+}
+
+// with runs a function on what the kernel may hold of an inode.
+func (c *inodes) with(in *inode, use func(*coherence.Inode)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	use(&in.cache)
 }
 
 // used records a request that came with a handle. It shows that the open has returned, and so has dropped the pages.
@@ -302,7 +273,10 @@ func (c *inodes) used(h *handle) (writtenBack <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.opening = false
-	h.inode.pagesAt = max(h.inode.pagesAt, h.pagesAt)
+	h.inode.cache.OpenReturned(h.revision)
+	if !c.policy.Follows(coherence.OrderedWriteBack) {
+		return nil
+	}
 	return h.inode.writtenBack
 }
 
@@ -312,15 +286,13 @@ func (c *inodes) closed(h *handle, exclusive bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := h.inode
+	in.cache.Remove(h.descriptor())
 	in.handles = slices.DeleteFunc(in.handles, func(other *handle) bool { return other == h })
 	if !h.Writable() {
 		return
 	}
 	c.noteHiddenChanges(in)
 	in.writers = slices.DeleteFunc(in.writers, func(other *handle) bool { return other == h })
-	if len(in.writers) == 0 {
-		in.reads = nil
-	}
 	if !exclusive { // the node did not have the write lease, so the attributes may be another node's
 		c.observe(in, a)
 	} else if a.Version >= in.attr.Version {
@@ -363,7 +335,7 @@ func (c *inodes) recall(name entryName) (a node.Attr, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.byName[name]
-	if in == nil {
+	if in == nil || !c.policy.Follows(coherence.RecalledLookup) {
 		return a, false
 	}
 	in.lookups++

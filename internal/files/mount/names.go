@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/node"
 )
@@ -19,6 +20,12 @@ func (f *fileSystem) describe(ctx context.Context, at nodeid.Place, a node.Attr,
 
 func (f *fileSystem) fillEntry(at nodeid.Place, a node.Attr, l lifetimes, out *fuse.EntryOut) {
 	out.NodeId, out.Attr = f.ids.Found(at, a), f.attributes(a)
+	if !f.policy.Follows(coherence.DirectoryAlias) {
+		out.NodeId = uint64(a.Inode)
+	}
+	if !f.policy.Follows(coherence.UncachedNames) {
+		l.name = l.attributes
+	}
 	out.SetEntryTimeout(l.name)
 	out.SetAttrTimeout(l.attributes)
 }
@@ -41,7 +48,7 @@ func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, g
 func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
 		r, ahead := f.restarts.BeginLookup(in.Pid, name)
-		if r == nil {
+		if r == nil || !f.policy.Follows(coherence.OpenAhead) {
 			return f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
 		}
 		defer f.restarts.EndLookup(in.Pid, r)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/files/coherence"
 	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
@@ -27,8 +28,8 @@ type handle struct {
 	direct bool
 	// sharedMemory says that it is a database's file of that kind: see databases.go.
 	sharedMemory atomic.Bool
-	// pagesAt is what inode.pagesAt becomes once the open has returned.
-	pagesAt uint64
+	// revision is the inode's at the open.
+	revision coherence.Revision
 
 	// The rest is guarded by inodes.mu.
 	opening   bool // no request has come with the handle yet
@@ -40,7 +41,10 @@ type handle struct {
 // accessOf returns the part of an open's flags that says what the descriptor can do.
 func accessOf(flags uint32) int { return int(flags & syscall.O_ACCMODE) }
 
-func (h *handle) reads() bool { return accessOf(h.flags) != syscall.O_WRONLY }
+func (h *handle) descriptor() coherence.Descriptor {
+	return coherence.Descriptor{Reads: accessOf(h.flags) != syscall.O_WRONLY, Writes: h.Writable(),
+		Appends: h.flags&syscall.O_APPEND != 0, Direct: h.direct}
+}
 
 // walker returns the rights of a request's thread.
 func (f *fileSystem) walker(in *fuse.InHeader) paths.Walker {
@@ -66,7 +70,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 		}
 		h, err := f.admit(ctx, opened, in.Pid, name, in.Flags)
 		if err == nil {
-			f.register(ctx, h, out)
+			err = f.register(ctx, h, out)
 		}
 		return err
 	})
@@ -123,7 +127,7 @@ func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int)
 	}
 	a, _ := ahead.Handle.Attr()
 	ahead.Inode = a.Inode
-	exact, ahead.Changes = f.inodes.lockedForWriting(a)
+	exact, ahead.Revision = f.inodes.lockedForWriting(a)
 	return ahead, exact
 }
 
@@ -167,7 +171,7 @@ func isRegular(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFR
 // finishRestart is the second attempt of an open.
 func (f *fileSystem) finishRestart(ctx context.Context, r *reopen.Restart, seen node.Attr) (*node.Handle, error) {
 	if wasOpened := r.Ahead.Handle != nil || r.Ahead.Err != nil; wasOpened && r.Ahead.Inode == seen.Inode {
-		f.inodes.confirmSize(seen.Inode, r.Ahead.Changes)
+		f.inodes.confirmSize(seen.Inode, r.Ahead.Revision)
 		return r.Ahead.Handle, r.Ahead.Err
 	}
 	// The path has led to the inode without a lookup of that name, as through /proc or a bind mount.
@@ -198,8 +202,11 @@ func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, o
 		}
 		a, _ := h.Attr()
 		f.describe(ctx, at, a, &out.EntryOut)
-		f.register(ctx, h, &out.OpenOut)
-		return nil
+		err = f.register(ctx, h, &out.OpenOut)
+		if err != nil { // The kernel does not get the inode.
+			f.Forget(out.NodeId, 1)
+		}
+		return err
 	})
 }
 
@@ -270,16 +277,19 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 
 // tracksPages reports whether a descriptor can have a shared mapping whose pages other nodes write too.
 func (f *fileSystem) tracksPages(flags uint32) bool {
-	return f.fs.UsesLeases() && accessOf(flags) == syscall.O_RDWR
+	return f.fs.UsesLeases() && accessOf(flags) == syscall.O_RDWR && f.policy.Follows(coherence.MergedWriteBack)
 }
 
-// register gives the kernel a handle.
-func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut) {
-	keepPages, written := f.inodes.opened(h, f.allowsDirectAppends())
-	if written && f.fs.UsesLeases() {
-		_ = f.catchUp(ctx, h) // If the process is killed or the time is over, the first read meets that too.
+// register gives the kernel a handle. If that fails, it closes the handle.
+func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut) error {
+	opening := f.inodes.opened(h)
+	if opening.CatchUp {
+		if err := f.catchUp(ctx, h); err != nil {
+			f.background.run(func() { f.release(h, false) })
+			return err
+		}
 	}
-	if keepPages {
+	if opening.KeepPages {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
 	if h.direct {
@@ -293,4 +303,5 @@ func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut)
 	defer f.mu.Unlock()
 	f.handles[h.number] = h
 	out.Fh = h.number
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"os/exec"
 	"sync"
@@ -31,6 +32,7 @@ type slowWrites struct {
 
 func (s slowWrites) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
 	if in.WriteFlags&fuse.WRITE_CACHE == 0 && len(s.before) > 0 {
+		in = new(*in) // The function may change it, but the reply needs the original.
 		(<-s.before)(in)
 	}
 	if in.WriteFlags&fuse.WRITE_CACHE != 0 && len(s.beforeWriteBack) > 0 {
@@ -165,7 +167,7 @@ func mappedFile(t *testing.T, dir string) (path string, run func(statement strin
 	return path, run
 }
 
-// The next two tests could fail only before Linux 6.16 (K13).
+// The next two tests could fail only before Linux 6.16 (late-write-back).
 
 func TestALateWriteBackOfAnOldPageDoesNotUndoAWrite(t *testing.T) {
 	dir, mount := mountWithSlowWrites(t)
@@ -212,12 +214,7 @@ func TestAWriteWaitsForAnOldPageThatIsSlowToDrop(t *testing.T) {
 		mount.kernel.Invalidate(in.NodeId, 0, 0)
 		run("m[0] = ord('m')")
 		// The mount now takes the read for one that the kernel has sent before the write, as it can after a delay.
-		mount.inodes.mu.Lock()
-		defer mount.inodes.mu.Unlock()
-		reads := mount.inodes.held(mount.ids.Inode(in.NodeId)).reads
-		for i := range reads {
-			reads[i].unique = 0
-		}
+		in.Unique = math.MaxUint64
 	}
 	_, err = f.WriteAt([]byte("w"), 1)
 	must(t, err)

@@ -265,7 +265,7 @@ func (f *fileSystem) adoptOrphans() error {
 			in.attr = a
 		}
 		if h.Writable() && h.Err() != nil { // The kernel's size includes what was lost, and only a reply can lower it.
-			in.kernelSize = math.MaxUint64
+			in.cache.Resized(math.MaxUint64)
 		}
 	}
 	return nil
@@ -296,9 +296,8 @@ func (f *fileSystem) restoreHandle(r *handleRecord, opened *node.Handle, in *ino
 	h.sharedMemory.Store(r.SharedMemory)
 	h.SetPrograms(func(l locks.Lock) node.Program { return f.holderOf(h, l) })
 	f.handles[h.number] = h
-	in.handles = append(in.handles, h)
+	f.inodes.add(h)
 	if h.Writable() {
-		in.writers = append(in.writers, h)
 		in.recorded = &node.Exposure{Version: math.MaxUint64} // That equals no exposure, so the next one is recorded.
 	}
 	return h

@@ -2,33 +2,16 @@ package mount
 
 import (
 	"context"
-	"os"
-	"sync"
-	"time"
 
-	"golang.org/x/sys/unix"
-
-	"strake/internal/files"
+	"strake/internal/files/coherence"
 )
 
-// A refresh makes the kernel show what other nodes have written to a file that stays open: it has the kernel write back and
-// drop all pages, and then raises its size. Attributes alone would not do, because the kernel discards them while the node's own
-// programs write (K2).
-
-// raiseWait bounds the wait for the kernel to raise a size. It does that first, and may then wait for a page (K9).
-const raiseWait = 50 * time.Millisecond
-
-// refreshes is the part of an inode that tracks its refreshes. It is guarded by inodes.mu.
+// refreshes is the part of an inode that queues each coherence.Refresh. It is guarded by inodes.mu.
 type refreshes struct {
-	refreshedAt uint64        // the value of inode.changes when the last one began
-	refreshed   chan struct{} // closed when all so far are over; may be nil
-	queued      bool          // the last one has yet to begin
-	scheduled   bool          // a timer will look whether one is needed
-
-	// fills counts the requests after which the kernel may have had more pages, and droppedFills those before its last full drop.
-	fills, droppedFills uint64
-
-	raised chan struct{} // closed when the last raise of the size is over; may be nil
+	refreshed chan struct{} // closed when all so far are over; may be nil
+	queued    bool          // the last one has yet to begin
+	scheduled bool          // a timer will look whether one is needed
+	raised    chan struct{} // closed when the last raise of the size is over; may be nil
 }
 
 // catchUp waits until the kernel shows the newest version of which the node has heard.
@@ -40,7 +23,7 @@ func (f *fileSystem) catchUp(ctx context.Context, h *handle) error {
 	c, in := f.inodes, h.inode
 	c.mu.Lock()
 	c.observe(in, a)
-	if in.refreshedAt != in.changes {
+	if in.cache.NeedsRefresh() {
 		f.startRefresh(in)
 	}
 	refreshed := in.refreshed
@@ -50,7 +33,8 @@ func (f *fileSystem) catchUp(ctx context.Context, h *handle) error {
 
 // writeBackMappings waits until the mount has what mappings have stored in a file. Only dropping the pages makes the kernel send that.
 func (f *fileSystem) writeBackMappings(ctx context.Context, h *handle) error {
-	if tracked, _, _ := h.CachedPages(); tracked && f.inodes.mayHavePages(h) {
+	tracked, _, _ := h.CachedPages()
+	if tracked && f.inodes.mayHavePages(h) && f.policy.Follows(coherence.WriteBackOnUnlock) {
 		if err := f.await(ctx, f.refresh(h)); err != nil {
 			return err
 		}
@@ -66,9 +50,9 @@ func (f *fileSystem) refresh(h *handle) <-chan struct{} {
 	return h.inode.refreshed
 }
 
-// refreshSoon has a file that is open for writing refreshed within settleTime, if it has changed behind the kernel.
+// refreshSoon has a file that is open for writing refreshed within coherence.SettleTime, if it has changed behind the kernel.
 func (f *fileSystem) refreshSoon(h *handle) {
-	if !f.fs.UsesLeases() {
+	if !f.policy.Leases || !f.policy.Follows(coherence.RefreshSoon) {
 		return
 	}
 	c, in := f.inodes, h.inode
@@ -79,7 +63,7 @@ func (f *fileSystem) refreshSoon(h *handle) {
 	}
 	in.scheduled = true
 	f.rt.Go(func() {
-		_ = f.rt.Sleep(context.Background(), settleTime) // It fails only with its context.
+		_ = f.rt.Sleep(context.Background(), coherence.SettleTime) // It fails only with its context.
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		in.scheduled = false
@@ -102,7 +86,7 @@ func (c *inodes) needsRefresh(in *inode) bool {
 	}
 	c.noteHiddenChanges(in)
 	_, outdated, _ := in.writers[0].CachedPages()
-	return outdated || in.refreshedAt != in.changes
+	return outdated || in.cache.NeedsRefresh()
 }
 
 // startRefresh queues a refresh, unless one has yet to begin. The caller holds inodes.mu.
@@ -127,21 +111,20 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 		close(done)
 		return
 	}
-	h, id, changes, fills := in.handles[0], uint64(in.attr.Inode), in.changes, in.fills
+	h, id := in.handles[0], uint64(in.attr.Inode)
 	tracked, _, mark := h.CachedPages()
-	in.refreshedAt = changes
+	refresh := in.cache.BeginRefresh()
 	c.revoke(in)
 	c.mu.Unlock()
 
 	f.kernel.Invalidate(id, 0, 0)
-	f.raiseSize(in)
+	f.raiseSize(in, id)
 	if tracked {
-		f.kernel.AwaitWriteBacks(id) // K13
+		f.drainQueue(id)
 	}
 
 	c.mu.Lock()
-	in.pagesAt = max(in.pagesAt, changes)
-	in.droppedFills = fills
+	in.cache.EndRefresh(refresh)
 	writtenBack := in.writtenBack
 	c.mu.Unlock()
 	close(done)
@@ -149,68 +132,9 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	h.PagesDropped(mark)
 }
 
-// unreadable returns a byte that the kernel cannot read, or nil.
-var unreadable = sync.OnceValue(func() []byte {
-	page, err := unix.Mmap(-1, 0, os.Getpagesize(), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
-	if err != nil {
-		return nil
-	}
-	return page[:1]
-})
-
-// raiseSize makes the kernel's size at least the file's. The only means is to store the file's last byte in its pages (K9). A
-// real byte could overwrite a newer one from a program, so the mount offers one that cannot be read.
-func (f *fileSystem) raiseSize(in *inode) {
-	c := f.inodes
-	c.mu.Lock()
-	if len(in.handles) == 0 {
-		c.mu.Unlock()
-		return
-	}
-	a, _ := in.handles[0].Attr()
-	if in.attr.Version > a.Version {
-		a = in.attr
-	}
-	raised := make(chan struct{})
-	in.raised = raised
-	c.mu.Unlock()
-	defer close(raised)
-	if a.Size > 0 {
-		stored := f.startNotifying(func() { f.kernel.Store(uint64(a.Inode), a.Size-1, unreadable()) })
-		f.waits.await(context.Background(), stored, raiseWait, staleSize, uint64(a.Inode))
-		c.extended(in, a.Size)
-	}
-}
-
-// startNotifying makes a notification in the background, and returns a channel that is closed after it.
-func (f *fileSystem) startNotifying(notify func()) <-chan struct{} {
-	done := make(chan struct{})
-	f.background.run(func() {
-		defer close(done)
-		notify()
-	})
-	return done
-}
-
-// awaitRaise must precede the reply to a truncation. A raise that began earlier may have the old size, and must not follow that reply.
-func (f *fileSystem) awaitRaise(number files.Inode) {
-	c := f.inodes
-	c.mu.Lock()
-	raised := c.held(number).raised
-	c.mu.Unlock()
-	_ = f.await(context.Background(), raised) // It takes raiseWait at most.
-}
-
 // mayHavePages reports whether the kernel may hold valid pages of a handle's file.
 func (c *inodes) mayHavePages(h *handle) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return h.inode.fills != h.inode.droppedFills
-}
-
-// noteFill records a request by which the kernel may get valid pages.
-func (c *inodes) noteFill(h *handle) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h.inode.fills++
+	return h.inode.cache.MayHavePages()
 }

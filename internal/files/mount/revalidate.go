@@ -5,10 +5,11 @@ import (
 	"syscall"
 	"time"
 
+	"strake/internal/files/coherence"
 	"strake/internal/files/node"
 )
 
-// A granted lock shows all of its file as it is now (M12). The grant itself does not say whether the
+// A granted lock shows all of its file as it is now (refresh-on-lock). The grant itself does not say whether the
 // file has changed: the node may make it without a call, and other nodes can change the file without
 // taking a lock.
 
@@ -20,7 +21,10 @@ type status struct {
 
 // revalidate makes the kernel show an open file as it is now.
 func (f *fileSystem) revalidate(ctx context.Context, h *handle) error {
-	if h.sharedMemory.Load() { // No other node uses it (M14).
+	if !f.policy.Follows(coherence.RefreshOnLock) {
+		return nil
+	}
+	if h.sharedMemory.Load() { // No other node uses it (one-node-database).
 		return f.catchUp(ctx, h)
 	}
 	ended := f.inodes.endLeaseIfOwn(h)
@@ -43,7 +47,7 @@ func (c *inodes) endLeaseIfOwn(h *handle) (ended bool) {
 	in := h.inode
 	exclusive := in.exclusiveWriter() != nil
 	c.noteHiddenChanges(in)
-	if !exclusive || in.changes > 0 {
+	if !exclusive || in.cache.EverChanged() {
 		return false
 	}
 	c.endLease(in)
@@ -51,7 +55,7 @@ func (c *inodes) endLeaseIfOwn(h *handle) (ended bool) {
 }
 
 // endLeaseIfChanged invalidates the attributes once for each change. Doing that for each lock could
-// discard every reply that tells the kernel of a truncation (K2).
+// discard every reply that tells the kernel of a truncation (discarded-replies).
 func (c *inodes) endLeaseIfChanged(h *handle, now status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,8 +70,8 @@ func (c *inodes) endLeaseIfChanged(h *handle, now status) {
 // caller holds mu.
 func (c *inodes) endLease(in *inode) {
 	in.describedAt = time.Time{}
-	if in.leased || in.staleLease {
+	invalidate := in.cache.EndLease()
+	if invalidate {
 		c.revoke(in)
-		in.leased = false
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/gob"
-	"math"
 	"time"
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
@@ -37,8 +37,9 @@ type suspendedInode struct {
 	Dir                                         files.Inode
 	Name, Target                                string
 	Lookups, KernelSize, NextAppend             uint64
-	Changes, Reloads                            uint64
-	InvalidatedAt, SizeAt, PagesAt, RefreshedAt uint64
+	Changes                                     coherence.Revision
+	Reloads                                     uint64
+	InvalidatedAt, SizeAt, PagesAt, RefreshedAt coherence.Revision
 	NamedUntil, DescribedAt, ChangedAt          time.Time
 	HasName, HadXattrs, Leased, StaleLease      bool
 	MayHavePages, WasRead                       bool
@@ -54,7 +55,7 @@ type suspendedName struct {
 
 type suspendedHandle struct {
 	Record                     handleRecord
-	PagesAt                    uint64
+	PagesAt                    coherence.Revision
 	Opening, LossNoted, Killed bool
 }
 
@@ -63,7 +64,7 @@ type suspendedRestart struct {
 	Name       string
 	Flags      int
 	Inode, Dir files.Inode
-	Changes    uint64
+	Changes    coherence.Revision
 	HasHandle  bool
 	AnyName    bool
 	Missed     string
@@ -127,13 +128,13 @@ func (f *fileSystem) describeState(pending map[uint32][]*reopen.Restart) (s susp
 		s.Inodes = append(s.Inodes, c.describe(in))
 	}
 	for _, h := range open {
-		s.Handles = append(s.Handles, suspendedHandle{*recordOf(h), h.pagesAt, h.opening, h.lossNoted, f.killed[h.number]})
+		s.Handles = append(s.Handles, suspendedHandle{*recordOf(h), h.revision, h.opening, h.lossNoted, f.killed[h.number]})
 		handles = append(handles, h.Handle)
 	}
 	for thread, list := range pending {
 		for _, r := range list {
 			a := r.Ahead
-			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.Name, r.Flags, a.Inode, a.Dir, a.Changes, a.Handle != nil, r.AnyName, r.Missed, r.Misses})
+			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.Name, r.Flags, a.Inode, a.Dir, a.Revision, a.Handle != nil, r.AnyName, r.Missed, r.Misses})
 			if a.Handle != nil {
 				handles = append(handles, a.Handle)
 			}
@@ -146,13 +147,13 @@ func (f *fileSystem) describeState(pending map[uint32][]*reopen.Restart) (s susp
 }
 
 func (c *inodes) describe(in *inode) suspendedInode {
+	k := in.cache.Save()
 	s := suspendedInode{
 		Attr: in.attr, Dir: in.name.dir, Name: in.name.name, Target: in.target, HasName: c.byName[in.name] == in,
-		Lookups: in.lookups, KernelSize: in.kernelSize, NextAppend: in.nextAppend, Changes: in.changes, Reloads: in.reloads,
-		InvalidatedAt: in.invalidatedAt, SizeAt: in.sizeAt, PagesAt: in.pagesAt, RefreshedAt: in.refreshedAt,
-		DescribedAt: in.describedAt, ChangedAt: in.changedAt,
-		HadXattrs: in.hadXattrs, Leased: in.leased, StaleLease: in.staleLease,
-		MayHavePages: in.fills != in.droppedFills, WasRead: len(in.reads) > 0,
+		Lookups: in.lookups, DescribedAt: in.describedAt, HadXattrs: in.hadXattrs,
+		Changes: k.Revision, ChangedAt: k.ChangedAt, Reloads: k.Reloads, KernelSize: k.KernelSize, NextAppend: k.NextAppend,
+		InvalidatedAt: k.Invalidated, SizeAt: k.Sized, PagesAt: k.Dropped, RefreshedAt: k.Refreshed,
+		Leased: k.Leased, StaleLease: k.StaleLease, MayHavePages: k.MayHavePages, WasRead: k.WasRead,
 	}
 	for _, n := range in.cached {
 		s.Cached = append(s.Cached, suspendedName{n.dir, n.name, n.until, c.byName[n.entryName] == in})
@@ -163,22 +164,17 @@ func (c *inodes) describe(in *inode) suspendedInode {
 	return s
 }
 
-func (s *suspendedInode) resume() *inode {
-	in := &inode{
+func (s *suspendedInode) resume(p *coherence.Policy) *inode {
+	state := coherence.State{
+		Revision: s.Changes, ChangedAt: s.ChangedAt, Reloads: s.Reloads, KernelSize: s.KernelSize, NextAppend: s.NextAppend,
+		Invalidated: s.InvalidatedAt, Sized: s.SizeAt, Dropped: s.PagesAt, Refreshed: s.RefreshedAt,
+		Leased: s.Leased, StaleLease: s.StaleLease,
+	}
+	return &inode{
 		attr: s.Attr, name: entryName{s.Dir, s.Name}, target: s.Target,
-		lookups: s.Lookups, kernelSize: s.KernelSize, changes: s.Changes, reloads: s.Reloads,
-		invalidatedAt: s.InvalidatedAt, sizeAt: s.SizeAt, pagesAt: s.PagesAt,
-		describedAt: s.DescribedAt, changedAt: s.ChangedAt,
-		hadXattrs: s.HadXattrs, leased: s.Leased, staleLease: s.StaleLease,
-		refreshes: refreshes{refreshedAt: s.RefreshedAt}, appends: appends{nextAppend: s.NextAppend},
+		lookups: s.Lookups, describedAt: s.DescribedAt, hadXattrs: s.HadXattrs,
+		cache: coherence.Resume(p, coherence.Saved{State: state, MayHavePages: s.MayHavePages, WasRead: s.WasRead}),
 	}
-	if s.MayHavePages {
-		in.fills = 1
-	}
-	if s.WasRead {
-		in.reads = []pageRead{{byteRange: byteRange{0, math.MaxInt64}}}
-	}
-	return in
 }
 
 // Inheritance is what an earlier process of a file system's mount has left.
@@ -247,7 +243,7 @@ func (c *inodes) resume(s *suspended) {
 		c.inheritUnknownNames()
 	}
 	for _, saved := range s.Inodes {
-		in := saved.resume()
+		in := saved.resume(c.policy)
 		c.byNumber[in.attr.Inode] = in
 		if saved.HasName {
 			c.byName[in.name] = in
@@ -272,14 +268,14 @@ func (f *fileSystem) resume(s *suspended) {
 	opened := f.fs.Resumed()
 	for _, saved := range s.Handles {
 		h := f.restoreHandle(&saved.Record, opened[0], c.held(saved.Record.Inode))
-		h.pagesAt, h.opening, h.lossNoted = saved.PagesAt, saved.Opening, saved.LossNoted
+		h.revision, h.opening, h.lossNoted = saved.PagesAt, saved.Opening, saved.LossNoted
 		if saved.Killed {
 			f.killed[h.number] = true
 		}
 		opened = opened[1:]
 	}
 	for _, saved := range s.Restarts {
-		r := &reopen.Restart{Name: saved.Name, Flags: saved.Flags, Ahead: reopen.Ahead{Inode: saved.Inode, Dir: saved.Dir, Changes: saved.Changes}}
+		r := &reopen.Restart{Name: saved.Name, Flags: saved.Flags, Ahead: reopen.Ahead{Inode: saved.Inode, Dir: saved.Dir, Revision: saved.Changes}}
 		r.AnyName, r.Missed, r.Misses = saved.AnyName, saved.Missed, saved.Misses
 		if saved.HasHandle {
 			r.Ahead.Handle, opened = opened[0], opened[1:]

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"strake/internal/errs"
+	"strake/internal/files/coherence"
 	"strake/internal/task"
 )
 
@@ -19,16 +21,19 @@ type slowKernel struct {
 
 func (k slowKernel) Invalidate(uint64, int64, int64) { time.Sleep(k.delay) }
 
-func TestAWaitForTheKernelIsCountedAndLoggedOnlyIfItExpires(t *testing.T) {
-	for delay, want := range map[time.Duration]struct{ count, lines int }{unlockedWait / 2: {0, 0}, 2 * unlockedWait: {5, 3}} {
+func TestAWaitForTheKernelFailsAndIsLoggedOnlyIfItExpires(t *testing.T) {
+	for delay, want := range map[time.Duration]struct{ count, lines int }{kernelWait / 2: {0, 0}, 2 * kernelWait: {5, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
-			f := &fileSystem{background: background{rt: task.Real}, kernel: slowKernel{delay: delay}, waits: newWaits(task.Real, slog.New(slog.NewTextHandler(&log, nil)))}
+			f := &fileSystem{rt: task.Real, background: background{rt: task.Real}, kernel: slowKernel{delay: delay}, waits: newWaits(task.Real, slog.New(slog.NewTextHandler(&log, nil)))}
 			for range 5 {
-				f.dropPages(t.Context(), 2, byteRange{0, 1}, unlockedWait, stalePages)
+				err := f.dropPages(t.Context(), 2, coherence.Span(0, 1))
+				if expires := delay > kernelWait; expires != (errs.KindOf(err) == errs.Unavailable) {
+					t.Errorf("a delay of %v gives the error %v", delay, err)
+				}
 			}
 			time.Sleep(delay)
-			count, lines := int(f.waits.expired[stalePages]), strings.Count(log.String(), string(stalePages))
+			count, lines := int(f.waits.expired[droppingPages]), strings.Count(log.String(), string(droppingPages))
 			if count != want.count || lines != want.lines {
 				t.Errorf("a delay of %v gives %d expired waits in %d lines, want %+v", delay, count, lines, want)
 			}

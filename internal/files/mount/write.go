@@ -7,8 +7,23 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"strake/internal/files/coherence"
 	"strake/internal/files/node"
 )
+
+// write is a program's write, or a piece of one.
+type write struct {
+	f *fileSystem
+	h *handle
+	coherence.Request
+	id    uint64 // the node ID
+	flags uint32 // of the descriptor, as they are now
+	data  []byte // is valid until the reply
+}
+
+func requestOf(in *fuse.InHeader, offset uint64, size uint32) coherence.Request {
+	return coherence.Request{Range: coherence.Span(offset, int(size)), Unique: in.Unique, Thread: in.Pid}
+}
 
 func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
 	h := f.handle(in.Fh)
@@ -16,16 +31,19 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		f.writeBack(h, data, in.Offset)
 		return uint32(len(data)), fuse.OK
 	}
+	w := write{f, h, requestOf(&in.InHeader, in.Offset, in.Size), in.NodeId, in.Flags, data}
 	// The size is recorded first, so that a stat does not take this write for another node's and wait for a refresh.
-	formerSize := f.inodes.extended(h.inode, in.Offset+uint64(len(data)))
+	var formerSize uint64
+	f.inodes.with(h.inode, func(c *coherence.Inode) { formerSize = c.Extended(w.To) })
 	var n int
 	status := f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
-		if in.Flags&syscall.O_DIRECT != 0 || h.direct {
-			n, err = f.writeDirect(ctx, h, in, data)
+		route := f.policy.RouteOf(h.descriptor(), in.Flags&syscall.O_APPEND != 0, in.Flags&syscall.O_DIRECT != 0)
+		if route == coherence.CachedWrite || route == coherence.CachedAppend {
+			n, err = w.serveCached(ctx, route)
 		} else {
-			n, err = f.writeBuffered(ctx, h, in, data)
+			n, err = w.serveDirect(ctx, route, in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0)
 		}
-		if err == nil && in.Uid != 0 { // The kernel may have missed a bit that another node has set (K1).
+		if err == nil && in.Uid != 0 { // The kernel may have missed a bit that another node has set (cached-attributes).
 			err = f.dropPrivileges(ctx, h)
 		}
 		return err
@@ -37,67 +55,63 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 	}
 	switch {
 	case status != fuse.OK:
-		f.inodes.extendedOnlyTo(h.inode, formerSize)
+		f.inodes.with(h.inode, func(c *coherence.Inode) { c.ExtendedOnlyTo(formerSize) })
 	case n < len(data):
-		f.inodes.extendedOnlyTo(h.inode, max(formerSize, in.Offset+uint64(n)))
+		f.inodes.with(h.inode, func(c *coherence.Inode) { c.ExtendedOnlyTo(max(formerSize, in.Offset+uint64(n))) })
 	}
 	return uint32(n), status
 }
 
-func (f *fileSystem) writeBuffered(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
-	appends := in.Flags&syscall.O_APPEND != 0
-	if appends {
-		h.ExpectAppend(data, in.Offset)
+func (w write) serveCached(ctx context.Context, route coherence.Route) (int, error) {
+	if route == coherence.CachedAppend {
+		w.h.ExpectAppend(w.data, w.From)
 	}
-	if len(data) >= f.fs.PageSize() { // A part of a page does not make it valid.
-		f.inodes.noteFill(h)
-	}
-	writtenBack := f.inodes.used(h)
-	if err := f.await(ctx, writtenBack); err != nil {
+	w.f.inodes.with(w.h.inode, func(c *coherence.Inode) { c.Copied(w.Range) })
+	if err := w.f.ready(ctx, w.h); err != nil {
 		return 0, err
 	}
-	if appends {
-		return f.appendBuffered(ctx, h, in, data, writtenBack)
+	if route == coherence.CachedAppend {
+		return w.appendCached(ctx)
 	}
-	n, err := h.WriteAt(ctx, data, in.Offset)
-	if err != nil {
-		return n, err
-	}
-	return n, f.finishWrite(ctx, h, in, data, writtenBack)
+	return w.overwrite(ctx, true)
 }
 
-func (f *fileSystem) writeDirect(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (n int, err error) {
+func (w write) serveDirect(ctx context.Context, route coherence.Route, dropsPrivileges bool) (n int, err error) {
+	f, h := w.f, w.h
+	if route == coherence.UncachedWrite { // What mappings have stored there must come first.
+		if err := f.dropPages(ctx, w.id, w.Range); err != nil {
+			return 0, err
+		}
+	}
 	if err := f.ready(ctx, h); err != nil {
 		return 0, err
 	}
-	if in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0 { // Only for a buffered write does the kernel ask for that separately.
+	if dropsPrivileges { // Only for a buffered write does the kernel ask for that separately.
 		if err := f.dropPrivileges(ctx, h); err != nil {
 			return 0, err
 		}
 	}
-	switch {
-	case in.Flags&syscall.O_APPEND != 0 && f.fs.UsesLeases():
-		n, err = f.appendDirect(ctx, h, in, data)
-	case h.direct:
-		n, err = f.writePastPages(ctx, h, in, data)
-	default: // The kernel sees to its pages. Its size is exact (M4), so the offset is right for the pieces of an append too.
-		n, err = h.WriteAt(ctx, data, in.Offset)
+	switch route {
+	case coherence.UncachedAppend:
+		n, err = w.appendUncached(ctx)
+	case coherence.UncachedWrite:
+		n, err = w.overwrite(ctx, false)
+	default:
+		n, err = h.WriteAt(ctx, w.data, w.From)
 	}
-	if err == nil && in.Flags&syscall.O_DSYNC != 0 { // No fsync follows.
+	if err == nil && w.flags&syscall.O_DSYNC != 0 { // No fsync follows.
 		err = h.Sync(ctx)
 	}
 	return n, err
 }
 
-// writePastPages serves a descriptor with direct I/O that does not append.
-func (f *fileSystem) writePastPages(ctx context.Context, h *handle, in *fuse.WriteIn, data []byte) (int, error) {
-	written := byteRange{in.Offset, in.Offset + uint64(len(data))}
-	f.dropPages(ctx, in.NodeId, written, unlockedWait, stalePages)
-	if err := f.ready(ctx, h); err != nil {
-		return 0, err
-	}
-	defer f.dropPages(ctx, in.NodeId, written, unlockedWait, stalePages)
-	return h.WriteAt(ctx, data, in.Offset)
+// overwrite writes at the kernel's offset.
+func (w write) overwrite(ctx context.Context, cached bool) (n int, err error) {
+	err = w.apply(ctx, cached, func() (_ uint64, err error) {
+		n, err = w.h.WriteAt(ctx, w.data, w.From)
+		return w.From, err
+	})
+	return n, err
 }
 
 func (f *fileSystem) dropPrivileges(ctx context.Context, h *handle) error {
@@ -123,7 +137,7 @@ func (f *fileSystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 		if err := h.Extend(ctx, size); err != nil {
 			return err
 		}
-		f.inodes.extended(h.inode, size)
+		f.inodes.with(h.inode, func(c *coherence.Inode) { c.Extended(size) })
 		return nil
 	})
 }

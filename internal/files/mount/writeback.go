@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/fusemount"
 )
 
@@ -27,12 +29,25 @@ func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 		defer f.writeBackRoom.Release(bytes)
 		defer close(done)
 		_ = f.await(context.Background(), earlier)
-		// The request names no process. The likeliest one is that which opened the file.
-		if err := h.WriteBack(fusemount.WithThread(context.Background(), h.opener), data, offset); err != nil && h.Err() == nil {
+		if err := f.applyWriteBack(h, data, offset); err != nil && h.Err() == nil {
 			h.Fail(err)
 		}
 		f.refreshSoon(h)
 	})
+}
+
+func (f *fileSystem) applyWriteBack(h *handle, data []byte, offset uint64) error {
+	// The request names no process. The likeliest one is that which opened the file.
+	ctx := fusemount.WithThread(context.Background(), h.opener)
+	_ = h.inode.applying.Acquire(ctx) // It fails only with its context.
+	defer h.inode.applying.Release()
+	var ok bool
+	f.inodes.with(h.inode, func(c *coherence.Inode) { ok = c.WriteBack(data, offset) })
+	if !ok {
+		return errs.New(errs.Conflict, "", "a mapped page from offset %d on may lack a write that has returned", offset).
+			WithHint("do not change one page with write and through a mapping at the same time")
+	}
+	return h.WriteBack(ctx, data, offset)
 }
 
 // queue makes later requests wait for done, and returns what they had to wait for so far, or nil.

@@ -21,7 +21,7 @@ const firstAlias = 1 << 63
 // if that is a subdirectory of the file system. And if another node has moved a directory that the
 // kernel holds to another parent, the directory gets an alias there.
 // The kernel then has two directories, and never has to move
-// one during a lookup, which can fail (K7). Both reach the same inode, and stat shows its number for both.
+// one during a lookup, which can fail (one-parent). Both reach the same inode, and stat shows its number for both.
 type Table struct {
 	Top files.Inode // the directory that is mounted
 

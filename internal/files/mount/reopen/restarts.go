@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/node"
 	"strake/internal/task"
 )
@@ -56,10 +57,10 @@ type Restart struct {
 
 // Ahead is the outcome of opening a file before the kernel asks for that. Its zero value is none.
 type Ahead struct {
-	Inode   files.Inode
-	Handle  *node.Handle
-	Err     error  // if there is no handle
-	Changes uint64 // for inodes.confirmSize
+	Inode    files.Inode
+	Handle   *node.Handle
+	Err      error              // if there is no handle
+	Revision coherence.Revision // for coherence.Inode.ConfirmSize
 	// Dir is the directory in which the first attempt found the file, or 0 if a later lookup has opened it.
 	Dir files.Inode
 }

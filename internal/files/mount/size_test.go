@@ -26,7 +26,7 @@ func TestAFailedWriteDoesNotRaiseTheSizeThatTheKernelIsThoughtToHave(t *testing.
 	}
 	s.inodes.mu.Lock()
 	defer s.inodes.mu.Unlock()
-	if got := s.inodes.held(number).kernelSize; got != uint64(written) {
+	if got := s.inodes.held(number).cache.Save().KernelSize; got != uint64(written) {
 		t.Errorf("the mount thinks that the kernel's size is %d, want %d", got, written)
 	}
 }
