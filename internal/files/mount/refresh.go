@@ -129,7 +129,7 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	c.mu.Unlock()
 	close(done)
 	_ = f.await(context.Background(), writtenBack) // The node needs to know the old pages until it has merged them.
-	h.PagesDropped(mark)
+	h.PagesDropped(mark, f.kernel.Minor() < writesBackInPlaceSince)
 }
 
 // mayHavePages reports whether the kernel may hold valid pages of a handle's file.

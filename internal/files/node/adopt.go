@@ -32,7 +32,7 @@ func (h *Handle) Exposure() Exposure {
 	f := h.f
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	if f.changed && f.removed || len(f.suspects) > 0 || f.unsettled != nil || f.failedWriters > 0 || f.pages.outdated() {
+	if f.changed && f.removed || len(f.suspects) > 0 || f.unsettled != nil || f.failedWriters > 0 || f.pages.Outdated() {
 		return Exposure{Uncommitted: true}
 	}
 	return Exposure{Uncommitted: f.changed, Logged: true, Version: f.attr.Version}

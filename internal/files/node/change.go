@@ -51,7 +51,7 @@ func (h *Handle) WriteAt(ctx context.Context, p []byte, off uint64) (n int, err 
 		n, err = h.f.write(ctx, p, off)
 		h.f.fs.mu.Lock()
 		defer h.f.fs.mu.Unlock()
-		h.f.pages.wrote(p[:n], off)
+		h.f.pages.Wrote(p[:n], off)
 		return err
 	})
 	return n, err
@@ -89,9 +89,9 @@ func (h *Handle) AppendPiece(ctx context.Context, p Piece) (off uint64, n int, e
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()
 		if p.Copied && p.Offset == off {
-			f.pages.wrote(p.Data[:n], off)
+			f.pages.Wrote(p.Data[:n], off)
 		} else {
-			f.pages.missedAppend(off)
+			f.pages.MissedAppend(off)
 		}
 		return err
 	})
@@ -122,7 +122,7 @@ func (h *Handle) resize(ctx context.Context, size uint64) error {
 	}
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	f.pages.truncated(size)
+	f.pages.Truncated(size)
 	if size == 0 || size < before {
 		h.keep(saveTime)
 	}

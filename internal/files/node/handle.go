@@ -201,7 +201,7 @@ func (h *Handle) removeWriter() {
 		f.failedWriters--
 	}
 	if h.tracks {
-		f.pages.untrack()
+		f.pages.Untrack()
 	}
 	h.stopKeeping()
 	f.writers--

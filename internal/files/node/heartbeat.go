@@ -134,7 +134,7 @@ func (fs *FS) maintain() {
 			if f.locks != nil {
 				f.locks.maintain(now)
 			}
-			f.pages.expire(now)
+			f.pages.Expire(now)
 		}
 		fs.closeIdleVolumes(now)
 		fs.mu.Unlock()

@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filestest"
+	"strake/internal/files/pagemerge"
 )
 
 // pageCache is what a kernel keeps of a file that is mapped.
@@ -40,7 +42,7 @@ func (c *pageCache) dropAll() {
 		c.writeBack(block)
 	}
 	clear(c.pages)
-	c.h.PagesDropped(mark)
+	c.h.PagesDropped(mark, true)
 }
 
 // TestWritingPagesBackChangesOnlyWhatWasStoredInThem has nodes change bytes of shared blocks, each through cached pages that may be
@@ -154,7 +156,7 @@ func TestAPageThatIsWrittenBackAfterItWasDroppedUndoesNothing(t *testing.T) {
 		if _, outdated, _ := c.h.CachedPages(); outdated {
 			t.Error("copies that were dropped still count as outdated")
 		}
-		time.Sleep(lateWriteBack / 2) // Garbage that no cached page needs is freed meanwhile.
+		time.Sleep(pagemerge.KeepDropped / 2) // Garbage that no cached page needs is freed meanwhile.
 		must(t, c.h.WriteBack(ctx, late, 0))
 		if got := c.page(0); bytes.Count(got, []byte{0xff}) != files.BlockSize {
 			t.Errorf("only %d of the other node's bytes are left", bytes.Count(got, []byte{0xff}))
@@ -175,10 +177,75 @@ func TestDroppedPagesSoonHoldNoVersion(t *testing.T) {
 		if _, outdated, _ := c.h.CachedPages(); outdated {
 			t.Error("a write into a block without a copy asks for another refresh")
 		}
-		time.Sleep(2 * (lateWriteBack + maintainInterval))
+		time.Sleep(2 * (pagemerge.KeepDropped + maintainInterval))
 		_, beat := c.h.f.fs.needs()
 		if versions := len(beat.Open) / 2; versions != 1 {
 			t.Errorf("the node still holds %d versions", versions)
 		}
 	})
+}
+
+func TestAWriteBackAfterItsRecordsHaveExpiredFailsAndUndoesNothing(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		c, fill := filledElsewhere(t, cell)
+		late := c.page(0)
+		fill()
+		must(t, c.h.Refresh(t.Context()))
+		clear(c.pages)
+		c.dropAll()
+		time.Sleep(3 * pagemerge.KeepDropped)
+		if err := c.h.WriteBack(t.Context(), late, 0); errs.KindOf(err) != errs.Conflict {
+			t.Errorf("the write-back returned %v", err)
+		}
+		if left := bytes.Count(c.page(0), []byte{0xff}); left != files.BlockSize {
+			t.Errorf("only %d of the other node's bytes are left", left)
+		}
+		c.writeBack(0) // A page that was read again is known again.
+	})
+}
+
+func TestTheZerosAfterAnOldEndAreNoStoresWithPagesOfAnySize(t *testing.T) {
+	const oldSize = 100
+	added := bytes.Repeat([]byte("n"), 20000)
+	// Each function leaves the added bytes in the file, and zeros in their place in the page.
+	for name, grow := range map[string]func(t *testing.T, own, other *Handle, page []byte){
+		"an append that bypasses the page": func(t *testing.T, own, _ *Handle, _ []byte) {
+			appendWithin(t, own, string(added), time.Second)
+		},
+		"a write-back that ends at the old size": func(t *testing.T, own, other *Handle, page []byte) {
+			appendWithin(t, other, string(added), time.Second)
+			must(t, other.Sync(t.Context()))
+			must(t, own.Refresh(t.Context()))
+			_, err := own.ReadPages(t.Context(), page, 0)
+			must(t, err)
+			clear(page[oldSize:])
+			must(t, own.WriteBack(t.Context(), page[:oldSize], 0))
+		},
+		"a truncation of an outdated page": func(t *testing.T, own, other *Handle, page []byte) {
+			appendWithin(t, own, string(added), time.Second)
+			_, err := own.ReadPages(t.Context(), page, 0)
+			must(t, err)
+			_, err = other.WriteAt(t.Context(), added, oldSize)
+			must(t, err)
+			must(t, own.Truncate(t.Context(), oldSize))
+			clear(page[oldSize:])
+			appendWithin(t, other, string(added), saveTime)
+		},
+	} {
+		for _, pageSize := range []int{4 << 10, 64 << 10} {
+			t.Run(fmt.Sprint(name, "/", pageSize), func(t *testing.T) {
+				inCell(t, func(t *testing.T, cell *filestest.Cell) {
+					own, other := twoWriters(t, cell)
+					own.f.fs.cfg.PageSize = pageSize
+					own.TrackPages()
+					must(t, own.Extend(t.Context(), oldSize))
+					page := make([]byte, pageSize)
+					grow(t, own, other, page)
+					page[0] = 'm'
+					must(t, own.WriteBack(t.Context(), page, 0))
+					reads(t, own, slices.Concat(page[:oldSize], added))
+				})
+			})
+		}
+	}
 }

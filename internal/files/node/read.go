@@ -114,7 +114,7 @@ func (f *file) readChanged(ctx context.Context, p []byte, off uint64, intoPages 
 func (f *file) readMapped(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
 	f.fs.mu.Lock()
 	if intoPages {
-		f.pages.renewed(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
+		f.pages.Renewed(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
 	}
 	untilEnd := f.attr.Size - min(f.attr.Size, off)
 	p = p[:min(uint64(len(p)), untilEnd)]

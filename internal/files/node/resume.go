@@ -7,6 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/locks"
+	"strake/internal/files/pagemerge"
 	"strake/internal/task"
 )
 
@@ -65,13 +66,7 @@ func (f *file) resume(s suspendedFile) {
 		fs.own[number].users++
 		f.wrote = append(f.wrote, fs.own[number])
 	}
-	f.pages = cachedPages{last: s.LastCopy, patches: map[uint64][]patch{}}
-	for _, l := range s.Layers {
-		f.pages.layers = append(f.pages.layers, layer{l.Number, l.Version, resumeExtents(l.Extents)})
-	}
-	for _, p := range s.Patches {
-		f.pages.patches[p.Block] = append(f.pages.patches[p.Block], patch{p.Number, p.At, p.Data, p.Doubtful})
-	}
+	f.pages.Tracker = pagemerge.Resume(pagemerge.Saved{Last: s.LastCopy, Layers: s.Layers, Patches: s.Patches, Forgotten: s.Forgotten})
 	if s.HasLockTable { // Its maintenance has the name server store what is held, in place of any delegation.
 		f.locks = &lockTable{fs: fs, file: fs.hold(f.inode), storing: task.NewSemaphore(fs.cfg.RT, 1), held: s.Held, lost: s.Lost}
 		if fs.session != 0 {
@@ -101,7 +96,7 @@ func (f *file) resumeHandle(s suspendedHandle) *Handle {
 	}
 	if s.Tracks {
 		h.tracks = true
-		f.pages.trackers++
+		f.pages.Track(f.fs.PageSize())
 	}
 	for _, l := range s.Owners {
 		ranges := s.Ranges

@@ -76,7 +76,7 @@ func (h *Handle) WriteStaged(ctx context.Context, s *Staged, from, n, off uint64
 		f.endWrite(nil)
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()
-		f.pages.wrote(s.data[from:][:n], off)
+		f.pages.Wrote(s.data[from:][:n], off)
 		return nil
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
+	"strake/internal/files/pagemerge"
 )
 
 // A node can move to another process with its session, so that its programs keep their files and locks. The name server sees only a
@@ -35,9 +36,10 @@ type suspendedFile struct {
 	Removed, Changed bool
 	Wrote            []files.VolumeNumber
 
-	LastCopy uint64
-	Layers   []suspendedLayer
-	Patches  []suspendedPatch
+	LastCopy  uint64
+	Layers    []pagemerge.Layer
+	Patches   []pagemerge.Patch
+	Forgotten pagemerge.Extents // Release 0.4.0 leaves it out.
 
 	HasLockTable bool
 	Held, Lost   locks.Set
@@ -48,19 +50,6 @@ type suspendedExtent struct {
 	Volume       files.VolumeNumber
 	Address      files.Address
 	Dirty        bool
-}
-
-type suspendedLayer struct {
-	Number  uint64
-	Version files.Clock
-	Extents []suspendedExtent
-}
-
-type suspendedPatch struct {
-	Block, Number uint64
-	At            int
-	Data          []byte
-	Doubtful      bool
 }
 
 type suspendedHandle struct {
@@ -195,7 +184,7 @@ func (f *file) describe() suspendedFile {
 	}
 	s := suspendedFile{
 		Attr: f.attr, Extents: describeExtents(f.extents), Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
-		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed, LastCopy: f.pages.last,
+		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed,
 		// A node that uses write leases gives its files up, because the next process would not know which of them were asked for.
 		Locked: f.locked && !f.fs.UsesLeases(),
 	}
@@ -203,14 +192,8 @@ func (f *file) describe() suspendedFile {
 	for _, v := range f.wrote {
 		s.Wrote = append(s.Wrote, v.number)
 	}
-	for _, l := range f.pages.layers {
-		s.Layers = append(s.Layers, suspendedLayer{l.number, l.version, describeExtents(l.extents)})
-	}
-	for block, list := range f.pages.patches {
-		for _, p := range list {
-			s.Patches = append(s.Patches, suspendedPatch{block, p.number, p.at, p.data, p.doubtful})
-		}
-	}
+	pages := f.pages.Save()
+	s.LastCopy, s.Layers, s.Patches, s.Forgotten = pages.Last, pages.Layers, pages.Patches, pages.Forgotten
 	if f.locks != nil {
 		s.HasLockTable, s.Held, s.Lost = true, f.locks.held, f.locks.lost
 	}

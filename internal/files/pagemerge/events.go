@@ -1,0 +1,124 @@
+package pagemerge
+
+import (
+	"slices"
+
+	"strake/internal/files"
+)
+
+// Replaced records that another node has changed the file. old is what a version had in those places.
+func (t *Tracker) Replaced(version files.Clock, old Extents) {
+	if t.Tracked() && len(old) > 0 {
+		t.last++
+		t.layers = append(t.layers, Layer{t.last, version, old})
+	}
+}
+
+// Renewed records that the pages equal the file in a range of blocks.
+func (t *Tracker) Renewed(from, to uint64) {
+	for i := range t.layers {
+		t.layers[i].Extents.replace(from, to)
+	}
+	for block := from; block < to && len(t.patches) > 0; block++ {
+		delete(t.patches, block)
+	}
+	t.forgotten.replace(from, to)
+}
+
+// Copied records bytes that went into the pages, but perhaps not into the file.
+func (t *Tracker) Copied(p []byte, off uint64) {
+	if t.Tracked() {
+		forEachBlock(p, off, t.patch)
+	}
+}
+
+// Wrote records bytes that went both into the file and into the pages.
+func (t *Tracker) Wrote(p []byte, off uint64) {
+	if !t.Differs(off, len(p)) {
+		return
+	}
+	forEachBlock(p, off, func(block uint64, at int, part []byte) {
+		if len(part) == files.BlockSize {
+			t.Renewed(block, block+1)
+		} else if t.heldDiffers(block) {
+			t.patch(block, at, part)
+		}
+	})
+}
+
+// Merged records that the data of a write-back has become its pages' base.
+func (t *Tracker) Merged(p []byte, off uint64) {
+	forEachBlock(p, off, func(block uint64, at int, part []byte) {
+		if t.heldDiffers(block) {
+			t.patch(block, at, part)
+		}
+	})
+}
+
+// Truncated records that the file and the pages were cut at an offset.
+func (t *Tracker) Truncated(size uint64) { t.Wrote(t.tail(size), size) }
+
+// MissedAppend records that the file has grown from a size, but its last page has not.
+func (t *Tracker) MissedAppend(size uint64) {
+	forEachBlock(t.tail(size), size, func(block uint64, at int, zeros []byte) {
+		onTop := t.patches[block]
+		if !t.hasLayer(block, block+1) && !t.hasPatchFrom(block, at) {
+			t.add(Patch{Block: block, At: at, Data: zeros}, nil)
+			t.patches[block] = append(t.patches[block], onTop...)
+		}
+	})
+}
+
+// MayBeCut records that the kernel takes an offset for the end of a file of some size, and may have
+// zeroed the rest of its page there.
+func (t *Tracker) MayBeCut(end, size uint64) {
+	forEachBlock(t.tail(end), end, func(block uint64, at int, zeros []byte) {
+		if block*files.BlockSize+uint64(at) < size || t.heldDiffers(block) {
+			t.add(Patch{Block: block, At: at, Data: zeros, Doubtful: true}, t.patches[block])
+		}
+	})
+}
+
+// tail returns the zeros that follow the end of a file in its page.
+func (t *Tracker) tail(size uint64) []byte {
+	if !t.Tracked() {
+		return nil
+	}
+	return make([]byte, (t.pageSize-size%t.pageSize)%t.pageSize)
+}
+
+func (t *Tracker) patch(block uint64, at int, data []byte) {
+	below := t.patches[block]
+	if len(data) == files.BlockSize {
+		t.Renewed(block, block+1)
+		below = nil
+	}
+	t.add(Patch{Block: block, At: at, Data: slices.Clone(data)}, below)
+}
+
+// add numbers a patch, and makes it the last of its block.
+func (t *Tracker) add(p Patch, below []Patch) {
+	if t.patches == nil {
+		t.patches = map[uint64][]Patch{}
+	}
+	t.last++
+	p.Number = t.last
+	t.patches[p.Block] = append(below, p)
+}
+
+// hasPatchFrom reports whether one patch says what a block holds from some byte on.
+func (t *Tracker) hasPatchFrom(block uint64, at int) bool {
+	return slices.ContainsFunc(t.patches[block], func(p Patch) bool {
+		return !p.Doubtful && p.At <= at && p.At+len(p.Data) == files.BlockSize
+	})
+}
+
+func (t *Tracker) hasLayer(from, to uint64) bool {
+	return slices.ContainsFunc(t.layers, func(l Layer) bool { return l.Extents.covers(from, to) })
+}
+
+// heldDiffers reports whether a block may be in a page that differs from the file, and was not dropped.
+func (t *Tracker) heldDiffers(block uint64) bool {
+	isHeld := func(l Layer) bool { return l.Number > t.dropped && l.Extents.covers(block, block+1) }
+	return slices.ContainsFunc(t.layers, isHeld) || t.isHeld(t.patches[block])
+}

@@ -1,0 +1,90 @@
+package pagemerge
+
+import (
+	"bytes"
+	"slices"
+
+	"strake/internal/files"
+)
+
+// wordBytes is the size of the aligned values that a merge never puts together from two nodes' stores.
+const wordBytes = 8
+
+// Differs reports whether any page in a range of bytes may differ from the file, even a dropped one.
+func (t *Tracker) Differs(off uint64, length int) bool {
+	from, to := blocksOf(off, length)
+	for block := from; block < to && len(t.patches) > 0; block++ {
+		if len(t.patches[block]) > 0 {
+			return true
+		}
+	}
+	return length > 0 && (t.hasLayer(from, to) || t.forgotten.covers(from, to))
+}
+
+// Base says how to turn some of the file's bytes into those that their pages were given: read Old
+// over them, and then call Patch.
+type Base struct {
+	Old     Extents
+	patches []Patch
+}
+
+// Base returns that of a range of bytes. It reports false if the records have expired.
+func (t *Tracker) Base(off uint64, length int) (b Base, known bool) {
+	from, to := blocksOf(off, length)
+	for _, l := range slices.Backward(t.layers) {
+		first, end := l.Extents.overlapping(from, to)
+		for _, e := range l.Extents[first:end] {
+			e = e.clip(from, to)
+			b.Old.replace(e.Block, e.end(), e)
+		}
+	}
+	for block := from; block < to; block++ {
+		b.patches = append(b.patches, t.patches[block]...)
+	}
+	return b, !t.forgotten.covers(from, to)
+}
+
+// Patch completes the base of the bytes at an offset. cached is what their pages hold now.
+func (b Base) Patch(base, cached []byte, off uint64) {
+	for _, p := range b.patches {
+		start := p.Block*files.BlockSize + uint64(p.At)
+		for at := max(start, off); at < min(start+uint64(len(p.Data)), off+uint64(len(base))); at++ {
+			if !p.Doubtful || cached[at-off] == 0 {
+				base[at-off] = p.Data[at-start]
+			}
+		}
+	}
+}
+
+// Merge puts into the file's bytes those in which the cached ones differ from their base. If it
+// fails, it returns the index of the word in conflict.
+func Merge(stored, base, cached []byte) (conflict int, ok bool) {
+	for at := 0; at < len(cached); at += wordBytes {
+		end := min(at+wordBytes, len(cached))
+		if bytes.Equal(base[at:end], cached[at:end]) {
+			continue
+		}
+		ok = mergeWord(stored[at:end], base[at:end], cached[at:end])
+		if !ok {
+			return at, false
+		}
+	}
+	return 0, true
+}
+
+// mergeWord puts into a word of the file the bytes in which a cached page differs from what it held before. It fails if the two have
+// changed one byte differently, and the file alone another: the mapping may have stored that one too.
+func mergeWord(stored, base, cached []byte) (ok bool) {
+	var bothChangedAByte, onlyFileChangedAByte bool
+	for i := range stored {
+		differs := stored[i] != base[i] && stored[i] != cached[i]
+		if cached[i] == base[i] {
+			onlyFileChangedAByte = onlyFileChangedAByte || differs
+		} else {
+			bothChangedAByte = bothChangedAByte || differs
+			stored[i] = cached[i]
+		}
+	}
+	conflicts := bothChangedAByte && onlyFileChangedAByte
+	return !conflicts
+}

@@ -1,0 +1,152 @@
+package pagemerge
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"strake/internal/files"
+)
+
+// KeepDropped is the least time for which the records of dropped pages are kept.
+const KeepDropped = 10 * time.Second
+
+// Tracker describes the blocks of one file whose cached pages differ from it. The zero value tracks
+// nothing.
+type Tracker struct {
+	users    int // the handles through which pages can be mapped; without any, nothing is recorded
+	pageSize uint64
+	last     uint64 // numbers the layers and the patches
+	// The records that are numbered up to dropped belong to pages that the kernel has dropped. expiring
+	// is the value that dropped had at expiringSince.
+	dropped, expiring uint64
+	expiringSince     time.Time
+	// mayReturn says that a dropped page can still be written back.
+	mayReturn bool
+	// layers holds what other nodes have replaced, oldest first. A page has the oldest that covers it.
+	layers []Layer
+	// patches holds, by block, the bytes that went into a page on top of its layer, or of the file.
+	patches map[uint64][]Patch
+	// forgotten has the blocks whose records have expired, and that the kernel has not cached again.
+	forgotten Extents
+}
+
+// Layer is the part of a version that the next one has replaced.
+type Layer struct {
+	Number  uint64
+	Version files.Clock
+	Extents Extents
+}
+
+// Patch is some bytes of a cached block.
+type Patch struct {
+	Block, Number uint64
+	At            int // within the block
+	Data          []byte
+	// Doubtful marks zeros that the kernel may have put there. They count wherever the page has a zero.
+	Doubtful bool
+}
+
+// Track adds a user. The page size is a multiple of the block size.
+func (t *Tracker) Track(pageSize int) {
+	t.users++
+	t.pageSize = uint64(pageSize)
+}
+
+// Untrack undoes Track.
+func (t *Tracker) Untrack() {
+	t.users--
+	if t.users == 0 {
+		t.layers, t.patches, t.forgotten = nil, nil, nil
+	}
+}
+
+// Tracked reports whether there is any user.
+func (t *Tracker) Tracked() bool { return t.users > 0 }
+
+// Layers returns the layers, whose versions must stay readable. The caller must not change them.
+func (t *Tracker) Layers() []Layer { return t.layers }
+
+// Outdated reports whether any page that was not dropped may differ from the file.
+func (t *Tracker) Outdated() bool {
+	if t.last == t.dropped {
+		return false
+	}
+	for _, list := range t.patches {
+		if t.isHeld(list) {
+			return true
+		}
+	}
+	return len(t.layers) > 0 && t.layers[len(t.layers)-1].Number > t.dropped
+}
+
+// isHeld reports whether any of a block's patches is of a page that was not dropped.
+func (t *Tracker) isHeld(patches []Patch) bool {
+	return slices.ContainsFunc(patches, func(p Patch) bool { return p.Number > t.dropped })
+}
+
+// Mark stands for the pages that the kernel has now.
+func (t *Tracker) Mark() uint64 { return t.last }
+
+// Dropped records that the kernel has dropped the pages of a mark. mayReturn says that their
+// write-backs can still arrive.
+func (t *Tracker) Dropped(mark uint64, mayReturn bool) {
+	t.dropped, t.mayReturn = max(t.dropped, mark), mayReturn
+	t.layers = slices.DeleteFunc(t.layers, func(l Layer) bool { return l.Number <= mark && len(l.Extents) == 0 })
+}
+
+// Expire ends the records of the pages that were dropped more than KeepDropped ago. It must be
+// called regularly.
+func (t *Tracker) Expire(now time.Time) {
+	if now.Sub(t.expiringSince) < KeepDropped {
+		return
+	}
+	mark := t.expiring
+	t.expiring, t.expiringSince = t.dropped, now
+	for len(t.layers) > 0 && t.layers[0].Number <= mark {
+		for _, e := range t.layers[0].Extents {
+			t.forget(e.Block, e.end())
+		}
+		t.layers = slices.Delete(t.layers, 0, 1)
+	}
+	for block, list := range t.patches {
+		t.patches[block] = slices.DeleteFunc(list, func(p Patch) bool { return p.Number <= mark })
+		if len(t.patches[block]) < len(list) {
+			t.forget(block, block+1)
+		}
+	}
+	maps.DeleteFunc(t.patches, func(_ uint64, list []Patch) bool { return len(list) == 0 })
+}
+
+func (t *Tracker) forget(from, to uint64) {
+	if t.mayReturn {
+		t.forgotten.addHole(from, to)
+	}
+}
+
+// Saved is a Tracker without its users, for the node's next process. Layer, Patch and Extent are
+// thereby a format: later releases must read what this one has written.
+type Saved struct {
+	Last      uint64
+	Layers    []Layer
+	Patches   []Patch
+	Forgotten Extents
+}
+
+// Save is the inverse of Resume.
+func (t *Tracker) Save() Saved {
+	s := Saved{Last: t.last, Layers: t.layers, Forgotten: t.forgotten}
+	for _, block := range slices.Sorted(maps.Keys(t.patches)) {
+		s.Patches = append(s.Patches, t.patches[block]...)
+	}
+	return s
+}
+
+// Resume returns a Tracker that counts none of the saved pages as dropped.
+func Resume(s Saved) Tracker {
+	t := Tracker{last: s.Last, layers: s.Layers, forgotten: s.Forgotten, patches: map[uint64][]Patch{}}
+	for _, p := range s.Patches {
+		t.patches[p.Block] = append(t.patches[p.Block], p)
+	}
+	return t
+}
