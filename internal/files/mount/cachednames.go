@@ -15,13 +15,12 @@ import (
 //
 // The request for an open has only the inode, so the mount cannot tell by which path the kernel has
 // reached that. It therefore remembers every name that the kernel may have cached, and an open
-// checks all that lead to the file.
+// checks all that lead to the file. No clock says when the kernel has stopped using a name: a thread
+// can stall before it applies a reply, or between its path and its open. So a name counts until the
+// kernel forgets its inode.
 
 // maxCachedNames bounds the names of one inode that the kernel may cache, and so the calls of an open.
 const maxCachedNames = 4
-
-// lateReply is more than the time that a thread takes to apply a reply, from which the kernel counts a lifetime.
-const lateReply = 10 * time.Second
 
 // lifetimes say for how long the kernel may use the name and the attributes in a reply.
 type lifetimes struct{ name, attributes time.Duration }
@@ -35,37 +34,16 @@ func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
 	return c.cacheName(in)
 }
 
-// cachedName is a name under which the kernel may reach an inode without a lookup.
-type cachedName struct {
-	entryName
-	until time.Time // when its lifetime ends
-}
-
-func (n cachedName) expired(now time.Time) bool { return now.Sub(n.until) >= lateReply }
-
-// cachedIndex returns the place of a name in in.cached, or -1.
-func (in *inode) cachedIndex(name entryName) int {
-	return slices.IndexFunc(in.cached, func(n cachedName) bool { return n.entryName == name })
-}
-
 // cacheName records that the kernel may cache the name that an inode has just been given, and
 // returns for how long. The caller holds mu.
 func (c *inodes) cacheName(in *inode) time.Duration {
-	var others []cachedName
-	for _, n := range in.cached {
-		switch {
-		case n.entryName == in.name:
-		case n.expired(c.rt.Now()):
-			c.dropName(in, n.entryName)
-		default:
-			others = append(others, n)
-		}
+	if slices.Contains(in.cached, in.name) {
+		return c.cacheNames
 	}
-	in.cached = others
-	if c.cacheNames == 0 || len(others) >= maxCachedNames {
+	if c.cacheNames == 0 || len(in.cached) >= maxCachedNames {
 		return 0
 	}
-	in.cached = append(others, cachedName{in.name, c.rt.Now().Add(c.cacheNames)})
+	in.cached = append(in.cached, in.name)
 	return c.cacheNames
 }
 
@@ -92,11 +70,7 @@ func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ life
 
 // inheritUnknownNames records that an earlier process has let the kernel cache names which this one
 // does not know. It runs before the first request.
-func (c *inodes) inheritUnknownNames() {
-	if c.cacheNames > 0 {
-		c.unknownNamesUntil = c.rt.Now().Add(c.cacheNames + lateReply)
-	}
-}
+func (c *inodes) inheritUnknownNames() { c.unknownNames = true }
 
 // lookup is a name and the inode that it led to.
 type lookup struct {
@@ -119,10 +93,8 @@ func (c *inodes) skippedLookups(number, dir files.Inode) (skipped []lookup) {
 		visited[next[0]] = true
 		next = append(next, in.name.dir)
 		for _, n := range in.cached {
-			if !n.expired(c.rt.Now()) {
-				skipped = append(skipped, lookup{n.entryName, next[0]})
-				next = append(next, n.dir)
-			}
+			skipped = append(skipped, lookup{n, next[0]})
+			next = append(next, n.dir)
 		}
 	}
 	return skipped
@@ -145,7 +117,7 @@ func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.
 	if f.inodes.cacheNames == 0 || !f.policy.Follows(coherence.VerifiedPath) {
 		return true, nil
 	}
-	if thread != 0 && f.rt.Now().Before(f.inodes.unknownNamesUntil) {
+	if thread != 0 && f.inodes.unknownNames {
 		return false, nil
 	}
 	for _, skipped := range f.inodes.skippedLookups(seen.Inode, dir) {

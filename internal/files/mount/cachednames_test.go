@@ -86,8 +86,8 @@ func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
 
 	next := newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)
 	next.resume(&state)
-	if got := next.skippedLookups(file.Inode, 0); !slices.Equal(got, want) || !next.unknownNamesUntil.IsZero() {
-		t.Errorf("the next process would check %v, want %v, and restart opens until %v", got, want, next.unknownNamesUntil)
+	if got := next.skippedLookups(file.Inode, 0); !slices.Equal(got, want) || next.unknownNames {
+		t.Errorf("the next process would check %v, want %v, and restart all opens: %v", got, want, next.unknownNames)
 	}
 
 	state.ListsCachedNames = false

@@ -28,8 +28,8 @@ type inodes struct {
 	cacheNames time.Duration // see Options
 	// afterCrash says that the kernel may hold inodes that a process has given it whose knowledge is lost.
 	afterCrash bool
-	// unknownNamesUntil is how long the kernel may use cached names of which this process has no record.
-	unknownNamesUntil time.Time
+	// unknownNames says that the kernel may use cached names of which this process has no record.
+	unknownNames bool
 
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
@@ -50,7 +50,7 @@ type inode struct {
 	attr    node.Attr // the newest that the kernel was given
 	target  string    // of a symbolic link
 	// cached has the names that have got a lifetime, even if they are known to be gone since.
-	cached []cachedName
+	cached []entryName
 	// unverifiedAt is when a lookup was last answered from memory.
 	unverifiedAt time.Time
 	// describedAt is when the node last reported the attributes, and hadXattrs says that any report has shown extended ones.
@@ -366,8 +366,8 @@ func (c *inodes) renamed(from, to entryName) {
 	if in == nil {
 		return
 	}
-	if i := in.cachedIndex(from); i >= 0 { // The kernel moves a name with its lifetime.
-		in.cached[i].entryName = to
+	if i := slices.Index(in.cached, from); i >= 0 { // The kernel moves a name with its lifetime.
+		in.cached[i] = to
 	}
 	delete(c.byName, from)
 	c.setName(in, to)
@@ -375,7 +375,7 @@ func (c *inodes) renamed(from, to entryName) {
 
 // setName moves an inode to a name. The caller holds mu.
 func (c *inodes) setName(in *inode, name entryName) {
-	if in.cachedIndex(in.name) < 0 {
+	if !slices.Contains(in.cached, in.name) {
 		c.dropName(in, in.name)
 	}
 	in.name = name
@@ -404,6 +404,6 @@ func (c *inodes) forget(number files.Inode, lookups uint64) {
 	delete(c.byNumber, number)
 	c.dropName(in, in.name)
 	for _, n := range in.cached {
-		c.dropName(in, n.entryName)
+		c.dropName(in, n)
 	}
 }

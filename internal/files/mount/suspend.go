@@ -28,8 +28,8 @@ type suspended struct {
 	Restarts    []suspendedRestart
 	Directories map[uint64]suspendedDirectory
 	// ListsCachedNames says that the inodes have Cached, which release 0.4.0 leaves out.
-	ListsCachedNames  bool
-	UnknownNamesUntil time.Time
+	ListsCachedNames bool
+	UnknownNames     bool
 }
 
 type suspendedInode struct {
@@ -49,7 +49,6 @@ type suspendedInode struct {
 type suspendedName struct {
 	Dir     files.Inode
 	Name    string
-	Until   time.Time
 	Current bool // The name was last seen to lead to this inode.
 }
 
@@ -123,7 +122,7 @@ func (f *fileSystem) describeState(pending map[uint32][]*reopen.Restart) (s susp
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s = suspended{AfterCrash: c.afterCrash, Held: f.ids.Describe(), Directories: map[uint64]suspendedDirectory{}}
-	s.ListsCachedNames, s.UnknownNamesUntil = true, c.unknownNamesUntil
+	s.ListsCachedNames, s.UnknownNames = true, c.unknownNames
 	for _, in := range c.byNumber {
 		s.Inodes = append(s.Inodes, c.describe(in))
 	}
@@ -156,10 +155,8 @@ func (c *inodes) describe(in *inode) suspendedInode {
 		Leased: k.Leased, StaleLease: k.StaleLease, MayHavePages: k.MayHavePages, WasRead: k.WasRead,
 	}
 	for _, n := range in.cached {
-		s.Cached = append(s.Cached, suspendedName{n.dir, n.name, n.until, c.byName[n.entryName] == in})
-		if n.until.After(s.NamedUntil) {
-			s.NamedUntil = n.until
-		}
+		s.Cached = append(s.Cached, suspendedName{n.dir, n.name, c.byName[n] == in})
+		s.NamedUntil = c.rt.Now().Add(c.cacheNames) // Only release 0.4.0 reads it.
 	}
 	return s
 }
@@ -238,7 +235,7 @@ func (f *fileSystem) inherit(o Options) error {
 }
 
 func (c *inodes) resume(s *suspended) {
-	c.afterCrash, c.unknownNamesUntil = s.AfterCrash, s.UnknownNamesUntil
+	c.afterCrash, c.unknownNames = s.AfterCrash, s.UnknownNames
 	if !s.ListsCachedNames {
 		c.inheritUnknownNames()
 	}
@@ -249,11 +246,11 @@ func (c *inodes) resume(s *suspended) {
 			c.byName[in.name] = in
 		}
 		if !s.ListsCachedNames && c.cacheNames > 0 {
-			in.cached = []cachedName{{in.name, saved.NamedUntil}}
+			in.cached = []entryName{in.name}
 		}
 		for _, n := range saved.Cached {
 			name := entryName{n.Dir, n.Name}
-			in.cached = append(in.cached, cachedName{name, n.Until})
+			in.cached = append(in.cached, name)
 			if n.Current {
 				c.byName[name] = in
 			}
