@@ -19,14 +19,17 @@ func (w write) piece(cached bool) node.Piece {
 	fillsRequest := size+page > fusemount.MaxRequest
 	endsPartialPage := cached && size < page && w.To%page == 0
 	p := node.Piece{Data: w.data, More: fillsRequest || endsPartialPage, Copied: cached, Offset: w.From}
+	if f, id := w.f, w.id; f.policy.Follows(coherence.WholeAppend) {
+		p.AwaitEnd = func() { f.background.unlessStopped(func() { f.kernel.AwaitWriteCall(id) }) }
+	}
 	return p
 }
 
 // appendCached appends a piece that the kernel has put into its pages.
 func (w write) appendCached(ctx context.Context) (n int, err error) {
-	f, offset := w.f, w.From
+	f, offset, piece := w.f, w.From, w.piece(true)
 	err = w.apply(ctx, true, func() (_ uint64, err error) {
-		offset, n, err = w.h.AppendPiece(ctx, w.piece(true))
+		offset, n, err = w.h.AppendPiece(ctx, piece)
 		return offset, err
 	})
 	if err != nil || offset == w.From {
@@ -35,7 +38,7 @@ func (w write) appendCached(ctx context.Context) (n int, err error) {
 	if f.inodes.mayHavePages(w.h) { // The wrong pages should go before the kernel's size covers them.
 		err = w.dropMisplaced(ctx)
 	}
-	if !w.piece(true).More {
+	if !piece.More {
 		f.refresh(w.h)
 	}
 	return n, err

@@ -66,8 +66,11 @@ func (h *Handle) Append(ctx context.Context, p []byte) (n int, err error) {
 // Piece is an append, or a part of one.
 type Piece struct {
 	Data []byte
-	// More says that another part may follow, before which no other node should append.
+	// More says that another part is likely to follow, before which no other node should append.
 	More bool
+	// AwaitEnd, if not nil, blocks until the whole append has ended. The node calls it before it hands
+	// the file over, whatever More says.
+	AwaitEnd func()
 	// Copied says that the caller has put the data into its cached pages, at Offset.
 	Copied bool
 	Offset uint64
@@ -79,6 +82,8 @@ func (h *Handle) AppendPiece(ctx context.Context, p Piece) (off uint64, n int, e
 	if p.More {
 		piece = len(p.Data)
 	}
+	f.awaitCallBriefly(ctx)
+	defer f.awaitCallBriefly(ctx)
 	err = h.change(ctx, piece, func() (err error) {
 		if r, found := f.receipt(ctx); found {
 			off, n = r.Offset, int(r.Length)
@@ -88,6 +93,7 @@ func (h *Handle) AppendPiece(ctx context.Context, p Piece) (off uint64, n int, e
 		n, err = f.write(ctx, p.Data, off)
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()
+		f.noteCall(p)
 		if p.Copied && p.Offset == off {
 			f.pages.Wrote(p.Data[:n], off)
 		} else {

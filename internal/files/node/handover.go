@@ -19,7 +19,8 @@ const (
 	// to make the cost of the handover small.
 	idleAfter  = 3 * time.Millisecond
 	streamTime = 200 * time.Millisecond
-	// pieceWait is how long the node waits for the next piece of an append.
+	// pieceWait is how long the node waits for a likely next piece of an append. That covers the
+	// kernels on which Piece.AwaitEnd does not wait.
 	pieceWait = 500 * time.Millisecond
 	// Pieces of more than bulkPiece bytes may follow each other without end, and keep the file for bulkTime at most.
 	bulkPiece = 512 << 10
@@ -32,9 +33,10 @@ type handover struct {
 	// While there is one, the lock is not handed over before keptUntil.
 	keepers   []*Handle
 	keptUntil time.Time
-	changedAt time.Time // when the last change ended
-	streaming bool      // the last change followed the one before it at once
-	piece     int       // the size of the last change if it was a piece that more may follow, and otherwise 0
+	changedAt time.Time   // when the last change ended
+	streaming bool        // the last change followed the one before it at once
+	piece     int         // the size of the last change if it was a piece that more may follow, and otherwise 0
+	call      *appendCall // of the last piece; nil once that is known to have ended
 
 	asked *recall // nil unless a task is handing the file over
 	// releasing is not nil while a commit that gives up the lock is in flight, and is closed after it. Another node may
@@ -102,6 +104,9 @@ func (f *file) handOver(asked *recall) {
 		if !over {
 			wait = f.readyAt().Sub(fs.cfg.RT.Now())
 		}
+		if f.call != nil && f.call.ended != nil {
+			wait = max(wait, pieceWait) // The end of the call wakes the task.
+		}
 		fs.mu.Unlock()
 		f.busy.Release()
 		if over {
@@ -115,6 +120,10 @@ func (f *file) handOver(asked *recall) {
 func (f *file) yield(at time.Time) {
 	f.fs.mu.Lock()
 	due := f.asked != nil && !f.readyAt().After(at)
+	if due && f.locked && f.call != nil {
+		f.watchCall()
+		due = false
+	}
 	f.fs.mu.Unlock()
 	if due {
 		f.release()

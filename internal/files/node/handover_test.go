@@ -170,3 +170,22 @@ func TestWaitingNodesGetTheLeaseInOrder(t *testing.T) {
 		sees(t, first.f.fs, "f", []byte("01234"))
 	})
 }
+
+func TestAFileStaysUntilTheCallOfAnAppendHasEnded(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		a, b := twoWriters(t, cell)
+		ended := make(chan struct{})
+		var other sync.WaitGroup
+		for i, text := range []string{"one ", "slow ", "line"} {
+			_, _, err := a.AppendPiece(t.Context(), Piece{Data: []byte(text), AwaitEnd: func() { <-ended }})
+			must(t, err)
+			if i == 0 {
+				other.Go(func() { appendWithin(t, b, ", another", 3*time.Minute+idleAfter*2) })
+			}
+			time.Sleep(time.Minute)
+		}
+		close(ended)
+		other.Wait()
+		reads(t, b, []byte("one slow line, another"))
+	})
+}
