@@ -98,6 +98,7 @@ func (h *Handle) AppendPiece(ctx context.Context, p Piece) (off uint64, n int, e
 			f.pages.Wrote(p.Data[:n], off)
 		} else {
 			f.pages.MissedAppend(off)
+			f.pages.bypassed = true
 		}
 		return err
 	})

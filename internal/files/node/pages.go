@@ -22,6 +22,8 @@ const minTrust, maxTrust = 2 * time.Millisecond, time.Second
 // cachedPages is what a file knows of the kernel's pages. It is guarded by FS.mu.
 type cachedPages struct {
 	pagemerge.Tracker
+	// bypassed says that the node has appended without the pages.
+	bypassed bool
 	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that there
 	// was no newer one.
 	loadedAt, confirmedAt time.Time
@@ -98,7 +100,7 @@ func (c *cachedPages) replaced(version files.Clock, old, next extents) {
 func (f *file) mayBeCut(end uint64) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	if f.reloads > 0 { // Otherwise the caller knows the size.
+	if f.reloads > 0 || f.pages.bypassed { // Otherwise the caller knows the size.
 		f.pages.MayBeCut(end, f.attr.Size)
 	}
 }
