@@ -8,6 +8,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/files"
 	"strake/internal/files/coherence"
 	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/mount/reopen"
@@ -80,7 +81,10 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, seen node.Attr) (*node.Handle, error) {
 	access := accessOf(in.Flags)
 	if r := f.restarts.Take(in.Pid, f.ids.Inode(in.NodeId), name.name, access); r != nil {
-		return f.finishRestart(ctx, r, seen)
+		if f.maySkipChecks(ctx, r, name, seen.Inode) {
+			return f.finishRestart(ctx, r, seen)
+		}
+		f.restarts.Reject(in.Pid, r)
 	}
 	if seen.Mode == 0 {
 		// The mount has no attributes, because an earlier process answered the lookup and then crashed. Restart the open.
@@ -104,6 +108,16 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, 
 		return ahead.Handle, nil
 	}
 	return nil, f.restartOpen(in.Pid, name.name, access, ahead)
+}
+
+// maySkipChecks reports whether an open can be served as a second attempt. If it may be a new call
+// through a cached name, the thread must have looked a name up that still leads to the file.
+func (f *fileSystem) maySkipChecks(ctx context.Context, r *reopen.Restart, name entryName, inode files.Inode) bool {
+	if !r.Doubtful || !r.AnyName {
+		return true
+	}
+	a, err := f.fs.Lookup(ctx, name.dir, name.name)
+	return r.Found && err == nil && a.Inode == inode
 }
 
 // restartOpen returns the error that makes the kernel repeat an open, with a lookup of each name in

@@ -32,6 +32,8 @@ type Table struct {
 	mu sync.Mutex
 	// pending has one restart for each thread, and several for the ID 0 of the threads that the mount cannot see.
 	pending map[uint32][]*Restart
+	// doubted has the threads whose next restart may come from a second attempt.
+	doubted map[uint32]bool
 }
 
 // Restart is an open between its two attempts.
@@ -41,10 +43,14 @@ type Restart struct {
 	// AnyName says that the path may end in another name, because the kernel has made no lookup of it.
 	// The restart then follows all lookups of its thread, for as long as they can be the second attempt's.
 	AnyName bool
+	// Doubtful says that the thread's last restart has expired. The open may then have been a late second
+	// attempt, which the kernel does not repeat, and the next one may belong to another system call.
+	Doubtful bool
 
 	// The rest is guarded by Table.mu until the restart is taken.
 	Ahead   Ahead
-	lookups int // in progress
+	lookups int  // in progress
+	Found   bool // the last lookup has found its name
 	// Missed is the name that the last lookups have not found, and misses counts those lookups.
 	Missed string
 	Misses int
@@ -73,13 +79,19 @@ func (a Ahead) Close(rt task.Runtime) {
 }
 
 // NewTable returns an empty Table.
-func NewTable(rt task.Runtime) *Table { return &Table{rt: rt, pending: map[uint32][]*Restart{}} }
+func NewTable(rt task.Runtime) *Table {
+	return &Table{rt: rt, doubted: map[uint32]bool{}, pending: map[uint32][]*Restart{}}
+}
 
 // Add records that a thread's open is being answered with ESTALE.
 func (rs *Table) Add(thread uint32, r *Restart) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.pending[thread] = append(rs.pending[thread], r)
+	if rs.doubted[thread] {
+		delete(rs.doubted, thread)
+		r.Doubtful, r.Ahead.Dir = true, 0
+	}
 	r.left = restartTimeout
 	rs.startTimer(thread, r)
 }
@@ -93,10 +105,32 @@ func (rs *Table) startTimer(thread uint32, r *Restart) {
 		_ = rs.rt.Sleep(ctx, left) // The context is checked under the lock.
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
-		if ctx.Err() == nil {
-			rs.abandon(thread, r)
+		if ctx.Err() != nil {
+			return
+		}
+		rs.abandon(thread, r)
+		if r.Misses < maxMisses {
+			rs.doubt(thread)
 		}
 	})
+}
+
+// Reject ends a doubtful restart that was taken, so that its open counts as a first attempt.
+func (rs *Table) Reject(thread uint32, r *Restart) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r.Ahead.Close(rs.rt)
+	if r.Found { // A path without lookups, as through /proc, could otherwise never be opened.
+		rs.doubt(thread)
+	}
+}
+
+// doubt marks a thread's next restart. The caller holds mu.
+func (rs *Table) doubt(thread uint32) {
+	if len(rs.doubted) == threadsKept { // Nothing tells the mount that a thread has ended.
+		clear(rs.doubted)
+	}
+	rs.doubted[thread] = true
 }
 
 // abandon ends a restart whose second attempt will not come. The caller holds mu.
@@ -159,6 +193,7 @@ func (rs *Table) EndLookup(thread uint32, r *Restart) {
 func (rs *Table) LookedUp(r *Restart, name string, missing bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+	r.Found = !missing
 	if missing {
 		r.Missed = name
 		r.Misses++
