@@ -9,7 +9,8 @@
 //	redo       the log of a file's uncommitted changes
 //	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
 //	server     the name server
-//	node       its client, which reads and writes the data
+//	dircache   the directories that a node may resolve without a call
+//	node       the client of a file system, which reads and writes the data
 //	paths      finds a node's files by path, for programs that have no mount
 //	mount      shows a node's file system through FUSE
 //	filestest  a cell in memory, for the tests of server and node

@@ -121,7 +121,7 @@ func (fs *FS) takeSlot(ctx context.Context, r *filespb.Request) error {
 	last := len(fs.freeSlots) - 1
 	r.Slot = fs.freeSlots[last]
 	fs.freeSlots = fs.freeSlots[:last]
-	fs.directories.begin(r)
+	fs.directories.Begin(r)
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/dircache"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 )
@@ -46,11 +47,11 @@ func TestSettingADirectorysModeNeitherWaitsForTheNodesOwnLeaseNorEndsLeasing(t *
 	withDirectory(t, func(t *testing.T, cell *filestest.Cell, fs *FS, chmod func(context.Context) error) {
 		began := time.Now()
 		must(t, chmod(t.Context()))
-		if waited := time.Since(began); waited >= directoryLease {
+		if waited := time.Since(began); waited >= dircache.Lease {
 			t.Errorf("the change has waited for %v", waited)
 		}
 		hasMode(t, fs, 0o755)
-		if _, known := fs.knownDirectory(entryName{files.RootInode, "d"}); !known {
+		if _, known := fs.knownDirectory(files.RootInode, "d"); !known {
 			t.Error("the next lookup would need a call")
 		}
 	})
@@ -104,7 +105,7 @@ func TestANodeSeesAChangeOfADirectoryThatArrivesAfterItHasGivenUp(t *testing.T) 
 
 func TestALookupThatTheNodesChangeHasOvertakenIsNotKept(t *testing.T) {
 	withDirectory(t, func(t *testing.T, cell *filestest.Cell, fs *FS, chmod func(context.Context) error) {
-		time.Sleep(directoryAge)
+		time.Sleep(dircache.Age)
 		var overtaken atomic.Bool
 		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver delivery) (*filespb.Reply, error) {
 			reply, err := deliver()
@@ -179,7 +180,7 @@ func TestChangesOfOtherDirectoriesDoNotMultiplyANodesLookups(t *testing.T) {
 
 // randomPause sleeps for a time around that of a call, of a lease, or of a directory's age.
 func randomPause(random *rand.Rand) {
-	longest := []time.Duration{time.Millisecond, directoryLease, 2 * time.Second}[random.IntN(3)]
+	longest := []time.Duration{time.Millisecond, dircache.Lease, 2 * time.Second}[random.IntN(3)]
 	time.Sleep(time.Duration(random.Int64N(int64(longest))))
 }
 
@@ -197,7 +198,7 @@ func TestEveryNodeSeesAChangeOfADirectoryOnceThatHasReturned(t *testing.T) {
 		defer done.Store(true)
 		for i, fs := range nodes {
 			readers.Go(func() {
-				for own := rand.New(rand.NewPCG(3, uint64(i))); !done.Load(); time.Sleep(directoryLease / 2) {
+				for own := rand.New(rand.NewPCG(3, uint64(i))); !done.Load(); time.Sleep(dircache.Lease / 2) {
 					_, _ = fs.Lookup(ctx, files.RootInode, "missing") // This renews the lease.
 					if own.IntN(10) == 0 {
 						_, _ = fs.Lookup(ctx, files.RootInode, names[own.IntN(len(names))])

@@ -13,6 +13,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/dircache"
 	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
 	"strake/internal/files/names"
@@ -81,7 +82,7 @@ type FS struct {
 	mu sync.Mutex // guards all below
 	connection
 	volumes
-	directories directories
+	directories dircache.Cache
 	files       map[files.Inode]*file
 	recent      map[files.Inode]lookedUp // the lookups that may serve an open; see recentAge
 	// committed holds the results of the node's own commits, for as long as a call that began before one is in flight.

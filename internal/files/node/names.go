@@ -41,7 +41,7 @@ func (fs *FS) callUntilComplete(ctx context.Context, r *filespb.Request, install
 
 // Lookup returns the inode of a name.
 func (fs *FS) Lookup(ctx context.Context, dir files.Inode, name string) (attr Attr, err error) {
-	if a, ok := fs.knownDirectory(entryName{dir, name}); ok {
+	if a, ok := fs.knownDirectory(dir, name); ok {
 		return a, nil
 	}
 	r := &filespb.Request{Op: &filespb.Request_Lookup{Lookup: &filespb.Lookup{Dir: uint64(dir), Name: []byte(name)}}}
