@@ -17,6 +17,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/fsck"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
@@ -68,7 +69,7 @@ func (w *world) frozen(snapshot string, salvage bool) (*peer, error) {
 }
 
 // report checks the file system without reading all data.
-func (w *world) report() node.Report {
+func (w *world) report() fsck.Report {
 	w.t.Helper()
 	p, err := w.frozen("", false)
 	must(w.t, err)

@@ -10,6 +10,7 @@
 //	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
 //	server     the name server
 //	dircache   the directories that a node may resolve without a call
+//	fsck       the check of an index and its files' blocks
 //	node       the client of a file system, which reads and writes the data
 //	paths      finds a node's files by path, for programs that have no mount
 //	mount      shows a node's file system through FUSE

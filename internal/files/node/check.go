@@ -2,177 +2,25 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
-	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/fsck"
 )
 
-// Report is the result of Check.
-type Report struct {
-	Names    uint64   `json:"names"`
-	Files    uint64   `json:"files"`
-	Bytes    uint64   `json:"bytes"`
-	Problems []string `json:"problems"`
-	// Lost has the paths of all files that cannot be read whole. Problems describes the first of them.
-	Lost []string `json:"lost_files"`
-	// Unavailable has the files that cannot be read while some servers are down. They are intact if those return.
-	Unavailable []string `json:"unavailable_files"`
-	// Stranded has the other files with blocks in a data volume that is too damaged to be maintained.
-	Stranded []StrandedFile `json:"stranded_files"`
-}
-
-// StrandedFile is a file that Evacuate should move.
-type StrandedFile struct {
-	Path  string      `json:"path"`
-	Inode files.Inode `json:"inode"`
-	Bytes int64       `json:"bytes"` // in such volumes
-}
-
-// maxProblems bounds the problems that a Report describes.
-const maxProblems = 1000
-
-func (r *Report) problem(format string, args ...any) {
-	if len(r.Problems) < maxProblems {
-		r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
-	}
-}
-
-// Check verifies the index of a snapshot, and that every file's blocks are stored. It reads the blocks in segments that may be
-// damaged, and with data all others too. progress gets the bytes of each extent that is done.
-func (fs *FS) Check(ctx context.Context, data bool, progress func(bytes int64)) (Report, error) {
+// Check is fsck.Check for a snapshot, a salvage or a frozen file system.
+func (fs *FS) Check(ctx context.Context, data bool, progress func(bytes int64)) (fsck.Report, error) {
 	usage, err := fs.Usage(ctx)
 	if err != nil {
-		return Report{}, err
+		return fsck.Report{}, err
 	}
-	c := &checker{fs: fs, data: data, progress: progress, buf: make([]byte, bigBuffer), linked: map[uint64]*[]string{},
-		report: Report{Names: usage.Names, Problems: []string{}, Lost: []string{}, Unavailable: []string{}, Stranded: []StrandedFile{}}}
-	if fs.salvaged == nil {
-		c.report.Problems = append(c.report.Problems, fs.snapshot.Check()...)
-	} else {
-		if damage := fs.IndexDamage(); damage != "" {
-			c.report.problem("%s", damage)
-		}
-		c.report.Problems = append(c.report.Problems, fs.salvaged.Problems...)
+	source := fsck.Source{Index: fs.snapshot, Names: usage.Names, WithVolume: fs.withVolume, Log: fs.cfg.Log}
+	source.Learn = func(positions []*filespb.VolumePosition) {
+		fs.mu.Lock()
+		defer fs.mu.Unlock()
+		fs.learn(positions)
 	}
-	for path, attr := range fs.snapshot.Files() {
-		if err := c.checkName(ctx, path, attr); err != nil {
-			return c.report, errs.Wrap(err, "check %q", path)
-		}
+	if fs.salvaged != nil {
+		source.Salvaged, source.Damage = fs.salvaged.Salvaged, fs.IndexDamage()
 	}
-	return c.report, nil
-}
-
-type checker struct {
-	fs       *FS
-	data     bool
-	progress func(bytes int64)
-	buf      []byte
-	report   Report
-	// linked has the files with several names that were checked, each with the list of the report that names it, or nil.
-	linked map[uint64]*[]string
-}
-
-// checkName checks a file at its first name. If the report lists it, it also lists its other names.
-func (c *checker) checkName(ctx context.Context, path string, attr *filespb.Attr) error {
-	r := &c.report
-	if list, checked := c.linked[attr.Inode]; checked {
-		if list != nil {
-			*list = append(*list, path)
-		}
-		return nil
-	}
-	r.Files++
-	r.Bytes += attr.Size
-	lost, unavailable := len(r.Lost), len(r.Unavailable)
-	err := c.checkFile(ctx, path, files.Inode(attr.Inode))
-	switch {
-	case attr.ExtraLinks == 0:
-	case len(r.Lost) > lost:
-		c.linked[attr.Inode] = &r.Lost
-	case len(r.Unavailable) > unavailable:
-		c.linked[attr.Inode] = &r.Unavailable
-	default:
-		c.linked[attr.Inode] = nil
-	}
-	return err
-}
-
-// checkFile adds what is wrong with a file to the report.
-func (c *checker) checkFile(ctx context.Context, path string, inode files.Inode) error {
-	fs, r := c.fs, &c.report
-	if fs.salvaged != nil && fs.salvaged.Damaged[inode] {
-		r.Lost = append(r.Lost, path)
-		r.problem("%q: the index has lost where its data is", path)
-		return nil
-	}
-	if fs.salvaged != nil && fs.salvaged.Uncertain[inode] {
-		r.problem("%q: it was written before and after a lost part of the index, so some of its blocks may be out of date", path)
-	}
-	reply := fs.snapshot.Extents(inode)
-	fs.mu.Lock()
-	fs.learn(reply.Positions)
-	fs.mu.Unlock()
-	var stranded int64
-	for _, listed := range reply.Extents {
-		e := extentOf(listed)
-		err := fs.withVolume(ctx, e.volume, func(v files.Volume) error {
-			err := c.checkExtent(ctx, v, e)
-			if err == nil && v.Stranded() {
-				stranded += e.bytes()
-			}
-			return err
-		})
-		c.progress(e.bytes())
-		if err == nil {
-			continue
-		}
-		why := whyLost(err)
-		if why == "" {
-			return err
-		}
-		fs.cfg.Log.Debug("a file cannot be read", "path", path, "err", err)
-		if errors.Is(err, files.ErrUnreachable) {
-			r.Unavailable = append(r.Unavailable, path)
-		} else {
-			r.Lost = append(r.Lost, path)
-		}
-		r.problem("%q, from byte %d: %s", path, e.block*files.BlockSize, why)
-		return nil
-	}
-	if stranded > 0 {
-		r.Stranded = append(r.Stranded, StrandedFile{Path: path, Inode: inode, Bytes: stranded})
-	}
-	return nil
-}
-
-func (c *checker) checkExtent(ctx context.Context, v files.Volume, e extent) error {
-	off, n := e.address.Offset(), e.bytes()
-	stored, err := v.Holds(ctx, off, n)
-	if err == nil && !stored {
-		return files.ErrHole
-	}
-	read := c.data
-	if err == nil && !read {
-		read, err = v.Doubtful(ctx, off, n)
-	}
-	for at := int64(0); err == nil && read && at < n; at += int64(len(c.buf)) {
-		err = v.ReadAt(ctx, c.buf[:min(int64(len(c.buf)), n-at)], off+at)
-	}
-	return err
-}
-
-// whyLost words the error of a read for the file's user. It returns "" if the error says nothing about the file.
-func whyLost(err error) string {
-	switch {
-	case errors.Is(err, files.ErrHole):
-		return files.ErrHole.Error()
-	case files.Damaged(err):
-		return "more shards are damaged or missing than parity covers"
-	case errors.Is(err, files.ErrUnreachable):
-		return files.ErrUnreachable.Error()
-	}
-	return ""
+	return fsck.Check(ctx, source, data, progress)
 }

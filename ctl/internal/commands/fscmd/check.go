@@ -16,6 +16,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/fsck"
 	"strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -52,7 +53,7 @@ func (a *app) openNode(ctx context.Context, cell *client.Cell, name string, cfg 
 }
 
 // report checks a file system. If its index is damaged, it checks what is left.
-func (a *app) report(ctx context.Context, cell *client.Cell, name string, data bool) (report node.Report, err error) {
+func (a *app) report(ctx context.Context, cell *client.Cell, name string, data bool) (report fsck.Report, err error) {
 	info := describe(ctx, cell, name)
 	lost := info.GetHealth() == "lost"
 	starting := !info.GetServer().GetReady() && info.GetServer().GetProblem() == "" && info.GetIndexDamage() == ""
@@ -98,7 +99,7 @@ func describe(ctx context.Context, cell *client.Cell, name string) *filespb.File
 
 // noteUnreadableIndex says first why only a part of the index was checked. While that is because of servers that may
 // return, no file is known to be lost, and a script must not remove any.
-func noteUnreadableIndex(report *node.Report, name, waitsFor string) {
+func noteUnreadableIndex(report *fsck.Report, name, waitsFor string) {
 	advice := fmt.Sprintf("its index is damaged; read the files that are left: strake mount %s DIR --salvage", name)
 	if waitsFor != "" {
 		advice = fmt.Sprintf("its index needs %s; bring that back and check again, or read the files that are left: strake mount %s DIR --salvage", waitsFor, name)

@@ -12,6 +12,7 @@ import (
 
 	"strake/client/simclient"
 	"strake/internal/files"
+	"strake/internal/files/fsck"
 	"strake/internal/files/node"
 	"strake/internal/layout"
 )
@@ -128,7 +129,7 @@ func (d *Disaster) holds(h *node.Handle, name string) (whole bool, err error) {
 }
 
 // frozen opens the file system or its snapshot as it is now, and checks it without reading all data.
-func (d *Disaster) frozen(cell *simclient.Client, snapshot string, salvage bool) (fs *node.FS, report node.Report, err error) {
+func (d *Disaster) frozen(cell *simclient.Client, snapshot string, salvage bool) (fs *node.FS, report fsck.Report, err error) {
 	fs, err = node.Open(background, node.Config{RT: cell.Runtime, Log: slog.New(slog.DiscardHandler), Cell: cell.FileBackend(),
 		Name: layout.VolumeName{Volume: Name, Snapshot: snapshot}, Owner: "a check", Frozen: true, Salvage: salvage})
 	if err == nil {

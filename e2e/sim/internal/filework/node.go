@@ -11,6 +11,7 @@ import (
 	"strake/client/simclient"
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/fsck"
 	"strake/internal/files/locks"
 	"strake/internal/files/node"
 	"strake/internal/layout"
@@ -319,7 +320,7 @@ func (m *Model) Finish(cell *simclient.Client, write bool) {
 
 func (p *program) checkIndex() {
 	fs, err := p.open(p.cell, "", true)
-	var report node.Report
+	var report fsck.Report
 	if err == nil {
 		report, err = fs.Check(background, true, func(int64) {})
 		_ = fs.Close(background) // it was only read
