@@ -2,38 +2,22 @@ package node
 
 import (
 	"context"
-	"errors"
 	"syscall"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/task"
 )
 
-const (
-	// attemptTimeout is how long a name server has before the node looks for another. After quickAttempts,
-	// one that is gone has been replaced, and a slow one gets longAttempt.
-	attemptTimeout = 2 * time.Second
-	quickAttempts  = 6
-	longAttempt    = 20 * time.Second
-	// noticeAfter is how long a call waits before it is logged, and noticeEvery how often it is logged from then on.
-	noticeAfter = 10 * time.Second
-	noticeEvery = time.Minute
-)
-
 var retryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 
 // connection is the part of an FS that talks to the name server. It is guarded by FS.mu.
 type connection struct {
-	server    *filespb.NameServer // as the leader last named it; nil until there is one
-	session   files.Session       // 0 while the node has none
-	renewedAt time.Time           // when the last call began that has opened or renewed it
-	gone      error               // is set for good once the file system has been removed
+	session   files.Session // 0 while the node has none
+	renewedAt time.Time     // when the last call began that has opened or renewed it
+	gone      error         // is set for good once the file system has been removed
 
 	lastNumber uint64   // of a numbered request
 	ownChanges uint64   // counts the numbered requests that have ended
@@ -43,8 +27,8 @@ type connection struct {
 	marks map[files.Clock]int // counts the calls in flight by the clock at their start; see mark
 }
 
-func newConnection(server *filespb.NameServer) connection {
-	c := connection{server: server, marks: map[files.Clock]int{}}
+func newConnection() connection {
+	c := connection{marks: map[files.Clock]int{}}
 	for slot := range uint32(files.Slots) {
 		c.freeSlots = append(c.freeSlots, slot)
 	}
@@ -193,101 +177,23 @@ func inDirectory(r *filespb.Request) bool {
 }
 
 // send delivers a request to the current name server, and reports whether that took several attempts.
+//
+// A node that shares its locks waits while the name server is on an old chunk server, because no other
+// was up. But it can do without a predecessor's write locks.
 func (fs *FS) send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
-	rt := fs.cfg.RT
-	began, notice := rt.Now(), noticeAfter
-	timeouts := 0
-	for try := 1; ; try++ {
-		timeout := attemptTimeout
-		if timeouts >= quickAttempts {
-			timeout = longAttempt
-		}
-		reply, err = fs.attempt(ctx, r, timeout)
-		if err == nil {
-			return reply, try > 1, nil
-		}
-		switch errs.KindOf(err) {
-		case errs.Deadline:
-			timeouts++
-		case errs.Unavailable, errs.Overloaded, errs.Canceled:
-		case errs.Version:
-			// A node that shares its locks waits while the name server is on an old chunk server, because
-			// no other was up. But it can do without a predecessor's write locks.
-			if !fs.shared || r.GetCloseSession().GetSuccessor() != 0 {
-				return nil, false, err
-			}
-		default:
-			return nil, false, err
-		}
-		routine := r.GetHeartbeat() != nil || r.GetWatch() != nil
-		if waited := rt.Now().Sub(began); waited > notice && !routine {
-			fs.cfg.Log.Warn("waiting for the name server", "for", waited.Round(time.Second), "err", err)
-			notice = waited + noticeEvery
-		}
-		if rt.Sleep(ctx, retryDelay.Delay(try)) != nil {
-			return nil, false, errs.New(errs.KindOf(ctx.Err()), "wait for the name server", "%v", err)
-		}
-		if err := fs.locate(ctx); err != nil {
-			return nil, false, err
-		}
-	}
+	return fs.server.Send(ctx, r, fs.shared && r.GetCloseSession().GetSuccessor() == 0)
 }
 
-// attempt sends a request once, to the name server that the node knows.
-func (fs *FS) attempt(ctx context.Context, r *filespb.Request, timeout time.Duration) (*filespb.Reply, error) {
-	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, timeout)
-	defer cancel()
-	fs.mu.Lock()
-	server, gone := fs.server, fs.gone
-	fs.mu.Unlock()
-	if gone != nil {
-		return nil, gone
-	}
-	if server == nil {
-		return nil, errs.New(errs.Unavailable, "", "the file system has no name server yet")
-	}
-	addressed := &filespb.Request{FileSystem: fs.id, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Op: r.Op}
-	if r.GetCommit() != nil {
-		return fs.attemptCommit(ctx, server, addressed)
-	}
-	return fs.cfg.Cell.Call(ctx, server.Address, addressed)
-}
-
-// attemptCommit leaves the change time out for a name server before release 0.5.0, which refuses a
-// request with a field that it does not know.
-func (fs *FS) attemptCommit(ctx context.Context, server *filespb.NameServer, r *filespb.Request) (*filespb.Reply, error) {
-	if fs.refusesCtime.Load() != server {
-		reply, err := fs.cfg.Cell.Call(ctx, server.Address, r)
-		if errs.KindOf(err) != errs.Version {
-			return reply, err
-		}
-		fs.refusesCtime.Store(server)
-	}
-	r = proto.CloneOf(r)
-	r.GetCommit().Ctime = nil
-	return fs.cfg.Cell.Call(ctx, server.Address, r)
-}
-
-// locate asks the leader for the name server. Without an answer, the last one stays. It fails if the node is new, and none can start.
-func (fs *FS) locate(ctx context.Context) error {
-	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	info, err := fs.cfg.Cell.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.id})
+// noteGone takes the news that the file system has been removed.
+func (fs *FS) noteGone(why error) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if kind := errs.KindOf(err); kind == errs.NotFound || kind == errs.PermissionDenied {
-		fs.gone = errs.Wrap(err, "file system %s is gone", fs.cfg.Name)
-		fs.loseSession(fs.gone)
-	}
-	if err != nil {
-		return nil
-	}
-	neverServed := fs.clock == 0 // A node that has been served waits for a recovery instead.
-	if info.IndexDamage != "" && neverServed {
-		return files.IndexDamaged(fs.cfg.Name.String(), errors.New(info.IndexDamage))
-	}
-	if info.Server != nil {
-		fs.server = info.Server
-	}
-	return nil
+	fs.gone = why
+	fs.loseSession(why)
+}
+
+func (fs *FS) wasServed() bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.clock != 0
 }

@@ -16,6 +16,7 @@ import (
 	"strake/internal/files/dircache"
 	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
+	"strake/internal/files/nameclient"
 	"strake/internal/files/names"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -54,6 +55,7 @@ type Config struct {
 // FS is an open file system. It is safe for concurrent use.
 type FS struct {
 	cfg      Config
+	server   *nameclient.Client
 	id       uint64       // of the index volume
 	cache    bool         // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
 	shared   bool         // the node shares its locks; it does not change after Open
@@ -76,8 +78,6 @@ type FS struct {
 
 	logBytes        atomic.Int64 // the data in all redo logs
 	explainedFormat atomic.Bool  // the log has said what the file system's format lacks
-	// refusesCtime is the last value of connection.server that has refused a commit's change time.
-	refusesCtime atomic.Pointer[filespb.NameServer]
 
 	mu sync.Mutex // guards all below
 	connection
@@ -149,12 +149,15 @@ func newFS(cfg Config, info *filespb.FileSystem) *FS {
 		granting:   task.NewSemaphore(cfg.RT, 1),
 		flights:    task.NewSemaphore(cfg.RT, maxFlights),
 		following:  task.NewSemaphore(cfg.RT, maxOpening),
-		connection: newConnection(info.Server),
+		connection: newConnection(),
 		volumes:    newVolumes(),
 		files:      map[files.Inode]*file{},
 		recent:     map[files.Inode]lookedUp{},
 		committed:  map[files.Inode]Attr{},
 	}
+	fs.server = nameclient.New(nameclient.Config{
+		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, ID: info.Id, Served: fs.wasServed, Gone: fs.noteGone,
+	}, info.Server)
 	fs.ctx, fs.stop = context.WithCancel(context.Background())
 	return fs
 }

@@ -8,6 +8,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/nameclient"
 )
 
 func errExpired() error {
@@ -154,7 +155,7 @@ func (fs *FS) closeSession(ctx context.Context) {
 	if fs.session == 0 || fs.gone != nil {
 		return
 	}
-	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, 2*attemptTimeout)
+	ctx, cancel := fs.cfg.RT.WithTimeout(ctx, 2*nameclient.AttemptTimeout)
 	defer cancel()
 	_, _, _ = fs.send(ctx, closeSessionRequest(fs.session))
 }

@@ -1,0 +1,156 @@
+package nameclient
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+const (
+	// AttemptTimeout is how long a name server has before the node looks for another. After quickAttempts,
+	// one that is gone has been replaced, and a slow one gets longAttempt.
+	AttemptTimeout = 2 * time.Second
+	quickAttempts  = 6
+	longAttempt    = 20 * time.Second
+	// noticeAfter is how long a call waits before it is logged, and noticeEvery how often it is logged from then on.
+	noticeAfter = 10 * time.Second
+	noticeEvery = time.Minute
+)
+
+var retryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
+
+// Config configures New. All fields are required.
+type Config struct {
+	RT   task.Runtime
+	Log  *slog.Logger
+	Cell files.Cell
+	Name layout.VolumeName
+	ID   uint64 // of the index volume
+	// Served reports whether the node has ever had a reply.
+	Served func() bool
+	// Gone is called when the file system has been removed. All later requests fail with that error.
+	Gone func(why error)
+}
+
+// Client reaches the name server of one file system. It is safe for concurrent use.
+type Client struct {
+	cfg Config
+	// server is as the leader last named it, and nil until there is one.
+	server atomic.Pointer[filespb.NameServer]
+	// refusesCtime is the last value of server that has refused a commit's change time.
+	refusesCtime atomic.Pointer[filespb.NameServer]
+	gone         atomic.Pointer[error]
+}
+
+// New returns a Client that begins with a name server, which may be nil.
+func New(cfg Config, server *filespb.NameServer) *Client {
+	c := &Client{cfg: cfg}
+	c.server.Store(server)
+	return c
+}
+
+// Send delivers a request to the current name server, and reports whether that took several attempts.
+// With awaitNewer, it also waits while the name server is too old for the request.
+func (c *Client) Send(ctx context.Context, r *filespb.Request, awaitNewer bool) (reply *filespb.Reply, repeated bool, err error) {
+	rt := c.cfg.RT
+	began, notice := rt.Now(), noticeAfter
+	timeouts := 0
+	for try := 1; ; try++ {
+		timeout := AttemptTimeout
+		if timeouts >= quickAttempts {
+			timeout = longAttempt
+		}
+		reply, err = c.attempt(ctx, r, timeout)
+		if err == nil {
+			return reply, try > 1, nil
+		}
+		switch errs.KindOf(err) {
+		case errs.Deadline:
+			timeouts++
+		case errs.Unavailable, errs.Overloaded, errs.Canceled:
+		case errs.Version:
+			if !awaitNewer {
+				return nil, false, err
+			}
+		default:
+			return nil, false, err
+		}
+		routine := r.GetHeartbeat() != nil || r.GetWatch() != nil
+		if waited := rt.Now().Sub(began); waited > notice && !routine {
+			c.cfg.Log.Warn("waiting for the name server", "for", waited.Round(time.Second), "err", err)
+			notice = waited + noticeEvery
+		}
+		if rt.Sleep(ctx, retryDelay.Delay(try)) != nil {
+			return nil, false, errs.New(errs.KindOf(ctx.Err()), "wait for the name server", "%v", err)
+		}
+		if err := c.locate(ctx); err != nil {
+			return nil, false, err
+		}
+	}
+}
+
+// attempt sends a request once, to the name server that the node knows.
+func (c *Client) attempt(ctx context.Context, r *filespb.Request, timeout time.Duration) (*filespb.Reply, error) {
+	ctx, cancel := c.cfg.RT.WithTimeout(ctx, timeout)
+	defer cancel()
+	server, gone := c.server.Load(), c.gone.Load()
+	if gone != nil {
+		return nil, *gone
+	}
+	if server == nil {
+		return nil, errs.New(errs.Unavailable, "", "the file system has no name server yet")
+	}
+	addressed := &filespb.Request{FileSystem: c.cfg.ID, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Op: r.Op}
+	if r.GetCommit() != nil {
+		return c.attemptCommit(ctx, server, addressed)
+	}
+	return c.cfg.Cell.Call(ctx, server.Address, addressed)
+}
+
+// attemptCommit leaves the change time out for a name server before release 0.5.0, which refuses a
+// request with a field that it does not know.
+func (c *Client) attemptCommit(ctx context.Context, server *filespb.NameServer, r *filespb.Request) (*filespb.Reply, error) {
+	if c.refusesCtime.Load() != server {
+		reply, err := c.cfg.Cell.Call(ctx, server.Address, r)
+		if errs.KindOf(err) != errs.Version {
+			return reply, err
+		}
+		c.refusesCtime.Store(server)
+	}
+	r = proto.CloneOf(r)
+	r.GetCommit().Ctime = nil
+	return c.cfg.Cell.Call(ctx, server.Address, r)
+}
+
+// locate asks the leader for the name server. Without an answer, the last one stays. It fails if the node is new, and none can start.
+func (c *Client) locate(ctx context.Context) error {
+	ctx, cancel := c.cfg.RT.WithTimeout(ctx, AttemptTimeout)
+	defer cancel()
+	info, err := c.cfg.Cell.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: c.cfg.ID})
+	if kind := errs.KindOf(err); kind == errs.NotFound || kind == errs.PermissionDenied {
+		gone := errs.Wrap(err, "file system %s is gone", c.cfg.Name)
+		c.cfg.Gone(gone)
+		c.gone.Store(&gone)
+	}
+	if err != nil {
+		return nil
+	}
+	neverServed := !c.cfg.Served() // A node that has been served waits for a recovery instead.
+	if info.IndexDamage != "" && neverServed {
+		return files.IndexDamaged(c.cfg.Name.String(), errors.New(info.IndexDamage))
+	}
+	if info.Server != nil {
+		c.server.Store(info.Server)
+	}
+	return nil
+}
