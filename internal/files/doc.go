@@ -12,6 +12,7 @@
 //	dircache   the directories that a node may resolve without a call
 //	fsck       the check of an index and its files' blocks
 //	nameclient delivers a node's requests to the name server
+//	locktable  who holds the advisory locks of a file on one node
 //	node       the client of a file system, which reads and writes the data
 //	paths      finds a node's files by path, for programs that have no mount
 //	mount      shows a node's file system through FUSE

@@ -40,23 +40,14 @@ func (h *Handle) Exposure() Exposure {
 
 // Owners returns a lock on the whole file for each owner that has taken some through the handle,
 // even if they were lost. It is exclusive if any lock of that owner is.
-func (h *Handle) Owners() (list []locks.Lock) {
+func (h *Handle) Owners() []locks.Lock {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
 	table := h.f.locks
 	if table == nil {
 		return nil
 	}
-	for _, g := range table.owners {
-		if g.handle != h {
-			continue
-		}
-		lostExclusive := slices.ContainsFunc(table.lost, func(l locks.Lock) bool { return l.Exclusive && l.SameOwner(g.Lock) })
-		l := locks.Whole(g.Kind, g.Owner, table.holdsExclusive(g.Lock) || lostExclusive)
-		l.PID = g.PID
-		list = append(list, l)
-	}
-	return list
+	return table.Owners(h)
 }
 
 // Orphan describes a handle of a process that has crashed.
@@ -129,7 +120,7 @@ func (fs *FS) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 	defer fs.mu.Unlock()
 	h := f.resumeHandle(suspendedHandle{Write: o.Write, Tracks: o.Tracks, Owners: o.Owners, Ranges: o.Owners})
 	if len(o.Owners) > 0 {
-		f.locks.lost = append(f.locks.lost, o.Owners...)
+		f.locks.Lost = append(f.locks.Lost, o.Owners...)
 	}
 	if o.Write && !f.continues(o) {
 		h.failAlone(errCrashed())
@@ -245,7 +236,7 @@ func (f *file) finishAdoption(mark files.Clock) {
 	fs.marks[mark]++
 	f.maintaining = false
 	f.suspects = slices.Clone(fs.losers)
-	if f.changed && (f.failedWriters > 0 || f.locks != nil && len(f.locks.lost) > 0) {
+	if f.changed && (f.failedWriters > 0 || f.locks != nil && len(f.locks.Lost) > 0) {
 		f.fail(errCrashed())
 	}
 	fs.mu.Unlock()

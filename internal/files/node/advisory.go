@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/planted"
@@ -45,11 +44,11 @@ func (h *Handle) Lock(ctx context.Context, l locks.Lock, program Program, wait W
 			return err
 		}
 	}
-	wanted := grant{l, holder{h, program}}
+	wanted := lockGrant{Lock: l, Handle: h, Program: program}
 	if wait == WaitInQueue {
 		h.f.fs.mu.Lock()
 		h.stopKeeping() // The holder may need to write the file before it releases its lock.
-		converts := l.Kind == locks.Flock && table.held.HasOwner(l)
+		converts := l.Kind == locks.Flock && table.Held.HasOwner(l)
 		h.f.fs.mu.Unlock()
 		if converts { // As on Linux, it waits without its old lock, so that two readers can both ask to write.
 			if err := table.lock(ctx, wanted, NoWait); err != syscall.EAGAIN {
@@ -64,7 +63,7 @@ func (h *Handle) Lock(ctx context.Context, l locks.Lock, program Program, wait W
 }
 
 // lock asks the name server until that has no objection, and then stores the lock there. Another node can come in between.
-func (t *lockTable) lock(ctx context.Context, wanted grant, wait Wait) error {
+func (t *lockTable) lock(ctx context.Context, wanted lockGrant, wait Wait) error {
 	mode := filespb.AwaitLock_TRY
 	if wait == WaitInQueue {
 		mode = filespb.AwaitLock_WAIT
@@ -112,7 +111,7 @@ func (h *Handle) TestLock(ctx context.Context, l locks.Lock) (conflict locks.Loc
 	defer table.done()
 	for {
 		fs.mu.Lock()
-		conflict, found = locks.Conflict(slices.Values(table.held), l)
+		conflict, found = locks.Conflict(slices.Values(table.Held), l)
 		delegated := table.delegated
 		fs.mu.Unlock()
 		heldHere := found && !conflict.Closing
@@ -158,7 +157,7 @@ func (h *Handle) heldIn(l locks.Lock) locks.Set {
 	if table == nil {
 		return nil
 	}
-	return append(table.held.Overlapping(l), table.lost.Overlapping(l)...)
+	return append(table.Held.Overlapping(l), table.Lost.Overlapping(l)...)
 }
 
 // Holds reports whether the owner of a lock has any in its range.
@@ -216,7 +215,7 @@ func (h *Handle) MayClose(ctx context.Context, certain bool) error {
 	fs.mu.Lock()
 	h.closes++
 	closes := h.closes
-	table.markClosing(h, true)
+	table.MarkClosing(h, true)
 	fs.mu.Unlock()
 	if certain {
 		return nil
@@ -227,18 +226,10 @@ func (h *Handle) MayClose(ctx context.Context, certain bool) error {
 		_ = fs.cfg.RT.Sleep(fs.ctx, closingTime) // If the FS is closed, so is the session.
 		fs.mu.Lock()
 		if h.closes == closes {
-			table.markClosing(h, false)
+			table.MarkClosing(h, false)
 		}
 		fs.mu.Unlock()
 		_ = table.sync(fs.ctx) // It is repeated.
 	})
 	return err
-}
-
-// checkCount refuses a set that is too large for a row of the index.
-func checkCount(set locks.Set) error {
-	if len(set) > files.MaxLocks {
-		return syscall.ENOLCK
-	}
-	return nil
 }

@@ -15,7 +15,7 @@
 // # Terms
 //
 //   - To spill is to give a file's buffer addresses, and to start writing it to a data volume.
-//   - A grant is a range of addresses that the name server has given the node. In locktable.go, it is a lock that a program has got.
+//   - A grant is a range of addresses that the name server has given the node.
 //   - A cached page is one that the kernel holds, and that a program may change through a mapping (pages.go).
 //   - A delegation lets the node grant a file's advisory locks by itself, until another node asks for one.
 //   - A cache is a file system that evicts its oldest files (FS.cache). Config.Cache is the unrelated cache of data on the node.

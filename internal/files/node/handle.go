@@ -104,7 +104,7 @@ func (h *Handle) Err() error {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
 	switch {
-	case h.f.locks != nil && h.f.locks.lostBy(h) && !planted.Is(planted.LostLockIgnored):
+	case h.f.locks != nil && h.f.locks.LostBy(h) && !planted.Is(planted.LostLockIgnored):
 		return errLostLock()
 	case !h.write:
 		return nil

@@ -9,6 +9,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
+	"strake/internal/files/locktable"
 	"strake/internal/task"
 )
 
@@ -30,26 +31,14 @@ type lockTable struct {
 	storing *task.Semaphore
 
 	// The rest is guarded by fs.mu.
-	held      locks.Set
-	lost      locks.Set // were held when the session ended, and have not been released since
-	owners    []holding // to which handles the locks in held and lost belong
+	locktable.Table[*Handle]
 	stored    locks.Set // at the name server
 	delegated bool      // the node may grant locks by itself
 	users     int       // the calls in progress
 	usedAt    time.Time // when the last of them ended
 }
 
-// holder is who has taken a lock.
-type holder struct {
-	handle  *Handle
-	program Program // may be nil
-}
-
-// grant is a lock with its holder.
-type grant struct {
-	locks.Lock
-	holder
-}
+type lockGrant = locktable.Grant[*Handle]
 
 // anything is what counts as stored under a delegation, and while the outcome of a call is not known.
 // It equals no held set.
@@ -75,15 +64,15 @@ func (t *lockTable) done() {
 
 // decideLocally grants or refuses a lock if that needs no other node's consent. Otherwise it makes sure that the name
 // server knows the locks of this node.
-func (t *lockTable) decideLocally(ctx context.Context, wanted grant, waits bool) (decided bool, err error) {
+func (t *lockTable) decideLocally(ctx context.Context, wanted lockGrant, waits bool) (decided bool, err error) {
 	t.fs.mu.Lock()
-	conflict, conflicts := locks.Conflict(slices.Values(t.held), wanted.Lock)
-	granted := !conflicts && (t.delegated || t.held.Covers(wanted.Lock))
+	conflict, conflicts := locks.Conflict(slices.Values(t.Held), wanted.Lock)
+	granted := !conflicts && (t.delegated || t.Held.Covers(wanted.Lock))
 	switch {
-	case t.lost.HasOwner(wanted.Lock):
+	case t.Lost.HasOwner(wanted.Lock):
 		err = syscall.ENOLCK
 	case granted:
-		err = t.add(wanted)
+		err = t.Add(wanted)
 	case conflicts && !conflict.Closing && !waits:
 		err = syscall.EAGAIN
 	}
@@ -99,48 +88,24 @@ func (t *lockTable) decideLocally(ctx context.Context, wanted grant, waits bool)
 	return err != nil, err
 }
 
-// add records a lock that is granted. The caller holds mu.
-func (t *lockTable) add(g grant) error {
-	next := t.held.With(g.Lock)
-	if err := checkCount(next); err != nil {
-		return err
-	}
-	t.held = next
-	t.assign(g)
-	return nil
-}
-
 // remove records that the owner of a lock has released its range.
 func (t *lockTable) remove(l locks.Lock) error {
 	t.fs.mu.Lock()
 	defer t.fs.mu.Unlock()
-	next := t.held.Without(l)
-	if err := checkCount(next); err != nil { // Releasing the middle of a range leaves two.
-		return err
+	if len(t.Lost) > 0 {
+		defer t.fs.findLosers()
 	}
-	t.held = next
-	hadLost := len(t.lost) > 0
-	t.lost = t.lost.Without(l)
-	t.unassign(l)
-	if hadLost {
-		t.fs.findLosers()
-	}
-	return nil
-}
-
-// holdsExclusive reports whether the owner of a lock has an exclusive one. The caller holds mu.
-func (t *lockTable) holdsExclusive(owner locks.Lock) bool {
-	return slices.ContainsFunc(t.held, func(l locks.Lock) bool { return l.Exclusive && l.SameOwner(owner) })
+	return t.Remove(l)
 }
 
 // acquire stores a lock at the name server, and then grants it unless ctx has ended. It fails with EAGAIN if the lock conflicts.
-func (t *lockTable) acquire(ctx context.Context, wanted grant) error {
+func (t *lockTable) acquire(ctx context.Context, wanted lockGrant) error {
 	var granted, abandoned bool // guarded by mu
 	install := func(reply *filespb.Reply) {
 		if reply.Attr != nil {
 			t.fs.current(reply.Attr) // This tells the open file of the last holder's commit.
 		}
-		granted = !abandoned && t.add(wanted) == nil
+		granted = !abandoned && t.Add(wanted) == nil
 	}
 	err := t.whileStoring(ctx, func() error {
 		defer t.store()
@@ -173,12 +138,12 @@ func (t *lockTable) whileStoring(ctx context.Context, work func() error) error {
 // by the time of the reply. The caller holds storing.
 func (t *lockTable) storeWith(l locks.Lock, install func(*filespb.Reply)) error {
 	t.fs.mu.Lock()
-	session, set := t.fs.session, append(slices.Clone(t.held), l)
+	session, set := t.fs.session, append(slices.Clone(t.Held), l)
 	if l.Exclusive {
-		set = t.held.With(l)
+		set = t.Held.With(l)
 	}
-	_, conflicts := locks.Conflict(slices.Values(t.held), l)
-	outdated := t.delegated || session == 0 || t.lost.HasOwner(l) // The caller must look again.
+	_, conflicts := locks.Conflict(slices.Values(t.Held), l)
+	outdated := t.delegated || session == 0 || t.Lost.HasOwner(l) // The caller must look again.
 	t.fs.mu.Unlock()
 	if conflicts || outdated {
 		return syscall.EAGAIN
@@ -216,12 +181,12 @@ func (t *lockTable) send(session files.Session, set locks.Set, r *filespb.SetLoc
 }
 
 // inSync reports whether the name server has to learn nothing. The caller holds mu.
-func (t *lockTable) inSync() bool { return t.delegated || slices.Equal(t.held, t.stored) }
+func (t *lockTable) inSync() bool { return t.delegated || slices.Equal(t.Held, t.stored) }
 
 // store has the name server store no more than what is held. If that fails, maintain repeats it. The caller holds storing.
 func (t *lockTable) store() {
 	t.fs.mu.Lock()
-	session, set, needed := t.fs.session, t.held, !t.inSync()
+	session, set, needed := t.fs.session, t.Held, !t.inSync()
 	t.fs.mu.Unlock()
 	if needed {
 		_ = t.send(session, set, &filespb.SetLocks{}, func(*filespb.Reply) {})
@@ -281,7 +246,7 @@ func (t *lockTable) maintain(now time.Time) {
 	case t.users > 0:
 	case t.delegated && idle || !t.inSync():
 		t.returnDelegationSoon()
-	case idle && len(t.owners) == 0:
+	case idle && len(t.Holdings) == 0:
 		t.file.locks = nil
 		t.file.drop()
 	}

@@ -2,11 +2,10 @@ package node
 
 import (
 	"context"
-	"slices"
 
 	"strake/internal/errs"
 	"strake/internal/files/filespb"
-	"strake/internal/files/locks"
+	"strake/internal/files/locktable"
 	"strake/internal/planted"
 )
 
@@ -15,10 +14,7 @@ import (
 // can change nothing at all until it has released that (F10).
 
 // Program is the holder of an advisory lock.
-type Program interface {
-	// Made reports whether the program has made the call that a context belongs to.
-	Made(ctx context.Context) bool
-}
+type Program = locktable.Program
 
 func errLostLock() error {
 	return errs.New(errs.LeaseLost, "", "the program's lock has ended with the node's session").
@@ -27,30 +23,19 @@ func errLostLock() error {
 
 // lose records that the session has ended. The caller holds mu.
 func (t *lockTable) lose() {
-	if len(t.held) > 0 && t.file.writers > 0 && !planted.Is(planted.LostLockIgnored) {
+	if len(t.Held) > 0 && t.file.writers > 0 && !planted.Is(planted.LostLockIgnored) {
 		t.file.fail(errLostLock())
 	}
-	t.lost = append(slices.Clone(t.lost), t.held...)
-	t.held, t.stored, t.delegated = nil, nil, false
-}
-
-// lostBy reports whether a lock that was taken through a handle is lost. The caller holds mu.
-func (t *lockTable) lostBy(h *Handle) bool {
-	return len(t.lost) > 0 && slices.ContainsFunc(t.owners, func(g holding) bool { return g.handle == h && t.lost.HasOwner(g.Lock) })
+	t.Lose()
+	t.stored, t.delegated = nil, false
 }
 
 // findLosers brings FS.losers up to date. The caller holds mu.
 func (fs *FS) findLosers() {
 	fs.losers = nil
 	for _, f := range sortedValues(fs.files) {
-		if f.locks == nil {
-			continue
-		}
-		for _, g := range f.locks.owners {
-			exclusive := func(l locks.Lock) bool { return l.Exclusive && l.SameOwner(g.Lock) }
-			if g.program != nil && slices.ContainsFunc(f.locks.lost, exclusive) {
-				fs.losers = append(fs.losers, g.program)
-			}
+		if f.locks != nil {
+			fs.losers = append(fs.losers, f.locks.Losers()...)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (f *file) isDoubtful() bool {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	c := &f.pages
-	holdsAdvisoryLock := f.locks != nil && len(f.locks.held) > 0
+	holdsAdvisoryLock := f.locks != nil && len(f.locks.Held) > 0
 	needsNoFetch := f.locked || f.changed || f.removed || holdsAdvisoryLock
 	if !c.Tracked() || needsNoFetch {
 		return false

@@ -7,6 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/locks"
+	"strake/internal/files/locktable"
 	"strake/internal/files/pagemerge"
 	"strake/internal/task"
 )
@@ -68,12 +69,13 @@ func (f *file) resume(s suspendedFile) {
 	}
 	f.pages.Tracker = pagemerge.Resume(pagemerge.Saved{Last: s.LastCopy, Layers: s.Layers, Patches: s.Patches, Forgotten: s.Forgotten})
 	if s.HasLockTable { // Its maintenance has the name server store what is held, in place of any delegation.
-		f.locks = &lockTable{fs: fs, file: fs.hold(f.inode), storing: task.NewSemaphore(fs.cfg.RT, 1), held: s.Held, lost: s.Lost}
+		f.locks = &lockTable{fs: fs, file: fs.hold(f.inode), storing: task.NewSemaphore(fs.cfg.RT, 1)}
+		f.locks.Held, f.locks.Lost = s.Held, s.Lost
 		if fs.session != 0 {
 			f.locks.stored = anything()
 		}
-		for i := range f.locks.held {
-			f.locks.held[i].Closing = false
+		for i := range f.locks.Held {
+			f.locks.Held[i].Closing = false
 		}
 	}
 }
@@ -101,10 +103,10 @@ func (f *file) resumeHandle(s suspendedHandle) *Handle {
 	for _, l := range s.Owners {
 		ranges := s.Ranges
 		if len(ranges) == 0 {
-			ranges = slices.Concat(f.locks.held, f.locks.lost)
+			ranges = slices.Concat(f.locks.Held, f.locks.Lost)
 		}
 		ofOwner := ranges.Overlapping(locks.Whole(l.Kind, l.Owner, false))
-		f.locks.owners = append(f.locks.owners, holding{grant{l, holder{handle: h}}, ofOwner})
+		f.locks.Holdings = append(f.locks.Holdings, locktable.Holding[*Handle]{Grant: lockGrant{Lock: l, Handle: h}, Ranges: ofOwner})
 	}
 	return h
 }
@@ -127,12 +129,12 @@ func (h *Handle) SetPrograms(of ProgramOf) {
 	if table == nil {
 		return
 	}
-	for i, g := range table.owners {
-		if g.handle == h {
-			table.owners[i].program = of(g.Lock)
+	for i, g := range table.Holdings {
+		if g.Handle == h {
+			table.Holdings[i].Program = of(g.Lock)
 		}
 	}
-	if len(table.lost) > 0 {
+	if len(table.Lost) > 0 {
 		h.f.fs.findLosers()
 	}
 }

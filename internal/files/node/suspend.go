@@ -169,10 +169,10 @@ func (h *Handle) describe() suspendedHandle {
 	if h.f.locks == nil {
 		return s
 	}
-	for _, g := range h.f.locks.owners {
-		if g.handle == h {
+	for _, g := range h.f.locks.Holdings {
+		if g.Handle == h {
 			s.Owners = append(s.Owners, g.Lock)
-			s.Ranges = append(s.Ranges, g.ranges...)
+			s.Ranges = append(s.Ranges, g.Ranges...)
 		}
 	}
 	return s
@@ -195,7 +195,7 @@ func (f *file) describe() suspendedFile {
 	pages := f.pages.Save()
 	s.LastCopy, s.Layers, s.Patches, s.Forgotten = pages.Last, pages.Layers, pages.Patches, pages.Forgotten
 	if f.locks != nil {
-		s.HasLockTable, s.Held, s.Lost = true, f.locks.held, f.locks.lost
+		s.HasLockTable, s.Held, s.Lost = true, f.locks.Held, f.locks.Lost
 	}
 	return s
 }
