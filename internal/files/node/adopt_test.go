@@ -236,3 +236,17 @@ func TestACrashFailsExactlyTheWritersWhoseChangesCannotBeKept(t *testing.T) {
 		}
 	})
 }
+
+func TestATakeoverThatGivesUpCommitsNothing(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		m := newMachine(t, cell)
+		orphans := m.crash(create(t, m.fs, "f", "perhaps written under a lock"))
+		m.cfg.Predecessor = &m.ledger
+		fs, err := Open(t.Context(), m.cfg)
+		must(t, err)
+		_, err = fs.Adopt(t.Context(), orphans[0])
+		must(t, err)
+		must(t, fs.Close(t.Context()))
+		sees(t, openNode(t, cell), "f", nil)
+	})
+}

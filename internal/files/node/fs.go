@@ -230,7 +230,9 @@ func (fs *FS) ReadOnly() bool { return fs.snapshot != nil }
 // Close commits the files that are still open, releases the node's volumes and ends its session. If ctx
 // ends first, those expire. No other call may be in progress or follow.
 func (fs *FS) Close(ctx context.Context) (err error) {
-	if !fs.cache { // In a cache, a file that is still open is not complete.
+	// In a cache, a file that is still open is not complete. During an adoption, its changes may depend
+	// on a lost lock.
+	if !fs.cache && fs.adoption == nil {
 		for _, f := range fs.openFiles() {
 			err = errors.Join(err, f.commitAndWait(ctx, filespb.Commit_WRITING))
 		}
