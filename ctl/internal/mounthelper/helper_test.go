@@ -20,7 +20,6 @@ func TestOptionsBecomeFlagsOrAreRefused(t *testing.T) {
 		{"-o ro,noexec -o allow_other=false", 0, " --read-only --noexec --allow-other=false -- "},
 		{`-o cell="a:1,b:2",subdir=a_b=c,user=7:8`, 0, " --cell=a:1,b:2 --subdir=a_b=c --user=7:8 -- "},
 		{"-s -o hard", 0, "hard is ignored"},
-		{"-o suid", 0, "every mount is nosuid"},
 		{"-o foreground", 1, `unknown option "foreground"`},
 		{"-o cell=a:1,b:2", 1, "quote a value with commas"},
 		{`-o cell="a`, 1, "not closed"},

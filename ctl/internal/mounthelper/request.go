@@ -26,9 +26,9 @@ var (
 	standardOptions = map[string]string{"ro": "--read-only", "rw": "--read-only=false", "exec": "--noexec=false"}
 
 	// ignoredOptions are meant for other programs, or hold for every mount, or tune the access times
-	// that no mount keeps.
+	// that no mount keeps. No mount allows suid or dev, but mount(8) adds those by itself to user=.
 	ignoredOptions = []string{"", "defaults", "auto", "noauto", "nofail", "_netdev", "comment", "users", "nouser", "owner", "group",
-		"nosuid", "nodev", "async", "dirsync", "default_permissions", "silent", "loud",
+		"nosuid", "nodev", "suid", "dev", "async", "dirsync", "default_permissions", "silent", "loud",
 		"atime", "noatime", "diratime", "nodiratime", "relatime", "norelatime", "nostrictatime", "lazytime", "nolazytime"}
 )
 
@@ -104,8 +104,6 @@ func (r *request) addOption(option string) error {
 	case key == "user" && !hasValue: // It lets users mount the line.
 	case standardOptions[option] != "":
 		r.flags = append(r.flags, standardOptions[option])
-	case key == "suid" || key == "dev":
-		r.warnings = append(r.warnings, "the option "+key+" has no effect: every mount is no"+key)
 	case key == "remount":
 		return invalid("the options of a mount cannot change").WithHint("unmount it, and mount it again; `strake remount` upgrades its program")
 	case flag == "mount-timeout":

@@ -44,7 +44,7 @@ func TestUsageCountsAsDuDoes(t *testing.T) {
 		rm -r a/one
 		refuses 1 '"one" does not exist' strake fs usage runs/one
 		refuses 1 "leads out" strake fs usage runs/..
-		refuses 1 "run" strake fs usage run/one
+		refuses 1 "file system run/one" strake fs usage run/one
 		refuses 1 "tuesday" strake fs usage runs@tuesday
 		refuses 2 "not a mount point" strake fs usage /mnt/runs
 		refuses 2 "negative" strake fs usage runs --depth -1`)

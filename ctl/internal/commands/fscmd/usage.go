@@ -90,7 +90,10 @@ func (a *app) withPath(ctx context.Context, arg string, f func(context.Context, 
 		}
 		missing = append(missing, err)
 	}
-	return missing[0]
+	if len(missing) == 1 {
+		return missing[0]
+	}
+	return errs.New(errs.KindOf(missing[0]), "", "%v; %v", missing[0], missing[1]).WithHint("`strake fs ls` lists the file systems")
 }
 
 // measure works on a copy of the index. That serves snapshots and every release's name server alike.

@@ -29,7 +29,7 @@ END
 
 mount -T fstab -f -v "$PWD/a" | grep 'strake mount'
 test "$(mounts)" = 0
-output=$(mount -T fstab -n "$PWD/a" 2>&1)
+output=$(mount -T fstab -n -o user=0:0 "$PWD/a" 2>&1)
 test -z "$output"
 install -D /bin/true 'a/my dir/true'
 for _ in first second; do
