@@ -2,7 +2,6 @@ package fusemount
 
 import (
 	"slices"
-	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -19,14 +18,13 @@ var repeatable = []uint32{
 
 // mayRepeat reports whether the request in a slot can be served again.
 //
-// A file system recognizes the last append to each file by its request's number. That does not cover
-// the pieces of a direct append, which come together, or what a process of release 0.4.0 has read.
+// A file system recognizes an append by its request's number, except one that a process of release
+// 0.4.0 has read. Such a slot names no input.
 func (s slot) mayRepeat() bool {
 	switch opcode := copyOf[fuse.InHeader](s.request()).Opcode; opcode {
 	case opWrite:
-		const directAppend = syscall.O_DIRECT | syscall.O_APPEND
 		_, hasInput := s.input()
-		return hasInput && !isWriteBack(s.request()) && copyOf[fuse.WriteIn](s.request()).Flags&directAppend != directAppend
+		return hasInput && !isWriteBack(s.request())
 	case opSetAttr:
 		const ftruncate = fuse.FATTR_FH | fuse.FATTR_SIZE
 		return copyOf[fuse.SetAttrIn](s.request()).Valid&ftruncate == ftruncate

@@ -61,11 +61,13 @@ func recordOf(h *handle) *handleRecord {
 // records is a mount's ledger, with the task that keeps that up to date.
 type records struct {
 	*ledger.Ledger
+	started chan struct{}      // closed by start, when the mount has its kernel
 	cancel  context.CancelFunc // nil until start
 	running sync.WaitGroup
 }
 
 func (r *records) start(update func()) {
+	close(r.started)
 	var ctx context.Context
 	ctx, r.cancel = context.WithCancel(context.Background())
 	r.running.Go(func() {
@@ -285,6 +287,12 @@ func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, err
 	}
 	if found {
 		o.Exposure = recorded
+	}
+	if o.Write && r.Flags&syscall.O_APPEND != 0 {
+		o.AwaitAppend = func() {
+			<-f.records.started
+			f.background.unlessStopped(func() { f.kernel.AwaitWriteCall(uint64(r.Inode)) })
+		}
 	}
 	return f.fs.Adopt(context.Background(), o)
 }

@@ -222,7 +222,7 @@ func (f *fileSystem) inherit(o Options) error {
 	if o.Connection == nil {
 		return nil
 	}
-	f.records = &records{Ledger: o.Connection.Ledger}
+	f.records = &records{Ledger: o.Connection.Ledger, started: make(chan struct{})}
 	switch {
 	case o.Inheritance == nil:
 		return f.records.PutJSON(sharedLocksKey, f.fs.SharesLocks())

@@ -56,6 +56,8 @@ type Orphan struct {
 	Write, Tracks bool
 	Exposure      Exposure     // as last recorded
 	Owners        []locks.Lock // likewise
+	// AwaitAppend is Piece.AwaitEnd for an append that may be in progress, or nil.
+	AwaitAppend func()
 }
 
 // adoption is what a node keeps from its start after a crash until FinishAdoption.
@@ -124,6 +126,8 @@ func (fs *FS) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 	}
 	if o.Write && !f.continues(o) {
 		h.failAlone(errCrashed())
+	} else if o.AwaitAppend != nil && f.canRedo() && fs.adoption.former != 0 {
+		f.noteCall(Piece{AwaitEnd: o.AwaitAppend})
 	}
 	return h, nil
 }
@@ -156,7 +160,7 @@ func (f *file) adoptLog(encoded []byte) {
 		f.log.Drop()
 		return
 	}
-	f.log = log
+	f.log, f.inherited = log, log.Receipt
 	switch {
 	case log.Incomplete:
 	case f.attr.Version == log.Base.Version:
@@ -235,6 +239,7 @@ func (f *file) finishAdoption(mark files.Clock) {
 	fs.mu.Lock()
 	fs.marks[mark]++
 	f.maintaining = false
+	mayBeMidAppend := f.call != nil
 	f.suspects = slices.Clone(fs.losers)
 	if f.changed && (f.failedWriters > 0 || f.locks != nil && len(f.locks.Lost) > 0) {
 		f.fail(errCrashed())
@@ -247,5 +252,8 @@ func (f *file) finishAdoption(mark files.Clock) {
 		defer f.busy.Release()
 		defer fs.unmark(mark)
 		_ = f.regain(fs.ctx) // The next use of the file tries again.
+		if mayBeMidAppend {
+			_ = f.acquireLease(fs.ctx)
+		}
 	})
 }

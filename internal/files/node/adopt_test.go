@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"strake/internal/caller"
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -248,5 +249,47 @@ func TestATakeoverThatGivesUpCommitsNothing(t *testing.T) {
 		must(t, err)
 		must(t, fs.Close(t.Context()))
 		sees(t, openNode(t, cell), "f", nil)
+	})
+}
+
+func TestACrashBetweenThePiecesOfAnAppendLetsNoOtherNodeIn(t *testing.T) {
+	for name, age := range map[string]time.Duration{"uncommitted": 0, "committed": 2 * commitAge} {
+		t.Run(name, func(t *testing.T) {
+			inCell(t, func(t *testing.T, cell *filestest.Cell) {
+				ctx, m, other := t.Context(), newMachine(t, cell), openNode(t, cell)
+				h, ended := create(t, m.fs, "log", "one "), make(chan struct{})
+				time.Sleep(age)
+				orphans := m.crash(h)
+				orphans[0].AwaitAppend = func() { <-ended }
+				elsewhere, done := openName(t, other, "log", true), make(chan error, 1)
+				go func() {
+					_, _ = elsewhere.Append(ctx, []byte(", another"))
+					done <- elsewhere.Close(ctx)
+				}()
+				h = m.takeOver(orphans)[0]
+				time.Sleep(time.Minute)
+				thread(2).appends(t, h, "line", 2)
+				close(ended)
+				must(t, <-done)
+				must(t, h.Close(ctx))
+				sees(t, other, "log", []byte("one line, another"))
+			})
+		})
+	}
+}
+
+func TestNoPieceOfAnAsynchronousAppendLandsTwice(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		m := newMachine(t, cell)
+		h := create(t, m.fs, "log", "")
+		thread(2).appends(t, h, "1", 1)
+		thread(2).appends(t, h, "2", 2)
+		h = m.takeOver(m.crash(h))[0]
+		thread(2).appends(t, h, "3", 3)
+		thread(2).appends(t, h, "2", 2)
+		if _, err := h.Append(caller.With(t.Context(), caller.ID{Request: 1}), []byte("1")); err == nil {
+			t.Error("a piece whose result is not known has succeeded")
+		}
+		reads(t, h, []byte("123"))
 	})
 }

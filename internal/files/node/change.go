@@ -85,9 +85,9 @@ func (h *Handle) AppendPiece(ctx context.Context, p Piece) (off uint64, n int, e
 	f.awaitCallBriefly(ctx)
 	defer f.awaitCallBriefly(ctx)
 	err = h.change(ctx, piece, func() (err error) {
-		if r, found := f.receipt(ctx); found {
+		if r, found, err := f.receipt(ctx); found {
 			off, n = r.Offset, int(r.Length)
-			return nil
+			return err
 		}
 		off = f.size()
 		n, err = f.write(ctx, p.Data, off)

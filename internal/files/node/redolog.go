@@ -29,6 +29,8 @@ type logged struct {
 	log *redo.Log
 	// logBytes is its part of FS.logBytes. It is guarded by busy alone.
 	logBytes int
+	// inherited is the last append of the process that has crashed, if there is one.
+	inherited redo.Receipt
 }
 
 // canRedo reports whether the log has all uncommitted changes. The caller holds busy or mu.
@@ -113,14 +115,17 @@ func (f *file) logWrite(ctx context.Context, p []byte, off uint64, atEnd bool) {
 	}
 }
 
-// receipt returns the result of a request that an earlier process has appended already. One
-// receipt is enough, because the kernel sends a file's appends one at a time. The caller holds busy.
-func (f *file) receipt(ctx context.Context) (r redo.Receipt, found bool) {
-	id, _ := caller.Of(ctx)
-	if f.log == nil || id.Request == 0 {
-		return r, false
+// receipt returns the result of a request that an earlier process has appended already. Only the last
+// one is known. An older one can be unanswered only as a piece of an asynchronous append, and fails.
+// The caller holds busy.
+func (f *file) receipt(ctx context.Context) (r redo.Receipt, found bool, err error) {
+	switch id, _ := caller.Of(ctx); {
+	case id.Request == 0 || id.Request > f.inherited.Request:
+		return r, false, nil
+	case id.Request < f.inherited.Request:
+		return r, true, errCrashed()
 	}
-	return f.log.Receipt, f.log.Receipt.Request == id.Request
+	return f.inherited, true, nil
 }
 
 // logAttributes records which attributes the next commit sets. The caller holds busy and mu.
