@@ -1,0 +1,95 @@
+package linux
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// inode is what the kernel holds of a file or a directory.
+type inode struct {
+	k      *Kernel
+	id     uint64
+	parent uint64 // of a directory
+
+	size       int
+	mtime      time.Time
+	version    uint64    // Kernel.version when the attributes last changed
+	validUntil time.Time // the end of their lifetime
+	sizeStale  bool      // a write has ended the lifetime of the size alone
+	resizing   bool      // a write or a truncation is changing the size
+
+	locked bool // by a write, a truncation or a sync
+	files  []*File
+	pages  map[int]*page // by their indexes
+
+	writingBack []*page // the pages with an unanswered write-back, even if they were dropped
+	sent        int     // how many of those write-backs have been released to the queue
+	frozen      bool    // further ones are held back
+}
+
+func (in *inode) touch() {
+	in.k.version++
+	in.version = in.k.version
+}
+
+func (in *inode) invalidate() {
+	in.k.cfg.Trace("the attributes are invalidated")
+	in.touch()
+	in.validUntil = time.Time{}
+}
+
+// wrote records a write that has ended at an offset.
+func (in *inode) wrote(end int) {
+	in.touch()
+	in.size, in.sizeStale = max(in.size, end), true
+	in.k.cfg.Trace("the size is %d", in.size)
+}
+
+func (in *inode) set(a *fuse.Attr, lifetime time.Duration) {
+	in.touch()
+	in.size, in.mtime, in.sizeStale = int(a.Size), a.ModTime(), false
+	in.validUntil = in.k.cfg.RT.Now().Add(lifetime)
+	in.k.cfg.Trace("a reply sets the size %d for %v", in.size, lifetime)
+}
+
+// apply takes the attributes in the reply to a request that was sent at some Kernel.version
+// (discarded-replies, tail-zeroing, late-drop).
+func (in *inode) apply(a *fuse.Attr, lifetime time.Duration, sentAt uint64) {
+	if in.version > sentAt || in.resizing {
+		return
+	}
+	resized, modified := int(a.Size) != in.size, !a.ModTime().Equal(in.mtime)
+	in.set(a, lifetime)
+	if resized {
+		// A stall here that lasts until another thread has opened and written the file is a known limit.
+		if slices.ContainsFunc(in.files, (*File).writesPages) {
+			in.k.cfg.Delay(Preemption)
+		}
+		in.cut(int(a.Size))
+	}
+	if resized || modified {
+		in.k.cfg.Delay(Preemption)
+		in.drop(0, math.MaxInt)
+	}
+}
+
+func (in *inode) expired() bool { return !in.k.cfg.RT.Now().Before(in.validUntil) }
+
+// stat asks for the attributes if they have expired (cached-attributes). It returns the size in
+// the reply, even if it discards that.
+func (in *inode) stat(thread uint32) (size int, err error) {
+	if !in.expired() && !in.sizeStale {
+		return in.size, nil
+	}
+	k := in.k
+	r, sentAt := fuse.GetAttrIn{InHeader: k.header(thread, in.id)}, k.version
+	var out fuse.AttrOut
+	err = k.call("GETATTR", &r.InHeader, func() fuse.Status { return k.FS.GetAttr(nil, &r, &out) })
+	if err == nil {
+		in.apply(&out.Attr, out.Timeout(), sentAt)
+	}
+	return int(out.Size), err
+}
