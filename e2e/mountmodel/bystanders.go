@@ -1,0 +1,60 @@
+package main
+
+import (
+	"cmp"
+	"syscall"
+	"time"
+
+	"strake/e2e/mountmodel/linux"
+)
+
+// maxBystanders bounds those that run at once, and bystandersPerCall those between two other calls.
+const maxBystanders, bystandersPerCall = 6, 4
+
+// bystanders are short programs that change nothing, but make the kernel fetch and drop attributes
+// and pages. They start while other tasks are held up, which is where they can do harm.
+type bystanders struct {
+	machines               []*linux.Kernel
+	percent                int // how often a delay starts one
+	running, started, left int
+}
+
+// disturb lets bystanders run on some machines.
+func (w *world) disturb(machines []*linux.Kernel) {
+	w.bystanders = bystanders{machines: machines, percent: pick(w, 0, 5, 15, 40)}
+}
+
+// maybeDisturb may start a bystander, at some time within a delay.
+func (w *world) maybeDisturb(delay time.Duration) {
+	b := &w.bystanders
+	if b.left == 0 || b.running == maxBystanders || !w.chance(b.percent) {
+		return
+	}
+	b.left--
+	b.running++
+	b.started++
+	k := pick(w, b.machines...)
+	t := k.Thread(1000 + b.started)
+	w.rt.Go(func() {
+		w.sleep(w.upTo(delay))
+		w.count(w.standBy(k, t))
+		b.running--
+	})
+}
+
+func (w *world) standBy(k *linux.Kernel, t linux.Thread) error {
+	switch w.random.IntN(6) {
+	case 0:
+		k.Reclaim()
+		return nil
+	case 1:
+		f, err := t.Open(file, syscall.O_RDONLY)
+		if err != nil {
+			return err
+		}
+		_, err = f.Read(0, 3*w.pageSize)
+		return cmp.Or(err, f.Close())
+	}
+	_, err := t.Stat(file)
+	return err
+}
