@@ -61,7 +61,7 @@ func TestAnAppendNeverEntersThePagesOfAnotherNodesBytes(t *testing.T) {
 
 	var cached atomic.Bool
 	r.beforeEachCall(func(call *filespb.Request) error {
-		if call.GetOpen().GetWrite() { // The append asks for its turn, and does not know its place yet.
+		if call.GetOpen().GetWrite() { // The append asks for the write lease, and does not know its place yet.
 			cached.Store(resident(mapped))
 		}
 		return nil

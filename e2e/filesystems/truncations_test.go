@@ -8,7 +8,7 @@ import (
 	"strake/internal/files/filespb"
 )
 
-func TestAnOpenFindsTheSizeWhileATruncationWaitsForItsTurn(t *testing.T) {
+func TestAnOpenFindsTheSizeWhileATruncationWaitsForTheLease(t *testing.T) {
 	r := newRig(t, 0)
 	r.appendElsewhere("f", "")
 	writer, err := os.OpenFile(r.dir+"/f", os.O_RDWR, 0)

@@ -12,7 +12,7 @@ import (
 const (
 	// usualCells is the part of a file that most accesses go to. Appends may pass it.
 	usualCells = 12
-	// mappedCells is the length of a map, whatever the size of the file.
+	// mappedCells is the length of a mapping, whatever the size of the file.
 	mappedCells = 64
 	// maxWrite is the most cells of one write, which then touches up to three pages.
 	maxWrite = 6
@@ -228,7 +228,7 @@ func (d *descriptor) store() {
 	d.useMap(&a, func(cell []byte) { copy(cell, data) })
 }
 
-// useMap accesses a random cell of the file through a shared map. The time of the access includes the fstat
+// useMap accesses a random cell of the file through a shared mapping. The time of the access includes the fstat
 // that shows the cell to exist.
 func (d *descriptor) useMap(a *access, use func(cell []byte)) {
 	if d.mapped == nil {

@@ -15,7 +15,7 @@
 //   - Content: no read, mapped page or size is older than a change that it must see. It must see the changes
 //     of its own node, and those that another node had closed, synced, linked or renamed before the file was opened.
 //     Under a lock, it must also see what earlier holders wrote. Writes and truncations take effect in real-time order.
-//     For other nodes, a store into a map takes effect at any time until its sync or close.
+//     For other nodes, a store into a mapping takes effect at any time until its sync or close.
 //   - Appends: two appends get the same place only if a truncation can have come between them. Once another node has
 //     changed the file, the position after an append proves nothing, and the other nodes' reads must only agree on its place.
 //
@@ -24,7 +24,7 @@
 //   - log: appends from all nodes arrive whole, once and in real-time order. A read finds only the bytes that the log has
 //     there in the end, and it does not end before a record that it must see. A read through the kernel's
 //     pages may find its own node's record where the kernel has put it, and zeros for a record that it need not see.
-//   - pages: each process changes its own bytes of shared pages, through a map or by writes, and none is ever undone.
+//   - pages: each process changes its own bytes of shared pages, through a mapping or by writes, and none is ever undone.
 //   - counters: a holder of a lock reads the count and the size that the last holder left, however each of them gets at the file.
 //   - locks: the calls of flock and fcntl are linearizable. A refusal is excused while a conflicting call waits, and in a stall
 //     that can have delayed the release of a conflicting lock or silenced another node.

@@ -97,14 +97,14 @@ const (
 	fstatSize   accessKind = "stat"
 	seekEnd     accessKind = "seek to the end"
 	// These make the session's earlier changes visible to other nodes. syncWrites, which stands for a
-	// rename, a link or O_DSYNC, leaves out the stores into a map.
+	// rename, a link or O_DSYNC, leaves out the stores into a mapping.
 	syncFile   accessKind = "sync"
 	syncWrites accessKind = "publish writes"
 	closeFile  accessKind = "close"
 	lockFile   accessKind = "flock"
 )
 
-// access is one call on a descriptor or its map.
+// access is one call on a descriptor or its mapping.
 type access struct {
 	Kind accessKind
 	Time span

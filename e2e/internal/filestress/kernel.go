@@ -32,7 +32,7 @@ func mapsDirectFiles() bool { return KernelSince(6, 6) }
 func kernelZeroesWrites() bool { return KernelSince(6, 17) }
 
 // mayBeZeroed reports whether that fault can have hit a cell of a write. The cell must have been past the end of the
-// file, in a page that a map on the same node had made dirty.
+// file, in a page that a mapping on the same node had made dirty.
 func (f *file) mayBeZeroed(write *change, cell int) bool {
 	if !f.zeroesWrites || write.Kind != writeCells && write.Kind != appendCells {
 		return false
