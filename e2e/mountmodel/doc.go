@@ -1,10 +1,10 @@
-// Command mountmodel checks the mount against a model of the kernel (package linux). The real mount,
-// node and name server run unchanged, on one thread and a simulated clock.
+// Command mountmodel checks the mount against a model of the kernel (package linux). The real
+// mount, node and name server run unchanged, on one thread and a simulated clock.
 //
-// A seed makes one history of a scene. It chooses a release of Linux, pages of 4 or 64 KiB, a timeout
-// for requests, and the steps that stall: requests, replies, notifications, write-backs, threads
-// within a system call, and the mount's own tasks. A stall lasts for up to 70 s, which is past every
-// timer. The scenes check these guarantees:
+// A seed makes one history of a scene. It chooses a release of Linux, pages of 4 or 64 KiB, a
+// timeout for requests, and the steps that stall: requests, replies, notifications, write-backs,
+// threads within a system call, and the mount's own tasks. A stall lasts for up to 70 s, which is
+// past every timer. The scenes check these guarantees:
 //
 //   - bytes: what a sync, a close or an unlock has acknowledged is in the file, whole and in its place.
 //   - view: a program sees its own changes, and after an open or a lock those of all others.
@@ -20,6 +20,6 @@
 //	go run ./e2e/mountmodel -scene log -first 7 -seeds 1 -trace   print each step
 //
 // The exit code is 1 if a guarantee is violated. The programs avoid the cases that
-// docs/guarantees.md lists under "What Linux does not let a mount prevent". Restarts and crashes of a
-// mount, lost sessions, caches and the request loop of package fusemount are left to other tests.
+// docs/guarantees.md lists under "What Linux does not let a mount prevent". Restarts and crashes of
+// a mount, lost sessions, caches and the request loop of package fusemount are left to other tests.
 package main

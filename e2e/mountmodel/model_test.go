@@ -17,8 +17,8 @@ func TestNoDelayViolatesAGuarantee(t *testing.T) {
 	}
 }
 
-// witnesses has a history for each rule that needs it. Any change of the product's timing changes the
-// histories, so the seed is only where the search begins.
+// witnesses has a history for each rule that needs it. Any change of the product's timing changes
+// the histories, so the seed is only where the search begins.
 var witnesses = map[coherence.Rule]struct {
 	scene string
 	seed  uint64

@@ -53,7 +53,8 @@ func (w *world) committed(inode files.Inode) []byte {
 	return content
 }
 
-// with opens a file, uses it and closes it. It reports whether the open and the close have succeeded.
+// with opens a file, uses it and closes it. It reports whether the open and the close have
+// succeeded.
 func (w *world) with(t linux.Thread, path string, flags int, use func(*linux.File)) bool {
 	f, err := t.Open(path, flags)
 	if !w.ok(err) {

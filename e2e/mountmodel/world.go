@@ -119,8 +119,8 @@ func (w *world) ok(err error) bool {
 	return err == nil
 }
 
-// count checks that a call fails only with the error of a timeout, and only in a history whose stalls
-// can cause one.
+// count checks that a call fails only with the error of a timeout, and only in a history whose
+// stalls can cause one.
 func (w *world) count(err error) {
 	w.calls++
 	if err == nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// The kernel keeps its requests in one queue, but several workers read them, and any worker can be held up. So a file system
-// cannot tell by itself that it has seen all earlier requests. This file finds that out with a notification that the kernel
-// answers through the same queue.
+// The kernel keeps its requests in one queue, but several workers read them, and any worker can be
+// held up. So a file system cannot tell by itself that it has seen all earlier requests. This file
+// finds that out with a notification that the kernel answers through the same queue.
 
 // arrivalPolling spaces the rounds of a wait for a worker that is held up.
 const arrivalPolling = time.Millisecond
@@ -23,7 +23,8 @@ type arrivals struct {
 	mu sync.Mutex // guards all below
 	// reads numbers the workers' reads of the device.
 	reads uint64
-	// pending has the number of each read, by its slot, that has or may have a write-back that is still unanswered.
+	// pending has the number of each read, by its slot, that has or may have a write-back that is
+	// still unanswered.
 	pending map[int]uint64
 	// appends has the unanswered appends, by their slots.
 	appends map[int]pendingAppend
@@ -41,10 +42,12 @@ func newArrivals() *arrivals {
 	return &arrivals{pending: map[int]uint64{}, appends: map[int]pendingAppend{}, retrievals: map[uint64]chan []byte{}}
 }
 
-// Retrieve returns what the kernel's pages hold in a range of a node, up to the first page that it lacks, or to the file's end.
-// It waits for no lock of a page. It reports false if the node is forgotten, or the mount has paused or ended.
+// Retrieve returns what the kernel's pages hold in a range of a node, up to the first page that it
+// lacks, or to the file's end. It waits for no lock of a page. It reports false if the node is
+// forgotten, or the mount has paused or ended.
 func (k *Kernel) Retrieve(node, offset uint64, length uint32) (data []byte, ok bool) {
-	// The highest bit sets the number apart from those of requests, and chance from those of earlier processes.
+	// The highest bit sets the number apart from those of requests, and chance from those of
+	// earlier processes.
 	number := rand.Uint64() | 1<<63
 	answer := k.arrivals.expect(number)
 	body := fuse.NotifyRetrieveOut{NotifyUnique: number, Nodeid: node, Offset: offset, Size: length}
@@ -57,15 +60,17 @@ func (k *Kernel) Retrieve(node, offset uint64, length uint32) (data []byte, ok b
 	return data, ok
 }
 
-// AwaitWriteBacks waits until the file system has answered each write-back of mapped pages that is in the kernel's queue now.
-// node must be a regular file, because some kernels refuse Retrieve for a directory. It returns early if the mount pauses or ends.
+// AwaitWriteBacks waits until the file system has answered each write-back of mapped pages that is
+// in the kernel's queue now. node must be a regular file, because some kernels refuse Retrieve for
+// a directory. It returns early if the mount pauses or ends.
 func (k *Kernel) AwaitWriteBacks(node uint64) {
 	if k.backlogServed != nil {
 		<-k.backlogServed
 	}
 	_, ok := k.Retrieve(node, 0, 0)
-	// Workers have now taken all earlier requests from the queue. A worker that is still reading may have one of those, or
-	// be idle. Each further answer wakes the worker that has been idle for the longest time.
+	// Workers have now taken all earlier requests from the queue. A worker that is still reading
+	// may have one of those, or be idle. Each further answer wakes the worker that has been idle
+	// for the longest time.
 	last := k.arrivals.lastRead()
 	for round := 0; ok && k.arrivals.isPending(last); round++ {
 		if round > mostReaders {
@@ -153,7 +158,8 @@ func (a *arrivals) isPending(last uint64) bool {
 	return false
 }
 
-// expect returns a channel that gets the answer to a notification, or is closed if no worker will read that.
+// expect returns a channel that gets the answer to a notification, or is closed if no worker will
+// read that.
 func (a *arrivals) expect(number uint64) <-chan []byte {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -8,12 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Kernel is the other end of a mount. It is safe for concurrent use, and does nothing once the mount has ended.
+// Kernel is the other end of a mount. It is safe for concurrent use, and does nothing once the
+// mount has ended.
 type Kernel struct {
 	device   *os.File
 	settings fuse.InitIn
 	arrivals *arrivals
-	// backlogServed is closed when the file system has the write-backs that an interim has answered. It is nil without one.
+	// backlogServed is closed when the file system has the write-backs that an interim has
+	// answered. It is nil without one.
 	backlogServed <-chan struct{}
 }
 
@@ -26,8 +28,8 @@ func (k *Kernel) Offers(capability uint64) bool { return k.settings.Flags64()&ca
 // Minor returns the minor version of the kernel's protocol.
 func (k *Kernel) Minor() uint32 { return k.settings.Minor }
 
-// Invalidate makes the kernel drop a node's attributes, and unless offset is negative the pages of a range. A length of 0 reaches
-// to the end. It waits for pages that are locked.
+// Invalidate makes the kernel drop a node's attributes, and unless offset is negative the pages of
+// a range. A length of 0 reaches to the end. It waits for pages that are locked.
 func (k *Kernel) Invalidate(node uint64, offset, length int64) {
 	body := fuse.NotifyInvalInodeOut{Ino: node, Off: offset, Length: length}
 	_ = k.send(0, -fuse.NOTIFY_INVAL_INODE, bytesOf(&body)) // The kernel may have forgotten the node.
@@ -47,13 +49,14 @@ func (k *Kernel) AwaitWriteCall(node uint64) {
 	_ = k.send(0, -fuse.NOTIFY_INVAL_ENTRY, bytesOf(&body), []byte("-\x00")) // It fails with ENOTDIR.
 }
 
-// reply answers a request. The kernel refuses that if it has given up the request, which is no concern of the mount's.
+// reply answers a request. The kernel refuses that if it has given up the request, which is no
+// concern of the mount's.
 func (k *Kernel) reply(unique uint64, status fuse.Status, parts ...[]byte) {
 	_ = k.send(unique, -int32(status), parts...)
 }
 
-// awaits reports whether the kernel still waits for the reply to a request. If a signal has interrupted that request, the
-// kernel then says so once more.
+// awaits reports whether the kernel still waits for the reply to a request. If a signal has
+// interrupted that request, the kernel then says so once more.
 func (k *Kernel) awaits(unique uint64) bool {
 	const interruptBit = 1
 	err := k.send(unique|interruptBit, -int32(fuse.EAGAIN))
@@ -87,7 +90,8 @@ func bytesOf[T any](message *T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(message)), unsafe.Sizeof(*message))
 }
 
-// copyOf returns the structure at the start of a request. Fields that an older kernel does not send are zero.
+// copyOf returns the structure at the start of a request. Fields that an older kernel does not send
+// are zero.
 func copyOf[T any](request []byte) *T {
 	message := new(T)
 	copy(bytesOf(message), request)

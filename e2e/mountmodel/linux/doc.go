@@ -5,6 +5,6 @@
 // Config.Delay wherever a real thread can be held up: before a request arrives, before its reply is
 // applied, before and after a notification, and between the steps that share no lock.
 //
-// It leaves out permissions, read-ahead, large folios, signals and the forgetting of inodes. All its
-// tasks must run on one fiber.Runtime, so it needs no mutex.
+// It leaves out permissions, read-ahead, large folios, signals and the forgetting of inodes. All
+// its tasks must run on one fiber.Runtime, so it needs no mutex.
 package linux

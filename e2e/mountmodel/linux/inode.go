@@ -64,7 +64,8 @@ func (in *inode) apply(a *fuse.Attr, lifetime time.Duration, sentAt uint64) {
 	resized, modified := int(a.Size) != in.size, !a.ModTime().Equal(in.mtime)
 	in.set(a, lifetime)
 	if resized {
-		// A stall here that lasts until another thread has opened and written the file is a known limit.
+		// A stall here that lasts until another thread has opened and written the file is a known
+		// limit.
 		if slices.ContainsFunc(in.files, (*File).writesPages) {
 			in.k.cfg.Delay(Preemption)
 		}

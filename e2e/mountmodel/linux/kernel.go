@@ -43,7 +43,8 @@ type Config struct {
 	Delay func(Step)
 	// Trace gets a line for each request and notification.
 	Trace func(format string, args ...any)
-	// HoldsWriteBacks makes write-backs wait outside the queue, as behind a full window of read-ahead.
+	// HoldsWriteBacks makes write-backs wait outside the queue, as behind a full window of
+	// read-ahead.
 	HoldsWriteBacks bool
 }
 

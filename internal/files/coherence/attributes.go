@@ -77,7 +77,8 @@ func (in *Inode) HasStaleLease() bool {
 	return in.state.StaleLease && in.policy.Follows(FreshAttributes)
 }
 
-// EndLease reports whether it takes an invalidation to make the kernel ask for the attributes again.
+// EndLease reports whether it takes an invalidation to make the kernel ask for the attributes
+// again.
 func (in *Inode) EndLease() (invalidate bool) {
 	invalidate = in.state.Leased || in.state.StaleLease
 	in.state.Leased = false

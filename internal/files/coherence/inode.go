@@ -12,7 +12,8 @@ type Policy struct {
 	// Leases says that other nodes can write a file while this one has it open for writing.
 	Leases   bool
 	PageSize uint64
-	// UnlocksEarly says that a write keeps at most its last page locked. Older kernels may keep all.
+	// UnlocksEarly says that a write keeps at most its last page locked. Older kernels may keep
+	// all.
 	UnlocksEarly bool
 	// MapsDirect says that a descriptor with direct I/O can be mapped.
 	MapsDirect bool

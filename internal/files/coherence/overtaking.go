@@ -28,7 +28,8 @@ type guard struct {
 	answered bool // The write has returned, so a mapping may have stored over it.
 }
 
-// Read must precede the reading of data into the kernel's pages, and follow all earlier write-backs.
+// Read must precede the reading of data into the kernel's pages, and follow all earlier
+// write-backs.
 func (in *Inode) Read(r Request) {
 	in.fills++
 	in.guards = slices.DeleteFunc(in.guards, func(g guard) bool { return !g.within(r.Range).Empty() })

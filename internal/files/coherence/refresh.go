@@ -33,8 +33,8 @@ func (in *Inode) NeedsRaise(size uint64) bool {
 }
 
 // ReportSize must precede a reply that the kernel applies without the inode's lock. If it asks for
-// a refresh, the caller must invalidate the attributes first, so that the kernel discards the reply.
-// A stat still returns the attributes in it.
+// a refresh, the caller must invalidate the attributes first, so that the kernel discards the
+// reply. A stat still returns the attributes in it.
 func (in *Inode) ReportSize(size uint64) (refresh bool) {
 	endangersWrite := in.policy.Leases && size > in.state.KernelSize && in.open.cachedWriters > 0
 	if endangersWrite && in.policy.Follows(GrowthByRefresh) {
@@ -58,7 +58,8 @@ func (in *Inode) Extended(size uint64) (former uint64) {
 }
 
 // ExtendedOnlyTo takes back what Extended has recorded beyond a size, after a write that failed or
-// was short. A size that is too small only costs a refresh, but one that is too large would skip one.
+// was short. A size that is too small only costs a refresh, but one that is too large would skip
+// one.
 func (in *Inode) ExtendedOnlyTo(size uint64) {
 	in.state.KernelSize = min(in.state.KernelSize, size)
 	if size < in.state.NextAppend {

@@ -5,20 +5,20 @@ type Rule string
 
 // The rules for names.
 const (
-	// UncachedNames gives no name a lifetime unless the user asks for that, so each step of a path is
-	// a lookup. The node answers most of those for directories itself.
+	// UncachedNames gives no name a lifetime unless the user asks for that, so each step of a path
+	// is a lookup. The node answers most of those for directories itself.
 	UncachedNames Rule = "uncached-names"
-	// VerifiedPath has an open make every lookup that the kernel may have left out, on any path to the
-	// file. Unless all find what the kernel has, the open restarts with fresh lookups.
+	// VerifiedPath has an open make every lookup that the kernel may have left out, on any path to
+	// the file. Unless all find what the kernel has, the open restarts with fresh lookups.
 	VerifiedPath Rule = "verified-path"
-	// OpenAhead has the lookup of a restarted open also open the file, and its CREATE open a file that
-	// exists. So the second attempt succeeds, or fails as on a local disk (one-restart).
+	// OpenAhead has the lookup of a restarted open also open the file, and its CREATE open a file
+	// that exists. So the second attempt succeeds, or fails as on a local disk (one-restart).
 	OpenAhead Rule = "open-ahead"
-	// RecalledLookup has a lookup that cannot reach the cell repeat its last answer (failed-lookup).
-	// The request for attributes that follows fails instead.
+	// RecalledLookup has a lookup that cannot reach the cell repeat its last answer
+	// (failed-lookup). The request for attributes that follows fails instead.
 	RecalledLookup Rule = "recalled-lookup"
-	// DirectoryAlias gives a directory another node ID when it is found under another parent than the
-	// kernel has it in (one-parent).
+	// DirectoryAlias gives a directory another node ID when it is found under another parent than
+	// the kernel has it in (one-parent).
 	DirectoryAlias Rule = "directory-alias"
 	// OneNodeDatabase lets only one node at a time write or lock a database's shared memory.
 	OneNodeDatabase Rule = "one-node-database"
@@ -26,18 +26,19 @@ const (
 
 // The rules for showing other nodes' changes.
 const (
-	// FreshAttributes invalidates the attributes once when a file has changed behind the kernel, and
-	// gives them no lifetime until it has settled. An open then asks twice in a row, and the second
-	// reply can only yield to one that is as new. Invalidating more often would not be safer, because
-	// each invalidation discards the replies in flight (discarded-replies).
+	// FreshAttributes invalidates the attributes once when a file has changed behind the kernel,
+	// and gives them no lifetime until it has settled. An open then asks twice in a row, and the
+	// second reply can only yield to one that is as new. Invalidating more often would not be
+	// safer, because each invalidation discards the replies in flight (discarded-replies).
 	FreshAttributes Rule = "fresh-attributes"
 	// FreshPages lets an open keep the pages only if those of older versions are gone (late-drop).
 	FreshPages Rule = "fresh-pages"
-	// ExactSize is for a node without write leases, which takes the file's write lock at the open. If
-	// the file has changed, the open restarts, so that the kernel has the exact size before it writes.
+	// ExactSize is for a node without write leases, which takes the file's write lock at the open.
+	// If the file has changed, the open restarts, so that the kernel has the exact size before it
+	// writes.
 	ExactSize Rule = "exact-size"
-	// RefreshOnLock has each grant of a lock find out whether the file or its attributes have changed,
-	// and wait for a refresh if so.
+	// RefreshOnLock has each grant of a lock find out whether the file or its attributes have
+	// changed, and wait for a refresh if so.
 	RefreshOnLock Rule = "refresh-on-lock"
 	// RefreshOnOpen has an open wait for the refresh of a changed file, if the kernel may have
 	// discarded the open's replies.
@@ -53,19 +54,20 @@ const (
 
 // The rules for writes.
 const (
-	// WriteThroughPages leaves writes in the kernel's pages, or under its own rules for O_DIRECT, so
-	// that it keeps a node's descriptors and mappings coherent. For a descriptor to which the mount
-	// has given direct I/O, the mount drops the pages itself.
+	// WriteThroughPages leaves writes in the kernel's pages, or under its own rules for O_DIRECT,
+	// so that it keeps a node's descriptors and mappings coherent. For a descriptor to which the
+	// mount has given direct I/O, the mount drops the pages itself.
 	WriteThroughPages Rule = "write-through-pages"
-	// OvertakenPages has a write wait until the kernel has dropped those of its pages that a read may
-	// have filled with older bytes (early-unlock).
+	// OvertakenPages has a write wait until the kernel has dropped those of its pages that a read
+	// may have filled with older bytes (early-unlock).
 	OvertakenPages Rule = "overtaken-pages"
 	// GuardedWrite keeps the write-back of such a page from undoing the write.
 	GuardedWrite Rule = "guarded-write"
-	// AppendAtEnd puts an append at the file's end, whatever size the kernel holds (cached-attributes).
+	// AppendAtEnd puts an append at the file's end, whatever size the kernel holds
+	// (cached-attributes).
 	AppendAtEnd Rule = "append-at-end"
-	// DirectAppend gives a descriptor that appends direct I/O if it can, so that no page has an append
-	// in the wrong place. The kernel's size then covers each append when it returns.
+	// DirectAppend gives a descriptor that appends direct I/O if it can, so that no page has an
+	// append in the wrong place. The kernel's size then covers each append when it returns.
 	DirectAppend Rule = "direct-append"
 	// WholeAppend keeps the write lease until the system call of an append has ended (split-writes,
 	// inode-lock).
@@ -76,15 +78,15 @@ const (
 
 // The rules for mappings.
 const (
-	// OrderedWriteBack answers a write-back at once (anonymous-write-back), but keeps it ahead of all
-	// later requests for the file's content.
+	// OrderedWriteBack answers a write-back at once (anonymous-write-back), but keeps it ahead of
+	// all later requests for the file's content.
 	OrderedWriteBack Rule = "ordered-write-back"
 	// MergedWriteBack writes back only the bytes that a mapping has changed: see package pagemerge.
 	MergedWriteBack Rule = "merged-write-back"
 	// WriteBackOnUnlock has the kernel write a file's pages back before an exclusive lock ends.
 	WriteBackOnUnlock Rule = "write-back-on-unlock"
-	// DrainedQueue counts a page as dropped only when the mount has all write-backs that were in the
-	// kernel's queue by then (late-write-back).
+	// DrainedQueue counts a page as dropped only when the mount has all write-backs that were in
+	// the kernel's queue by then (late-write-back).
 	DrainedQueue Rule = "drained-queue"
 )
 

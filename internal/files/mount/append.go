@@ -44,8 +44,8 @@ func (w write) appendCached(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// dropMisplaced has the kernel drop the pages in which it has an append at the wrong offset. The node
-// knows of those bytes, and never writes them back.
+// dropMisplaced has the kernel drop the pages in which it has an append at the wrong offset. The
+// node knows of those bytes, and never writes them back.
 func (w write) dropMisplaced(ctx context.Context) error {
 	f, pages := w.f, w.f.policy.ByLock(w.Range)
 	err := f.dropPages(ctx, w.id, pages.Unlocked)

@@ -25,7 +25,8 @@ func split(ns int64) (seconds uint64, nanoseconds uint32) {
 	return uint64(t.Unix()), uint32(t.Nanosecond())
 }
 
-// attributes converts attributes for a reply. A link count of 1 tells find(1) that a directory's number of subdirectories is unknown.
+// attributes converts attributes for a reply. A link count of 1 tells find(1) that a directory's
+// number of subdirectories is unknown.
 func (f *fileSystem) attributes(a node.Attr) (out fuse.Attr) {
 	out = fuse.Attr{
 		Ino:     uint64(a.Inode),
@@ -63,7 +64,8 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 		if err != nil && err != syscall.ESTALE {
 			return err
 		}
-		// Of a removed file, the node may have nothing, or the older version that its open files read.
+		// Of a removed file, the node may have nothing, or the older version that its open files
+		// read.
 		_, last := f.inodes.last(f.ids.Inode(in.NodeId))
 		ofOpenFile := in.Flags()&fuse.FUSE_GETATTR_FH != 0
 		olderThanShown := !linked && a.Version < last.Version
@@ -107,7 +109,8 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		var a node.Attr
 		r, setsAttributes := changesOf(f.ids.Inode(in.NodeId), in)
 		size, resize := in.GetSize()
-		// The kernel leaves it to the mount to clear the set-user-ID bit. Before a write, it sends a request that sets nothing.
+		// The kernel leaves it to the mount to clear the set-user-ID bit. Before a write, it sends
+		// a request that sets nothing.
 		setsNothing := !setsAttributes && !resize
 		if in.Valid&fuse.FATTR_KILL_SUIDGID != 0 || setsNothing {
 			clearsBits := f.addUnprivileged(r)
@@ -135,7 +138,8 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 	})
 }
 
-// addUnprivileged makes a request also clear the bits that give a program another's rights, and reports whether there are any.
+// addUnprivileged makes a request also clear the bits that give a program another's rights, and
+// reports whether there are any.
 func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 	_, last := f.inodes.last(files.Inode(r.Inode))
 	mode := node.Unprivileged(last.Mode)
@@ -151,8 +155,9 @@ func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, siz
 	number, hasHandle := in.GetFh()
 	h := f.handle(number)
 	if !hasHandle && size == 0 {
-		// For O_TRUNC, the kernel truncates by path right after the open. Through that handle, the truncation is
-		// committed together with the new content, so that other nodes never see the file empty.
+		// For O_TRUNC, the kernel truncates by path right after the open. Through that handle, the
+		// truncation is committed together with the new content, so that other nodes never see the
+		// file empty.
 		h = f.inodes.opening(f.ids.Inode(in.NodeId), in.Pid)
 	}
 	if h == nil {

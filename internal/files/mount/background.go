@@ -6,8 +6,8 @@ import (
 	"strake/internal/task"
 )
 
-// background counts the work that goes on after its request, so that the mount knows when it is idle. It is
-// safe for concurrent use.
+// background counts the work that goes on after its request, so that the mount knows when it is
+// idle. It is safe for concurrent use.
 type background struct {
 	rt task.Runtime
 

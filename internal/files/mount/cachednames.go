@@ -15,18 +15,20 @@ import (
 //
 // The request for an open has only the inode, so the mount cannot tell by which path the kernel has
 // reached that. It therefore remembers every name that the kernel may have cached, and an open
-// checks all that lead to the file. No clock says when the kernel has stopped using a name: a thread
-// can stall before it applies a reply, or between its path and its open. So a name counts until the
-// kernel forgets its inode.
+// checks all that lead to the file. No clock says when the kernel has stopped using a name: a
+// thread can stall before it applies a reply, or between its path and its open. So a name counts
+// until the kernel forgets its inode.
 
-// maxCachedNames bounds the names of one inode that the kernel may cache, and so the calls of an open.
+// maxCachedNames bounds the names of one inode that the kernel may cache, and so the calls of an
+// open.
 const maxCachedNames = 4
 
 // lifetimes say for how long the kernel may use the name and the attributes in a reply.
 type lifetimes struct{ name, attributes time.Duration }
 
-// nameLifetime returns the lifetime of a name that was looked up. An open of a cached file needs a call of its own, so
-// a file is cached only from its second lookup on. The caller holds mu, and has not yet reported the attributes.
+// nameLifetime returns the lifetime of a name that was looked up. An open of a cached file needs a
+// call of its own, so a file is cached only from its second lookup on. The caller holds mu, and has
+// not yet reported the attributes.
 func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
 	if isLink(a) || isRegular(a) && c.rt.Now().Sub(in.describedAt) >= c.cacheNames {
 		return 0
@@ -47,13 +49,14 @@ func (c *inodes) cacheName(in *inode) time.Duration {
 	return c.cacheNames
 }
 
-// isLink reports whether an inode is a symbolic link. The name of one is never cached: programs publish a new version by
-// replacing a link, and an open cannot tell which links its path has followed.
+// isLink reports whether an inode is a symbolic link. The name of one is never cached: programs
+// publish a new version by replacing a link, and an open cannot tell which links its path has
+// followed.
 func isLink(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFLNK }
 
-// listed records an entry of a listing, as the method found does for a lookup. left is how much longer the kernel may cache it.
-// It reports false, and records nothing, if the kernel may know more than the listing: a write through this mount changes
-// the size without a call.
+// listed records an entry of a listing, as the method found does for a lookup. left is how much
+// longer the kernel may cache it. It reports false, and records nothing, if the kernel may know
+// more than the listing: a write through this mount changes the size without a call.
 func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ lifetimes, ok bool) {
 	if isLink(a) {
 		return lifetimes{}, false
@@ -108,11 +111,11 @@ func (c *inodes) settled(number files.Inode) bool {
 }
 
 // verifyCached makes the lookups that the kernel may have left out before a thread's open. It
-// reports whether every cached path to an inode still leads there, and to a file with the attributes
-// that the kernel has seen. dir is as for skippedLookups.
+// reports whether every cached path to an inode still leads there, and to a file with the
+// attributes that the kernel has seen. dir is as for skippedLookups.
 //
-// The threads that the mount cannot see can take each other's restarts, and an open that is restarted
-// twice fails. So their opens restart only for the file's own names.
+// The threads that the mount cannot see can take each other's restarts, and an open that is
+// restarted twice fails. So their opens restart only for the file's own names.
 func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.Attr, dir files.Inode) (current bool, err error) {
 	if f.inodes.cacheNames == 0 || !f.policy.Follows(coherence.VerifiedPath) {
 		return true, nil

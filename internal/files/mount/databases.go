@@ -12,12 +12,14 @@ import (
 	"strake/internal/fusemount"
 )
 
-// SQLite in WAL mode and LMDB coordinate their processes through a file that all of them map. That is shared memory, which
-// two nodes cannot have, and with working locks nothing would tell them so. FUSE does not report mappings, so the mount knows these
-// files by their names, and keeps each to one node with a lock of the kind locks.OneNode.
+// SQLite in WAL mode and LMDB coordinate their processes through a file that all of them map. That
+// is shared memory, which two nodes cannot have, and with working locks nothing would tell them so.
+// FUSE does not report mappings, so the mount knows these files by their names, and keeps each to
+// one node with a lock of the kind locks.OneNode.
 //
-// LMDB can read without its shared memory, and does so if opening that fails with EROFS. That is safe while there is no
-// writer. So such readers and the writers take the two sides of a lock of the kind locks.Group on the data file.
+// LMDB can read without its shared memory, and does so if opening that fails with EROFS. That is
+// safe while there is no writer. So such readers and the writers take the two sides of a lock of
+// the kind locks.Group on the data file.
 
 // guardOpen refuses a new handle if it would let two nodes use a database's shared memory.
 func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
@@ -46,8 +48,8 @@ func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
 	return f.guard(ctx, h, locks.Group, true, node.WaitBriefly)
 }
 
-// isSharedMemory reports whether a name is that of a database's shared memory. Ordinary lock files can have the same suffixes,
-// but they have no data file beside them.
+// isSharedMemory reports whether a name is that of a database's shared memory. Ordinary lock files
+// can have the same suffixes, but they have no data file beside them.
 func (f *fileSystem) isSharedMemory(ctx context.Context, name entryName) (bool, error) {
 	protected := guess.ProtectedBy(name.name)
 	if protected == nil || name.name == guess.LMDBLock {
@@ -97,8 +99,8 @@ func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
 	return syscall.EROFS
 }
 
-// takeSharedMemory keeps a file to this node. The program may have opened the database's other files while another node
-// still wrote them, and takes no further lock on those.
+// takeSharedMemory keeps a file to this node. The program may have opened the database's other
+// files while another node still wrote them, and takes no further lock on those.
 func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.Wait) error {
 	if err := f.guard(ctx, h, locks.OneNode, true, wait); err != nil {
 		return err
@@ -114,8 +116,8 @@ func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.
 	return h.CatchUp(ctx)
 }
 
-// guardLocking refuses locks on shared memory that another node uses. SQLite reads the file if it cannot open it for
-// writing, but not without a lock.
+// guardLocking refuses locks on shared memory that another node uses. SQLite reads the file if it
+// cannot open it for writing, but not without a lock.
 func (f *fileSystem) guardLocking(ctx context.Context, h *handle) error {
 	if !h.sharedMemory.Load() || h.Holds(locks.Whole(locks.OneNode, h.number, true)) {
 		return nil
@@ -127,7 +129,8 @@ func (f *fileSystem) guardLocking(ctx context.Context, h *handle) error {
 	return err
 }
 
-// commitProtected commits a database's files before its shared memory passes to another node. SQLite closes them later.
+// commitProtected commits a database's files before its shared memory passes to another node.
+// SQLite closes them later.
 func (f *fileSystem) commitProtected(ctx context.Context, h *handle) {
 	for _, other := range f.protected(h) {
 		_ = other.Sync(ctx) // Its writers get the error.

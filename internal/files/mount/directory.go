@@ -15,8 +15,8 @@ import (
 // dots is the number of entries that "." and ".." take, at the start of a directory.
 const dots = 2
 
-// directory is an open directory. An offset is an index into entries, so they all stay until it is closed. The
-// kernel sends one request for it at a time.
+// directory is an open directory. An offset is an index into entries, so they all stay until it is
+// closed. The kernel sends one request for it at a time.
 type directory struct {
 	inode   files.Inode
 	entries []node.Entry
@@ -54,8 +54,8 @@ func (f *fileSystem) FsyncDir(<-chan struct{}, *fuse.FsyncIn) fuse.Status { retu
 
 // directory returns the directory of a request. One that is read from its start is listed anew.
 //
-// An offset that a process gave out before its crash means nothing, unless the directory cannot change. The listing then
-// fails, because it could otherwise leave names out.
+// An offset that a process gave out before its crash means nothing, unless the directory cannot
+// change. The listing then fails, because it could otherwise leave names out.
 func (f *fileSystem) directory(in *fuse.ReadIn) (_ *directory, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -123,7 +123,8 @@ func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 	})
 }
 
-// ReadDirPlus is a listing that also looks its names up. The kernel asks for it only if it may cache names.
+// ReadDirPlus is a listing that also looks its names up. The kernel asks for it only if it may
+// cache names.
 func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	return f.listWithAttributes(in, out, f.inodes.cacheNames, func(e node.Entry, left time.Duration, out *fuse.EntryOut) {
 		at := nodeid.At(in.NodeId, e.Name)
@@ -133,8 +134,8 @@ func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.D
 	})
 }
 
-// listWithAttributes serves READDIRPLUS. describe gets what is left of the time for which an entry may be cached. If it fills
-// nothing in, the kernel gets only the name.
+// listWithAttributes serves READDIRPLUS. describe gets what is left of the time for which an entry
+// may be cached. If it fills nothing in, the kernel gets only the name.
 func (f *fileSystem) listWithAttributes(in *fuse.ReadIn, out *fuse.DirEntryList, lifetime time.Duration,
 	describe func(e node.Entry, left time.Duration, out *fuse.EntryOut)) fuse.Status {
 	d, ok := f.directory(in)

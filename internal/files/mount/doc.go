@@ -17,7 +17,7 @@
 // # Other processes
 //
 // Another process can take the mount over. For a planned restart, suspend.go hands it all that the
-// mount knows, so the rules go on holding. For a crash, records.go keeps a ledger of the open files,
-// which says who has lost changes or locks. The next process knows nothing of the other inodes, and
-// counts each as changed behind the kernel when it first meets it.
+// mount knows, so the rules go on holding. For a crash, records.go keeps a ledger of the open
+// files, which says who has lost changes or locks. The next process knows nothing of the other
+// inodes, and counts each as changed behind the kernel when it first meets it.
 package mount

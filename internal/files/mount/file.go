@@ -115,8 +115,8 @@ func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	})
 }
 
-// Release commits what a shared mapping wrote after the last close. No program waits for it, so only the node's log
-// reports a loss.
+// Release commits what a shared mapping wrote after the last close. No program waits for it, so
+// only the node's log reports a loss.
 func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	f.mu.Lock()
 	h, killed := f.handles[in.Fh], f.killed[in.Fh]

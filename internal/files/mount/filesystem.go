@@ -19,11 +19,12 @@ import (
 	"strake/internal/task"
 )
 
-// statTimeout is how long statfs, and stat of the top directory, wait before they answer with what the node
-// last knew. df and the tools that manage mounts must work during an outage.
+// statTimeout is how long statfs, and stat of the top directory, wait before they answer with what
+// the node last knew. df and the tools that manage mounts must work during an outage.
 const statTimeout = time.Second
 
-// numberBits is the room that each process of a mount has for the numbers of its handles and aliases.
+// numberBits is the room that each process of a mount has for the numbers of its handles and
+// aliases.
 const numberBits = 40
 
 // MaxCacheNames bounds Options.CacheNames.
@@ -34,11 +35,13 @@ type Options struct {
 	fusemount.Options
 	Timeout time.Duration
 	Stalls  fusemount.Stalls
-	// CacheNames is for how long the kernel may use names and attributes without asking. With 0, it caches no name.
+	// CacheNames is for how long the kernel may use names and attributes without asking. With 0, it
+	// caches no name.
 	CacheNames time.Duration
 	// OnlyUser, if not nil, closes the top directory to all but root and that user.
 	OnlyUser *uint32
-	// Top is the directory that the mount shows, from FindTop. The zero value shows the whole file system.
+	// Top is the directory that the mount shows, from FindTop. The zero value shows the whole file
+	// system.
 	Top node.Attr
 	// Inheritance is what Inherit has returned for the Connection.
 	Inheritance *Inheritance

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// attrTimeout is how long the kernel may use attributes, and so how long fstat may lag behind other nodes' commits.
+	// attrTimeout is how long the kernel may use attributes, and so how long fstat may lag behind
+	// other nodes' commits.
 	attrTimeout = time.Second
 	// outageWindow is how soon after a lookup the kernel asks for the attributes, if it needs them.
 	outageWindow = 200 * time.Millisecond
@@ -22,11 +23,13 @@ const (
 type inodes struct {
 	rt     task.Runtime
 	policy *coherence.Policy
-	// invalidate makes the kernel drop an inode's attributes, and the replies that are in flight for it. It takes
-	// no lock that a request could hold, so it runs under mu, and no reply can overtake it.
+	// invalidate makes the kernel drop an inode's attributes, and the replies that are in flight
+	// for it. It takes no lock that a request could hold, so it runs under mu, and no reply can
+	// overtake it.
 	invalidate func(number files.Inode)
 	cacheNames time.Duration // see Options
-	// afterCrash says that the kernel may hold inodes that a process has given it whose knowledge is lost.
+	// afterCrash says that the kernel may hold inodes that a process has given it whose knowledge
+	// is lost.
 	afterCrash bool
 	// unknownNames says that the kernel may use cached names of which this process has no record.
 	unknownNames bool
@@ -53,7 +56,8 @@ type inode struct {
 	cached []entryName
 	// unverifiedAt is when a lookup was last answered from memory.
 	unverifiedAt time.Time
-	// describedAt is when the node last reported the attributes, and hadXattrs says that any report has shown extended ones.
+	// describedAt is when the node last reported the attributes, and hadXattrs says that any report
+	// has shown extended ones.
 	describedAt time.Time
 	hadXattrs   bool
 
@@ -64,7 +68,8 @@ type inode struct {
 	// applying is held while a write or a write-back goes into the node and into cache. It exists
 	// from the first open for writing on.
 	applying *task.Semaphore
-	// writtenBack is closed when all mapped pages that were accepted so far are written. It may be nil.
+	// writtenBack is closed when all mapped pages that were accepted so far are written. It may be
+	// nil.
 	writtenBack chan struct{}
 	// unlocked is closed when all locks that programs have released so far are gone. It may be nil.
 	unlocked chan struct{}
@@ -84,8 +89,8 @@ func newInodes(rt task.Runtime, p *coherence.Policy, top node.Attr, invalidate f
 		byNumber: map[files.Inode]*inode{top.Inode: root}, byName: map[entryName]*inode{}}
 }
 
-// held returns an inode that a request names. The kernel names only those that it holds, but a mistake in that
-// count must not end the mount. The caller holds mu.
+// held returns an inode that a request names. The kernel names only those that it holds, but a
+// mistake in that count must not end the mount. The caller holds mu.
 func (c *inodes) held(number files.Inode) *inode {
 	if in := c.byNumber[number]; in != nil {
 		return in
@@ -98,10 +103,12 @@ func (c *inodes) held(number files.Inode) *inode {
 	return in
 }
 
-// unknownLookups keeps an inode for good, because the mount cannot tell when the kernel has forgotten it.
+// unknownLookups keeps an inode for good, because the mount cannot tell when the kernel has
+// forgotten it.
 const unknownLookups = 1 << 62
 
-// newInode returns an inode that is new to the mount. After a crash, the kernel may have any version of it.
+// newInode returns an inode that is new to the mount. After a crash, the kernel may have any
+// version of it.
 func (c *inodes) newInode(a node.Attr) *inode {
 	if c.afterCrash {
 		return &inode{attr: a, cache: coherence.Unknown(c.policy)}
@@ -134,7 +141,8 @@ func (c *inodes) give(name entryName, a node.Attr) *inode {
 	return in
 }
 
-// reportFound takes the attributes in such a reply, and returns their lifetime. The caller holds mu.
+// reportFound takes the attributes in such a reply, and returns their lifetime. The caller holds
+// mu.
 func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
 	newest := c.report(in, a)
 	if in.cache.HasStaleLease() {
@@ -143,8 +151,9 @@ func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
 	return in.cache.Lease(c.rt.Now(), newest)
 }
 
-// described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It leaves a stale
-// lease to the next lookup or open, because an invalidation now would discard this very reply.
+// described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It
+// leaves a stale lease to the next lookup or open, because an invalidation now would discard this
+// very reply.
 func (c *inodes) described(a node.Attr) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,7 +168,8 @@ func (c *inodes) report(in *inode, a node.Attr) (newest bool) {
 	return c.observe(in, a)
 }
 
-// observe takes attributes from the node, and reports whether they are the newest that the mount has seen.
+// observe takes attributes from the node, and reports whether they are the newest that the mount
+// has seen.
 func (c *inodes) observe(in *inode, a node.Attr) (newest bool) {
 	c.noteHiddenChanges(in)
 	newest = in.cache.Observe(c.rt.Now(), essentials(in.attr), essentials(a), in.exclusiveWriter() != nil)
@@ -175,8 +185,9 @@ func essentials(a node.Attr) coherence.Attributes {
 		Mode: a.Mode, UID: a.UID, GID: a.GID}
 }
 
-// noteHiddenChanges counts the changes that attributes may not show: a return to the last commit, after which the kernel still
-// has what was lost, and other nodes' writes that have come with a write lease, after which the node is the only writer again.
+// noteHiddenChanges counts the changes that attributes may not show: a return to the last commit,
+// after which the kernel still has what was lost, and other nodes' writes that have come with a
+// write lease, after which the node is the only writer again.
 func (c *inodes) noteHiddenChanges(in *inode) {
 	for _, h := range in.writers {
 		if !h.lossNoted && h.Err() != nil {
@@ -205,8 +216,9 @@ func (c *inodes) revoke(in *inode) {
 	in.cache.Invalidated()
 }
 
-// lockedForWriting takes the attributes of a handle that has just got the file's lock. It reports whether the kernel
-// has the exact size. If not, it has once it has asked again, and the caller may then pass the revision to confirmSize.
+// lockedForWriting takes the attributes of a handle that has just got the file's lock. It reports
+// whether the kernel has the exact size. If not, it has once it has asked again, and the caller may
+// then pass the revision to confirmSize.
 func (c *inodes) lockedForWriting(a node.Attr) (exact bool, revision coherence.Revision) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -267,8 +279,9 @@ func (c *inodes) with(in *inode, use func(*coherence.Inode)) {
 	use(&in.cache)
 }
 
-// used records a request that came with a handle. It shows that the open has returned, and so has dropped the pages.
-// It returns what the request must wait for before it uses the file's content, or nil.
+// used records a request that came with a handle. It shows that the open has returned, and so has
+// dropped the pages. It returns what the request must wait for before it uses the file's content,
+// or nil.
 func (c *inodes) used(h *handle) (writtenBack <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -280,7 +293,8 @@ func (c *inodes) used(h *handle) (writtenBack <-chan struct{}) {
 	return h.inode.writtenBack
 }
 
-// closed unregisters a handle, whose last changes are committed or lost. The flag says whether it was exclusive until then.
+// closed unregisters a handle, whose last changes are committed or lost. The flag says whether it
+// was exclusive until then.
 func (c *inodes) closed(h *handle, exclusive bool) {
 	a, _ := h.Attr()
 	c.mu.Lock()
@@ -312,7 +326,8 @@ func (c *inodes) opening(number files.Inode, thread uint32) *handle {
 	return nil
 }
 
-// last returns the name, the attributes and the link's target that the kernel was last given for an inode that it holds.
+// last returns the name, the attributes and the link's target that the kernel was last given for an
+// inode that it holds.
 func (c *inodes) last(number files.Inode) (entryName, node.Attr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,10 +11,12 @@ import (
 	"strake/internal/files/node"
 )
 
-// The kernel passes flock and fcntl locks on to a mount whose node shares its locks, and keeps no record of them. So the mount
-// also ends them: a process's fcntl locks when it closes any descriptor of the file, and all others with their open file.
+// The kernel passes flock and fcntl locks on to a mount whose node shares its locks, and keeps no
+// record of them. So the mount also ends them: a process's fcntl locks when it closes any
+// descriptor of the file, and all others with their open file.
 
-// mayHaveInherited reports whether a thread has a file with a handle's name open, which no other open of the file explains.
+// mayHaveInherited reports whether a thread has a file with a handle's name open, which no other
+// open of the file explains.
 func (c *inodes) mayHaveInherited(h *handle, thread uint32) bool {
 	c.mu.Lock()
 	var openers []uint32
@@ -81,7 +83,8 @@ func (f *fileSystem) SetLkw(interrupt <-chan struct{}, in *fuse.LkIn) fuse.Statu
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error { return f.finishLock(ctx, h, l, held) })
 }
 
-// beforeLocking waits for the releases that programs have stopped waiting for, and keeps a database to one node.
+// beforeLocking waits for the releases that programs have stopped waiting for, and keeps a database
+// to one node.
 func (f *fileSystem) beforeLocking(ctx context.Context, h *handle) error {
 	if err := f.await(ctx, f.inodes.unlocked(h)); err != nil {
 		return err
@@ -146,7 +149,8 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 	return err
 }
 
-// queueUnlock makes the file's later calls for locks wait for done, and returns what they had to wait for so far, or nil.
+// queueUnlock makes the file's later calls for locks wait for done, and returns what they had to
+// wait for so far, or nil.
 func (c *inodes) queueUnlock(h *handle, done chan struct{}) (earlier <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,7 +165,8 @@ func (c *inodes) unlocked(h *handle) <-chan struct{} {
 	return h.inode.unlocked
 }
 
-// flushLocks does what the close of a descriptor means for the locks of a process and of the open file.
+// flushLocks does what the close of a descriptor means for the locks of a process and of the open
+// file.
 func (f *fileSystem) flushLocks(in *fuse.FlushIn) fuse.Status {
 	h, ofProcess := f.handle(in.Fh), locks.Whole(locks.Range, in.LockOwner, false)
 	if !h.Holds(ofProcess) && !h.HasLocks() {

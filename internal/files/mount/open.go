@@ -35,7 +35,8 @@ type handle struct {
 	// The rest is guarded by inodes.mu.
 	opening   bool // no request has come with the handle yet
 	lossNoted bool // the inode has counted the loss of the handle's writes as a change
-	// recorded is its record in the ledger. It is nil until the open has succeeded, and after the close.
+	// recorded is its record in the ledger. It is nil until the open has succeeded, and after the
+	// close.
 	recorded *handleRecord
 }
 
@@ -52,7 +53,8 @@ func (f *fileSystem) walker(in *fuse.InHeader) paths.Walker {
 	return paths.Walker{FS: f.fs, User: paths.User{UID: in.Uid, GID: in.Gid}}
 }
 
-// walkerWithGroups is walker for the few cases in which the mount checks permissions instead of the kernel.
+// walkerWithGroups is walker for the few cases in which the mount checks permissions instead of the
+// kernel.
 func (f *fileSystem) walkerWithGroups(in *fuse.InHeader) paths.Walker {
 	w := f.walker(in)
 	w.User.Groups = fusemount.Groups(in.Pid)
@@ -87,7 +89,8 @@ func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, 
 		f.restarts.Reject(in.Pid, r)
 	}
 	if seen.Mode == 0 {
-		// The mount has no attributes, because an earlier process answered the lookup and then crashed. Restart the open.
+		// The mount has no attributes, because an earlier process answered the lookup and then
+		// crashed. Restart the open.
 		return nil, f.restartOpen(in.Pid, "", access, reopen.Ahead{Inode: seen.Inode})
 	}
 	current, err := f.verifyCached(ctx, in.Pid, seen, name.dir)
@@ -131,8 +134,8 @@ func (f *fileSystem) restartOpen(thread uint32, name string, access int, ahead r
 	return syscall.ESTALE
 }
 
-// openAhead opens a file, and reports whether the kernel can use the handle without asking for its size again.
-// A cache may give the file a new inode.
+// openAhead opens a file, and reports whether the kernel can use the handle without asking for its
+// size again. A cache may give the file a new inode.
 func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int) (ahead reopen.Ahead, exact bool) {
 	ahead = reopen.Ahead{Inode: found.Inode}
 	ahead.Handle, ahead.Err = f.fs.OpenFound(ctx, found, paths.Writes(access))
@@ -145,11 +148,11 @@ func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int)
 	return ahead, exact
 }
 
-// lookUpAgain is the lookup of a restarted open. It opens the file that it finds, so that no other node can remove or
-// change that before the kernel asks for it.
+// lookUpAgain is the lookup of a restarted open. It opens the file that it finds, so that no other
+// node can remove or change that before the kernel asks for it.
 func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, name string, r *reopen.Restart, ahead reopen.Ahead) (node.Attr, error) {
-	// What the same system call has found a moment ago is as valid as a new answer. But the mount cannot tell the
-	// calls of the threads that it cannot see apart.
+	// What the same system call has found a moment ago is as valid as a new answer. But the mount
+	// cannot tell the calls of the threads that it cannot see apart.
 	if ahead.Handle != nil && ahead.Dir == f.ids.Inode(in.NodeId) && in.Pid != 0 {
 		a, _ := ahead.Handle.Attr()
 		return a, nil
@@ -188,7 +191,8 @@ func (f *fileSystem) finishRestart(ctx context.Context, r *reopen.Restart, seen 
 		f.inodes.confirmSize(seen.Inode, r.Ahead.Revision)
 		return r.Ahead.Handle, r.Ahead.Err
 	}
-	// The path has led to the inode without a lookup of that name, as through /proc or a bind mount.
+	// The path has led to the inode without a lookup of that name, as through /proc or a bind
+	// mount.
 	r.Ahead.Close(f.rt)
 	h, err := f.fs.Reopen(ctx, seen.Inode, paths.Writes(r.Flags))
 	if err == syscall.ESTALE {
@@ -224,8 +228,9 @@ func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, o
 	})
 }
 
-// create serves an open whose lookup has found no file. If another node has created one since, the open is
-// restarted, because the kernel is the better judge of permissions. If that happens twice, the mount opens the file.
+// create serves an open whose lookup has found no file. If another node has created one since, the
+// open is restarted, because the kernel is the better judge of permissions. If that happens twice,
+// the mount opens the file.
 func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
 	r := f.restarts.Take(in.Pid, 0, name, accessOf(in.Flags))
 	if r != nil {
@@ -254,7 +259,8 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 	}
 }
 
-// openInsteadOfCreating makes the kernel's checks for O_CREAT and a name that exists. It fails with ESTALE if the name is gone again.
+// openInsteadOfCreating makes the kernel's checks for O_CREAT and a name that exists. It fails with
+// ESTALE if the name is gone again.
 func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
 	a, err := f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
 	_, dir := f.inodes.last(f.ids.Inode(in.NodeId))
@@ -289,7 +295,8 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 	return h, nil
 }
 
-// tracksPages reports whether a descriptor can have a shared mapping whose pages other nodes write too.
+// tracksPages reports whether a descriptor can have a shared mapping whose pages other nodes write
+// too.
 func (f *fileSystem) tracksPages(flags uint32) bool {
 	return f.fs.UsesLeases() && accessOf(flags) == syscall.O_RDWR && f.policy.Follows(coherence.MergedWriteBack)
 }

@@ -11,12 +11,13 @@ import (
 
 // This file carries out the rules overtaken-pages and guarded-write.
 
-// doubtfulWait is how long the mount waits for a page before it suspects that a write has it locked.
+// doubtfulWait is how long the mount waits for a page before it suspects that a write has it
+// locked.
 const doubtfulWait = 5 * time.Millisecond
 
 // apply puts a write into the node, and makes sure that no cached page hides or undoes it. put
-// returns the offset at which it has written. If that is not the kernel's, the pages are left to the
-// caller.
+// returns the offset at which it has written. If that is not the kernel's, the pages are left to
+// the caller.
 func (w write) apply(ctx context.Context, cached bool, put func() (offset uint64, err error)) error {
 	in := w.h.inode
 	if err := in.applying.Acquire(ctx); err != nil {
@@ -61,7 +62,8 @@ func (w write) dropUnlocked(ctx context.Context, r coherence.Range) error {
 
 // dropDoubtful has the kernel drop pages that the write may keep locked. A locked page goes only
 // after the reply, but it has the written bytes. So the wait ends when the pages are gone, or when
-// none is seen to lack those. The kernel does not show every page, so the guard may outlast the reply.
+// none is seen to lack those. The kernel does not show every page, so the guard may outlast the
+// reply.
 func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
 	f, dropped := w.f, make(chan struct{})
 	f.background.run(func() {

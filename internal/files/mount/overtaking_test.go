@@ -70,7 +70,8 @@ func mountWithSlowWrites(t *testing.T) (dir string, s slowWrites) {
 	return m.Dir(), s
 }
 
-// mapper runs statements on the shared mapping m of a file, in another process. It returns what each prints on one line.
+// mapper runs statements on the shared mapping m of a file, in another process. It returns what
+// each prints on one line.
 func mapper(t *testing.T, path string) (run func(statement string) string) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		skiptest.Missing(t, "%v", err)
@@ -144,11 +145,12 @@ func TestAPageThatIsReadAgainDuringAWriteDoesNotHideOrUndoIt(t *testing.T) {
 	}
 }
 
-// startWriteBack has the kernel write the mapper's pages back, as its own threads do from time to time. It does not wait.
+// startWriteBack has the kernel write the mapper's pages back, as its own threads do from time to
+// time. It does not wait.
 const startWriteBack = "ctypes.CDLL(None).sync_file_range(f.fileno(), ctypes.c_int64(0), ctypes.c_int64(0), 2)"
 
-// holdWriteBack delays the next write-back until release is called. A correct mount waits for that write-back first, so it
-// also ends by itself. handled is closed just before the mount gets it.
+// holdWriteBack delays the next write-back until release is called. A correct mount waits for that
+// write-back first, so it also ends by itself. handled is closed just before the mount gets it.
 func (s slowWrites) holdWriteBack(t *testing.T) (release func(), handled <-chan struct{}) {
 	released, done := make(chan struct{}), make(chan struct{})
 	s.beforeWriteBack <- func() {
@@ -213,7 +215,8 @@ func TestAWriteWaitsForAnOldPageThatIsSlowToDrop(t *testing.T) {
 	mount.before <- func(in *fuse.WriteIn) {
 		mount.kernel.Invalidate(in.NodeId, 0, 0)
 		run("m[0] = ord('m')")
-		// The mount now takes the read for one that the kernel has sent before the write, as it can after a delay.
+		// The mount now takes the read for one that the kernel has sent before the write, as it can
+		// after a delay.
 		in.Unique = math.MaxUint64
 	}
 	_, err = f.WriteAt([]byte("w"), 1)

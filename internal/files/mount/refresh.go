@@ -31,7 +31,8 @@ func (f *fileSystem) catchUp(ctx context.Context, h *handle) error {
 	return f.await(ctx, refreshed)
 }
 
-// writeBackMappings waits until the mount has what mappings have stored in a file. Only dropping the pages makes the kernel send that.
+// writeBackMappings waits until the mount has what mappings have stored in a file. Only dropping
+// the pages makes the kernel send that.
 func (f *fileSystem) writeBackMappings(ctx context.Context, h *handle) error {
 	tracked, _, _ := h.CachedPages()
 	if tracked && f.inodes.mayHavePages(h) && f.policy.Follows(coherence.WriteBackOnUnlock) {
@@ -50,7 +51,8 @@ func (f *fileSystem) refresh(h *handle) <-chan struct{} {
 	return h.inode.refreshed
 }
 
-// refreshSoon has a file that is open for writing refreshed within coherence.SettleTime, if it has changed behind the kernel.
+// refreshSoon has a file that is open for writing refreshed within coherence.SettleTime, if it has
+// changed behind the kernel.
 func (f *fileSystem) refreshSoon(h *handle) {
 	if !f.policy.Leases || !f.policy.Follows(coherence.RefreshSoon) {
 		return
@@ -73,7 +75,8 @@ func (f *fileSystem) refreshSoon(h *handle) {
 	})
 }
 
-// refreshWrittenFiles makes up for the refreshes that did not happen while no process served the mount.
+// refreshWrittenFiles makes up for the refreshes that did not happen while no process served the
+// mount.
 func (f *fileSystem) refreshWrittenFiles() {
 	for _, h := range f.allHandles() {
 		f.refreshSoon(h)

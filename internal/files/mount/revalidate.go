@@ -9,9 +9,9 @@ import (
 	"strake/internal/files/node"
 )
 
-// A granted lock shows all of its file as it is now (refresh-on-lock). The grant itself does not say whether the
-// file has changed: the node may make it without a call, and other nodes can change the file without
-// taking a lock.
+// A granted lock shows all of its file as it is now (refresh-on-lock). The grant itself does not
+// say whether the file has changed: the node may make it without a call, and other nodes can change
+// the file without taking a lock.
 
 // status is all that stat shows of a file.
 type status struct {
@@ -39,8 +39,8 @@ func (f *fileSystem) revalidate(ctx context.Context, h *handle) error {
 	return f.catchUp(ctx, h)
 }
 
-// endLeaseIfOwn saves the call for a file whose content has only ever changed through this kernel. The
-// next stat makes it instead, if there is one. It reports false for any other file.
+// endLeaseIfOwn saves the call for a file whose content has only ever changed through this kernel.
+// The next stat makes it instead, if there is one. It reports false for any other file.
 func (c *inodes) endLeaseIfOwn(h *handle) (ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"strake/internal/task"
 )
 
-// withTwoMounts runs a test in a directory with two mounts of one file system: a, and b, which caches
-// names for an hour. It unmounts them while the name server still runs.
+// withTwoMounts runs a test in a directory with two mounts of one file system: a, and b, which
+// caches names for an hour. It unmounts them while the name server still runs.
 func withTwoMounts(t *testing.T, test func(dir string)) {
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
 		skiptest.Missing(t, "it needs /dev/fuse and root")

@@ -31,12 +31,13 @@ func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	f.startRefresh(in)
 	refreshed := in.refreshed
 	c.mu.Unlock()
-	// A write that waits for the lease can hold up the refresh, and must not hold up every stat. Only
-	// an open and a lock promise a seek or a read the new size, and those wait by themselves.
+	// A write that waits for the lease can hold up the refresh, and must not hold up every stat.
+	// Only an open and a lock promise a seek or a read the new size, and those wait by themselves.
 	f.waits.prefer(ctx, refreshed, statWait, raisingSize, uint64(a.Inode))
 }
 
-// resized records the reply to SETATTR, which the kernel always applies, and while no write is in flight.
+// resized records the reply to SETATTR, which the kernel always applies, and while no write is in
+// flight.
 func (c *inodes) resized(a node.Attr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,9 +80,9 @@ func (c *inodes) beginRaise(in *inode, raised chan struct{}) (size uint64, neede
 	return a.Size, in.cache.NeedsRaise(a.Size)
 }
 
-// awaitRaise must precede the reply to a truncation. A raise that began earlier may have the old size,
-// and must not follow that reply. It can itself wait for a write-back that the kernel holds during the
-// truncation. The call then fails, and counts as a change behind the kernel.
+// awaitRaise must precede the reply to a truncation. A raise that began earlier may have the old
+// size, and must not follow that reply. It can itself wait for a write-back that the kernel holds
+// during the truncation. The call then fails, and counts as a change behind the kernel.
 func (f *fileSystem) awaitRaise(ctx context.Context, number files.Inode) error {
 	c := f.inodes
 	c.mu.Lock()

@@ -16,13 +16,15 @@ import (
 
 const (
 	forever = 10 * 365 * 24 * time.Hour
-	// maxKept bounds the files that a snapshot's mount keeps open, so that their reads need not load the extents.
+	// maxKept bounds the files that a snapshot's mount keeps open, so that their reads need not
+	// load the extents.
 	maxKept = 256
 )
 
-// snapshot answers the kernel's requests for a file system that cannot change. The kernel caches all names, their absence,
-// attributes, listings and pages for good, and opens files by itself. So none of the package's rules is needed, and a node
-// ID is the inode number, except for the top directory.
+// snapshot answers the kernel's requests for a file system that cannot change. The kernel caches
+// all names, their absence, attributes, listings and pages for good, and opens files by itself. So
+// none of the package's rules is needed, and a node ID is the inode number, except for the top
+// directory.
 type snapshot struct {
 	fuse.RawFileSystem
 	live *fileSystem // answers the requests that cache nothing
@@ -72,7 +74,8 @@ func (s *snapshot) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.Dir
 	return s.live.listWithAttributes(in, out, forever, func(e node.Entry, _ time.Duration, out *fuse.EntryOut) { s.describe(e.Attr, out) })
 }
 
-// Open tells the kernel to do without it, which saves two requests for each file. Flush does the same.
+// Open tells the kernel to do without it, which saves two requests for each file. Flush does the
+// same.
 func (s *snapshot) Open(<-chan struct{}, *fuse.OpenIn, *fuse.OpenOut) fuse.Status { return fuse.ENOSYS }
 func (s *snapshot) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status              { return fuse.ENOSYS }
 
@@ -98,7 +101,8 @@ func (s *snapshot) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result 
 	return result, fuse.OK
 }
 
-// keep takes over a handle. It keeps one for each file that needs several reads, in place of any other if it has too many.
+// keep takes over a handle. It keeps one for each file that needs several reads, in place of any
+// other if it has too many.
 func (s *snapshot) keep(ctx context.Context, h *node.Handle) {
 	a, _ := h.Attr()
 	s.mu.Lock()
@@ -117,7 +121,8 @@ func (s *snapshot) keep(ctx context.Context, h *node.Handle) {
 	s.kept[a.Inode] = h
 }
 
-// storedFile is the fusemount.Source of a snapshot's file. A prefetch outlives its request, so each read opens the file.
+// storedFile is the fusemount.Source of a snapshot's file. A prefetch outlives its request, so each
+// read opens the file.
 type storedFile struct {
 	fs    *node.FS
 	inode files.Inode

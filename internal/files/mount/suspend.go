@@ -15,10 +15,12 @@ import (
 	"strake/internal/fusemount"
 )
 
-// idleWait is how long a paused mount waits for its background work, which may itself wait for a request.
+// idleWait is how long a paused mount waits for its background work, which may itself wait for a
+// request.
 const idleWait = 200 * time.Millisecond
 
-// suspended is all that a mount knows, between two processes. It is a format: later releases must read what this one has written.
+// suspended is all that a mount knows, between two processes. It is a format: later releases must
+// read what this one has written.
 type suspended struct {
 	Node        *node.Suspended // has the handles of Handles, and then those of the Restarts that have one
 	AfterCrash  bool
@@ -96,7 +98,8 @@ func (f *fileSystem) Suspend(ctx context.Context) error {
 	}
 	f.recordWrittenFiles()
 	f.records.stop()
-	// The node has stopped, so there is no way back. Without the state, the next process goes on as after a crash.
+	// The node has stopped, so there is no way back. Without the state, the next process goes on as
+	// after a crash.
 	var encoded bytes.Buffer
 	if gob.NewEncoder(&encoded).Encode(s) == nil {
 		_ = f.records.Put(suspendedKey, encoded.Bytes())
@@ -115,7 +118,8 @@ func (f *fileSystem) carryOn(pending map[uint32][]*reopen.Restart) {
 	f.refreshWrittenFiles()
 }
 
-// describeState returns what the next process needs. No request or task is running, so it reads f.killed and f.dirs without f.mu.
+// describeState returns what the next process needs. No request or task is running, so it reads
+// f.killed and f.dirs without f.mu.
 func (f *fileSystem) describeState(pending map[uint32][]*reopen.Restart) (s suspended, handles []*node.Handle) {
 	open := f.allHandles()
 	c := f.inodes
@@ -179,8 +183,9 @@ type Inheritance struct {
 	state *suspended // nil after a crash
 }
 
-// Inherit prepares the node of a mount. It returns nil unless an earlier process has served that. c may be nil.
-// A suspended state serves only once: if this process fails too, the next one goes on as after a crash.
+// Inherit prepares the node of a mount. It returns nil unless an earlier process has served that. c
+// may be nil. A suspended state serves only once: if this process fails too, the next one goes on
+// as after a crash.
 func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 	if c == nil || cfg.Name.Snapshot != "" {
 		return nil, nil

@@ -76,7 +76,8 @@ func (w *waits) expire(what goal, inode uint64) {
 	w.log.Log(context.Background(), level, "a wait for the kernel has expired", "goal", string(what), "inode", inode, "count", count)
 }
 
-// startNotifying makes a notification in the background, and returns a channel that is closed after it.
+// startNotifying makes a notification in the background, and returns a channel that is closed after
+// it.
 func (f *fileSystem) startNotifying(notify func()) <-chan struct{} {
 	done := make(chan struct{})
 	f.background.run(func() {

@@ -32,7 +32,8 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		return uint32(len(data)), fuse.OK
 	}
 	w := write{f, h, requestOf(&in.InHeader, in.Offset, in.Size), in.NodeId, in.Flags, data}
-	// The size is recorded first, so that a stat does not take this write for another node's and wait for a refresh.
+	// The size is recorded first, so that a stat does not take this write for another node's and
+	// wait for a refresh.
 	var formerSize uint64
 	f.inodes.with(h.inode, func(c *coherence.Inode) { formerSize = c.Extended(w.To) })
 	var n int

@@ -10,14 +10,16 @@ import (
 	"strake/internal/fusemount"
 )
 
-// maxWriteBack bounds the bytes of mapped pages that the mount has accepted and not written yet. Beyond it, the
-// kernel waits.
+// maxWriteBack bounds the bytes of mapped pages that the mount has accepted and not written yet.
+// Beyond it, the kernel waits.
 const maxWriteBack = 256 << 20
 
-// writeBack accepts pages of a shared mapping, and writes them in the background, in the order of their arrival.
+// writeBack accepts pages of a shared mapping, and writes them in the background, in the order of
+// their arrival.
 //
-// The kernel waits for such a request in close, munmap and exit, where it ignores signals. The request names no
-// process either, so the mount could not tell when to give up. It must therefore not wait for the cell.
+// The kernel waits for such a request in close, munmap and exit, where it ignores signals. The
+// request names no process either, so the mount could not tell when to give up. It must therefore
+// not wait for the cell.
 func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 	bytes := int64(len(data))
 	_ = f.writeBackRoom.Acquire(context.Background(), bytes) // it fails only with its context
@@ -59,7 +61,8 @@ func (c *inodes) queue(h *handle, done chan struct{}) (earlier <-chan struct{}) 
 	return earlier
 }
 
-// writtenBack returns what a request without a handle must wait for before it uses a file's content, or nil.
+// writtenBack returns what a request without a handle must wait for before it uses a file's
+// content, or nil.
 func (c *inodes) writtenBack(number files.Inode) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,8 +12,9 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// The kernel and tools such as ls ask for capabilities, ACLs and security labels all the time. A file system stores none, so the
-// mount answers by itself. It also knows from an inode's attributes whether that has any extended ones.
+// The kernel and tools such as ls ask for capabilities, ACLs and security labels all the time. A
+// file system stores none, so the mount answers by itself. It also knows from an inode's attributes
+// whether that has any extended ones.
 
 func (f *fileSystem) GetXAttr(_ <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
 	if !strings.HasPrefix(name, files.XattrPrefix) {
@@ -63,7 +64,8 @@ func (f *fileSystem) xattrs(in *fuse.InHeader) (list []*filespb.Xattr, _ fuse.St
 	return list, status
 }
 
-// lacksXattrs reports whether attributes that the kernel could still use say that an inode has no extended ones.
+// lacksXattrs reports whether attributes that the kernel could still use say that an inode has no
+// extended ones.
 func (c *inodes) lacksXattrs(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"strake/internal/task"
 )
 
-// The kernel may cut an append into pieces, and does not mark the last one. So the node hands a file
-// over only when it has seen the end of the system call that the last piece belongs to.
+// The kernel may cut an append into pieces, and does not mark the last one. So the node hands a
+// file over only when it has seen the end of the system call that the last piece belongs to.
 
 // callWait is how long a piece waits for that when a handover is overdue.
 const callWait = time.Millisecond
@@ -28,8 +28,8 @@ func (f *file) noteCall(p Piece) {
 	}
 }
 
-// watchCall starts a task that waits for the end of the last piece's call, unless there is one. Close
-// does not wait for that task, because only the kernel can end it. The caller holds mu.
+// watchCall starts a task that waits for the end of the last piece's call, unless there is one.
+// Close does not wait for that task, because only the kernel can end it. The caller holds mu.
 func (f *file) watchCall() (ended <-chan struct{}) {
 	call := f.call
 	if call.ended != nil {
@@ -50,7 +50,8 @@ func (f *file) watchCall() (ended <-chan struct{}) {
 }
 
 // awaitCallBriefly keeps a program that appends without a pause from outrunning that task. After a
-// piece, it lets the task get in line before the next call. Before a piece, it lets the task report.
+// piece, it lets the task get in line before the next call. Before a piece, it lets the task
+// report.
 func (f *file) awaitCallBriefly(ctx context.Context) {
 	rt := f.fs.cfg.RT
 	var ended <-chan struct{}

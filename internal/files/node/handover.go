@@ -10,19 +10,21 @@ import (
 	"strake/internal/task"
 )
 
-// A node that has a file's write lock hands it over when another node asks for it. It first waits for these times.
+// A node that has a file's write lock hands it over when another node asks for it. It first waits
+// for these times.
 const (
-	// saveTime is how long a file stays with the program that has created or truncated it, unless that closes it. Nodes that
-	// save the same file at once therefore leave one whole version.
+	// saveTime is how long a file stays with the program that has created or truncated it, unless
+	// that closes it. Nodes that save the same file at once therefore leave one whole version.
 	saveTime = 2 * time.Second
-	// A file counts as idle after idleAfter without a change. One that never is stays for streamTime, which is long enough
-	// to make the cost of the handover small.
+	// A file counts as idle after idleAfter without a change. One that never is stays for
+	// streamTime, which is long enough to make the cost of the handover small.
 	idleAfter  = 3 * time.Millisecond
 	streamTime = 200 * time.Millisecond
 	// pieceWait is how long the node waits for a likely next piece of an append. That covers the
 	// kernels on which Piece.AwaitEnd does not wait.
 	pieceWait = 500 * time.Millisecond
-	// Pieces of more than bulkPiece bytes may follow each other without end, and keep the file for bulkTime at most.
+	// Pieces of more than bulkPiece bytes may follow each other without end, and keep the file for
+	// bulkTime at most.
 	bulkPiece = 512 << 10
 	bulkTime  = 750 * time.Millisecond
 )
@@ -39,8 +41,8 @@ type handover struct {
 	call      *appendCall // of the last piece; nil once that is known to have ended
 
 	asked *recall // nil unless a task is handing the file over
-	// releasing is not nil while a commit that gives up the lock is in flight, and is closed after it. Another node may
-	// already have changed the file.
+	// releasing is not nil while a commit that gives up the lock is in flight, and is closed after
+	// it. Another node may already have changed the file.
 	releasing chan struct{}
 }
 
@@ -51,8 +53,8 @@ type recall struct {
 	wake  chan struct{} // gets a signal when the file may be ready sooner
 }
 
-// UsesLeases reports whether any number of nodes may have a file open for writing. Otherwise an open for writing takes the
-// file's write lock, and keeps it until the close.
+// UsesLeases reports whether any number of nodes may have a file open for writing. Otherwise an
+// open for writing takes the file's write lock, and keeps it until the close.
 func (fs *FS) UsesLeases() bool { return fs.shared && !fs.cache }
 
 // watch is the task that learns what other nodes want of this one.
@@ -76,7 +78,8 @@ func (fs *FS) watch() {
 	}
 }
 
-// leaseRecalled starts to hand a file over, which the node may have closed already. The caller holds mu.
+// leaseRecalled starts to hand a file over, which the node may have closed already. The caller
+// holds mu.
 func (fs *FS) leaseRecalled(inode files.Inode, since files.Clock) {
 	f := fs.hold(inode)
 	if f.asked != nil {
@@ -92,7 +95,8 @@ func (fs *FS) leaseRecalled(inode files.Inode, since files.Clock) {
 	}
 }
 
-// handOver gives up the write lock between two changes, as soon as the file is ready for that. It drops one reference.
+// handOver gives up the write lock between two changes, as soon as the file is ready for that. It
+// drops one reference.
 func (f *file) handOver(asked *recall) {
 	fs := f.fs
 	defer f.unhold()
@@ -116,7 +120,8 @@ func (f *file) handOver(asked *recall) {
 	}
 }
 
-// yield gives up the write lock if another node has asked for it, and the file was ready at some time. The caller holds busy.
+// yield gives up the write lock if another node has asked for it, and the file was ready at some
+// time. The caller holds busy.
 func (f *file) yield(at time.Time) {
 	f.fs.mu.Lock()
 	due := f.asked != nil && !f.readyAt().After(at)
@@ -130,7 +135,8 @@ func (f *file) yield(at time.Time) {
 	}
 }
 
-// readyAt returns the time from which a file that is wanted can be handed over. The caller holds mu.
+// readyAt returns the time from which a file that is wanted can be handed over. The caller holds
+// mu.
 func (f *file) readyAt() (ready time.Time) {
 	if !f.locked {
 		return ready
@@ -164,7 +170,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// release commits the file and gives up its write lock. If that fails, a heartbeat gives it up. The caller holds busy.
+// release commits the file and gives up its write lock. If that fails, a heartbeat gives it up. The
+// caller holds busy.
 func (f *file) release() {
 	fs := f.fs
 	fs.mu.Lock()
@@ -190,7 +197,8 @@ func (f *file) release() {
 	}
 }
 
-// exclusive reports whether no other node can have changed the file, or can change it now. The caller holds mu.
+// exclusive reports whether no other node can have changed the file, or can change it now. The
+// caller holds mu.
 func (f *file) exclusive() bool { return f.locked && f.releasing == nil }
 
 // awaitRelease waits until no commit that gives up the lock is in flight.
@@ -217,8 +225,8 @@ func (f *file) noteChanged(arrived time.Time, piece int) {
 	f.piece = piece
 }
 
-// keep makes the file stay on the node for some time, or until the handle is closed. Programs that follow each other
-// without end must not keep it from a node that has asked. The caller holds mu.
+// keep makes the file stay on the node for some time, or until the handle is closed. Programs that
+// follow each other without end must not keep it from a node that has asked. The caller holds mu.
 func (h *Handle) keep(d time.Duration) {
 	f := h.f
 	keptFromAnotherNode := f.asked != nil && len(f.keepers) > 0

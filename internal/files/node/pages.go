@@ -24,16 +24,16 @@ type cachedPages struct {
 	pagemerge.Tracker
 	// bypassed says that the node has appended without the pages.
 	bypassed bool
-	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that there
-	// was no newer one.
+	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that
+	// there was no newer one.
 	loadedAt, confirmedAt time.Time
 }
 
 // PageSize returns the size of the cached pages.
 func (fs *FS) PageSize() int { return cmp.Or(fs.cfg.PageSize, os.Getpagesize()) }
 
-// TrackPages must be called before WriteBack is used with the handle. From then on, all cached pages of the file's blocks must come
-// from ReadPages or from writes.
+// TrackPages must be called before WriteBack is used with the handle. From then on, all cached
+// pages of the file's blocks must come from ReadPages or from writes.
 func (h *Handle) TrackPages() {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
@@ -41,8 +41,8 @@ func (h *Handle) TrackPages() {
 	h.f.pages.Track(h.f.fs.PageSize())
 }
 
-// CachedPages reports whether any handle tracks the file's cached pages, and whether some of those may differ from the file.
-// mark is for PagesDropped.
+// CachedPages reports whether any handle tracks the file's cached pages, and whether some of those
+// may differ from the file. mark is for PagesDropped.
 func (h *Handle) CachedPages() (tracked, outdated bool, mark uint64) {
 	h.f.fs.mu.Lock()
 	defer h.f.fs.mu.Unlock()
@@ -58,9 +58,10 @@ func (h *Handle) PagesDropped(mark uint64, mayReturn bool) {
 	h.f.pages.Dropped(mark, mayReturn)
 }
 
-// isDoubtful reports whether a new cached page must wait for the name server's version of the file. That is so if a mapping may change the cached page,
-// and another node may have written the file unnoticed: the kernel asks for nothing before a page fault. Programs that take
-// locks get the new version with those.
+// isDoubtful reports whether a new cached page must wait for the name server's version of the file.
+// That is so if a mapping may change the cached page, and another node may have written the file
+// unnoticed: the kernel asks for nothing before a page fault. Programs that take locks get the new
+// version with those.
 func (f *file) isDoubtful() bool {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
@@ -74,7 +75,8 @@ func (f *file) isDoubtful() bool {
 	return f.fs.cfg.RT.Now().Sub(c.confirmedAt) > trust
 }
 
-// ExpectAppend says that the caller has put the bytes of an append into its cached pages, at the offset that it takes for the end.
+// ExpectAppend says that the caller has put the bytes of an append into its cached pages, at the
+// offset that it takes for the end.
 func (h *Handle) ExpectAppend(p []byte, off uint64) {
 	f := h.f
 	f.fs.mu.Lock()
@@ -84,7 +86,8 @@ func (h *Handle) ExpectAppend(p []byte, off uint64) {
 	}
 }
 
-// replaced records that the file is about to change from a version with some extents to one with others.
+// replaced records that the file is about to change from a version with some extents to one with
+// others.
 func (c *cachedPages) replaced(version files.Clock, old, next extents) {
 	if !c.Tracked() {
 		return
@@ -96,7 +99,8 @@ func (c *cachedPages) replaced(version files.Clock, old, next extents) {
 	c.Replaced(version, changed)
 }
 
-// mayBeCut records that the caller takes an offset for the end of the file, and may have zeroed the rest of its cached page there.
+// mayBeCut records that the caller takes an offset for the end of the file, and may have zeroed the
+// rest of its cached page there.
 func (f *file) mayBeCut(end uint64) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
@@ -105,8 +109,8 @@ func (f *file) mayBeCut(end uint64) {
 	}
 }
 
-// WriteBack writes the bytes that a mapping has changed in the cached pages of some blocks. It never extends the file. If p ends within a
-// page, the caller may have zeroed the rest of that.
+// WriteBack writes the bytes that a mapping has changed in the cached pages of some blocks. It
+// never extends the file. If p ends within a page, the caller may have zeroed the rest of that.
 func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
 	f := h.f
 	return h.change(ctx, 0, func() error {
@@ -148,7 +152,8 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	return nil
 }
 
-// readBase turns p, the file's bytes at an offset, into those that their cached pages were given. current is what those hold now.
+// readBase turns p, the file's bytes at an offset, into those that their cached pages were given.
+// current is what those hold now.
 func (f *file) readBase(ctx context.Context, p, current []byte, off uint64) error {
 	f.fs.mu.Lock()
 	base, known := f.pages.Base(off, len(p))
@@ -173,7 +178,8 @@ func (f *file) readBase(ctx context.Context, p, current []byte, off uint64) erro
 	return nil
 }
 
-// listPageVersions adds the versions that the cached pages need to a heartbeat. The caller holds mu.
+// listPageVersions adds the versions that the cached pages need to a heartbeat. The caller holds
+// mu.
 func (f *file) listPageVersions(beat *filespb.NodeHeartbeat) {
 	for _, l := range f.pages.Layers() {
 		beat.Open = append(beat.Open, uint64(f.inode), uint64(l.Version))

@@ -45,8 +45,9 @@ func (c *pageCache) dropAll() {
 	c.h.PagesDropped(mark, true)
 }
 
-// TestWritingPagesBackChangesOnlyWhatWasStoredInThem has nodes change bytes of shared blocks, each through cached pages that may be
-// many versions old. Two values make it likely that a byte returns to what it was.
+// TestWritingPagesBackChangesOnlyWhatWasStoredInThem has nodes change bytes of shared blocks, each
+// through cached pages that may be many versions old. Two values make it likely that a byte returns
+// to what it was.
 func TestWritingPagesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
 	const blocks, bytesUsed = 3, 4
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
@@ -100,7 +101,8 @@ func TestWritingPagesBackChangesOnlyWhatWasStoredInThem(t *testing.T) {
 	})
 }
 
-// filledElsewhere returns the pages of a file of zeros that one node has mapped, and a function that has another node fill it with 0xff.
+// filledElsewhere returns the pages of a file of zeros that one node has mapped, and a function
+// that has another node fill it with 0xff.
 func filledElsewhere(t *testing.T, cell *filestest.Cell) (c *pageCache, fill func()) {
 	ctx := t.Context()
 	a, b := twoWriters(t, cell)

@@ -9,8 +9,9 @@
 // bytes: a block is never overwritten in place, so it keeps the old extents, and the node's
 // heartbeats list their versions.
 //
-// The mount has the pages dropped soon after the file has changed. Their records end a little later,
-// because a page's last write-back can arrive after that. One that is later still is refused.
+// The mount has the pages dropped soon after the file has changed. Their records end a little
+// later, because a page's last write-back can arrive after that. One that is later still is
+// refused.
 //
 // A store of the value that a page already held leaves no trace. So a store over another node's
 // newer bytes may be found only in part. Merge fails where it finds such a store.

@@ -6,7 +6,8 @@ import (
 	"strake/internal/files"
 )
 
-// Replaced records that another node has changed the file. old is what a version had in those places.
+// Replaced records that another node has changed the file. old is what a version had in those
+// places.
 func (t *Tracker) Replaced(version files.Clock, old Extents) {
 	if t.Tracked() && len(old) > 0 {
 		t.last++
@@ -117,7 +118,8 @@ func (t *Tracker) hasLayer(from, to uint64) bool {
 	return slices.ContainsFunc(t.layers, func(l Layer) bool { return l.Extents.covers(from, to) })
 }
 
-// heldDiffers reports whether a block may be in a page that differs from the file, and was not dropped.
+// heldDiffers reports whether a block may be in a page that differs from the file, and was not
+// dropped.
 func (t *Tracker) heldDiffers(block uint64) bool {
 	isHeld := func(l Layer) bool { return l.Number > t.dropped && l.Extents.covers(block, block+1) }
 	return slices.ContainsFunc(t.layers, isHeld) || t.isHeld(t.patches[block])

@@ -7,10 +7,12 @@ import (
 	"strake/internal/files"
 )
 
-// wordBytes is the size of the aligned values that a merge never puts together from two nodes' stores.
+// wordBytes is the size of the aligned values that a merge never puts together from two nodes'
+// stores.
 const wordBytes = 8
 
-// Differs reports whether any page in a range of bytes may differ from the file, even a dropped one.
+// Differs reports whether any page in a range of bytes may differ from the file, even a dropped
+// one.
 func (t *Tracker) Differs(off uint64, length int) bool {
 	from, to := blocksOf(off, length)
 	for block := from; block < to && len(t.patches) > 0; block++ {
@@ -72,8 +74,9 @@ func Merge(stored, base, cached []byte) (conflict int, ok bool) {
 	return 0, true
 }
 
-// mergeWord puts into a word of the file the bytes in which a cached page differs from what it held before. It fails if the two have
-// changed one byte differently, and the file alone another: the mapping may have stored that one too.
+// mergeWord puts into a word of the file the bytes in which a cached page differs from what it held
+// before. It fails if the two have changed one byte differently, and the file alone another: the
+// mapping may have stored that one too.
 func mergeWord(stored, base, cached []byte) (ok bool) {
 	var bothChangedAByte, onlyFileChangedAByte bool
 	for i := range stored {

@@ -17,17 +17,19 @@ type Tracker struct {
 	users    int // the handles through which pages can be mapped; without any, nothing is recorded
 	pageSize uint64
 	last     uint64 // numbers the layers and the patches
-	// The records that are numbered up to dropped belong to pages that the kernel has dropped. expiring
-	// is the value that dropped had at expiringSince.
+	// The records that are numbered up to dropped belong to pages that the kernel has dropped.
+	// expiring is the value that dropped had at expiringSince.
 	dropped, expiring uint64
 	expiringSince     time.Time
 	// mayReturn says that a dropped page can still be written back.
 	mayReturn bool
-	// layers holds what other nodes have replaced, oldest first. A page has the oldest that covers it.
+	// layers holds what other nodes have replaced, oldest first. A page has the oldest that covers
+	// it.
 	layers []Layer
 	// patches holds, by block, the bytes that went into a page on top of its layer, or of the file.
 	patches map[uint64][]Patch
-	// forgotten has the blocks whose records have expired, and that the kernel has not cached again.
+	// forgotten has the blocks whose records have expired, and that the kernel has not cached
+	// again.
 	forgotten Extents
 }
 
@@ -43,7 +45,8 @@ type Patch struct {
 	Block, Number uint64
 	At            int // within the block
 	Data          []byte
-	// Doubtful marks zeros that the kernel may have put there. They count wherever the page has a zero.
+	// Doubtful marks zeros that the kernel may have put there. They count wherever the page has a
+	// zero.
 	Doubtful bool
 }
 

@@ -10,7 +10,8 @@ const (
 	LMDBSuffix         = "-lock"
 )
 
-// ProtectedBy returns the files of a database whose shared memory has a name, or nil for any other name.
+// ProtectedBy returns the files of a database whose shared memory has a name, or nil for any other
+// name.
 func ProtectedBy(name string) []string {
 	if database, ok := strings.CutSuffix(name, walSuffix); ok {
 		return []string{database, database + "-wal"}
@@ -21,7 +22,8 @@ func ProtectedBy(name string) []string {
 	return nil
 }
 
-// LMDBDataOf returns the data file that belongs to one of LMDB's lock files, or "" for any other name.
+// LMDBDataOf returns the data file that belongs to one of LMDB's lock files, or "" for any other
+// name.
 func LMDBDataOf(name string) string {
 	if name == LMDBLock {
 		return LMDBData

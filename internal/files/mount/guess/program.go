@@ -8,11 +8,12 @@ import (
 	"strake/internal/fusemount"
 )
 
-// Program is a process that has taken a lock, with the one that has opened the file if the lock belongs to that open file.
-// A shell script opens a lock file, and has flock(1) lock it.
+// Program is a process that has taken a lock, with the one that has opened the file if the lock
+// belongs to that open file. A shell script opens a lock file, and has flock(1) lock it.
 type Program struct {
 	Locker, Opener uint32
-	// Inherited reports whether a thread has the open file from a parent that may have exited. It is nil for a process's own lock.
+	// Inherited reports whether a thread has the open file from a parent that may have exited. It
+	// is nil for a process's own lock.
 	Inherited func(thread uint32) bool
 }
 

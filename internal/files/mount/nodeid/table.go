@@ -17,11 +17,11 @@ const firstAlias = 1 << 63
 
 // Table chooses the numbers by which the kernel names inodes. It is safe for concurrent use.
 //
-// A node ID is the inode number, with two exceptions. The kernel calls the top directory 1, even
-// if that is a subdirectory of the file system. And if another node has moved a directory that the
-// kernel holds to another parent, the directory gets an alias there.
-// The kernel then has two directories, and never has to move
-// one during a lookup, which can fail (one-parent). Both reach the same inode, and stat shows its number for both.
+// A node ID is the inode number, with two exceptions. The kernel calls the top directory 1, even if
+// that is a subdirectory of the file system. And if another node has moved a directory that the
+// kernel holds to another parent, the directory gets an alias there. The kernel then has two
+// directories, and never has to move one during a lookup, which can fail (one-parent). Both reach
+// the same inode, and stat shows its number for both.
 type Table struct {
 	Top files.Inode // the directory that is mounted
 
@@ -109,8 +109,9 @@ func (n *Table) Found(at Place, a node.Attr) uint64 {
 	return d.id
 }
 
-// heldIn returns a directory that the kernel has under the parent of a place, or nil. It prefers the one with that
-// name, because the kernel drops a name whose node ID changes. The caller holds mu.
+// heldIn returns a directory that the kernel has under the parent of a place, or nil. It prefers
+// the one with that name, because the kernel drops a name whose node ID changes. The caller holds
+// mu.
 func (n *Table) heldIn(at Place, inode files.Inode) *heldDirectory {
 	if d := n.byPlace[at]; d != nil && d.inode == inode {
 		return d

@@ -13,24 +13,28 @@ import (
 )
 
 const (
-	// restartTimeout is how long the mount waits for the second attempt of an open, which covers a failover of the
-	// Name server. None comes if the process is killed, or if the kernel fails the open by itself. Neither timeout runs
-	// while the mount serves a lookup of the file's name, because that may wait for the file's lock.
+	// restartTimeout is how long the mount waits for the second attempt of an open, which covers a
+	// failover of the Name server. None comes if the process is killed, or if the kernel fails the
+	// open by itself. Neither timeout runs while the mount serves a lookup of the file's name,
+	// because that may wait for the file's lock.
 	restartTimeout = 10 * time.Second
-	// preparedTimeout is how long it waits once a lookup has opened the file. After a second attempt that ended with
-	// ENOENT, that lookup may belong to a stat. So this is shorter than the 2 s for which other nodes wait for a lock.
+	// preparedTimeout is how long it waits once a lookup has opened the file. After a second
+	// attempt that ended with ENOENT, that lookup may belong to a stat. So this is shorter than the
+	// 2 s for which other nodes wait for a lock.
 	preparedTimeout = 1500 * time.Millisecond
-	// maxMisses is how often one attempt looks a missing name up: to check what it has cached, and anew.
+	// maxMisses is how often one attempt looks a missing name up: to check what it has cached, and
+	// anew.
 	maxMisses = 2
 )
 
-// Table holds the opens that were answered with ESTALE, and that the kernel is about to repeat. It is safe for
-// concurrent use.
+// Table holds the opens that were answered with ESTALE, and that the kernel is about to repeat. It
+// is safe for concurrent use.
 type Table struct {
 	rt task.Runtime
 
 	mu sync.Mutex
-	// pending has one restart for each thread, and several for the ID 0 of the threads that the mount cannot see.
+	// pending has one restart for each thread, and several for the ID 0 of the threads that the
+	// mount cannot see.
 	pending map[uint32][]*Restart
 	// doubted has the threads whose next restart may come from a second attempt.
 	doubted map[uint32]bool
@@ -40,11 +44,13 @@ type Table struct {
 type Restart struct {
 	Name  string // the last part of the path
 	Flags int
-	// AnyName says that the path may end in another name, because the kernel has made no lookup of it.
-	// The restart then follows all lookups of its thread, for as long as they can be the second attempt's.
+	// AnyName says that the path may end in another name, because the kernel has made no lookup of
+	// it. The restart then follows all lookups of its thread, for as long as they can be the second
+	// attempt's.
 	AnyName bool
-	// Doubtful says that the thread's last restart has expired. The open may then have been a late second
-	// attempt, which the kernel does not repeat, and the next one may belong to another system call.
+	// Doubtful says that the thread's last restart has expired. The open may then have been a late
+	// second attempt, which the kernel does not repeat, and the next one may belong to another
+	// system call.
 	Doubtful bool
 
 	// The rest is guarded by Table.mu until the restart is taken.
@@ -54,8 +60,8 @@ type Restart struct {
 	// Missed is the name that the last lookups have not found, and misses counts those lookups.
 	Missed string
 	Misses int
-	// left is the time that remained at startedAt, when its timer was last started. It never grows, so a thread
-	// that keeps polling the name after a failed open does not keep the file's lock.
+	// left is the time that remained at startedAt, when its timer was last started. It never grows,
+	// so a thread that keeps polling the name after a failed open does not keep the file's lock.
 	left      time.Duration
 	startedAt time.Time
 	stopTimer context.CancelFunc
@@ -67,7 +73,8 @@ type Ahead struct {
 	Handle   *node.Handle
 	Err      error              // if there is no handle
 	Revision coherence.Revision // for coherence.Inode.ConfirmSize
-	// Dir is the directory in which the first attempt found the file, or 0 if a later lookup has opened it.
+	// Dir is the directory in which the first attempt found the file, or 0 if a later lookup has
+	// opened it.
 	Dir files.Inode
 }
 
@@ -155,8 +162,8 @@ func (rs *Table) remove(thread uint32, r *Restart) bool {
 	return true
 }
 
-// BeginLookup returns a thread's restart for a name, or nil, and what has been opened for it so far. The restart does
-// not expire until EndLookup.
+// BeginLookup returns a thread's restart for a name, or nil, and what has been opened for it so
+// far. The restart does not expire until EndLookup.
 func (rs *Table) BeginLookup(thread uint32, name string) (*Restart, Ahead) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -215,8 +222,8 @@ func (rs *Table) Prepare(thread uint32, r *Restart, ahead Ahead) {
 	r.left = min(r.left, preparedTimeout)
 }
 
-// Take ends the restart that an open with these flags belongs to, and returns it. It returns nil for
-// a first attempt. The inode is 0 if the open creates its file.
+// Take ends the restart that an open with these flags belongs to, and returns it. It returns nil
+// for a first attempt. The inode is 0 if the open creates its file.
 func (rs *Table) Take(thread uint32, inode files.Inode, name string, flags int) *Restart {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -6,15 +6,17 @@ import (
 	"strake/internal/files"
 )
 
-// threadsKept is how many threads may make a lookup before the last one of another thread can be forgotten.
+// threadsKept is how many threads may make a lookup before the last one of another thread can be
+// forgotten.
 const threadsKept = 8192
 
-// LastLookups remembers the last name that each thread has found. The kernel's request to open a file has only the inode,
-// which may have been renamed since, but the kernel restarts the open with the name that the thread used. The zero value
-// is ready, and safe for concurrent use.
+// LastLookups remembers the last name that each thread has found. The kernel's request to open a
+// file has only the inode, which may have been renamed since, but the kernel restarts the open with
+// the name that the thread used. The zero value is ready, and safe for concurrent use.
 type LastLookups[Name any] struct {
 	mu sync.Mutex
-	// Nothing tells the mount that a thread has ended. So when newer is full it becomes older, whose entries are dropped.
+	// Nothing tells the mount that a thread has ended. So when newer is full it becomes older,
+	// whose entries are dropped.
 	newer, older map[uint32]lookup[Name]
 }
 
