@@ -68,7 +68,7 @@ type Shard struct {
 
 	// SyncMu is deliberately held across the I/O of a sync. Syncs of one shard queue here: the first
 	// takes all written units, and the others find them done. Multiple shards are locked in key order.
-	SyncMu sync.Mutex
+	SyncMu SyncLock
 
 	Mu            sync.Mutex // guards all below; taken before table.mu
 	Changed       sync.Cond  // signaled when an entry leaves Writing, Inflight falls or Exclusive ends
@@ -87,6 +87,7 @@ type Shard struct {
 func newShard(i Slot, ref frame.ShardRef) *Shard {
 	sh := &Shard{Slot: i, Ref: ref}
 	sh.Changed.L = &sh.Mu
+	sh.SyncMu.released.L = &sh.SyncMu.mu
 	return sh
 }
 
