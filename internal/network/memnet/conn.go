@@ -1,7 +1,6 @@
 package memnet
 
 import (
-	"bytes"
 	"cmp"
 	"io"
 	"math"
@@ -60,7 +59,7 @@ func (c *conn) Close() error {
 // end closes c. The peer reads what is buffered and then gets err.
 func (c *conn) end(err error) {
 	c.in.change(func(p *pipe) {
-		p.buffer = bytes.Buffer{}
+		p.buffer = byteQueue{}
 		p.reader.err = net.ErrClosed
 		p.writer.fail(syscall.EPIPE)
 	})
@@ -95,7 +94,7 @@ type pipe struct {
 
 	mu             sync.Mutex // guards the fields below
 	changed        sync.Cond
-	buffer         bytes.Buffer
+	buffer         byteQueue
 	inFlight       bool // the buffer was empty less than latency ago, and cannot be read yet
 	reader, writer side
 	writing        bool // a write is in progress; concurrent writes do not interleave
@@ -134,7 +133,7 @@ func (p *pipe) await(s *side, ready func() bool) error {
 			return os.ErrDeadlineExceeded
 		case ready():
 			return nil
-		case s.err != nil && !(s == &p.reader && p.buffer.Len() > 0):
+		case s.err != nil && !(s == &p.reader && p.buffer.size > 0):
 			return s.err
 		case s.deadline.IsZero():
 			p.changed.Wait()
@@ -149,11 +148,11 @@ func (p *pipe) await(s *side, ready func() bool) error {
 func (p *pipe) read(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.await(&p.reader, func() bool { return p.buffer.Len() > 0 && !p.inFlight }); err != nil {
+	if err := p.await(&p.reader, func() bool { return p.buffer.size > 0 && !p.inFlight }); err != nil {
 		return 0, err
 	}
 	p.changed.Broadcast()
-	return p.buffer.Read(b)
+	return p.buffer.read(b), nil
 }
 
 func (p *pipe) write(b []byte) (n int, err error) {
@@ -164,12 +163,13 @@ func (p *pipe) write(b []byte) (n int, err error) {
 	}
 	p.writing = true
 	for n < len(b) && err == nil {
-		if err = p.await(&p.writer, func() bool { return p.writer.err == nil && p.buffer.Len() < p.limit }); err == nil {
-			if p.buffer.Len() == 0 && p.latency > 0 {
+		if err = p.await(&p.writer, func() bool { return p.writer.err == nil && p.buffer.size < p.limit }); err == nil {
+			if p.buffer.size == 0 && p.latency > 0 {
 				p.inFlight = true
 				time.AfterFunc(p.latency, func() { p.change(func(p *pipe) { p.inFlight = false }) })
 			}
-			m, _ := p.buffer.Write(b[n:][:min(len(b)-n, p.limit-p.buffer.Len())])
+			m := min(len(b)-n, p.limit-p.buffer.size)
+			p.buffer.write(b[n:][:m])
 			n += m
 			p.changed.Broadcast()
 		}
