@@ -1,6 +1,7 @@
 package inprocess
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,10 @@ type Options struct {
 	// Network is the in-memory network that the cell runs on, which testing/synctest
 	// requires. Default: TCP on loopback.
 	Network *memnet.Network
+	// ChunkdHost connects a chunk server to Network, and Host everything else. They let a measurement
+	// model links, and need Direct. By default all use Network itself.
+	ChunkdHost func(server int) network.Network
+	Host       network.Network
 	// TLS gives every server a certificate. Dial then connects as an administrator.
 	TLS bool
 	// TrustedFabric is Policy.TrustedFabric for all servers and clients.
@@ -127,7 +132,7 @@ func Start(t T, o Options) *Cell {
 	t.Helper()
 	c := &Cell{t: t, o: o.withDefaults(), log: &journal{}}
 	if o.Network != nil {
-		c.Policy.Network = o.Network
+		c.Policy.Network = cmp.Or[network.Network](o.Host, o.Network)
 	}
 	err := c.start()
 	t.Cleanup(func() {

@@ -42,6 +42,9 @@ type Chunkd struct {
 func newChunkd(c *Cell, i int) (s *Chunkd, err error) {
 	s = &Chunkd{Disk: memfs.New(memfs.Options{Capacity: c.o.DiskBytes}), cell: c, number: i, rng: rand.New(rand.NewPCG(c.o.Seed, uint64(i)))}
 	s.Policy = c.PolicyOf(identity.Chunk, fmt.Sprint("chunk-", i))
+	if c.o.ChunkdHost != nil {
+		s.Policy.Network = c.o.ChunkdHost(i)
+	}
 	return s, s.newGates()
 }
 

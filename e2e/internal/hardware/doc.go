@@ -1,0 +1,20 @@
+// Package hardware models links and drives for a cell that runs on fake time. CPU work takes no fake
+// time, so these models are the only limit of such a cell. Create them inside a testing/synctest bubble.
+//
+// # Links
+//
+// Each [Host] has one link with the same rate in both directions, to a switch without a limit. A
+// connection moves one piece of at most 64 KiB at a time. The piece takes its turn on the sender's link,
+// on the receiver's, and on the connection's own limit, which stands for the core that runs TLS.
+// Connections therefore share a link equally, as TCP's would. No packet is lost, and there is no slow start.
+//
+// # Drives
+//
+// A [Drive] transfers one request at a time, and overlaps the latencies of all. Only the files of shards
+// take time. The index and the log of small appends take none, so the model says nothing about small writes.
+//
+// # Fake time
+//
+// Fake time stands still while a goroutine waits for a mutex, so nothing may sleep under one that
+// others want. Servers hold one while they write to a connection. A link therefore delays the reader.
+package hardware
