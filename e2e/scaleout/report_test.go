@@ -1,0 +1,67 @@
+package scaleout
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"strake/e2e/internal/hardware"
+)
+
+var (
+	report    = flag.Bool("report", false, "run TestReport, which takes minutes and about 12 GB of memory")
+	streamMiB = flag.Int64("report.mib", 8192, "the size of a stream on fast hardware; on slow links it is a quarter")
+	crowds    = flag.Bool("report.crowds", true, "also measure many nodes at once")
+)
+
+// TestReport is the benchmark behind `make bench-scale`. Only a test can run on fake time. It fails
+// for errors and wrong data, and never for a rate.
+func TestReport(t *testing.T) {
+	if !*report {
+		t.Skip("run it with: make bench-scale")
+	}
+	size := *streamMiB * mib
+	for _, servers := range []int{6, 24, 96} {
+		t.Run(fmt.Sprint("datacenter-", servers), func(t *testing.T) {
+			fmt.Printf("\nSimulated: %d servers with 100 Gbit/s and one NVMe drive each, and nodes with 400 Gbit/s\n", servers)
+			synctest.Test(t, func(t *testing.T) { startRig(t, datacenter(servers)).report(size, 16) })
+		})
+	}
+	for _, servers := range []int{6, 18} {
+		t.Run(fmt.Sprint("links-", servers), func(t *testing.T) {
+			fmt.Printf("\nSimulated: %d servers with 100 Mbit/s each\n", servers)
+			synctest.Test(t, func(t *testing.T) { startRig(t, slowLinks(servers, 100*hardware.Mbit)).report(size/4, 6) })
+		})
+	}
+}
+
+// report measures and prints each case.
+func (r *rig) report(size int64, nodes int) {
+	fmt.Printf("%-42s %10s %12s %7s %14s\n", "case", "MB/s", "limit, MB/s", "share", "sent per byte")
+	row := func(name string, got result, limit hardware.Rate) {
+		fmt.Printf("%-42s %10.0f %12.0f %7.2f %14.2f\n", name, got.rate/1e6, limit/1e6, got.rate/limit, got.wire)
+	}
+	row("one writer, 4 MiB at depth 16", r.write("v", size), r.limit(1, r.drive.Write)*dataShards/(dataShards+parityShards))
+	row("one reader, 4 MiB at depth 16", r.read(deep, size, "v"), r.limit(1, r.drive.Read))
+	row("one reader, 1 MiB at depth 1", r.read(plain, size, "v"), r.limit(1, r.drive.Read))
+	if !*crowds {
+		return
+	}
+	r.write("model", size/2)
+	row(fmt.Sprint(nodes, " nodes that read the same volume"), r.read(plain, size/2, slices.Repeat([]string{"model"}, nodes)...), r.limit(nodes, r.drive.Read))
+	var names []string
+	for i := range nodes {
+		names = append(names, fmt.Sprint("own", i))
+		r.write(names[i], size/8)
+	}
+	row(fmt.Sprint(nodes, " nodes that read a volume each"), r.read(plain, size/8, names...), r.limit(nodes, r.drive.Read))
+}
+
+// limit returns the rate that the hardware allows between all servers and some nodes.
+func (m machines) limit(nodes int, drive hardware.Rate) hardware.Rate {
+	servers := hardware.Rate(m.servers)
+	limits := []hardware.Rate{servers * m.serverLink, servers * drive, hardware.Rate(nodes) * m.nodeLink}
+	return slices.Min(slices.DeleteFunc(limits, func(r hardware.Rate) bool { return r == 0 }))
+}
