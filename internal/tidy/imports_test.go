@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	// The contract.
 	"proto/stripe":       {"internal/errs", "internal/layout"},
 	"proto/stripe/build": {"internal/blocksum", "internal/errs", "internal/layout", "internal/erasure", "internal/bufpool", "internal/cpuyield", "proto/stripe"},
-	"proto/transport":    {"internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/cpuyield", "proto/frame", "proto/tlsconn", "proto/transport/"},
+	"proto/transport":    {"internal/backlog", "internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/cpuyield", "proto/frame", "proto/tlsconn", "proto/transport/"},
 	"proto/tlsconn":      {"internal/network"},
 	"proto/token":        {"internal/errs", "internal/identity", "internal/layout", "proto/frame", "proto/pb"},
 	"proto/frame":        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe"},

@@ -1,6 +1,10 @@
 package transport
 
-import "strake/internal/poison"
+import (
+	"time"
+
+	"strake/internal/poison"
+)
 
 // fill reads until the buffer holds n unread bytes.
 func (c *conn) fill(n int) error {
@@ -22,9 +26,14 @@ func (c *conn) readPayload() error {
 			continue
 		}
 		r.lo, r.hi, r.need = 0, 0, 0
+		if r.waitingSince.IsZero() {
+			r.waitingSince = time.Now()
+		}
 		if err := c.more(); err != nil {
 			return err
 		}
+		c.transferring.Add(int64(time.Since(r.waitingSince)))
+		r.waitingSince = time.Time{}
 	}
 	return nil
 }
@@ -54,6 +63,7 @@ func (c *conn) readOnce() bool {
 	r.skip(min(n, placed))
 	r.mu.Unlock()
 	c.counters.received.Add(uint64(n))
+	c.received.Add(int64(n))
 	r.hi += n - min(n, placed)
 	if err == errAgain {
 		if r.hi == 0 && r.left == 0 {

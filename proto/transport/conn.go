@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/internal/backlog"
 	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -62,6 +63,8 @@ type conn struct {
 	timer    *time.Timer // idle timer
 
 	inBytes, calls atomic.Int64 // payload expected, and flights; change under mu
+	// received and transferring are those of backlog.State. The goroutine that reads changes them.
+	received, transferring atomic.Int64
 
 	tryStep, waitStep, readStep func() bool // made once, so that a call allocates nothing
 
@@ -197,6 +200,12 @@ func (c *conn) detach(f *flight) {
 
 // Window is how many payload bytes may be in flight in each direction.
 func (c *conn) Window() int { return c.window }
+
+// Backlog implements backlog.Meter.
+func (c *conn) Backlog() backlog.State {
+	return backlog.State{Expected: c.inBytes.Load(), Received: c.received.Load(),
+		Transferring: time.Duration(c.transferring.Load()), RDMA: c.route.why == nil}
+}
 
 // Peer is the server's answer to hello.
 func (c *conn) Peer() frame.HelloReply { return c.peer }

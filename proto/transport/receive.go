@@ -2,6 +2,7 @@ package transport
 
 import (
 	"sync"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/network"
@@ -40,6 +41,8 @@ type receiver struct {
 	left, piece, at int
 	throw           bool // an error reply's payload
 	need            int  // unread bytes that the buffer must come to hold
+	// waitingSince is when the wait for more of the payload began, which may outlast errWoken.
+	waitingSince time.Time
 
 	err error
 }

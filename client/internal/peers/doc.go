@@ -11,8 +11,9 @@
 //   - Hedged requests stay within a budget and stop while the servers are busy, so that
 //     they cannot amplify an overload.
 //   - Time spent waiting for a class's rate limit never makes a server suspect.
+//   - Nor does time on a link that is as fast as the others; see links.go.
 //
 // # Locking
 //
-// Health and the limit tracker each have one mutex. Neither is held during I/O.
+// Health, Queues, Links and the limit tracker each have one mutex. None is held during I/O.
 package peers

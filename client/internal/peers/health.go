@@ -63,6 +63,7 @@ const (
 // caller then starts a probe. Health is safe for concurrent use.
 type Health struct {
 	Queues   Queues
+	Links    Links
 	suspects atomic.Int32 // lets a read skip the lock when no server is suspect
 
 	mu      sync.Mutex
@@ -195,27 +196,35 @@ func (p *Health) CheckDeadline(ctx context.Context, largest int, now time.Time) 
 	return nil
 }
 
-// Answered records a reply; queue is the part of took that it spent in the server's queue.
-func (p *Health) Answered(id layout.ServerID, bytes int, took, queue time.Duration, now time.Time) (fresh bool) {
+// Latency is how long a request took, and the parts of that which are not its server's fault. They may overlap.
+type Latency struct {
+	Took  time.Duration
+	Queue time.Duration // in the server's queue
+	Link  time.Duration // on a link that is as fast as the others
+}
+
+// Answered records a reply.
+func (p *Health) Answered(id layout.ServerID, bytes int, l Latency, now time.Time) (fresh bool) {
+	own := l.Took - max(l.Queue, l.Link)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
 	size := sizeClass(bytes)
-	s.sizes[size].Add(took)
-	s.queue += (queue - s.queue) / 16
+	s.sizes[size].Add(l.Took)
+	s.queue += (l.Queue - s.queue) / 16
 	s.answered, s.waited = now, 0
 	if s.suspect && !s.slow {
-		if own := took - queue; own >= minSlow && p.isSlow(size, own) {
+		if own >= minSlow && p.isSlow(size, own) {
 			s.answersSlowly(size)
 			return false
 		}
 		p.clear(s)
 	}
-	if took < minSlow {
+	if l.Took < minSlow {
 		s.streak = 0
 		return false
 	}
-	return p.judge(s, size, took-queue, now)
+	return p.judge(s, size, own, now)
 }
 
 // Overtaken records that a late request was canceled because its hedge finished first.

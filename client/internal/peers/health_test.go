@@ -20,7 +20,7 @@ func TestLatenessFollowsWhatAServerDoes(t *testing.T) {
 		{100 * time.Microsecond, minLate, minLate}, {10 * time.Millisecond, 30 * time.Millisecond, 50 * time.Millisecond}, {3 * time.Second, maxLate, maxLate},
 	} {
 		for range 2 * latency.Window {
-			p.Answered(1, 4096, c.took, 0, now)
+			p.Answered(1, 4096, Latency{Took: c.took}, now)
 		}
 		if got := p.Sent(1, 4096, false); got < c.min || got > c.max {
 			t.Errorf("after answers in %v: late after %v, want %v to %v", c.took, got, c.min, c.max)
@@ -49,7 +49,7 @@ func hedges(p *Health, requests, each int, answers bool) (extra, granted int) {
 		}
 		if answers {
 			now = now.Add(time.Millisecond)
-			p.Answered(1, 4096, minLate+time.Millisecond, 0, now)
+			p.Answered(1, 4096, Latency{Took: minLate + time.Millisecond}, now)
 		}
 	}
 	return extra, granted
@@ -74,7 +74,7 @@ func TestALateAnswerIsNoSilence(t *testing.T) {
 	}
 	busy := warmedUp(time.Now())
 	for range 100 {
-		busy.Answered(2, 4096, 100*time.Microsecond, 20*time.Millisecond, time.Now())
+		busy.Answered(2, 4096, Latency{Took: 100 * time.Microsecond, Queue: 20 * time.Millisecond}, time.Now())
 	}
 	if _, granted := hedges(busy, 500, 4, true); granted > 0 {
 		t.Errorf("%d hedges while requests wait in the other servers", granted)
@@ -85,7 +85,7 @@ func TestAnUnresponsiveServerNeedsNoBudget(t *testing.T) {
 	p, now := NewHealth(), time.Now()
 	p.Spend(newExtra)
 	for range latency.MinSamples {
-		p.Answered(1, 4096, time.Millisecond, 0, now)
+		p.Answered(1, 4096, Latency{Took: time.Millisecond}, now)
 	}
 	granted, _, again := p.MayHedge(1, 4096, now, now.Add(minLate))
 	if granted || again != MinUnresponsive-minLate {
@@ -103,7 +103,7 @@ func TestAnUnresponsiveServerNeedsNoBudget(t *testing.T) {
 func TestSilenceIsMeasuredByWhatAServerUsuallyTakes(t *testing.T) {
 	p, now := NewHealth(), time.Now()
 	for range 100 {
-		p.Answered(1, 1<<20, 200*time.Millisecond, 0, now)
+		p.Answered(1, 1<<20, Latency{Took: 200 * time.Millisecond}, now)
 	}
 	if _, fresh, _ := p.MayHedge(1, 1<<20, now, now.Add(2*MinUnresponsive)); fresh {
 		t.Error("silent after as long as it usually takes")
@@ -119,7 +119,7 @@ func TestSilenceIsMeasuredByWhatAServerUsuallyTakes(t *testing.T) {
 func TestRequestsThatOthersOutranMakeASilenceToo(t *testing.T) {
 	p, now := NewHealth(), time.Now()
 	for range latency.MinSamples {
-		p.Answered(1, 4096, time.Millisecond, 0, now)
+		p.Answered(1, 4096, Latency{Took: time.Millisecond}, now)
 	}
 	for i := range int(MinUnresponsive/minLate) - 1 {
 		if _, fresh, _ := p.MayHedge(1, 4096, now, now.Add(minLate)); fresh {
@@ -153,7 +153,7 @@ func TestReadsGoAroundUnresponsiveServersAsFarAsParityAllows(t *testing.T) {
 	if got := p.Avoid(s); got != 0 {
 		t.Errorf("down %b: more than the parity makes up for", got)
 	}
-	p.Answered(2, 4096, time.Millisecond, 0, now.Add(time.Second))
+	p.Answered(2, 4096, Latency{Took: time.Millisecond}, now.Add(time.Second))
 	p.Clear(3, now.Add(time.Second))
 	if p.Avoid(s) != 0 || p.suspects.Load() != 0 {
 		t.Errorf("%d suspects are left", p.suspects.Load())
@@ -166,7 +166,7 @@ func warmedUp(now time.Time) *Health {
 	for id := layout.ServerID(1); id <= 6; id++ {
 		for range 100 {
 			p.Sent(id, 4096, false)
-			p.Answered(id, 4096, 100*time.Microsecond, 0, now)
+			p.Answered(id, 4096, Latency{Took: 100 * time.Microsecond}, now)
 		}
 	}
 	return p
@@ -183,12 +183,12 @@ func TestAServerThatIsSlowIsReadAroundUntilItIsHealthy(t *testing.T) {
 		now = now.Add(slow)
 		last := i == slowStreak-1
 		if i%2 == 0 {
-			p.Answered(1, 4096, slow, 0, now)
+			p.Answered(1, 4096, Latency{Took: slow}, now)
 		} else if fresh := p.Overtaken(1, 4096, minLate, now); fresh != last {
 			t.Errorf("after %d slow answers: to be probed: %v", i+1, fresh)
 		}
 	}
-	if p.Answered(1, 4096, slow, 0, now); !p.Suspect(1) {
+	if p.Answered(1, 4096, Latency{Took: slow}, now); !p.Suspect(1) {
 		t.Fatal("an answer, slow as ever, cleared a server that limps")
 	}
 	for _, took := range []time.Duration{time.Millisecond, time.Millisecond, slow, time.Millisecond, time.Millisecond} {
@@ -207,12 +207,12 @@ func TestAStallAndAQueueAreNoSlowness(t *testing.T) {
 	now := time.Now()
 	p := warmedUp(now)
 	for range 4 * slowStreak {
-		p.Answered(1, 4096, 50*time.Millisecond, 0, now)
+		p.Answered(1, 4096, Latency{Took: 50 * time.Millisecond}, now)
 	}
-	p.Answered(1, 4096, time.Millisecond, 0, now.Add(slowFor))
+	p.Answered(1, 4096, Latency{Took: time.Millisecond}, now.Add(slowFor))
 	for range 4 * slowStreak {
 		now = now.Add(slowFor)
-		p.Answered(1, 4096, 50*time.Millisecond, 50*time.Millisecond, now)
+		p.Answered(1, 4096, Latency{Took: 50 * time.Millisecond, Queue: 50 * time.Millisecond}, now)
 	}
 	if p.Suspect(1) {
 		t.Error("suspect")
@@ -226,7 +226,7 @@ func TestNoServerIsSlowWhileAllAre(t *testing.T) {
 	for range 4 * slowStreak {
 		now = now.Add(slowFor)
 		for id := layout.ServerID(1); id <= 4; id++ {
-			p.Answered(id, 4096, 50*time.Millisecond, 0, now)
+			p.Answered(id, 4096, Latency{Took: 50 * time.Millisecond}, now)
 		}
 	}
 	if n := p.suspects.Load(); n != 0 {
@@ -244,13 +244,13 @@ func TestANewClientSoonKnowsAServerThatIsSlow(t *testing.T) {
 		for range 4 {
 			for id := layout.ServerID(2); id <= 4; id++ {
 				p.Sent(id, 1<<20, false)
-				p.Answered(id, 1<<20, slow/50, 0, now)
+				p.Answered(id, 1<<20, Latency{Took: slow / 50}, now)
 			}
 		}
 		now = now.Add(slow)
 		for range 4 {
 			p.Sent(1, 1<<20, false)
-			p.Answered(1, 1<<20, slow, 0, now)
+			p.Answered(1, 1<<20, Latency{Took: slow}, now)
 		}
 		if got := p.Suspect(1); got != (round == 1) {
 			t.Errorf("after round %d: suspect %v", round, got)
@@ -267,7 +267,7 @@ func TestALateAnswerAfterASilenceIsNoSignOfHealth(t *testing.T) {
 	if _, fresh, _ := p.MayHedge(1, 4096, now, now.Add(defaultUnresponsive)); !fresh {
 		t.Fatal("not suspect")
 	}
-	p.Answered(1, 4096, defaultUnresponsive+time.Millisecond, 0, now)
+	p.Answered(1, 4096, Latency{Took: defaultUnresponsive + time.Millisecond}, now)
 	if !p.Suspect(1) {
 		t.Error("a server is sound by an answer that took as long as its silence")
 	}
@@ -304,12 +304,12 @@ func TestAServerThatIsSlowIsSeenByLargeReadsAlone(t *testing.T) {
 	for id := layout.ServerID(1); id <= 6; id++ {
 		for range 100 {
 			p.Sent(id, 1<<20, false)
-			p.Answered(id, 1<<20, 10*time.Millisecond, 0, now)
+			p.Answered(id, 1<<20, Latency{Took: 10 * time.Millisecond}, now)
 		}
 	}
 	for range 2 * slowStreak {
 		now = now.Add(60 * time.Millisecond)
-		p.Answered(1, 1<<20, 60*time.Millisecond, 0, now)
+		p.Answered(1, 1<<20, Latency{Took: 60 * time.Millisecond}, now)
 	}
 	if !p.Suspect(1) {
 		t.Fatal("not suspect")
@@ -332,7 +332,7 @@ func TestSlownessIsMeasuredByTheOthers(t *testing.T) {
 	for range 200 { // all slow down: a server is no worse than others
 		for id := layout.ServerID(1); id <= 6; id++ {
 			p.Sent(id, 4096, false)
-			p.Answered(id, 4096, 4*time.Millisecond, 0, now)
+			p.Answered(id, 4096, Latency{Took: 4 * time.Millisecond}, now)
 		}
 	}
 	if p.suspects.Load() != 0 {
@@ -340,7 +340,7 @@ func TestSlownessIsMeasuredByTheOthers(t *testing.T) {
 	}
 	p = warmedUp(now)
 	for range 300 {
-		p.Answered(1, 4096, 9*time.Millisecond, 0, now)
+		p.Answered(1, 4096, Latency{Took: 9 * time.Millisecond}, now)
 	}
 	if got := p.Sent(1, 4096, false); got != minLate {
 		t.Errorf("a slow server among quick ones is late after %v, want %v", got, minLate)
@@ -354,7 +354,7 @@ func TestNobodyHedgesWhileTheServersAreBusy(t *testing.T) {
 		t.Error("no hedge while all is quiet")
 	}
 	for range 100 {
-		p.Answered(2, 4096, 100*time.Microsecond, 20*time.Millisecond, now)
+		p.Answered(2, 4096, Latency{Took: 100 * time.Microsecond, Queue: 20 * time.Millisecond}, now)
 	}
 	if ok, _, _ := p.MayHedge(1, 4096, now, now.Add(minLate)); ok {
 		t.Error("a hedge, and requests wait in the other servers")
@@ -366,7 +366,7 @@ func TestADeadlineThatCannotBeMetIsRefusedAtOnce(t *testing.T) {
 	p := warmedUp(now)
 	for id := layout.ServerID(1); id <= 6; id++ {
 		for range 100 {
-			p.Answered(id, 1<<20, 10*time.Second, 0, now)
+			p.Answered(id, 1<<20, Latency{Took: 10 * time.Second}, now)
 		}
 	}
 	for _, c := range []struct {

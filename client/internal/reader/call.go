@@ -10,6 +10,7 @@ import (
 	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
+	"strake/internal/backlog"
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -45,6 +46,7 @@ type shardCall struct {
 	revision blocksum.Revision // in its reply
 	sentAt   time.Time
 	lateAt   time.Time
+	allowed  time.Duration      // after which it is late, apart from its time on the link
 	retries  int                // after Overloaded
 	late     bool               // it has been hedged
 	answered bool               // it has been taken back
@@ -52,6 +54,7 @@ type shardCall struct {
 
 	mu       sync.Mutex
 	conn     transport.Conn // guarded by mu: where it was submitted; nil before
+	transfer peers.Transfer // guarded by mu
 	canceled bool           // guarded by mu; written only by the reading goroutine
 }
 
@@ -105,7 +108,8 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 			c.Into = f.dest.slice(c.Into, int(g.Offset), g.Length)
 		}
 	}
-	c.lateAt = c.sentAt.Add(f.peers.Health.Sent(c.to.Server, r.Bytes(), r.Degraded()))
+	c.allowed = f.peers.Health.Sent(c.to.Server, r.Bytes(), r.Degraded())
+	c.lateAt = c.sentAt.Add(c.allowed)
 	f.submit(ctx, c, n)
 }
 
@@ -193,11 +197,30 @@ func (c *shardCall) try(conn transport.Conn) error {
 	if c.canceled {
 		return errs.New(errs.Canceled, "", "no longer needed")
 	}
+	if meter, ok := conn.(backlog.Meter); ok {
+		c.transfer.Offer(meter, c.req.Bytes())
+	}
 	if err := c.f.peers.Send(conn, c.to.Segment, &c.Call); err != nil {
 		return err
 	}
 	c.conn = conn
 	return nil
+}
+
+// onLink returns how much of the call's time so far its link explains, and the part of that which it
+// has waited behind other replies.
+func (c *shardCall) onLink(now time.Time) (excused, behind time.Duration) {
+	c.mu.Lock()
+	transfer := c.transfer
+	c.mu.Unlock()
+	excused = min(c.f.peers.Health.Links.Excused(c.to.Server, transfer, now), now.Sub(c.sentAt))
+	return excused, transfer.Behind(excused, c.req.Bytes())
+}
+
+// countsFrom returns the time from which the call's lateness is counted.
+func (c *shardCall) countsFrom(now time.Time) time.Time {
+	excused, _ := c.onLink(now)
+	return c.sentAt.Add(excused)
 }
 
 // disconnected reports whether the connection that carried a finished call has failed.
@@ -223,7 +246,7 @@ func (f *fetcher) cancel(ctx context.Context, id int) {
 	switch health, now := f.peers.Health, f.rt.Now(); {
 	case now.Sub(c.sentAt) < health.Queues.Usual(f.class, now): // it may have been queued
 	case c.late:
-		suspect = health.Overtaken(c.to.Server, c.req.Bytes(), now.Sub(c.sentAt), now)
+		suspect = health.Overtaken(c.to.Server, c.req.Bytes(), now.Sub(c.countsFrom(now)), now)
 	case ctx.Err() == context.DeadlineExceeded && !f.peers.RecentlyThrottled(f.class, now):
 		suspect = health.TimedOut(c.to.Server, c.req.Bytes(), c.sentAt, now)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"strake/client/internal/buffer"
+	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
 	"strake/internal/errs"
@@ -330,6 +331,7 @@ func (f *fetcher) drain() {
 		if c != nil {
 			c.mu.Lock()
 			c.f, c.req, c.own, c.conn, c.stop = nil, nil, nil, nil, nil
+			c.transfer = peers.Transfer{}
 			c.mu.Unlock()
 			clear(c.Into)
 			poison.Released(c.room[:cap(c.room)])

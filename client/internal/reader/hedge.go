@@ -28,8 +28,12 @@ func (f *fetcher) hedgeLateCalls(ctx context.Context) {
 }
 
 // hedge asks other shards for a late call's bytes. It postpones that while the call waits
-// for its class's rate limit, or while the hedge budget is used up.
+// for its link or its class's rate limit, or while the hedge budget is used up.
 func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
+	if due := c.countsFrom(now).Add(c.allowed); now.Before(due) {
+		c.lateAt = due
+		return
+	}
 	if again := f.peers.Throttled(peers.Flow{Server: c.to.Server, Class: f.class, Tenant: f.reader.Tenant}, now); again > 0 {
 		c.lateAt = now.Add(again)
 		return
@@ -63,7 +67,7 @@ func (f *fetcher) mayHedge(c *shardCall, now time.Time) (granted, suspect bool, 
 	if left := health.Queues.Usual(f.class, now) - now.Sub(c.sentAt); left > 0 {
 		return health.MayRetry(c.to.Server), false, left
 	}
-	return health.MayHedge(c.to.Server, c.req.Bytes(), c.sentAt, now)
+	return health.MayHedge(c.to.Server, c.req.Bytes(), c.countsFrom(now), now)
 }
 
 // stillLate handles a call that hedging could not replace. If its shard has moved, the

@@ -3,6 +3,7 @@ package reader
 import (
 	"context"
 
+	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -46,7 +47,10 @@ func (f *fetcher) noteHealth(c *shardCall, kind errs.Kind) {
 	switch {
 	case kind == errs.OK && !c.Reply.Throttled:
 		health.Queues.Note(f.class, c.Reply.Queue, now)
-		if health.Answered(c.to.Server, c.req.Bytes(), now.Sub(c.sentAt), c.Reply.Queue, now) {
+		// A deep window must not raise the latency that counts as usual, or a dead server is noticed later.
+		excused, behind := c.onLink(now)
+		latency := peers.Latency{Took: now.Sub(c.sentAt) - behind, Queue: c.Reply.Queue, Link: excused - behind}
+		if health.Answered(c.to.Server, c.req.Bytes(), latency, now) {
 			f.probe(c)
 		}
 	case kind == errs.OK, kind == errs.Overloaded && c.retries < overloadBackoff.Tries, c.Reply.Status == errs.Deadline:

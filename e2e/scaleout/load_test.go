@@ -1,0 +1,86 @@
+package scaleout
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"strake/e2e/internal/hardware"
+)
+
+// onRig runs a subtest on a new cell that has the volume v.
+func onRig(t *testing.T, name string, m machines, size int64, test func(*testing.T, *rig)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			r := startRig(t, m)
+			r.write("v", size)
+			test(t, r)
+		})
+	})
+}
+
+func (r *rig) setLinks(rate hardware.Rate) {
+	for _, h := range r.hosts {
+		h.SetRate(rate)
+	}
+}
+
+func TestReadersOnFullLinksFetchEachByteOnce(t *testing.T) {
+	const size = 96 * mib
+	for _, mbit := range []hardware.Rate{20, 200} {
+		onRig(t, fmt.Sprint(mbit, "Mbit"), slowLinks(6, 0), size, func(t *testing.T, r *rig) {
+			r.setLinks(mbit * hardware.Mbit)
+			for _, a := range []access{plain, deep} {
+				got := r.read(a, size, "v", "v")
+				t.Logf("%+v: %.2f times the data, at %.1f links' worth", a, got.wire, got.rate/(mbit*hardware.Mbit))
+				if got.wire > 1.1 {
+					t.Error("want at most 1.1 times the data")
+				}
+			}
+		})
+	}
+}
+
+// busiest runs a job, and returns the server that has sent the most meanwhile.
+func (r *rig) busiest(job func() error) (server int) {
+	before := make([]int64, len(r.hosts))
+	for i, h := range r.hosts {
+		before[i] = h.Sent()
+	}
+	r.must(job())
+	for i, h := range r.hosts {
+		if h.Sent()-before[i] > r.hosts[server].Sent()-before[server] {
+			server = i
+		}
+	}
+	return server
+}
+
+// Without parity, the reader would need ten seconds or more in each case. The times are fake.
+func TestAStreamLeavesALimpingServerWithinHalfASecond(t *testing.T) {
+	const size = 128 * mib
+	for name, limp := range map[string]func(r *rig, server int){
+		"slow link":  func(r *rig, server int) { r.hosts[server].SetRate(10 * hardware.Mbit) },
+		"slow drive": func(r *rig, server int) { r.drives[server].SetModel(hardware.DriveModel{Read: 10 * hardware.Mbit}) },
+		"hung drive": func(r *rig, server int) { r.drives[server].SetModel(hardware.DriveModel{Latency: 10 * time.Second}) },
+	} {
+		for _, a := range []access{plain, deep} {
+			onRig(t, fmt.Sprint(name, a), datacenter(6), size, func(t *testing.T, r *rig) {
+				v := r.open("v")
+				server := r.busiest(reading(v, a, 0, size))
+				limp(r, server)
+				began := time.Now()
+				r.must(reading(v, a, 0, size)())
+				took := time.Since(began)
+				t.Logf("the stream took %v", took)
+				if took > 500*time.Millisecond {
+					t.Error("want at most 500ms")
+				}
+				r.setLinks(r.serverLink)
+				r.drives[server].SetModel(r.drive)
+				time.Sleep(15 * time.Second) // The server cannot stop before its drive has answered.
+			})
+		}
+	}
+}

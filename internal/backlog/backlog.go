@@ -1,0 +1,24 @@
+// Package backlog describes the replies that a data connection still has to deliver, and how fast
+// it delivers them. The transport measures that, and the client decides by it when a read is late
+// and which connection takes the next. It is separate so that the transport's API does not grow.
+package backlog
+
+import "time"
+
+// State is a connection's progress at one moment.
+type State struct {
+	// Expected is the payload of the replies that are not complete yet, in bytes.
+	Expected int64
+	// Received counts all bytes so far.
+	Received int64
+	// Transferring adds up the waits for further bytes of replies that had begun. It grows only when
+	// those bytes arrive, so it stands still while a server is silent.
+	Transferring time.Duration
+	// RDMA says that the connection uses RDMA.
+	RDMA bool
+}
+
+// Meter is a connection that measures its progress. It is safe for concurrent use.
+type Meter interface {
+	Backlog() State
+}
