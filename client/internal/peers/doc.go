@@ -1,7 +1,9 @@
 // Package peers sends requests to chunk servers and tracks how they answer.
 //
 // [Peers] owns the data connections: one per server, tenant and class, opened on first
-// use. It follows a server to a new address. [Health] tracks each server's read latency,
+// use, and up to three more for large reads. It follows a server to a new address.
+//
+// [Health] tracks each server's read latency,
 // and decides when a request is late, whether a reader may hedge it, and which servers
 // reads should avoid. A suspect server is probed until it answers normally again.
 //

@@ -33,6 +33,7 @@ type Peers struct {
 	Health  *Health
 
 	pool     Pool
+	bulk     []*bulkPool // further connections, for large reads
 	limits   limits
 	refusals sync.Map     // by server: why the last attempt to connect failed
 	tasks    task.Scope   // calls that wait for a connection, probes and read-ahead
@@ -50,7 +51,12 @@ func New(s *session.Session, t transport.Transport, y *cpuyield.Yielder) *Peers 
 	hello := func(_ string, lane transport.Lane) frame.HelloBody {
 		return frame.HelloBody{Cell: s.Cell(), Job: jobOf(lane), Class: classOf(lane)}
 	}
-	return NewWith(s, transport.NewPool(t, transport.PoolOptions{LaneHello: hello}), &erasure.Set{}, y)
+	options := transport.PoolOptions{LaneHello: hello}
+	p := NewWith(s, transport.NewPool(t, options), &erasure.Set{}, y)
+	for range extraConnections {
+		p.bulk = append(p.bulk, &bulkPool{Pool: transport.NewPool(t, options)})
+	}
+	return p
 }
 
 // Pool holds connections by address and lane, as transport.Pool does.
@@ -74,6 +80,9 @@ func (s *Peers) Go(f func()) bool { return s.tasks.Go(f) }
 // Close closes all connections. The caller has canceled the session's context.
 func (s *Peers) Close() {
 	s.pool.Close()
+	for _, pool := range s.bulk {
+		pool.Close()
+	}
 	s.tasks.Close()
 }
 
@@ -112,6 +121,11 @@ func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, subm
 	if err != nil {
 		return err
 	}
+	return s.deliverOn(ctx, conn, t, submit)
+}
+
+// deliverOn is Deliver for a connection that is open.
+func (s *Peers) deliverOn(ctx context.Context, conn transport.Conn, t Target, submit func(transport.Conn) error) error {
 	for try := 0; ; try++ {
 		err := submit(conn)
 		if missing, ok := err.(errNotPresented); ok {
@@ -164,11 +178,15 @@ const pingLane transport.Lane = 1
 
 // Peek returns a server's connection for a lane if it is open, and otherwise nil.
 func (s *Peers) Peek(server layout.ServerID, lane transport.Lane) transport.Conn {
+	return s.peekIn(s.pool, server, lane)
+}
+
+func (s *Peers) peekIn(pool Pool, server layout.ServerID, lane transport.Lane) transport.Conn {
 	a, ok := s.Session.Places.Address(server)
 	if !ok {
 		return nil
 	}
-	conn, ok := s.pool.Peek(a.Data, lane)
+	conn, ok := pool.Peek(a.Data, lane)
 	if !ok || conn.Peer().Server != server {
 		return nil
 	}

@@ -131,14 +131,14 @@ func (f *fetcher) newCall(r *read.Request) *shardCall {
 // background. If it is one of several actions or of many reads, it waits for flush, so that
 // requests to one server share a system call.
 func (f *fetcher) submit(ctx context.Context, c *shardCall, actions int) {
-	conn := f.peers.Peek(c.to.Server, peers.LaneOf(&c.Request))
+	conn := f.peers.ForRead(c.to.Server, peers.LaneOf(&c.Request), c.req.Bytes())
 	flusher, canCork := conn.(transport.Flusher)
 	cork := canCork && (actions > 1 || f.crowded)
 	alone := !cork && actions == 1 && f.inFlight == 1
 	c.Inline, c.Corked = alone, cork
 	switch {
 	case conn == nil || c.try(conn) != nil:
-		f.submitLater(ctx, c, 0)
+		f.submitLater(ctx, c, conn, 0)
 	case alone:
 		f.inline = conn
 	case cork && !slices.Contains(f.corked, flusher):
@@ -159,8 +159,8 @@ func (f *fetcher) flush() {
 	f.corked = f.corked[:0]
 }
 
-// submitLater sends a call in the background, after a delay.
-func (f *fetcher) submitLater(ctx context.Context, c *shardCall, delay time.Duration) {
+// submitLater sends a call in the background, after a delay. It prefers conn unless that is nil.
+func (f *fetcher) submitLater(ctx context.Context, c *shardCall, conn transport.Conn, delay time.Duration) {
 	s, to := f.Shared, c.to
 	ctx, cancel := context.WithCancel(ctx)
 	c.Inline, c.Corked, c.stop = false, false, cancel
@@ -169,7 +169,7 @@ func (f *fetcher) submitLater(ctx context.Context, c *shardCall, delay time.Dura
 		if delay > 0 {
 			_ = s.rt.Sleep(ctx, delay) // if the call was canceled, try says so
 		}
-		if err := s.peers.Deliver(ctx, to, peers.LaneOf(&c.Request), c.try); err != nil {
+		if err := s.peers.DeliverRead(ctx, conn, to, peers.LaneOf(&c.Request), c.try); err != nil {
 			c.fail(err)
 		}
 	})
@@ -187,7 +187,7 @@ func (f *fetcher) resend(ctx context.Context, c *shardCall) {
 	c.Err, c.answered = nil, false
 	c.retries++
 	f.inFlight++
-	f.submitLater(ctx, c, overloadBackoff.Delay(c.retries))
+	f.submitLater(ctx, c, nil, overloadBackoff.Delay(c.retries))
 }
 
 // try submits the call unless it has been canceled.
