@@ -12,6 +12,7 @@ import (
 	"strake/client"
 	"strake/e2e/inprocess"
 	"strake/e2e/internal/hardware"
+	"strake/internal/membudget"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
 	"strake/internal/vfs"
@@ -193,6 +194,10 @@ func reading(v *client.Volume, a access, from, to int64) func() error {
 
 // read has a new node for each name read the first bytes of that volume, all at the same time.
 func (r *rig) read(a access, size int64, names ...string) result {
+	// Each node would be a process with a memory budget of its own, whatever machine runs the rig.
+	budgets := int64(len(names)) * gib
+	membudget.Process().Add(budgets)
+	defer membudget.Process().Add(-budgets)
 	var jobs []func() error
 	for _, name := range names {
 		v := r.open(name)

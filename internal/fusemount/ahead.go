@@ -2,7 +2,6 @@ package fusemount
 
 import (
 	"context"
-	"maps"
 	"sync"
 	"time"
 
@@ -11,13 +10,7 @@ import (
 	"strake/internal/iotimeout"
 )
 
-const (
-	chunkBytes = 1 << 20
-	// maxChunks bounds the memory of all streams.
-	maxChunks = 64
-	// chunkIdle is how long a chunk that nobody reads is safe from eviction.
-	chunkIdle = 2 * time.Second
-)
+const chunkBytes = 1 << 20
 
 // File is the content of a file.
 type File struct {
@@ -39,33 +32,16 @@ type Source interface {
 type readAhead struct {
 	begin   func() (context.Context, context.CancelFunc) // of a prefetch
 	running sync.WaitGroup
-	buffers sync.Pool
 
-	mu      sync.Mutex
-	streams *streams            // guarded by mu
-	chunks  map[chunkKey]*chunk // guarded by mu
-}
-
-type chunkKey struct {
-	file  uint64
-	index int64
-}
-
-// chunk is an aligned part of a file that is being prefetched, or has been.
-type chunk struct {
-	key   chunkKey
-	buf   *[chunkBytes]byte
-	began time.Time
-	done  chan struct{} // closed when err is set
-	err   error
-
-	unread int // bytes; guarded by readAhead.mu
-	users  int // the prefetch, and reads that have not been answered; guarded by readAhead.mu
+	mu      sync.Mutex // guards all below
+	streams *streams
+	held    prefetches
+	sweeper *time.Timer // runs while anything is held
 }
 
 func newReadAhead(begin func() (context.Context, context.CancelFunc)) *readAhead {
-	return &readAhead{begin: begin, streams: newStreams(), chunks: map[chunkKey]*chunk{},
-		buffers: sync.Pool{New: func() any { return new([chunkBytes]byte) }}}
+	s := newStreams()
+	return &readAhead{begin: begin, streams: s, held: prefetches{byChunk: map[chunkKey]*prefetch{}, awaited: s.awaits}}
 }
 
 // Read returns len(p) bytes of a file, or fewer at its end. It uses p for those not prefetched.
@@ -77,8 +53,6 @@ func (a *readAhead) Read(ctx context.Context, file File, p []byte, offset int64)
 	a.follow(file, offset, len(p))
 	r := &reply{ahead: a, size: len(p)}
 	for len(p) > 0 {
-		at := int(offset % chunkBytes)
-		n := min(len(p), chunkBytes-at)
 		c := a.take(ctx, chunkKey{file.ID, offset / chunkBytes})
 		if c == nil {
 			n, err := file.ReadAt(ctx, p, offset)
@@ -89,7 +63,9 @@ func (a *readAhead) Read(ctx context.Context, file File, p []byte, offset int64)
 			r.parts, r.size = append(r.parts, p[:n]), r.size-len(p)+n
 			break
 		}
-		r.chunks, r.parts = append(r.chunks, c), append(r.parts, c.buf[at:at+n])
+		at := int(offset - c.index*chunkBytes)
+		n := min(len(p), int(c.count*chunkBytes)-at)
+		r.held, r.parts = append(r.held, c), append(r.parts, (*c.buf)[at:at+n])
 		p, offset = p[n:], offset+int64(n)
 	}
 	return r, nil
@@ -105,41 +81,53 @@ func (a *readAhead) ReadThrough(ctx context.Context, file File, p []byte, offset
 func (a *readAhead) follow(file File, offset int64, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for key := range a.streams.read(file, offset, n) {
-		a.prefetch(file, key)
+	a.held.traffic += int64(n)
+	for at := range a.streams.read(file, offset, n) {
+		a.start(file, at)
 	}
 }
 
-// prefetch starts to fetch a chunk, if there is room. The caller holds a.mu.
-func (a *readAhead) prefetch(file File, key chunkKey) {
-	if len(a.chunks) == maxChunks {
-		maps.DeleteFunc(a.chunks, func(_ chunkKey, c *chunk) bool { return c.users == 0 && time.Since(c.began) > chunkIdle })
-	}
-	if len(a.chunks) == maxChunks || a.chunks[key] != nil {
+// start begins to prefetch a span, if there is room. The caller holds a.mu.
+func (a *readAhead) start(file File, at span) {
+	from := at.index * chunkBytes
+	size := int(min(at.count*chunkBytes, file.Size-from))
+	c := a.held.add(at, size)
+	if c == nil {
 		return
 	}
-	c := &chunk{key: key, buf: a.buffers.Get().(*[chunkBytes]byte), began: time.Now(), done: make(chan struct{}), users: 1,
-		unread: int(min(chunkBytes, file.Size-key.index*chunkBytes))}
-	a.chunks[key] = c
+	if a.sweeper == nil {
+		a.sweeper = time.AfterFunc(staleAfter, a.sweep)
+	}
 	a.running.Go(func() {
 		ctx, cancel := a.begin()
 		defer cancel()
-		from := key.index * chunkBytes
-		c.err = file.Prefetch(ctx, c.buf[:min(chunkBytes, file.Size-from)], from) // a reader fetches what has failed, and reports it
+		c.err = file.Prefetch(ctx, (*c.buf)[:size], from) // a reader fetches what has failed, and reports it
 		close(c.done)
 		if c.err != nil {
-			a.release(c, chunkBytes)
+			a.release(c, size)
 		} else {
 			a.release(c, 0)
 		}
 	})
 }
 
-// take waits for a chunk, which the caller must release. It returns nil if the chunk is not
-// being prefetched, or that fails.
-func (a *readAhead) take(ctx context.Context, key chunkKey) *chunk {
+// sweep gives back the memory of streams that have ended.
+func (a *readAhead) sweep() {
 	a.mu.Lock()
-	c := a.chunks[key]
+	defer a.mu.Unlock()
+	a.held.dropAbandoned()
+	if len(a.held.byChunk) == 0 {
+		a.sweeper = nil
+		return
+	}
+	a.sweeper.Reset(staleAfter)
+}
+
+// take waits for a chunk's prefetch, which the caller must release. It returns nil if the chunk is not
+// being prefetched, or that fails.
+func (a *readAhead) take(ctx context.Context, key chunkKey) *prefetch {
+	a.mu.Lock()
+	c := a.held.byChunk[key]
 	if c != nil {
 		c.users++
 	}
@@ -161,14 +149,13 @@ func (a *readAhead) take(ctx context.Context, key chunkKey) *chunk {
 	return nil
 }
 
-// release ends one use of a chunk. The last one frees it, once the kernel has all of its data.
-func (a *readAhead) release(c *chunk, read int) {
+// release ends one use of a prefetch. The last one frees it, once the kernel has all of its data.
+func (a *readAhead) release(c *prefetch, read int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c.users--
 	c.unread -= read
 	if c.users == 0 && c.unread <= 0 {
-		delete(a.chunks, c.key)
-		a.buffers.Put(c.buf)
+		a.held.remove(c)
 	}
 }

@@ -4,10 +4,10 @@ import "github.com/hanwen/go-fuse/v2/fuse"
 
 // reply is a fuse.ReadResult that hands prefetched data to the kernel without copying it.
 type reply struct {
-	ahead  *readAhead
-	size   int
-	parts  [][]byte
-	chunks []*chunk // chunks[i] holds parts[i]; a further part is the end of the request's buffer
+	ahead *readAhead
+	size  int
+	parts [][]byte
+	held  []*prefetch // held[i] holds parts[i]; a further part is the end of the request's buffer
 }
 
 func (r *reply) Size() int { return r.size }
@@ -22,8 +22,8 @@ func (r *reply) Bytes(buf []byte) ([]byte, fuse.Status) {
 }
 
 func (r *reply) Done() {
-	for i, c := range r.chunks {
+	for i, c := range r.held {
 		r.ahead.release(c, len(r.parts[i]))
 	}
-	r.chunks = nil
+	r.held = nil
 }

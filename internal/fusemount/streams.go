@@ -2,13 +2,15 @@ package fusemount
 
 import (
 	"iter"
+	"time"
 
 	"strake/internal/layout"
+	"strake/internal/membudget"
 	"strake/internal/readahead"
 )
 
 const (
-	// aheadWidth sets the window of one stream to 8 MiB.
+	// aheadWidth sets the ordinary window of one stream to 8 MiB.
 	aheadWidth = 4
 	// maxFollowed bounds the files whose streams are remembered.
 	maxFollowed = 256
@@ -19,6 +21,7 @@ const (
 // streams finds sequential readers, and says which chunks they will need. A stream may run backward:
 // the C library's memcpy does for some addresses, and so do its page faults in a mapped file.
 type streams struct {
+	began time.Time
 	files map[uint64]*directions
 	// recent holds the chunks in order, which is a ring. The kernel probably has their data.
 	recent map[chunkKey]bool
@@ -30,12 +33,19 @@ type streams struct {
 type directions struct{ forward, backward readahead.Detector }
 
 func newStreams() *streams {
-	return &streams{files: map[uint64]*directions{}, recent: map[chunkKey]bool{}}
+	return &streams{began: time.Now(), files: map[uint64]*directions{}, recent: map[chunkKey]bool{}}
 }
 
-// read records a read, and yields the chunks to prefetch.
-func (s *streams) read(file File, offset int64, n int) iter.Seq[chunkKey] {
-	return func(yield func(chunkKey) bool) {
+// span is a series of count chunks, from a key on, that one request prefetches.
+type span struct {
+	chunkKey
+	count int64
+	wide  bool
+}
+
+// read records a read, and yields the spans to prefetch.
+func (s *streams) read(file File, offset int64, n int) iter.Seq[span] {
+	return func(yield func(span) bool) {
 		d := s.of(file.ID)
 		s.remember(chunkKey{file.ID, offset / chunkBytes})
 		// The kernel splits a random read of 1 MiB into up to five ascending requests, which are no
@@ -44,27 +54,47 @@ func (s *streams) read(file File, offset int64, n int) iter.Seq[chunkKey] {
 		if offset < 2*chunkBytes {
 			after = 4
 		}
-		for i, end := follow(&d.forward, after, offset, n, file.Size); i < end; i++ {
-			if !yield(chunkKey{file.ID, i}) {
+		forward := s.request(offset, n)
+		forward.Room = layout.BlockCount(membudget.Process().Free() / layout.BlockSize)
+		for next := follow(&d.forward, after, forward, file.Size); next.Count > 0; {
+			first, end := chunksBeginningIn(next.TakeChunk())
+			if first < end && !yield(span{chunkKey{file.ID, first}, end - first, next.Wide}) {
 				return
 			}
 		}
-		// A backward stream usually ends where the previous copy began, in the middle of the file.
+		// A backward stream usually ends where the previous copy began, in the middle of the file. It
+		// gets no room for a wide window.
 		chunks := chunksIn(file.Size)
-		for i, end := follow(&d.backward, 3, chunks*chunkBytes-offset-int64(n), n, chunks*chunkBytes); i < end; i++ {
-			if key := (chunkKey{file.ID, chunks - 1 - i}); !s.recent[key] && !yield(key) {
+		next := follow(&d.backward, 3, s.request(chunks*chunkBytes-offset-int64(n), n), chunks*chunkBytes)
+		for i, end := chunksBeginningIn(next.Range); i < end; i++ {
+			if key := (chunkKey{file.ID, chunks - 1 - i}); !s.recent[key] && !yield(span{chunkKey: key, count: 1}) {
 				return
 			}
 		}
 	}
 }
 
-// follow passes a read to a detector, and returns the range of the chunks that begin in its answer.
-func follow(d *readahead.Detector, after int, offset int64, n int, size int64) (first, end int64) {
-	read := layout.Range{Start: layout.BlockNumber(offset / layout.BlockSize), Count: layout.Blocks(int64(n))}
-	next := d.Read(read, readahead.Start{After: after, First: 2 * readahead.Chunk}, aheadWidth, layout.BlockNumber(layout.Blocks(size)), 0)
-	from := int64(next.Start) * layout.BlockSize
-	return chunksIn(from), chunksIn(min(from+next.Count.Bytes(), size))
+func (s *streams) request(offset int64, n int) readahead.Request {
+	return readahead.Request{Range: blocksAt(offset, int64(n)), Now: time.Since(s.began)}
+}
+
+// awaits reports whether a forward stream that still goes on has yet to read a span.
+func (s *streams) awaits(at span) bool {
+	d := s.files[at.file]
+	return d != nil && d.forward.Awaits(blocksAt(at.index*chunkBytes, at.count*chunkBytes), time.Since(s.began))
+}
+
+func blocksAt(offset, bytes int64) layout.Range {
+	return layout.Range{Start: layout.BlockNumber(offset / layout.BlockSize), Count: layout.Blocks(bytes)}
+}
+
+// follow passes a read of a file with size bytes to a detector.
+func follow(d *readahead.Detector, after int, read readahead.Request, size int64) readahead.Fetch {
+	return d.Read(read, readahead.Start{After: after, First: 2 * readahead.Chunk}, aheadWidth, layout.BlockNumber(layout.Blocks(size)))
+}
+
+func chunksBeginningIn(r layout.Range) (first, end int64) {
+	return chunksIn(int64(r.Start) * layout.BlockSize), chunksIn(int64(r.End()) * layout.BlockSize)
 }
 
 func chunksIn(bytes int64) int64 { return (bytes + chunkBytes - 1) / chunkBytes }

@@ -1,6 +1,10 @@
 package readahead
 
-import "strake/internal/layout"
+import (
+	"time"
+
+	"strake/internal/layout"
+)
 
 const (
 	// streams is how many places where a stream could go on are remembered.
@@ -10,10 +14,14 @@ const (
 	reach = 4
 	// Chunk is the unit of fetching, in blocks: a mebibyte.
 	Chunk = layout.BlockCount(layout.MaxUnit / layout.BlockSize)
-	// Most bounds a window, in blocks: 16 MiB.
+	// Most bounds an ordinary window, in blocks: 16 MiB.
 	Most = 16 * Chunk
-	// rows is how many rows of units a window has at most.
+	// rows is how many rows of units an ordinary window has at most.
 	rows = 2
+	// sliceShare bounds the wide window of a stream that began in the middle, as a part of what it has read.
+	sliceShare = 16
+	// Idle is the pause that ends a stream's wide window.
+	Idle = 10 * time.Second
 )
 
 // Start is where reading ahead begins, before anything was seen of the stream.
@@ -45,42 +53,129 @@ type Detector struct {
 
 // stream is a place where reads may go on.
 type stream struct {
+	first  layout.BlockNumber // where it began
 	next   layout.BlockNumber // the end of what was read
 	given  layout.BlockNumber // the end of what was given to be fetched
-	window layout.BlockCount
+	window layout.BlockCount  // the ordinary one
+	wide   growth
 	reads  int
-	used   uint64 // tick of the last read
+	used   uint64        // tick of the last read
+	readAt time.Duration // and its time
 }
 
-// Read is told of a read, of a volume that has size blocks and k data shards, while
-// others of busy blocks in all are under way. It gives the range to be fetched now;
-// one without blocks: nothing.
-func (d *Detector) Read(r layout.Range, start Start, k int, size layout.BlockNumber, busy layout.BlockCount) layout.Range {
+// Request is a read that is about to start.
+type Request struct {
+	layout.Range
+	// Now is the time on any monotonic clock.
+	Now time.Duration
+	// Busy is what the caller has in flight in other reads.
+	Busy layout.BlockCount
+	// Room is the memory that wide windows can get now.
+	Room layout.BlockCount
+}
+
+// Fetch is a range to prefetch, which may be empty.
+type Fetch struct {
+	layout.Range
+	// Wide says that it belongs to a wide window, and takes its memory from Request.Room.
+	Wide bool
+}
+
+// TakeChunk removes the first unit of fetching from the range, and returns it.
+func (f *Fetch) TakeChunk() layout.Range {
+	unit := Chunk
+	if f.Wide {
+		unit = WideChunk
+	}
+	chunk := layout.Range{Start: f.Start, Count: min(f.Count, unit-layout.BlockCount(f.Start)%unit)}
+	f.Start, f.Count = chunk.End(), f.Count-chunk.Count
+	return chunk
+}
+
+// Read records a read of a volume that has size blocks and k data shards, and returns what to fetch now.
+func (d *Detector) Read(r Request, start Start, k int, size layout.BlockNumber) Fetch {
 	if start.After == 0 || r.Count == 0 {
-		return layout.Range{}
+		return Fetch{}
 	}
+	s := d.extend(r)
+	if s == nil || s.reads < start.After {
+		return Fetch{}
+	}
+	row := layout.BlockCount(k) * Chunk
+	ordinary, end := min(rows*row, Most), d.boundary(s, start, size)
+	s.wide.advance(s.progress(r, ordinary))
+	if wide := s.giveWide(r.Room, end); wide.Count > 0 {
+		return Fetch{Range: wide, Wide: true}
+	}
+	if r.Count >= row || r.Busy*2 >= max(s.window, start.First) {
+		return Fetch{}
+	}
+	return Fetch{Range: s.give(max(start.First, 2*r.Count), ordinary, end)}
+}
+
+// extend adds a read to its stream, and returns that. It returns nil for a read that begins a
+// stream, or that was overtaken.
+func (d *Detector) extend(r Request) *stream {
 	d.tick++
-	s := d.find(r)
+	s := d.find(r.Range)
 	if s == nil {
-		s = d.oldest()
-		*s = stream{next: r.End(), given: r.End(), reads: 1, used: d.tick}
-		return layout.Range{}
+		*d.oldest(r.Now) = stream{first: r.Start, next: r.End(), given: r.End(), reads: 1, used: d.tick, readAt: r.Now}
+		return nil
 	}
-	s.used = d.tick
+	if r.Now-s.readAt >= Idle { // The caller has dropped what it had fetched.
+		s.first, s.given, s.wide = s.next, s.next, growth{}
+	}
+	s.used, s.readAt = d.tick, r.Now
 	if r.End() <= s.next {
-		return layout.Range{} // it was overtaken
+		return nil
 	}
 	s.next = r.End()
 	s.reads++
 	d.join(s, layout.BlockNumber(reach*r.Count))
-	row := layout.BlockCount(k) * Chunk
-	if s.reads < start.After || r.Count >= row {
+	return s
+}
+
+// boundary returns where a stream probably ends: at the start of the next one, or else at size (I5).
+func (d *Detector) boundary(s *stream, start Start, size layout.BlockNumber) layout.BlockNumber {
+	for i := range d.list {
+		if t := &d.list[i]; t != s && t.reads >= start.After && t.first >= s.next {
+			size = min(size, t.first)
+		}
+	}
+	return size
+}
+
+// progress describes the stream at a read.
+func (s *stream) progress(r Request, ordinary layout.BlockCount) progress {
+	asked, inFlight := layout.BlockCount(s.next-s.first), r.Busy+r.Count
+	p := progress{now: r.Now, completed: asked - min(asked, inFlight), inFlight: max(inFlight, ordinary), most: asked / sliceShare}
+	// A program may read a header separately, and its first reads may overtake each other.
+	if layout.BlockCount(s.first) <= p.inFlight {
+		p.most = 2 * asked
+	}
+	return p
+}
+
+// giveWide returns what is missing of the wide window, up to the end of a WideChunk or to limit.
+func (s *stream) giveWide(room layout.BlockCount, limit layout.BlockNumber) layout.Range {
+	from := max(s.given, s.next)
+	end := min(s.next+layout.BlockNumber(s.wide.window), from+layout.BlockNumber(room))
+	end = min(end-end%layout.BlockNumber(WideChunk), limit)
+	if end <= from {
 		return layout.Range{}
 	}
-	if busy*2 >= max(s.window, start.First) {
-		return layout.Range{}
+	s.given = end
+	return layout.Range{Start: from, Count: layout.BlockCount(end - from)}
+}
+
+// Awaits reports whether a stream that still goes on has yet to read a range that it was given.
+func (d *Detector) Awaits(r layout.Range, now time.Duration) bool {
+	for i := range d.list {
+		if s := &d.list[i]; now-s.readAt < Idle && r.Start < s.given && s.next < r.End()+layout.BlockNumber(Most) {
+			return true
+		}
 	}
-	return s.give(max(start.First, 2*r.Count), min(rows*row, Most), size)
+	return false
 }
 
 // give gives what the window has room for, once the reader is past half of it: the
@@ -132,18 +227,24 @@ func (d *Detector) join(s *stream, slack layout.BlockNumber) {
 		if t == s || t.reads == 0 || max(s.next, t.next)-min(s.next, t.next) > slack {
 			continue
 		}
+		if t.first < s.first {
+			s.first, s.wide = t.first, t.wide
+		}
 		s.next, s.given, s.window, s.reads = max(s.next, t.next), max(s.given, t.given), max(s.window, t.window), s.reads+t.reads
 		*t = stream{}
 	}
 }
 
-// oldest gives the stream that was not read for longest.
-func (d *Detector) oldest() *stream {
-	s := &d.list[0]
+// oldest returns the stream that was not read for longest. It spares those with much fetched ahead, so
+// that a few random reads do not waste a wide window.
+func (d *Detector) oldest(now time.Duration) *stream {
+	spared := func(s *stream) bool { return s.given > s.next+layout.BlockNumber(Most) && now-s.readAt < Idle }
+	oldest := &d.list[0]
 	for i := range d.list {
-		if d.list[i].used < s.used {
-			s = &d.list[i]
+		s := &d.list[i]
+		if spared(oldest) && !spared(s) || spared(oldest) == spared(s) && s.used < oldest.used {
+			oldest = s
 		}
 	}
-	return s
+	return oldest
 }

@@ -17,7 +17,7 @@ func TestRandomReadsFetchNothing(t *testing.T) {
 			const size, reads = layout.BlockNumber(1 << 24), 100_000
 			for range reads {
 				at := layout.BlockNumber(random.Uint64N(uint64(size)/uint64(blocks))) * layout.BlockNumber(blocks)
-				fetched += d.Read(layout.Range{Start: at, Count: blocks}, StartOf(class), 4, size, 0).Count
+				fetched += d.Read(Request{Range: layout.Range{Start: at, Count: blocks}}, StartOf(class), 4, size).Count
 			}
 			if fetched*1000 > reads*blocks {
 				t.Errorf("class %v: %d blocks were fetched beside %d reads of %d", class, fetched, reads, blocks)
@@ -41,7 +41,7 @@ func TestInvariants(t *testing.T) {
 			}
 			r := layout.Range{Start: at, Count: n}
 			at = r.End()
-			got := d.Read(r, StartOf(layout.ClassTraining), k, size, 0)
+			got := d.Read(Request{Range: r}, StartOf(layout.ClassTraining), k, size)
 			if got.Count == 0 {
 				continue
 			}
@@ -61,7 +61,7 @@ func TestNothingIsAllocated(t *testing.T) {
 	var d Detector
 	at := layout.BlockNumber(0)
 	if n := testing.AllocsPerRun(1000, func() {
-		d.Read(layout.Range{Start: at, Count: 8}, StartOf(layout.ClassTraining), 4, 1<<30, 0)
+		d.Read(Request{Range: layout.Range{Start: at, Count: 8}}, StartOf(layout.ClassTraining), 4, 1<<30)
 		at += 8
 	}); n != 0 {
 		t.Errorf("%v allocations a read", n)

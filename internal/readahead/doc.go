@@ -1,25 +1,31 @@
-// Package readahead decides what of a volume is read before it is asked for. It is
-// pure: it is told of each read, and says which range to fetch. The shell (package
-// client) fetches and keeps the bytes, and knows a place by its segment and offset,
-// so that nothing kept is ever stale.
+// Package readahead decides what to fetch of a volume or a file before it is asked for. It is pure: it
+// gets each read and the time, and returns the range to fetch. Its callers fetch and keep the bytes.
 //
-// A stream is a series of reads of which each begins where the one before ended, or
-// a little later when several goroutines read it together. The last few places where
-// a stream could go on are remembered; random reads push each other out of there and
-// never become one. How many reads make a stream, and how much is fetched at first,
-// is the class's starting point: a restore of a checkpoint is believed at once,
-// inference seldom reads on. What is fetched ahead doubles each time that the stream
-// has come through half of it, up to two rows of the volume's geometry, the longest requests to
-// all its servers twice, and never more than the memory that there is.
+// # Streams
 //
-// Nothing is fetched where it could not help: for reads that take a whole row and so
-// keep every server busy by themselves, and while the caller has half of the window
-// under way in other reads.
+// A stream is a series of reads of which each begins where the one before ended, or nearly so when
+// several goroutines read together. The last few places where a stream could go on are remembered.
+// Random reads push each other out of that list, and never become a stream. How many reads make one
+// depends on the class; see [StartOf].
 //
-// Invariants:
+// # The ordinary window
 //
-//	I1  A fetched range begins at or after the end of the read that caused it, and
-//	    what was given once is not given again while its stream goes on.
-//	I2  A stream's reader is never more than the window behind what was given.
+// It doubles each time that the stream has come through half of it, up to two rows of the volume's
+// geometry. It is not used for reads of a whole row or more, nor while the caller has half of it in flight.
+//
+// # The wide window
+//
+// A long stream tries windows of up to [Widest], and keeps one only if that raises its rate; see growth.
+// What lies in the window when the reader stops is wasted. So a stream that began in the middle, and may be
+// a slice, gets at most a sixteenth of what it has read. One that began at the start probably reads to
+// the end, and gets up to twice what it has read.
+//
+// # Invariants
+//
+//	I1  A fetched range begins at or after the end of the read that caused it, and no block is
+//	    returned twice while its stream goes on.
+//	I2  A stream's reader is never more than its largest window behind what was returned.
 //	I3  Nothing is allocated.
+//	I4  A wide range is no larger than the memory that the caller has offered.
+//	I5  No window reaches past the place where another stream began, before its reader does.
 package readahead

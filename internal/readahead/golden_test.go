@@ -52,7 +52,7 @@ func (s *script) step(t *testing.T, d *datadriven.TestData) string {
 	for i := range arg("times", 1) {
 		from := at + i*arg("step", size)
 		r := layout.Range{Start: layout.BlockNumber(from * perKiB / layout.BlockSize), Count: layout.Blocks(int64(size * perKiB))}
-		if got := s.d.Read(r, s.start, s.k, s.size, layout.Blocks(int64(arg("busy", 0)*perKiB))); got.Count > 0 {
+		if got := s.d.Read(Request{Range: r, Busy: layout.Blocks(int64(arg("busy", 0) * perKiB))}, s.start, s.k, s.size); got.Count > 0 {
 			fmt.Fprintf(&out, "read %d+%d: fetch %d+%d\n", from, size, int64(got.Start)*layout.BlockSize/perKiB, got.Count.Bytes()/perKiB)
 		}
 	}

@@ -1,25 +1,22 @@
 package reader
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/extent"
-	"strake/client/internal/peers"
-	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/poison"
+	"strake/internal/membudget"
 	"strake/internal/readahead"
 )
 
 const (
-	// aheadCap limits the bytes that one volume keeps: one and a half of the longest window.
+	// aheadCap limits the bytes that one volume keeps for ordinary windows: one and a half of the
+	// longest. Wide windows borrow their memory from the process's budget.
 	aheadCap = 24 << 20
-	// aheadIdle is how long they are kept after the stream has stopped.
+	// aheadIdle is how often chunks that no stream needs any more are dropped.
 	aheadIdle = 2 * time.Second
 )
 
@@ -36,8 +33,7 @@ type readAhead struct {
 	mu       sync.Mutex // guards all below
 	detector readahead.Detector
 	chunks   []*aheadChunk // oldest first
-	bytes    int64         // of all of them
-	lastUse  time.Time     // when the latest chunk was started
+	bytes    int64         // of those that are not wide
 	expiring bool          // a task runs expire
 	closed   bool
 }
@@ -45,17 +41,12 @@ type readAhead struct {
 // aheadChunk is a range that is being prefetched, or has been.
 type aheadChunk struct {
 	r    layout.Range
+	wide bool
 	buf  *buffer.Buffer
 	left layout.BlockCount // not read yet; guarded by readAhead.mu
 	done chan struct{}     // closed when the two below are set
 	from []Piece           // where the bytes come from, ascending; their At is in buf
 	err  error
-}
-
-// keptPart is a part of a read that a chunk may hold.
-type keptPart struct {
-	Piece
-	chunk *aheadChunk
 }
 
 // begin records a read that is about to start, and prefetches what should follow it.
@@ -65,74 +56,83 @@ func (a *readAhead) begin(rd *Reader, off int64, n int) {
 	r := layout.Range{Start: first, Count: layout.Blocks(off+int64(n)) - layout.BlockCount(first)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	next := a.detector.Read(r, readahead.StartOf(rd.Class()), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())), layout.Blocks(busy))
+	read := readahead.Request{Range: r, Now: rd.Shared.uptime(), Busy: layout.Blocks(busy), Room: layout.BlockCount(membudget.Process().Free() / layout.BlockSize)}
+	next := a.detector.Read(read, readahead.StartOf(rd.Class()), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())))
 	for next.Count > 0 && !a.closed {
-		room := readahead.Chunk - layout.BlockCount(next.Start)%readahead.Chunk
-		one := layout.Range{Start: next.Start, Count: min(next.Count, room)}
-		next.Start, next.Count = one.End(), next.Count-one.Count
-		a.start(rd, one)
+		a.start(rd, next.TakeChunk(), next.Wide)
 	}
 }
 
 func (a *readAhead) end(n int) { a.busy.Add(int64(-n)) }
 
 // start prefetches a chunk, unless it overlaps another or there is no room.
-func (a *readAhead) start(rd *Reader, r layout.Range) {
+func (a *readAhead) start(rd *Reader, r layout.Range, wide bool) {
 	overlaps := func(c *aheadChunk) bool { return c.r.Start < r.End() && r.Start < c.r.End() }
-	n := r.Count.Bytes()
-	if slices.ContainsFunc(a.chunks, overlaps) || !a.makeRoom(n) {
+	if slices.ContainsFunc(a.chunks, overlaps) || !a.reserve(r.Count.Bytes(), wide) {
 		return
 	}
-	c := &aheadChunk{r: r, left: r.Count, buf: rd.Shared.buffers.Get(int(n)), done: make(chan struct{})}
+	c := &aheadChunk{r: r, wide: wide, left: r.Count, buf: rd.Shared.buffers.Get(int(r.Count.Bytes())), done: make(chan struct{})}
+	a.chunks = append(a.chunks, c)
+	a.some.Store(true)
 	c.buf.Retain() // the fetch's
 	if !rd.Shared.peers.Go(func() { rd.fetchAhead(c) }) {
 		c.buf.Release()
-		c.buf.Release()
+		a.remove(len(a.chunks) - 1)
 		return
 	}
-	a.chunks, a.bytes = append(a.chunks, c), a.bytes+n
-	a.some.Store(true)
-	a.lastUse = rd.Shared.rt.Now()
 	a.expiring = a.expiring || rd.Shared.peers.Go(func() { a.expire(rd.Shared) })
 }
 
-// makeRoom drops the oldest chunks until n bytes fit. It fails at a chunk that is still
-// being fetched, because that one would keep its memory.
-func (a *readAhead) makeRoom(n int64) bool {
+// reserve gets the memory for a chunk. For an ordinary one it drops the oldest until n bytes fit.
+// That fails at a chunk that is still being fetched, because that one would keep its memory.
+func (a *readAhead) reserve(n int64, wide bool) bool {
+	if wide {
+		return membudget.Process().Take(n)
+	}
 	for a.bytes+n > aheadCap {
-		if !a.chunks[0].fetched() {
+		oldest := slices.IndexFunc(a.chunks, func(c *aheadChunk) bool { return !c.wide })
+		if !a.chunks[oldest].fetched() {
 			return false
 		}
-		a.remove(0)
+		a.remove(oldest)
 	}
+	a.bytes += n
 	return true
 }
 
 // remove drops a chunk. Reads that have claimed it keep its memory.
 func (a *readAhead) remove(i int) {
 	c := a.chunks[i]
-	a.chunks, a.bytes = slices.Delete(a.chunks, i, i+1), a.bytes-c.r.Count.Bytes()
+	a.chunks = slices.Delete(a.chunks, i, i+1)
+	if c.wide {
+		membudget.Process().Add(c.r.Count.Bytes())
+	} else {
+		a.bytes -= c.r.Count.Bytes()
+	}
 	c.buf.Release()
 	a.some.Store(len(a.chunks) > 0)
 }
 
-// expire drops all chunks once none has been started for aheadIdle.
+// expire drops the chunks of streams that have ended, until none is left or the cell is closed.
 func (a *readAhead) expire(s *Shared) {
-	for wait := aheadIdle; wait > 0 && s.rt.Sleep(s.session.Context(), wait) == nil; {
-		a.mu.Lock()
-		wait = aheadIdle - s.rt.Now().Sub(a.lastUse)
-		if wait <= 0 {
-			a.expiring = false
-			a.removeAll()
+	for s.rt.Sleep(s.session.Context(), aheadIdle) == nil {
+		if remaining := a.dropUnwanted(s.uptime()); !remaining {
+			return
 		}
-		a.mu.Unlock()
 	}
+	a.close()
 }
 
-func (a *readAhead) removeAll() {
-	for len(a.chunks) > 0 {
-		a.remove(0)
+func (a *readAhead) dropUnwanted(now time.Duration) (remaining bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i := len(a.chunks) - 1; i >= 0; i-- {
+		if c := a.chunks[i]; c.fetched() && !a.detector.Awaits(c.r, now) {
+			a.remove(i)
+		}
 	}
+	a.expiring = len(a.chunks) > 0
+	return a.expiring
 }
 
 // close drops all chunks and stops fetching.
@@ -140,7 +140,9 @@ func (a *readAhead) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.closed = true
-	a.removeAll()
+	for len(a.chunks) > 0 {
+		a.remove(0)
+	}
 }
 
 // fetchAhead fetches those blocks of a chunk that are on the chunk servers.
@@ -164,138 +166,4 @@ func (rd *Reader) fetchAhead(c *aheadChunk) {
 	for i := range c.from {
 		rd.Stats.AheadBytes.Add(uint64(c.from[i].Count.Bytes()))
 	}
-}
-
-// serveAhead copies the prefetched parts of a read's pieces, and returns the remaining
-// pieces. It waits for a prefetch in flight unless the read is hurried.
-func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
-	a := &rd.ahead
-	if len(r.pieces) == 0 || !a.some.Load() {
-		return r.pieces, nil
-	}
-	r.kept, r.rest = r.kept[:0], r.rest[:0]
-	a.claim(r, rd.hurried(ctx, r))
-	defer func() {
-		for _, k := range r.kept {
-			k.chunk.buf.Release()
-		}
-		clear(r.kept)
-		r.kept = r.kept[:0]
-	}()
-	for _, k := range r.kept {
-		if rd.Shared.rt.Wait(ctx, k.chunk.done) != nil {
-			return nil, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for read-ahead")
-		}
-		poison.Handoff()
-		n := r.take(k)
-		rd.Stats.AheadUsed.Add(n)
-		rd.Stats.CopiedBytes.Add(n)
-	}
-	return r.rest, nil
-}
-
-// hurried reports whether a read should not wait for a prefetch, which runs in the
-// handle's class: the read is in another class, or its deadline is near.
-func (rd *Reader) hurried(ctx context.Context, r *request) bool {
-	end, ok := ctx.Deadline()
-	return r.class != rd.Class() || ok && end.Sub(rd.Shared.rt.Now()) < peers.DefaultLate
-}
-
-// fetched reports whether the prefetch has ended.
-func (c *aheadChunk) fetched() bool {
-	select {
-	case <-c.done:
-		return true
-	default:
-		return false
-	}
-}
-
-// claim splits a read's pieces into those that a chunk covers and the rest.
-func (a *readAhead) claim(r *request, hurried bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, p := range r.pieces {
-		for p.Count > 0 {
-			c, n := a.covers(p.Range)
-			part := p.part(0, n)
-			p = p.part(n, p.Count-n)
-			if c == nil || hurried && !c.fetched() {
-				r.rest = append(r.rest, part)
-				continue
-			}
-			c.buf.Retain()
-			r.kept = append(r.kept, keptPart{part, c})
-		}
-	}
-	for i := len(a.chunks) - 1; i >= 0; i-- {
-		if a.chunks[i].left == 0 {
-			a.remove(i)
-		}
-	}
-}
-
-// covers returns the chunk that holds a range's first block and the number of blocks that
-// it holds, or nil and the number of blocks that no chunk holds.
-func (a *readAhead) covers(r layout.Range) (*aheadChunk, layout.BlockCount) {
-	n := r.Count
-	for _, c := range a.chunks {
-		switch {
-		case c.r.Start <= r.Start && r.Start < c.r.End():
-			n = min(n, layout.BlockCount(c.r.End()-r.Start))
-			c.left -= min(c.left, n)
-			return c, n
-		case r.Start < c.r.Start && c.r.Start < r.End():
-			n = min(n, layout.BlockCount(c.r.Start-r.Start))
-		}
-	}
-	return nil, n
-}
-
-// part returns n blocks of a piece, starting at block i.
-func (p Piece) part(i, n layout.BlockCount) Piece {
-	p.Extent, p.At = p.Extent.Part(i, n), p.At+int(i.Bytes())
-	return p
-}
-
-// take copies what a chunk holds of a part, adds the rest to r.rest, and returns the bytes
-// copied.
-func (r *request) take(k keptPart) (n uint64) {
-	p := k.Piece
-	for p.Count > 0 {
-		have, blocks := k.chunk.holds(p.Extent)
-		part := p.part(0, blocks)
-		p = p.part(blocks, p.Count-blocks)
-		if have == nil {
-			r.rest = append(r.rest, part)
-			continue
-		}
-		r.dest.copyAt(have, part.At)
-		n += uint64(blocks.Bytes())
-	}
-	return n
-}
-
-// holds returns the bytes of an extent's first n blocks if the chunk fetched them from the
-// location that the extent names, or nil and the number of blocks that it lacks.
-func (c *aheadChunk) holds(e extent.Extent) ([]byte, layout.BlockCount) {
-	n := e.Count
-	if c.err != nil {
-		return nil, n
-	}
-	for i := range c.from {
-		f := &c.from[i]
-		switch {
-		case f.Start <= e.Start && e.Start < f.End():
-			skip := layout.BlockCount(e.Start - f.Start)
-			n = min(n, f.Count-skip)
-			if p := f.Place; p.Segment != e.Place.Segment || p.Offset != e.Place.Offset || layout.BlockCount(p.Index)+skip != layout.BlockCount(e.Place.Index) {
-				return nil, n
-			}
-			return c.buf.Bytes[f.At+int(skip.Bytes()):][:n.Bytes()], n
-		case e.Start < f.Start && f.Start < e.End():
-			n = min(n, layout.BlockCount(f.Start-e.Start))
-		}
-	}
-	return nil, n
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/peers"
@@ -40,6 +41,9 @@ func NewShared(p *peers.Peers, buffers *buffer.Pool) *Shared {
 	s.watch.start(s.rt)
 	return s
 }
+
+// uptime is the monotonic clock of read-ahead.
+func (s *Shared) uptime() time.Duration { return s.rt.Now().Sub(s.watch.began) }
 
 // Close stops the task.
 func (s *Shared) Close() { s.watch.stop() }

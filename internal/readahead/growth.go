@@ -1,0 +1,86 @@
+package readahead
+
+import (
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	// Widest bounds a wide window: 256 MiB, which is 5 ms of a link of 400 Gbit/s.
+	Widest = 256 * Chunk
+	// WideChunk is the unit of fetching in a wide window. It is a whole stripe of the default geometry,
+	// so that decoding around a server takes one more unit instead of four.
+	WideChunk = 4 * Chunk
+
+	// A trial multiplies the window by step, and succeeds if the rate rises by the factor gain.
+	step = 4
+	gain = 1.1
+	// warmUp is the start of a stream that is not measured, because connections open during it.
+	warmUp = 16 * Chunk
+	// shortestMeasurement is the least that a rate is measured over.
+	shortestMeasurement = 32 * Chunk
+	// After a failed trial, the stream goes on for so many times the window that was tried. The pause is
+	// longer if the rate fell, as it does where the CPU is the limit.
+	pauseAfterNoGain = 8
+	pauseAfterLoss   = 64
+)
+
+// growth finds a stream's wide window by trial. It measures the rate, tries a larger window, and keeps
+// that only if the rate has risen. The zero value is a stream that has just begun.
+type growth struct {
+	// window is in use now. It is 0 while the stream has only its ordinary window.
+	window layout.BlockCount
+	// kept is the best window so far, and keptRate its rate. During a trial, window is larger.
+	kept     layout.BlockCount
+	keptRate float64
+	// failed is the window of the last failed trial. The next goes beyond it, because a window may gain
+	// nothing until it reaches the servers of the next segment.
+	failed layout.BlockCount
+
+	// The next measurement begins when the stream has completed from blocks, and covers at least length.
+	from, length layout.BlockCount
+	measuring    bool
+	began        time.Duration
+}
+
+// progress describes a stream at one of its reads.
+type progress struct {
+	now       time.Duration
+	completed layout.BlockCount // since its start
+	inFlight  layout.BlockCount // what it keeps in flight without a wide window
+	most      layout.BlockCount // the largest window that it may have
+}
+
+// advance begins or ends a measurement if that is due.
+func (g *growth) advance(p progress) {
+	switch {
+	case !g.measuring && p.completed >= max(g.from, warmUp):
+		g.measuring, g.from, g.began = true, p.completed, p.now
+	case g.measuring && p.completed >= g.from+max(g.length, 2*p.inFlight, shortestMeasurement):
+		rate := float64(p.completed-g.from) / float64(max(p.now-g.began, 1))
+		former := g.window
+		g.decide(rate, p)
+		// The rate settles only when the reader has come through the larger of the two windows.
+		g.measuring, g.from = false, p.completed+max(former, g.window)
+	}
+}
+
+// decide sets the next window, and the length of its measurement.
+func (g *growth) decide(rate float64, p progress) {
+	if g.window > g.kept && rate < gain*g.keptRate {
+		g.length = pauseAfterNoGain * g.window
+		if rate*gain < g.keptRate {
+			g.length = pauseAfterLoss * g.window
+		}
+		g.failed, g.window = g.window, g.kept
+		return
+	}
+	g.kept, g.keptRate = g.window, rate
+	current := max(g.kept, p.inFlight)
+	next := min(step*max(current, g.failed), p.most, Widest)
+	if next >= 2*current || next == Widest && next > current {
+		g.window = next
+	}
+	g.length = 2 * g.window
+}
