@@ -110,7 +110,7 @@ func (v *volume) report(r backpressure.Report) {
 
 // returnUnneeded seals the open segments that the core names.
 func (v *volume) returnUnneeded() {
-	for _, open := range []**segment{&v.open, &v.pages} {
+	for _, open := range append(v.openForWrites(), &v.pages) {
 		if s := *open; s != nil {
 			unsealed := collect.Unsealed{ID: s.id, Written: s.stored(), Unused: s.length*int64(len(s.servers)) - s.stored(), Map: s.isMap}
 			if len(v.core.Unneeded([]collect.Unsealed{unsealed}, v.starved)) > 0 {

@@ -15,6 +15,7 @@
 //
 //	go run ./e2e/spacemodel -seeds 2000
 //	go run ./e2e/spacemodel -seeds 2000 -off failover    disable a rule
+//	go run ./e2e/spacemodel -seeds 200 -first 1000000    larger cells, with wide writers
 //
 // The exit code is 1 if a guarantee is violated, and the history is printed with as few events as
 // still cause that. The rules are listed in rules.go. The cores have no switches: the model disables

@@ -134,6 +134,7 @@ func (c *cell) allocate(v *volume, r request) *segment {
 		}
 		if r.purpose == layout.ForData {
 			c.governor.Served(v.id)
+			v.width = c.width(&grant)
 		}
 		if r.failover {
 			c.note("volume %d fails over to a %v segment from the reserve", v.id, s.geometry)

@@ -13,12 +13,13 @@ type rules struct {
 	devices    bool // room is counted by device, and not as a sum
 	reclaiming bool // a stuck writer waits while space may be freed elsewhere
 	stuck      bool // a collector that finds no room says so
+	width      bool // a writer has several open segments only while room is ample (I5)
 }
 
 func rulesWithout(list string) (rules, error) {
-	r := rules{true, true, true, true, true, true}
+	r := rules{true, true, true, true, true, true, true}
 	byName := map[string]*bool{"reserve": &r.reserve, "victim": &r.victim, "failover": &r.failover,
-		"devices": &r.devices, "reclaiming": &r.reclaiming, "stuck": &r.stuck}
+		"devices": &r.devices, "reclaiming": &r.reclaiming, "stuck": &r.stuck, "width": &r.width}
 	for name := range strings.FieldsFuncSeq(list, func(c rune) bool { return c == ',' }) {
 		if byName[name] == nil {
 			return r, fmt.Errorf("there is no rule %q", name)

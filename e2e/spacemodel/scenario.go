@@ -19,6 +19,7 @@ type scenario struct {
 	volumes  []volumeSpec
 	percent  int64 // of the cell that the volumes and their snapshots take at most
 	quota    bool  // the first volume has a tenant of its own, with a quota that it fills
+	wide     bool  // the cell is large enough for writers to widen, and they do
 	events   []event
 }
 
@@ -49,6 +50,9 @@ const fitsPercent = 85
 
 func (s *scenario) fits() bool { return s.percent <= fitsPercent }
 
+// firstWideSeed begins the seeds with wide writers. Their cells are larger, and take longer to check.
+const firstWideSeed = 1_000_000
+
 func scenarioOf(seed uint64) scenario {
 	random := rand.New(rand.NewPCG(seed, 0))
 	geometries := []layout.Geometry{{K: 2, M: 1}, {K: 2, M: 1}, {K: 2, M: 2}, {K: 3, M: 1}, {K: 4, M: 2}}
@@ -57,6 +61,10 @@ func scenarioOf(seed uint64) scenario {
 		s.percent = 100
 	}
 	spare, uneven := max(0, random.IntN(5)-2), random.IntN(3) == 0
+	s.wide = seed >= firstWideSeed
+	if s.wide {
+		spare += s.geometry.Shards()
+	}
 	for range s.geometry.Shards() + spare {
 		size := int64(deviceBytes)
 		if uneven {

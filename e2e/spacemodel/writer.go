@@ -34,6 +34,8 @@ type volume struct {
 	stored         int64 // what they took
 
 	open      *segment   // for the application's writes
+	others    []*segment // that a wide writer also has open, in the order of their turns
+	width     int        // as of the latest grant
 	unflushed []*segment // with blocks that a failover would move
 	displaced []*block   // that wait for another segment. Nothing else is written until they have one.
 	starved   bool       // a write waits for a segment that was refused
@@ -94,6 +96,7 @@ func (v *volume) write(more bool) {
 
 // writeBlock writes one block: the next that was never written, or else a random one.
 func (v *volume) writeBlock() bool {
+	v.nextTurn()
 	if v.open == nil {
 		v.open = v.cell.allocate(v, request{purpose: layout.ForData})
 	}
@@ -157,7 +160,7 @@ func (v *volume) flush() bool {
 	}
 	for _, s := range v.unflushed {
 		s.flushed = len(s.blocks)
-		if s != v.open && s != v.cold {
+		if s != v.open && s != v.cold && !slices.Contains(v.others, s) {
 			v.seal(s)
 		}
 	}
@@ -193,10 +196,11 @@ func (v *volume) retire(s *segment) {
 // failOver abandons the segments on servers that have failed, and writes their unflushed stripes
 // again. It reports whether all have found room.
 func (v *volume) failOver() bool {
+	waited := len(v.displaced)
 	failed := func(s *segment) bool {
 		return s != nil && slices.ContainsFunc(s.servers, func(on *server) bool { return on.away && v.cell.clock >= on.failsAt })
 	}
-	for _, open := range []**segment{&v.open, &v.cold, &v.pages} {
+	for _, open := range append(v.openForWrites(), &v.cold, &v.pages) {
 		if failed(*open) {
 			v.end(open)
 		}
@@ -212,6 +216,9 @@ func (v *volume) failOver() bool {
 		}
 	}
 	v.unflushed = slices.DeleteFunc(v.unflushed, failed)
+	if len(v.displaced) > waited && len(v.others) > 0 { // The segments that are still open have later stripes.
+		v.others, v.open = append(v.others, v.open), nil
+	}
 	for ; len(v.displaced) > 0; v.displaced = v.displaced[1:] {
 		if v.open == nil {
 			v.open = v.cell.allocate(v, request{purpose: layout.ForData})

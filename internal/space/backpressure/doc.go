@@ -6,7 +6,7 @@
 // # Invariants
 //
 // With at most m servers down, the collectors keep the room to finish a round once the servers
-// return. That follows from four rules:
+// return. That follows from five rules:
 //
 //   - I1 Whatever adds data stays above [RebuildFloor], or [IndexFloor] for a file system's index.
 //     So does a narrow segment, because it takes more of each device than what it replaces.
@@ -18,4 +18,6 @@
 //   - I4 Stripes that fail over take a narrow segment from the reserve only if it holds all of
 //     them, and a writer has few unflushed stripes while space is scarce. They block their
 //     collector until they are stored, so they must not be left half done.
+//   - I5 A writer deals its writes to several segments only while they take a small part of
+//     [AmpleRoom]. The floors allow for a writer with one.
 package backpressure

@@ -31,6 +31,9 @@ func LevelOf(room, headroom int64) Level {
 	return Ample
 }
 
+// AmpleRoom returns how much of a room can be taken before the level is no longer Ample.
+func AmpleRoom(room, headroom int64) int64 { return max(0, room-fillingHeadrooms*headroom) }
+
 // Report is what a collector sends the leader before each round. Sizes are in bytes with parity.
 // It travels as a pb.ReportSpaceRequest.
 type Report struct {

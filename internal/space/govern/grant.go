@@ -22,6 +22,7 @@ type Grant struct {
 	// full-width segment, and a narrow one would add to the garbage.
 	AwaitsGarbage bool
 
+	width     width
 	emergency bool  // data may use the emergency reserve
 	index     bool  // the data is the index of a file system
 	fullK     uint8 // the k that the servers allow once those that are down have returned
@@ -36,7 +37,7 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 	own, reported := c.Last(v.ID, v.Epoch)
 	longest := backpressure.LongestShard(all.Tier.Size() / int64(max(len(all.Tier.Cell.Devices), 1)))
 	g := Grant{Longest: longest, Data: longest, Least: longest, Bytes: math.MaxInt64, Ahead: math.MaxInt64,
-		index: v.Index, lastResort: own.room == 0 && !tier.outgrown, fullK: DataShards(v.Geometry, all.Tier.Servers)}
+		width: widthOf(all), index: v.Index, lastResort: own.room == 0 && !tier.outgrown, fullK: DataShards(v.Geometry, all.Tier.Servers)}
 	for i := range all.List {
 		l := &all.List[i]
 		free, pays := l.Free, l.pays(own.Reclaimable)
