@@ -32,6 +32,9 @@ type Request struct {
 	// be as old as a heartbeat, and chunk servers know better.
 	Hopeful bool
 	Scatter int // least scatter width; 0: by ScatterFor
+	// Load counts, by device, the shards of the segments that will be in use together with this one.
+	// Among the groups that are drawn, the one with the least of it is preferred to the emptiest.
+	Load map[layout.DeviceID]int
 }
 
 // Place chooses the devices of one segment, k+m by shard, and its geometry. It
@@ -279,9 +282,9 @@ func (p *Placer) pick(l level, n int, req *Request, usable []bool, rnd Source) (
 		return nil
 	}
 	most := uint64(0)
-	for range draws {
+	for range req.draws() {
 		i, _ := slices.BinarySearch(sums, rnd.Uint64()%sum+1)
-		if room := p.leastRoom(whole[i], req); best == nil || room > most {
+		if room := p.leastRoom(whole[i], req); p.prefers(req, whole[i], best, room > most) {
 			best, most = whole[i], room
 		}
 	}

@@ -76,7 +76,7 @@ func (p *Placer) sampleAt(l level, req *Request, rnd Source) (best []int) {
 		return req.allows(d, req.AvoidServers, true) && !d.limps()
 	}
 	sets, most := p.copysets(l, req.Geometry.Shards(), req.Scatter), uint64(0)
-	for range draws {
+	for range req.draws() {
 		members := sets.repair(sets.groups[rnd.Uint64()%uint64(len(sets.groups))], p.domains[l].of, usable)
 		if members == nil {
 			return nil
@@ -85,7 +85,7 @@ func (p *Placer) sampleAt(l level, req *Request, rnd Source) (best []int) {
 		for _, i := range members {
 			room += p.c.Devices[i].room(req.Purpose)
 		}
-		if best == nil || room > most {
+		if p.prefers(req, members, best, room > most) {
 			best, most = members, room
 		}
 	}

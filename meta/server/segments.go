@@ -14,11 +14,11 @@ const maxSegmentIDs = 1024
 
 // AllocateSegments implements pb.MetaServer.
 func (s *Server) AllocateSegments(ctx context.Context, r *pb.AllocateSegmentsRequest) (*pb.AllocateSegmentsReply, error) {
-	ids, err := s.leader.Allocator.Allocate(ctx, r)
+	ids, width, err := s.leader.Allocator.Allocate(ctx, r)
 	if err != nil {
 		return nil, s.leader.Space.WithEmergencyHint(s.store.View(), layout.VolumeID(r.GetVolume()), err)
 	}
-	view, reply := s.store.View(), &pb.AllocateSegmentsReply{}
+	view, reply := s.store.View(), &pb.AllocateSegmentsReply{Width: uint32(width)}
 	reply.Segments, reply.Servers = s.located(view, existing(view, ids))
 	return reply, nil
 }

@@ -7714,6 +7714,7 @@ type AllocateSegmentsRequest struct {
 	Ahead         uint32                 `protobuf:"varint,11,opt,name=ahead,proto3" json:"ahead,omitempty"`                                         // of the count, so many are not needed yet: only while the cell has room to spare
 	Copies        bool                   `protobuf:"varint,12,opt,name=copies,proto3" json:"copies,omitempty"`                                       // with map: for a compaction's copies, which become data segments
 	AnyGeometry   bool                   `protobuf:"varint,13,opt,name=any_geometry,json=anyGeometry,proto3" json:"any_geometry,omitempty"`          // the writer follows a change of the volume's geometry
+	Wide          bool                   `protobuf:"varint,14,opt,name=wide,proto3" json:"wide,omitempty"`                                           // the writer keeps several segments open, so place them apart; only after a width above 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7839,10 +7840,18 @@ func (x *AllocateSegmentsRequest) GetAnyGeometry() bool {
 	return false
 }
 
+func (x *AllocateSegmentsRequest) GetWide() bool {
+	if x != nil {
+		return x.Wide
+	}
+	return false
+}
+
 type AllocateSegmentsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Segments      []*Segment             `protobuf:"bytes,1,rep,name=segments,proto3" json:"segments,omitempty"`
 	Servers       []*ServerAddress       `protobuf:"bytes,2,rep,name=servers,proto3" json:"servers,omitempty"`
+	Width         uint32                 `protobuf:"varint,3,opt,name=width,proto3" json:"width,omitempty"` // how many segments the writer may keep open for large writes; 0 means 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7889,6 +7898,13 @@ func (x *AllocateSegmentsReply) GetServers() []*ServerAddress {
 		return x.Servers
 	}
 	return nil
+}
+
+func (x *AllocateSegmentsReply) GetWidth() uint32 {
+	if x != nil {
+		return x.Width
+	}
+	return 0
 }
 
 type SealSegmentsRequest struct {
@@ -12453,7 +12469,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x19\n" +
 	"\blast_seq\x18\x05 \x01(\x04R\alastSeq\x12\x18\n" +
 	"\aabandon\x18\x06 \x01(\bR\aabandon\"\x13\n" +
-	"\x11ReleaseLeaseReply\"\xf0\x02\n" +
+	"\x11ReleaseLeaseReply\"\x84\x03\n" +
 	"\x17AllocateSegmentsRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +
@@ -12468,10 +12484,12 @@ const file_meta_proto_rawDesc = "" +
 	" \x01(\bR\bcleaning\x12\x14\n" +
 	"\x05ahead\x18\v \x01(\rR\x05ahead\x12\x16\n" +
 	"\x06copies\x18\f \x01(\bR\x06copies\x12!\n" +
-	"\fany_geometry\x18\r \x01(\bR\vanyGeometry\"{\n" +
+	"\fany_geometry\x18\r \x01(\bR\vanyGeometry\x12\x12\n" +
+	"\x04wide\x18\x0e \x01(\bR\x04wide\"\x91\x01\n" +
 	"\x15AllocateSegmentsReply\x12.\n" +
 	"\bsegments\x18\x01 \x03(\v2\x12.strake.v1.SegmentR\bsegments\x122\n" +
-	"\aservers\x18\x02 \x03(\v2\x18.strake.v1.ServerAddressR\aservers\"\x84\x01\n" +
+	"\aservers\x18\x02 \x03(\v2\x18.strake.v1.ServerAddressR\aservers\x12\x14\n" +
+	"\x05width\x18\x03 \x01(\rR\x05width\"\x84\x01\n" +
 	"\x13SealSegmentsRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x14\n" +

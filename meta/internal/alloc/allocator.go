@@ -49,17 +49,18 @@ func New(store *consensus.Store, alive *fleet.Liveness, chunks *fleet.Client, pr
 	return al
 }
 
-// Allocate returns open segments: as many as were requested, or fewer if space is short.
-func (al *Allocator) Allocate(ctx context.Context, r *pb.AllocateSegmentsRequest) ([]layout.SegmentID, error) {
+// Allocate returns open segments: as many as were requested, or fewer if space is short. It also
+// returns how many the writer may keep open for its large writes.
+func (al *Allocator) Allocate(ctx context.Context, r *pb.AllocateSegmentsRequest) (_ []layout.SegmentID, width int, _ error) {
 	cmd := state.AllocateSegments{
 		ID: state.CommandID(r.GetCommand()), Session: layout.SessionID(r.GetSession()), Volume: layout.VolumeID(r.GetVolume()),
 		Epoch: layout.Epoch(r.GetEpoch()), Map: r.GetMap(), Count: r.GetCount(), ShardLength: layout.ShardOffset(r.GetShardLength()),
 	}
 	if err := al.checkAllocate(cmd); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	job := &allocation{Allocator: al, cmd: cmd, avoid: r.GetAvoidServers(), urgent: r.GetUrgent(), ahead: uint64(r.GetAhead()), copies: r.GetCopies(), anyGeometry: r.GetAnyGeometry(),
-		failed: map[layout.DeviceID]error{}, refused: map[layout.DeviceID]layout.ShardOffset{}}
+		wide: r.GetWide(), failed: map[layout.DeviceID]error{}, refused: map[layout.DeviceID]layout.ShardOffset{}}
 	switch {
 	case job.urgent || cmd.Map && !job.copies:
 		job.purpose = layout.ForNeed
@@ -71,13 +72,13 @@ func (al *Allocator) Allocate(ctx context.Context, r *pb.AllocateSegmentsRequest
 	for range MaxAttempts {
 		var segments []layout.SegmentID
 		if segments, err = job.try(ctx); err == nil {
-			return segments, nil
+			return segments, job.width(), nil
 		}
 		if ctx.Err() != nil || !job.again {
 			break
 		}
 	}
-	return nil, err
+	return nil, 0, err
 }
 
 // checkAllocate refuses early what the state machine would refuse after placement.
@@ -135,6 +136,7 @@ type allocation struct {
 	again       bool                                   // the last attempt failed because of devices, so another may succeed
 	copies      bool                                   // for a compaction: the chunk servers treat them as the data segments that they become
 	anyGeometry bool                                   // the writer follows a change of the geometry
+	wide        bool                                   // the writer keeps several segments open
 	purpose     layout.Purpose
 	createFor   layout.Purpose // how far into the reserve this attempt's shards may go
 	grant       govern.Grant   // of this attempt

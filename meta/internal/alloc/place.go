@@ -63,8 +63,16 @@ func (a *allocation) place(t *tierPlacer, view *state.View, v *state.Volume) (li
 	if a.ahead > 0 {
 		held = heldBy(view, v.ID)
 	}
+	var beside neighbors
+	if a.wide {
+		beside = neighborsIn(view, v.ID)
+	}
 	for i := range uint64(a.cmd.Count) {
 		req := a.request(view, v, i)
+		var dataLoad map[layout.DeviceID]int
+		if a.wide {
+			req.Load, dataLoad = beside.load()
+		}
 		bytes := uint64(req.ShardLength) * uint64(v.Geometry.Shards())
 		var p state.PlacedSegment
 		switch {
@@ -86,7 +94,8 @@ func (a *allocation) place(t *tierPlacer, view *state.View, v *state.Volume) (li
 			break // fewer than asked for are better than none
 		}
 		taken += uint64(p.ShardLength) * uint64(len(p.Devices))
-		list = append(list, p)
+		putDataOnLeastUsed(p.Devices, dataLoad)
+		list, beside = append(list, p), beside.with(p)
 	}
 	return list, nil
 }

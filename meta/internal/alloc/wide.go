@@ -1,0 +1,68 @@
+package alloc
+
+import (
+	"cmp"
+	"slices"
+
+	"strake/internal/layout"
+	"strake/internal/space/govern"
+	"strake/meta/state"
+)
+
+// neighbors are the data segments that a wide writer will have open together with its next one,
+// oldest first. The busiest device among them limits the writer, and later each reader.
+type neighbors []state.PlacedSegment
+
+// neighborsIn returns the newest unsealed data segments of a volume.
+func neighborsIn(view *state.View, volume layout.VolumeID) (list neighbors) {
+	for seg := range view.AllUnsealed(volume) {
+		if seg.Map {
+			continue
+		}
+		placed := state.PlacedSegment{Geometry: seg.Geometry}
+		for _, p := range seg.Placements {
+			placed.Devices = append(placed.Devices, p.Device)
+		}
+		list = list.with(placed)
+	}
+	return list
+}
+
+// with adds a segment, and forgets one that will be full before the next opens.
+func (n neighbors) with(p state.PlacedSegment) neighbors {
+	n = append(n, p)
+	return n[max(0, len(n)-(govern.MaxWidth-1)):]
+}
+
+// load counts the neighbors' shards on each device, and the data shards among them.
+func (n neighbors) load() (shards, data map[layout.DeviceID]int) {
+	shards, data = map[layout.DeviceID]int{}, map[layout.DeviceID]int{}
+	for _, p := range n {
+		for i, device := range p.Devices {
+			shards[device]++
+			if i < int(p.Geometry.K) {
+				data[device]++
+			}
+		}
+	}
+	return shards, data
+}
+
+// putDataOnLeastUsed orders a segment's devices so that parity, which readers leave alone, goes to
+// those that have the most data.
+func putDataOnLeastUsed(devices []layout.DeviceID, data map[layout.DeviceID]int) {
+	slices.SortStableFunc(devices, func(a, b layout.DeviceID) int { return cmp.Compare(data[a], data[b]) })
+}
+
+// width returns how many segments the writer may keep open, after an allocation has succeeded.
+func (a *allocation) width() int {
+	view := a.store.View()
+	v, exists := view.Volume(a.cmd.Volume)
+	if !exists || a.purpose != layout.ForData {
+		return 1
+	}
+	if a.grant.Data == 0 && a.wide { // The call was a repetition, and has placed nothing.
+		a.grant = a.space.Grant(view, &v)
+	}
+	return a.grant.Width(v.Geometry, view.Cell().ShardLength)
+}
