@@ -10,6 +10,7 @@ import (
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
 	"strake/client/internal/volume"
+	"strake/client/internal/writer/write"
 	"strake/internal/erasure"
 	"strake/internal/layout"
 	"strake/internal/space/collect"
@@ -41,6 +42,7 @@ type Options struct {
 	Owner     string
 	Janitor   bool
 	MemoryCap int64 // of each volume
+	Wide      bool  // writers widen after a few blocks
 	Clean     Cleaning
 	Log       *slog.Logger // may be nil
 	// The clients of one thread share these, because they are expensive to make.
@@ -86,7 +88,11 @@ func (c *Client) dial(ctx context.Context, cfg session.Config) (*volume.Set, err
 	}
 	p := peers.NewWith(s, pool{c, map[string]*conn{}}, c.opts.Coders, nil)
 	p.Builder = c.opts.Builder
-	set := volume.NewSet(p, volume.Config{MemoryCap: c.opts.MemoryCap, MapCap: mapCap, MapHeaders: mapHeaders, CloseHeaders: closeHeaders,
+	var widening write.Widening
+	if c.opts.Wide {
+		widening = write.Widening{Large: 2 * layout.BlockSize, Step: 2 * layout.BlockSize}
+	}
+	set := volume.NewSet(p, volume.Config{Widening: widening, MemoryCap: c.opts.MemoryCap, MapCap: mapCap, MapHeaders: mapHeaders, CloseHeaders: closeHeaders,
 		Buffers: &buffers, GC: c.opts.Clean, Processors: 1, RecoverApart: c.recoverApart, OnAction: c.observeAction, OnRound: c.observeRound})
 	set.Takeover.Chunks, set.Takeover.Decided = fencer{p, c}, c.observeDecision
 	return set, nil

@@ -47,6 +47,8 @@ func (c *Client) observeAction(l session.Lease, isMap bool, a *write.Action) {
 	case a.Kind == write.Checkpointed:
 		c.watch.Rare("a map checkpoint written")
 	case isMap:
+	case a.Kind == write.Allocate && a.Allocation.Wide:
+		c.watch.Rare("a writer widened")
 	case a.Kind == write.Cut:
 		c.watch.Cut(l.Volume, l.Epoch, a.Stripe.Header)
 	case a.Kind == write.Move:

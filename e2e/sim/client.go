@@ -68,7 +68,7 @@ func (w watcher) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision
 // newClient makes a client in a process.
 func (s *Sim) newClient(p *des.Process, o simclient.Options) *simclient.Client {
 	o.Builder, o.Coders, o.Pool, o.MemoryCap = s.bench.builder, &s.bench.coders, &s.bench.pool, memoryCap
-	o.Log = s.mismatchLog()
+	o.Log, o.Wide = s.mismatchLog(), s.opts.wide()
 	if s.files != nil {
 		return simclient.New(world{s, p}, unwatched{s.Loop}, o)
 	}

@@ -30,6 +30,14 @@ type Options struct {
 	Files bool      // the clients use a file system instead of volumes
 }
 
+// firstWideSeed begins the seeds in which writers widen. Their cells have the servers that 4+2 needs for that.
+const (
+	firstWideSeed = 1_000_000_000
+	wideServers   = 12
+)
+
+func (o Options) wide() bool { return o.Seed >= firstWideSeed }
+
 // Result is what a run came to.
 type Result struct {
 	Err    error
@@ -181,6 +189,9 @@ func (s *Sim) build() {
 		}
 	}
 	servers := 7 + s.Rand.IntN(3)
+	if s.opts.wide() {
+		servers = wideServers + servers%2
+	}
 	if s.habits.tiers {
 		servers = 2 * tierServers
 	}

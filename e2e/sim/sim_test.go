@@ -98,6 +98,17 @@ func TestMain(m *testing.M) {
 
 func TestSeeds(t *testing.T) { runSeeds(t, Options{}, 100, mustReach) }
 
+func TestWideWritersUnderFaults(t *testing.T) {
+	b := &batch{next: firstWideSeed, end: firstWideSeed + 10, rare: map[string]int{}}
+	b.run(Options{})
+	for _, f := range b.failed {
+		t.Error(f)
+	}
+	if b.rare["a writer widened"] == 0 {
+		t.Error("no writer widened")
+	}
+}
+
 func TestFileSystemSeeds(t *testing.T) {
 	runSeeds(t, Options{Files: true}, 30, []string{"a name server replaced", "a node's session expired", "a file read from a snapshot", "a writer of a file is told of a failure",
 		"a file read after a restore", "a file named as lost after a restore", "files salvaged from a damaged index",

@@ -39,7 +39,7 @@ func (l Lease) Allocate(ctx context.Context, a *write.Allocation) ([]write.Segme
 	request := &pb.AllocateSegmentsRequest{
 		Command: s.NewCommand(), Session: uint64(l.SessionID), Volume: uint64(l.Volume), Epoch: uint64(l.Epoch),
 		Map: a.Map, Cleaning: a.Cold, Copies: a.Copies, Count: uint32(a.Count), Ahead: uint32(a.Ahead), ShardLength: uint64(a.MinLength), Urgent: a.Urgent,
-		AnyGeometry: true,
+		AnyGeometry: true, Wide: a.Wide,
 	}
 	for _, id := range a.Avoid {
 		request.AvoidServers = append(request.AvoidServers, uint64(id))
@@ -47,6 +47,10 @@ func (l Lease) Allocate(ctx context.Context, a *write.Allocation) ([]write.Segme
 	ctx, cancel := s.RT.WithTimeout(ctx, AllocateTimeout)
 	defer cancel()
 	r, err := DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
+	if errs.KindOf(err) == errs.Version && request.Wide { // An older leader has taken over, and allows no width.
+		request.Wide = false
+		r, err = DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
+	}
 	if errs.KindOf(err) == errs.Version { // an older leader rejects the field, and changes no geometry
 		request.AnyGeometry = false
 		r, err = DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
@@ -56,7 +60,9 @@ func (l Lease) Allocate(ctx context.Context, a *write.Allocation) ([]write.Segme
 	}
 	var list []write.Segment
 	for _, segment := range s.Places.Learn(r.Segments, r.Servers) {
-		list = append(list, segment.Granted())
+		granted := segment.Granted()
+		granted.Width = int(r.Width)
+		list = append(list, granted)
 	}
 	return list, nil
 }

@@ -28,6 +28,7 @@ const closeTimeout = 30 * time.Second
 // Config configures a Set. See client.Config for the limits.
 type Config struct {
 	MemoryCap, MapCap        int64
+	Widening                 write.Widening
 	MapHeaders, CloseHeaders int64
 	GC                       gc.Policy
 	Processors               int // that the process may use

@@ -56,6 +56,7 @@ type Config struct {
 
 	// MemoryCap bounds the bytes that are written and not flushed.
 	MemoryCap int64
+	Widening  write.Widening
 	// MapHeaders is how many stripes make a map checkpoint due. CloseHeaders is how many
 	// make one worthwhile on Close and before a tag.
 	MapHeaders, CloseHeaders int64
@@ -129,7 +130,8 @@ type core interface {
 func New(cfg Config) *Writer {
 	s, v := cfg.Lease.Session, cfg.View.Volume
 	geometry := layout.Geometry{K: uint8(v.GetGeometry().GetK()), M: uint8(v.GetGeometry().GetM())}
-	coreCfg := write.Config{Cell: s.Cell(), Volume: cfg.Lease.Volume, Epoch: cfg.Lease.Epoch, LastSeq: cfg.LastSeq, Geometry: geometry, MemoryCap: cfg.MemoryCap}
+	coreCfg := write.Config{Cell: s.Cell(), Volume: cfg.Lease.Volume, Epoch: cfg.Lease.Epoch, LastSeq: cfg.LastSeq, Geometry: geometry,
+		MemoryCap: cfg.MemoryCap, Widening: cfg.Widening}
 	w := &Writer{
 		cfg: cfg, session: s, rt: s.RT, began: s.RT.Now(), m: cfg.Map.Guarded(), core: write.New(coreCfg),
 		name: layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String(), tenant: layout.TenantOf(v.Tenant),

@@ -34,6 +34,8 @@ type Segment struct {
 	Geometry layout.Geometry
 	Length   layout.ShardOffset // bytes per shard
 	Shards   []Shard            // k+m
+	// Width is how many segments the writer may deal its large writes to, as of this grant. 0 means 1.
+	Width int
 }
 
 // Piece is a run of one write's payload blocks within a stripe's payload.
@@ -144,6 +146,7 @@ const (
 
 // Allocation asks for segments.
 type Allocation struct {
+	Wide      bool // the segments will be open together, and should share few devices
 	Request   RequestID
 	Map       bool
 	Copies    bool               // with Map: for the blocks that a compaction copies; may come from the reserve

@@ -56,7 +56,7 @@ func (c *Core) allocate(now time.Duration) {
 	}
 	c.requests++
 	a := &Allocation{Request: c.requests, Map: c.mapped, Count: count, Ahead: count - min(count, needed), MinLength: c.needLength,
-		Avoid: c.peers.avoided(now), failures: c.failures}
+		Wide: c.Width() > 1, Avoid: c.peers.avoided(now), failures: c.failures}
 	if c.urgent() {
 		a.Urgent, a.Count, a.Ahead = true, 1, 0
 		a.MinLength = max(c.needLength, min(c.displaced(), maxUrgentLength))
@@ -109,7 +109,7 @@ func (c *Core) wantSpares(now time.Duration, healthy int, ahead layout.ShardOffs
 		length = min(2*length, layout.MaxShardLength) // assume doubling; a later call corrects a shortfall
 		lacking -= length
 	}
-	return min(max(n, MinSpare), MaxSpare)
+	return min(max(n, MinSpare+c.sparesToWiden()), MaxSpare)
 }
 
 // healthySpares counts the spares that can be used, and their length.
@@ -162,6 +162,7 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 		c.spares = append(c.spares, s)
 		c.lastLength, c.lastK = g.Length, g.Geometry.K
 	}
+	c.allowWidth(segments[0].Width)
 	c.step(now)
 }
 

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"time"
 
 	"strake/internal/layout"
@@ -33,7 +34,7 @@ const (
 	PingTimeout         = time.Second           // after this, a pinged server counts as unresponsive
 	GatherLeast         = 256 << 10             // pending bytes that are cut when an in-flight slot frees up
 	EagerMost           = 256 << 10             // largest write that is made durable ahead of its Flush
-	MaxOpen             = 4                     // open segments per volume, excluding the cold one
+	MaxOpen             = 4                     // open segments of a writer that is not wide, excluding the cold one
 	coldInFlight        = 2                     // relocations in flight; they delay later acknowledgements
 	MinSpare            = 2                     // fewest spare segments to aim for
 	MaxSpare            = 64                    // most spare segments, usable or not
@@ -65,6 +66,7 @@ type Config struct {
 	// InFlight bounds the stripes per open segment that not all participants
 	// have answered.
 	InFlight int
+	Widening Widening
 }
 
 // MaxWrite is the largest payload of one Submit, in bytes: a quarter of the cap.
@@ -77,5 +79,6 @@ func (c Config) withDefaults() Config {
 	if c.InFlight <= 0 {
 		c.InFlight = DefaultInFlight
 	}
+	c.Widening = cmp.Or(c.Widening, defaultWidening)
 	return c
 }

@@ -47,6 +47,7 @@ type Core struct {
 	space                spaceWait
 	consumed             Consumed
 	cold                 cold
+	wide                 wide
 	needLength           layout.ShardOffset
 	lastLength           layout.ShardOffset // of the last grant
 	lastK                uint8              // of the last grant

@@ -58,8 +58,10 @@ func (c *Core) cut(now time.Duration, s *segment) {
 	}
 	c.freed = false
 	c.consumed.Stripes++
-	c.consumed.Payload += layout.BlockCount(st.Header.Blocks).Bytes()
-	c.consumed.Stored += int64(shape.Unit) * int64(len(s.shards))
+	payload, stored := layout.BlockCount(st.Header.Blocks).Bytes(), int64(shape.Unit)*int64(len(s.shards))
+	c.consumed.Payload += payload
+	c.consumed.Stored += stored
+	c.noteCut(s, payload, stored)
 	c.enter(now, st, s, shape)
 }
 

@@ -42,7 +42,8 @@
 //
 // # Segments
 //
-// Normally one segment is open. The core opens another, up to four, when all in-flight slots have been taken
+// Normally one segment is open. Large writes are dealt to up to 16 (see wide.go).
+// The core also opens another, up to four, when all in-flight slots have been taken
 // for 20 ms while a full stripe was pending. From the first write on it keeps 2 to 64 spares: enough for ten
 // seconds at the rate of the last ten seconds or the last minute, whichever is higher. Spares on a server
 // that failed in the last 10 s are not used (see healthy), and are returned (sealed empty) once replaced. A

@@ -63,11 +63,16 @@ func (c *Core) forMoved(now time.Duration, e *entry) *segment {
 	return nil
 }
 
-// forNew returns the open segment with the fewest stripes in flight, or opens a spare if none is open. It
-// returns nil if a new stripe must wait.
+// forNew returns a wide writer's choice, or else the open segment with the fewest stripes in flight. It opens a
+// spare if none is open, and returns nil if a new stripe must wait.
 func (c *Core) forNew(now time.Duration) *segment {
 	if c.mapped {
 		return c.forPage(now)
+	}
+	if c.Width() > 1 {
+		if s := c.forWide(now); s != nil {
+			return s
+		}
 	}
 	var best *segment
 	for _, s := range c.open {
@@ -83,8 +88,11 @@ func (c *Core) forNew(now time.Duration) *segment {
 }
 
 // takes reports whether s can accept a new stripe of client writes now. Map checkpoints are bounded by
-// MaxPlace instead.
-func (c *Core) takes(s *segment) bool { return !s.cold && s.flight < c.cfg.InFlight }
+// MaxPlace instead. A wide writer's open segments hold more than a failover is sure to find room for, so
+// for it that limit applies to each stripe, and not only when a segment opens.
+func (c *Core) takes(s *segment) bool {
+	return !s.cold && s.flight < c.cfg.InFlight && (c.unflushed() < c.movable() || c.Width() == 1)
+}
 
 // oldestWarm returns the oldest open segment for client writes. One must exist.
 func (c *Core) oldestWarm() *segment {
@@ -100,7 +108,7 @@ func (c *Core) openSpare(now time.Duration, n layout.BlockCount, seq layout.Seq,
 		if s.pub.ID < after || !s.healthy(now) || !s.fits(n, seq) {
 			continue
 		}
-		if c.warm() == MaxOpen {
+		if c.warm() == c.mostOpen() {
 			c.close(c.oldestWarm(), full)
 		}
 		c.spares = slices.Delete(c.spares, i, i+1)

@@ -54,13 +54,17 @@ func history(seed uint64, verbose bool, cold *int, t *testing.T) error {
 	w := &world{r: r, t: t, cold: cold, cell: writetest.NewCell(r, g.Shards()+r.IntN(4))}
 	w.cell.Rows = []int{4, 32, 300}[r.IntN(3)]
 	w.d = writetest.NewDriver(w.cell, write.Config{Epoch: 1, LastSeq: layout.Seq(r.IntN(3)), Geometry: g,
-		MemoryCap: 64 * layout.BlockSize << r.IntN(4), InFlight: 1 + r.IntN(6)})
+		MemoryCap: 64 * layout.BlockSize << r.IntN(4), InFlight: 1 + r.IntN(6),
+		Widening: write.Widening{Large: 4 * layout.BlockSize, Step: 4 * layout.BlockSize}})
 	if verbose {
 		w.d.Log = func(s string) { t.Logf("%v %s", w.d.Now, s) }
 	}
 	trouble := r.IntN(30)
 	w.cell.Faults = r.IntN(2) * r.IntN(60)
-	for range 300 {
+	for step := range 300 {
+		if seed%3 == 0 && step%100 == 0 {
+			w.cell.Width = 1 + r.IntN(write.MaxWidth)
+		}
 		w.event(trouble)
 		if w.d.Broken != nil {
 			return w.d.Broken

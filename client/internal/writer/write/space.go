@@ -52,7 +52,7 @@ func (c *Core) keepsWaiting(refused *Allocation) bool {
 const movableShards = 4
 
 // movable returns how much unflushed payload a failover is sure to find room for (I4 of package
-// room). Only a lack of space makes shards shorter than those of a first segment.
+// backpressure). Only a lack of space makes shards shorter than those of a first segment.
 func (c *Core) movable() int64 {
 	if c.mapped || c.lastLength == 0 || c.lastLength >= layout.FirstShardLength {
 		return math.MaxInt64
@@ -100,6 +100,7 @@ type Consumed struct {
 	Stripes int64
 	Payload int64 // bytes
 	Stored  int64 // bytes of their rows, on all shards
+	Wide    int64 // the part of Stored that was dealt to several segments
 }
 
 // Consumed returns the totals since the core was made.

@@ -37,10 +37,12 @@ type steady struct {
 	now     time.Duration
 	actions []write.Action
 	ranges  []stripe.Range
-	crcs    [64]uint32
+	crcs    [6 * 256]uint32
 	stripes []*write.Stripe
 	seg     layout.SegmentID
 	flush   write.FlushID
+	width   int                         // that grants allow
+	dealt   map[layout.SegmentID]uint32 // if not nil, counts the blocks that are cut
 }
 
 func newSteady(t testing.TB) *steady {
@@ -83,6 +85,9 @@ func (s *steady) do(a write.Action) {
 		h := a.Stripe.Header
 		h.CRCs = append(h.CRCs[:0], s.crcs[:h.Participants().Count()*int(h.Shape.UnitBlocks())]...)
 		s.stripes = append(s.stripes, a.Stripe)
+		if s.dealt != nil {
+			s.dealt[h.Segment] += h.Blocks
+		}
 		for p := a.Shards; p != 0; p &= p - 1 {
 			i, _ := p.Nth(0)
 			s.c.Appended(s.now, write.Reply{Seq: h.Seq, Copy: 1, Shard: i, Incarnation: 1}, nil)
@@ -98,7 +103,7 @@ func (s *steady) do(a write.Action) {
 		var out []write.Segment
 		for range a.Allocation.Count {
 			s.seg++
-			g := write.Segment{ID: s.seg, Geometry: layout.Geometry{K: 4, M: 2}, Length: layout.MaxShardLength}
+			g := write.Segment{ID: s.seg, Geometry: layout.Geometry{K: 4, M: 2}, Length: layout.MaxShardLength, Width: s.width}
 			for i := range 6 {
 				g.Shards = append(g.Shards, write.Shard{Server: layout.ServerID(i + 1), Device: layout.DeviceID(i + 1), Generation: 1})
 			}

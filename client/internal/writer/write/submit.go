@@ -18,6 +18,7 @@ type part struct {
 	last    bool              // the write's last range
 	durable bool              // Write.Durable
 	eager   bool              // its appends carry the Durable flag
+	large   bool              // the write counts towards the width
 }
 
 // waiter is a write with nothing left to cut. It waits for its last stripe, seq.
@@ -47,12 +48,13 @@ func (c *Core) Submit(now time.Duration, w Write) error {
 	c.flushHistory.wrote()
 	c.groupCommit.submitted()
 	eager := w.Durable || blocks.Bytes() <= EagerMost && c.flushHistory.flushesEach()
+	large := c.noteWrite(now, blocks.Bytes())
 	c.held += blocks.Bytes()
 	c.pendBlocks += blocks
 	var first layout.BlockCount
 	for i, r := range w.Ranges {
 		c.pending.Push(part{r: r, write: w.ID, ord: c.ordSubmit, at: now, first: first,
-			last: i == len(w.Ranges)-1, durable: w.Durable, eager: eager})
+			last: i == len(w.Ranges)-1, durable: w.Durable, eager: eager, large: large})
 		if r.Kind == stripe.Write {
 			first += layout.BlockCount(r.Count)
 		}

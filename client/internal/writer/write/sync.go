@@ -32,14 +32,14 @@ func (c *Core) sync(now time.Duration) {
 	}
 }
 
-// autoFlush starts a flush of the whole log when the held payload reaches SyncBytes or half the memory cap,
-// when half of what a failover may have to move is unflushed, when the oldest stripe is SyncAfter old, or
+// autoFlush starts a flush of the whole log when the held payload reaches SyncBytes (more for a wide
+// writer) or half the memory cap, when half of what a failover may have to move is unflushed, when the oldest stripe is SyncAfter old, or
 // during a release.
 func (c *Core) autoFlush(now time.Duration) {
 	if c.autoGoal > c.flushed || c.log.Len() == 0 {
 		return
 	}
-	large := c.held >= min(c.cfg.MemoryCap/2, SyncBytes) || c.unflushed() >= c.movable()/2
+	large := c.held >= min(c.cfg.MemoryCap/2, max(SyncBytes, int64(c.Width())*syncBytesPerSegment)) || c.unflushed() >= c.movable()/2
 	if large || now-(*c.log.At(0)).cutAt >= SyncAfter || c.releasing {
 		c.autoGoal = c.lastSeq
 	}

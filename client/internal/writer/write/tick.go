@@ -11,6 +11,7 @@ func (c *Core) Tick(now time.Duration) {
 		c.scan(now)
 	}
 	c.resend(now)
+	c.endIdleBurst(now)
 	c.cold.retry.passed(now) // only clears the timer; the next RelocationRoom call retries
 	c.step(now)
 }
@@ -42,6 +43,9 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 		want((*c.log.At(0)).cutAt + SyncAfter)
 	}
 	c.placeTick(want)
+	if c.Width() > 1 {
+		want(c.wide.latest + NarrowAfter)
+	}
 	if c.cold.retry.at != 0 {
 		want(c.cold.retry.at)
 	}

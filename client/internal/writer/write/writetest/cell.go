@@ -11,6 +11,7 @@ import (
 
 // Cell simulates chunk servers, a metadata service and the messages in flight.
 type Cell struct {
+	Width    int // that grants allow
 	Rand     *rand.Rand
 	Servers  []*Server // one device each
 	Segments map[layout.SegmentID]*Segment

@@ -64,7 +64,7 @@ func (c *Cell) place(epoch layout.Epoch, g layout.Geometry, a *write.Allocation)
 	if a.Urgent {
 		rows = max(layout.BlockSize, a.MinLength)
 	}
-	s := write.Segment{ID: layout.SegmentID(len(c.Order) + 1), Geometry: g, Length: rows}
+	s := write.Segment{ID: layout.SegmentID(len(c.Order) + 1), Geometry: g, Length: rows, Width: c.Width}
 	for _, v := range good[:g.Shards()] {
 		s.Shards = append(s.Shards, write.Shard{Server: v.ID, Device: layout.DeviceID(v.ID), Generation: 1})
 	}

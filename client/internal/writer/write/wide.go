@@ -1,0 +1,132 @@
+package write
+
+import (
+	"time"
+
+	"strake/internal/layout"
+)
+
+// A segment lies on k+m devices, however large the cell is. A writer of much data therefore widens:
+// it deals its large writes in turn to several open segments.
+//
+// It widens by the bytes that it has written, and not by its backlog, because a slow import decides
+// the layout for fast readers. It widens only from spares, so no write waits for that, and only as
+// far as the metadata service has allowed with its latest grant.
+
+const (
+	// MaxWidth is the most segments that large writes are dealt to.
+	MaxWidth = 16
+	// NarrowAfter is the time without a large write after which all of them but one are sealed.
+	NarrowAfter = 10 * time.Second
+	// syncBytesPerSegment makes automatic flushes rarer with the width, since each reaches all devices.
+	syncBytesPerSegment = 8 << 20
+)
+
+// Widening holds the sizes by which a writer widens, in bytes. Zero selects the defaults; the
+// simulation, whose volumes are tiny, sets both.
+type Widening struct {
+	// Large is the least size of a large write. A segment takes k times that before it is the next one's turn.
+	Large int64
+	// Step is the amount of large writes for which another segment is added.
+	Step int64
+}
+
+var defaultWidening = Widening{Large: layout.MaxUnit, Step: 32 << 20}
+
+// wide is the state of a burst of large writes.
+type wide struct {
+	allowed  int           // by the latest grant
+	bytes    int64         // of large writes in this burst
+	latest   time.Duration // when the last of them was submitted
+	turn     *segment      // whose turn it is; may be nil
+	turnUsed int64         // the payload that it has taken in this turn
+}
+
+// Width returns how many segments large writes should be dealt to now.
+func (c *Core) Width() int {
+	return int(max(1, min(1+c.wide.bytes/c.cfg.Widening.Step, int64(c.wide.allowed), MaxWidth)))
+}
+
+// noteWrite counts a submitted write towards the width, and reports whether it is large.
+func (c *Core) noteWrite(now time.Duration, bytes int64) (large bool) {
+	if bytes < c.cfg.Widening.Large {
+		return false
+	}
+	c.endIdleBurst(now)
+	c.wide.bytes += bytes
+	c.wide.latest = now
+	return true
+}
+
+// endIdleBurst returns to one segment if there was no large write for NarrowAfter.
+func (c *Core) endIdleBurst(now time.Duration) {
+	if now >= c.wide.latest+NarrowAfter {
+		former := c.Width()
+		c.wide = wide{allowed: c.wide.allowed}
+		c.narrowFrom(former)
+	}
+}
+
+// allowWidth applies the limit that came with a grant.
+func (c *Core) allowWidth(allowed int) {
+	former := c.Width()
+	c.wide.allowed = allowed
+	c.narrowFrom(former)
+}
+
+// narrowFrom closes the oldest segments if the width has fallen, which returns their unused space.
+func (c *Core) narrowFrom(former int) {
+	for c.Width() < former && c.warm() > c.Width() {
+		c.close(c.oldestWarm(), full)
+	}
+}
+
+// forWide returns the segment for a wide writer's next stripe, or nil if it has no preference.
+func (c *Core) forWide(now time.Duration) *segment {
+	if !c.pending.At(0).large { // Small writes stay together, so that their flushes reach few devices.
+		if c.warm() > 0 && c.takes(c.oldestWarm()) {
+			return c.oldestWarm()
+		}
+		return nil
+	}
+	w := &c.wide
+	if s := w.turn; s != nil && s.state == open && c.takes(s) && w.turnUsed < int64(s.pub.Geometry.K)*c.cfg.Widening.Large {
+		return s
+	}
+	// The last spares are kept for a failover, whose stripes no segment with higher seqs can take.
+	if spares, _ := c.healthySpares(now); c.warm() < c.Width() && spares > MinSpare {
+		c.openSpare(now, 0, c.lastSeq+1, 0)
+	}
+	w.turn, w.turnUsed = c.nextInTurn(), 0
+	return w.turn
+}
+
+// nextInTurn returns the segment that has waited longest, among those with the least backlog. A
+// segment on a slow server thus misses turns.
+func (c *Core) nextInTurn() (next *segment) {
+	for _, s := range c.open {
+		if c.takes(s) && (next == nil || s.flight < next.flight || s.flight == next.flight && s.last < next.last) {
+			next = s
+		}
+	}
+	return next
+}
+
+// noteCut counts a stripe towards its segment's turn.
+func (c *Core) noteCut(s *segment, payload, stored int64) {
+	if s == c.wide.turn && c.Width() > 1 {
+		c.wide.turnUsed += payload
+		c.consumed.Wide += stored
+	}
+}
+
+// sparesToWiden returns how many spares the width needs beyond MinSpare, including one for its next step.
+func (c *Core) sparesToWiden() int {
+	if c.Width() == 1 {
+		return 0
+	}
+	return max(0, c.Width()-c.warm()) + 1
+}
+
+// mostOpen bounds the open segments for client writes.
+func (c *Core) mostOpen() int { return max(MaxOpen, c.Width()) }
