@@ -139,15 +139,16 @@ type Collector struct {
 	background chan struct{} // closed when the background task has ended
 	short      atomic.Bool   // space was short at the last report
 
-	running   *task.Semaphore // guards all below
-	core      *collect.Core
-	segments  segmentCache
-	reshaping bool // some segments have a former geometry of the volume
-	limiter   limiter
-	writes    activity       // the application's
-	consumed  write.Consumed // by the application, when the last round began
-	scan      scan           // for blocks that are out of order
-	avoiding  bool           // at the last report, a failure kept the writer off a server, and so off its space
+	running    *task.Semaphore // guards all below
+	core       *collect.Core
+	segments   segmentCache
+	reshaping  bool // some segments have a former geometry of the volume
+	limiter    limiter
+	wideWrites rateMeter
+	writes     activity       // the application's
+	consumed   write.Consumed // by the application, when the last round began
+	scan       scan           // for blocks that are out of order
+	avoiding   bool           // at the last report, a failure kept the writer off a server, and so off its space
 	// disputed lists the segments whose data and parity disagree.
 	disputed []layout.SegmentID
 	// failedSurveys counts how often in a row the snapshots could not be measured.

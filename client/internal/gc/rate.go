@@ -26,7 +26,23 @@ func (c *Collector) pause(ctx context.Context, r *round, bytes int64) error {
 
 // rate returns how many bytes a second a round may move now, or 0 if there is no limit.
 func (c *Collector) rate(r *round) int64 {
-	return r.Rate(collect.Activity{OthersRead: c.cfg.OthersReading(c.cfg.RT.Now()), Writes: c.wroteWithin(writeWindow), Reshapes: c.reshaping})
+	now := c.cfg.RT.Now()
+	return r.Rate(collect.Activity{OthersRead: c.cfg.OthersReading(now), Writes: c.wroteWithin(writeWindow), Reshapes: c.reshaping,
+		WideRate: c.wideWrites.rate(now, c.cfg.Writer.Consumed().Wide)})
+}
+
+// rateMeter turns a growing total into a rate.
+type rateMeter struct {
+	at            time.Time
+	total, latest int64
+}
+
+// rate returns the growth a second, over the last completed period of at least writeWindow.
+func (m *rateMeter) rate(now time.Time, total int64) int64 {
+	if period := now.Sub(m.at); period >= writeWindow {
+		*m = rateMeter{at: now, total: total, latest: int64(float64(total-m.total) / period.Seconds())}
+	}
+	return m.latest
 }
 
 // class returns the class of a round's reads. Writes wait for an urgent round, so it must not

@@ -85,13 +85,30 @@ const (
 )
 
 // Activity is what competes with a round, or waits for it.
-type Activity struct{ OthersRead, Writes, Reshapes bool }
+type Activity struct {
+	OthersRead, Writes, Reshapes bool
+	// WideRate is what the volume's wide writes store, in bytes a second with parity.
+	WideRate int64
+}
 
-// Rate returns how many bytes a second the round may move now, or 0 if there is no limit.
+// mostPace bounds a round's rate as a multiple of Activity.WideRate, for rounds that free little.
+const mostPace = 2
+
+// Rate returns how many bytes a second the round may move now, or 0 if there is no limit. Wide
+// writes can outrun any fixed rate, so beside them a round frees space as fast as they take it.
 func (r *Round) Rate(a Activity) int64 {
-	switch {
-	case r.Level == backpressure.Urgent:
+	if r.Level == backpressure.Urgent {
 		return 0
+	}
+	var pace float64
+	if r.gain > 0 {
+		pace = min(float64(r.live)/float64(r.gain), mostPace)
+	}
+	return max(r.leastRate(a), int64(pace*float64(a.WideRate)))
+}
+
+func (r *Round) leastRate(a Activity) int64 {
+	switch {
 	case r.Level >= backpressure.Filling:
 		return idleRate
 	case a.OthersRead:
