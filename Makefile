@@ -328,6 +328,11 @@ bench-network: build ## inference beside a checkpoint on a shaped link, with mar
 	STRAKE_BIN=$(abspath bin/strake) $(GO) test ./e2e/network -exec $(abspath e2e/network/inside.sh) -run '^$$' -bench . -benchtime 1x \
 	  -count $(or $(COUNT),1) -timeout 0
 
+bench-scale: build ## streams and crowds in simulated cells of 6 to 96 servers, then on 18 shaped links, which needs root: [MIB=8192]
+	cd e2e/scaleout && $(GO) test -run 'TestReport$$' -timeout 0 -args -report -report.mib=$(or $(MIB),8192)
+	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=18 \
+	  $(GO) test -exec ./links.sh -run TestReportOfProcesses -timeout 1h -args -report.mib=$(or $(MIB),8192)
+
 bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
 	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 60m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
 

@@ -3,6 +3,7 @@
 // hardware. CPU work is free there, so its figures are simulated: they show what strake's windows,
 // connections and placement allow, and not how many cores that takes.
 //
-// `make bench-scale` prints each case as a share of what the hardware allows. The tests are small
-// cases that check the same rules.
+// `make bench-scale` prints each case as a share of what the hardware allows. It also runs the
+// cases on real processes behind shaped links (links.sh), which shows how far the model can be trusted.
+// The tests are small cases that check the same rules.
 package scaleout

@@ -26,7 +26,11 @@ func TestReport(t *testing.T) {
 	for _, servers := range []int{6, 24, 96} {
 		t.Run(fmt.Sprint("datacenter-", servers), func(t *testing.T) {
 			fmt.Printf("\nSimulated: %d servers with 100 Gbit/s and one NVMe drive each, and nodes with 400 Gbit/s\n", servers)
-			synctest.Test(t, func(t *testing.T) { startRig(t, datacenter(servers)).report(size, 16) })
+			synctest.Test(t, func(t *testing.T) {
+				r := startRig(t, datacenter(servers))
+				r.report(size, 16)
+				r.reportSpecialCases(size)
+			})
 		})
 	}
 	for _, servers := range []int{6, 18} {
@@ -38,25 +42,41 @@ func TestReport(t *testing.T) {
 }
 
 // report measures and prints each case.
-func (r *rig) report(size int64, nodes int) {
+func (b *bench) report(size int64, nodes int) {
 	fmt.Printf("%-42s %10s %12s %7s %14s\n", "case", "MB/s", "limit, MB/s", "share", "sent per byte")
-	row := func(name string, got result, limit hardware.Rate) {
-		fmt.Printf("%-42s %10.0f %12.0f %7.2f %14.2f\n", name, got.rate/1e6, limit/1e6, got.rate/limit, got.wire)
-	}
-	row("one writer, 4 MiB at depth 16", r.write("v", size), r.limit(1, r.drive.Write)*dataShards/(dataShards+parityShards))
-	row("one reader, 4 MiB at depth 16", r.read(deep, size, "v"), r.limit(1, r.drive.Read))
-	row("one reader, 1 MiB at depth 1", r.read(plain, size, "v"), r.limit(1, r.drive.Read))
+	printRow("one writer, 4 MiB at depth 16", b.write("v", size), b.writeLimit())
+	printRow("one reader, 4 MiB at depth 16", b.read(deep, size, "v"), b.limit(1, b.drive.Read))
+	printRow("one reader, 1 MiB at depth 1", b.read(plain, size, "v"), b.limit(1, b.drive.Read))
 	if !*crowds {
 		return
 	}
-	r.write("model", size/2)
-	row(fmt.Sprint(nodes, " nodes that read the same volume"), r.read(plain, size/2, slices.Repeat([]string{"model"}, nodes)...), r.limit(nodes, r.drive.Read))
+	b.write("model", size/2)
+	printRow(fmt.Sprint(nodes, " nodes that read the same volume"), b.read(plain, size/2, slices.Repeat([]string{"model"}, nodes)...), b.limit(nodes, b.drive.Read))
 	var names []string
 	for i := range nodes {
 		names = append(names, fmt.Sprint("own", i))
-		r.write(names[i], size/8)
+		b.write(names[i], size/8)
 	}
-	row(fmt.Sprint(nodes, " nodes that read a volume each"), r.read(plain, size/8, names...), r.limit(nodes, r.drive.Read))
+	printRow(fmt.Sprint(nodes, " nodes that read a volume each"), b.read(plain, size/8, names...), b.limit(nodes, b.drive.Read))
+}
+
+// reportSpecialCases adds the cases that only the rig runs.
+func (r *rig) reportSpecialCases(size int64) {
+	r.writeAs(narrow, "narrow", size)
+	printRow("one reader of data from a narrow writer", r.read(plain, size, "narrow"), r.limit(1, r.drive.Read))
+	limping := r.drive
+	limping.Read, limping.Write = limping.Read/100, limping.Write/100
+	r.drives[0].SetModel(limping)
+	printRow("one writer, one drive 100 times slower", r.write("limping", size), r.writeLimit())
+}
+
+func printRow(name string, got result, limit hardware.Rate) {
+	fmt.Printf("%-42s %10.0f %12.0f %7.2f %14.2f\n", name, got.rate/1e6, limit/1e6, got.rate/limit, got.wire)
+}
+
+// writeLimit returns the rate of data that the hardware allows one writer, which also sends the parity.
+func (m machines) writeLimit() hardware.Rate {
+	return m.limit(1, m.drive.Write) * dataShards / (dataShards + parityShards)
 }
 
 // limit returns the rate that the hardware allows between all servers and some nodes.

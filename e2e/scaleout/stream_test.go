@@ -1,0 +1,34 @@
+package scaleout
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"strake/e2e/internal/hardware"
+)
+
+// The servers of one segment, with one connection each, move 8 GB/s of data. The rates are of fake time.
+func TestAStreamUsesMoreServersThanOneSegmentHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size, least = 768 * mib, 12 * hardware.GB
+		r := startRig(t, datacenter(24))
+		written, read := r.write("v", size), r.read(plain, size, "v")
+		t.Logf("written at %.1f GB/s, and read at %.1f GB/s with %.2f times the data", written.rate/hardware.GB, read.rate/hardware.GB, read.wire)
+		if written.rate < least || read.rate < least || read.wire > 1.1 {
+			t.Errorf("want %.0f GB/s and at most 1.1 times the data", least/hardware.GB)
+		}
+	})
+}
+
+func TestLargeReadsUseSeveralConnectionsToAServer(t *testing.T) {
+	m := datacenter(6)
+	m.connection, m.tls = hardware.GB/2, true
+	const size = 256 * mib
+	onRig(t, "TLS", m, size, func(t *testing.T, r *rig) {
+		job := reading(r.open("v"), deep, 0, size)
+		r.must(job()) // This opens the connections.
+		if got, single := r.measure(size, job).rate, 6*m.connection; got < 1.5*single {
+			t.Errorf("read at %.1f GB/s, where one connection to each server gives %.1f", got/hardware.GB, single/hardware.GB)
+		}
+	})
+}
