@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"strings"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -116,4 +118,24 @@ func Follow[T any](ctx context.Context, a *App, list []T, text func(T), next fun
 			return err
 		}
 	}
+}
+
+// forConcurrentUse returns a writer that a command's progress line and its client's log can share.
+// A file is one already, and must stay a file so that a terminal is recognized.
+func forConcurrentUse(w io.Writer) io.Writer {
+	if _, isFile := w.(*os.File); isFile {
+		return w
+	}
+	return &lockedWriter{to: w}
+}
+
+type lockedWriter struct {
+	mu sync.Mutex
+	to io.Writer
+}
+
+func (w *lockedWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.to.Write(p)
 }
