@@ -63,7 +63,7 @@ func (b *bench) report(size int64, nodes int) {
 // reportSpecialCases adds the cases that only the rig runs.
 func (r *rig) reportSpecialCases(size int64) {
 	r.writeAs(narrow, "narrow", size)
-	printRow("one reader of data from a narrow writer", r.read(plain, size, "narrow"), r.limit(1, r.drive.Read))
+	printRow("one reader of data that 0.4.0 would write", r.read(plain, size, "narrow"), r.limit(1, r.drive.Read))
 	limping := r.drive
 	limping.Read, limping.Write = limping.Read/100, limping.Write/100
 	r.drives[0].SetModel(limping)

@@ -20,7 +20,7 @@
 // The exit code is 1 if a guarantee is violated, and the history is printed with as few events as
 // still cause that. The rules are listed in rules.go. The cores have no switches: the model disables
 // a rule by misinforming them, or by ignoring what they say. The rules overlap: short searches without
-// only reserve or only victim have found no violation.
+// only reserve, only victim or only width have found no violation.
 //
 // The leader's figures are exact, except that it learns late of a failure. A map is one block.
 // Reservations, clones, and changes of the leader are left to the simulator.
