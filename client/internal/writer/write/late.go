@@ -145,6 +145,28 @@ func (c *Core) Blocked(now time.Duration) (server layout.ServerID, wait time.Dur
 	return server, now - since, ok
 }
 
+// Waits returns the server that is holding the writer up, and for how long. It checks the oldest
+// unacknowledged stripe, then the pending writes, then the oldest sync. Server 0 means that the writer is
+// waiting for a segment. ok is false if nothing waits.
+func (c *Core) Waits(now time.Duration) (server layout.ServerID, wait time.Duration, ok bool) {
+	if c.err != nil {
+		return 0, 0, false
+	}
+	server, wait, ok = c.Blocked(now)
+	if ok {
+		return server, wait, true
+	}
+	if c.need && c.pending.Len() > 0 {
+		return 0, now - c.pending.At(0).at, true
+	}
+	for _, d := range c.round {
+		if w := now - d.sentAt; !ok || w > wait {
+			server, wait, ok = d.server.id, w, true
+		}
+	}
+	return server, wait, ok
+}
+
 // P99 is a server's recent 99th percentile of append times; 0 while unknown.
 func (c *Core) P99(id layout.ServerID) time.Duration {
 	if s := c.peers.servers[id]; s != nil {
