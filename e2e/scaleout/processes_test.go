@@ -12,13 +12,14 @@ import (
 
 	"strake/client"
 	"strake/e2e/internal/hardware"
+	"strake/internal/skiptest"
 )
 
 // TestReportOfProcesses measures the cell that links.sh has started, with the cases of TestReport.
 func TestReportOfProcesses(t *testing.T) {
 	servers, err := strconv.Atoi(os.Getenv("STRAKE_SHAPED_SERVERS"))
 	if err != nil {
-		t.Skip("run it with: make bench-scale")
+		skiptest.RunBy(t, "bench-scale")
 	}
 	b := &bench{t: t, machines: slowLinks(servers, 100*hardware.Mbit)}
 	b.node, b.sentByServers = b.dialProcesses, b.receivedBySwitch

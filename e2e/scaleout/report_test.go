@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"strake/e2e/internal/hardware"
+	"strake/internal/skiptest"
 )
 
 var (
@@ -20,7 +21,7 @@ var (
 // for errors and wrong data, and never for a rate.
 func TestReport(t *testing.T) {
 	if !*report {
-		t.Skip("run it with: make bench-scale")
+		skiptest.RunBy(t, "bench-scale")
 	}
 	size := *streamMiB * mib
 	for _, servers := range []int{6, 24, 96} {
