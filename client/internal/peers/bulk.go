@@ -2,7 +2,7 @@ package peers
 
 import (
 	"context"
-	"sync"
+	"time"
 
 	"strake/internal/backlog"
 	"strake/internal/layout"
@@ -21,68 +21,74 @@ const (
 	// coreRate is the least that a core receives, in bytes a second. A slower connection is limited by
 	// a link. Another would gain nothing, and a crowd of such readers would use up a server's connections.
 	coreRate = 256 << 20
+	// openWait is how long a read waits for a further connection, before it takes a busy one.
+	openWait = 5 * time.Millisecond
 )
 
-// bulkPool holds one further connection for each server and lane.
-type bulkPool struct {
-	Pool
-	dialing sync.Map // has a bulkKey while a task opens that connection
-}
-
-type bulkKey struct {
-	address string
-	lane    transport.Lane
-}
-
-// ForRead returns the open connection that should carry a read, or nil if there is none. It never
-// waits: if another connection would help, it opens that for later reads.
+// ForRead returns the open connection that should carry a read. It returns nil if one should be
+// opened first, which DeliverRead does.
 func (s *Peers) ForRead(server layout.ServerID, lane transport.Lane, bytes int) transport.Conn {
-	best := s.Peek(server, lane)
-	meter, measured := best.(backlog.Meter)
-	if bytes < largeRead || !measured {
-		return best
-	}
-	first := meter.Backlog()
-	least := first.Expected
-	for i := 0; i < len(s.bulk) && least >= busyBytes; i++ {
-		conn := s.peekIn(s.bulk[i], server, lane)
-		if conn == nil {
-			if mayBeLimitedByACore(first) {
-				s.openLater(s.bulk[i], server, lane)
-			}
-			break
-		}
-		if expected := conn.(backlog.Meter).Backlog().Expected; expected < least {
-			best, least = conn, expected
-		}
-	}
-	return best
-}
-
-// mayBeLimitedByACore judges a connection by all that it has received. RDMA is left out, because each
-// of its connections takes a part of a fixed amount of locked memory.
-func mayBeLimitedByACore(s backlog.State) bool {
-	return !s.RDMA && s.Received >= busyBytes && float64(s.Received) >= coreRate*s.Transferring.Seconds()
-}
-
-// openLater opens a connection in the background. After a failure the pool backs off, and reads go
-// on with the connections that they have.
-func (s *Peers) openLater(pool *bulkPool, server layout.ServerID, lane transport.Lane) {
-	address, _ := s.Session.Places.Address(server)
-	key := bulkKey{address.Data, lane}
-	if _, begun := pool.dialing.LoadOrStore(key, true); begun {
-		return
-	}
-	s.Go(func() {
-		defer pool.dialing.Delete(key)
-		_, _ = pool.GetLane(s.Session.Context(), key.address, lane)
-	})
-}
-
-// DeliverRead is Deliver for a read for which ForRead has chosen a connection, which may be nil.
-func (s *Peers) DeliverRead(ctx context.Context, chosen transport.Conn, t Target, lane transport.Lane, submit func(transport.Conn) error) error {
-	if chosen != nil && chosen != s.Peek(t.Server, lane) && s.deliverOn(ctx, chosen, t, submit) == nil {
+	conn, toOpen := s.leastBusy(s.Peek(server, lane), server, lane, bytes)
+	if toOpen != nil {
 		return nil
 	}
-	return s.Deliver(ctx, t, lane, submit)
+	return conn
+}
+
+// DeliverRead is Deliver for a read of some bytes.
+func (s *Peers) DeliverRead(ctx context.Context, t Target, lane transport.Lane, bytes int, submit func(transport.Conn) error) error {
+	first, err := s.connect(ctx, t, lane)
+	if err != nil {
+		return err
+	}
+	conn, toOpen := s.leastBusy(first, t.Server, lane, bytes)
+	for opened := 0; opened < extraConnections && toOpen != nil; opened++ {
+		if err := s.open(ctx, toOpen, t.Server, lane); err != nil {
+			break
+		}
+		conn, toOpen = s.leastBusy(first, t.Server, lane, bytes)
+	}
+	return s.deliverOn(ctx, conn, t, submit)
+}
+
+// leastBusy chooses among a lane's first connection, which may be nil, and its further ones. If all
+// are busy and another would help, it also returns the pool for that.
+func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane transport.Lane, bytes int) (best transport.Conn, toOpen Pool) {
+	meter, measured := first.(backlog.Meter)
+	if bytes < largeRead || !measured {
+		return first, nil
+	}
+	state := meter.Backlog()
+	best, least := first, state.Expected
+	for i := 0; i < len(s.bulk) && least >= busyBytes; i++ {
+		switch conn := s.peekIn(s.bulk[i], server, lane); {
+		case conn == nil && s.mayBeLimitedByACore(state):
+			return best, s.bulk[i]
+		case conn == nil:
+			return best, nil
+		default:
+			if expected := conn.(backlog.Meter).Backlog().Expected; expected < least {
+				best, least = conn, expected
+			}
+		}
+	}
+	return best, nil
+}
+
+// mayBeLimitedByACore judges a connection by all that it has received, and a new one like the last.
+// RDMA is left out, because each of its connections takes a part of a fixed amount of locked memory.
+func (s *Peers) mayBeLimitedByACore(state backlog.State) bool {
+	if state.Received >= busyBytes {
+		s.fastLinks.Store(float64(state.Received) >= coreRate*state.Transferring.Seconds())
+	}
+	return !state.RDMA && s.fastLinks.Load()
+}
+
+// open waits briefly for a further connection. The pool goes on dialing after that, and backs off if it fails.
+func (s *Peers) open(ctx context.Context, pool Pool, server layout.ServerID, lane transport.Lane) error {
+	ctx, cancel := s.Session.RT.WithTimeout(ctx, openWait)
+	defer cancel()
+	address, _ := s.Session.Places.Address(server) // The first connection has needed it too.
+	_, err := pool.GetLane(ctx, address.Data, lane)
+	return err
 }

@@ -33,11 +33,14 @@ type Peers struct {
 	Health  *Health
 
 	pool     Pool
-	bulk     []*bulkPool // further connections, for large reads
+	bulk     []Pool // further connections, for large reads
 	limits   limits
 	refusals sync.Map     // by server: why the last attempt to connect failed
 	tasks    task.Scope   // calls that wait for a connection, probes and read-ahead
 	readAt   atomic.Int64 // Unix ns: when a server last reported foreground reads
+
+	// fastLinks says that a core may have been the limit of the last connection that was judged.
+	fastLinks atomic.Bool
 }
 
 // Target is a server, and one of its segments by which a new address can be looked up.
@@ -54,7 +57,7 @@ func New(s *session.Session, t transport.Transport, y *cpuyield.Yielder) *Peers 
 	options := transport.PoolOptions{LaneHello: hello}
 	p := NewWith(s, transport.NewPool(t, options), &erasure.Set{}, y)
 	for range extraConnections {
-		p.bulk = append(p.bulk, &bulkPool{Pool: transport.NewPool(t, options)})
+		p.bulk = append(p.bulk, transport.NewPool(t, options))
 	}
 	return p
 }

@@ -138,7 +138,7 @@ func (f *fetcher) submit(ctx context.Context, c *shardCall, actions int) {
 	c.Inline, c.Corked = alone, cork
 	switch {
 	case conn == nil || c.try(conn) != nil:
-		f.submitLater(ctx, c, conn, 0)
+		f.submitLater(ctx, c, 0)
 	case alone:
 		f.inline = conn
 	case cork && !slices.Contains(f.corked, flusher):
@@ -159,9 +159,9 @@ func (f *fetcher) flush() {
 	f.corked = f.corked[:0]
 }
 
-// submitLater sends a call in the background, after a delay. It prefers conn unless that is nil.
-func (f *fetcher) submitLater(ctx context.Context, c *shardCall, conn transport.Conn, delay time.Duration) {
-	s, to := f.Shared, c.to
+// submitLater sends a call in the background, after a delay.
+func (f *fetcher) submitLater(ctx context.Context, c *shardCall, delay time.Duration) {
+	s, to, bytes := f.Shared, c.to, c.req.Bytes()
 	ctx, cancel := context.WithCancel(ctx)
 	c.Inline, c.Corked, c.stop = false, false, cancel
 	started := s.peers.Go(func() {
@@ -169,7 +169,7 @@ func (f *fetcher) submitLater(ctx context.Context, c *shardCall, conn transport.
 		if delay > 0 {
 			_ = s.rt.Sleep(ctx, delay) // if the call was canceled, try says so
 		}
-		if err := s.peers.DeliverRead(ctx, conn, to, peers.LaneOf(&c.Request), c.try); err != nil {
+		if err := s.peers.DeliverRead(ctx, to, peers.LaneOf(&c.Request), bytes, c.try); err != nil {
 			c.fail(err)
 		}
 	})
@@ -187,7 +187,7 @@ func (f *fetcher) resend(ctx context.Context, c *shardCall) {
 	c.Err, c.answered = nil, false
 	c.retries++
 	f.inFlight++
-	f.submitLater(ctx, c, nil, overloadBackoff.Delay(c.retries))
+	f.submitLater(ctx, c, overloadBackoff.Delay(c.retries))
 }
 
 // try submits the call unless it has been canceled.
