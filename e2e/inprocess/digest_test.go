@@ -180,3 +180,26 @@ func formWithoutOneMember(c *Cell) {
 	}
 	c.Dial() // It waits until the cell has formed.
 }
+
+// A new tag's leaves are hashed in parallel, while a verification goes through the data in order.
+func TestTheDigestOfSeveralLeavesIsThatOfOnePass(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const leaf = 256 * mib
+		c := start(t, Options{})
+		cell, v := volume(t, c, 6*leaf+mib, 4, 2)
+		for i, at := range []int64{0, leaf - mib/2, 3 * leaf, 6 * leaf} {
+			write(t, v, pattern(uint64(i), mib), at)
+		}
+		write(t, v, make([]byte, mib), 4*leaf)
+		closed(t, v)
+		succeeds(t, errOf(cell.CreateTags(t.Context(), "v@t")))
+		c.Eventually("the recorded digest is verified", func() error {
+			report, err := cell.VerifyTagWith(t.Context(), "v@t", client.VerifyOptions{MaxHoleBytes: 1})
+			succeeds(t, err)
+			if !report.Ready || report.Content != 4*mib {
+				return fmt.Errorf("%+v", report)
+			}
+			return nil
+		})
+	})
+}

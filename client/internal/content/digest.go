@@ -38,6 +38,9 @@ func (d *Digest) Add(block layout.BlockNumber, crc uint32) {
 // Sum returns the digest and how many blocks are not zero. Nothing may be added afterwards.
 func (d *Digest) Sum() (digest [sha256.Size]byte, blocks uint64) { return d.tree.sum(leafV1) }
 
+// Append takes the blocks of another digest, which all lie in later leaves.
+func (d *Digest) Append(later *Digest) { d.tree.append(&later.tree) }
+
 // DigestV2 computes a version 2 digest from a volume's blocks, in ascending order. The
 // zero value is ready. Not safe for concurrent use.
 type DigestV2 struct{ tree tree }
@@ -51,6 +54,9 @@ func (d *DigestV2) Add(block layout.BlockNumber, data []byte) {
 
 // Sum returns the digest and how many blocks are not zero. Nothing may be added afterwards.
 func (d *DigestV2) Sum() (digest [sha256.Size]byte, blocks uint64) { return d.tree.sum(leafV2) }
+
+// Append takes the blocks of another digest, which all lie in later leaves.
+func (d *DigestV2) Append(later *DigestV2) { d.tree.append(&later.tree) }
 
 // EndLeaf ends the current leaf, and returns its hash and how many of its blocks are not zero.
 // Blocks of later leaves may follow.
@@ -89,6 +95,12 @@ func (t *tree) add(prefix byte, block layout.BlockNumber, value []byte) {
 	t.leaf.Write(binary.LittleEndian.AppendUint64(t.number[:0], uint64(block)))
 	t.leaf.Write(value)
 	t.blocks++
+}
+
+func (t *tree) append(later *tree) {
+	t.closeLeaf()
+	later.closeLeaf()
+	t.leaves, t.blocks = append(t.leaves, later.leaves...), t.blocks+later.blocks
 }
 
 func (t *tree) closeLeaf() {

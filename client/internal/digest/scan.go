@@ -32,9 +32,9 @@ func (d *digests) add(p []byte, off int64) {
 	}
 }
 
-// scan reads a snapshot's allocated data and passes it to take, in order and in whole
+// scan reads the allocated data in a range of a snapshot, and passes it to take, in order and in whole
 // blocks. What it skips is zero, so it takes time in proportion to the data.
-func scan(ctx context.Context, v Volume, take func(p []byte, off int64) error) error {
+func scan(ctx context.Context, v Volume, within layout.Range, take func(p []byte, off int64) error) error {
 	var reads sync.WaitGroup
 	defer reads.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -53,7 +53,7 @@ func scan(ctx context.Context, v Volume, take func(p []byte, off int64) error) e
 		}
 		return r.p, take(r.p, r.off)
 	}
-	err := scanPieces(ctx, v, func(e layout.Range) (err error) {
+	err := scanPieces(ctx, v, within, func(e layout.Range) (err error) {
 		var buf []byte
 		if len(inFlight) < scanAhead {
 			buf = make([]byte, min(scanPiece, v.Size()))
@@ -74,12 +74,14 @@ func scan(ctx context.Context, v Volume, take func(p []byte, off int64) error) e
 	return err
 }
 
+func whole(v Volume) layout.Range { return layout.Range{Count: layout.Blocks(v.Size())} }
+
 // scanPieces covers the allocated ranges with pieces of at most scanPiece bytes. Ranges
 // that are close together share a piece, so that a fragmented volume needs few reads.
-func scanPieces(ctx context.Context, v Volume, visit func(layout.Range) error) error {
+func scanPieces(ctx context.Context, v Volume, within layout.Range, visit func(layout.Range) error) error {
 	const most = scanPiece / layout.BlockSize
 	var piece layout.Range
-	for e, err := range v.Allocated(ctx, layout.Range{Count: layout.Blocks(v.Size())}) {
+	for e, err := range v.Allocated(ctx, within) {
 		if err != nil {
 			return err
 		}
@@ -106,7 +108,7 @@ func scanPieces(ctx context.Context, v Volume, visit func(layout.Range) error) e
 func hashData(ctx context.Context, v Volume, progress func(n int64), maxHoleBytes int64) (d *digests, sum []byte, err error) {
 	holes := v.Size()
 	if maxHoleBytes > 0 {
-		for e, err := range v.Allocated(ctx, layout.Range{Count: layout.Blocks(v.Size())}) {
+		for e, err := range v.Allocated(ctx, whole(v)) {
 			if err != nil {
 				return nil, nil, err
 			}
@@ -117,7 +119,7 @@ func hashData(ctx context.Context, v Volume, progress func(n int64), maxHoleByte
 	if maxHoleBytes == 0 || holes <= maxHoleBytes {
 		image.sha = sha256.New()
 	}
-	err = scan(ctx, v, func(p []byte, off int64) error {
+	err = scan(ctx, v, whole(v), func(p []byte, off int64) error {
 		d.add(p, off)
 		if err := image.zerosUntil(ctx, off); err != nil {
 			return err

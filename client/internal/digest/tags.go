@@ -41,8 +41,8 @@ func (t Tags) Record(ctx context.Context, id uint64) error {
 		return errs.Wrap(err, "open tag %d", id)
 	}
 	defer v.Close()
-	var d digests
-	if err := scan(ctx, v, func(p []byte, off int64) error { d.add(p, off); return nil }); err != nil {
+	d, err := hashLeaves(ctx, v)
+	if err != nil {
 		return errs.Wrap(err, "compute the digest of %s", v.Name())
 	}
 	v1, blocks := d.v1.Sum()
