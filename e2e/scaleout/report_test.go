@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"strake/e2e/internal/hardware"
 	"strake/internal/skiptest"
@@ -22,6 +23,9 @@ var (
 func TestReport(t *testing.T) {
 	if !*report {
 		skiptest.RunBy(t, "bench-scale")
+	}
+	if *streamMiB < 1024 || *streamMiB%32 != 0 {
+		t.Fatalf("a stream of %d MiB: use a multiple of 32, from 1024 on", *streamMiB)
 	}
 	size := *streamMiB * mib
 	for _, servers := range []int{6, 24, 96} {
@@ -65,10 +69,32 @@ func (b *bench) report(size int64, nodes int) {
 func (r *rig) reportSpecialCases(size int64) {
 	r.writeAs(narrow, "narrow", size)
 	printRow("one reader of data that 0.4.0 would write", r.read(plain, size, "narrow"), r.limit(1, r.drive.Read))
+	go r.slowDownADriveInUse()
+	printRow("one writer, one drive 100 times slower", r.write("limping", size), r.writeLimit())
+}
+
+// slowDownADriveInUse waits until a new writer has widened, and takes the next server that it writes to.
+func (r *rig) slowDownADriveInUse() {
+	r.awaitReceived(768 * mib)
 	limping := r.drive
 	limping.Read, limping.Write = limping.Read/100, limping.Write/100
-	r.drives[0].SetModel(limping)
-	printRow("one writer, one drive 100 times slower", r.write("limping", size), r.writeLimit())
+	r.drives[r.awaitReceived(16*mib)].SetModel(limping)
+}
+
+// awaitReceived waits until the servers have got some more bytes, and returns the one that got the most.
+func (r *rig) awaitReceived(bytes int64) (server int) {
+	before, since := make([]int64, len(r.hosts)), make([]int64, len(r.hosts))
+	for i, h := range r.hosts {
+		before[i] = h.Received()
+	}
+	for total := int64(0); total < bytes && r.t.Context().Err() == nil; time.Sleep(100 * time.Microsecond) {
+		total = 0
+		for i, h := range r.hosts {
+			since[i] = h.Received() - before[i]
+			total += since[i]
+		}
+	}
+	return slices.Index(since, slices.Max(since))
 }
 
 func printRow(name string, got result, limit hardware.Rate) {

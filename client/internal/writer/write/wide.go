@@ -1,8 +1,10 @@
 package write
 
 import (
+	"slices"
 	"time"
 
+	"strake/client/internal/writer/straggler"
 	"strake/internal/layout"
 )
 
@@ -35,11 +37,12 @@ var defaultWidening = Widening{Large: layout.MaxUnit, Step: 32 << 20}
 
 // wide is the state of a burst of large writes.
 type wide struct {
-	allowed  int           // by the latest grant
-	bytes    int64         // of large writes in this burst
-	latest   time.Duration // when the last of them was submitted
-	turn     *segment      // whose turn it is; may be nil
-	turnUsed int64         // the payload that it has taken in this turn
+	allowed    int           // by the latest grant
+	bytes      int64         // of large writes in this burst
+	latest     time.Duration // when the last of them was submitted
+	turn       *segment      // whose turn it is; may be nil
+	turnUsed   int64         // the payload that it has taken in this turn
+	stragglers straggler.Tracker
 }
 
 // Width returns how many segments large writes should be dealt to now.
@@ -97,19 +100,42 @@ func (c *Core) forWide(now time.Duration) *segment {
 	if spares, _ := c.healthySpares(now); c.warm() < c.Width() && spares > MinSpare {
 		c.openSpare(now, 0, c.lastSeq+1, 0)
 	}
-	w.turn, w.turnUsed = c.nextInTurn(), 0
+	w.turn, w.turnUsed = c.nextInTurn(now), 0
 	return w.turn
 }
 
-// nextInTurn returns the segment that has waited longest, among those with the least backlog. A
-// segment on a slow server thus misses turns.
-func (c *Core) nextInTurn() (next *segment) {
+// nextInTurn returns the segment that has waited longest, among those with the least backlog and
+// without a server that rests.
+func (c *Core) nextInTurn(now time.Duration) (next *segment) {
+	rests := func(sh shard) bool { return c.wide.stragglers.Rests(now, sh.Server) }
 	for _, s := range c.open {
-		if c.takes(s) && (next == nil || s.flight < next.flight || s.flight == next.flight && s.last < next.last) {
+		if !c.takes(s) || slices.ContainsFunc(s.shards, rests) {
+			continue
+		}
+		if next == nil || s.flight < next.flight || s.flight == next.flight && s.last < next.last {
 			next = s
 		}
 	}
 	return next
+}
+
+// noteStored takes a server's reply to an append. The writer leaves a straggler as it would a device that
+// is drained: no stripe moves, so that needs no budget.
+func (c *Core) noteStored(now time.Duration, e *entry, v *server) {
+	if c.Width() == 1 || e.seg.cold || e.blocks().Bytes() < c.cfg.Widening.Large {
+		return
+	}
+	leave := c.wide.stragglers.Replied(now, v.id, e.sentAt)
+	if !leave || len(c.peers.avoided(now)) >= straggler.Most { // Avoiding many would leave too few for a segment.
+		return
+	}
+	c.avoid(now, v)
+	v.caughtUp = true
+	for _, s := range slices.Clone(c.open) {
+		if s.onServer(v) && !s.cold {
+			c.close(s, full)
+		}
+	}
 }
 
 // noteCut counts a stripe towards its segment's turn.

@@ -1,7 +1,9 @@
 package write_test
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"strake/client/internal/writer/write"
 	"strake/internal/layout"
@@ -94,5 +96,21 @@ func TestAWideWriterReturnsToOneSegment(t *testing.T) {
 		if kept, next := s.inUse(), s.deal(t, 4, 4*mibBlocks); len(kept) != 1 || len(next) != 1 {
 			t.Errorf("%s: %d segments stay open, and the next writes use %d", name, len(kept), len(next))
 		}
+	}
+}
+
+// The server stays below every timeout, but would hold up one write in sixteen.
+func TestAWideWriterTriesASteadilySlowServerOnlyTwice(t *testing.T) {
+	const segment, lastServer = 10, 60
+	s := newWide(16)
+	s.delay = func(server layout.ServerID) time.Duration {
+		if server == lastServer {
+			return 10 * time.Millisecond
+		}
+		return 100 * time.Microsecond
+	}
+	stripes := s.deal(t, 1000, 4*mibBlocks)[segment] / (4 * mibBlocks)
+	if open := s.inUse(); stripes != 2 || slices.Contains(open, segment) || len(open) != 16 {
+		t.Errorf("its segment got %d stripes, and these are open: %v", stripes, open)
 	}
 }
