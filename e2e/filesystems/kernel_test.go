@@ -288,7 +288,7 @@ func TestThePiecesOfAnAsynchronousAppendLandInOrder(t *testing.T) {
 	}
 }
 
-func TestAMappingOfAnAppendedFileSeesTheOtherDescriptorsWrites(t *testing.T) {
+func TestAMapOfAnAppendedFileSeesTheOtherDescriptorsWrites(t *testing.T) {
 	const program = `
 import mmap, os, sys
 writer = os.open(sys.argv[1] + "/a/f", os.O_WRONLY | os.O_CREAT)
