@@ -2,6 +2,7 @@ package redo
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"strake/internal/errs"
 	"strake/internal/files"
@@ -28,6 +29,11 @@ type record struct {
 }
 
 func (r record) appendTo(encoded []byte) []byte {
+	// Doubling copies a long log less often than append would. The margin is for a receipt and a commit.
+	const margin = 256
+	if cap(encoded)-len(encoded) < len(r.data) {
+		encoded = slices.Grow(encoded, max(len(r.data), len(encoded))+margin)
+	}
 	for _, n := range [...]uint64{uint64(r.kind), r.a, r.b, r.c, r.d, uint64(len(r.data))} {
 		encoded = binary.AppendUvarint(encoded, n)
 	}

@@ -27,6 +27,8 @@ const (
 	extension = "+"
 	// A log is rewritten when it is longer than slack plus twice its live records.
 	slack = 1 << 20
+	// maxCopied is the size of a value above which a second write costs less than a copy.
+	maxCopied = 2 << 10
 )
 
 // Ledger is safe for concurrent use. Only one process at a time may have it open.
@@ -99,9 +101,14 @@ func (l *Ledger) set(key string, value []byte) {
 }
 
 func appendRecord(log []byte, key string, value []byte) []byte {
+	return append(appendHead(log, key, value), value...)
+}
+
+// appendHead appends all of a record but its value.
+func appendHead(log []byte, key string, value []byte) []byte {
 	log = binary.LittleEndian.AppendUint32(log, uint32(len(key)))
 	log = binary.LittleEndian.AppendUint32(log, uint32(len(value)))
-	return append(append(log, key...), value...)
+	return append(log, key...)
 }
 
 // rewrite puts the live values into the spare file, and makes that the log. The caller holds mu.
@@ -143,17 +150,32 @@ func (l *Ledger) Extend(key string, value []byte, kept int) error {
 	if kept > 0 {
 		recordKey = extension + key
 	}
-	record := appendRecord(nil, recordKey, value[kept:])
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, err := l.log.WriteAt(record, int64(l.end)); err != nil {
-		return errors.Join(err, l.log.Truncate(int64(l.end)))
+	if err := l.write(recordKey, value[kept:]); err != nil {
+		return err
 	}
-	l.end += len(record)
 	l.set(key, value)
 	if l.end > slack+2*l.live {
 		return l.rewrite()
 	}
+	return nil
+}
+
+// write appends a record to the log. The caller holds mu.
+func (l *Ledger) write(key string, value []byte) error {
+	head := appendHead(nil, key, value)
+	if len(value) <= maxCopied {
+		head, value = append(head, value...), nil
+	}
+	_, err := l.log.WriteAt(head, int64(l.end))
+	if err == nil {
+		_, err = l.log.WriteAt(value, int64(l.end+len(head)))
+	}
+	if err != nil {
+		return errors.Join(err, l.log.Truncate(int64(l.end)))
+	}
+	l.end += len(head) + len(value)
 	return nil
 }
 

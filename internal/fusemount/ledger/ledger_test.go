@@ -8,9 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -80,5 +82,24 @@ func TestARewriteThatACrashHasCutIsIgnored(t *testing.T) {
 	must(t, err)
 	if keys := reopen(t, l).Keys(""); len(keys) != 1 || keys[0] != "key" {
 		t.Errorf("the ledger has the keys %q", keys)
+	}
+}
+
+// BenchmarkTheRedoLogOfASmallFile is what a mount records when a program saves 110 KB.
+func BenchmarkTheRedoLogOfASmallFile(b *testing.B) {
+	var files [2]*os.File
+	for i := range files {
+		fd, err := unix.MemfdCreate("ledger", unix.MFD_CLOEXEC)
+		must(b, err)
+		files[i] = os.NewFile(uintptr(fd), "ledger")
+		defer files[i].Close()
+	}
+	l, err := Open(files[0], files[1])
+	must(b, err)
+	value := make([]byte, 110_000)
+	b.ReportAllocs()
+	for b.Loop() {
+		must(b, l.Put("redo", value))
+		must(b, l.Put("redo", nil))
 	}
 }
