@@ -20,7 +20,7 @@ func (w write) piece(cached bool) node.Piece {
 	endsPartialPage := cached && size < page && w.To%page == 0
 	p := node.Piece{Data: w.data, More: fillsRequest || endsPartialPage, Copied: cached, Offset: w.From}
 	if f, id := w.f, w.id; f.policy.Follows(coherence.WholeAppend) {
-		p.AwaitEnd = func() { f.background.unlessStopped(func() { f.kernel.AwaitWriteCall(id) }) }
+		p.AwaitEnd = func() { f.background.UnlessStopped(func() { f.kernel.AwaitWriteCall(id) }) }
 	}
 	return p
 }

@@ -12,6 +12,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/coherence"
+	"strake/internal/files/mount/background"
 	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
@@ -64,7 +65,7 @@ type fileSystem struct {
 	restarts      *reopen.Table
 	lastLookups   reopen.LastLookups[entryName]
 	writeBackRoom *semaphore.Weighted // in bytes
-	background    background
+	background    *background.Work
 	records       *records // nil unless another process can take the mount over
 
 	mu      sync.Mutex // guards all below
@@ -104,7 +105,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		fs:            fs,
 		rt:            h.RT,
 		requests:      h.Requests,
-		background:    background{rt: h.RT},
+		background:    background.New(h.RT),
 		waits:         newWaits(h.RT, o.Logger),
 		onlyUser:      o.OnlyUser,
 		restarts:      reopen.NewTable(h.RT),

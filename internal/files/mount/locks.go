@@ -133,7 +133,7 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 	done := make(chan struct{})
 	earlier := f.inodes.queueUnlock(h, done)
 	var err error // may be read once done is closed
-	f.background.run(func() {
+	f.background.Run(func() {
 		defer close(done)
 		ctx := context.Background()
 		_ = f.await(ctx, earlier)

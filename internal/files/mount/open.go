@@ -306,7 +306,7 @@ func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut)
 	opening := f.inodes.opened(h)
 	if opening.CatchUp {
 		if err := f.catchUp(ctx, h); err != nil {
-			f.background.run(func() { f.release(h, false) })
+			f.background.Run(func() { f.release(h, false) })
 			return err
 		}
 	}

@@ -66,7 +66,7 @@ func (w write) dropUnlocked(ctx context.Context, r coherence.Range) error {
 // reply.
 func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
 	f, dropped := w.f, make(chan struct{})
-	f.background.run(func() {
+	f.background.Run(func() {
 		w.drop(r)
 		close(dropped)
 		_ = f.ready(context.Background(), w.h) // It fails only with its context.

@@ -291,7 +291,7 @@ func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, err
 	if o.Write && r.Flags&syscall.O_APPEND != 0 {
 		o.AwaitAppend = func() {
 			<-f.records.started
-			f.background.unlessStopped(func() { f.kernel.AwaitWriteCall(uint64(r.Inode)) })
+			f.background.UnlessStopped(func() { f.kernel.AwaitWriteCall(uint64(r.Inode)) })
 		}
 	}
 	return f.fs.Adopt(context.Background(), o)

@@ -70,7 +70,7 @@ func (f *fileSystem) refreshSoon(h *handle) {
 		defer c.mu.Unlock()
 		in.scheduled = false
 		if c.needsRefresh(in) {
-			f.background.unlessStopped(func() { f.startRefresh(in) })
+			f.background.UnlessStopped(func() { f.startRefresh(in) })
 		}
 	})
 }
@@ -99,7 +99,7 @@ func (f *fileSystem) startRefresh(in *inode) {
 	}
 	earlier, done := in.refreshed, make(chan struct{})
 	in.refreshed, in.queued = done, true
-	f.background.run(func() {
+	f.background.Run(func() {
 		_ = f.await(context.Background(), earlier)
 		f.runRefresh(in, done)
 	})

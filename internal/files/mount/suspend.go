@@ -80,7 +80,7 @@ type suspendedDirectory struct {
 
 // Suspend implements fusemount.Suspender.
 func (f *fileSystem) Suspend(ctx context.Context) error {
-	for deadline := time.Now().Add(idleWait); !f.background.stopIfIdle(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(idleWait); !f.background.StopIfIdle(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			return fusemount.ErrNotIdle
 		}
@@ -114,7 +114,7 @@ func (f *fileSystem) carryOn(pending map[uint32][]*reopen.Restart) {
 			f.restarts.Add(thread, r)
 		}
 	}
-	f.background.restart()
+	f.background.Restart()
 	f.refreshWrittenFiles()
 }
 

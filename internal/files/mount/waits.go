@@ -80,7 +80,7 @@ func (w *waits) expire(what goal, inode uint64) {
 // it.
 func (f *fileSystem) startNotifying(notify func()) <-chan struct{} {
 	done := make(chan struct{})
-	f.background.run(func() {
+	f.background.Run(func() {
 		defer close(done)
 		notify()
 	})

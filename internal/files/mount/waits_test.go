@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files/coherence"
+	"strake/internal/files/mount/background"
 	"strake/internal/task"
 )
 
@@ -25,7 +26,7 @@ func TestAWaitForTheKernelFailsAndIsLoggedOnlyIfItExpires(t *testing.T) {
 	for delay, want := range map[time.Duration]struct{ count, lines int }{kernelWait / 2: {0, 0}, 2 * kernelWait: {5, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
-			f := &fileSystem{rt: task.Real, background: background{rt: task.Real}, kernel: slowKernel{delay: delay}, waits: newWaits(task.Real, slog.New(slog.NewTextHandler(&log, nil)))}
+			f := &fileSystem{rt: task.Real, background: background.New(task.Real), kernel: slowKernel{delay: delay}, waits: newWaits(task.Real, slog.New(slog.NewTextHandler(&log, nil)))}
 			for range 5 {
 				err := f.dropPages(t.Context(), 2, coherence.Span(0, 1))
 				if expires := delay > kernelWait; expires != (errs.KindOf(err) == errs.Unavailable) {

@@ -27,7 +27,7 @@ func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 	done := make(chan struct{})
 	earlier := f.inodes.queue(h, done)
 	f.recordFile(h.inode)
-	f.background.run(func() {
+	f.background.Run(func() {
 		defer f.writeBackRoom.Release(bytes)
 		defer close(done)
 		_ = f.await(context.Background(), earlier)
