@@ -32,11 +32,13 @@ type straggler struct {
 	since, until time.Duration // of its rest
 }
 
-// Replied records the reply to a request, and reports whether the writer should leave its server.
-func (t *Tracker) Replied(now time.Duration, server layout.ServerID, sentAt time.Duration) (leave bool) {
-	took := now - sentAt
+// Replied records the reply to a request, and reports whether the writer should leave its server. Until
+// beganAt, the request has waited behind the writer's earlier ones. That is not held against the server:
+// the writer's backlog always gathers at whichever has the most shards.
+func (t *Tracker) Replied(now time.Duration, server layout.ServerID, sentAt, beganAt time.Duration) (leave bool) {
+	took := now - beganAt
 	isSlow := t.median > 0 && took > slowTimes*t.median
-	t.addSample(took)
+	t.addSample(now - sentAt)
 	known := slices.IndexFunc(t.slow, func(s straggler) bool { return s.server == server })
 	switch {
 	case sentAt < t.stalledAt || known >= 0 && sentAt < t.slow[known].since:

@@ -35,7 +35,7 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 		c.timeoutFloor.answered(now, e.sentAt)
 		c.congestion.answered(now, sh.device.server, now-e.sentAt)
 		sh.device.server.appends.add(now, now-e.sentAt)
-		c.noteStored(now, e, sh.device.server)
+		c.noteStored(now, e, sh.device)
 		sh.device.stored(now, e.sentAt)
 		c.store(e, sh, r.Shard)
 	}

@@ -121,11 +121,12 @@ func (c *Core) nextInTurn(now time.Duration) (next *segment) {
 
 // noteStored takes a server's reply to an append. The writer leaves a straggler as it would a device that
 // is drained: no stripe moves, so that needs no budget.
-func (c *Core) noteStored(now time.Duration, e *entry, v *server) {
+func (c *Core) noteStored(now time.Duration, e *entry, d *device) {
 	if c.Width() == 1 || e.seg.cold || e.blocks().Bytes() < c.cfg.Widening.Large {
 		return
 	}
-	leave := c.wide.stragglers.Replied(now, v.id, e.sentAt)
+	v := d.server
+	leave := c.wide.stragglers.Replied(now, v.id, e.sentAt, max(e.sentAt, d.lastStored))
 	if !leave || len(c.peers.avoided(now)) >= straggler.Most { // Avoiding many would leave too few for a segment.
 		return
 	}
