@@ -1,6 +1,7 @@
 package scaleout
 
 import (
+	"runtime"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ const (
 	gib = 1 << 30
 
 	shardLength = 64 * mib
+	nodeCores   = 192
 	// Volumes have the default geometry.
 	dataShards, parityShards = 4, 2
 )
@@ -71,6 +73,9 @@ func startRig(t *testing.T, m machines) *rig {
 }
 
 func (r *rig) addNode() *client.Cell {
+	// A client counts its cores when it connects.
+	cores := runtime.GOMAXPROCS(nodeCores)
+	defer runtime.GOMAXPROCS(cores)
 	policy := r.cell.Policy
 	policy.Network = r.sw.AddHost(r.nodeLink)
 	return r.cell.DialAs(policy)

@@ -45,6 +45,7 @@ func withDistantFile(t *testing.T, size int64, test func(t *testing.T, source *d
 	defer membudget.Process().Add(-budget)
 	synctest.Test(t, func(t *testing.T) {
 		a := newReadAhead(func() (context.Context, context.CancelFunc) { return context.WithCancel(context.Background()) })
+		a.streams.cores = 1024 // CPU work takes no fake time.
 		source, free := &distant{}, membudget.Process().Free()
 		test(t, source, func(from, to int64) {
 			buf := make([]byte, kernelRequest)

@@ -2,6 +2,7 @@ package fusemount
 
 import (
 	"iter"
+	"runtime"
 	"time"
 
 	"strake/internal/layout"
@@ -22,6 +23,7 @@ const (
 // the C library's memcpy does for some addresses, and so do its page faults in a mapped file.
 type streams struct {
 	began time.Time
+	cores int // that the process may use
 	files map[uint64]*directions
 	// recent holds the chunks in order, which is a ring. The kernel probably has their data.
 	recent map[chunkKey]bool
@@ -33,7 +35,7 @@ type streams struct {
 type directions struct{ forward, backward readahead.Detector }
 
 func newStreams() *streams {
-	return &streams{began: time.Now(), files: map[uint64]*directions{}, recent: map[chunkKey]bool{}}
+	return &streams{began: time.Now(), cores: runtime.GOMAXPROCS(0), files: map[uint64]*directions{}, recent: map[chunkKey]bool{}}
 }
 
 // span is a series of count chunks, from a key on, that one request prefetches.
@@ -75,7 +77,7 @@ func (s *streams) read(file File, offset int64, n int) iter.Seq[span] {
 }
 
 func (s *streams) request(offset int64, n int) readahead.Request {
-	return readahead.Request{Range: blocksAt(offset, int64(n)), Now: time.Since(s.began)}
+	return readahead.Request{Range: blocksAt(offset, int64(n)), Now: time.Since(s.began), Cores: s.cores}
 }
 
 // awaits reports whether a forward stream that still goes on has yet to read a span.

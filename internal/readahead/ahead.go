@@ -72,6 +72,8 @@ type Request struct {
 	Busy layout.BlockCount
 	// Room is the memory that wide windows can get now.
 	Room layout.BlockCount
+	// Cores is how many the process may use.
+	Cores int
 }
 
 // Fetch is a range to prefetch, which may be empty.
@@ -148,7 +150,7 @@ func (d *Detector) boundary(s *stream, start Start, size layout.BlockNumber) lay
 // progress describes the stream at a read.
 func (s *stream) progress(r Request, ordinary layout.BlockCount) progress {
 	asked, inFlight := layout.BlockCount(s.next-s.first), r.Busy+r.Count
-	p := progress{now: r.Now, completed: asked - min(asked, inFlight), inFlight: max(inFlight, ordinary), most: asked / sliceShare}
+	p := progress{now: r.Now, cores: r.Cores, completed: asked - min(asked, inFlight), inFlight: max(inFlight, ordinary), most: asked / sliceShare}
 	// A program may read a header separately, and its first reads may overtake each other.
 	if layout.BlockCount(s.first) <= p.inFlight {
 		p.most = 2 * asked

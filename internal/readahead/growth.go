@@ -24,6 +24,10 @@ const (
 	// longer if the rate fell, as it does where the CPU is the limit.
 	pauseAfterNoGain = 8
 	pauseAfterLoss   = 64
+	// A stream that has reached coreRate for each core of its process, in blocks a second, makes no further
+	// trial. With TLS it then takes about a quarter of the CPU. Where that is the limit, a trial costs a
+	// copy and fresh memory, and its result is mostly noise.
+	coreRate = 256 * Chunk
 )
 
 // growth finds a stream's wide window by trial. It measures the rate, tries a larger window, and keeps
@@ -34,6 +38,7 @@ type growth struct {
 	// kept is the best window so far, and keptRate its rate. During a trial, window is larger.
 	kept     layout.BlockCount
 	keptRate float64
+	peakRate float64
 	// failed is the window of the last failed trial. The next goes beyond it, because a window may gain
 	// nothing until it reaches the servers of the next segment.
 	failed layout.BlockCount
@@ -50,6 +55,7 @@ type progress struct {
 	completed layout.BlockCount // since its start
 	inFlight  layout.BlockCount // what it keeps in flight without a wide window
 	most      layout.BlockCount // the largest window that it may have
+	cores     int
 }
 
 // advance begins or ends a measurement if that is due.
@@ -58,7 +64,7 @@ func (g *growth) advance(p progress) {
 	case !g.measuring && p.completed >= max(g.from, warmUp):
 		g.measuring, g.from, g.began = true, p.completed, p.now
 	case g.measuring && p.completed >= g.from+max(g.length, 2*p.inFlight, shortestMeasurement):
-		rate := float64(p.completed-g.from) / float64(max(p.now-g.began, 1))
+		rate := float64(p.completed-g.from) / max(p.now-g.began, 1).Seconds()
 		former := g.window
 		g.decide(rate, p)
 		// The rate settles only when the reader has come through the larger of the two windows.
@@ -76,10 +82,11 @@ func (g *growth) decide(rate float64, p progress) {
 		g.failed, g.window = g.window, g.kept
 		return
 	}
-	g.kept, g.keptRate = g.window, rate
+	g.kept, g.keptRate, g.peakRate = g.window, rate, max(g.peakRate, rate)
 	current := max(g.kept, p.inFlight)
 	next := min(step*max(current, g.failed), p.most, Widest)
-	if next >= 2*current || next == Widest && next > current {
+	isLarger := next >= 2*current || next == Widest && next > current
+	if isLarger && g.peakRate < float64(coreRate)*float64(p.cores) {
 		g.window = next
 	}
 	g.length = 2 * g.window

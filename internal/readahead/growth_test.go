@@ -18,6 +18,7 @@ type reader struct {
 	// mibPerMillisecond returns that speed.
 	mibPerMillisecond func(aheadMiB float64) float64
 	room              layout.BlockCount
+	cores             int
 	now               time.Duration
 	at, given         layout.BlockNumber
 	// wideReads counts the reads with more than an ordinary window ahead of them.
@@ -26,14 +27,14 @@ type reader struct {
 
 // saturatingAt returns a reader whose hardware gets faster up to a window.
 func saturatingAt(mib float64) *reader {
-	return &reader{room: unlimited, mibPerMillisecond: func(ahead float64) float64 { return min(max(ahead, 8), mib) }}
+	return &reader{cores: 1024, room: unlimited, mibPerMillisecond: func(ahead float64) float64 { return min(max(ahead, 8), mib) }}
 }
 
 func (r *reader) ahead() layout.BlockCount { return layout.BlockCount(max(r.given, r.at) - r.at) }
 
 func (r *reader) read(blocks layout.BlockCount) {
 	for range blocks / Chunk {
-		request := Request{Range: layout.Range{Start: r.at, Count: Chunk}, Now: r.now, Room: r.room - min(r.room, r.ahead())}
+		request := Request{Range: layout.Range{Start: r.at, Count: Chunk}, Now: r.now, Cores: r.cores, Room: r.room - min(r.room, r.ahead())}
 		if f := r.Read(request, StartOf(layout.ClassTraining), 4, 1<<40); f.Count > 0 {
 			r.given = f.End()
 		}
@@ -61,13 +62,13 @@ func TestAWindowGrowsOnlyWhileThatRaisesTheRate(t *testing.T) {
 }
 
 func TestAWindowGrowsPastSizesThatGainNothing(t *testing.T) {
-	r := &reader{room: unlimited, mibPerMillisecond: func(ahead float64) float64 { return max(ahead, 128) }}
+	r := &reader{cores: 1024, room: unlimited, mibPerMillisecond: func(ahead float64) float64 { return max(ahead, 128) }}
 	r.read(6 * gibBlocks)
 	r.expectAhead(t, "after 6 GiB", 252, 256)
 }
 
 func TestTrialsAreRareWhereAWideWindowIsSlower(t *testing.T) {
-	r := &reader{room: unlimited, mibPerMillisecond: func(ahead float64) float64 { return 30 - min(max(ahead, 8), 16) }}
+	r := &reader{cores: 1024, room: unlimited, mibPerMillisecond: func(ahead float64) float64 { return 30 - min(max(ahead, 8), 16) }}
 	r.read(64 * gibBlocks)
 	if r.wideReads > 64<<10/10 {
 		t.Errorf("%d MiB of 64 GiB were read with a wide window", r.wideReads)
@@ -118,4 +119,13 @@ func TestAWideWindowOutlastsRandomReadsButNotAPause(t *testing.T) {
 	r.now += Idle
 	r.read(Chunk)
 	r.expectAhead(t, "after a pause", 1, 8)
+}
+
+func TestAStreamThatIsFastForItsCoresMakesNoTrial(t *testing.T) {
+	r := saturatingAt(256)
+	r.cores = 2
+	r.read(gibBlocks)
+	if r.wideReads > 0 {
+		t.Errorf("two cores that read 8 GB/s tried a wide window for %d MiB", r.wideReads)
+	}
 }

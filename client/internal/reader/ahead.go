@@ -56,7 +56,8 @@ func (a *readAhead) begin(rd *Reader, off int64, n int) {
 	r := layout.Range{Start: first, Count: layout.Blocks(off+int64(n)) - layout.BlockCount(first)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	read := readahead.Request{Range: r, Now: rd.Shared.uptime(), Busy: layout.Blocks(busy), Room: layout.BlockCount(membudget.Process().Free() / layout.BlockSize)}
+	read := readahead.Request{Range: r, Now: rd.Shared.uptime(), Busy: layout.Blocks(busy), Cores: rd.Shared.cores,
+		Room: layout.BlockCount(membudget.Process().Free() / layout.BlockSize)}
 	next := a.detector.Read(read, readahead.StartOf(rd.Class()), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())))
 	for next.Count > 0 && !a.closed {
 		a.start(rd, next.TakeChunk(), next.Wide)

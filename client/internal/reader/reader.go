@@ -28,14 +28,15 @@ type Shared struct {
 	session  *session.Session
 	peers    *peers.Peers
 	buffers  *buffer.Pool
+	cores    int // that the process may use
 	watch    watch
 	fetchers sync.Pool
 	calls    sync.Pool
 }
 
 // NewShared starts the task that watches for late requests. Call Close when done.
-func NewShared(p *peers.Peers, buffers *buffer.Pool) *Shared {
-	s := &Shared{rt: p.Session.RT, session: p.Session, peers: p, buffers: buffers}
+func NewShared(p *peers.Peers, buffers *buffer.Pool, cores int) *Shared {
+	s := &Shared{rt: p.Session.RT, session: p.Session, peers: p, buffers: buffers, cores: cores}
 	s.fetchers.New = func() any { return &fetcher{Shared: s, wake: make(chan struct{}, 1)} }
 	s.calls.New = func() any { return newShardCall() }
 	s.watch.start(s.rt)

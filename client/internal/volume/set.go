@@ -70,7 +70,7 @@ type Set struct {
 func NewSet(p *peers.Peers, cfg Config) *Set {
 	s := &Set{Session: p.Session, Log: &volmap.Log{Session: p.Session, Shards: p}, cfg: cfg, peers: p,
 		maps: volmap.Budget{Limit: cfg.MapCap}, done: make(chan struct{}), reserved: map[string]bool{}}
-	s.reading, s.writing = reader.NewShared(p, cfg.Buffers), writer.NewShared(p.Builder, p.Builder.Yield, cfg.Processors)
+	s.reading, s.writing = reader.NewShared(p, cfg.Buffers, cfg.Processors), writer.NewShared(p.Builder, p.Builder.Yield, cfg.Processors)
 	s.reading.SharedBuffers = cfg.SharedBuffers
 	s.Takeover = &takeover.Manager{Session: s.Session, Catalog: s.Log, Chunks: p, Builder: p.Builder, Coders: p.Coders, RecoverApart: cfg.RecoverApart,
 		Reserve: func(n layout.VolumeName) (func(), error) { return s.reserve("take the volume over", n, false) }}
