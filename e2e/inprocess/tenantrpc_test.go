@@ -74,7 +74,7 @@ func (r *rawClient) send(t *testing.T, m protoreflect.MethodDescriptor, request 
 // naming lists the request fields that can name an object. A field in neither list fails the test:
 // decide whether it can name something of another tenant, and if so, check it in the RPC's rule.
 var (
-	naming = strings.Fields(`tenant to_tenant with name volume volumes snapshot tag job id ids origin session segment segments retired retired_map released unused`)
+	naming = strings.Fields(`tenant to_tenant with name volume volumes snapshot tag job id ids origin session segment segments retired retired_map released unused settled`)
 	inert  = strings.Fields(`command epoch after most owner janitor wait_ms seen_event size_bytes k m class overcommit removed shrink now
 		url stage tier tags barrier seq digest digest_v2 blocks blocks_v2 to_name stop by release force token resume resume_seq last_seq first_seq abandon
 		map count shard_length avoid_servers urgent cleaning ahead length cut undecided accept_loss accept_after number covers page
@@ -82,7 +82,7 @@ var (
 		bytes ops ttl_ms left_ms stall_ns bound dry_run unshare failed revocations certificate secret public_keys public_key replaces user ca_key
 		reserve_space reserve space copies needed garbage reclaimable write_limit waiting shortage snapshots_stamp volume_stamp
 		unmeasured data_shards rebased hidden checkpoint_bytes limit_bytes limit_ops files cache file_system any_geometry since_unix_ms until_unix_ms
-		follows_compaction`)
+		follows_compaction wide`)
 )
 
 // fill sets the naming fields of a request, each from the objects that pick returns for it. It
@@ -114,7 +114,7 @@ func (r *rawClient) value(f protoreflect.FieldDescriptor, o objects) protoreflec
 			"job": o.tenant + "/" + o.name, "to_name": fmt.Sprint("clone", r.commands), "by": "me", "class": "training"},
 		protoreflect.Uint64Kind: {"id": o.id, "volume": o.id, "volumes": o.id, "snapshot": o.id, "origin": o.id, "tag": o.id, "session": o.session,
 			"ids": o.segment, "segment": o.segment, "segments": o.segment, "retired": o.segment, "retired_map": o.segment, "released": o.segment, "unused": o.segment,
-			"command": r.commands, "epoch": uint64(2), "size_bytes": uint64(16 * mib), "ttl_ms": uint64(60_000)},
+			"settled": o.segment, "command": r.commands, "epoch": uint64(2), "size_bytes": uint64(16 * mib), "ttl_ms": uint64(60_000)},
 		protoreflect.Uint32Kind: {"count": uint32(1), "generation": uint32(1), "kind": uint32(errs.Corrupt)},
 		protoreflect.Int64Kind:  {"bytes": int64(1)},
 		protoreflect.BoolKind:   {"force": true},
