@@ -3,6 +3,7 @@ package scaleout
 import (
 	"flag"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -13,7 +14,7 @@ import (
 )
 
 var (
-	report    = flag.Bool("report", false, "run TestReport, which takes minutes and about 12 GB of memory")
+	report    = flag.Bool("report", false, "run TestReport, which takes minutes and, with crowds, at least 18 GB of memory")
 	streamMiB = flag.Int64("report.mib", 8192, "the size of a stream on fast hardware; on slow links it is a quarter")
 	crowds    = flag.Bool("report.crowds", true, "also measure many nodes at once")
 )
@@ -27,15 +28,14 @@ func TestReport(t *testing.T) {
 	if *streamMiB < 1024 || *streamMiB%32 != 0 {
 		t.Fatalf("a stream of %d MiB: use a multiple of 32, from 1024 on", *streamMiB)
 	}
+	// One process holds the buffers of all nodes, and the garbage collector would let those double.
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(12 * gib))
 	size := *streamMiB * mib
 	for _, servers := range []int{6, 24, 96} {
 		t.Run(fmt.Sprint("datacenter-", servers), func(t *testing.T) {
 			fmt.Printf("\nSimulated: %d servers with 100 Gbit/s and one NVMe drive each, and nodes with 400 Gbit/s\n", servers)
-			synctest.Test(t, func(t *testing.T) {
-				r := startRig(t, datacenter(servers))
-				r.report(size, 16)
-				r.reportSpecialCases(size)
-			})
+			synctest.Test(t, func(t *testing.T) { startRig(t, datacenter(servers)).report(size, 16) })
+			synctest.Test(t, func(t *testing.T) { startRig(t, datacenter(servers)).reportSpecialCases(size) })
 		})
 	}
 	for _, servers := range []int{6, 18} {
