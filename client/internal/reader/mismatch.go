@@ -66,7 +66,8 @@ func (f *fetcher) classifySuspects(ctx context.Context) {
 	f.suspects = nil
 }
 
+// recordMismatch names the place and not the volume, which may be a hidden one of a file system.
 func (f *fetcher) recordMismatch(cause mismatch.Cause, a *read.Action) {
 	at := blocksum.Place{ShardKey: layout.ShardKey{Segment: a.Segment, Shard: a.Shard}, Offset: a.Offset}
-	f.session.RecordMismatch(mismatch.Event{Cause: cause, At: at, Detail: fmt.Sprintf("read %s: %v", f.reader.Name, a.Err)})
+	f.session.RecordMismatch(mismatch.Event{Cause: cause, At: at, Detail: fmt.Sprintf("read: %v", a.Err)})
 }
