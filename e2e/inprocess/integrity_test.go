@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -186,6 +187,9 @@ func TestAReadThatWasWrongOnceReachesTheLeaderAndCondemnsNoShard(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if mismatch.Reported.Count(mismatch.Transient) == reported {
 			t.Error("the leader has not counted the client's mismatch")
+		}
+		if !regexp.MustCompile(`volume=(default/)?v cause=transient`).MatchString(c.log.String()) {
+			t.Error("the leader's log does not name the volume")
 		}
 		if r, err := cell.Rebuild(t.Context()); err != nil || r.RepairedShards+r.LostShards != 0 {
 			t.Errorf("a healthy shard was condemned: %+v, %v", r, err)

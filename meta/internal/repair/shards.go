@@ -134,7 +134,8 @@ func (s *Shards) Report(ctx context.Context, r *pb.ReportShardsRequest) error {
 		at := wire.ShardAt(report.GetShard())
 		if cause := mismatch.Cause(report.GetMismatch()); cause != "" {
 			place := blocksum.Place{ShardKey: layout.ShardKey{Segment: at.Segment, Shard: at.Shard}, Offset: layout.ShardOffset(report.GetOffset())}
-			mismatch.Reported.Record(s.store.Log.With("session", r.GetSession()), mismatch.Event{Cause: cause, At: place, Detail: report.GetDetail()})
+			log := s.store.Log.With("session", r.GetSession(), "volume", volumeName(s.store.View(), at.Segment))
+			mismatch.Reported.Record(log, mismatch.Event{Cause: cause, At: place, Detail: report.GetDetail()})
 		}
 		if s.reports.Take(s.store.View(), report) {
 			s.store.Log.Warn("bad shard reported", "segment", at.Segment, "shard", at.Shard,
@@ -151,6 +152,16 @@ func (s *Shards) Report(ctx context.Context, r *pb.ReportShardsRequest) error {
 		return s.store.Do(ctx, state.MarkBadParity{Segment: layout.SegmentID(r.GetSettled()), Settled: true})
 	}
 	return nil
+}
+
+// volumeName returns the name of a segment's volume, or "" if the segment has been deleted.
+func volumeName(view *state.View, id layout.SegmentID) string {
+	seg, ok := view.Segment(id)
+	if !ok {
+		return ""
+	}
+	v, _ := view.Volume(seg.Volume)
+	return v.FullName()
 }
 
 // recordBadParity puts the wrong parity that deep scrubs report into the replicated state.
