@@ -149,7 +149,7 @@ func (s *Server) RequestMove(_ context.Context, r *pb.RequestMoveRequest) (*pb.R
 	if !srv.Up || !s.leader.Alive.Present(srv.ID) {
 		return &pb.RequestMoveReply{Granted: true}, nil
 	}
-	if retry := s.leader.Moves.Take(s.opts.Runtime.Now(), volume, view); retry > 0 {
+	if retry := s.leader.Moves.Take(s.opts.Runtime.Now(), volume, srv.ID, view); retry > 0 {
 		return &pb.RequestMoveReply{RetryMs: uint32(retry.Milliseconds()) + 1}, nil
 	}
 	return &pb.RequestMoveReply{Granted: true}, nil

@@ -35,6 +35,11 @@ type MoveBudget struct {
 
 // Take takes one move of a volume from the budget, or returns how long to wait for it.
 func (m *MoveBudget) Take(now time.Duration, volume layout.VolumeID, view *state.View) (retry time.Duration) {
+	return m.take(now, volume, view, 1)
+}
+
+// take is Take for a move that costs the cell so many tokens.
+func (m *MoveBudget) take(now time.Duration, volume layout.VolumeID, view *state.View, cost float64) (retry time.Duration) {
 	m.count(now, view)
 	perMinute := max(minCellMoves, cellMovesShare*float64(m.open))
 	if m.cell == nil {
@@ -51,12 +56,12 @@ func (m *MoveBudget) Take(now time.Duration, volume layout.VolumeID, view *state
 		m.volumes[volume] = v
 	}
 	v.Refill(now, volumeMovesPerSecond, 1)
-	if v.Tokens < 1 || m.cell.Tokens < 1 {
+	if v.Tokens < 1 || m.cell.Tokens < cost {
 		// A delay that was rounded to 0 would grant the move.
-		return max(time.Nanosecond, v.Delay(1, volumeMovesPerSecond), m.cell.Delay(1, perMinute/60))
+		return max(time.Nanosecond, v.Delay(1, volumeMovesPerSecond), m.cell.Delay(cost, perMinute/60))
 	}
 	v.Tokens--
-	m.cell.Tokens--
+	m.cell.Tokens -= cost
 	return 0
 }
 
@@ -89,6 +94,7 @@ func (m *MoveBudget) forget(now time.Duration) {
 type MoveLimiter struct {
 	mu     sync.Mutex
 	budget MoveBudget    // guarded by mu
+	left   departures    // guarded by mu
 	began  time.Time     // guarded by mu
 	latest time.Duration // guarded by mu: of the times that callers gave
 }
@@ -97,13 +103,22 @@ type MoveLimiter struct {
 func (t *MoveLimiter) Begin(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.budget, t.began, t.latest = MoveBudget{}, now, 0
+	t.budget, t.left, t.began, t.latest = MoveBudget{}, departures{}, now, 0
 }
 
-// Take is MoveBudget.Take.
-func (t *MoveLimiter) Take(now time.Time, volume layout.VolumeID, view *state.View) (retry time.Duration) {
+// Take is MoveBudget.Take for a move away from a server. The cell pays once a minute for a slow one; see departures.
+func (t *MoveLimiter) Take(now time.Time, volume layout.VolumeID, from layout.ServerID, view *state.View) (retry time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.latest = max(t.latest, now.Sub(t.began))
-	return t.budget.Take(t.latest, volume, view)
+	t.left.advance(t.latest)
+	cost := 1.0
+	if servers, _ := view.FleetSize(); t.left.paid(from, servers) {
+		cost = 0
+	}
+	retry = t.budget.take(t.latest, volume, view, cost)
+	if retry == 0 {
+		t.left.from[from]++
+	}
+	return retry
 }
