@@ -329,7 +329,7 @@ bench-network: build ## inference beside a checkpoint on a shaped link, with mar
 	  -count $(or $(COUNT),1) -timeout 0
 
 bench-scale: build ## streams and crowds in simulated cells of 6 to 96 servers, then on 18 shaped links, which needs root: [MIB=8192]
-	cd e2e/scaleout && $(GO) test -run 'TestReport$$' -timeout 0 -args -report -report.mib=$(or $(MIB),8192)
+	cd e2e/scaleout && $(GO) test -run 'Report$$' -timeout 0 -args -report -report.mib=$(or $(MIB),8192)
 	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=18 \
 	  $(GO) test -exec ./links.sh -run TestReportOfProcesses -timeout 1h -args -report.mib=$(or $(MIB),8192)
 

@@ -68,6 +68,8 @@ type Options struct {
 	Direct bool
 	// Disk gives a chunk server's disk in place of memory, for measurements.
 	Disk func(server int) (vfs.FS, error)
+	// Disks gives a chunk server several disks, likewise.
+	Disks func(server int) []vfs.FS
 	// MetaDisk gives a metadata server's disk, likewise.
 	MetaDisk func(server int) (vfs.FS, error)
 	// Recoverer extends what chunk servers do for the leader, as package client/archive/jobs does.

@@ -45,6 +45,9 @@ func newChunkd(c *Cell, i int) (s *Chunkd, err error) {
 	if c.o.ChunkdHost != nil {
 		s.Policy.Network = c.o.ChunkdHost(i)
 	}
+	if c.o.Disks != nil {
+		s.Disks = c.o.Disks(i)
+	}
 	return s, s.newGates()
 }
 

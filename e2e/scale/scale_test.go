@@ -70,7 +70,7 @@ func (s size) model() capacity.Cell {
 	limits := reconcile.DefaultLimits()
 	return capacity.Cell{Servers: s.servers, Devices: devicesPerServer, DeviceBytes: float64(s.deviceBytes()),
 		ReadRate: readRate, WriteRate: writeRate, LinkRate: linkRate, Geometry: geometry, ShardLength: shardLength, Fill: fill,
-		RebuildShare: rebuildShare, Scatter: placement.ScatterFor(s.devices()), Rebuilds: limits.Rebuild, RebuildsPerServer: limits.PerTarget}
+		RebuildShare: rebuildShare, Scatter: placement.ScatterFor(s.devices()), Rebuilds: limits.Rebuild, RebuildsPerDevice: limits.PerTarget}
 }
 
 func TestScale(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 func example() Cell {
 	return Cell{Servers: 7, Devices: 1, DeviceBytes: 1e12, ReadRate: 2e9, WriteRate: 1e9, LinkRate: 12.5e9,
 		Geometry: layout.Geometry{K: 4, M: 2}, ShardLength: 64 << 20, Fill: 0.6,
-		RebuildShare: 0.1, RebuildAfter: 10 * time.Minute, FailureRate: 0.01, Scatter: 24, Rebuilds: 1024, RebuildsPerServer: 4}
+		RebuildShare: 0.1, RebuildAfter: 10 * time.Minute, FailureRate: 0.01, Scatter: 24, Rebuilds: 1024, RebuildsPerDevice: 4}
 }
 
 func near(t *testing.T, what string, got, want, tolerance float64) {
@@ -48,7 +48,7 @@ func TestRebuildTakesTheTimeOfItsBottleneck(t *testing.T) {
 	mirror.Servers, mirror.Geometry = 2, layout.Geometry{K: 1, M: 1}
 	slowLink, unlimited := mirror, mirror
 	slowLink.LinkRate = 1e8
-	unlimited.RebuildShare, unlimited.RebuildsPerServer = 1, 1
+	unlimited.RebuildShare, unlimited.RebuildsPerDevice = 1, 1
 	for cell, want := range map[Cell]Rebuild{
 		mirror:    {6e11/2e8 + 6e11/1e8 + 6e11/2e8, "devices"},
 		slowLink:  {6e11 / 1e7, "network"},

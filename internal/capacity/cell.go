@@ -29,7 +29,7 @@ type Cell struct {
 	// What placement and the reconciler do in a cell of this size.
 	Scatter           int
 	Rebuilds          int // at once, in the cell
-	RebuildsPerServer int
+	RebuildsPerDevice int
 }
 
 // warnFill is the fill from which a cell warns; see layout.Warn.

@@ -1,6 +1,10 @@
 package capacity
 
-import "math"
+import (
+	"math"
+
+	"strake/internal/rebuildslots"
+)
 
 // StreamRate is the rate at which one shard is rebuilt if no device or link holds it up, in bytes
 // per second. It is about what one core decodes and verifies.
@@ -38,11 +42,15 @@ func (c Cell) rebuild(lost int) Rebuild {
 	copysets := lost * c.permutations()
 	perPeer := bytes / float64(copysets) * k / peers // read from each other member of a copyset
 
-	source := expectedMax(devices, copysets, peers/devices) * perPeer / c.ReadRate
+	busiest := expectedMax(devices, copysets, peers/devices)
+	source := busiest * perPeer / c.ReadRate
 	target := bytes / targetDevices * (1/c.WriteRate + 1/c.ReadRate) // written, and read back
 	sent := expectedMax(servers, copysets, peers/servers) * perPeer
 	received := k * bytes / targetServers
-	streams := min(float64(c.Rebuilds), float64(c.RebuildsPerServer)*targetServers)
+	atTargets := targetServers * float64(rebuildslots.OfServer(c.RebuildsPerDevice, int(targetDevices/targetServers)))
+	// The busiest source's slots serve its share of all copysets.
+	atSources := float64(c.RebuildsPerDevice*rebuildslots.SourceFactor*copysets) / busiest
+	streams := min(float64(c.Rebuilds), atTargets, atSources)
 
 	slowest := Rebuild{(source + target) / c.RebuildShare, "devices"}
 	for _, r := range []Rebuild{

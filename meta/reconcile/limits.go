@@ -31,10 +31,11 @@ type Limits struct {
 	Scan int
 	// InFlight limits the tasks of one kind in flight, for each 250 servers.
 	InFlight int
-	// Rebuild limits the rebuilds and repairs in flight in the whole cell.
+	// Rebuild limits the rebuilds and repairs in flight in the whole cell. An urgent one competes
+	// only with other urgent ones, here and for PerTarget, so there can be up to twice as many.
 	Rebuild int
-	// PerTarget limits the rebuilds and repairs in flight to one server. An urgent one competes
-	// only with other urgent ones, so a server can have up to twice as many.
+	// PerTarget limits the rebuilds and repairs in flight to one device. Eight times as many may
+	// run on one server, or read from one device.
 	PerTarget int
 	// Waiting limits the in-memory queue of segments to rebuild. The next pass finds the rest.
 	Waiting int

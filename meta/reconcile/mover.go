@@ -28,9 +28,10 @@ func (m *mover) aim(fills []Fill) {
 	m.takers = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.busy(f.Server) })
 }
 
-// busy reports whether a server runs as many moves and rebuilds as it may.
+// busy reports whether a server runs too many moves and rebuilds for a rebalance to add one. No data is
+// at risk, so a rebalance takes only one device's slots at a server.
 func (m *mover) busy(id layout.ServerID) bool {
-	busy := m.pl.p.targets[id] >= m.pl.p.limits.PerTarget
+	busy := m.pl.p.slots.At(id) >= m.pl.p.limits.PerTarget
 	m.waits = m.waits || busy
 	return busy
 }
@@ -83,13 +84,15 @@ func (m *mover) move(s *state.Segment, from *Fill) bool {
 	}
 	t.Device, t.Server = to.Device, to.Server
 	t.Sources = pl.sources(s, &j, &t)
+	if !pl.startRebuild(t) {
+		m.waits = true
+		return false
+	}
 	from.Holds, to.Holds = from.Holds-length, to.Holds+length
-	pl.p.targets[t.Server]++
 	if m.busy(t.Server) {
 		m.takers = slices.DeleteFunc(m.takers, func(f Fill) bool { return f.Server == t.Server })
 	}
 	pl.p.balance.begin(&t)
-	pl.add(t)
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/rebuildslots"
 	"strake/meta/placement"
 	"strake/meta/state"
 )
@@ -41,12 +42,12 @@ type Planner struct {
 	removed   sightings[layout.VolumeID]
 	gone      sightings[layout.DeviceID]
 
-	rebuilds rebuilds
-	targets  map[layout.ServerID]int // rebuilds handed out and not done, by server
-	urgent   map[layout.ServerID]int // the urgent ones of these
-	balance  balancing
-	cleaning cleaning
-	losses   map[layout.VolumeID]Loss
+	rebuilds    rebuilds
+	slots       *rebuildslots.Table // of the rebuilds that are handed out and not done
+	urgentSlots *rebuildslots.Table // of the urgent ones among these
+	balance     balancing
+	cleaning    cleaning
+	losses      map[layout.VolumeID]Loss
 
 	spreading spreading
 	tiering   tiering
@@ -87,20 +88,20 @@ type try struct {
 // New makes the Planner of a term that begins.
 func New(limits Limits) *Planner {
 	return &Planner{limits: limits,
-		heard:     make(map[layout.ServerID]pulse),
-		firstSeen: make(map[layout.ServerID]time.Duration),
-		kept:      make(map[layout.SessionID]time.Duration),
-		figures:   make(map[layout.DeviceID]placement.Figures),
-		tries:     make(map[key]try),
-		allocated: newSightings[layout.SegmentID](),
-		orphaned:  newSightings[layout.VolumeID](),
-		removed:   newSightings[layout.VolumeID](),
-		gone:      newSightings[layout.DeviceID](),
-		rebuilds:  newRebuilds(limits.Waiting),
-		targets:   make(map[layout.ServerID]int),
-		urgent:    make(map[layout.ServerID]int),
-		balance:   newBalancing(),
-		cleaning:  newCleaning()}
+		heard:       make(map[layout.ServerID]pulse),
+		firstSeen:   make(map[layout.ServerID]time.Duration),
+		kept:        make(map[layout.SessionID]time.Duration),
+		figures:     make(map[layout.DeviceID]placement.Figures),
+		tries:       make(map[key]try),
+		allocated:   newSightings[layout.SegmentID](),
+		orphaned:    newSightings[layout.VolumeID](),
+		removed:     newSightings[layout.VolumeID](),
+		gone:        newSightings[layout.DeviceID](),
+		rebuilds:    newRebuilds(limits.Waiting),
+		slots:       rebuildslots.New(limits.PerTarget),
+		urgentSlots: rebuildslots.New(limits.PerTarget),
+		balance:     newBalancing(),
+		cleaning:    newCleaning()}
 }
 
 // Heard notes a server's sign of life.
@@ -133,10 +134,7 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 	if was.running {
 		p.inFlight[k.kind]--
 		if r, is := t.(Rebuild); is {
-			p.targets[r.Server]--
-			if r.Urgent {
-				p.urgent[r.Server]--
-			}
+			p.freeSlots(&r)
 			if r.Balance {
 				p.balance.done(&r, ok)
 			}
@@ -211,7 +209,13 @@ type plan struct {
 // full tells whether the plan, or the kind, has no room for another task.
 func (pl *plan) full(k kind) bool {
 	servers, _ := pl.view.FleetSize()
-	return len(pl.tasks) >= pl.p.limits.Plan*scale(servers) || pl.p.inFlight[k] >= pl.p.limits.maxInFlight(k, servers)
+	return pl.complete() || pl.p.inFlight[k] >= pl.p.limits.maxInFlight(k, servers)
+}
+
+// complete reports whether the plan has as many tasks as it may.
+func (pl *plan) complete() bool {
+	servers, _ := pl.view.FleetSize()
+	return len(pl.tasks) >= pl.p.limits.Plan*scale(servers)
 }
 
 // waits tells whether a task is running, or waits after a failure.
@@ -223,11 +227,15 @@ func (pl *plan) waits(k key) bool {
 // add hands a task out unless it is running, waits after a failure, or there
 // is no room for it.
 func (pl *plan) add(t Task) {
+	if k := t.key(); !pl.waits(k) && !pl.full(k.kind) {
+		pl.handOut(t)
+	}
+}
+
+// handOut puts a task into the plan, and counts it as running.
+func (pl *plan) handOut(t Task) {
 	k := t.key()
 	was := pl.p.tries[k]
-	if pl.waits(k) || pl.full(k.kind) {
-		return
-	}
 	was.running, was.recalled = true, false
 	pl.p.tries[k] = was
 	pl.p.inFlight[k.kind]++

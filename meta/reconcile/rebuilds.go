@@ -124,7 +124,7 @@ func (b *builder) placerNow() *placement.Placer {
 func (b *builder) serve(danger int) {
 	missed, waiting := 0, &b.pl.p.rebuilds.waiting
 	waiting.each(danger, func(id layout.SegmentID) bool {
-		if b.pl.full(kindRebuild) || missed == misses {
+		if !b.pl.takesRebuild(true) || missed == misses {
 			return false
 		}
 		if s, j, ok := b.waits(id); !ok {
@@ -150,10 +150,12 @@ func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok b
 	return s, j, ok && j.possible(&s)
 }
 
-// task hands out the task for a segment. False: it must wait for a server that
-// has a hand free.
+// task hands out the task for a segment. False: it must wait for a free slot.
 func (b *builder) task(s *state.Segment, j *judgement) bool {
 	t := Rebuild{Segment: s.ID, Spare: j.spare, Urgent: j.urgent(s)}
+	if !b.pl.takesRebuild(t.Urgent) {
+		return false
+	}
 	if !b.choose(&t, s, j) {
 		v, _ := b.pl.view.Volume(s.Volume)
 		if j.lost != 0 || !v.HasFormerGeometry(s) { // Otherwise its rewrite empties the draining device.
@@ -162,12 +164,8 @@ func (b *builder) task(s *state.Segment, j *judgement) bool {
 		return true
 	}
 	t.Move = !j.lost.Has(t.Shard)
-	if !b.pl.p.occupy(&t) {
-		return false
-	}
 	t.Sources = b.pl.sources(s, j, &t)
-	b.pl.add(t)
-	return true
+	return b.pl.startRebuild(t)
 }
 
 // choose decides which shard is made, and where: the first that has a place. After two
@@ -190,23 +188,6 @@ func (b *builder) choose(t *Rebuild, s *state.Segment, j *judgement) bool {
 		}
 	}
 	return false
-}
-
-// occupy takes a place at the task's server, if one is free. An urgent task waits only
-// for urgent ones: the others may rest beside a latency target for a long time.
-func (p *Planner) occupy(t *Rebuild) bool {
-	rivals := p.targets
-	if t.Urgent {
-		rivals = p.urgent
-	}
-	if rivals[t.Server] >= p.limits.PerTarget {
-		return false
-	}
-	p.targets[t.Server]++
-	if t.Urgent {
-		p.urgent[t.Server]++
-	}
-	return true
 }
 
 // place decides where a shard is made again. A shard marked lost on a device
@@ -267,7 +248,7 @@ func (b *builder) substitute(req placement.Substitution, t *Rebuild, failures in
 func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitution {
 	volume, _ := b.pl.view.Volume(s.Volume)
 	req := placement.Substitution{Tier: volume.Tier, Length: s.Seal.Shards[s.Geometry.K].Length, AvoidDevices: []layout.DeviceID{t.Old.Device},
-		Load: func(id layout.ServerID) int { return b.pl.p.targets[id] }}
+		Load: b.pl.rebuildLoad}
 	servers, _ := b.pl.view.FleetSize()
 	single := servers == 1
 	for i, p := range s.Placements {

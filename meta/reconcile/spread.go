@@ -171,10 +171,8 @@ func (sp *spreader) move(s *state.Segment, from layout.DeviceID) {
 	}
 	target, _ := sp.seatOf(device)
 	t.Device, t.Server = device, target.server
-	if pl.p.occupy(&t) {
-		t.Sources = pl.sources(s, &j, &t)
-		pl.add(t)
-	}
+	t.Sources = pl.sources(s, &j, &t)
+	pl.startRebuild(t) // If no slot is free, the next pass finds the segment again.
 }
 
 // livesOn matches the devices of a server that are not dead.

@@ -125,12 +125,8 @@ func (b *builder) moveToTier(s *state.Segment, shards layout.Mask) bool {
 		}
 		d, _ := pl.view.Device(device)
 		t.Device, t.Server = device, d.Server
-		if !pl.p.occupy(&t) {
-			return false
-		}
 		t.Sources = pl.sources(s, &j, &t)
-		pl.add(t)
-		break
+		return pl.startRebuild(t)
 	}
 	return true
 }

@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/rebuildslots"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
@@ -121,12 +122,12 @@ func (rb *Rebuilder) callRebuild(ctx context.Context, id layout.ServerID, r *pb.
 // share that floor and some sources are read more than others.
 const slowestRebuilds = 2 << 20
 
-// timeout returns how long a rebuild may take. For each task of its server, a device reads the old
-// shard, writes the new one, reads it back, and is a source of k other rebuilds.
+// timeout returns how long a rebuild may take. For each of its slots, a device reads the old
+// shard, writes the new one, reads it back, and is a source of several other rebuilds.
 func (rb *Rebuilder) timeout(r *pb.RebuildShard) time.Duration {
 	if r.GetUrgent() {
 		return rb.Timeout
 	}
-	passes := uint64(reconcile.DefaultLimits().PerTarget) * uint64(3+r.GetTarget().GetGeometry().GetK())
+	passes := uint64(reconcile.DefaultLimits().PerTarget) * uint64(3+max(rebuildslots.SourceFactor, r.GetTarget().GetGeometry().GetK()))
 	return rb.Timeout + time.Duration(passes*r.GetTarget().GetLength()/slowestRebuilds)*time.Second
 }

@@ -112,7 +112,7 @@ func (o *options) cell() capacity.Cell {
 		ReadRate: float64(o.read), WriteRate: float64(o.write), LinkRate: o.linkGbps * 1e9 / 8,
 		Geometry: layout.Geometry{K: uint8(o.k), M: uint8(o.m)}, ShardLength: float64(o.shardLength), Fill: float64(o.fill) / 100,
 		RebuildShare: float64(o.share) / 100, RebuildAfter: o.rebuildAfter, FailureRate: float64(o.afr) / 100,
-		Scatter: placement.ScatterFor(o.servers * o.devices), Rebuilds: limits.Rebuild, RebuildsPerServer: limits.PerTarget,
+		Scatter: placement.ScatterFor(o.servers * o.devices), Rebuilds: limits.Rebuild, RebuildsPerDevice: limits.PerTarget,
 	}
 }
 

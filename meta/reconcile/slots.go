@@ -1,0 +1,60 @@
+package reconcile
+
+import (
+	"strake/internal/layout"
+	"strake/internal/rebuildslots"
+)
+
+func claimOf(t *Rebuild) rebuildslots.Claim {
+	c := rebuildslots.Claim{Server: t.Server, Target: t.Device}
+	for _, s := range t.Sources {
+		c.Sources = append(c.Sources, s.Placement.Device)
+	}
+	return c
+}
+
+// rivals returns the rebuilds that a new one competes with. An urgent one waits only for urgent
+// ones: the others may rest beside a latency target for a long time.
+func (p *Planner) rivals(urgent bool) *rebuildslots.Table {
+	if urgent {
+		return p.urgentSlots
+	}
+	return p.slots
+}
+
+// takesRebuild reports whether the plan and the cell have room for another rebuild.
+func (pl *plan) takesRebuild(urgent bool) bool {
+	return !pl.complete() && pl.p.rivals(urgent).Total() < pl.p.limits.Rebuild
+}
+
+// startRebuild hands out a task if its server and devices have free slots, and reports whether it did.
+// The caller has checked takesRebuild, and that the segment's task does not wait.
+func (pl *plan) startRebuild(t Rebuild) bool {
+	claim := claimOf(&t)
+	if !pl.p.rivals(t.Urgent).Fits(claim) {
+		return false
+	}
+	pl.p.slots.Add(claim)
+	if t.Urgent {
+		pl.p.urgentSlots.Add(claim)
+	}
+	pl.handOut(t)
+	return true
+}
+
+// freeSlots undoes the count of startRebuild.
+func (p *Planner) freeSlots(t *Rebuild) {
+	claim := claimOf(t)
+	p.slots.Remove(claim)
+	if t.Urgent {
+		p.urgentSlots.Remove(claim)
+	}
+}
+
+// rebuildLoad returns how many thousandths of a server's slots are taken. By a plain count, a full
+// server with one device would be preferred to a half idle one with many.
+func (pl *plan) rebuildLoad(id layout.ServerID) int {
+	server, _ := pl.view.Server(id)
+	slots := rebuildslots.OfServer(pl.p.limits.PerTarget, len(pl.view.DevicesInService(&server)))
+	return 1000 * pl.p.slots.At(id) / max(1, slots)
+}
