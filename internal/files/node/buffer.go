@@ -138,6 +138,6 @@ func (f *file) isMapped(off uint64) bool {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	block := off / files.BlockSize
-	first, end := f.extents.overlapping(block, block+1)
+	first, end := f.extents.Overlapping(block, block+1)
 	return first < end && off < f.attr.Size
 }

@@ -158,8 +158,8 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 		r.Mtime = new(f.attr.Mtime)
 	}
 	for _, e := range f.extents {
-		if e.dirty {
-			r.Extents = append(r.Extents, e.message())
+		if e.Dirty {
+			r.Extents = append(r.Extents, e.Message())
 		}
 	}
 	return r, false
@@ -189,7 +189,7 @@ func (f *file) flushVolumes() (positions []*filespb.VolumePosition, _ error) {
 // noteCommitted takes the reply to a commit. The caller holds mu.
 func (f *file) noteCommitted(r *filespb.Commit, reply *filespb.Reply) {
 	for i := range f.extents {
-		f.extents[i].dirty = false
+		f.extents[i].Dirty = false
 	}
 	f.fs.learn(r.Positions)
 	f.clearChanges()

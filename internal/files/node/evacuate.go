@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockmap"
 )
 
 // evacuationTime is longer than the evacuation of any file takes.
@@ -55,13 +56,13 @@ func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress f
 	}
 	buf := make([]byte, bigBuffer)
 	for _, listed := range reply.Extents {
-		e := extentOf(listed)
+		e := blockmap.Of(listed)
 		stranded, err := fs.stranded(ctx, e)
 		if err != nil {
 			return err
 		}
-		end := min(e.end()*files.BlockSize, a.Size)
-		for off := e.block * files.BlockSize; stranded && off < end; off += bigBuffer {
+		end := min(e.End()*files.BlockSize, a.Size)
+		for off := e.Block * files.BlockSize; stranded && off < end; off += bigBuffer {
 			p := buf[:min(bigBuffer, end-off)]
 			if _, err := h.ReadAt(ctx, p, off); err != nil {
 				return err
@@ -76,9 +77,9 @@ func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress f
 }
 
 // stranded reports whether an extent's volume is stranded. Some damage shows only when the extent is looked up.
-func (fs *FS) stranded(ctx context.Context, e extent) (stranded bool, err error) {
-	err = fs.withVolume(ctx, e.volume, func(v files.Volume) error {
-		_, err := v.Holds(ctx, e.address.Offset(), e.bytes())
+func (fs *FS) stranded(ctx context.Context, e blockmap.Extent) (stranded bool, err error) {
+	err = fs.withVolume(ctx, e.Volume, func(v files.Volume) error {
+		_, err := v.Holds(ctx, e.Address.Offset(), e.Bytes())
 		stranded = v.Stranded()
 		return err
 	})

@@ -61,7 +61,7 @@ func (f *file) drain(ctx context.Context) error {
 // abandonDropped gives up the dropped extents. No write may be in flight. The caller holds mu.
 func (f *file) abandonDropped() {
 	for _, e := range f.dropped {
-		f.fs.abandon(e.volume, e.address, e.count)
+		f.fs.abandon(e.Volume, e.Address, e.Count)
 	}
 	f.dropped = nil
 }
@@ -134,7 +134,7 @@ func (f *file) discardBlocks() {
 // unmapDirty returns to the extents of the last commit. The caller holds mu.
 func (f *file) unmapDirty() {
 	for _, e := range f.extents {
-		if e.dirty {
+		if e.Dirty {
 			f.dropped = append(f.dropped, e)
 		}
 	}

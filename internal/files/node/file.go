@@ -2,18 +2,18 @@ package node
 
 import (
 	"context"
-	"math"
 	"slices"
 	"syscall"
 	"time"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockmap"
 	"strake/internal/task"
 )
 
 // keepAll is changes.truncatedAt for a file that was not truncated. It is past the last block of any file.
-const keepAll = math.MaxUint64
+const keepAll = blockmap.PastEnd
 
 // manyExtents is the number from which a node asks only for the changes of a file.
 const manyExtents = 16
@@ -35,7 +35,7 @@ type file struct {
 
 	// attr and extents include the node's own changes, except that attr.Version is that of the last commit.
 	attr      Attr
-	extents   extents
+	extents   blockmap.Map
 	committed commit // what a failure returns to
 	// generation changes with the content, and no other file of the FS ever has the same. It is 0 until the first load.
 	generation uint64
@@ -51,7 +51,7 @@ type file struct {
 
 	changes
 	// dropped holds the uncommitted extents that a later write or a truncation has replaced. Their own writes may still be in flight.
-	dropped     extents
+	dropped     blockmap.Map
 	inFlight    int  // counts the writes in flight
 	maintaining bool // a task is committing it in the background
 
@@ -64,7 +64,7 @@ type file struct {
 
 // commit is a file as of its last commit. The file shares its extents until it changes them.
 type commit struct {
-	extents      extents
+	extents      blockmap.Map
 	size, blocks uint64
 	forked       bool // the file has a copy of the extents
 }
@@ -171,18 +171,18 @@ func (f *file) load(reply *filespb.Reply) {
 
 // extentsIn returns the file's extents as of a reply. One with only the changes does not show what a truncation has dropped.
 // The result then has more blocks than the file, and is not complete. The caller holds mu.
-func (f *file) extentsIn(reply *filespb.Reply) (next extents, complete bool) {
+func (f *file) extentsIn(reply *filespb.Reply) (next blockmap.Map, complete bool) {
 	if !reply.OnlyChanges {
 		for _, e := range reply.Extents {
-			next = append(next, extentOf(e))
+			next = append(next, blockmap.Of(e))
 		}
 		return next, true
 	}
 	next = slices.Clone(f.extents)
 	for _, e := range reply.Extents {
-		next.replace(e.Block, e.Block+e.Count, extentOf(e))
+		next.Replace(e.Block, e.Block+e.Count, blockmap.Of(e))
 	}
-	return next, next.blocks() == reply.Attr.Blocks
+	return next, next.Blocks() == reply.Attr.Blocks
 }
 
 // knownVersion returns the version from which the changes would do instead of all extents, or 0. The caller holds mu.

@@ -10,6 +10,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockmap"
 	"strake/internal/files/redo"
 	"strake/internal/planted"
 )
@@ -27,7 +28,7 @@ type interruption struct {
 	// suspects have lost an exclusive lock, and have yet to be compared with the threads in the log.
 	suspects []Program
 	// attempted has the extents of the last commit that has returned an error.
-	attempted extents
+	attempted blockmap.Map
 }
 
 func errConflict() error {
@@ -151,7 +152,7 @@ func (f *file) reconcile(reply *filespb.Reply) {
 			f.owned = now.Version
 		}
 		f.restartLog(now.Version)
-	case f.fs.UsesLeases() && leavesAlone(f.log, now.Size, f.committed.extents.changedIn(next)):
+	case f.fs.UsesLeases() && leavesAlone(f.log, now.Size, f.committed.extents.ChangedIn(next)):
 		f.rebase(reply)
 	default:
 		f.fail(errConflict())
@@ -160,7 +161,7 @@ func (f *file) reconcile(reply *filespb.Reply) {
 
 // showsCommit reports whether a later version of a file proves that the log's commit has succeeded.
 // No other commit can have mapped one of its blocks (F1).
-func showsCommit(log *redo.Log, now Attr, mapped extents) bool {
+func showsCommit(log *redo.Log, now Attr, mapped blockmap.Map) bool {
 	c := log.InDoubt
 	if c == nil {
 		return false
@@ -168,18 +169,18 @@ func showsCommit(log *redo.Log, now Attr, mapped extents) bool {
 	if c.Volume == 0 {
 		return now.Size == log.Size && now.Mtime == c.Mtime
 	}
-	return slices.ContainsFunc(mapped, func(e extent) bool {
-		return e.volume == c.Volume && e.address <= c.Address && c.Address < e.address.Plus(e.count)
+	return slices.ContainsFunc(mapped, func(e blockmap.Extent) bool {
+		return e.Volume == c.Volume && e.Address <= c.Address && c.Address < e.Address.Plus(e.Count)
 	})
 }
 
 // leavesAlone reports whether other nodes' changes, which have left a size and replaced some blocks,
 // commute with those in a log.
-func leavesAlone(log *redo.Log, size uint64, replaced extents) bool {
+func leavesAlone(log *redo.Log, size uint64, replaced blockmap.Map) bool {
 	if log.Resized || size < log.Size {
 		return false
 	}
-	return !slices.ContainsFunc(log.Dirty(), func(r redo.Run) bool { return len(replaced.within(r.First, r.End)) > 0 })
+	return !slices.ContainsFunc(log.Dirty(), func(r redo.Run) bool { return len(replaced.Within(r.First, r.End)) > 0 })
 }
 
 // rebase puts another node's version under the log. The caller holds busy and mu.
@@ -197,10 +198,10 @@ func (f *file) rebase(reply *filespb.Reply) {
 
 // recountBlocks counts the blocks that the next commit of an interrupted file leaves. The caller holds mu.
 func (f *file) recountBlocks() {
-	kept := f.committed.extents.within(0, files.Blocks(f.log.Kept))
-	blocks := kept.blocks()
+	kept := f.committed.extents.Within(0, files.Blocks(f.log.Kept))
+	blocks := kept.Blocks()
 	for _, r := range f.log.Dirty() {
-		blocks += r.End - r.First - kept.within(r.First, r.End).blocks()
+		blocks += r.End - r.First - kept.Within(r.First, r.End).Blocks()
 	}
 	f.grow(int64(blocks) - int64(f.committed.blocks) - f.growth)
 	f.attr.Blocks = blocks
@@ -239,7 +240,7 @@ func (f *file) beginReplay() error {
 	f.truncatedAt, f.spills = keepAll, 0
 	if f.log.Resized {
 		f.truncatedAt = files.Blocks(f.log.Kept)
-		f.remap(f.truncatedAt, keepAll, extent{})
+		f.remap(f.truncatedAt, keepAll, blockmap.Extent{})
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockmap"
 	"strake/internal/files/pagemerge"
 )
 
@@ -88,13 +89,13 @@ func (h *Handle) ExpectAppend(p []byte, off uint64) {
 
 // replaced records that the file is about to change from a version with some extents to one with
 // others.
-func (c *cachedPages) replaced(version files.Clock, old, next extents) {
+func (c *cachedPages) replaced(version files.Clock, old, next blockmap.Map) {
 	if !c.Tracked() {
 		return
 	}
 	var changed pagemerge.Extents
-	for _, e := range old.changedIn(next) {
-		changed = append(changed, pagemerge.Extent{Block: e.block, Count: e.count, Volume: e.volume, Address: e.address})
+	for _, e := range old.ChangedIn(next) {
+		changed = append(changed, pagemerge.Extent{Block: e.Block, Count: e.Count, Volume: e.Volume, Address: e.Address})
 	}
 	c.Replaced(version, changed)
 }
@@ -162,12 +163,12 @@ func (f *file) readBase(ctx context.Context, p, current []byte, off uint64) erro
 		return errs.New(errs.Conflict, "", "the kernel has written offset %d of inode %d back too late to merge it with other nodes' changes", off, f.inode).
 			WithHint("open the file again, and repeat the changes since the last sync")
 	}
-	var stored extents
+	var stored blockmap.Map
 	for _, old := range base.Old {
-		e := extent{block: old.Block, count: old.Count, volume: old.Volume, address: old.Address}
-		from, to := e.bounds(p, off)
+		e := blockmap.Extent{Block: old.Block, Count: old.Count, Volume: old.Volume, Address: old.Address}
+		from, to := e.Bounds(p, off)
 		clear(p[from:to])
-		if e.volume != 0 {
+		if e.Volume != 0 {
 			stored = append(stored, e)
 		}
 	}

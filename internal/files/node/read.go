@@ -8,6 +8,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockmap"
 	"strake/internal/task"
 )
 
@@ -118,14 +119,14 @@ func (f *file) readMapped(ctx context.Context, p []byte, off uint64, intoPages b
 	}
 	untilEnd := f.attr.Size - min(f.attr.Size, off)
 	p = p[:min(uint64(len(p)), untilEnd)]
-	parts := f.extents.within(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
+	parts := f.extents.Within(off/files.BlockSize, files.Blocks(off+uint64(len(p))))
 	f.fs.mu.Unlock()
 	if len(p) == 0 {
 		return 0, nil
 	}
 	var filled uint64
 	for _, e := range parts {
-		from, to := e.bounds(p, off)
+		from, to := e.Bounds(p, off)
 		clear(p[filled:from])
 		filled = to
 	}
@@ -136,22 +137,17 @@ func (f *file) readMapped(ctx context.Context, p []byte, off uint64, intoPages b
 	return len(p), nil
 }
 
-// bounds returns the part of some bytes at an offset of the file that the extent holds. It must overlap them.
-func (e extent) bounds(p []byte, off uint64) (from, to uint64) {
-	return max(e.block*files.BlockSize, off) - off, min(e.end()*files.BlockSize-off, uint64(len(p)))
-}
-
 // readExtents fills the parts of p that lie in some extents.
-func (f *file) readExtents(ctx context.Context, parts extents, p []byte, off uint64) error {
+func (f *file) readExtents(ctx context.Context, parts blockmap.Map, p []byte, off uint64) error {
 	err := forEach(ctx, f.fs.cfg.RT, len(parts), func(ctx context.Context, i int) error {
 		e := parts[i]
-		from, to := e.bounds(p, off)
-		intoExtent := off + from - e.block*files.BlockSize
-		at := e.address.Offset() + int64(intoExtent)
+		from, to := e.Bounds(p, off)
+		intoExtent := off + from - e.Block*files.BlockSize
+		at := e.Address.Offset() + int64(intoExtent)
 		if f.readCached(ctx, e, p[from:to], at) {
 			return nil
 		}
-		return f.fs.readVolume(ctx, e.volume, p[from:to], at)
+		return f.fs.readVolume(ctx, e.Volume, p[from:to], at)
 	})
 	return errs.Wrap(err, "read inode %d", f.inode)
 }

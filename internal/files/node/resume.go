@@ -49,7 +49,7 @@ func (fs *FS) resume(s *Suspended) {
 
 func (f *file) resume(s suspendedFile) {
 	fs := f.fs
-	f.attr, f.extents = s.Attr, resumeExtents(s.Extents)
+	f.attr, f.extents = s.Attr, s.Extents
 	f.stale, f.newest, f.owned, f.reloads = s.Stale, s.Newest, s.Owned, s.Reloads
 	f.locked, f.stage, f.isNew = s.Locked, s.Stage, s.IsNew
 	f.removed, f.changed = s.Removed, s.Changed
@@ -78,13 +78,6 @@ func (f *file) resume(s suspendedFile) {
 			f.locks.Held[i].Closing = false
 		}
 	}
-}
-
-func resumeExtents(described []suspendedExtent) (list extents) {
-	for _, e := range described {
-		list = append(list, extent{e.Block, e.Count, e.Volume, e.Address, e.Dirty})
-	}
-	return list
 }
 
 // resumeHandle returns a handle that takes over one reference. The caller holds mu.

@@ -8,6 +8,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockmap"
 	"strake/internal/task"
 )
 
@@ -45,7 +46,7 @@ func (f *file) spillAs(ctx context.Context, durable bool) error {
 		return err
 	}
 	data, free := f.takeBuffer()
-	f.beginWrite(v, extent{block: f.start / files.BlockSize, count: blocks, volume: v.number, address: address, dirty: true})
+	f.beginWrite(v, blockmap.Extent{Block: f.start / files.BlockSize, Count: blocks, Volume: v.number, Address: address, Dirty: true})
 	write := func() {
 		err := fs.writeVolume(v, append(data, tail...), address, durable)
 		free()
@@ -60,10 +61,10 @@ func (f *file) spillAs(ctx context.Context, durable bool) error {
 }
 
 // beginWrite maps an extent whose write is about to start. It takes over the caller's use of the volume.
-func (f *file) beginWrite(v *volume, e extent) {
+func (f *file) beginWrite(v *volume, e blockmap.Extent) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	f.remap(e.block, e.end(), e)
+	f.remap(e.Block, e.End(), e)
 	f.spills++
 	f.inFlight++
 	if slices.Contains(f.wrote, v) { // The file counts as one user.
@@ -88,14 +89,14 @@ func (f *file) endWrite(err error) {
 
 // remap unmaps a range of blocks, maps it to e unless that is empty, and returns how many blocks were mapped before.
 // The caller holds mu.
-func (f *file) remap(from, to uint64, e extent) (unmapped int64) {
+func (f *file) remap(from, to uint64, e blockmap.Extent) (unmapped int64) {
 	if !f.committed.forked {
 		f.extents = slices.Clone(f.extents)
 		f.committed.forked = true
 	}
-	for _, old := range f.extents.replace(from, to, e) {
-		unmapped += int64(old.count)
-		if old.dirty {
+	for _, old := range f.extents.Replace(from, to, e) {
+		unmapped += int64(old.Count)
+		if old.Dirty {
 			f.dropped = append(f.dropped, old)
 		}
 	}

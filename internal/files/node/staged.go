@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/node/blockmap"
 	"strake/internal/files/redo"
 )
 
@@ -72,7 +73,7 @@ func (h *Handle) WriteStaged(ctx context.Context, s *Staged, from, n, off uint64
 		}
 		f.noteWrite(off/files.BlockSize, end)
 		address := s.address.Plus(from / files.BlockSize)
-		f.beginWrite(s.volume, extent{block: off / files.BlockSize, count: files.Blocks(n), volume: s.volume.number, address: address, dirty: true})
+		f.beginWrite(s.volume, blockmap.Extent{Block: off / files.BlockSize, Count: files.Blocks(n), Volume: s.volume.number, Address: address, Dirty: true})
 		f.endWrite(nil)
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"strake/internal/files"
+	"strake/internal/files/node/blockmap"
 )
 
 // Stored says where some committed bytes of a file lie. They are never written again (F1), so a copy of them cannot be stale.
@@ -26,20 +27,20 @@ func (h *Handle) Stored() (list []Stored) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for _, e := range h.f.committed.extents {
-		list = append(list, Stored{e.volume, fs.positions[e.volume], e.address.Offset(), e.bytes()})
+		list = append(list, Stored{e.Volume, fs.positions[e.Volume], e.Address.Offset(), e.Bytes()})
 	}
 	return list
 }
 
 // readCached reads a part of an extent through the node's cache, if it has one. That leaves out the files that are open for
 // writing, whose blocks may soon be replaced, and the file systems that are caches themselves.
-func (f *file) readCached(ctx context.Context, e extent, p []byte, off int64) bool {
+func (f *file) readCached(ctx context.Context, e blockmap.Extent, p []byte, off int64) bool {
 	fs := f.fs
-	if fs.cfg.Cache == nil || fs.cache || e.dirty {
+	if fs.cfg.Cache == nil || fs.cache || e.Dirty {
 		return false
 	}
 	fs.mu.Lock()
-	written, flushed := f.writers > 0, fs.positions[e.volume]
+	written, flushed := f.writers > 0, fs.positions[e.Volume]
 	fs.mu.Unlock()
-	return !written && fs.cfg.Cache.Read(ctx, Stored{e.volume, flushed, off, int64(len(p))}, p)
+	return !written && fs.cfg.Cache.Read(ctx, Stored{e.Volume, flushed, off, int64(len(p))}, p)
 }

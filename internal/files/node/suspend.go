@@ -7,6 +7,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
+	"strake/internal/files/node/blockmap"
 	"strake/internal/files/pagemerge"
 )
 
@@ -25,7 +26,7 @@ type Suspended struct {
 
 type suspendedFile struct {
 	Attr          Attr
-	Extents       []suspendedExtent
+	Extents       blockmap.Map
 	Loaded, Stale bool
 	Newest, Owned files.Clock
 	Reloads       uint64
@@ -43,13 +44,6 @@ type suspendedFile struct {
 
 	HasLockTable bool
 	Held, Lost   locks.Set
-}
-
-type suspendedExtent struct {
-	Block, Count uint64
-	Volume       files.VolumeNumber
-	Address      files.Address
-	Dirty        bool
 }
 
 type suspendedHandle struct {
@@ -183,7 +177,7 @@ func (f *file) describe() suspendedFile {
 		f.revert()
 	}
 	s := suspendedFile{
-		Attr: f.attr, Extents: describeExtents(f.extents), Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
+		Attr: f.attr, Extents: f.extents, Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
 		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed,
 		// A node that uses write leases gives its files up, because the next process would not know which of them were asked for.
 		Locked: f.locked && !f.fs.UsesLeases(),
@@ -198,11 +192,4 @@ func (f *file) describe() suspendedFile {
 		s.HasLockTable, s.Held, s.Lost = true, f.locks.Held, f.locks.Lost
 	}
 	return s
-}
-
-func describeExtents(list extents) (described []suspendedExtent) {
-	for _, e := range list {
-		described = append(described, suspendedExtent{e.block, e.count, e.volume, e.address, e.dirty})
-	}
-	return described
 }

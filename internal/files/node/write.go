@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockmap"
 )
 
 // maxSpills is the number of writes after which a file is committed, which bounds the request.
@@ -66,7 +67,7 @@ func (f *file) noteWrite(fromBlock, end uint64) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	if toBlock := files.Blocks(end); fromBlock < toBlock {
-		f.grow(int64(toBlock - fromBlock - f.extents.within(fromBlock, toBlock).blocks()))
+		f.grow(int64(toBlock - fromBlock - f.extents.Within(fromBlock, toBlock).Blocks()))
 	}
 	f.attr.Size = max(f.attr.Size, end)
 	f.touch()
@@ -187,7 +188,7 @@ func (f *file) cut(ctx context.Context, off uint64) error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	f.truncatedAt = min(f.truncatedAt, block)
-	unmapped := f.remap(block, keepAll, extent{})
+	unmapped := f.remap(block, keepAll, blockmap.Extent{})
 	f.grow(int64(files.Blocks(uint64(len(head)))) - unmapped)
 	return nil
 }

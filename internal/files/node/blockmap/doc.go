@@ -1,0 +1,2 @@
+// Package blockmap maps the blocks of one file to addresses in data volumes. It is pure.
+package blockmap
