@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"strake/internal/files/filespb"
 	"strake/internal/files/fsck"
 )
 
@@ -13,12 +12,8 @@ func (fs *FS) Check(ctx context.Context, data bool, progress func(bytes int64)) 
 	if err != nil {
 		return fsck.Report{}, err
 	}
-	source := fsck.Source{Index: fs.snapshot, Names: usage.Names, WithVolume: fs.withVolume, Log: fs.cfg.Log}
-	source.Learn = func(positions []*filespb.VolumePosition) {
-		fs.mu.Lock()
-		defer fs.mu.Unlock()
-		fs.learn(positions)
-	}
+	source := fsck.Source{Index: fs.snapshot, Names: usage.Names, WithVolume: fs.volumes.With, Log: fs.cfg.Log}
+	source.Learn = fs.volumes.Learn
 	if fs.salvaged != nil {
 		source.Salvaged, source.Damage = fs.salvaged.Salvaged, fs.IndexDamage()
 	}

@@ -175,13 +175,13 @@ func (f *file) needsCommit(stage filespb.Commit_Stage) bool {
 // flushVolumes makes the file's writes durable (F3), and returns positions that are past them.
 func (f *file) flushVolumes() (positions []*filespb.VolumePosition, _ error) {
 	for _, v := range f.wrote {
-		at := v.handle.Position() // A position from after the flush might cover other files' newer writes.
+		at := v.Handle().Position() // A position from after the flush might cover other files' newer writes.
 		if !planted.Is(planted.CommitBeforeFlush) {
-			if err := v.handle.Flush(f.fs.ctx); err != nil {
+			if err := v.Handle().Flush(f.fs.ctx); err != nil {
 				return nil, errs.Wrap(err, "flush inode %d", f.inode)
 			}
 		}
-		positions = append(positions, &filespb.VolumePosition{Volume: uint64(v.number), Epoch: at.Epoch, Seq: at.Seq})
+		positions = append(positions, &filespb.VolumePosition{Volume: uint64(v.Number()), Epoch: at.Epoch, Seq: at.Seq})
 	}
 	return positions, nil
 }
@@ -191,7 +191,7 @@ func (f *file) noteCommitted(r *filespb.Commit, reply *filespb.Reply) {
 	for i := range f.extents {
 		f.extents[i].Dirty = false
 	}
-	f.fs.learn(r.Positions)
+	f.fs.volumes.Learn(r.Positions)
 	f.clearChanges()
 	f.attr = attrOf(reply.Attr)
 	f.owned = f.attr.Version
@@ -227,9 +227,7 @@ func (f *file) clearChanges() {
 
 // releaseVolumes follows the end of the file's last dirty extent. The caller holds mu.
 func (f *file) releaseVolumes() {
-	for _, v := range f.wrote {
-		f.fs.release(v)
-	}
+	f.fs.volumes.Release(f.wrote...)
 	f.wrote = nil
 }
 

@@ -15,7 +15,6 @@
 // # Terms
 //
 //   - To spill is to give a file's buffer addresses, and to start writing it to a data volume.
-//   - A grant is a range of addresses that the name server has given the node.
 //   - A cached page is one that the kernel holds, and that a program may change through a mapping (pages.go).
 //   - A delegation lets the node grant a file's advisory locks by itself, until another node asks for one.
 //   - A cache is a file system that evicts its oldest files (FS.cache). Config.Cache is the unrelated cache of data on the node.
@@ -30,6 +29,6 @@
 //
 // # Locking
 //
-// FS.mu guards the state of the FS, its files and its volumes, and nothing blocks under it. A file's
+// FS.mu guards the state of the FS and its files, and nothing blocks under it. A file's
 // semaphore busy serializes its writes and commits, and is taken first. No call holds both busy and a lockTable's semaphore.
 package node

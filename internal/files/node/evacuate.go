@@ -78,7 +78,7 @@ func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress f
 
 // stranded reports whether an extent's volume is stranded. Some damage shows only when the extent is looked up.
 func (fs *FS) stranded(ctx context.Context, e blockmap.Extent) (stranded bool, err error) {
-	err = fs.withVolume(ctx, e.Volume, func(v files.Volume) error {
+	err = fs.volumes.With(ctx, e.Volume, func(v files.Volume) error {
 		_, err := v.Holds(ctx, e.Address.Offset(), e.Bytes())
 		stranded = v.Stranded()
 		return err

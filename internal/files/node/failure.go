@@ -61,7 +61,7 @@ func (f *file) drain(ctx context.Context) error {
 // abandonDropped gives up the dropped extents. No write may be in flight. The caller holds mu.
 func (f *file) abandonDropped() {
 	for _, e := range f.dropped {
-		f.fs.abandon(e.Volume, e.Address, e.Count)
+		f.fs.volumes.Abandon(e.Volume, e.Address, e.Count)
 	}
 	f.dropped = nil
 }
@@ -70,10 +70,10 @@ func (f *file) abandonDropped() {
 // writes that it had acknowledged. The caller holds mu.
 func (f *file) checkVolumes() {
 	for _, v := range f.wrote {
-		if v.handle == nil { // An earlier process has written and flushed it.
+		if v.Handle() == nil { // An earlier process has written and flushed it.
 			continue
 		}
-		if err := v.handle.Err(); err != nil {
+		if err := v.Handle().Err(); err != nil {
 			f.interrupt(errs.Wrap(err, "write inode %d", f.inode))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/volumes"
 	"strake/internal/task"
 )
 
@@ -80,7 +81,7 @@ type changes struct {
 	// isNew says that the node has created the file, and that no descriptor of it has been closed or synced yet.
 	isNew    bool
 	deferred deferred
-	wrote    []*volume // the volumes that have its dirty extents; the file counts as a user of each
+	wrote    []*volumes.Volume // the volumes that have its dirty extents; the file counts as a user of each
 	interruption
 }
 
@@ -158,7 +159,7 @@ func (f *file) load(reply *filespb.Reply) {
 			f.pages.replaced(f.attr.Version, f.extents, next)
 			f.reloads++
 		}
-		f.fs.learn(reply.Positions)
+		f.fs.volumes.Learn(reply.Positions)
 		f.extents = next
 		f.renew()
 		f.pages.loadedAt = f.fs.cfg.RT.Now()

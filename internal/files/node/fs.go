@@ -18,6 +18,7 @@ import (
 	"strake/internal/files/journal"
 	"strake/internal/files/nameclient"
 	"strake/internal/files/names"
+	"strake/internal/files/node/volumes"
 	"strake/internal/layout"
 	"strake/internal/task"
 )
@@ -56,6 +57,7 @@ type Config struct {
 type FS struct {
 	cfg      Config
 	server   *nameclient.Client
+	volumes  *volumes.Pool
 	id       uint64       // of the index volume
 	cache    bool         // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
 	shared   bool         // the node shares its locks; it does not change after Open
@@ -72,16 +74,13 @@ type FS struct {
 
 	connecting *task.Semaphore // is held while a session is opened
 	slots      *task.Semaphore // counts the numbered requests in flight
-	granting   *task.Semaphore // is held while the grant is renewed
 	flights    *task.Semaphore // counts the writes in flight
-	following  *task.Semaphore // counts the volumes that are being opened for reading
 
 	logBytes        atomic.Int64 // the data in all redo logs
 	explainedFormat atomic.Bool  // the log has said what the file system's format lacks
 
 	mu sync.Mutex // guards all below
 	connection
-	volumes
 	directories dircache.Cache
 	files       map[files.Inode]*file
 	recent      map[files.Inode]lookedUp // the lookups that may serve an open; see recentAge
@@ -146,11 +145,8 @@ func newFS(cfg Config, info *filespb.FileSystem) *FS {
 		wake:       make(chan struct{}, 1),
 		connecting: task.NewSemaphore(cfg.RT, 1),
 		slots:      task.NewSemaphore(cfg.RT, files.Slots),
-		granting:   task.NewSemaphore(cfg.RT, 1),
 		flights:    task.NewSemaphore(cfg.RT, maxFlights),
-		following:  task.NewSemaphore(cfg.RT, maxOpening),
 		connection: newConnection(),
-		volumes:    newVolumes(),
 		files:      map[files.Inode]*file{},
 		recent:     map[files.Inode]lookedUp{},
 		committed:  map[files.Inode]Attr{},
@@ -158,6 +154,9 @@ func newFS(cfg Config, info *filespb.FileSystem) *FS {
 	fs.server = nameclient.New(nameclient.Config{
 		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, ID: info.Id, Served: fs.wasServed, Gone: fs.noteGone,
 	}, info.Server)
+	fs.volumes = volumes.New(volumes.Config{
+		RT: cfg.RT, Tasks: &fs.tasks, Cell: cfg.Cell, Tenant: info.Tenant, ID: info.Id, NoWait: cfg.Salvage || cfg.NoWait, Call: fs.call,
+	})
 	fs.ctx, fs.stop = context.WithCancel(context.Background())
 	return fs
 }
@@ -195,7 +194,7 @@ func (fs *FS) indexName(info *filespb.FileSystem) string {
 
 // loadIndex reads the index into the node's own memory.
 func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
-	index, err := fs.openInCell(ctx, fs.indexName(info), files.OpenOptions{})
+	index, err := fs.volumes.Open(ctx, fs.indexName(info), files.OpenOptions{})
 	if err != nil {
 		return err
 	}
@@ -239,7 +238,7 @@ func (fs *FS) Close(ctx context.Context) (err error) {
 	}
 	fs.stop()
 	fs.tasks.Close()
-	fs.closeVolumes(ctx)
+	fs.volumes.Close(ctx)
 	if fs.pinned != nil {
 		_ = fs.pinned.Close(ctx) // It was only read.
 	}

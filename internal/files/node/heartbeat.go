@@ -2,7 +2,6 @@ package node
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"strake/internal/errs"
@@ -17,8 +16,6 @@ const (
 	heartbeatGap = 50 * time.Millisecond
 	// sessionDoubt is half the time without a heartbeat after which a session ends.
 	sessionDoubt = 10 * time.Second
-	// maxReported bounds the abandoned ranges of one heartbeat.
-	maxReported = 16384
 	// commitAge is how long changes stay uncommitted, except in a cache.
 	commitAge        = 5 * time.Second
 	maintainInterval = time.Second
@@ -53,10 +50,9 @@ func (fs *FS) heartbeat() error {
 	}
 	_, err = fs.finish(r, reply, func(reply *filespb.Reply) {
 		fs.renewedAt = began
-		fs.abandoned = fs.abandoned[len(beat.Abandoned):]
-		fs.discarded = fs.discarded[len(beat.Discarded):]
+		fs.volumes.Reported(beat)
 		if len(reply.Ranges) > 0 {
-			fs.startDiscarding(reply.Ranges)
+			fs.volumes.StartDiscarding(fs.ctx, reply.Ranges, fs.wake)
 		}
 	})
 	return err
@@ -71,15 +67,8 @@ func (fs *FS) needs() (files.Session, *filespb.NodeHeartbeat) {
 		seen = min(seen, clock)
 	}
 	fs.forgetOldReplies(seen)
-	beat := &filespb.NodeHeartbeat{
-		Seen:         uint64(seen),
-		Abandoned:    slices.Clone(fs.abandoned[:min(len(fs.abandoned), maxReported)]),
-		Discarded:    slices.Clone(fs.discarded),
-		WantsGarbage: !fs.discarding,
-	}
-	for _, v := range sortedValues(fs.own) {
-		beat.Volumes = append(beat.Volumes, uint64(v.number))
-	}
+	beat := &filespb.NodeHeartbeat{Seen: uint64(seen)}
+	fs.volumes.Report(beat)
 	for inode, f := range fs.files {
 		beat.Open = append(beat.Open, uint64(inode), uint64(f.attr.Version))
 		f.listPageVersions(beat)
@@ -101,27 +90,6 @@ func (fs *FS) forgetOldReplies(seen files.Clock) {
 	maps.DeleteFunc(fs.committed, func(_ files.Inode, a Attr) bool { return a.Version <= seen })
 }
 
-// startDiscarding discards garbage of one volume in the background. The caller holds mu.
-func (fs *FS) startDiscarding(ranges []*filespb.Range) {
-	v, session := fs.own[files.VolumeNumber(ranges[0].Volume)], fs.session
-	if v == nil || !v.usable() {
-		return
-	}
-	v.users++
-	fs.discarding = true
-	fs.tasks.Go(func() {
-		err := files.Discard(fs.ctx, fs.cfg.RT, v.handle, ranges)
-		fs.mu.Lock()
-		defer fs.mu.Unlock()
-		v.users-- // Unlike release, this leaves lastUse alone, so that discarding does not keep the volume open.
-		fs.discarding = false
-		if err == nil && fs.session == session { // Otherwise the name server hands the ranges out again.
-			fs.discarded = append(fs.discarded, ranges...)
-			task.Notify(fs.wake)
-		}
-	})
-}
-
 // maintain is the task that commits old changes, tidies the tables of locks and the records of cached pages, and closes idle volumes.
 func (fs *FS) maintain() {
 	for fs.cfg.RT.Sleep(fs.ctx, maintainInterval) == nil {
@@ -136,7 +104,7 @@ func (fs *FS) maintain() {
 			}
 			f.pages.Expire(now)
 		}
-		fs.closeIdleVolumes(now)
+		fs.volumes.CloseIdle(now)
 		fs.mu.Unlock()
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
+	"strake/internal/files/node/volumes"
 	"strake/internal/files/redo"
 )
 
@@ -88,10 +89,9 @@ func TestAWriterKeepsAllItsBytesThroughPassingTroubles(t *testing.T) {
 		"a commit's reply is lost": func(cell *filestest.Cell, fs *FS, _ func()) { isolate(cell, fs, true, func() {}) },
 		"the name server moves":    func(cell *filestest.Cell, _ *FS, _ func()) { cell.StartServer() },
 		"the volume is lost": func(cell *filestest.Cell, fs *FS, _ func()) {
-			fs.mu.Lock()
-			defer fs.mu.Unlock()
-			if fs.active != nil && fs.active.usable() {
-				cell.Fence(filestest.DataVolume(fs.active.number))
+			_, beat := fs.needs()
+			for _, number := range beat.Volumes {
+				cell.Fence(filestest.DataVolume(files.VolumeNumber(number)))
 			}
 		},
 		"the cell is full": func(cell *filestest.Cell, _ *FS, change func()) {
@@ -121,7 +121,7 @@ func TestAWriterKeepsAllItsBytesThroughPassingTroubles(t *testing.T) {
 					}
 				}
 				must(t, h.Close(t.Context()))
-				time.Sleep(2 * ownIdle)
+				time.Sleep(2 * volumes.OwnIdle)
 				if a, _ := h.Attr(); cell.DataBlocks() != int(a.Blocks) {
 					t.Errorf("%d blocks are stored for a file of %d", cell.DataBlocks(), a.Blocks)
 				}

@@ -16,6 +16,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
+	"strake/internal/files/node/volumes"
 	"strake/internal/files/redo"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -216,7 +217,7 @@ func TestTheBlocksOfARemovedFileStayUntilItsLastClose(t *testing.T) {
 		must(t, create(t, writer, "f", "content").Close(ctx))
 		h := openName(t, reader, "f", false)
 		must(t, writer.Remove(ctx, files.RootInode, "f", false))
-		time.Sleep(2 * ownIdle) // The writer gives its volume back meanwhile.
+		time.Sleep(2 * volumes.OwnIdle) // The writer gives its volume back meanwhile.
 		reads(t, h, []byte("content"))
 		must(t, h.Close(ctx))
 		time.Sleep(10 * time.Second)

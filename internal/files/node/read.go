@@ -147,7 +147,7 @@ func (f *file) readExtents(ctx context.Context, parts blockmap.Map, p []byte, of
 		if f.readCached(ctx, e, p[from:to], at) {
 			return nil
 		}
-		return f.fs.readVolume(ctx, e.Volume, p[from:to], at)
+		return f.fs.volumes.With(ctx, e.Volume, func(v files.Volume) error { return v.ReadAt(ctx, p[from:to], at) })
 	})
 	return errs.Wrap(err, "read inode %d", f.inode)
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"maps"
 	"slices"
 
 	"strake/internal/errs"
@@ -35,7 +34,7 @@ func (fs *FS) resume(s *Suspended) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	fs.session, fs.lastNumber, fs.clock = s.Session, s.LastNumber, s.Clock
-	maps.Copy(fs.positions, s.Positions)
+	fs.volumes.Resume(s.Positions)
 	for _, saved := range s.Files {
 		fs.hold(saved.Attr.Inode).resume(saved)
 	}
@@ -60,12 +59,8 @@ func (f *file) resume(s suspendedFile) {
 	if f.removed { // A loss must not return to extents that it gives up.
 		f.committed = commit{forked: true}
 	}
-	for _, number := range s.Wrote { // The heartbeats keep such a volume for the session, but it is only read.
-		if fs.own[number] == nil {
-			fs.own[number] = &volume{number: number, lost: true}
-		}
-		fs.own[number].users++
-		f.wrote = append(f.wrote, fs.own[number])
+	for _, number := range s.Wrote {
+		f.wrote = append(f.wrote, fs.volumes.Inherit(number))
 	}
 	f.pages.Tracker = pagemerge.Resume(pagemerge.Saved{Last: s.LastCopy, Layers: s.Layers, Patches: s.Patches, Forgotten: s.Forgotten})
 	if s.HasLockTable { // Its maintenance has the name server store what is held, in place of any delegation.

@@ -126,7 +126,7 @@ func (fs *FS) expire(session files.Session) {
 // loseSession gives up the locks and the volumes, which the name server has taken back. The caller holds mu.
 func (fs *FS) loseSession(why error) {
 	fs.session = 0
-	fs.abandoned, fs.discarded = nil, nil
+	fs.volumes.LoseSession()
 	clear(fs.recent)
 	for _, f := range fs.files {
 		removedByCache := f.locked && fs.cache // A cache removes the files that a session was writing.
@@ -144,9 +144,6 @@ func (fs *FS) loseSession(why error) {
 			f.interrupt(why)
 			f.since = time.Time{} // Its commit is due, because other nodes can write it now.
 		}
-	}
-	for _, v := range fs.own {
-		v.lost = true
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/volumes"
 	"strake/internal/task"
 )
 
@@ -40,13 +41,13 @@ func (f *file) spillAs(ctx context.Context, durable bool) error {
 	if err := fs.flights.Acquire(ctx); err != nil {
 		return err
 	}
-	v, address, err := fs.allocate(ctx, blocks)
+	v, address, err := fs.volumes.Allocate(ctx, blocks)
 	if err != nil {
 		fs.flights.Release()
 		return err
 	}
 	data, free := f.takeBuffer()
-	f.beginWrite(v, blockmap.Extent{Block: f.start / files.BlockSize, Count: blocks, Volume: v.number, Address: address, Dirty: true})
+	f.beginWrite(v, blockmap.Extent{Block: f.start / files.BlockSize, Count: blocks, Volume: v.Number(), Address: address, Dirty: true})
 	write := func() {
 		err := fs.writeVolume(v, append(data, tail...), address, durable)
 		free()
@@ -61,14 +62,14 @@ func (f *file) spillAs(ctx context.Context, durable bool) error {
 }
 
 // beginWrite maps an extent whose write is about to start. It takes over the caller's use of the volume.
-func (f *file) beginWrite(v *volume, e blockmap.Extent) {
+func (f *file) beginWrite(v *volumes.Volume, e blockmap.Extent) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	f.remap(e.Block, e.End(), e)
 	f.spills++
 	f.inFlight++
 	if slices.Contains(f.wrote, v) { // The file counts as one user.
-		f.fs.release(v)
+		f.fs.volumes.Release(v)
 	} else {
 		f.wrote = append(f.wrote, v)
 	}
@@ -104,10 +105,10 @@ func (f *file) remap(from, to uint64, e blockmap.Extent) (unmapped int64) {
 }
 
 // writeVolume writes blocks. In a full cell, a cache evicts until they fit or it is empty.
-func (fs *FS) writeVolume(v *volume, data []byte, address files.Address, durable bool) error {
-	write := v.handle.WriteAt
+func (fs *FS) writeVolume(v *volumes.Volume, data []byte, address files.Address, durable bool) error {
+	write := v.Handle().WriteAt
 	if durable {
-		write = v.handle.WriteDurable
+		write = v.Handle().WriteDurable
 	}
 	emptyEvictions := 0
 	for {

@@ -7,6 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/volumes"
 	"strake/internal/files/redo"
 )
 
@@ -14,7 +15,7 @@ import (
 // write and one flush. Blocks that no file takes are freed when the session ends.
 type Staged struct {
 	fs      *FS
-	volume  *volume
+	volume  *volumes.Volume
 	address files.Address
 	data    []byte
 }
@@ -29,11 +30,11 @@ func (fs *FS) Stage(ctx context.Context, data []byte) (*Staged, error) {
 		return s, nil
 	}
 	var err error
-	s.volume, s.address, err = fs.allocate(ctx, files.Blocks(uint64(len(data))))
+	s.volume, s.address, err = fs.volumes.Allocate(ctx, files.Blocks(uint64(len(data))))
 	if err != nil {
 		return nil, err
 	}
-	if err := s.volume.handle.WriteAt(ctx, data, s.address.Offset()); err != nil {
+	if err := s.volume.Handle().WriteAt(ctx, data, s.address.Offset()); err != nil {
 		s.Release()
 		return nil, err
 	}
@@ -43,7 +44,7 @@ func (fs *FS) Stage(ctx context.Context, data []byte) (*Staged, error) {
 // Release ends the use of the data. Files keep the blocks that they have taken.
 func (s *Staged) Release() {
 	if s.volume != nil {
-		s.fs.releaseAll(s.volume)
+		s.fs.volumes.Release(s.volume)
 	}
 }
 
@@ -73,7 +74,7 @@ func (h *Handle) WriteStaged(ctx context.Context, s *Staged, from, n, off uint64
 		}
 		f.noteWrite(off/files.BlockSize, end)
 		address := s.address.Plus(from / files.BlockSize)
-		f.beginWrite(s.volume, blockmap.Extent{Block: off / files.BlockSize, Count: files.Blocks(n), Volume: s.volume.number, Address: address, Dirty: true})
+		f.beginWrite(s.volume, blockmap.Extent{Block: off / files.BlockSize, Count: files.Blocks(n), Volume: s.volume.Number(), Address: address, Dirty: true})
 		f.endWrite(nil)
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()
@@ -84,11 +85,9 @@ func (h *Handle) WriteStaged(ctx context.Context, s *Staged, from, n, off uint64
 
 // use counts one more user of the volume. It fails if the data may be gone, because the session or the volume's writer has ended.
 func (s *Staged) use() error {
-	s.fs.mu.Lock()
-	defer s.fs.mu.Unlock()
-	if !s.volume.usable() {
-		return errs.New(errs.LeaseLost, "", "the node has lost data volume %d", s.volume.number)
+	usable := s.fs.volumes.Use(s.volume)
+	if !usable {
+		return errs.New(errs.LeaseLost, "", "the node has lost data volume %d", s.volume.Number())
 	}
-	s.volume.users++
 	return nil
 }

@@ -27,7 +27,7 @@ func (h *Handle) Stored() (list []Stored) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for _, e := range h.f.committed.extents {
-		list = append(list, Stored{e.Volume, fs.positions[e.Volume], e.Address.Offset(), e.Bytes()})
+		list = append(list, Stored{e.Volume, fs.volumes.Flushed(e.Volume), e.Address.Offset(), e.Bytes()})
 	}
 	return list
 }
@@ -40,7 +40,7 @@ func (f *file) readCached(ctx context.Context, e blockmap.Extent, p []byte, off 
 		return false
 	}
 	fs.mu.Lock()
-	written, flushed := f.writers > 0, fs.positions[e.Volume]
+	written, flushed := f.writers > 0, fs.volumes.Flushed(e.Volume)
 	fs.mu.Unlock()
 	return !written && fs.cfg.Cache.Read(ctx, Stored{e.Volume, flushed, off, int64(len(p))}, p)
 }

@@ -76,7 +76,7 @@ func (fs *FS) Suspend(ctx context.Context, handles []*Handle) (*Suspended, error
 	if err != nil {
 		return nil, err
 	}
-	if err := fs.flushOwnVolumes(ctx); err != nil {
+	if err := fs.volumes.FlushOwn(ctx); err != nil { // Removed files have had no commit.
 		return nil, err
 	}
 	if err := fs.endChanges(ctx); err != nil {
@@ -85,7 +85,7 @@ func (fs *FS) Suspend(ctx context.Context, handles []*Handle) (*Suspended, error
 	fs.stop()
 	fs.tasks.Close()
 	s := fs.describe(handles)
-	fs.closeVolumes(ctx) // The next process must find their leases free.
+	fs.volumes.Close(ctx) // The next process must find their leases free.
 	return s, nil
 }
 
@@ -100,30 +100,6 @@ func (fs *FS) isMidAppend() bool {
 		}
 	}
 	return false
-}
-
-// flushOwnVolumes makes the changes of removed files durable, and records how far a reader must follow their volumes.
-func (fs *FS) flushOwnVolumes(ctx context.Context) error {
-	var used []*volume
-	fs.mu.Lock()
-	for _, v := range sortedValues(fs.own) {
-		if v.usable() {
-			v.users++
-			used = append(used, v)
-		}
-	}
-	fs.mu.Unlock()
-	defer fs.releaseAll(used...)
-	for _, v := range used {
-		at := v.handle.Position()
-		if err := v.handle.Flush(ctx); err != nil {
-			return err
-		}
-		fs.mu.Lock()
-		fs.learn([]*filespb.VolumePosition{{Volume: uint64(v.number), Epoch: at.Epoch, Seq: at.Seq}})
-		fs.mu.Unlock()
-	}
-	return nil
 }
 
 // endChanges waits for the numbered requests in flight, and lets no other begin. One that arrived late could undo a change of the
@@ -143,7 +119,7 @@ func (fs *FS) endChanges(ctx context.Context) error {
 func (fs *FS) describe(handles []*Handle) *Suspended {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	s := &Suspended{Session: fs.session, LastNumber: fs.lastNumber, Clock: fs.clock, Positions: fs.positions}
+	s := &Suspended{Session: fs.session, LastNumber: fs.lastNumber, Clock: fs.clock, Positions: fs.volumes.Positions()}
 	needed := map[*file]bool{}
 	for _, h := range handles {
 		needed[h.f] = true
@@ -184,7 +160,7 @@ func (f *file) describe() suspendedFile {
 	}
 	s.Attr.Inode = f.inode
 	for _, v := range f.wrote {
-		s.Wrote = append(s.Wrote, v.number)
+		s.Wrote = append(s.Wrote, v.Number())
 	}
 	pages := f.pages.Save()
 	s.LastCopy, s.Layers, s.Patches, s.Forgotten = pages.Last, pages.Layers, pages.Patches, pages.Forgotten

@@ -1,0 +1,101 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/task"
+)
+
+// Learn records how far volumes are flushed.
+func (p *Pool) Learn(positions []*filespb.VolumePosition) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, reported := range positions {
+		number, at := files.VolumeNumber(reported.Volume), files.Position{Epoch: reported.Epoch, Seq: reported.Seq}
+		if p.positions[number].Before(at) {
+			p.positions[number] = at
+		}
+	}
+}
+
+// With runs a read through the node's writer if it has one, and otherwise through a handle for reading.
+func (p *Pool) With(ctx context.Context, number files.VolumeNumber, read func(files.Volume) error) error {
+	v, flushed := p.useForReading(number)
+	defer p.Release(v)
+	if isFollowed := v.opening != nil; isFollowed {
+		err := p.readFollowed(ctx, v, flushed, read)
+		if errs.KindOf(err) == errs.NotFound { // The volume was empty, and has been removed.
+			return files.ErrHole
+		}
+		return err
+	}
+	err := read(v.handle)
+	if err != nil && v.handle.Err() != nil { // The writer has stopped, so the next attempt follows the volume.
+		return p.With(ctx, number, read)
+	}
+	return err
+}
+
+// useForReading returns a volume, which the caller must release, and how far it is known to be flushed.
+func (p *Pool) useForReading(number files.VolumeNumber) (*Volume, files.Position) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	v := p.own[number]
+	if v == nil || !v.usable() {
+		if p.followed[number] == nil {
+			p.followed[number] = &Volume{number: number, opening: task.NewSemaphore(p.cfg.RT, 1)}
+		}
+		v = p.followed[number]
+	}
+	v.users++
+	return v, p.positions[number]
+}
+
+// readFollowed reads a volume that another node may be writing. A block is written only once (F1), so whatever the handle
+// finds is right, and it needs to catch up with the volume's log only when it finds a hole.
+func (p *Pool) readFollowed(ctx context.Context, v *Volume, flushed files.Position, read func(files.Volume) error) error {
+	if err := p.follow(ctx, v); err != nil {
+		return err
+	}
+	if err := read(v.handle); !errors.Is(err, files.ErrHole) {
+		return err
+	}
+	if err := v.handle.CatchUp(ctx, flushed); err != nil {
+		return err
+	}
+	return read(v.handle)
+}
+
+// follow opens a volume for reading, unless it is open.
+func (p *Pool) follow(ctx context.Context, v *Volume) error {
+	if err := v.opening.Acquire(ctx); err != nil {
+		return err
+	}
+	defer v.opening.Release()
+	if v.handle != nil {
+		return nil
+	}
+	if err := p.following.Acquire(ctx); err != nil {
+		return err
+	}
+	defer p.following.Release()
+	handle, err := p.openVolume(ctx, v.number, false)
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	v.handle = handle
+	return nil
+}
+
+// Flushed returns how far a volume is known to be flushed.
+func (p *Pool) Flushed(number files.VolumeNumber) files.Position {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.positions[number]
+}
