@@ -15,9 +15,8 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/dircache"
 	"strake/internal/files/filespb"
-	"strake/internal/files/journal"
 	"strake/internal/files/nameclient"
-	"strake/internal/files/names"
+	"strake/internal/files/node/localindex"
 	"strake/internal/files/node/volumes"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -58,14 +57,12 @@ type FS struct {
 	cfg      Config
 	server   *nameclient.Client
 	volumes  *volumes.Pool
-	id       uint64       // of the index volume
-	cache    bool         // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
-	shared   bool         // the node shares its locks; it does not change after Open
-	snapshot *names.View  // the index in the node's own memory; nil for a live file system
-	pinned   files.Volume // the snapshot's handle, which keeps its data
-	salvaged *salvaged    // nil without Config.Salvage
-	resumed  []*Handle    // those of a predecessor that was suspended
-	adoption *adoption    // nil unless a predecessor has left redo logs, and after FinishAdoption
+	id       uint64            // of the index volume
+	cache    bool              // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
+	shared   bool              // the node shares its locks; it does not change after Open
+	snapshot *localindex.Index // the index in the node's own memory; nil for a live file system
+	resumed  []*Handle         // those of a predecessor that was suspended
+	adoption *adoption         // nil unless a predecessor has left redo logs, and after FinishAdoption
 
 	ctx   context.Context // ends with Close
 	stop  context.CancelFunc
@@ -167,7 +164,7 @@ func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
 		return fs.salvageIndex(ctx, info)
 	}
 	if fs.cfg.Name.Snapshot != "" {
-		return fs.explainLoad(fs.loadIndex(ctx, info))
+		return fs.loadIndex(ctx, info)
 	}
 	if err := fs.openFirstSession(ctx, info); err != nil {
 		return err
@@ -180,31 +177,7 @@ func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
 		return nil
 	}
 	fs.mark() // The mark is never removed, so no garbage from now on is freed while the session lasts.
-	return fs.explainLoad(fs.loadIndex(ctx, info))
-}
-
-// indexName returns the name under which the cell opens the index volume, or its snapshot.
-func (fs *FS) indexName(info *filespb.FileSystem) string {
-	name := info.Tenant + "/" + info.Name
-	if fs.cfg.Name.Snapshot != "" {
-		name += "@" + fs.cfg.Name.Snapshot
-	}
-	return name
-}
-
-// loadIndex reads the index into the node's own memory.
-func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
-	index, err := fs.volumes.Open(ctx, fs.indexName(info), files.OpenOptions{})
-	if err != nil {
-		return err
-	}
-	fs.pinned = index
-	tree, err := journal.Read(ctx, progressReader{index, fs.cfg.IndexProgress})
-	if err != nil {
-		return err
-	}
-	fs.snapshot = names.NewView(tree, names.Settings{Bytes: info.SizeBytes, Cache: info.Cache})
-	return nil
+	return fs.loadIndex(ctx, info)
 }
 
 // ID returns that of the index volume.
@@ -239,11 +212,8 @@ func (fs *FS) Close(ctx context.Context) (err error) {
 	fs.stop()
 	fs.tasks.Close()
 	fs.volumes.Close(ctx)
-	if fs.pinned != nil {
-		_ = fs.pinned.Close(ctx) // It was only read.
-	}
-	if fs.salvaged != nil {
-		_ = fs.salvaged.index.Close(ctx) // It was only read.
+	if fs.snapshot != nil {
+		fs.snapshot.Close(ctx)
 	}
 	fs.closeSession(ctx)
 	return err
