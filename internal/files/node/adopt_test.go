@@ -16,6 +16,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/locks"
+	"strake/internal/files/node/leasetime"
 	"strake/internal/files/redo"
 )
 
@@ -140,7 +141,7 @@ func TestASharedLogHasEachLineOnceAfterACrashDuringAHandover(t *testing.T) {
 					_, _ = elsewhere.Append(ctx, []byte("two "))
 					done <- elsewhere.Close(ctx)
 				}()
-				time.Sleep(2 * saveTime)
+				time.Sleep(2 * leasetime.Save)
 
 				h = m.takeOver(m.crash(h))[0]
 				must(t, <-done)

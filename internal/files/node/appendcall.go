@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"strake/internal/files/node/leasetime"
 	"strake/internal/task"
 )
 
@@ -23,7 +24,7 @@ type appendCall struct {
 // the pieces of a bulk append are not. The caller holds mu.
 func (f *file) noteCall(p Piece) {
 	f.call = nil
-	if p.AwaitEnd != nil && len(p.Data) <= bulkPiece {
+	if p.AwaitEnd != nil && len(p.Data) <= leasetime.BulkPiece {
 		f.call = &appendCall{awaitEnd: p.AwaitEnd}
 	}
 }
@@ -57,7 +58,7 @@ func (f *file) awaitCallBriefly(ctx context.Context) {
 	var ended <-chan struct{}
 	f.fs.mu.Lock()
 	if f.call != nil && f.asked != nil {
-		if now := rt.Now(); now.Sub(f.asked.at) >= streamTime && !f.readyAt().After(now) {
+		if now := rt.Now(); now.Sub(f.asked.at) >= leasetime.Stream && !f.readyAt().After(now) {
 			ended = f.watchCall()
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/leasetime"
 )
 
 // change runs a change of the content, with busy and the file's write lock held.
@@ -131,7 +132,7 @@ func (h *Handle) resize(ctx context.Context, size uint64) error {
 	defer f.fs.mu.Unlock()
 	f.pages.Truncated(size)
 	if size == 0 || size < before {
-		h.keep(saveTime)
+		h.keep(leasetime.Save)
 	}
 	return nil
 }

@@ -2,43 +2,18 @@ package node
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/leasetime"
 	"strake/internal/task"
-)
-
-// A node that has a file's write lock hands it over when another node asks for it. It first waits
-// for these times.
-const (
-	// saveTime is how long a file stays with the program that has created or truncated it, unless
-	// that closes it. Nodes that save the same file at once therefore leave one whole version.
-	saveTime = 2 * time.Second
-	// A file counts as idle after idleAfter without a change. One that never is stays for
-	// streamTime, which is long enough to make the cost of the handover small.
-	idleAfter  = 3 * time.Millisecond
-	streamTime = 200 * time.Millisecond
-	// pieceWait is how long the node waits for a likely next piece of an append. That covers the
-	// kernels on which Piece.AwaitEnd does not wait.
-	pieceWait = 500 * time.Millisecond
-	// Pieces of more than bulkPiece bytes may follow each other without end, and keep the file for
-	// bulkTime at most.
-	bulkPiece = 512 << 10
-	bulkTime  = 750 * time.Millisecond
 )
 
 // handover is what decides when a file's write lock is handed over. It is guarded by FS.mu.
 type handover struct {
-	// keepers are the handles that have created or truncated the file, or that evacuate it.
-	// While there is one, the lock is not handed over before keptUntil.
-	keepers   []*Handle
-	keptUntil time.Time
-	changedAt time.Time   // when the last change ended
-	streaming bool        // the last change followed the one before it at once
-	piece     int         // the size of the last change if it was a piece that more may follow, and otherwise 0
-	call      *appendCall // of the last piece; nil once that is known to have ended
+	activity leasetime.Activity[*Handle]
+	call     *appendCall // of the last piece; nil once that is known to have ended
 
 	asked *recall // nil unless a task is handing the file over
 	// releasing is not nil while a commit that gives up the lock is in flight, and is closed after
@@ -109,7 +84,7 @@ func (f *file) handOver(asked *recall) {
 			wait = f.readyAt().Sub(fs.cfg.RT.Now())
 		}
 		if f.call != nil && f.call.ended != nil {
-			wait = max(wait, pieceWait) // The end of the call wakes the task.
+			wait = max(wait, leasetime.PieceWait) // The end of the call wakes the task.
 		}
 		fs.mu.Unlock()
 		f.busy.Release()
@@ -141,33 +116,7 @@ func (f *file) readyAt() (ready time.Time) {
 	if !f.locked {
 		return ready
 	}
-	if len(f.keepers) > 0 {
-		ready = f.keptUntil
-	}
-	if f.streaming {
-		ready = later(ready, earlier(f.changedAt.Add(idleAfter), f.asked.at.Add(streamTime)))
-	}
-	switch nextPiece := f.changedAt.Add(pieceWait); {
-	case f.piece > bulkPiece:
-		ready = later(ready, earlier(nextPiece, f.asked.at.Add(bulkTime)))
-	case f.piece > 0:
-		ready = later(ready, nextPiece)
-	}
-	return ready
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
+	return f.activity.ReadyAt(f.asked.at)
 }
 
 // release commits the file and gives up its write lock. If that fails, a heartbeat gives it up. The
@@ -177,7 +126,8 @@ func (f *file) release() {
 	fs.mu.Lock()
 	since := f.asked.since
 	f.wakeHandOver()
-	f.handover = handover{changedAt: f.changedAt}
+	f.activity.HandedOver()
+	f.call, f.asked = nil, nil
 	if f.locked && f.changed {
 		f.releasing = make(chan struct{})
 		fs.mu.Unlock()
@@ -217,32 +167,21 @@ func (f *file) awaitRelease(ctx context.Context) error {
 func (f *file) noteChanged(arrived time.Time, piece int) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	if f.piece > 0 {
+	sooner := f.activity.Changed(arrived, f.fs.cfg.RT.Now(), piece)
+	if sooner {
 		f.wakeHandOver()
 	}
-	f.streaming = arrived.Sub(f.changedAt) < idleAfter
-	f.changedAt = f.fs.cfg.RT.Now()
-	f.piece = piece
 }
 
-// keep makes the file stay on the node for some time, or until the handle is closed. Programs that
-// follow each other without end must not keep it from a node that has asked. The caller holds mu.
+// keep makes the file stay on the node for some time, or until the handle is closed. The caller holds mu.
 func (h *Handle) keep(d time.Duration) {
-	f := h.f
-	keptFromAnotherNode := f.asked != nil && len(f.keepers) > 0
-	isEvacuation := d > saveTime
-	if !keptFromAnotherNode || isEvacuation {
-		f.keptUntil = later(f.keptUntil, f.fs.cfg.RT.Now().Add(d))
-	}
-	if !slices.Contains(f.keepers, h) {
-		f.keepers = append(f.keepers, h)
-	}
+	h.f.activity.Keep(h, h.f.fs.cfg.RT.Now(), d, h.f.asked != nil)
 }
 
 // stopKeeping undoes keep. The caller holds mu.
 func (h *Handle) stopKeeping() {
 	f := h.f
-	f.keepers = slices.DeleteFunc(f.keepers, func(other *Handle) bool { return other == h })
+	f.activity.StopKeeping(h)
 	f.wakeHandOver()
 }
 

@@ -12,6 +12,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
+	"strake/internal/files/node/leasetime"
 )
 
 // twoWriters returns handles of an empty file on two nodes.
@@ -34,8 +35,8 @@ func TestAnIdleFileIsHandedOverAtOnceWithItsWrites(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		a, b := twoWriters(t, cell)
 		for range 3 {
-			appendWithin(t, a, "a", idleAfter)
-			appendWithin(t, b, "b", idleAfter)
+			appendWithin(t, a, "a", leasetime.IdleAfter)
+			appendWithin(t, b, "b", leasetime.IdleAfter)
 		}
 		reads(t, b, []byte("ababab"))
 	})
@@ -44,7 +45,7 @@ func TestAnIdleFileIsHandedOverAtOnceWithItsWrites(t *testing.T) {
 func TestAFileThatIsWrittenWithoutAPauseIsHandedOverWithinASecond(t *testing.T) {
 	for name, piece := range map[string]Piece{
 		"small writes":              {Data: []byte("a")},
-		"an append that never ends": {Data: make([]byte, bulkPiece+1), More: true},
+		"an append that never ends": {Data: make([]byte, leasetime.BulkPiece+1), More: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCell(t, func(t *testing.T, cell *filestest.Cell) {
@@ -62,7 +63,7 @@ func TestAFileThatIsWrittenWithoutAPauseIsHandedOverWithinASecond(t *testing.T) 
 				time.Sleep(10 * pause)
 				began := time.Now()
 				appendWithin(t, b, "b", time.Second)
-				if took := time.Since(began); took < streamTime/2 {
+				if took := time.Since(began); took < leasetime.Stream/2 {
 					t.Errorf("the busy writer kept the file for only %v", took)
 				}
 				stop.Store(true)
@@ -79,7 +80,7 @@ func TestNoOtherNodeAppendsBetweenThePiecesOfAnAppend(t *testing.T) {
 		must(t, err)
 		var other sync.WaitGroup
 		other.Go(func() { appendWithin(t, b, ", another", time.Second) })
-		time.Sleep(pieceWait / 2)
+		time.Sleep(leasetime.PieceWait / 2)
 		appendWithin(t, a, "line", 0)
 		other.Wait()
 		reads(t, b, []byte("one line, another"))
@@ -93,15 +94,15 @@ func TestATruncatedFileStaysUntilItsCloseOrForTwoSeconds(t *testing.T) {
 		must(t, a.Truncate(ctx, 0))
 		var other sync.WaitGroup
 		other.Go(func() { must(t, b.Truncate(ctx, 0)) })
-		time.Sleep(saveTime / 2)
+		time.Sleep(leasetime.Save / 2)
 		appendWithin(t, a, "the first version", 0)
 		must(t, a.Close(ctx))
 		began := time.Now()
 		other.Wait()
 		appendWithin(t, b, "second", 0)
 
-		appendWithin(t, openName(t, a.f.fs, "f", true), "!", saveTime)
-		if took := time.Since(began); took != saveTime {
+		appendWithin(t, openName(t, a.f.fs, "f", true), "!", leasetime.Save)
+		if took := time.Since(began); took != leasetime.Save {
 			t.Errorf("the second truncation kept the file for %v", took)
 		}
 		sees(t, a.f.fs, "f", []byte("second!"))
@@ -119,7 +120,7 @@ func TestAnOpenDuringAHandoverSeesWhatTheNextWriterHasClosed(t *testing.T) {
 			}
 			return reply, err
 		}})
-		appendWithin(t, b, "b", idleAfter)
+		appendWithin(t, b, "b", leasetime.IdleAfter)
 		must(t, b.Close(t.Context()))
 		sees(t, a.f.fs, "f", []byte("ab"))
 	})
@@ -140,7 +141,7 @@ func TestAHandoverFetchesOnlyWhatHasChanged(t *testing.T) {
 		var want []byte
 		for i := range 100 {
 			line := bytes.Repeat([]byte{byte(i)}, files.BlockSize+1)
-			appendWithin(t, []*Handle{a, b}[i%2], string(line), idleAfter)
+			appendWithin(t, []*Handle{a, b}[i%2], string(line), leasetime.IdleAfter)
 			want = append(want, line...)
 		}
 		if most.Load() > manyExtents+2 {
@@ -149,7 +150,7 @@ func TestAHandoverFetchesOnlyWhatHasChanged(t *testing.T) {
 		// A truncation and an extension leave no newer extent behind.
 		must(t, errors.Join(b.Truncate(ctx, 50*files.BlockSize), b.Truncate(ctx, uint64(len(want))), b.Close(ctx)))
 		clear(want[50*files.BlockSize:])
-		appendWithin(t, a, "end", idleAfter)
+		appendWithin(t, a, "end", leasetime.IdleAfter)
 		reads(t, a, append(want, "end"...))
 	})
 }
@@ -161,7 +162,7 @@ func TestWaitingNodesGetTheLeaseInOrder(t *testing.T) {
 		for _, text := range []string{"1", "2", "3", "4"} {
 			h := openName(t, openNode(t, cell), "f", true)
 			writers.Go(func() {
-				appendWithin(t, h, text, saveTime+time.Second)
+				appendWithin(t, h, text, leasetime.Save+time.Second)
 				must(t, h.Close(t.Context()))
 			})
 			synctest.Wait()
@@ -180,7 +181,7 @@ func TestAFileStaysUntilTheCallOfAnAppendHasEnded(t *testing.T) {
 			_, _, err := a.AppendPiece(t.Context(), Piece{Data: []byte(text), AwaitEnd: func() { <-ended }})
 			must(t, err)
 			if i == 0 {
-				other.Go(func() { appendWithin(t, b, ", another", 3*time.Minute+idleAfter*2) })
+				other.Go(func() { appendWithin(t, b, ", another", 3*time.Minute+leasetime.IdleAfter*2) })
 			}
 			time.Sleep(time.Minute)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/leasetime"
 )
 
 // opening describes an open of a file that exists.
@@ -158,7 +159,7 @@ func (fs *FS) adopt(reply *filespb.Reply) *Handle {
 	f.locked = true
 	f.owned = files.Clock(reply.Attr.Version)
 	h := f.addWriter()
-	h.keep(saveTime)
+	h.keep(leasetime.Save)
 	return h
 }
 

@@ -13,6 +13,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filestest"
+	"strake/internal/files/node/leasetime"
 	"strake/internal/files/pagemerge"
 )
 
@@ -231,7 +232,7 @@ func TestTheZerosAfterAnOldEndAreNoStoresWithPagesOfAnySize(t *testing.T) {
 			must(t, err)
 			must(t, own.Truncate(t.Context(), oldSize))
 			clear(page[oldSize:])
-			appendWithin(t, other, string(added), saveTime)
+			appendWithin(t, other, string(added), leasetime.Save)
 		},
 	} {
 		for _, pageSize := range []int{4 << 10, 64 << 10} {

@@ -93,9 +93,7 @@ func (fs *FS) isMidAppend() bool {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for _, f := range fs.files {
-		awaitsNextPiece := f.piece > 0 && fs.cfg.RT.Now().Sub(f.changedAt) < pieceWait
-		isBulk := f.piece > bulkPiece
-		if awaitsNextPiece && !isBulk {
+		if f.activity.MidAppend(fs.cfg.RT.Now()) {
 			return true
 		}
 	}
