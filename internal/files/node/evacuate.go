@@ -9,6 +9,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/writebuf"
 )
 
 // evacuationTime is longer than the evacuation of any file takes.
@@ -54,7 +55,7 @@ func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress f
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, bigBuffer)
+	buf := make([]byte, writebuf.Big)
 	for _, listed := range reply.Extents {
 		e := blockmap.Of(listed)
 		stranded, err := fs.stranded(ctx, e)
@@ -62,8 +63,8 @@ func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress f
 			return err
 		}
 		end := min(e.End()*files.BlockSize, a.Size)
-		for off := e.Block * files.BlockSize; stranded && off < end; off += bigBuffer {
-			p := buf[:min(bigBuffer, end-off)]
+		for off := e.Block * files.BlockSize; stranded && off < end; off += writebuf.Big {
+			p := buf[:min(writebuf.Big, end-off)]
 			if _, err := h.ReadAt(ctx, p, off); err != nil {
 				return err
 			}

@@ -108,7 +108,7 @@ func (f *file) settle(ctx context.Context) error {
 
 // discardChanges settles a loss. No write may be in flight. The caller holds busy.
 func (f *file) discardChanges() {
-	f.discardBuffer()
+	f.buffer.Discard()
 	defer f.saveLog()
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
@@ -123,7 +123,7 @@ func (f *file) discardChanges() {
 
 // discardBlocks leaves the changes only in the log. No write may be in flight. The caller holds busy.
 func (f *file) discardBlocks() {
-	f.discardBuffer()
+	f.buffer.Discard()
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	f.unmapDirty()

@@ -10,6 +10,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/node/volumes"
+	"strake/internal/files/node/writebuf"
 	"strake/internal/task"
 )
 
@@ -23,9 +24,11 @@ const manyExtents = 16
 type file struct {
 	fs    *FS
 	inode files.Inode
-	// busy serializes the writes and commits, and guards the buffer.
-	busy *task.Semaphore
-	buffer
+	// busy serializes the writes and commits, and guards buffer and counted.
+	busy   *task.Semaphore
+	buffer writebuf.Buffer
+	// counted is the block of the file before which attr.Blocks includes the buffer's blocks.
+	counted uint64
 	// drained gets a signal when the last write in flight has ended.
 	drained chan struct{}
 

@@ -18,6 +18,7 @@ import (
 	"strake/internal/files/nameclient"
 	"strake/internal/files/node/localindex"
 	"strake/internal/files/node/volumes"
+	"strake/internal/files/node/writebuf"
 	"strake/internal/layout"
 	"strake/internal/task"
 )
@@ -73,6 +74,7 @@ type FS struct {
 	slots      *task.Semaphore // counts the numbered requests in flight
 	flights    *task.Semaphore // counts the writes in flight
 
+	bigBuffers      writebuf.Quota
 	logBytes        atomic.Int64 // the data in all redo logs
 	explainedFormat atomic.Bool  // the log has said what the file system's format lacks
 
@@ -93,7 +95,6 @@ type FS struct {
 	usage       Usage     // as of the newest reply
 	growth      int64     // the blocks by which open files have grown since their commits
 	generations uint64    // the last generation that a file was given
-	bigBuffers  int       // how many the files hold
 	evictedAt   time.Time // when the node last asked a cache to evict
 }
 

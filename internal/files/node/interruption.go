@@ -11,6 +11,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/writebuf"
 	"strake/internal/files/redo"
 	"strake/internal/planted"
 )
@@ -246,15 +247,16 @@ func (f *file) beginReplay() error {
 }
 
 func (f *file) writeDirty(ctx context.Context) error {
-	const most = bigBuffer / files.BlockSize
+	const most = writebuf.Big / files.BlockSize
 	for _, run := range f.log.Dirty() {
 		for block := run.First; block < run.End; block += most {
-			f.start = block * files.BlockSize
-			f.data = make([]byte, min(most, run.End-block)*files.BlockSize)
-			if _, err := f.readMapped(ctx, f.data, f.start, false); err != nil {
+			start := block * files.BlockSize
+			data := make([]byte, min(most, run.End-block)*files.BlockSize)
+			if _, err := f.readMapped(ctx, data, start, false); err != nil {
 				return err
 			}
-			f.log.Overlay(f.data, f.start)
+			f.log.Overlay(data, start)
+			f.buffer.Begin(data, start)
 			if err := f.spill(ctx); err != nil {
 				return err
 			}

@@ -17,6 +17,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node/volumes"
+	"strake/internal/files/node/writebuf"
 	"strake/internal/files/redo"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -96,7 +97,7 @@ func TestRandomChangesReadLikeAByteArray(t *testing.T) {
 		for range 600 {
 			data := make([]byte, 1+random.IntN(1<<random.IntN(20)))
 			_, _ = source.Read(data)
-			off := random.IntN(3 * smallBuffer)
+			off := random.IntN(3 * writebuf.Small)
 			var err error
 			switch random.IntN(8) {
 			case 0:
@@ -145,7 +146,7 @@ func TestALostWriteFailsTheOpenWritersAndLeavesTheLastCommit(t *testing.T) {
 				h := create(t, fs, "f", "committed")
 				must(t, h.Sync(ctx))
 				second := openName(t, fs, "f", true)
-				_, err := h.Append(ctx, make([]byte, bigBuffer+1)) // All but the last byte is spilled.
+				_, err := h.Append(ctx, make([]byte, writebuf.Big+1)) // All but the last byte is spilled.
 				must(t, err)
 				synctest.Wait()
 

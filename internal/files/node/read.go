@@ -96,7 +96,7 @@ func (f *file) readWritten(ctx context.Context, p []byte, off uint64, intoPages 
 
 // readChanged first has the bytes stored that it needs. The caller holds busy.
 func (f *file) readChanged(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
-	if f.buffer.overlaps(off, uint64(len(p))) {
+	if f.buffer.Overlaps(off, uint64(len(p))) {
 		if _, err := f.buffered(ctx, func() error { return f.spill(ctx) }); err != nil {
 			return 0, err
 		}
@@ -169,4 +169,28 @@ func forEach(ctx context.Context, rt task.Runtime, n int, f func(ctx context.Con
 		})
 	}
 	return group.Wait()
+}
+
+// readStored reads bytes of one block that the buffer does not have. It leaves p alone in a hole, and past the end.
+func (f *file) readStored(ctx context.Context, p []byte, off uint64) error {
+	if len(p) == 0 || !f.isMapped(off) {
+		return nil
+	}
+	if err := f.drain(ctx); err != nil { // The block's own write may be in flight.
+		return err
+	}
+	_, err := f.readMapped(ctx, p, off, false)
+	if errors.Is(err, files.ErrHole) {
+		return syscall.ESTALE
+	}
+	return err
+}
+
+// isMapped reports whether a byte of the file lies in an extent.
+func (f *file) isMapped(off uint64) bool {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	block := off / files.BlockSize
+	first, end := f.extents.Overlapping(block, block+1)
+	return first < end && off < f.attr.Size
 }

@@ -10,6 +10,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/node/volumes"
+	"strake/internal/files/node/writebuf"
 	"strake/internal/task"
 )
 
@@ -28,14 +29,14 @@ func (f *file) spill(ctx context.Context) error { return f.spillAs(ctx, false) }
 
 // spillAs is like spill. If durable is set, it uses WriteDurable, which saves the following flush a round trip.
 func (f *file) spillAs(ctx context.Context, durable bool) error {
-	if len(f.data) == 0 {
-		f.discardBuffer()
+	if f.buffer.Len() == 0 {
+		f.buffer.Discard()
 		return nil
 	}
 	fs := f.fs
-	blocks := files.Blocks(uint64(len(f.data)))
-	tail := make([]byte, blocks*files.BlockSize-uint64(len(f.data))) // the rest of the last block
-	if err := f.readStored(ctx, tail, f.buffer.end()); err != nil {
+	blocks := files.Blocks(f.buffer.Len())
+	tail := make([]byte, blocks*files.BlockSize-f.buffer.Len()) // the rest of the last block
+	if err := f.readStored(ctx, tail, f.buffer.End()); err != nil {
 		return err
 	}
 	if err := fs.flights.Acquire(ctx); err != nil {
@@ -46,8 +47,9 @@ func (f *file) spillAs(ctx context.Context, durable bool) error {
 		fs.flights.Release()
 		return err
 	}
-	data, free := f.takeBuffer()
-	f.beginWrite(v, blockmap.Extent{Block: f.start / files.BlockSize, Count: blocks, Volume: v.Number(), Address: address, Dirty: true})
+	first := f.buffer.Start() / files.BlockSize
+	data, free := f.buffer.Take()
+	f.beginWrite(v, blockmap.Extent{Block: first, Count: blocks, Volume: v.Number(), Address: address, Dirty: true})
 	write := func() {
 		err := fs.writeVolume(v, append(data, tail...), address, durable)
 		free()
@@ -139,7 +141,7 @@ func (fs *FS) evictIfDue() error {
 	if !due {
 		return nil
 	}
-	const inFlight = maxFlights * bigBuffer / files.BlockSize
+	const inFlight = maxFlights * writebuf.Big / files.BlockSize
 	evict := &filespb.Evict{Blocks: max(used/evictShare, inFlight)}
 	_, err := fs.call(fs.ctx, &filespb.Request{Op: &filespb.Request_Evict{Evict: evict}}, nil)
 	return err

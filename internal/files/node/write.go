@@ -8,6 +8,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/writebuf"
 )
 
 // maxSpills is the number of writes after which a file is committed, which bounds the request.
@@ -47,9 +48,9 @@ func (f *file) writeBuffer(ctx context.Context, p []byte, off uint64) (n int, er
 		if err := f.moveBuffer(ctx, at); err != nil {
 			return n, err
 		}
-		n += f.fill(p[n:], at)
+		n += f.buffer.Fill(p[n:], at)
 		f.noteWrite(f.counted, off+uint64(n))
-		f.counted = files.Blocks(f.buffer.end())
+		f.counted = files.Blocks(f.buffer.End())
 	}
 	return n, nil
 }
@@ -181,8 +182,7 @@ func (f *file) cut(ctx context.Context, off uint64) error {
 	if err := f.readStored(ctx, head, block*files.BlockSize); err != nil {
 		return err
 	}
-	f.start = block * files.BlockSize
-	f.data = head
+	f.buffer.Begin(head, block*files.BlockSize)
 	f.counted = files.Blocks(off)
 
 	f.fs.mu.Lock()
@@ -190,5 +190,28 @@ func (f *file) cut(ctx context.Context, off uint64) error {
 	f.truncatedAt = min(f.truncatedAt, block)
 	unmapped := f.remap(block, keepAll, blockmap.Extent{})
 	f.grow(int64(files.Blocks(uint64(len(head)))) - unmapped)
+	return nil
+}
+
+// moveBuffer prepares the buffer for Fill at an offset. If it holds another part of the file, that is spilled. The caller holds busy.
+func (f *file) moveBuffer(ctx context.Context, off uint64) error {
+	continues := f.buffer.MakeRoom(off, &f.fs.bigBuffers)
+	if continues {
+		return nil
+	}
+	streaming := f.buffer.Len() == writebuf.Big && off == f.buffer.End()
+	if err := f.spill(ctx); err != nil {
+		return err
+	}
+	f.counted = off / files.BlockSize
+	if streaming { // It would outgrow a small buffer again.
+		f.buffer.Enlarge(&f.fs.bigBuffers)
+	}
+	start := off - off%files.BlockSize // Only whole blocks are written.
+	head := make([]byte, off-start)
+	if err := f.readStored(ctx, head, start); err != nil {
+		return err
+	}
+	f.buffer.Begin(head, start)
 	return nil
 }
