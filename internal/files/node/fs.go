@@ -20,6 +20,7 @@ import (
 	"strake/internal/files/node/volumes"
 	"strake/internal/files/node/writebuf"
 	"strake/internal/layout"
+	"strake/internal/membudget"
 	"strake/internal/task"
 )
 
@@ -70,9 +71,9 @@ type FS struct {
 	tasks task.Scope
 	wake  chan struct{} // asks for an early heartbeat
 
-	connecting *task.Semaphore // is held while a session is opened
-	slots      *task.Semaphore // counts the numbered requests in flight
-	flights    *task.Semaphore // counts the writes in flight
+	connecting *task.Semaphore  // is held while a session is opened
+	slots      *task.Semaphore  // counts the numbered requests in flight
+	flights    *writebuf.Window // counts the writes in flight
 
 	bigBuffers      writebuf.Quota
 	logBytes        atomic.Int64 // the data in all redo logs
@@ -143,7 +144,7 @@ func newFS(cfg Config, info *filespb.FileSystem) *FS {
 		wake:       make(chan struct{}, 1),
 		connecting: task.NewSemaphore(cfg.RT, 1),
 		slots:      task.NewSemaphore(cfg.RT, files.Slots),
-		flights:    task.NewSemaphore(cfg.RT, maxFlights),
+		flights:    writebuf.NewWindow(cfg.RT, membudget.Process()),
 		connection: newConnection(),
 		files:      map[files.Inode]*file{},
 		recent:     map[files.Inode]lookedUp{},
@@ -212,6 +213,7 @@ func (fs *FS) Close(ctx context.Context) (err error) {
 	}
 	fs.stop()
 	fs.tasks.Close()
+	fs.flights.Close()
 	fs.volumes.Close(ctx)
 	if fs.snapshot != nil {
 		fs.snapshot.Close(ctx)

@@ -90,7 +90,8 @@ func (fs *FS) forgetOldReplies(seen files.Clock) {
 	maps.DeleteFunc(fs.committed, func(_ files.Inode, a Attr) bool { return a.Version <= seen })
 }
 
-// maintain is the task that commits old changes, tidies the tables of locks and the records of cached pages, and closes idle volumes.
+// maintain is the task that commits old changes, tidies the tables of locks and the records of cached pages,
+// and gives up idle volumes and memory.
 func (fs *FS) maintain() {
 	for fs.cfg.RT.Sleep(fs.ctx, maintainInterval) == nil {
 		fs.mu.Lock()
@@ -105,6 +106,7 @@ func (fs *FS) maintain() {
 			f.pages.Expire(now)
 		}
 		fs.volumes.CloseIdle(now)
+		fs.flights.Trim()
 		fs.mu.Unlock()
 	}
 }

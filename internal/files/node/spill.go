@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// maxFlights bounds the node's writes in flight.
-	maxFlights = 16
 	// A cache in a full cell evicts one part in evictShare of its data, and gives the space evictDelay to come back.
 	evictShare = 16
 	evictDelay = 5 * time.Second
@@ -44,16 +42,17 @@ func (f *file) spillAs(ctx context.Context, durable bool) error {
 	}
 	v, address, err := fs.volumes.Allocate(ctx, blocks)
 	if err != nil {
-		fs.flights.Release()
+		fs.flights.Release(0, 0)
 		return err
 	}
 	first := f.buffer.Start() / files.BlockSize
 	data, free := f.buffer.Take()
 	f.beginWrite(v, blockmap.Extent{Block: first, Count: blocks, Volume: v.Number(), Address: address, Dirty: true})
 	write := func() {
+		began := fs.cfg.RT.Now()
 		err := fs.writeVolume(v, append(data, tail...), address, durable)
 		free()
-		fs.flights.Release()
+		fs.flights.Release(len(data), fs.cfg.RT.Now().Sub(began))
 		f.endWrite(err)
 	}
 	started := fs.tasks.Go(write)
@@ -141,7 +140,7 @@ func (fs *FS) evictIfDue() error {
 	if !due {
 		return nil
 	}
-	const inFlight = maxFlights * writebuf.Big / files.BlockSize
+	const inFlight = writebuf.OwnFlights * writebuf.Big / files.BlockSize
 	evict := &filespb.Evict{Blocks: max(used/evictShare, inFlight)}
 	_, err := fs.call(fs.ctx, &filespb.Request{Op: &filespb.Request_Evict{Evict: evict}}, nil)
 	return err

@@ -1,0 +1,115 @@
+package writebuf
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"strake/internal/membudget"
+	"strake/internal/task"
+)
+
+const (
+	// OwnFlights is how many writes a node may always have in flight: 64 MiB. It borrows the memory for
+	// up to maxFlights, which is 256 MiB.
+	OwnFlights = 16
+	maxFlights = 64
+	// A write has queued somewhere if it takes more than so many times as long as the fastest.
+	queuedAfter = 2
+)
+
+// Window bounds a node's writes in flight. It grows while it is well used and big writes do not queue.
+// More of them would otherwise only take memory, and delay the next commit. It is safe for concurrent use.
+type Window struct {
+	rt     task.Runtime
+	budget *membudget.Budget
+	free   chan struct{} // has a token for each write that may begin
+
+	mu      sync.Mutex    // guards all below
+	size    int           // the tokens, free or not
+	fastest time.Duration // of the big writes since the window was last idle, or 0
+	needed  bool          // more than half of it was in use at some time since the last Trim
+}
+
+// NewWindow returns a Window that the caller must close.
+func NewWindow(rt task.Runtime, budget *membudget.Budget) *Window {
+	w := &Window{rt: rt, budget: budget, free: make(chan struct{}, maxFlights), size: OwnFlights}
+	for range OwnFlights {
+		w.free <- struct{}{}
+	}
+	return w
+}
+
+// Acquire waits until another write may begin. Unless ctx ends first, Release must follow.
+func (w *Window) Acquire(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return w.rt.Wait(ctx, w.free)
+}
+
+// Release ends a write that has stored so many bytes in some time.
+func (w *Window) Release(bytes int, took time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	wellUsed := len(w.free) < w.size/2
+	if bytes == Big {
+		w.fastest = min(cmp.Or(w.fastest, took), took)
+		w.needed = w.needed || wellUsed
+	}
+	switch queued := took > queuedAfter*w.fastest; {
+	case bytes != Big:
+	case queued && w.size > OwnFlights:
+		w.shrink()
+		return
+	case !queued && wellUsed:
+		w.grow()
+	}
+	w.free <- struct{}{}
+}
+
+// grow adds a token, if there is memory for it. The caller holds mu.
+func (w *Window) grow() {
+	borrowed := w.size < maxFlights && w.budget.Take(Big)
+	if borrowed {
+		w.size++
+		w.free <- struct{}{}
+	}
+}
+
+// shrink gives up a token that the caller has. The caller holds mu.
+func (w *Window) shrink() {
+	w.size--
+	w.budget.Add(Big)
+}
+
+// Trim gives the borrowed memory back, unless it was needed since the last call.
+func (w *Window) Trim() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.needed {
+		w.giveBack()
+		w.fastest = 0
+	}
+	w.needed = false
+}
+
+// Close gives the borrowed memory back. No write may be in flight.
+func (w *Window) Close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.giveBack()
+}
+
+// giveBack gives up the borrowed tokens that are free. The caller holds mu.
+func (w *Window) giveBack() {
+	for w.size > OwnFlights {
+		select {
+		case <-w.free:
+			w.shrink()
+		default:
+			return
+		}
+	}
+}
