@@ -211,7 +211,7 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 		cfg.Predecessor.Logs = redoLogs(c.Ledger)
 		return &Inheritance{}, nil
 	}
-	for inode := range redoLogs(c.Ledger) { // The last process has committed all files.
+	for inode := range redoLogs(c.Ledger) { // The state has those that are still needed.
 		cfg.SaveLog(inode, nil, 0)
 	}
 	var s suspended

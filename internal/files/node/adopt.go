@@ -164,7 +164,8 @@ func (f *file) adoptLog(encoded []byte) {
 	switch {
 	case log.Incomplete:
 	case f.attr.Version == log.Base.Version:
-		f.restoreChanges()
+		f.restoreChanges(errCrashed())
+		f.maintaining = true // It must not be committed before all lost locks are known.
 	case log.Changes > 0 && !f.fs.keptLockFor(log.InDoubt) && !showsCommit(log, f.attr, f.extents):
 		log.Drop()
 	case log.InDoubt != nil && log.InDoubt.Mtime == f.attr.Mtime: // No other node has written since.
@@ -181,7 +182,7 @@ func (fs *FS) keptLockFor(c *redo.Commit) bool {
 }
 
 // restoreChanges makes the file an interrupted one with the changes in its log. The caller holds mu.
-func (f *file) restoreChanges() {
+func (f *file) restoreChanges(cause error) {
 	log, pending := f.log, &filespb.Commit{}
 	if proto.Unmarshal(log.Attributes, pending) != nil {
 		log.Drop()
@@ -200,8 +201,7 @@ func (f *file) restoreChanges() {
 	f.attr.Size, f.attr.Ctime = log.Size, max(f.attr.Ctime, log.Ctime)
 	f.recountBlocks()
 	f.renew()
-	f.interrupted = errCrashed()
-	f.maintaining = true // It must not be committed before all lost locks are known.
+	f.interrupted = cause
 }
 
 // FinishAdoption must follow the last Adopt, and precede any other use of the handles. It fails those

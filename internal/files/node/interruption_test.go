@@ -234,8 +234,7 @@ func TestAFullCellRefusesWhatTheLogCannotHoldAndLosesNothing(t *testing.T) {
 		fillCell(cell)
 		syncErr := h.Sync(ctx)
 		_, writeErr := h.Append(ctx, []byte("refused"))
-		_, suspendErr := fs.Suspend(ctx, []*Handle{h})
-		for i, err := range []error{syncErr, writeErr, suspendErr} {
+		for i, err := range []error{syncErr, writeErr} {
 			if errs.KindOf(err) != errs.NoSpace {
 				t.Fatalf("call %d returns %v", i, err)
 			}

@@ -8,6 +8,7 @@ import (
 	"strake/internal/files/locks"
 	"strake/internal/files/locktable"
 	"strake/internal/files/pagemerge"
+	"strake/internal/files/redo"
 	"strake/internal/task"
 )
 
@@ -59,6 +60,9 @@ func (f *file) resume(s suspendedFile) {
 	if f.removed { // A loss must not return to extents that it gives up.
 		f.committed = commit{forked: true}
 	}
+	if s.Interrupted != nil {
+		f.resumeChanges(s.Interrupted)
+	}
 	for _, number := range s.Wrote {
 		f.wrote = append(f.wrote, fs.volumes.Inherit(number))
 	}
@@ -75,13 +79,24 @@ func (f *file) resume(s suspendedFile) {
 	}
 }
 
+// resumeChanges makes the file an interrupted one. If that fails, it has no complete log. The caller holds mu.
+func (f *file) resumeChanges(s *suspendedChanges) {
+	log, err := redo.Decode(s.Log)
+	if err != nil {
+		f.fs.cfg.Log.Error("a file's uncommitted changes are lost", "inode", f.inode, "err", err)
+		return
+	}
+	f.log, f.removed, f.stale = log, s.Removed, false
+	f.restoreChanges(errs.New(errs.NoSpace, "", "the file could not be committed before the mount was restarted"))
+}
+
 // resumeHandle returns a handle that takes over one reference. The caller holds mu.
 func (f *file) resumeHandle(s suspendedHandle) *Handle {
 	h := &Handle{f: f}
 	if s.Write {
 		h = f.addWriter()
 	}
-	if s.Failed {
+	if continues := s.Continues && f.canRedo(); s.Failed && !continues {
 		h.failAlone(errs.New(errs.LeaseLost, "", "changes of the file were lost before the mount was restarted").WithHint("open the file again"))
 	}
 	if s.Tracks {

@@ -60,6 +60,9 @@ func (fs *FS) continueSession(ctx context.Context, before *Predecessor) error {
 	switch {
 	case before.Suspended != nil:
 		fs.resume(before.Suspended)
+		for _, f := range fs.openFiles() {
+			f.saveLog()
+		}
 		fs.recordSession(before.Suspended.Session)
 	case len(before.Logs) > 0:
 		err = fs.succeed(ctx, before)

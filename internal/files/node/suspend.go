@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -36,6 +37,9 @@ type suspendedFile struct {
 	// A file that is Removed cannot be committed, and keeps its changes in the volumes that it Wrote.
 	Removed, Changed bool
 	Wrote            []files.VolumeNumber
+	// Interrupted is nil unless the last commit was refused. The other fields then describe the file
+	// without its changes, which is how release 0.4.0 continues it.
+	Interrupted *suspendedChanges
 
 	LastCopy  uint64
 	Layers    []pagemerge.Layer
@@ -46,9 +50,16 @@ type suspendedFile struct {
 	Held, Lost   locks.Set
 }
 
+type suspendedChanges struct {
+	Log     []byte
+	Removed bool
+}
+
 type suspendedHandle struct {
 	Inode                 files.Inode
 	Write, Tracks, Failed bool
+	// Continues overrides Failed for a process that restores the changes of an interrupted file.
+	Continues bool
 	// Owners has the last lock of each owner that has taken some through the handle.
 	Owners []locks.Lock
 	// Ranges has the locks that belong to the handle. Release 0.4.0 leaves it out, and gives all locks
@@ -67,11 +78,8 @@ func (fs *FS) Suspend(ctx context.Context, handles []*Handle) (*Suspended, error
 	}
 	open := fs.openFiles()
 	err := forEach(ctx, fs.cfg.RT, len(open), func(ctx context.Context, i int) error {
-		err := open[i].commitAndWait(ctx, filespb.Commit_WRITING)
-		if open[i].isInterrupted() { // The next process would lack its changes.
-			return err
-		}
-		return ctx.Err() // The handles get the error of a loss.
+		_ = open[i].commitAndWait(ctx, filespb.Commit_WRITING) // The log keeps the changes, or the handles get the error.
+		return ctx.Err()
 	})
 	if err != nil {
 		return nil, err
@@ -84,6 +92,7 @@ func (fs *FS) Suspend(ctx context.Context, handles []*Handle) (*Suspended, error
 	}
 	fs.stop()
 	fs.tasks.Close()
+	fs.flights.Close()
 	s := fs.describe(handles)
 	fs.volumes.Close(ctx) // The next process must find their leases free.
 	return s, nil
@@ -134,6 +143,7 @@ func (fs *FS) describe(handles []*Handle) *Suspended {
 func (h *Handle) describe() suspendedHandle {
 	failed := h.write && (h.failed() || h.f.unsettled != nil || h.f.interrupted != nil)
 	s := suspendedHandle{Inode: h.f.inode, Write: h.write, Tracks: h.tracks, Failed: failed}
+	s.Continues = h.write && !h.failed() && h.f.canPassLogOn()
 	if h.f.locks == nil {
 		return s
 	}
@@ -146,13 +156,24 @@ func (h *Handle) describe() suspendedHandle {
 	return s
 }
 
+// canPassLogOn reports whether the file has changes that the next process may commit. The caller holds mu.
+func (f *file) canPassLogOn() bool {
+	return f.interrupted != nil && f.canRedo() && f.unsettled == nil && len(f.suspects) == 0
+}
+
 func (f *file) describe() suspendedFile {
-	if f.unsettled != nil || f.interrupted != nil { // The session has expired since the commits.
+	var interrupted *suspendedChanges
+	if f.canPassLogOn() {
+		log, _ := f.log.Unsaved()
+		interrupted = &suspendedChanges{log, f.removed}
+	}
+	if cause := cmp.Or(f.unsettled, f.interrupted); cause != nil {
+		f.failWriters(cause) // That is its Exposure, in case the next process crashes before it has saved the log.
 		f.revert()
 	}
 	s := suspendedFile{
 		Attr: f.attr, Extents: f.extents, Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
-		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed,
+		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed, Interrupted: interrupted,
 		// A node that uses write leases gives its files up, because the next process would not know which of them were asked for.
 		Locked: f.locked && !f.fs.UsesLeases(),
 	}
