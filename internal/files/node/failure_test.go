@@ -10,6 +10,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
+	"strake/internal/files/node/volumes"
 )
 
 func TestAWriteThatOutlastsItsSessionIsNeverCommitted(t *testing.T) {
@@ -60,7 +61,7 @@ func TestATakeoverWaitsNeitherForItsFormerSessionNorForItsVolumes(t *testing.T) 
 		}})
 		cfg, want := first.cfg, ""
 		cfg.RecordSession = func(session files.Session) { cfg.Predecessor = &Predecessor{SharedLocks: true, Session: session} }
-		for range 2 * grantTries {
+		for range 2 * volumes.GrantTries {
 			fs, err := Open(t.Context(), cfg)
 			must(t, err)
 			func() {

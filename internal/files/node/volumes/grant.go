@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// grantTries is how many volumes the node tries, because one may have damage that the name server
+	// GrantTries is how many volumes the node tries, because one may have damage that the name server
 	// has yet to learn of. Each but the last gets activateTimeout. A volume whose last owner still holds
 	// its lease does not count, because each crash of a mount leaves one for a while.
-	grantTries      = 4
+	GrantTries      = 4
 	activateTimeout = 10 * time.Second
 )
 
@@ -64,13 +64,13 @@ func (p *Pool) renewGrant(ctx context.Context) (err error) {
 		used = append(used, v)
 		wanted = v.number
 	}
-	for try := 1; try <= grantTries && len(used) < files.MaxVolumes; {
+	for try := 1; try <= GrantTries && len(used) < files.MaxVolumes; {
 		var v *Volume
 		v, err = p.requestGrant(ctx, wanted)
 		unusable := false
 		if err == nil {
 			used = append(used, v)
-			unusable, err = p.tryToActivate(ctx, v, try == grantTries)
+			unusable, err = p.tryToActivate(ctx, v, try == GrantTries)
 		}
 		// AlreadyExists means that two attempts of the request have raced to create the volume.
 		kind := errs.KindOf(err)
