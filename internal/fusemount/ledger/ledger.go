@@ -27,30 +27,27 @@ const (
 	extension = "+"
 	// A log is rewritten when it is longer than slack plus twice its live records.
 	slack = 1 << 20
-	// maxCopied is the size of a value above which a second write costs less than a copy.
-	maxCopied = 2 << 10
 )
 
 // Ledger is safe for concurrent use. Only one process at a time may have it open.
 type Ledger struct {
 	mu         sync.Mutex // guards all below
-	log, spare *os.File
+	log, spare *area
 	generation uint64
-	end        int // of the log
 	values     map[string][]byte
 	live       int // the bytes of the values' records
 }
 
 // Open reads a ledger from its two files, in any order. Empty files are an empty ledger.
 func Open(first, second *os.File) (*Ledger, error) {
-	l := &Ledger{log: first, spare: second, values: map[string][]byte{}}
+	l := &Ledger{log: &area{File: first}, spare: &area{File: second}, values: map[string][]byte{}}
 	content, firstErr := readAll(first)
 	other, secondErr := readAll(second)
 	if err := errors.Join(firstErr, secondErr); err != nil {
 		return nil, err
 	}
 	if generationOf(other) > generationOf(content) {
-		l.log, l.spare, content = second, first, other
+		l.log, l.spare, content = l.spare, l.log, other
 	}
 	l.generation = generationOf(content)
 	if l.generation > 0 {
@@ -100,43 +97,29 @@ func (l *Ledger) set(key string, value []byte) {
 	}
 }
 
-func appendRecord(log []byte, key string, value []byte) []byte {
-	return append(appendHead(log, key, value), value...)
-}
-
-// appendHead appends all of a record but its value.
-func appendHead(log []byte, key string, value []byte) []byte {
-	log = binary.LittleEndian.AppendUint32(log, uint32(len(key)))
-	log = binary.LittleEndian.AppendUint32(log, uint32(len(value)))
-	return append(log, key...)
-}
-
 // rewrite puts the live values into the spare file, and makes that the log. The caller holds mu.
 func (l *Ledger) rewrite() error {
-	records := make([]byte, 0, l.live)
+	if err := l.spare.restart(); err != nil {
+		return err
+	}
 	for key, value := range l.values {
-		records = appendRecord(records, key, value)
-	}
-	if err := l.spare.Truncate(0); err != nil {
-		return err
-	}
-	if _, err := l.spare.WriteAt(records, generationBytes); err != nil {
-		return err
+		if err := l.spare.add(key, value); err != nil {
+			return err
+		}
 	}
 	if _, err := l.spare.WriteAt(binary.LittleEndian.AppendUint64(nil, l.generation+1), 0); err != nil {
 		return err
 	}
 	l.log, l.spare = l.spare, l.log
 	l.generation++
-	l.end = generationBytes + len(records)
-	return l.spare.Truncate(0)
+	return l.spare.trim()
 }
 
 // Files returns what another process needs to open the ledger.
 func (l *Ledger) Files() []*os.File {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return []*os.File{l.log, l.spare}
+	return []*os.File{l.log.File, l.spare.File}
 }
 
 // Put sets a value, which the caller must not change afterwards. An empty one removes the key.
@@ -152,30 +135,13 @@ func (l *Ledger) Extend(key string, value []byte, kept int) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.write(recordKey, value[kept:]); err != nil {
+	if err := l.log.add(recordKey, value[kept:]); err != nil {
 		return err
 	}
 	l.set(key, value)
-	if l.end > slack+2*l.live {
+	if l.log.end > slack+2*l.live {
 		return l.rewrite()
 	}
-	return nil
-}
-
-// write appends a record to the log. The caller holds mu.
-func (l *Ledger) write(key string, value []byte) error {
-	head := appendHead(nil, key, value)
-	if len(value) <= maxCopied {
-		head, value = append(head, value...), nil
-	}
-	_, err := l.log.WriteAt(head, int64(l.end))
-	if err == nil {
-		_, err = l.log.WriteAt(value, int64(l.end+len(head)))
-	}
-	if err != nil {
-		return errors.Join(err, l.log.Truncate(int64(l.end)))
-	}
-	l.end += len(head) + len(value)
 	return nil
 }
 

@@ -33,7 +33,7 @@ func newLedger(t *testing.T) *Ledger {
 }
 
 func reopen(t *testing.T, l *Ledger) *Ledger {
-	next, err := Open(l.spare, l.log)
+	next, err := Open(l.spare.File, l.log.File)
 	must(t, err)
 	return next
 }
@@ -49,8 +49,8 @@ func TestTheNextProcessFindsTheLastValuesAndTheLogStaysShort(t *testing.T) {
 		if len(value) == 0 {
 			delete(want, key)
 		}
-		if l.end > 2*slack {
-			t.Fatalf("the log has %d bytes", l.end)
+		if l.log.end > 2*slack {
+			t.Fatalf("the log has %d bytes", l.log.end)
 		}
 		if i%1700 == 1699 {
 			l = reopen(t, l)
@@ -62,11 +62,11 @@ func TestTheNextProcessFindsTheLastValuesAndTheLogStaysShort(t *testing.T) {
 }
 
 func TestARecordThatACrashHasCutIsIgnored(t *testing.T) {
-	for missing := 1; missing <= len(appendRecord(nil, "key", []byte("new"))); missing++ {
+	for missing := 1; missing <= 2*lengthBytes+len("key"+"new"); missing++ {
 		l := newLedger(t)
 		must(t, l.Put("key", []byte("old")))
 		must(t, l.Put("key", []byte("new")))
-		must(t, l.log.Truncate(int64(l.end-missing)))
+		must(t, l.log.Truncate(int64(l.log.end-missing)))
 		l = reopen(t, l)
 		must(t, l.Put("other", []byte("value")))
 		if l = reopen(t, l); string(l.Get("key")) != "old" || string(l.Get("other")) != "value" {
@@ -78,10 +78,27 @@ func TestARecordThatACrashHasCutIsIgnored(t *testing.T) {
 func TestARewriteThatACrashHasCutIsIgnored(t *testing.T) {
 	l := newLedger(t)
 	must(t, l.Put("key", []byte("value")))
-	_, err := l.spare.WriteAt(appendRecord(nil, "some", []byte("values")), generationBytes)
-	must(t, err)
+	must(t, l.spare.restart())
+	must(t, l.spare.add("some", []byte("values")))
 	if keys := reopen(t, l).Keys(""); len(keys) != 1 || keys[0] != "key" {
 		t.Errorf("the ledger has the keys %q", keys)
+	}
+}
+
+func TestALedgerGrowsForALargeValueAndShrinksAfterIt(t *testing.T) {
+	l, large := newLedger(t), bytes.Repeat([]byte("value"), usualBytes)
+	must(t, l.Put("key", large))
+	l = reopen(t, l)
+	if !bytes.Equal(l.Get("key"), large) {
+		t.Error("the value has changed")
+	}
+	must(t, l.Put("key", nil))
+	for _, file := range l.Files() {
+		info, err := file.Stat()
+		must(t, err)
+		if info.Size() > usualBytes {
+			t.Errorf("a file still has %d bytes", info.Size())
+		}
 	}
 }
 
