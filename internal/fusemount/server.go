@@ -35,15 +35,16 @@ type server struct {
 	maxReaders int
 	children   atomic.Pointer[childWatch] // nil except in Connection.UsedByChildDuring
 
-	mu      sync.Mutex // guards all below
-	free    []int      // slots; the last one is used next, so that few are ever touched
-	inputs  []int      // likewise the free inputs
-	workers int
-	readers int // the workers that wait for a request
-	paused  bool
-	ended   bool
-	waits   map[uint64]*lockWait // by the number of their request
-	parked  []int                // the slots of the waits that a pause has ended
+	mu        sync.Mutex // guards all below
+	free      []int      // slots; the last one is used next, so that few are ever touched
+	inputs    []int      // likewise the free inputs
+	inputUses [inputCount]inputUse
+	workers   int
+	readers   int // the workers that wait for a request
+	paused    bool
+	ended     bool
+	waits     map[uint64]*lockWait // by the number of their request
+	parked    []int                // the slots of the waits that a pause has ended
 }
 
 func newServer(c *Connection, log *slog.Logger) *server {
@@ -105,6 +106,7 @@ func (s *server) start(inherited bool) {
 		}
 	}
 	s.run(unanswered)
+	go s.trimInputs()
 }
 
 // run starts a worker for new requests, and one for each slot that has an old one. The caller holds mu.
@@ -235,8 +237,13 @@ func (s *server) hasEnded() bool {
 
 // releaseInput frees the input of a slot, if it has one. The caller holds mu.
 func (s *server) releaseInput(of slot) {
-	if input, ok := of.input(); ok {
-		s.inputs = append(s.inputs, input)
+	input, ok := of.input()
+	if !ok {
+		return
+	}
+	s.inputs = append(s.inputs, input)
+	if of.overflows() {
+		s.inputUses[input] = inputBusy
 	}
 }
 

@@ -17,7 +17,7 @@ const (
 	// have taken the request over. At inputAt, 16 bits have one more than the number of its input.
 	slotPrefix, inputAt = 8, 2
 	// An input takes what does not fit into the slot. The kernel requires room for the largest write
-	// with its header. The inputs follow the slots, and take memory only once they are used.
+	// with its header. The inputs follow the slots, and take memory only while they are in use (trim.go).
 	inputCount, inputBytes = 256, MaxRequest + 1<<leastBufferBits
 	sharedBytes            = slotCount*slotBytes + inputCount*inputBytes
 	// initSlot keeps the kernel's first request, which has its settings.
@@ -65,8 +65,10 @@ func mapSlots(file *os.File) (*slots, error) {
 
 func (s *slots) at(index int) slot { return s.memory[index*slotBytes:][:slotBytes:slotBytes] }
 
+func inputOffset(index int) int { return slotCount*slotBytes + index*inputBytes }
+
 func (s *slots) inputAt(index int) []byte {
-	return s.memory[slotCount*slotBytes+index*inputBytes:][:inputBytes:inputBytes]
+	return s.memory[inputOffset(index):][:inputBytes:inputBytes]
 }
 
 // whole returns all of a slot's request, or nil if its input is not known.
