@@ -25,8 +25,11 @@ var (
 	// standardOptions maps those of mount(8) to flags.
 	standardOptions = map[string]string{"ro": "--read-only", "rw": "--read-only=false", "exec": "--noexec=false"}
 
-	// ignoredOptions are meant for other programs, or hold for every mount, or tune the access times
-	// that no mount keeps. No mount allows suid or dev, but mount(8) adds those by itself to user=.
+	// ignoredOptions are accepted and have no effect. They are of three kinds:
+	//   - options for mount(8) and systemd, such as nofail;
+	//   - options that a mount cannot change, such as nosuid. That includes suid and dev, which
+	//     mount(8) may pass on although the line does not have them;
+	//   - options about access times, which reads never set.
 	ignoredOptions = []string{"", "defaults", "auto", "noauto", "nofail", "_netdev", "comment", "users", "nouser", "owner", "group",
 		"nosuid", "nodev", "suid", "dev", "async", "dirsync", "default_permissions", "silent", "loud",
 		"atime", "noatime", "diratime", "nodiratime", "relatime", "norelatime", "nostrictatime", "lazytime", "nolazytime"}
