@@ -21,6 +21,7 @@ import (
 	"strake/internal/files/mount"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
+	"strake/internal/files/prefetch"
 	"strake/internal/fusemount"
 	"strake/internal/iofs"
 	"strake/internal/layout"
@@ -58,6 +59,7 @@ type NodeCache struct {
 // concurrent use.
 type FS struct {
 	walker paths.Walker
+	reader *prefetch.Reader
 	cell   *client.Cell
 	name   string
 	log    *slog.Logger
@@ -110,6 +112,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 			return nil, errs.Wrap(err, "mount %s", name)
 		}
 	}
+	f.reader = prefetch.NewReader(f.log)
 	if f.cache != nil && !f.walker.FS.Cache() {
 		f.cache.Start(ctx, f.walker.FS.ID())
 	}
@@ -124,6 +127,7 @@ func (f *FS) Close(ctx context.Context) error {
 	if f.cache != nil {
 		defer f.cache.Close()
 	}
+	f.reader.Close()
 	return f.walker.FS.Close(ctx)
 }
 
@@ -174,12 +178,13 @@ func (f *FS) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMo
 	if err != nil {
 		return nil, iofs.PathError("open", name, err)
 	}
-	return &File{h: h, name: name, flag: flag}, nil
+	return &File{h: h, reader: f.reader, name: name, flag: flag}, nil
 }
 
 // File is an open file. It is safe for concurrent use. [File.Stream] adapts it to package io.
 type File struct {
 	h      *node.Handle
+	reader *prefetch.Reader
 	name   string
 	flag   int
 	closed atomic.Bool
@@ -202,10 +207,10 @@ func (f *File) Size() int64 {
 	return int64(a.Size)
 }
 
-// ReadAt is like io.ReaderAt.
+// ReadAt is like io.ReaderAt. If the file is open only for reading, it fetches ahead of sequential reads.
 func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
 	err = f.do("read", os.O_WRONLY, off, func() (err error) {
-		n, err = f.h.ReadAt(ctx, p, uint64(off))
+		n, err = f.reader.ReadAt(ctx, f.h, p, off)
 		return err
 	})
 	if err == nil && n < len(p) {

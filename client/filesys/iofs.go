@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
+	"strake/internal/files/prefetch"
 	"strake/internal/iofs"
 )
 
@@ -21,12 +22,13 @@ import (
 // [io.ReaderAt] and [io.WriterTo]. Following a symbolic link that is absolute, or that leads out of
 // the file system, fails with EXDEV. Like any fs.FS, it takes names in UTF-8 and without a leading
 // slash, and calls the top directory ".".
-func (f *FS) FS(ctx context.Context) fs.FS { return iofs.New(boundFS{ctx, &f.walker}) }
+func (f *FS) FS(ctx context.Context) fs.FS { return iofs.New(boundFS{ctx, &f.walker, f.reader}) }
 
 // boundFS implements iofs.Tree.
 type boundFS struct {
 	ctx    context.Context
 	walker *paths.Walker
+	reader *prefetch.Reader
 }
 
 func (b boundFS) Open(name string) (fs.File, error) {
@@ -37,7 +39,7 @@ func (b boundFS) Open(name string) (fs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return iofs.NewFile(name, boundFile{b.ctx, &File{h: h, name: name, flag: os.O_RDONLY}}), nil
+	return iofs.NewFile(name, boundFile{b.ctx, &File{h: h, reader: b.reader, name: name, flag: os.O_RDONLY}}), nil
 }
 
 func (b boundFS) openDir(name string) (fs.File, error) {

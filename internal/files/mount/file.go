@@ -3,7 +3,6 @@ package mount
 import (
 	"cmp"
 	"context"
-	"io"
 	"maps"
 	"slices"
 	"syscall"
@@ -11,7 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files/coherence"
-	"strake/internal/files/node"
+	"strake/internal/files/prefetch"
 	"strake/internal/fusemount"
 )
 
@@ -41,30 +40,22 @@ func (f *fileSystem) withContent(in *fuse.InHeader, number uint64, serve func(co
 
 // content is the fusemount.Source of a handle.
 type content struct {
-	h *node.Handle
+	prefetch.Source
 	// intoPages says that the kernel keeps what is read.
 	intoPages bool
 }
 
 func (c content) ReadAt(ctx context.Context, p []byte, offset int64) (int, error) {
 	if c.intoPages {
-		return c.h.ReadPages(ctx, p, uint64(offset))
+		return c.Handle.ReadPages(ctx, p, uint64(offset))
 	}
-	return c.h.ReadAt(ctx, p, uint64(offset))
-}
-
-func (c content) Prefetch(ctx context.Context, p []byte, offset int64) error {
-	n, err := c.h.ReadAt(ctx, p, uint64(offset))
-	if err == nil && n < len(p) {
-		return io.ErrUnexpectedEOF
-	}
-	return err
+	return c.Source.ReadAt(ctx, p, offset)
 }
 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result fuse.ReadResult, _ fuse.Status) {
 	status := f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) (err error) {
 		defer f.refreshSoon(h)
-		source := content{h.Handle, in.ReadFlags&fuse.READ_LOCKOWNER == 0} // only direct reads have an owner
+		source := content{prefetch.Source{Handle: h.Handle}, in.ReadFlags&fuse.READ_LOCKOWNER == 0} // only direct reads have an owner
 		if source.intoPages {
 			f.inodes.with(h.inode, func(c *coherence.Inode) { c.Read(requestOf(&in.InHeader, in.Offset, in.Size)) })
 		}

@@ -12,6 +12,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
+	"strake/internal/files/prefetch"
 	wire "strake/proto/agent"
 )
 
@@ -35,6 +36,7 @@ type File struct {
 	name, id string
 	flags    int
 	gone     <-chan struct{}
+	reader   *prefetch.Reader
 	release  func()
 
 	mu sync.RWMutex // Close waits for the requests in progress
@@ -61,7 +63,7 @@ func (p *Pool) Open(ctx context.Context, c Caller, r Open) (f *File, err error) 
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		s.users++
-		f = &File{name: r.String(), id: id, flags: flags, gone: c.Gone, h: h, release: func() { p.release(s) }}
+		f = &File{name: r.String(), id: id, flags: flags, gone: c.Gone, h: h, reader: s.reader, release: func() { p.release(s) }}
 		return nil
 	})
 	return f, err
@@ -93,12 +95,24 @@ func (f *File) Describe(ctx context.Context, number uint32, refresh bool) (out w
 // Read fills all ranges, or fails.
 func (f *File) Read(ctx context.Context, ranges []client.Range) error {
 	return f.do("read", os.O_WRONLY, func() error {
-		err := f.h.ReadRanges(ctx, len(ranges), func(i int) ([]byte, uint64) { return ranges[i].Buf, uint64(ranges[i].Offset) })
+		err := f.read(ctx, ranges)
 		if err == io.ErrUnexpectedEOF {
 			return errs.New(errs.OutOfRange, "", "a range passes the end of the file").WithHint("it may have been truncated; open it again")
 		}
 		return err
 	})
+}
+
+// read fetches ahead only of single ranges. A program that sends a batch has said what it needs.
+func (f *File) read(ctx context.Context, ranges []client.Range) error {
+	if len(ranges) != 1 {
+		return f.h.ReadRanges(ctx, len(ranges), func(i int) ([]byte, uint64) { return ranges[i].Buf, uint64(ranges[i].Offset) })
+	}
+	n, err := f.reader.ReadAt(ctx, f.h, ranges[0].Buf, ranges[0].Offset)
+	if err == nil && n < len(ranges[0].Buf) {
+		return io.ErrUnexpectedEOF
+	}
+	return err
 }
 
 // Write writes ranges in order.

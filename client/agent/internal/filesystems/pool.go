@@ -14,6 +14,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
+	"strake/internal/files/prefetch"
 	"strake/internal/layout"
 	"strake/internal/task"
 )
@@ -43,8 +44,9 @@ type key struct {
 type shared struct {
 	opening *task.Semaphore
 	// These are set under opening. data is nil if the agent has no cache.
-	fs   *node.FS
-	data *Data
+	fs     *node.FS
+	reader *prefetch.Reader
+	data   *Data
 
 	// guarded by Pool.mu
 	users   int
@@ -115,6 +117,7 @@ func (p *Pool) closeIf(due func(*shared) bool) {
 			p.running.Go(func() {
 				ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 				defer cancel()
+				s.reader.Close()
 				_ = s.fs.Close(ctx) // it has no open file, and its session expires at worst
 			})
 		}
@@ -208,8 +211,12 @@ func (p *Pool) open(ctx context.Context, s *shared, k key, c Caller) (err error)
 		cfg.Cache = s.data
 	}
 	s.fs, err = node.Open(ctx, cfg)
-	if err == nil && s.data != nil { // Opening reads no data.
+	if err != nil {
+		return err
+	}
+	s.reader = prefetch.NewReader(cfg.Log)
+	if s.data != nil { // Opening reads no data.
 		s.data.tenant, s.data.id = s.fs.Name().Tenant, s.fs.ID()
 	}
-	return err
+	return nil
 }
