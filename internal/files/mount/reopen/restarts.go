@@ -14,7 +14,7 @@ import (
 
 const (
 	// restartTimeout is how long the mount waits for the second attempt of an open, which covers a
-	// failover of the Name server. None comes if the process is killed, or if the kernel fails the
+	// failover of the name server. None comes if the process is killed, or if the kernel fails the
 	// open by itself. Neither timeout runs while the mount serves a lookup of the file's name,
 	// because that may wait for the file's lock.
 	restartTimeout = 10 * time.Second
@@ -22,6 +22,9 @@ const (
 	// attempt that ended with ENOENT, that lookup may belong to a stat. So this is shorter than the
 	// 2 s for which other nodes wait for a lock.
 	preparedTimeout = 1500 * time.Millisecond
+	// timerStep is the most that one wait counts for. A pause of the mount's own process thus expires
+	// no restart whose second attempt is waiting to be read.
+	timerStep = 250 * time.Millisecond
 	// maxMisses is how often one attempt looks a missing name up: to check what it has cached, and
 	// anew.
 	maxMisses = 2
@@ -107,12 +110,17 @@ func (rs *Table) Add(thread uint32, r *Restart) {
 func (rs *Table) startTimer(thread uint32, r *Restart) {
 	ctx, stop := context.WithCancel(context.Background())
 	r.startedAt, r.stopTimer = rs.rt.Now(), stop
-	left := r.left
+	step := min(r.left, timerStep)
 	rs.rt.Go(func() {
-		_ = rs.rt.Sleep(ctx, left) // The context is checked under the lock.
+		_ = rs.rt.Sleep(ctx, step) // The context is checked under the lock.
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
 		if ctx.Err() != nil {
+			return
+		}
+		r.left -= step
+		if r.left > 0 {
+			rs.startTimer(thread, r)
 			return
 		}
 		rs.abandon(thread, r)
@@ -178,7 +186,7 @@ func (rs *Table) BeginLookup(thread uint32, name string) (*Restart, Ahead) {
 		}
 		if r.lookups == 0 {
 			r.stopTimer()
-			r.left -= rs.rt.Now().Sub(r.startedAt)
+			r.left -= min(rs.rt.Now().Sub(r.startedAt), timerStep)
 		}
 		r.lookups++
 		return r, r.Ahead

@@ -1,6 +1,7 @@
 package reopen
 
 import (
+	"context"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -61,6 +62,27 @@ func TestARestartWithoutASecondAttemptExpires(t *testing.T) {
 		time.Sleep(restartTimeout + time.Millisecond)
 		if lookUp(rs, 0) {
 			t.Error("a later lookup has found the restart")
+		}
+	})
+}
+
+// paused is the runtime of a process that is stopped until some time.
+type paused struct {
+	task.Runtime
+	until time.Time
+}
+
+func (p paused) Sleep(ctx context.Context, d time.Duration) error {
+	return p.Runtime.Sleep(ctx, max(d, time.Until(p.until)))
+}
+
+func TestARestartOutlastsAPauseOfTheMount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := NewTable(paused{task.Real, time.Now().Add(time.Minute)})
+		table.Add(1, &Restart{Name: "f"})
+		time.Sleep(time.Minute + time.Millisecond)
+		if table.Take(1, 2, "f", 0) == nil {
+			t.Error("the second attempt counts as a first one, and can fail with ESTALE")
 		}
 	})
 }
