@@ -14,6 +14,7 @@
 //	nameclient delivers a node's requests to the name server
 //	locktable  who holds the advisory locks of a file on one node
 //	node       the client of a file system, which reads and writes the data
+//	prefetch   reads ahead for programs that have no mount
 //	paths      finds a node's files by path, for programs that have no mount
 //	mount      shows a node's file system through FUSE
 //	filestest  a cell in memory, for the tests of server and node
@@ -22,7 +23,7 @@
 // provides through a [Link], and the simulator in its own way. The metadata service and the client's internals use only
 // this package and filespb.
 //
-// All but mount and server.Host follow the rules of package task.
+// All but prefetch, mount and server.Host follow the rules of package task.
 //
 // # Invariants
 //

@@ -12,6 +12,8 @@
 // log, from which the node writes them again after a trouble (interruption.go). If that is not possible,
 // the file returns to its last commit, and each handle that was open for writing fails from then on.
 //
+// The parts that need no open file's state are below it: volumes, writebuf, blockmap, leasetime and localindex.
+//
 // # Terms
 //
 //   - To spill is to give a file's buffer addresses, and to start writing it to a data volume.
