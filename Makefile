@@ -291,6 +291,10 @@ torture-endings: ## repeats the ending of torture, with poisoned buffers: ENDING
 stress-files: ## random file operations by several processes on two mounts, and a check of their history: MINUTES=n [SEED=n]
 	$(GO) test ./e2e/filesystems -run TestStress -count=1 -timeout 0 -v -args -stress.duration=$(or $(MINUTES),10)m -stress.seed=$(or $(SEED),1)
 
+stress-mounts: build ## the same while mounts are killed or paused, and one caches names: MINUTES=n [SEED=n]
+	$(GO) test ./e2e/filesystems -run TestTroublesUnderStress -count=1 -timeout 0 -v -args -stress.strake=$(abspath bin/strake) \
+	  -stress.duration=$(or $(MINUTES),10)m -stress.seed=$(or $(SEED),1)
+
 linearizable: ## a long history of clients that compete for a volume while servers are killed and paused
 	$(GO) test ./e2e -run TestBlocksAreLinearizable -count=1 -timeout 0 -v -args -linear.rounds=30
 

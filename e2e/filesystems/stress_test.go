@@ -33,12 +33,17 @@ func TestStressOnALocalDirectory(t *testing.T) {
 
 func TestStressOnTwoMounts(t *testing.T) {
 	dir := mounts(t)
-	stress(t, filestress.Options{
-		Dirs: []string{dir + "/a", dir + "/b"}, Processes: 3, Seed: *stressSeed, Rounds: 3, Duration: *stressDuration, Only: *stressOnly,
+	stress(t, stressOptions(t, dir+"/a", dir+"/b"))
+}
+
+// stressOptions returns those that the flags ask for.
+func stressOptions(t *testing.T, dirs ...string) filestress.Options {
+	return filestress.Options{
+		Dirs: dirs, Processes: 3, Seed: *stressSeed, Rounds: 3, Duration: *stressDuration, Only: *stressOnly,
 		Progress: func(totals filestress.Totals) {
 			if totals.Rounds%30 == 0 {
 				t.Log(totals)
 			}
 		},
-	})
+	}
 }

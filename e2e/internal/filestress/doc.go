@@ -29,6 +29,8 @@
 //   - locks: the calls of flock and fcntl are linearizable. A refusal is excused while a conflicting call waits, and in a stall
 //     that can have delayed the release of a conflicting lock or silenced another node.
 //   - saves: nodes that each save one small file leave one whole version, unless a save takes two seconds.
+//   - trouble: one mount is killed, or paused for up to 40 s, while all nodes write lines. A job's own log never fails. Other
+//     descriptors fail only with a lost lock or an expired session. Each line of one that has not failed arrives exactly once.
 //
 // # Excuses
 //

@@ -43,6 +43,10 @@ type history struct {
 	Visits   []visit
 	Locks    []lockCall
 	Saves    []save
+	Batches  []batch
+	trouble  trouble
+	// CachedStats counts the stats of a path on the nodes that cache names.
+	CachedStats int
 	// Faults lists the results that are wrong whatever the other processes did.
 	Faults []string
 }
@@ -56,6 +60,8 @@ func (h *history) add(other history) {
 	h.Visits = append(h.Visits, other.Visits...)
 	h.Locks = append(h.Locks, other.Locks...)
 	h.Saves = append(h.Saves, other.Saves...)
+	h.Batches = append(h.Batches, other.Batches...)
+	h.CachedStats += other.CachedStats
 	h.Faults = append(h.Faults, other.Faults...)
 }
 
@@ -63,6 +69,9 @@ func (h *history) calls() int {
 	n := len(h.Names) + len(h.Records) + len(h.Tails) + len(h.Bytes) + len(h.Visits) + len(h.Locks) + len(h.Saves)
 	for _, s := range h.Sessions {
 		n += len(s.Accesses)
+	}
+	for _, b := range h.Batches {
+		n += b.Count
 	}
 	return n
 }
@@ -139,6 +148,7 @@ type nameCall struct {
 	Time         span
 	Inode        uint64 // that was found, created or moved onto the name
 	Errno        unix.Errno
+	CachesNames  bool // its node does
 }
 
 // describe lists the sessions of a file around a time, for the report of a fault.

@@ -37,6 +37,9 @@ func mix(m mixture) func(*worker) {
 }
 
 func checkMixed(h *history, _ []string, excused excuses) []string {
+	if h.CachedStats > 0 {
+		excused[cachedStat] += h.CachedStats
+	}
 	return append(checkContent(h.Sessions, excused), checkNames(h.Names, excused)...)
 }
 
@@ -57,13 +60,17 @@ func (w *worker) oneOf(name int, steps ...func(name int)) { steps[w.rand.IntN(le
 func (w *worker) path(name int) string { return w.Dir + "/" + strconv.Itoa(name) }
 
 func (w *worker) recordName(op nameOp, name int, at span, inode uint64, errno unix.Errno) {
-	w.Names = append(w.Names, nameCall{w.Worker, w.Node, op, name, at, inode, errno})
+	w.Names = append(w.Names, nameCall{w.Worker, w.Node, op, name, at, inode, errno, w.CachesNames})
 }
 
 func (w *worker) stat(name int) {
 	var st unix.Stat_t
 	at, errno := timed(func() error { return unix.Stat(w.path(name), &st) })
 	if !w.expect("stat", errno, unix.ENOENT) {
+		return
+	}
+	if w.CachesNames { // It may find what the name was earlier, but it makes the kernel cache that.
+		w.CachedStats++
 		return
 	}
 	w.recordName(findName, name, at, st.Ino, errno)

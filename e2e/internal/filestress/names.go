@@ -68,6 +68,8 @@ func checkNames(calls []nameCall, excused excuses) (faults []string) {
 		case porcupine.CheckOperations(nameModel(false), operations):
 		case porcupine.CheckOperations(nameModel(true), operations):
 			excused[doubleRename]++
+		case porcupine.CheckOperations(cachedNameModel(), operations):
+			excused[cachedRename]++
 		default:
 			faults = append(faults, fmt.Sprintf("the calls on the names %d and %d have no valid order\n%s", 2*number, 2*number+1, &text))
 		}
@@ -84,6 +86,34 @@ func nameModel(allowRaces bool) porcupine.Model {
 			return c.step(state.(pair))
 		},
 	}
+}
+
+// cachedNameModel also lets a rename do nothing on a node that caches names, if the file with the new
+// name has had the old one. The kernel then finds one inode under both.
+func cachedNameModel() porcupine.Model {
+	type state struct {
+		names   pair
+		renamed uint64 // the inode that has last gone from one name to the other
+	}
+	model := porcupine.NondeterministicModel{
+		Init: func() []any { return []any{state{}} },
+		Step: func(before, call, _ any) (after []any) {
+			s, c := before.(state), call.(modelCall)
+			renames, target := c.Op == renameToOther && c.Errno == 0, 1-c.Name%2
+			if renames && c.CachesNames && s.renamed != 0 && s.names[target] == s.renamed {
+				after = append(after, s)
+			}
+			possible, names := c.step(s.names)
+			if !possible {
+				return after
+			}
+			if renames && names != s.names {
+				s.renamed = names[target]
+			}
+			return append(after, state{names, s.renamed})
+		},
+	}
+	return model.ToModel()
 }
 
 func inContext(c nameCall, calls []nameCall) modelCall {

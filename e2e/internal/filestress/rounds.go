@@ -23,6 +23,10 @@ const (
 type Options struct {
 	// Dirs are paths of one directory, one for each node.
 	Dirs []string
+	// CachingNames lists the nodes whose mounts cache names.
+	CachingNames []int
+	// Mounts, if not nil, adds a scene in which a mount is killed or paused.
+	Mounts Mounts
 	// Processes is the number of processes on each node.
 	Processes int
 	Seed      uint64
@@ -79,7 +83,7 @@ func Run(o Options) (Totals, error) {
 	began := time.Now()
 	for round := 0; round < o.Rounds || time.Since(began) < o.Duration; round++ {
 		for i, s := range scenes() {
-			if !strings.Contains(s.name, o.Only) {
+			if !strings.Contains(s.name, o.Only) || s.name == troubleScene && o.Mounts == nil {
 				continue
 			}
 			h, err := play(o, processes, task{Seed: o.Seed, Round: uint64(round), Scene: i}, totals.excused)
@@ -87,6 +91,9 @@ func Run(o Options) (Totals, error) {
 				return totals, fmt.Errorf("seed %d, round %d, scene %s:\n%w", o.Seed, round, s.name, err)
 			}
 			totals.Calls += h.calls()
+			if s.name == troubleScene {
+				totals.count(h.trouble)
+			}
 		}
 		totals.Rounds++
 		if o.Progress != nil {
@@ -125,7 +132,12 @@ func play(o Options, processes []*process, t task, excused excuses) (all history
 	t.Workers, t.Nodes = len(processes), len(dirs)
 	for i, p := range processes {
 		t.Worker, t.Node, t.Dir = i, p.node, dirs[p.node]
+		t.CachesNames = slices.Contains(o.CachingNames, p.node)
 		err = errors.Join(err, p.tasks.Encode(t))
+	}
+	if s.name == troubleScene {
+		all.trouble = planTrouble(t)
+		err = errors.Join(err, all.trouble.inflict(o.Mounts))
 	}
 	for i, p := range processes {
 		var h history

@@ -16,6 +16,9 @@ type scene struct {
 	check func(h *history, dirs []string, excused excuses) []string
 }
 
+// troubleScene is played only with Options.Mounts.
+const troubleScene = "trouble"
+
 func scenes() []scene {
 	return []scene{
 		{"one-writer", nil, mix(mixture{oneWriter: true}), checkMixed},
@@ -26,6 +29,7 @@ func scenes() []scene {
 		{"counters", map[string]int{flockCounter: counterFileBytes(0), rangeCounters: counterFileBytes(0)}, countUnderLocks, checkCounters},
 		{"locks", map[string]int{lockedFile: 0}, takeLocks, checkLocks},
 		{"saves", nil, saveVersions, checkSaves},
+		{troubleScene, lineFiles(), writeLines, checkLines},
 	}
 }
 

@@ -21,6 +21,11 @@ const (
 	doubleRename   excuse = "pairs of names on which one rename succeeded twice"
 	zeroedWrite    excuse = "files in which the kernel zeroed a write beside a map"
 	unknownPlace   excuse = "appends whose position was not checked, after another node's change"
+	cachedStat     excuse = "stats whose result was not checked, on a mount that caches names"
+	cachedRename   excuse = "pairs of names on which a rename did nothing, through a cached name of its target"
+	crashedOpen    excuse = "opens that failed during a takeover, on a mount that caches names"
+	lostLock       excuse = "descriptors that failed with their node's lock"
+	overtakenWrite excuse = "descriptors of shared files that failed after their session had expired"
 )
 
 // excuses counts the results that were accepted only with an excuse.
@@ -28,8 +33,20 @@ type excuses map[excuse]int
 
 // Totals describes the rounds so far.
 type Totals struct {
-	Rounds, Calls int
-	excused       excuses
+	Rounds, Calls             int
+	kills, pauses, longPauses int
+	excused                   excuses
+}
+
+func (t *Totals) count(inflicted trouble) {
+	if inflicted.pause == 0 {
+		t.kills++
+	} else {
+		t.pauses++
+	}
+	if inflicted.mayEndSession() {
+		t.longPauses++
+	}
 }
 
 // String has a line for each excuse that was needed.
@@ -38,6 +55,9 @@ func (t Totals) String() string {
 	fmt.Fprintf(&b, "%d rounds and %d calls without a fault", t.Rounds, t.Calls)
 	if len(t.excused) == 0 {
 		b.WriteString(", and nothing excused")
+	}
+	if t.kills+t.pauses > 0 {
+		fmt.Fprintf(&b, "\n  troubles: %d kills and %d pauses, %d of those over %v", t.kills, t.pauses, t.longPauses, expiringPause)
 	}
 	for _, e := range slices.Sorted(maps.Keys(t.excused)) {
 		fmt.Fprintf(&b, "\n  excused: %d %s", t.excused[e], e)

@@ -14,6 +14,7 @@ type task struct {
 	Workers, Nodes int
 	Dir            string
 	Seed, Round    uint64
+	CachesNames    bool
 	Scene          int
 }
 

@@ -1,0 +1,61 @@
+package filestress
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+)
+
+const (
+	longestPause = 40 * time.Second
+	// expiringPause is the shortest that may end a session. That takes 20 s from the last heartbeat.
+	expiringPause = 18 * time.Second
+	// aftermath is how long the processes go on after a trouble. The mount learns of its losses within that time.
+	aftermath = 3 * time.Second
+)
+
+// Mounts controls the processes that serve the nodes' directories.
+type Mounts interface {
+	// Kill kills a mount's process, and returns when its standby has taken over.
+	Kill(node int) error
+	// Pause stops a mount's process for some time.
+	Pause(node int, d time.Duration) error
+}
+
+// trouble is what happens to one mount during a scene.
+type trouble struct {
+	node  int
+	delay time.Duration // from the start of the scene
+	pause time.Duration // 0 for a kill
+	time  span          // is set by inflict
+}
+
+func planTrouble(t task) trouble {
+	random := rand.New(rand.NewPCG(t.Seed, t.Round))
+	planned := trouble{node: random.IntN(t.Nodes), delay: time.Duration(random.Int64N(int64(2 * time.Second)))}
+	if random.IntN(3) == 0 {
+		planned.pause = 1 + time.Duration(random.Int64N(int64(longestPause)))
+	}
+	return planned
+}
+
+func (t *trouble) inflict(m Mounts) (err error) {
+	time.Sleep(t.delay)
+	t.time.Start = now()
+	if t.pause == 0 {
+		err = m.Kill(t.node)
+	} else {
+		err = m.Pause(t.node, t.pause)
+	}
+	t.time.End = now()
+	return err
+}
+
+func (t trouble) mayEndSession() bool { return t.pause > 0 && t.time.duration() >= expiringPause }
+
+func (t trouble) String() string {
+	if t.pause == 0 {
+		return fmt.Sprintf("node %d was killed at 0 ms, and back after %v", t.node, t.time.duration())
+	}
+	return fmt.Sprintf("node %d was paused at 0 ms for %v", t.node, t.time.duration())
+}
