@@ -20,6 +20,7 @@ import (
 	"strake/internal/cpuyield"
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
+	"strake/internal/membudget"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
 	"strake/internal/privatefield"
@@ -46,7 +47,8 @@ type Config struct {
 	// else each volume's own.
 	Class string
 	// MemoryCap bounds the payload that one volume keeps until it is flushed, in
-	// bytes; WriteAt blocks at the cap. Default 256 MiB, at least 64 MiB.
+	// bytes; WriteAt blocks at the cap. It is at least 64 MiB. By default it is 256 MiB, or less
+	// while that would exceed the memory budget that a process has for all its streams.
 	MemoryCap int64
 	// MapCap bounds what the extent maps of all volumes hold in memory together, in
 	// bytes: loaded pages, and changes since the newest map checkpoint, which are
@@ -126,15 +128,19 @@ type Tuning struct {
 	CleanEvery time.Duration
 }
 
+// writeBudget returns the budget from which writers borrow, or nil if the application has set their cap.
+func (c Config) writeBudget() *membudget.Budget {
+	if c.MemoryCap != 0 {
+		return nil
+	}
+	return membudget.Process()
+}
+
 func (c Config) withDefaults() Config {
 	if c.Owner == "" {
 		host, _ := os.Hostname()
 		c.Owner = fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())
 	}
-	if c.MemoryCap == 0 {
-		c.MemoryCap = DefaultMemoryCap
-	}
-	c.MemoryCap = max(c.MemoryCap, 64<<20)
 	if c.MapCap == 0 {
 		c.MapCap = 256 << 20
 	}
@@ -201,7 +207,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		t = transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
 	}
 	c.peers = peers.New(c.session, t, cfg.yield)
-	c.volumes = volume.NewSet(c.peers, volume.Config{Buffers: &buffer.Pool{}, MemoryCap: cfg.MemoryCap, MapCap: cfg.MapCap,
+	c.volumes = volume.NewSet(c.peers, volume.Config{Buffers: &buffer.Pool{}, MemoryCap: max(cfg.MemoryCap, 64<<20), WriteBudget: cfg.writeBudget(), MapCap: cfg.MapCap,
 		MapHeaders: cfg.Tuning.MapHeaders, CloseHeaders: cfg.Tuning.CloseHeaders, GC: gc.Policy{Interval: cfg.Tuning.CleanEvery},
 		Processors: runtime.GOMAXPROCS(0), Meter: cfg.Meter, Trace: cfg.Trace, SharedBuffers: cfg.SharedBuffers, RecoverApart: c.recoverApart})
 	c.Client = admin.New(c.session, c.volumes.Takeover, c.tags(), c.truncate)

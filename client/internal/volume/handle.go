@@ -149,7 +149,7 @@ func (h *Handle) startWriter(g takeover.Grant) {
 	s := h.set
 	cfg := writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: h.Map, Class: h.Class, Limit: h.qos, Job: h.Reader.Job,
 		Peers: s.peers, Shared: s.writing, Buffers: s.cfg.Buffers, Stats: &h.Stats, ReadBlocks: h.Reader.ReadBlocks,
-		MemoryCap: s.cfg.MemoryCap, Widening: s.cfg.Widening, MapHeaders: s.cfg.MapHeaders, CloseHeaders: s.cfg.CloseHeaders}
+		MemoryCap: s.cfg.MemoryCap, Budget: s.cfg.WriteBudget, Widening: s.cfg.Widening, MapHeaders: s.cfg.MapHeaders, CloseHeaders: s.cfg.CloseHeaders}
 	if s.cfg.OnAction != nil {
 		cfg.Observe = func(isMap bool, a *write.Action) { s.cfg.OnAction(g.Lease, isMap, a) }
 	}

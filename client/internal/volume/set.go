@@ -19,6 +19,7 @@ import (
 	"strake/client/stats"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/membudget"
 	"strake/internal/task"
 )
 
@@ -28,6 +29,7 @@ const closeTimeout = 30 * time.Second
 // Config configures a Set. See client.Config for the limits.
 type Config struct {
 	MemoryCap, MapCap        int64
+	WriteBudget              *membudget.Budget // from which writers borrow beyond MemoryCap; may be nil
 	Widening                 write.Widening
 	MapHeaders, CloseHeaders int64
 	GC                       gc.Policy

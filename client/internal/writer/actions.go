@@ -86,6 +86,7 @@ func (w *Writer) take(jobs []job) []job {
 		w.actions[i] = write.Action{}
 	}
 	jobs = append(jobs, w.takeMapActions()...)
+	w.repayIfIdle()
 	w.acked.Store(uint64(w.core.Acked()))
 	w.flushed.Store(uint64(w.core.FlushedSeq()))
 	for _, c := range [...]core{w.core, w.maps} {

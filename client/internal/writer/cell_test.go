@@ -22,6 +22,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/membudget"
 	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -35,6 +36,7 @@ import (
 type memCell struct {
 	pb.MetaClient
 	budget volmap.Budget
+	memory membudget.Budget
 
 	mu       sync.Mutex
 	segments []*pb.Segment
@@ -221,7 +223,7 @@ func (c *memCell) open(t *testing.T, epoch layout.Epoch) *Writer {
 		ReadBlocks: func(ctx context.Context, buf []byte, first layout.BlockNumber) error {
 			return c.readBlocks(ctx, m, buf, first)
 		},
-		MemoryCap: 4 << 20, MapHeaders: 1 << 20, CloseHeaders: 512})
+		MemoryCap: 4 << 20, Budget: &c.memory, MapHeaders: 1 << 20, CloseHeaders: 512})
 	t.Cleanup(func() {
 		w.Abort(errs.New(errs.Closed, "", "the test is over"))
 		w.Wait()

@@ -54,6 +54,9 @@ func (w *Writer) admit(r stripe.Range, buf *buffer.Buffer, durable bool, c *Comp
 	w.lastID++
 	id := write.WriteID(w.lastID)
 	w.scratch[0] = r
+	if buf != nil {
+		w.borrowFor(layout.BlockCount(r.Count).Bytes())
+	}
 	if err := w.core.Submit(w.now(), write.Write{ID: id, Ranges: w.scratch[:], Durable: durable}); err != nil {
 		return err
 	}
@@ -72,11 +75,11 @@ func (w *Writer) WaitForMemory(ctx context.Context) error {
 		w.m.Unlock()
 		return nil
 	}
-	room := w.room.next()
+	room, limit := w.room.next(), w.cfg.MemoryCap+w.borrowed
 	w.m.Unlock()
 	defer w.cfg.Stats.Tally(w.cfg.Class()).PacedSince(w.cfg.Stats.Begin())
 	if err := w.rt.Wait(ctx, room); err != nil {
-		return errs.Wrap(err, "wait for memory: %s are not flushed yet", layout.SizeText(uint64(w.cfg.MemoryCap)))
+		return errs.Wrap(err, "wait for memory: %s are not flushed yet", layout.SizeText(uint64(limit)))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"strake/client/stats"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/membudget"
 	"strake/internal/qos"
 	"strake/internal/task"
 	"strake/proto/frame"
@@ -54,8 +55,10 @@ type Config struct {
 	// ReadBlocks reads whole blocks of the volume, for unaligned writes.
 	ReadBlocks func(ctx context.Context, buf []byte, first layout.BlockNumber) error
 
-	// MemoryCap bounds the bytes that are written and not flushed.
+	// MemoryCap bounds the bytes that are written and not flushed. If Budget is not nil, the writer
+	// borrows from that to raise the cap, up to MostMemory.
 	MemoryCap int64
+	Budget    *membudget.Budget
 	Widening  write.Widening
 	// MapHeaders is how many stripes make a map checkpoint due. CloseHeaders is how many
 	// make one worthwhile on Close and before a tag.
@@ -86,6 +89,7 @@ type Writer struct {
 	lastID   uint64
 	unwaited int            // writes in flight that no caller waits for; a flush covers them
 	full     bool           // the core is at the memory cap
+	borrowed int64          // from cfg.Budget
 	room     signal         // the core accepts writes again, or the writer has ended
 	changed  signal         // a core got an event
 	err      error          // why the writer ended

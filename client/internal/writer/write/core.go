@@ -108,6 +108,9 @@ func (c *Core) Held() int64 { return c.held }
 // Full reports whether the memory cap is reached, so that Submit would fail.
 func (c *Core) Full() bool { return c.held >= c.cfg.MemoryCap }
 
+// SetMemoryCap changes Config.MemoryCap. Unless the core has ended, it must be full neither before nor after.
+func (c *Core) SetMemoryCap(bytes int64) { c.cfg.MemoryCap = bytes }
+
 // Free returns a Stripe's memory for reuse. Calling it is optional. The shell must have handled the Flushed
 // action that covers the stripe, and must keep no reference to it.
 func (c *Core) Free(s *Stripe) {
