@@ -59,6 +59,7 @@ type stream struct {
 	window layout.BlockCount  // the ordinary one
 	wide   growth
 	reads  int
+	born   uint64        // tick of the first read
 	used   uint64        // tick of the last read
 	readAt time.Duration // and its time
 }
@@ -106,7 +107,7 @@ func (d *Detector) Read(r Request, start Start, k int, size layout.BlockNumber) 
 	row := layout.BlockCount(k) * Chunk
 	ordinary, end := min(rows*row, Most), d.boundary(s, start, size)
 	s.wide.advance(s.progress(r, ordinary))
-	if wide := s.giveWide(r.Room, end); wide.Count > 0 {
+	if wide := s.giveWide(r.Room, d.sliceEnd(s, end)); wide.Count > 0 {
 		return Fetch{Range: wide, Wide: true}
 	}
 	if r.Count >= row || r.Busy*2 >= max(s.window, start.First) {
@@ -121,7 +122,7 @@ func (d *Detector) extend(r Request) *stream {
 	d.tick++
 	s := d.find(r.Range)
 	if s == nil {
-		*d.oldest(r.Now) = stream{first: r.Start, next: r.End(), given: r.End(), reads: 1, used: d.tick, readAt: r.Now}
+		*d.oldest(r.Now) = stream{first: r.Start, next: r.End(), given: r.End(), reads: 1, born: d.tick, used: d.tick, readAt: r.Now}
 		return nil
 	}
 	if r.Now-s.readAt >= Idle { // The caller has dropped what it had fetched.
@@ -145,6 +146,17 @@ func (d *Detector) boundary(s *stream, start Start, size layout.BlockNumber) lay
 		}
 	}
 	return size
+}
+
+// sliceEnd returns where a stream ends if it is as long as an earlier one, or else limit.
+func (d *Detector) sliceEnd(s *stream, limit layout.BlockNumber) layout.BlockNumber {
+	for i := range d.list {
+		t := &d.list[i]
+		if end := s.first + (t.next - t.first); t.used < s.born && end >= s.next {
+			limit = min(limit, end)
+		}
+	}
+	return limit
 }
 
 // progress describes the stream at a read.

@@ -18,7 +18,8 @@
 // A long stream tries windows of up to [Widest], and keeps one only if that raises its rate; see growth.
 // What lies in the window when the reader stops is wasted. So a stream that began in the middle, and may be
 // a slice, gets at most a sixteenth of what it has read. One that began at the start probably reads to
-// the end, and gets up to twice what it has read.
+// the end, and gets up to twice what it has read. Slices usually have one length, so a wide window also stops
+// where its stream is as long as an earlier one, until the reader goes on from there.
 //
 // # Invariants
 //

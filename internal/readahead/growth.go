@@ -14,7 +14,7 @@ const (
 	WideChunk = 4 * Chunk
 
 	// A trial multiplies the window by step, and succeeds if the rate rises by the factor gain.
-	step = 4
+	step = 8
 	gain = 1.1
 	// warmUp is the start of a stream that is not measured, because connections open during it.
 	warmUp = 16 * Chunk
@@ -30,8 +30,12 @@ const (
 	coreRate = 256 * Chunk
 )
 
-// growth finds a stream's wide window by trial. It measures the rate, tries a larger window, and keeps
-// that only if the rate has risen. The zero value is a stream that has just begun.
+// growth finds a stream's wide window by trial. It measures the rate, tries larger windows, and keeps
+// one only if the rate has risen. A trial goes on through windows that change nothing, because a window
+// may gain only when it reaches the servers of the next segment.
+//
+// Other readers that start or widen can make a good window fail its trial. So the stream goes on measuring,
+// and returns to that window if it is now slower than it was then. The zero value is a stream that has just begun.
 type growth struct {
 	// window is in use now. It is 0 while the stream has only its ordinary window.
 	window layout.BlockCount
@@ -39,9 +43,10 @@ type growth struct {
 	kept     layout.BlockCount
 	keptRate float64
 	peakRate float64
-	// failed is the window of the last failed trial. The next goes beyond it, because a window may gain
-	// nothing until it reaches the servers of the next segment.
-	failed layout.BlockCount
+	// failed is the last window of a failed trial, and failedRate its rate. The next trial is due when the
+	// stream has completed retryAt blocks.
+	failed, retryAt layout.BlockCount
+	failedRate      float64
 
 	// The next measurement begins when the stream has completed from blocks, and covers at least length.
 	from, length layout.BlockCount
@@ -74,20 +79,37 @@ func (g *growth) advance(p progress) {
 
 // decide sets the next window, and the length of its measurement.
 func (g *growth) decide(rate float64, p progress) {
-	if g.window > g.kept && rate < gain*g.keptRate {
-		g.length = pauseAfterNoGain * g.window
-		if rate*gain < g.keptRate {
-			g.length = pauseAfterLoss * g.window
+	g.peakRate = max(g.peakRate, rate)
+	switch tried := g.window > g.kept; {
+	case tried && rate*gain < g.keptRate:
+		g.fail(rate, p.completed+pauseAfterLoss*g.window)
+	case tried && rate < gain*g.keptRate:
+		if widened := g.widen(step*g.window, p); !widened {
+			g.fail(rate, p.completed+pauseAfterNoGain*g.window)
 		}
-		g.failed, g.window = g.window, g.kept
-		return
-	}
-	g.kept, g.keptRate, g.peakRate = g.window, rate, max(g.peakRate, rate)
-	current := max(g.kept, p.inFlight)
-	next := min(step*max(current, g.failed), p.most, Widest)
-	isLarger := next >= 2*current || next == Widest && next > current
-	if isLarger && g.peakRate < float64(coreRate)*float64(p.cores) {
-		g.window = next
+	case tried || p.completed >= g.retryAt:
+		g.kept, g.keptRate, g.retryAt = g.window, rate, 0
+		g.widen(step*max(g.window, p.inFlight), p)
+	case rate*gain < g.failedRate:
+		g.keptRate = rate
+		g.widen(g.failed, p)
 	}
 	g.length = 2 * g.window
+}
+
+// widen tries a window, or as much of it as the stream may have. It reports whether that is worth a trial.
+func (g *growth) widen(window layout.BlockCount, p progress) bool {
+	current, next := max(g.window, p.inFlight), min(window, p.most, Widest)
+	isLarger := next >= 2*current || next == Widest && next > current
+	if !isLarger || g.peakRate >= float64(coreRate)*float64(p.cores) {
+		return false
+	}
+	g.window = next
+	return true
+}
+
+// fail ends a trial.
+func (g *growth) fail(rate float64, retryAt layout.BlockCount) {
+	g.failed, g.failedRate, g.retryAt = g.window, rate, retryAt
+	g.window = g.kept
 }

@@ -54,7 +54,7 @@ func (r *reader) expectAhead(t *testing.T, when string, leastMiB, mostMiB layout
 }
 
 func TestAWindowGrowsOnlyWhileThatRaisesTheRate(t *testing.T) {
-	for _, saturation := range []layout.BlockCount{32, 256} {
+	for _, saturation := range []layout.BlockCount{64, 256} {
 		r := saturatingAt(float64(saturation))
 		r.read(3 * gibBlocks / 2)
 		r.expectAhead(t, "after 1.5 GiB", saturation-4, saturation)
@@ -128,4 +128,28 @@ func TestAStreamThatIsFastForItsCoresMakesNoTrial(t *testing.T) {
 	if r.wideReads > 0 {
 		t.Errorf("two cores that read 8 GB/s tried a wide window for %d MiB", r.wideReads)
 	}
+}
+
+func TestAStreamReturnsToAWindowThatOtherReadersMadeFail(t *testing.T) {
+	r := saturatingAt(256)
+	r.read(50 * Chunk)
+	// As the first trial begins, a crowd arrives. A larger window still gets a larger share.
+	r.mibPerMillisecond = func(ahead float64) float64 { return max(ahead, 8) / 20 }
+	r.read(gibBlocks)
+	r.expectAhead(t, "after 1 GiB", 252, 256)
+}
+
+func TestSlicesOfOneLengthWasteNoWideWindowAfterTheFirst(t *testing.T) {
+	r := saturatingAt(256)
+	for slice := range layout.BlockNumber(12) {
+		r.at = (slice + 1) << 30
+		r.read(3 * gibBlocks / 2)
+		r.expectAhead(t, "within a slice", 32, 256)
+		r.read(gibBlocks / 2)
+		if slice > 0 {
+			r.expectAhead(t, "at the end of a slice", 0, 8)
+		}
+	}
+	r.read(16 * Chunk)
+	r.expectAhead(t, "in a longer slice", 32, 256)
 }
