@@ -139,8 +139,10 @@ func (b *bench) read(a access, size int64, names ...string) result {
 	defer membudget.Process().Add(-budgets)
 	var jobs []func() error
 	for _, name := range names {
-		v := b.open(name)
-		defer func() { b.must(v.Close()) }()
+		node := b.node()
+		defer func() { b.must(node.Close()) }()
+		v, err := node.Open(b.t.Context(), name, client.OpenOptions{})
+		b.must(err)
 		jobs = append(jobs, reading(v, a, 0, size))
 	}
 	return b.measure(size*int64(len(names)), jobs...)

@@ -26,8 +26,10 @@ func TestReportOfProcesses(t *testing.T) {
 	b.awaitServers()
 	fmt.Printf("\nReal processes: %d servers with 100 Mbit/s each, and devices in memory\n", servers)
 	size := *streamMiB * mib / 4
-	b.report(size, 6)
-	b.reportMount(size)
+	b.report(size, 6, size/8)
+	if wanted("mount") {
+		b.reportMount(size)
+	}
 }
 
 func (b *bench) dialProcesses() *client.Cell {

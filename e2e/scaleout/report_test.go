@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,9 +15,9 @@ import (
 )
 
 var (
-	report    = flag.Bool("report", false, "run TestReport, which takes minutes and, with crowds, at least 18 GB of memory")
+	report    = flag.Bool("report", false, "run TestReport, which takes minutes and, with crowds, about 12 GB of memory")
 	streamMiB = flag.Int64("report.mib", 8192, "the size of a stream on fast hardware; on slow links it is a quarter")
-	crowds    = flag.Bool("report.crowds", true, "also measure many nodes at once")
+	groups    = flag.String("report.cases", "stream,same,own,special,mount", "the groups of cases to run; same and own are the crowds")
 )
 
 // TestReport is the benchmark behind `make bench-scale`. Only a test can run on fake time. It fails
@@ -29,40 +30,50 @@ func TestReport(t *testing.T) {
 		t.Fatalf("a stream of %d MiB: use a multiple of 32, from 1024 on", *streamMiB)
 	}
 	// One process holds the buffers of all nodes, and the garbage collector would let those double.
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(12 * gib))
+	defer debug.SetGCPercent(debug.SetGCPercent(25))
 	size := *streamMiB * mib
 	for _, servers := range []int{6, 24, 96} {
 		t.Run(fmt.Sprint("datacenter-", servers), func(t *testing.T) {
 			fmt.Printf("\nSimulated: %d servers with 100 Gbit/s and one NVMe drive each, and nodes with 400 Gbit/s\n", servers)
-			synctest.Test(t, func(t *testing.T) { startRig(t, datacenter(servers)).report(size, 16) })
-			synctest.Test(t, func(t *testing.T) { startRig(t, datacenter(servers)).reportSpecialCases(size) })
+			synctest.Test(t, func(t *testing.T) { startRig(t, datacenter(servers)).report(size, 16, size/2) })
+			if wanted("special") {
+				synctest.Test(t, func(t *testing.T) { startRig(t, datacenter(servers)).reportSpecialCases(size) })
+			}
 		})
 	}
 	for _, servers := range []int{6, 18} {
 		t.Run(fmt.Sprint("links-", servers), func(t *testing.T) {
 			fmt.Printf("\nSimulated: %d servers with 100 Mbit/s each\n", servers)
-			synctest.Test(t, func(t *testing.T) { startRig(t, slowLinks(servers, 100*hardware.Mbit)).report(size/4, 6) })
+			synctest.Test(t, func(t *testing.T) { startRig(t, slowLinks(servers, 100*hardware.Mbit)).report(size/4, 6, size/32) })
 		})
 	}
 }
 
-// report measures and prints each case.
-func (b *bench) report(size int64, nodes int) {
+// wanted reports whether a group of cases should run.
+func wanted(group string) bool { return slices.Contains(strings.Split(*groups, ","), group) }
+
+// report measures and prints the cases that both the rig and real processes run. Each of the
+// nodes has ownSize bytes to read in the last.
+func (b *bench) report(size int64, nodes int, ownSize int64) {
 	fmt.Printf("%-42s %10s %12s %7s %14s\n", "case", "MB/s", "limit, MB/s", "share", "sent per byte")
-	printRow("one writer, 4 MiB at depth 16", b.write("v", size), b.writeLimit())
-	printRow("one reader, 4 MiB at depth 16", b.read(deep, size, "v"), b.limit(1, b.drive.Read))
-	printRow("one reader, 1 MiB at depth 1", b.read(plain, size, "v"), b.limit(1, b.drive.Read))
-	if !*crowds {
-		return
+	if wanted("stream") {
+		printRow("one writer, 4 MiB at depth 16", b.write("v", size), b.writeLimit())
+		printRow("one reader, 4 MiB at depth 16", b.read(deep, size, "v"), b.limit(1, b.drive.Read))
+		printRow("one reader, 1 MiB at depth 1", b.read(plain, size, "v"), b.limit(1, b.drive.Read))
 	}
-	b.write("model", size/2)
-	printRow(fmt.Sprint(nodes, " nodes that read the same volume"), b.read(plain, size/2, slices.Repeat([]string{"model"}, nodes)...), b.limit(nodes, b.drive.Read))
-	var names []string
-	for i := range nodes {
-		names = append(names, fmt.Sprint("own", i))
-		b.write(names[i], size/8)
+	if wanted("same") {
+		b.write("model", size/2)
+		names := slices.Repeat([]string{"model"}, nodes)
+		printRow(fmt.Sprint(nodes, " nodes that read the same volume"), b.read(plain, size/2, names...), b.limit(nodes, b.drive.Read))
 	}
-	printRow(fmt.Sprint(nodes, " nodes that read a volume each"), b.read(plain, size/8, names...), b.limit(nodes, b.drive.Read))
+	if wanted("own") {
+		var names []string
+		for i := range nodes {
+			names = append(names, fmt.Sprint("own", i))
+			b.write(names[i], ownSize)
+		}
+		printRow(fmt.Sprint(nodes, " nodes that read a volume each"), b.read(plain, ownSize, names...), b.limit(nodes, b.drive.Read))
+	}
 }
 
 // reportSpecialCases adds the cases that only the rig runs.
