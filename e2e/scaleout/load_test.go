@@ -2,6 +2,7 @@ package scaleout
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,4 +84,27 @@ func TestAStreamLeavesALimpingServerWithinHalfASecond(t *testing.T) {
 			})
 		}
 	}
+}
+
+// pauseAtRandom makes the servers answer late in turn, as lost packets or an overloaded client would.
+func (r *rig) pauseAtRandom() {
+	random := rand.New(rand.NewPCG(1, 2))
+	for ; r.t.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
+		for _, drive := range r.drives {
+			drive.SetModel(hardware.DriveModel{Latency: time.Duration(random.ExpFloat64() * float64(300*time.Millisecond))})
+		}
+	}
+}
+
+func TestReadersWaitOutPausesThatAllServersHave(t *testing.T) {
+	const size = 768 * mib
+	onRig(t, "18 servers", slowLinks(18, 0), size, func(t *testing.T, r *rig) {
+		r.setLinks(200 * hardware.Mbit)
+		go r.pauseAtRandom()
+		got := r.read(plain, size, "v")
+		t.Logf("%.2f times the data, at %.0f MB/s", got.wire, got.rate/1e6)
+		if got.wire > 1.1 {
+			t.Error("want at most 1.1 times the data")
+		}
+	})
 }

@@ -64,6 +64,7 @@ const (
 type Health struct {
 	Queues   Queues
 	Links    Links
+	Pauses   Pauses
 	suspects atomic.Int32 // lets a read skip the lock when no server is suspect
 
 	mu      sync.Mutex
@@ -213,8 +214,11 @@ func (p *Health) Answered(id layout.ServerID, bytes int, l Latency, now time.Tim
 	s.sizes[size].Add(l.Took)
 	s.queue += (l.Queue - s.queue) / 16
 	s.answered, s.waited = now, 0
+	if !s.slow {
+		p.Pauses.note(id, own, now)
+	}
 	if s.suspect && !s.slow {
-		if own >= minSlow && p.isSlow(size, own) {
+		if own >= max(minSlow, p.Pauses.Usual(id, bytes, now)) && p.isSlow(size, own) {
 			s.answersSlowly(size)
 			return false
 		}
@@ -316,9 +320,12 @@ func (p *Health) probed(id layout.ServerID, bytes int, took time.Duration, now t
 		size = s.slowSize
 	}
 	slow := took >= minSlow && p.isSlow(size, took)
-	if slow && s.suspect && !s.slow {
-		s.answersSlowly(size)
-		return false
+	if s.suspect && !s.slow {
+		p.Pauses.note(id, now.Sub(s.unresponsive), now)
+		if slow && took >= p.Pauses.Usual(id, bytes, now) {
+			s.answersSlowly(size)
+			return false
+		}
 	}
 	if s.slow {
 		s.streak++

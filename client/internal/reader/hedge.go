@@ -28,9 +28,10 @@ func (f *fetcher) hedgeLateCalls(ctx context.Context) {
 }
 
 // hedge asks other shards for a late call's bytes. It postpones that while the call waits
-// for its link or its class's rate limit, or while the hedge budget is used up.
+// for its link or its class's rate limit, while other servers pause as long, or while the hedge budget is used up.
 func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
-	if due := c.countsFrom(now).Add(c.allowed); now.Before(due) {
+	allowed := max(c.allowed, f.peers.Health.Pauses.Usual(c.to.Server, c.req.Bytes(), now))
+	if due := c.countsFrom(now).Add(allowed); now.Before(due) {
 		c.lateAt = due
 		return
 	}
