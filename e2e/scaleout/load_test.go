@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/e2e/internal/hardware"
+	"strake/internal/skiptest"
 )
 
 // onRig runs a subtest on a new cell that has the volume v.
@@ -97,7 +98,8 @@ func (r *rig) pauseAtRandom() {
 }
 
 func TestReadersWaitOutPausesThatAllServersHave(t *testing.T) {
-	const size = 768 * mib
+	skiptest.Long(t, "it moves 3 GiB")
+	const size = 1536 * mib
 	onRig(t, "18 servers", slowLinks(18, 0), size, func(t *testing.T, r *rig) {
 		r.setLinks(200 * hardware.Mbit)
 		go r.pauseAtRandom()

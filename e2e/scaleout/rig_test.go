@@ -24,9 +24,9 @@ const (
 	dataShards, parityShards = 4, 2
 )
 
-// machines describes the hardware of a cell. Each server has one drive and no read cache.
+// machines describes the hardware of a cell. Each server has one drive, unless moreDrives is set, and no read cache.
 type machines struct {
-	servers                          int
+	servers, moreDrives              int
 	serverLink, nodeLink, connection hardware.Rate
 	drive                            hardware.DriveModel
 	tls                              bool
@@ -48,8 +48,8 @@ type rig struct {
 	bench
 	cell   *inprocess.Cell
 	sw     *hardware.Switch
-	hosts  []*hardware.Host // of the chunk servers
-	drives []*hardware.Drive
+	hosts  []*hardware.Host  // of the chunk servers
+	drives []*hardware.Drive // the first of each
 }
 
 // startRig starts a cell. It must be called in a bubble.
@@ -67,9 +67,17 @@ func startRig(t *testing.T, m machines) *rig {
 	r.cell = inprocess.Start(t, inprocess.Options{Network: wires, Direct: true, TLS: m.tls, Chunkds: m.servers, ShardLength: shardLength,
 		Host:       r.sw.AddHost(0),
 		ChunkdHost: func(server int) network.Network { return r.hosts[server] },
-		Disk:       func(server int) (vfs.FS, error) { return r.drives[server], nil }})
+		Disks:      r.disksOf})
 	r.cell.WaitUp(r.node(), m.servers)
 	return r
+}
+
+func (r *rig) disksOf(server int) []vfs.FS {
+	disks := []vfs.FS{r.drives[server]}
+	for range r.moreDrives {
+		disks = append(disks, hardware.NewDrive(memfs.New(memfs.Options{}), r.drive))
+	}
+	return disks
 }
 
 func (r *rig) addNode() *client.Cell {

@@ -32,3 +32,15 @@ func TestLargeReadsUseSeveralConnectionsToAServer(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeWritesUseAConnectionForEachDriveOfAServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := datacenter(6)
+		m.connection, m.moreDrives, m.tls = hardware.GB/2, 3, true
+		got, single := startRig(t, m).write("v", 768*mib).rate, dataShards*m.connection
+		t.Logf("written at %.1f GB/s, where one connection to each server gives %.1f", got/hardware.GB, single/hardware.GB)
+		if got < 1.2*single {
+			t.Error("want 1.2 times that")
+		}
+	})
+}

@@ -11,7 +11,7 @@ import (
 
 // One goroutine receives a connection's bytes, and decrypts them. A core does about 2 GB/s of that,
 // so large reads use further connections to a server once the first has a backlog. Small reads
-// and all writes stay on the first.
+// stay on the first. For writes, see uploads.go.
 
 const (
 	// extraConnections is how many more a lane may have to each server.

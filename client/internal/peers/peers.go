@@ -33,9 +33,10 @@ type Peers struct {
 	Health  *Health
 
 	pool     Pool
-	bulk     []Pool // further connections, for large reads
+	bulk     []Pool // further connections, for large reads and fast writers
 	limits   limits
 	refusals sync.Map     // by server: why the last attempt to connect failed
+	uploads  sync.Map     // by server: its *upload
 	tasks    task.Scope   // calls that wait for a connection, probes and read-ahead
 	readAt   atomic.Int64 // Unix ns: when a server last reported foreground reads
 
@@ -47,6 +48,7 @@ type Peers struct {
 type Target struct {
 	Server  layout.ServerID
 	Segment layout.SegmentID
+	Device  layout.DeviceID // of an append or a sync
 }
 
 // New returns Peers that connect over t on first use.
@@ -98,11 +100,11 @@ func (s *Peers) OthersReading(now time.Time) bool {
 	return now.UnixNano()-s.readAt.Load() < int64(readersFor)
 }
 
-// Submit sends a call to a server without blocking. call.Done runs exactly once, even if
+// Submit sends an append or a sync without blocking. call.Done runs exactly once, even if
 // the server is unreachable, and may run before Submit returns. If there is no connection
 // or no room in its window, a background task waits for it until ctx ends.
 func (s *Peers) Submit(ctx context.Context, t Target, call *transport.Call) {
-	if conn := s.Peek(t.Server, LaneOf(&call.Request)); conn != nil && s.Send(conn, t.Segment, call) == nil {
+	if conn := s.forWrite(t, LaneOf(&call.Request)); conn != nil && s.sendWrite(conn, t, call) == nil {
 		return
 	}
 	fail := func(err error) {
@@ -110,7 +112,7 @@ func (s *Peers) Submit(ctx context.Context, t Target, call *transport.Call) {
 		call.Done(call)
 	}
 	if !s.Go(func() {
-		if err := s.Deliver(ctx, t, LaneOf(&call.Request), func(conn transport.Conn) error { return s.Send(conn, t.Segment, call) }); err != nil {
+		if err := s.deliverWrite(ctx, t, call); err != nil {
 			fail(err)
 		}
 	}) {

@@ -121,7 +121,7 @@ func (c *appendCall) send(shard layout.ShardIndex) {
 		c.Request.Flags |= frame.Durable
 	}
 	c.sent, c.sentAt = w.outstanding.sent(at.Server), w.now()
-	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: at.Server, Segment: ref.Segment}, &c.Call)
+	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: at.Server, Segment: ref.Segment, Device: at.Device}, &c.Call)
 }
 
 // replied gives one participant's reply to the core.
@@ -180,7 +180,7 @@ func (w *Writer) sendSync(to core, s *write.Sync) {
 	c.w, c.core, c.id = w, to, s.ID
 	c.Meta, c.Request = c.meta, w.request(frame.Sync)
 	c.sent = w.outstanding.sent(s.Server)
-	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: s.Server, Segment: s.Shards[0].Segment}, &c.Call)
+	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: s.Server, Segment: s.Shards[0].Segment, Device: s.Device}, &c.Call)
 }
 
 func newSyncCall() *syncCall {

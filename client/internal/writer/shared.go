@@ -8,8 +8,8 @@ import (
 	"strake/proto/stripe/build"
 )
 
-// maxWorkers bounds the workers of one Writer.
-const maxWorkers = 4
+// maxWorkers bounds the workers of one Writer. Each encodes a few GB/s.
+const maxWorkers = 16
 
 // Shared is what the Writers of one cell have in common: the stripe encoder, pools, and a limit
 // on large copies and encodings.
