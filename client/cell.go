@@ -19,7 +19,6 @@ import (
 	"strake/client/internal/volume"
 	"strake/internal/cpuyield"
 	"strake/internal/layout"
-	"strake/internal/leaderlink"
 	"strake/internal/membudget"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
@@ -165,8 +164,7 @@ func (c Config) withDefaults() Config {
 // tenants, servers and maintenance. `go doc strake/client/admin.Client` lists them.
 type Cell struct {
 	*admin.Client // the methods for operators, such as Status and Reserve
-	fileLink
-	leaderLink
+	backendField
 
 	cfg     Config
 	session *session.Session
@@ -175,9 +173,6 @@ type Cell struct {
 
 	rdmaWorks *atomic.Bool // see checkRDMA
 }
-
-// leaderLink has an unexported name, so that embedding it adds no field to the API.
-type leaderLink = leaderlink.Link
 
 // Dial connects to a cell and opens a session there. It fails within 5 s when no
 // metadata server answers; the error names the address tried and the reason.
@@ -193,14 +188,13 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		cfg.yield = cpuyield.New()
 	}
 	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
-	c.linkFiles()
+	c.linkBackend()
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
 		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: *privatefield.In(&cfg.mismatchLog),
 			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {
 		return nil, cfg.explainLogin(err)
 	}
-	c.leaderLink = leaderlink.New(c.session.Conn.Leader())
 	c.keepCredentials(ctx)
 	t := cfg.transport
 	if t == nil {

@@ -12,20 +12,21 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/server"
 	"strake/internal/layout"
+	"strake/internal/privatefield"
 	"strake/proto/pb"
 )
 
 // nameServerHeaders is how many stripes make a map checkpoint of an index volume due. A failover replays them.
 const nameServerHeaders = 16 << 10
 
-// fileLink has an unexported name, so that embedding it adds no field to the API.
-type fileLink = files.Link[*Volume]
+// backendField has an unexported name, so that embedding it adds no field to the API.
+type backendField = privatefield.Value[fileBackend]
 
-// linkFiles lets files.CellOf reach c. A copy of a Cell needs a link of its own.
-func (c *Cell) linkFiles() {
-	backend := fileBackend{c}
-	c.fileLink = files.NewLink(backend, backend.openPlain)
-}
+// linkBackend lets files.CellOf and leaderlink.Of reach c. A copy of a Cell needs a link of its own.
+func (c *Cell) linkBackend() { *privatefield.In(c) = fileBackend{c} }
+
+// Leader implements leaderlink.Backend.
+func (b fileBackend) Leader() grpc.ClientConnInterface { return b.cell.session.Conn.Leader() }
 
 // FileBackend returns a value that only strake's own programs can use.
 //
@@ -59,12 +60,12 @@ func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
 // fileBackend implements files.Cell.
 type fileBackend struct{ cell *Cell }
 
-func (b fileBackend) openPlain(ctx context.Context, name string, o files.OpenOptions) (*Volume, error) {
+func (b fileBackend) OpenPlain(ctx context.Context, name string, o files.OpenOptions) (*Volume, error) {
 	return b.cell.Open(ctx, name, OpenOptions{Write: o.Write, dense: o.Data, noWait: o.Salvage, index: true})
 }
 
 func (b fileBackend) Open(ctx context.Context, name string, o files.OpenOptions) (files.Volume, error) {
-	v, err := b.openPlain(ctx, name, o)
+	v, err := b.OpenPlain(ctx, name, o)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func (c Config) withJob() Config {
 func (c *Cell) ForJob(job, class string) *Cell {
 	other := *c
 	other.cfg.Job, other.cfg.Class = job, class
-	other.linkFiles()
+	other.linkBackend()
 	return &other
 }
 

@@ -2,20 +2,18 @@
 // API, where every name is kept for good.
 package leaderlink
 
-import "google.golang.org/grpc"
+import (
+	"google.golang.org/grpc"
 
-// Link is what a client.Cell embeds.
-type Link struct{ leader grpc.ClientConnInterface }
+	"strake/internal/privatefield"
+)
 
-// New returns the Link of a connection.
-func New(leader grpc.ClientConnInterface) Link { return Link{leader} }
-
-func (l Link) linkedLeader() grpc.ClientConnInterface { return l.leader }
-
-// Linked is a type that embeds a Link.
-type Linked interface {
-	linkedLeader() grpc.ClientConnInterface
+// Backend is what a client.Cell has in its private field.
+type Backend interface {
+	Leader() grpc.ClientConnInterface
 }
 
 // Of returns a cell's connection to its leader. Calls on it follow a change of leader, and return typed errors.
-func Of(cell Linked) grpc.ClientConnInterface { return cell.linkedLeader() }
+func Of[B Backend](cell privatefield.Holder[B]) grpc.ClientConnInterface {
+	return (*privatefield.In(cell)).Leader()
+}

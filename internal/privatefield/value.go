@@ -6,5 +6,8 @@ type Value[T any] struct{ value T }
 
 func (v *Value[T]) pointer() *T { return &v.value }
 
+// Holder is a pointer to a struct that embeds a Value.
+type Holder[T any] interface{ pointer() *T }
+
 // In returns the value that a struct embeds.
-func In[T any](holder interface{ pointer() *T }) *T { return holder.pointer() }
+func In[T any](holder Holder[T]) *T { return holder.pointer() }
