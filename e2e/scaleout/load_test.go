@@ -90,20 +90,22 @@ func TestAStreamLeavesALimpingServerWithinHalfASecond(t *testing.T) {
 // pauseAtRandom makes the servers answer late in turn, as lost packets or an overloaded client would.
 func (r *rig) pauseAtRandom() {
 	random := rand.New(rand.NewPCG(1, 2))
-	for ; r.t.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
-		for _, drive := range r.drives {
-			drive.SetModel(hardware.DriveModel{Latency: time.Duration(random.ExpFloat64() * float64(300*time.Millisecond))})
+	for ; r.t.Context().Err() == nil; time.Sleep(1500 * time.Millisecond) {
+		for _, i := range random.Perm(r.servers)[:r.servers/2] {
+			r.hosts[i].Pause(1200 * time.Millisecond)
 		}
 	}
 }
 
 func TestReadersWaitOutPausesThatAllServersHave(t *testing.T) {
-	skiptest.Long(t, "it moves 3 GiB")
-	const size = 1536 * mib
+	skiptest.Long(t, "it moves more than 1 GiB")
+	const size = 384 * mib
 	onRig(t, "18 servers", slowLinks(18, 0), size, func(t *testing.T, r *rig) {
 		r.setLinks(200 * hardware.Mbit)
 		go r.pauseAtRandom()
-		got := r.read(plain, size, "v")
+		job := reading(r.open("v"), plain, 0, size)
+		r.must(job()) // Its first pause looks like a failure of those servers.
+		got := r.measure(size, job)
 		t.Logf("%.2f times the data, at %.0f MB/s", got.wire, got.rate/1e6)
 		if got.wire > 1.1 {
 			t.Error("want at most 1.1 times the data")

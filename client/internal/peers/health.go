@@ -202,6 +202,8 @@ type Latency struct {
 	Took  time.Duration
 	Queue time.Duration // in the server's queue
 	Link  time.Duration // on a link that is as fast as the others
+	// Silent is how long nothing seemed to arrive. A pause in the middle of a reply later counts towards Link too.
+	Silent time.Duration
 }
 
 // Answered records a reply.
@@ -215,9 +217,10 @@ func (p *Health) Answered(id layout.ServerID, bytes int, l Latency, now time.Tim
 	s.queue += (l.Queue - s.queue) / 16
 	s.answered, s.waited = now, 0
 	if !s.slow {
-		p.Pauses.note(id, own, now)
+		p.Pauses.note(id, max(own, l.Silent-l.Queue), now)
 	}
 	if s.suspect && !s.slow {
+		p.Pauses.note(id, now.Sub(s.unresponsive), now)
 		if own >= max(minSlow, p.Pauses.Usual(id, bytes, now)) && p.isSlow(size, own) {
 			s.answersSlowly(size)
 			return false

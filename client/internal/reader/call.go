@@ -47,6 +47,7 @@ type shardCall struct {
 	sentAt   time.Time
 	lateAt   time.Time
 	allowed  time.Duration      // after which it is late, apart from its time on the link
+	silent   time.Duration      // the longest that it was seen to wait, likewise
 	retries  int                // after Overloaded
 	late     bool               // it has been hedged
 	answered bool               // it has been taken back
@@ -121,7 +122,7 @@ func (f *fetcher) newCall(r *read.Request) *shardCall {
 	c := f.calls.Get().(*shardCall)
 	c.f, c.id, c.req, c.own, c.Err, c.Reply = f, r.ID, r, nil, nil, frame.Reply{}
 	c.conn, c.canceled, c.stop = nil, false, nil
-	c.retries, c.late, c.answered = 0, false, false
+	c.retries, c.silent, c.late, c.answered = 0, 0, false, false
 	f.sent[r.ID] = c
 	f.inFlight++
 	return c

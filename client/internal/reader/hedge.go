@@ -31,7 +31,9 @@ func (f *fetcher) hedgeLateCalls(ctx context.Context) {
 // for its link or its class's rate limit, while other servers pause as long, or while the hedge budget is used up.
 func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 	allowed := max(c.allowed, f.peers.Health.Pauses.Usual(c.to.Server, c.req.Bytes(), now))
-	if due := c.countsFrom(now).Add(allowed); now.Before(due) {
+	from := c.countsFrom(now)
+	c.silent = max(c.silent, now.Sub(from))
+	if due := from.Add(allowed); now.Before(due) {
 		c.lateAt = due
 		return
 	}

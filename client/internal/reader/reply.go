@@ -49,7 +49,7 @@ func (f *fetcher) noteHealth(c *shardCall, kind errs.Kind) {
 		health.Queues.Note(f.class, c.Reply.Queue, now)
 		// A deep window must not raise the latency that counts as usual, or a dead server is noticed later.
 		excused, behind := c.onLink(now)
-		latency := peers.Latency{Took: now.Sub(c.sentAt) - behind, Queue: c.Reply.Queue, Link: excused - behind}
+		latency := peers.Latency{Took: now.Sub(c.sentAt) - behind, Queue: c.Reply.Queue, Link: excused - behind, Silent: c.silent}
 		if health.Answered(c.to.Server, c.req.Bytes(), latency, now) {
 			f.probe(c)
 		}

@@ -49,6 +49,9 @@ func (s *Switch) AddHost(link Rate) *Host {
 // SetRate changes the speed of the host's link.
 func (h *Host) SetRate(link Rate) { h.rate.Store(int64(link)) }
 
+// Pause holds up what the host sends for some time, as a wait for retransmissions would.
+func (h *Host) Pause(d time.Duration) { h.out.reserve(d) }
+
 // Sent returns the bytes that have left the host.
 func (h *Host) Sent() int64 { return h.sent.Load() }
 
