@@ -16,7 +16,9 @@ import (
 
 	"strake/client"
 	"strake/e2e/inprocess"
+	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/skiptest"
 )
@@ -311,5 +313,20 @@ func TestAFileThatIsLargerThanItsCacheEvictsNothing(t *testing.T) {
 		_, err = a.load("huge")
 		fails(w.t, err, syscall.ENOENT)
 		a.sees("small", pattern(1, mib))
+	})
+}
+
+// A late request could otherwise bring back a volume that the index has forgotten, and so leak it.
+func TestAReplacedNameServerCannotCreateADataVolume(t *testing.T) {
+	inWorld(t, inprocess.Options{}, client.FileSystemOptions{}, func(w *world) {
+		w.check()
+		w.crashNameServer()
+		w.Within(time.Minute, "the first name server is refused", func() error {
+			r := &filespb.SetDataVolumeRequest{Id: w.info().ID, Number: 1, Exists: true, Epoch: 1}
+			if _, err := files.CellOf(w.admin).Meta().SetDataVolume(w.ctx, r); errs.KindOf(err) != errs.LeaseLost {
+				return fmt.Errorf("its request returns %v", err)
+			}
+			return nil
+		})
 	})
 }

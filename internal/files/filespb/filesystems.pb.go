@@ -1076,10 +1076,12 @@ func (x *IndexSnapshot) GetSeq() uint64 {
 }
 
 type SetDataVolumeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
-	Exists        bool                   `protobuf:"varint,3,opt,name=exists,proto3" json:"exists,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Number uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Exists bool                   `protobuf:"varint,3,opt,name=exists,proto3" json:"exists,omitempty"`
+	// Of the name server's lease. The leader refuses an older one than the index has. Releases before 0.5.0 leave it out.
+	Epoch         uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1133,6 +1135,13 @@ func (x *SetDataVolumeRequest) GetExists() bool {
 		return x.Exists
 	}
 	return false
+}
+
+func (x *SetDataVolumeRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
 }
 
 type SetDataVolumeReply struct {
@@ -1276,11 +1285,12 @@ const file_filesystems_proto_rawDesc = "" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
-	"\x03seq\x18\x03 \x01(\x04R\x03seq\"V\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\"l\n" +
 	"\x14SetDataVolumeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
-	"\x06exists\x18\x03 \x01(\bR\x06exists\"\x14\n" +
+	"\x06exists\x18\x03 \x01(\bR\x06exists\x12\x14\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\x14\n" +
 	"\x12SetDataVolumeReply2\xd7\x04\n" +
 	"\vFileSystems\x12S\n" +
 	"\rGetFileSystem\x12%.strake.files.v1.GetFileSystemRequest\x1a\x1b.strake.files.v1.FileSystem\x12a\n" +

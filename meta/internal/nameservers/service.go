@@ -185,6 +185,9 @@ func (c *Controller) SetDataVolume(ctx context.Context, r *filespb.SetDataVolume
 	if err != nil {
 		return nil, err
 	}
+	if r.GetEpoch() != 0 && layout.Epoch(r.GetEpoch()) < index.Epoch { // Its successor may have purged the volume for good.
+		return nil, errs.New(errs.LeaseLost, "", "the name server has lost the lease of %s", index.FullName())
+	}
 	name, command := files.DataVolume(r.GetId(), files.VolumeNumber(r.GetNumber())), state.CommandID(c.rt.Uint64()|1)
 	v, _ := view.VolumeByName(index.Tenant, name)
 	switch exists := v.FileSystem.Of == index.ID; {
