@@ -88,6 +88,9 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		if f.test && (f.dir == "client/export/nvmet" || f.dir == "ctl/internal/commands/exportcmd") {
 			allowed = append(allowed, "e2e/inprocess") // the start of a gateway is tested against a real cell
 		}
+		if f.test && f.dir == "ctl/internal/rendezvous" {
+			allowed = append(allowed, "e2e/inprocess") // its ranks meet in a real cell
+		}
 		if f.test && f.dir == "internal/network/rdma" {
 			allowed = append(allowed, "proto/") // the transport's conformance suite runs over it
 		}
