@@ -3,5 +3,5 @@
 //
 // It is arithmetic on a [Cell], and contacts nothing. docs/reference/sizing.md states the model and its
 // assumptions. The tests check it against closed forms and a Monte Carlo run, and e2e/scale
-// checks it against the real placement and reconciler.
+// checks it against the real placement and reconciler. e2e/scaleout checks the rates of streams against the real client.
 package capacity

@@ -20,6 +20,7 @@ import (
 // Limits of the flags. Within them no estimate overflows.
 const (
 	maxServers     = 100_000
+	maxNodes       = 100_000
 	minDeviceBytes = 1 << 30
 	maxDeviceBytes = 1 << 50
 	minRate        = 1 << 20
@@ -32,7 +33,8 @@ type options struct {
 	servers, devices, k, m int
 	deviceSize             cli.Size
 	read, write            cli.Size
-	linkGbps               float64
+	linkGbps, nodeGbps     float64
+	nodes                  int
 	shardLength            cli.Size
 	fill, share, afr       percent
 	rebuildAfter           time.Duration
@@ -45,17 +47,19 @@ func Commands(a *cli.App) []*cobra.Command {
 		Use: "plan", Short: "estimate space, throughput, rebuild time and loss probability for given hardware", Args: cli.ExactArgs(0),
 		Long: `Estimate what a cell of equal servers can do. The command needs no cell.
 
-Throughput is the limit of the devices and links, not a benchmark result. The rebuild time is
+The lines read and write are the limits of the devices and links. --nodes adds what one client
+node and all of them can expect in long streams, if their CPUs keep up. The rebuild time is
 that of the busiest device or link. Loss probabilities are given for a new cell, and for the
 worst case after many rebuilds and expansions. They leave out failures with a common cause.
 docs/reference/sizing.md states the model.`,
-		Example: "  strake plan --servers 12 --devices 8 --device-size 7.68TB\n" +
+		Example: "  strake plan --servers 12 --devices 8 --device-size 7.68TB --nodes 64\n" +
 			"  strake plan --servers 200 --devices 12 --device-size 15.36TB --k 8 --m 3 --shard-length 1GiB --link-gbps 400",
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.check(); err != nil {
 				return err
 			}
-			r := reportOf(o.cell())
+			r := reportOf(o.cell(), capacity.Nodes{Count: o.nodes, LinkRate: o.nodeGbps * 1e9 / 8})
+			r.showStreams = cmd.Flags().Changed("nodes") || cmd.Flags().Changed("node-link-gbps")
 			return a.Print(r, r.text)
 		},
 	}
@@ -66,6 +70,8 @@ docs/reference/sizing.md states the model.`,
 	f.Var(&o.read, "read-bandwidth", "bytes per second that one device reads")
 	f.Var(&o.write, "write-bandwidth", "bytes per second that one device writes, sustained")
 	f.Float64Var(&o.linkGbps, "link-gbps", 200, "network bandwidth of each server, in gigabits per second")
+	f.IntVar(&o.nodes, "nodes", 16, "number of client nodes that read at the same time")
+	f.Float64Var(&o.nodeGbps, "node-link-gbps", 400, "network bandwidth of each client node, in gigabits per second")
 	f.IntVar(&o.k, "k", 4, "data shards")
 	f.IntVar(&o.m, "m", 2, "parity shards")
 	f.Var(&o.shardLength, "shard-length", "the cell's shard length, a power of two from 4MiB to 1GiB")
@@ -93,6 +99,10 @@ func (o *options) check() error {
 		return cli.Usagef("--read-bandwidth and --write-bandwidth must be at least 1MiB/s; give them a unit, as in 6GB/s")
 	case !(o.linkGbps >= minGbps && o.linkGbps <= maxGbps):
 		return cli.Usagef("--link-gbps must be %v to %v", minGbps, maxGbps)
+	case o.nodes < 1 || o.nodes > maxNodes:
+		return cli.Usagef("--nodes must be 1 to %d", maxNodes)
+	case !(o.nodeGbps >= minGbps && o.nodeGbps <= maxGbps):
+		return cli.Usagef("--node-link-gbps must be %v to %v", minGbps, maxGbps)
 	case o.shardLength < layout.FirstShardLength || o.shardLength > layout.MaxShardLength || bits.OnesCount64(uint64(o.shardLength)) != 1:
 		return cli.Usagef("--shard-length must be a power of two from 4MiB to 1GiB")
 	case o.fill < 1 || o.fill > 95:

@@ -37,6 +37,9 @@ func TestFlagsReachTheModel(t *testing.T) {
 	if r.RawBytes != 737.28e12 || math.Abs(r.UsableBytes-737.28e12*0.95*0.8) > 1 || r.Read.Rate != 150e9 || math.Abs(r.Write.Rate-76.8e9) > 1 {
 		t.Errorf("%+v", r)
 	}
+	if s := planJSON(t, hardware+" --nodes 2 --node-link-gbps 8").Streams; s.OneReader.Rate != 0.9e9 || s.OwnFiles.Rate != 1.8e9 {
+		t.Errorf("two nodes with 1 GB/s each get %+v", s)
+	}
 	base := planJSON(t, hardware)
 	if faster := planJSON(t, hardware+" --rebuild-share 20 --fill 35%"); math.Abs(4*faster.RebuildServer.Seconds/base.RebuildServer.Seconds-1) > 1e-9 {
 		t.Errorf("half the data at twice the share takes %v, against %v", faster.RebuildServer, base.RebuildServer)
@@ -63,10 +66,14 @@ func TestTheHardwareGuideHasTheFiguresOfItsCommands(t *testing.T) {
 	}
 	commands := regexp.MustCompile(`(?m)^strake plan (.*)`).FindAllStringSubmatch(string(page), -1)
 	for title, label := range map[string]string{
-		"Data to plan for":             "plan for",
-		"All reads together, at most":  "read +at most",
-		"All writes together, at most": "write +at most",
-		"Rebuild of a server":          "rebuild a server",
+		"Data to plan for":                 "plan for",
+		"All reads together, at most":      "read +at most",
+		"All writes together, at most":     "write +at most",
+		"One reader":                       "one reader +about",
+		"One writer":                       "one writer +about",
+		"16 nodes that read the same file": "the same file +about",
+		"16 nodes that read a file each":   "a file each +about",
+		"Rebuild of a server":              "rebuild a server",
 	} {
 		figure := regexp.MustCompile(label + ` +([\d.]+ [\w/]+)`)
 		row := "| " + title + " |"
@@ -103,7 +110,7 @@ func TestImpossibleCellsAreUsageErrors(t *testing.T) {
 	}
 	for _, flag := range []string{"--servers=5", "--servers=-1", "--servers=100001", "--devices=65", "--device-size=7680", "--device-size=8Tb",
 		"--read-bandwidth=6", "--link-gbps=NaN", "--link-gbps=0", "--k=260", "--m=0", "--shard-length=100MiB", "--fill=0.7", "--fill=96",
-		"--afr=NaN", "--afr=0", "--rebuild-share=0.1", "--rebuild-share=101", "--rebuild-after=-1s"} {
+		"--nodes=0", "--node-link-gbps=NaN", "--afr=NaN", "--afr=0", "--rebuild-share=0.1", "--rebuild-share=101", "--rebuild-after=-1s"} {
 		name, _, _ := strings.Cut(flag, "=")
 		if out, bad, code := plan(append(strings.Fields(hardware), flag)...); code != 2 || out != "" || !strings.Contains(bad, name) {
 			t.Errorf("%s: exit %d: %s", flag, code, bad)

@@ -20,7 +20,9 @@ const (
 
 // report is the command's output.
 type report struct {
-	cell capacity.Cell
+	cell        capacity.Cell
+	nodes       capacity.Nodes
+	showStreams bool // in the text; the JSON always has them
 
 	RawBytes         float64             `json:"raw_bytes"`
 	UsableBytes      float64             `json:"usable_bytes"`
@@ -29,6 +31,7 @@ type report struct {
 	OverwriteBytes   float64             `json:"overwrite_bytes"`
 	Read             capacity.Throughput `json:"read"`
 	Write            capacity.Throughput `json:"write"`
+	Streams          capacity.Streams    `json:"streams"`
 	RebuildDevice    capacity.Rebuild    `json:"rebuild_device"`
 	RebuildServer    *capacity.Rebuild   `json:"rebuild_server"` // nil: it has no place
 	LossNew          capacity.Loss       `json:"loss_new"`
@@ -38,10 +41,10 @@ type report struct {
 	Warnings         []string            `json:"warnings"`
 }
 
-func reportOf(c capacity.Cell) *report {
-	r := &report{cell: c, RawBytes: c.RawBytes(), UsableBytes: math.Floor(c.UsableBytes()), RecommendedBytes: math.Floor(c.RecommendedBytes()),
+func reportOf(c capacity.Cell, nodes capacity.Nodes) *report {
+	r := &report{cell: c, nodes: nodes, RawBytes: c.RawBytes(), UsableBytes: math.Floor(c.UsableBytes()), RecommendedBytes: math.Floor(c.RecommendedBytes()),
 		OverwriteFill: c.OverwriteFill(), OverwriteBytes: math.Floor(c.OverwriteBytes()),
-		Read: c.Read(), Write: c.Write(), RebuildDevice: c.RebuildDevice(), LossNew: c.LossWhenNew(), LossAged: c.LossWhenAged(),
+		Read: c.Read(), Write: c.Write(), Streams: c.Streams(nodes), RebuildDevice: c.RebuildDevice(), LossNew: c.LossWhenNew(), LossAged: c.LossWhenAged(),
 		Segments: c.Segments(), MetadataBytes: c.MetadataBytes()}
 	if server, ok := c.RebuildServer(); ok {
 		r.RebuildServer = &server
@@ -99,6 +102,10 @@ func (r *report) text(w io.Writer) {
 		{"rebuild a server", server},
 		{"metadata", fmt.Sprintf("%s in %.0f segments; give each metadata server %s of memory", size(r.MetadataBytes), r.Segments, size(max(1<<30, 4*r.MetadataBytes)))},
 	})
+	if r.showStreams {
+		fmt.Fprintln(w)
+		r.streamsText(w)
+	}
 	fmt.Fprintln(w)
 	row := func(name string, fresh, aged float64) []string {
 		return []string{name, fmt.Sprintf("%.2g", fresh), fmt.Sprintf("%.2g", aged)}
@@ -112,6 +119,16 @@ func (r *report) text(w io.Writer) {
 		fmt.Fprintln(w)
 		cli.PrintWarnings(w, r.Warnings)
 	}
+}
+
+func (r *report) streamsText(w io.Writer) {
+	cli.Pairs(w, [][2]string{
+		{"client nodes", fmt.Sprintf("%d, each with %.4g Gb/s", r.nodes.Count, r.nodes.LinkRate*8/1e9)},
+		{"one reader", streamText(r.Streams.OneReader, "")},
+		{"one writer", streamText(r.Streams.OneWriter, "")},
+		{"the same file", streamText(r.Streams.SameFile, " read by all nodes together")},
+		{"a file each", streamText(r.Streams.OwnFiles, " read by all nodes together")},
+	})
 }
 
 func (r *report) overwriteText() string {
@@ -130,6 +147,10 @@ func size(bytes float64) string {
 
 func throughputText(t capacity.Throughput) string {
 	return fmt.Sprintf("at most %s/s (limit: %s)", size(t.Rate), t.LimitedBy)
+}
+
+func streamText(t capacity.Throughput, detail string) string {
+	return fmt.Sprintf("about %s/s%s (limit: %s)", size(t.Rate), detail, t.LimitedBy)
 }
 
 func rebuildText(r capacity.Rebuild) string {
