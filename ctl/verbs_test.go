@@ -203,7 +203,7 @@ var verbs = []string{
 	"access ls", "access rm", "login ls", "login use", "login rm",
 	"device ls", "device drain", "device undrain", "server maintenance", "scrub stop", "volume rename", "tag show", "meta ls",
 	"top", "slo", "explain class", "console",
-	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint", "bench kv", "bench replay", "profile", "plan",
+	"bench", "bench cluster", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint", "bench kv", "bench replay", "profile", "plan",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag rm", "tag hold", "tag release", "tag verify",

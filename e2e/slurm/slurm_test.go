@@ -33,6 +33,7 @@ func TestSlurm(t *testing.T) {
 			"AJobsFilesOutlastIt":                   s.files,
 			"HeterogeneousJobs":                     s.heterogeneous,
 			"TheOptionNeedsNoPrefix":                s.bareOption,
+			"ABenchmarkOnTwoNodesGivesOneReport":    s.benchmark,
 		} {
 			t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 		}

@@ -42,6 +42,17 @@ type Job struct {
 	Gen      uint64 // of the blocks that are read or written
 	Uncached bool   // reads visit every block before they repeat one, and a fill does not warm the caches
 	Profile  string // path of a CPU profile of the run; empty: none
+
+	// LoadConfig makes the worker connect as client.LoadConfig says, and ignore Cell and Name.
+	LoadConfig bool
+}
+
+// config returns how the job's worker connects.
+func (j Job) config(ctx context.Context) (client.Config, error) {
+	if j.LoadConfig {
+		return client.LoadConfig(ctx)
+	}
+	return client.Config{Addresses: j.Cell, Job: j.Name, TrustedFabric: os.Getenv("STRAKE_TRUSTED_FABRIC") == "true"}, nil
 }
 
 // load makes a job's load. One run at a time.
@@ -60,7 +71,11 @@ type load struct {
 
 // newLoad connects, and opens the volume unless that belongs to the time.
 func newLoad(ctx context.Context, j Job) (*load, error) {
-	cfg, counters := client.Counted(client.Config{Addresses: j.Cell, Job: j.Name, TrustedFabric: os.Getenv("STRAKE_TRUSTED_FABRIC") == "true"})
+	cfg, err := j.config(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cfg, counters := client.Counted(cfg)
 	cell, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return nil, err

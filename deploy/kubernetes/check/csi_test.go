@@ -27,7 +27,7 @@ func read(t *testing.T, file string) string {
 	return string(b)
 }
 
-// driverObjects decodes the driver's manifests and the example job strictly.
+// driverObjects decodes the driver's manifests and the example jobs strictly.
 func driverObjects(t *testing.T) (objects []runtime.Object) {
 	scheme := runtime.NewScheme()
 	builder := runtime.NewSchemeBuilder(apps.AddToScheme, batch.AddToScheme, core.AddToScheme, rbac.AddToScheme, storage.AddToScheme)
@@ -36,7 +36,7 @@ func driverObjects(t *testing.T) (objects []runtime.Object) {
 	}
 	decoder := serializer.NewCodecFactory(scheme, serializer.EnableStrict).UniversalDeserializer()
 	files, _ := filepath.Glob("../csi/*.yaml")
-	for _, file := range append(files, "../examples/training.yaml") {
+	for _, file := range append(files, "../examples/training.yaml", "../examples/bench.yaml") {
 		for document := range strings.SplitSeq(read(t, file), "\n---\n") {
 			object, _, err := decoder.Decode([]byte(document), nil, nil)
 			if err != nil {

@@ -46,7 +46,9 @@ they came from the disk, and each case is also compared with direct reads of a b
 
 --list prints the case names. --case takes names and patterns such as 'randread-*'.
 The default, all, leaves out the slow cases: limping-* and gap-* slow down or kill a server,
-aged-* read a volume after random overwrites, and large-* read ten times --size.`,
+aged-* read a volume after random overwrites, and large-* read ten times --size.
+
+All clients run on this machine. To measure from many nodes, use strake bench cluster.`,
 		Example: "  strake bench --case seqread-4m --seconds 5\n  strake bench --case 'randread-*,degraded-randread-*' --repeat 5 -o json\n" +
 			"  strake bench --cache cold --dir /mnt/nvme --size 1GiB --case 'seqread-4m,aged-*seqread-4m'\n" +
 			"  strake bench --case seqread-4m --clients 16\n  strake bench --cell 10.0.0.1:7400 --volume bench --case all",
@@ -55,6 +57,7 @@ aged-* read a volume after random overwrites, and large-* read ten times --size.
 				names := cases.Names()
 				return a.Print(names, func(w io.Writer) { fmt.Fprintln(w, strings.Join(names, "\n")) })
 			}
+			a.suggestCluster()
 			r, err := a.bench(cmd, o)
 			if err != nil {
 				return err
@@ -65,7 +68,7 @@ aged-* read a volume after random overwrites, and large-* read ten times --size.
 	benchFlags(c, &o)
 	c.Flags().StringVar(&o.Cache, "cache", bench.Warm, cacheUsage)
 	c.Flags().BoolVar(&list, "list", false, "list the cases without running them")
-	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchKV(), a.benchReplay(), a.benchWorker())
+	c.AddCommand(a.benchCluster(), a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchKV(), a.benchReplay(), a.benchWorker())
 	return c
 }
 

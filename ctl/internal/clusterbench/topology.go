@@ -1,0 +1,53 @@
+package clusterbench
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+// Node is one process of the job, with its workers.
+type Node struct {
+	Rank  int    `json:"rank"`
+	Host  string `json:"host"`
+	Cores int    `json:"cores"` // that it may use
+}
+
+// Cell describes the cell when the benchmark began.
+type Cell struct {
+	Address      string `json:"address"`
+	Health       string `json:"health"`
+	K            int    `json:"k"`
+	M            int    `json:"m"`
+	MetaServers  int    `json:"metadata_servers"`
+	ChunkServers int    `json:"chunk_servers"`
+	ServersDown  int    `json:"chunk_servers_down"`
+	// A cell does not show these to a tenant.
+	Devices    int `json:"devices,omitempty"`
+	Domains    int `json:"failure_domains,omitempty"`
+	TopDomains int `json:"top_failure_domains,omitempty"` // at the widest level, such as racks
+}
+
+func describeCell(ctx context.Context, cell *client.Cell, address string) (Cell, error) {
+	status, err := cell.Status(ctx)
+	if err != nil {
+		return Cell{}, err
+	}
+	c := Cell{Address: address, Health: status.Health, MetaServers: len(status.Members),
+		ChunkServers: int(status.ServersUp + status.ServersDown), ServersDown: int(status.ServersDown)}
+	servers, err := cell.Servers(ctx)
+	if errors.Is(err, errs.PermissionDenied) {
+		return c, nil
+	}
+	domains, tops := map[string]bool{}, map[string]bool{}
+	for _, s := range servers {
+		c.Devices += len(s.Devices)
+		top, _, _ := strings.Cut(s.Domain, "/")
+		domains[s.Domain], tops[top] = true, true
+	}
+	c.Domains, c.TopDomains = len(domains), len(tops)
+	return c, err
+}

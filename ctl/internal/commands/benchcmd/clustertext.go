@@ -1,0 +1,54 @@
+package benchcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+
+	"strake/ctl/bench/report"
+	"strake/ctl/internal/clusterbench"
+	"strake/ctl/internal/commands/cli"
+)
+
+// lateShare is the part of a run that the nodes' starts may be apart without a warning.
+const lateShare = 0.05
+
+// clusterText prints a report whose length does not depend on the number of nodes.
+func clusterText(w io.Writer, r *clusterbench.Report) {
+	devices := "not shown to a tenant"
+	if r.Cell.Devices > 0 {
+		devices = fmt.Sprintf("%d in %s, %d at the widest level", r.Cell.Devices, counted(r.Cell.Domains, "failure domain"), r.Cell.TopDomains)
+	}
+	cores := slices.MinFunc(r.Nodes, func(a, b clusterbench.Node) int { return cmp.Compare(a.Cores, b.Cores) }).Cores
+	cli.Pairs(w, [][2]string{
+		{"nodes", fmt.Sprintf("%d on %s, each with %s and at least %s", len(r.Nodes), counted(r.Hosts, "host"), counted(r.Run.Clients, "client"), counted(cores, "core"))},
+		{"cell", fmt.Sprintf("%s, %s", r.Cell.Address, r.Cell.Health)},
+		{"servers", fmt.Sprintf("%s (%d down), %s", counted(r.Cell.ChunkServers, "chunk server"), r.Cell.ServersDown, counted(r.Cell.MetaServers, "metadata server"))},
+		{"devices", devices},
+		{"data", fmt.Sprintf("%s for each node, at %d+%d", report.BytesText(float64(r.Run.Size)), r.Cell.K, r.Cell.M)},
+		{"runs", fmt.Sprintf("%d of %g s for each case", r.Run.Repeat, r.Run.Seconds)},
+	})
+	var rows [][]string
+	var warnings []string
+	for _, c := range r.Cases {
+		rows = append(rows, []string{c.Name, fmt.Sprintf("%.1f", c.MiBPerS), fmt.Sprintf("%.0f", c.IOPS), fmt.Sprintf("%.0f", c.P50), fmt.Sprintf("%.0f", c.P99),
+			fmt.Sprintf("%s (rank %d)", c.Slowest.Host, c.Slowest.Rank), fmt.Sprintf("%.1f", c.Slowest.MiBPerS), fmt.Sprintf("%.2f", c.SlowestToMean)})
+		if c.StartSpread/1e3 > lateShare*c.Seconds {
+			warnings = append(warnings, fmt.Sprintf("%s: the nodes began up to %.0f ms apart, which lowers the total; raise --seconds", c.Name, c.StartSpread))
+		}
+	}
+	fmt.Fprintln(w)
+	cli.Table(w, []string{"CASE", "TOTAL MiB/s", "IOPS", "p50 us", "p99 us", "SLOWEST NODE", "ITS MiB/s", "OF THE MEAN"}, rows)
+	if cores == 1 {
+		warnings = append(warnings, "a node may use only one core; give it more with srun --cpus-per-task, mpirun --bind-to none, or the pod's CPU limit")
+	}
+	cli.PrintWarnings(w, warnings)
+}
+
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
