@@ -60,6 +60,7 @@ func (m *mountProcesses) mount(t *testing.T, c *cluster.Cluster, flags ...string
 	node := len(m.dirs)
 	m.dirs, m.pids = append(m.dirs, dir), append(m.pids, mounted.PID)
 	t.Cleanup(func() {
+		defer unix.Unmount(dir, unix.MNT_DETACH) // Its processes may both have ended.
 		process, err := unix.PidfdOpen(m.pids[node], 0)
 		must(t, err)
 		defer unix.Close(process)

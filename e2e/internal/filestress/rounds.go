@@ -80,19 +80,24 @@ func Run(o Options) (Totals, error) {
 		defer p.stop()
 		processes = append(processes, p)
 	}
-	began := time.Now()
+	began, kills := time.Now(), lastKills{}
 	for round := 0; round < o.Rounds || time.Since(began) < o.Duration; round++ {
 		for i, s := range scenes() {
 			if !strings.Contains(s.name, o.Only) || s.name == troubleScene && o.Mounts == nil {
 				continue
 			}
-			h, err := play(o, processes, task{Seed: o.Seed, Round: uint64(round), Scene: i}, totals.excused)
+			t := task{Seed: o.Seed, Round: uint64(round), Scene: i, Workers: len(processes), Nodes: len(o.Dirs)}
+			if s.name == troubleScene {
+				kills.await(planTrouble(t))
+			}
+			h, err := play(o, processes, t, totals.excused)
 			if err != nil {
 				return totals, fmt.Errorf("seed %d, round %d, scene %s:\n%w", o.Seed, round, s.name, err)
 			}
 			totals.Calls += h.calls()
 			if s.name == troubleScene {
 				totals.count(h.trouble)
+				kills.note(h.trouble)
 			}
 		}
 		totals.Rounds++
@@ -129,7 +134,6 @@ func play(o Options, processes []*process, t task, excused excuses) (all history
 	if err := s.prepare(dirs[0]); err != nil {
 		return all, err
 	}
-	t.Workers, t.Nodes = len(processes), len(dirs)
 	for i, p := range processes {
 		t.Worker, t.Node, t.Dir = i, p.node, dirs[p.node]
 		t.CachesNames = slices.Contains(o.CachingNames, p.node)

@@ -10,6 +10,8 @@ const (
 	longestPause = 40 * time.Second
 	// expiringPause is the shortest that may end a session. That takes 20 s from the last heartbeat.
 	expiringPause = 18 * time.Second
+	// killGap keeps a standby from giving up, which it does at the fifth crash within a minute.
+	killGap = 16 * time.Second
 	// aftermath is how long the processes go on after a trouble. The mount learns of its losses within that time.
 	aftermath = 3 * time.Second
 )
@@ -37,6 +39,22 @@ func planTrouble(t task) trouble {
 		planned.pause = 1 + time.Duration(random.Int64N(int64(longestPause)))
 	}
 	return planned
+}
+
+// lastKills has the time at which each node came back from its last kill.
+type lastKills map[int]int64
+
+// await waits until a trouble may begin.
+func (k lastKills) await(t trouble) {
+	if t.pause == 0 {
+		time.Sleep(killGap - span{k[t.node], now()}.duration())
+	}
+}
+
+func (k lastKills) note(t trouble) {
+	if t.pause == 0 {
+		k[t.node] = t.time.End
+	}
 }
 
 func (t *trouble) inflict(m Mounts) (err error) {
