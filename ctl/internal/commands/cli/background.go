@@ -30,13 +30,28 @@ func InBackground() bool { return os.Getenv(daemonVariable) != "" }
 
 // StartBackground returns when the daemon is ready, or with its exit code if it ends first.
 func (a *App) StartBackground(ctx context.Context) error {
+	return a.startDaemon(ctx, &syscall.SysProcAttr{Setsid: true})
+}
+
+// StartBackgroundInGroup is StartBackground for a daemon that stays in the caller's process group until
+// it calls Detach.
+func (a *App) StartBackgroundInGroup(ctx context.Context) error { return a.startDaemon(ctx, nil) }
+
+// Detach gives a background daemon a session of its own.
+func Detach() {
+	if InBackground() {
+		_, _ = unix.Setsid() // It fails only if the daemon has one already.
+	}
+}
+
+func (a *App) startDaemon(ctx context.Context, attributes *syscall.SysProcAttr) error {
 	program, err := os.Executable()
 	if err != nil {
 		return errs.As(err, errs.Unavailable, "start the daemon")
 	}
 	withholdDescriptors()
 	cmd := exec.Command(program, os.Args[1:]...)
-	cmd.Env, cmd.SysProcAttr = append(os.Environ(), daemonVariable+"=1"), &syscall.SysProcAttr{Setsid: true}
+	cmd.Env, cmd.SysProcAttr = append(os.Environ(), daemonVariable+"=1"), attributes
 	ready, theirs, err := os.Pipe()
 	if err != nil {
 		return errs.As(err, errs.Unavailable, "start the daemon")

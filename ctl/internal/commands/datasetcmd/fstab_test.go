@@ -11,7 +11,7 @@ import (
 
 func TestMountRunsTheLinesOfAnFstab(t *testing.T) {
 	needFUSE(t)
-	needPrograms(t, "mount", "findmnt", "unshare")
+	needPrograms(t, "mount", "findmnt", "pgrep", "unshare")
 	if err := exec.Command("unshare", "--mount", "true").Run(); err != nil {
 		skiptest.Missing(t, "it needs a mount namespace of its own: %v", err)
 	}

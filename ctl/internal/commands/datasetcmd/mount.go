@@ -103,7 +103,7 @@ func (a *app) mountCommand() *cobra.Command {
 				o.allowOther = os.Geteuid() == 0 && user == ""
 			}
 			if !o.foreground && !cli.InBackground() {
-				return a.StartBackground(cmd.Context())
+				return a.startMountProcess(cmd.Context(), o)
 			}
 			return a.runMount(cmd.Context(), o)
 		},

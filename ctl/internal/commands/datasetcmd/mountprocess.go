@@ -17,6 +17,16 @@ import (
 	"strake/internal/task"
 )
 
+// startMountProcess starts a mount in the background. While autofs mounts a directory, it blocks every
+// access to that from outside its own process group. So the mount helper's process leaves the group
+// only when it has mounted.
+func (a *app) startMountProcess(ctx context.Context, o mountOptions) error {
+	if fromHelper := o.table.Source != ""; fromHelper {
+		return a.StartBackgroundInGroup(ctx)
+	}
+	return a.StartBackground(ctx)
+}
+
 // runMount is the process of a mount, or one that the mount has started to take it over.
 func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 	// With --salvage, another process might recover different files. With --trace, it would overwrite the trace.
@@ -113,6 +123,9 @@ type mountPoint interface {
 
 // keepMounted reports a mount, and returns when it is unmounted or a signal arrives.
 func (a *app) keepMounted(ctx context.Context, m mountPoint, source string, o mountOptions, result mounted) error {
+	if !o.takesOver() {
+		cli.Detach() // The standby must inherit the new session.
+	}
 	stop := func() {}
 	if o.process != nil {
 		stop = o.process.Keep(ctx)

@@ -50,6 +50,13 @@ refuses 1 'unknown option' mount -t strake -o "cell=$cell,hard" home:/ later
 refuses 32 'does not exist' mount -t strake -o "cell=$cell" home:/missing later
 refuses 32 "$PWD/missing" mount -t strake -o "cell=$cell,credentials=$PWD/missing" home:/ later
 refuses 32 'timed out after 300ms' mount -t strake -o mount-timeout=300ms home:/ later
+# autofs lets only its own process group reach the directory. The command and the mount's process are
+# both in that while they wait for the cell, and no process of a finished mount is.
+in_group() { pgrep -c -g 0 -f -- "--source=.* $PWD/$1\$" || true; }
+mount -t strake home:/ "$PWD/later" &
+until [[ $(in_group later) == 2 ]]; do kill -0 $!; done
+if wait $!; then exit 1; fi
+test "$(in_group a)" = 0
 mount -n -s -t strake -o "cell=$cell,hard" 'home:/my dir' later # as autofs calls it
 later/true
 umount later
