@@ -11,7 +11,7 @@ import (
 	"strake/e2e/guest"
 )
 
-var stressDuration = flag.Duration("stress.duration", 0, "how long TestMounts runs the stress test, up to 4 minutes; by default, three rounds")
+var stressDuration = flag.Duration("stress.duration", 0, "how long TestMounts runs the stress test, up to 14 minutes; by default, three rounds")
 
 // TestMounts runs the tests of both kinds of mount on the guest's kernel, whose FUSE may be much older than the host's.
 func TestMounts(t *testing.T) {

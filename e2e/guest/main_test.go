@@ -23,8 +23,9 @@ import (
 
 var cache = flag.String("guest", "", "the directory that build.sh has filled; without it the tests are skipped")
 
-// scriptTimeout ends a script that hangs. Under emulation most take a few seconds.
-const scriptTimeout = 5 * time.Minute
+// scriptTimeout ends a script that hangs. Under emulation most take a few seconds, but the stress
+// test takes many minutes on a busy machine.
+const scriptTimeout = 15 * time.Minute
 
 // What TestMain has built.
 var (
