@@ -46,7 +46,7 @@ func (w *worker) open(path string, flags int) (*descriptor, unix.Errno) {
 	d := &descriptor{w: w, session: session{Worker: w.Worker, Node: w.Node, Flags: flags}}
 	var errno unix.Errno
 	d.Open, errno = timed(func() (err error) {
-		d.fd, err = unix.Open(path, flags, 0o644)
+		d.fd, err = w.openPath(path, flags)
 		return err
 	})
 	if errno != 0 {

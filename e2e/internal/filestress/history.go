@@ -46,7 +46,8 @@ type history struct {
 	Batches  []batch
 	trouble  trouble
 	// CachedStats counts the stats of a path on the nodes that cache names.
-	CachedStats int
+	CachedStats  int
+	StalledOpens int
 	// Faults lists the results that are wrong whatever the other processes did.
 	Faults []string
 }
@@ -62,6 +63,7 @@ func (h *history) add(other history) {
 	h.Saves = append(h.Saves, other.Saves...)
 	h.Batches = append(h.Batches, other.Batches...)
 	h.CachedStats += other.CachedStats
+	h.StalledOpens += other.StalledOpens
 	h.Faults = append(h.Faults, other.Faults...)
 }
 

@@ -66,7 +66,7 @@ func (w *worker) writeBatch(b *batch, lines int, until int64) {
 	if b.File != lockedLines && b.File != blockLines {
 		flags |= unix.O_APPEND
 	}
-	fd, err := unix.Open(w.Dir+"/"+b.File, flags, 0)
+	fd, err := w.openPath(w.Dir+"/"+b.File, flags)
 	b.note("open", err)
 	if err != nil {
 		return

@@ -150,6 +150,9 @@ func play(o Options, processes []*process, t task, excused excuses) (all history
 		}
 		all.add(h)
 	}
+	if all.StalledOpens > 0 {
+		excused[stalledOpen] += all.StalledOpens
+	}
 	// The faults of calls come first, because a failed call can cause the others.
 	if faults := slices.Concat(all.Faults, s.check(&all, dirs, excused)); len(faults) > 0 {
 		err = errors.Join(err, errors.New(strings.Join(faults[:min(len(faults), maxReported)], "\n")))
