@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"io/fs"
-	"sync"
 
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/datafile"
@@ -50,7 +49,7 @@ func (s *Store) create(spec *ShardSpec) error {
 	return err
 }
 
-func (s *Store) creatingLock(k layout.ShardKey) *sync.Mutex {
+func (s *Store) creatingLock(k layout.ShardKey) *shardtable.SyncLock {
 	return &s.creating[(uint64(k.Segment)*31+uint64(k.Shard))%uint64(len(s.creating))]
 }
 

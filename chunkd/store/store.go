@@ -37,9 +37,9 @@ type Store struct {
 	runBufs *bufpool.List[[]byte] // a pointer, or its timer would keep a closed store alive
 	ballast *device.Ballast
 
-	creating [64]sync.Mutex // by key; see Create
-	quiet    lastAppends    // see byclock.go
-	trials   sync.Mutex     // see NewTrial
+	creating [64]shardtable.SyncLock // by key; see Create
+	quiet    lastAppends             // see byclock.go
+	trials   sync.Mutex              // see NewTrial
 
 	superMu sync.Mutex // serializes superblock writes; held across the I/O
 	super   atomic.Pointer[format.Superblock]

@@ -87,7 +87,6 @@ type Shard struct {
 func newShard(i Slot, ref frame.ShardRef) *Shard {
 	sh := &Shard{Slot: i, Ref: ref}
 	sh.Changed.L = &sh.Mu
-	sh.SyncMu.released.L = &sh.SyncMu.mu
 	return sh
 }
 

@@ -3,7 +3,7 @@ package shardtable
 import "sync"
 
 // SyncLock is a lock that is held across I/O. Its waiters block on a condition variable, because
-// waiting for a sync.Mutex would stop the fake time on which tests model a drive.
+// waiting for a sync.Mutex would stop the fake time on which tests model a drive. The zero value is unlocked.
 type SyncLock struct {
 	mu       sync.Mutex
 	released sync.Cond // its L is mu
@@ -14,6 +14,9 @@ type SyncLock struct {
 func (l *SyncLock) Lock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.released.L == nil {
+		l.released.L = &l.mu
+	}
 	for l.held {
 		l.released.Wait()
 	}
