@@ -162,6 +162,31 @@ func (c *cell) unfinished() string {
 	return ""
 }
 
+// halfEmpty reports whether all servers serve, and data and garbage take less than half of their space.
+// It includes a volume that is still being filled, and so is not listed yet.
+func (c *cell) halfEmpty(own *volume) bool {
+	var total, stored int64
+	for _, s := range c.servers {
+		total += s.total
+		stored += s.orphans
+	}
+	volumes := c.volumes
+	if !slices.Contains(volumes, own) {
+		volumes = append(slices.Clip(volumes), own)
+	}
+	for _, v := range volumes {
+		for _, s := range v.segments {
+			stored += s.stored()
+		}
+	}
+	for _, s := range c.pending {
+		if s.retired {
+			stored += s.stored()
+		}
+	}
+	return len(c.serving(true)) == len(c.servers) && stored < total/2
+}
+
 // apply begins or ends an event if its time has come.
 func (c *cell) apply(e event) {
 	begins, ends := c.clock == e.at, c.clock == e.at+e.lasts

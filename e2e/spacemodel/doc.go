@@ -4,8 +4,9 @@
 //
 // A seed makes one history: a cell of even or uneven servers, up to six volumes that are overwritten
 // at random, perhaps a quota, and events. Up to m servers at a time die or stall and then return, one
-// may be lost and rebuilt, and snapshots are taken and removed. The model checks three guarantees:
+// may be lost and rebuilt, and snapshots are taken and removed. The model checks four guarantees:
 //
+//   - ample: no write waits for space while all servers are up and half of the cell stores nothing.
 //   - fits: no write fails if the live data and the snapshots take at most 85% of the cell.
 //   - progress: once all servers are back, no write waits for two minutes. In a cell that is too
 //     small, which some seeds make, it must fail instead.
@@ -16,11 +17,13 @@
 //	go run ./e2e/spacemodel -seeds 2000
 //	go run ./e2e/spacemodel -seeds 2000 -off failover    disable a rule
 //	go run ./e2e/spacemodel -seeds 200 -first 1000000    larger cells, with wide writers
+//	go run ./e2e/spacemodel -seeds 20 -first 2000000     the same with 24 volumes
 //
 // The exit code is 1 if a guarantee is violated, and the history is printed with as few events as
 // still cause that. The rules are listed in rules.go. The cores have no switches: the model disables
 // a rule by misinforming them, or by ignoring what they say. The rules overlap: short searches without
-// only reserve, only victim or only width have found no violation.
+// only reserve or only victim have found no violation. Without width, a few writers still keep the other
+// guarantees, because they return their unused space in a shortage. A crowd causes that shortage needlessly.
 //
 // The leader's figures are exact, except that it learns late of a failure. A map is one block.
 // Reservations, clones, and changes of the leader are left to the simulator.

@@ -25,6 +25,7 @@ func TestEachRulePreventsAHistory(t *testing.T) {
 		{"stuck", 1, "progress"},
 		{"devices", 6, "fits"},
 		{"reclaiming", 3, "fits"},
+		{"width", firstCrowdSeed + 3, "ample"},
 	} {
 		t.Run(c.off, func(t *testing.T) {
 			if v := check(scenarioOf(c.seed), mustRules(t, c.off)); v == nil || v.guarantee != c.want {

@@ -53,6 +53,12 @@ func (s *scenario) fits() bool { return s.percent <= fitsPercent }
 // firstWideSeed begins the seeds with wide writers. Their cells are larger, and take longer to check.
 const firstWideSeed = 1_000_000
 
+// firstCrowdSeed begins the seeds with so many wide writers that their open segments could take the whole cell.
+const (
+	firstCrowdSeed = 2_000_000
+	crowd          = 24
+)
+
 func scenarioOf(seed uint64) scenario {
 	random := rand.New(rand.NewPCG(seed, 0))
 	geometries := []layout.Geometry{{K: 2, M: 1}, {K: 2, M: 1}, {K: 2, M: 2}, {K: 3, M: 1}, {K: 4, M: 2}}
@@ -87,9 +93,15 @@ func (s *scenario) chooseVolumes(random *rand.Rand, loses bool) {
 		}
 	}
 	n := 1 + random.IntN(2)*random.IntN(6)
+	if s.seed >= firstCrowdSeed {
+		n = crowd
+	}
 	blocks := int(cell.Room(s.geometry)*s.percent/100/withParity(1, s.geometry)) / n
 	for range n {
 		v := volumeSpec{blocks: blocks, perStep: 8 << random.IntN(5), snapshots: random.IntN(5) == 0}
+		if n == crowd { // A slow writer keeps the width of its last grant for longest.
+			v.perStep = 1
+		}
 		if v.snapshots {
 			v.blocks /= 2
 		}

@@ -123,6 +123,9 @@ func (v *volume) refused() {
 	if v.failNext && v.cell.fits() {
 		v.cell.violate("fits", "a write to volume %d fails for lack of space", v.id)
 	}
+	if v.quota == 0 && v.cell.halfEmpty(v) {
+		v.cell.violate("ample", "a write to volume %d waits for space in a cell that is half empty", v.id)
+	}
 	v.failNext = false
 }
 
