@@ -193,7 +193,7 @@ func (v *verification) checkPage(ctx context.Context, image format.Image, ref fo
 	}
 	rand.Shuffle(len(unread), func(i, j int) { unread[i], unread[j] = unread[j], unread[i] })
 	sample := int(math.Ceil(float64(len(unread)) * cmp.Or(v.percent, 100) / 100))
-	err = pipeline.Run(ctx, transfer.Workers, format.ChunkBytes, func(p *pipeline.Pipeline) (err error) {
+	err = pipeline.RunWide(ctx, transfer.Workers, format.ChunkBytes, func(p *pipeline.Pipeline) (err error) {
 		for i := 0; i < len(unread) && err == nil; i++ {
 			one := format.Chunk{Layers: unread[i : i+1]}
 			if i >= sample && !v.stored.Lacks(one) {

@@ -1,6 +1,10 @@
 package pipeline
 
-import "context"
+import (
+	"context"
+
+	"strake/internal/copywindow"
+)
 
 // Pipeline is for one goroutine, which also runs the finish functions.
 type Pipeline struct {
@@ -43,6 +47,16 @@ func Run(ctx context.Context, depth, bufferBytes int, produce func(*Pipeline) er
 	}
 	return err
 }
+
+// RunWide is Run with a depth that grows from least with the machine's cores and memory.
+func RunWide(ctx context.Context, least, bufferBytes int, produce func(*Pipeline) error) error {
+	depth, release := copywindow.Reserve(least, int64(bufferBytes))
+	defer release()
+	return Run(ctx, depth, bufferBytes, produce)
+}
+
+// Depth returns how many jobs may run at once.
+func (p *Pipeline) Depth() int { return p.depth }
 
 // Go starts a job. If the pipeline is full, it first finishes the oldest one and returns its
 // error. finish may be nil.

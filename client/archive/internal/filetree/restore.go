@@ -50,7 +50,7 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 	root := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: files.RootInode}}})
 	dirs := []item{{dir: files.RootInode, attr: root.Attr}} // each with its own new inode
 	links := hardLinks{first: map[uint64]item{}}
-	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
+	err := pipeline.RunWide(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
 		for i := 0; i < len(dirs); i++ {
 			for _, e := range entries(r.From, dirs[i].attr.Inode) {
 				it := item{dirs[i].dir, string(e.Name), dirs[i].path + "/" + string(e.Name), e.Attr}

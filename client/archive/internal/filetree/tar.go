@@ -24,7 +24,7 @@ const xattrRecord = "SCHILY.xattr."
 func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) (lost []string, _ error) {
 	out := &tarWriter{Writer: tar.NewWriter(w), raw: w}
 	links := &hardLinks{first: map[uint64]item{}}
-	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
+	err := pipeline.RunWide(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
 		root := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: files.RootInode}}})
 		top := item{path: ".", attr: root.Attr}
 		if err := out.WriteHeader(r.tarHeader(top, links)); err != nil {

@@ -178,7 +178,7 @@ func (u *Updater) park(ctx context.Context, it item) error {
 func (u *Updater) addWanted(ctx context.Context) error {
 	dirs := []item{{dir: files.RootInode, attr: getAttr(u.From, files.RootInode).Attr}} // each with its own local inode
 	links, edited := hardLinks{first: map[uint64]item{}}, map[uint64]bool{}
-	err := pipeline.Run(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) (err error) {
+	err := pipeline.RunWide(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) (err error) {
 		for ; len(dirs) > 0; dirs = dirs[1:] {
 			present := byName(u.local, uint64(dirs[0].dir))
 			for _, e := range entries(u.From, dirs[0].attr.Inode) {

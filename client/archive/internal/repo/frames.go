@@ -17,7 +17,8 @@ import (
 // minSaving is the fraction of a frame that compression must save.
 const minSaving = 32
 
-const maxEncoders = 16
+// maxCoders is as many chunks as an upload can have in flight.
+const maxCoders = 48
 
 // Codec holds the state of zstd. It is safe for concurrent use, and the zero value works.
 type Codec struct {
@@ -28,10 +29,11 @@ type Codec struct {
 
 func (c *Codec) started() *Codec {
 	c.once.Do(func() { // the options are valid
+		coders := min(runtime.GOMAXPROCS(0), maxCoders)
 		// Entropy coding alone shrinks floating-point tensors. Blocks have their own hashes.
 		c.encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true),
-			zstd.WithEncoderCRC(false), zstd.WithWindowSize(format.FrameBytes), zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), maxEncoders)))
-		c.decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(format.FrameBytes))
+			zstd.WithEncoderCRC(false), zstd.WithWindowSize(format.FrameBytes), zstd.WithEncoderConcurrency(coders))
+		c.decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(format.FrameBytes), zstd.WithDecoderConcurrency(coders))
 	})
 	return c
 }

@@ -13,6 +13,7 @@ import (
 	"strake/client/archive/internal/repo"
 	"strake/client/internal/content"
 	"strake/client/internal/pipeline"
+	"strake/internal/copywindow"
 	"strake/internal/layout"
 )
 
@@ -40,17 +41,20 @@ type Extents = iter.Seq2[client.Extent, error]
 // Build reads the extents, and returns the image. A Builder builds only one.
 func (b *Builder) Build(ctx context.Context, extents Extents) (format.Image, error) {
 	b.image.Size = b.Volume.Size()
-	err := pipeline.Run(ctx, Workers, int(min(format.ChunkBytes, b.image.Size)), func(p *pipeline.Pipeline) error {
+	window, release := copywindow.Reserve(Workers, 2*format.ChunkBytes) // A chunk may also be held in its encoded form.
+	defer release()
+	err := pipeline.Run(ctx, window, int(min(format.ChunkBytes, b.image.Size)), func(p *pipeline.Pipeline) error {
+		group := &leafGroup{pipeline: p, size: groupSize(window), progress: b.Progress}
 		var next int64 // the first leaf that has not been started
 		for e, err := range extents {
 			for next = max(next, e.Offset-e.Offset%format.LeafBytes); err == nil && next < e.End(); next += format.LeafBytes {
-				err = b.startLeaf(ctx, p, next)
+				err = b.startLeaf(ctx, group, next)
 			}
 			if err != nil {
 				return err
 			}
 		}
-		return nil
+		return group.start()
 	})
 	if err == nil {
 		err = b.storePage(ctx)
@@ -60,9 +64,9 @@ func (b *Builder) Build(ctx context.Context, extents Extents) (format.Image, err
 	return b.image, err
 }
 
-// startLeaf starts the jobs of a leaf. It needs none if the cell stores the leaf's blocks where
+// startLeaf adds a leaf to the group. It reads no chunk if the cell stores the leaf's blocks where
 // it stored the base's.
-func (b *Builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset int64) error {
+func (b *Builder) startLeaf(ctx context.Context, group *leafGroup, offset int64) error {
 	locations, err := b.Volume.Locate(ctx, offset, min(format.LeafBytes, b.image.Size-offset), nil)
 	if err != nil {
 		return err
@@ -73,36 +77,44 @@ func (b *Builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset in
 	}
 	leaf := format.Leaf{Offset: offset, Location: hashLocations(b.Cell, locations)}
 	if leaf.Location == old.Location {
-		return p.Then(func() error {
+		return group.add(&leafJob{finish: func(*content.DigestV2) error {
 			b.digest.AddLeaf(old.Digest, uint64(old.Blocks))
 			b.Progress(old.Blocks * format.BlockBytes)
 			return b.addLeaf(ctx, old)
-		})
+		}})
 	}
+	job := &leafJob{finish: func(d *content.DigestV2) error {
+		digest, blocks := d.EndLeaf()
+		b.digest.AddLeaf(digest, blocks)
+		leaf.Digest, leaf.Blocks = digest, int64(blocks)
+		return b.addLeaf(ctx, leaf)
+	}}
 	for _, span := range chunkSpans(locations) {
-		chunk := format.Chunk{Offset: span.Offset - span.Offset%format.ChunkBytes}
-		from, to := span.Offset-chunk.Offset, span.End()-chunk.Offset
-		err := p.Go(func(ctx context.Context, buf []byte) (err error) {
-			if _, err = b.Volume.ReadAtContext(ctx, buf[from:to], span.Offset); err == nil && b.Draft != nil {
+		job.chunks = append(job.chunks, b.upload(span, old, &leaf))
+	}
+	return group.add(job)
+}
+
+// upload returns the job that stores the chunk with a span, and lists it in its leaf.
+func (b *Builder) upload(span client.Extent, old format.Leaf, leaf *format.Leaf) chunkJob {
+	chunk := format.Chunk{Offset: span.Offset - span.Offset%format.ChunkBytes}
+	from, to := span.Offset-chunk.Offset, span.End()-chunk.Offset
+	return chunkJob{
+		offset: span.Offset,
+		load: func(ctx context.Context, buf []byte) ([]byte, error) {
+			_, err := b.Volume.ReadAtContext(ctx, buf[from:to], span.Offset)
+			if err == nil && b.Draft != nil {
 				chunk.Layers, err = b.storeChunk(ctx, old.Layers(chunk.Offset), buf, from, to)
 			}
-			return err
-		}, func(buf []byte) error {
-			b.Progress(addBlocks(&b.digest, span.Offset, buf[from:to]))
+			return buf[from:to], err
+		},
+		finish: func([]byte) error {
 			if len(chunk.Layers) > 0 {
 				leaf.Chunks = append(leaf.Chunks, chunk)
 			}
 			return nil
-		})
-		if err != nil {
-			return err
-		}
+		},
 	}
-	return p.Then(func() error {
-		digest, blocks := b.digest.EndLeaf()
-		leaf.Digest, leaf.Blocks = digest, int64(blocks)
-		return b.addLeaf(ctx, leaf)
-	})
 }
 
 // baseLeaf returns the base's leaf at an offset. It leaves out the chunks with missing,
@@ -170,17 +182,6 @@ func (b *Builder) storeChunk(ctx context.Context, old []format.Layer, buf []byte
 	}
 	top, err := b.Draft.PutLayer(ctx, entries, buf)
 	return append(layers, top), err
-}
-
-// addBlocks adds data to a digest, and returns how many of its bytes are in blocks that are not zero.
-func addBlocks(digest *content.DigestV2, offset int64, p []byte) (nonZero int64) {
-	for block := layout.BlockNumber(offset / format.BlockBytes); len(p) > 0; block, p = block+1, p[format.BlockBytes:] {
-		if !format.IsZero(p[:format.BlockBytes]) {
-			digest.Add(block, p[:format.BlockBytes])
-			nonZero += format.BlockBytes
-		}
-	}
-	return nonZero
 }
 
 func (b *Builder) addLeaf(ctx context.Context, leaf format.Leaf) error {

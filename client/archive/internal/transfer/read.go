@@ -30,33 +30,43 @@ func CheckDigest(image format.Image, got format.Hash) error {
 }
 
 // Read fetches every chunk of an image, and returns the digest of the data. It passes the chunks to deliver,
-// in order, unless that is nil.
+// in order, unless that is nil. That order leaves the digest to one core.
 func Read(ctx context.Context, r repo.Repo, image format.Image, progress func(bytes int64), fetch Fetch, deliver func(offset int64, data []byte) error) (format.Hash, error) {
 	if image.Size == 0 {
 		return image.Digest, nil // a rank without data
 	}
 	var digest content.DigestV2
-	err := pipeline.Run(ctx, Workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
+	err := pipeline.RunWide(ctx, Workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
+		group := &leafGroup{pipeline: p, size: 1, progress: progress}
+		if deliver == nil {
+			group.size = groupSize(p.Depth())
+			deliver = func(int64, []byte) error { return nil }
+		}
 		for _, ref := range image.Pages {
 			page, err := r.Page(ctx, image, ref.Offset)
 			if err != nil {
 				return r.RecordDamage(ctx, ref.Ref, err)
 			}
-			for chunk := range page.Chunks() {
-				err := p.Go(func(ctx context.Context, buf []byte) error { return fetch(ctx, chunk, buf) }, func(buf []byte) error {
-					data := buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]
-					progress(addBlocks(&digest, chunk.Offset, data))
-					if deliver == nil {
-						return nil
-					}
-					return deliver(chunk.Offset, data)
-				})
-				if err != nil {
+			for _, leaf := range page.Leaves {
+				job := &leafJob{finish: func(d *content.DigestV2) error {
+					digest.Append(d)
+					return nil
+				}}
+				for _, chunk := range leaf.Chunks {
+					job.chunks = append(job.chunks, chunkJob{
+						offset: chunk.Offset,
+						load: func(ctx context.Context, buf []byte) ([]byte, error) {
+							return buf[:min(format.ChunkBytes, image.Size-chunk.Offset)], fetch(ctx, chunk, buf)
+						},
+						finish: func(data []byte) error { return deliver(chunk.Offset, data) },
+					})
+				}
+				if err := group.add(job); err != nil {
 					return err
 				}
 			}
 		}
-		return nil
+		return group.start()
 	})
 	got, _ := digest.Sum()
 	return got, err

@@ -35,7 +35,7 @@ type Update struct {
 
 // Run flushes the volume, and returns how many bytes it has written. Every one of those is checked against its SHA-256.
 func (u *Update) Run(ctx context.Context) (written int64, _ error) {
-	err := pipeline.Run(ctx, Workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
+	err := pipeline.RunWide(ctx, Workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
 		var digest content.DigestV2
 		sawAll := true
 		for at := int64(0); at < u.To.Size; at += format.PageBytes {

@@ -3,6 +3,7 @@ package archivecmd
 import (
 	"io"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"strings"
 
@@ -13,10 +14,16 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/membudget"
 )
 
 // memoryLimit keeps the garbage of a long transfer from doubling the memory of its buffers.
-const memoryLimit = 420 << 20
+// With more than baseCores, the transfer borrows further buffers from the process's budget.
+const (
+	memoryLimit   = 420 << 20
+	baseCores     = 4
+	memoryPerCore = 128 << 20
+)
 
 type app struct{ *cli.App }
 
@@ -148,7 +155,8 @@ func limitMemory() (undo func()) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	previous := debug.SetMemoryLimit(memoryLimit)
+	furtherCores := int64(max(0, runtime.GOMAXPROCS(0)-baseCores))
+	previous := debug.SetMemoryLimit(memoryLimit + min(membudget.Process().Free(), furtherCores*memoryPerCore))
 	return func() { debug.SetMemoryLimit(previous) }
 }
 
