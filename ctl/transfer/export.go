@@ -51,6 +51,8 @@ type Export struct {
 
 // Run copies the range and returns its SHA-256 in hex, or "" if none was asked for.
 func (o Export) Run(ctx context.Context) (sha256 string, err error) {
+	window, release := reserveWindow()
+	defer release()
 	ctx, cancel := context.WithCancel(ctx)
 	c := &exporter{Export: o, sum: newDigest(o.SHA256), at: o.Offset}
 	defer func() {
@@ -60,7 +62,7 @@ func (o Export) Run(ctx context.Context) (sha256 string, err error) {
 		}
 	}()
 	for e, err := range pieces(o.Volume.Extents(ctx, o.Offset, o.Bytes)) {
-		for err == nil && (len(c.reads) >= maxFlights || c.bytes >= maxFlightBytes) {
+		for err == nil && (len(c.reads) >= maxFlights || c.bytes >= window) {
 			err = c.writeOldest(ctx)
 		}
 		if err != nil {
@@ -147,6 +149,8 @@ func (c *exporter) writeOldest(ctx context.Context) error {
 	if err := c.holeUntil(ctx, r.off); err != nil {
 		return err
 	}
+	c.sum.data(r.buf)
+	defer c.sum.wait()
 	for p := r.buf; len(p) > 0; {
 		n := c.untilBoundary(int64(len(p)))
 		if err := c.Target.Write(ctx, p[:n]); err != nil {
@@ -156,7 +160,6 @@ func (c *exporter) writeOldest(ctx context.Context) error {
 		c.Progress(n)
 	}
 	c.Unreadable(r.unreadable)
-	c.sum.data(r.buf)
 	if len(r.buf) == chunk {
 		c.free = append(c.free, r.buf)
 	}

@@ -39,7 +39,9 @@ type Durable struct {
 // was read, unless work ends first. The result is valid whatever the error. After work
 // has ended, writes may remain in flight until the volume is closed.
 func (o Import) Run(ctx, work context.Context) (Durable, error) {
-	c := &importer{Import: o, sum: newDigest(o.SHA256), out: writer{vol: o.Volume}}
+	window, release := reserveWindow()
+	defer release()
+	c := &importer{Import: o, sum: newDigest(o.SHA256), out: writer{vol: o.Volume, window: window}}
 	c.durable.SHA256 = c.sum.String()
 	// Submitting a write blocks without a context while the client's memory cap is reached.
 	err := hostio.Do(work, func() error { return c.run(ctx, work) })
@@ -62,7 +64,8 @@ type importer struct {
 }
 
 func (c *importer) run(ctx, work context.Context) error {
-	buf := make([]byte, chunk)
+	defer c.sum.wait()
+	buf, hashing := make([]byte, chunk), make([]byte, chunk)
 	var end error // why the source ended
 	for end == nil {
 		var err error
@@ -70,6 +73,7 @@ func (c *importer) run(ctx, work context.Context) error {
 			_ = c.awaitFlush() // only to count it as durable: err is the first failure
 			return err
 		}
+		buf, hashing = hashing, buf
 	}
 	if c.at < c.Skip && end == io.EOF {
 		return errs.New(errs.OutOfRange, "", "--skip is %d bytes beyond the end of the source", c.Skip-c.at)

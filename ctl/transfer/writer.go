@@ -10,6 +10,7 @@ import (
 // writer writes to a volume with several requests in flight, and stores no zero blocks.
 type writer struct {
 	vol     *client.Volume
+	window  int      // the most bytes in flight
 	flights []flight // oldest first
 	bytes   int      // of the flights
 }
@@ -60,7 +61,7 @@ func (w *writer) zero(ctx context.Context, off, n int64) error {
 }
 
 func (w *writer) makeRoom(ctx context.Context) error {
-	for len(w.flights) >= maxFlights || w.bytes >= maxFlightBytes {
+	for len(w.flights) >= maxFlights || w.bytes >= w.window {
 		oldest := w.flights[0]
 		w.flights, w.bytes = w.flights[1:], w.bytes-oldest.bytes
 		if err := oldest.wait(ctx); err != nil {
