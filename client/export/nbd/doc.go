@@ -11,7 +11,7 @@
 // that has a reply sends it, together with those that queued up meanwhile. A payload
 // moves between the socket and the Disk in one buffer and is not copied here.
 //
-// A length from the peer is checked before it sizes anything. A connection holds at
-// most maxInFlight requests and maxInFlightBytes of payload, and shares no limit with
-// other connections.
+// A length from the peer is checked before it sizes anything. A connection can always
+// hold maxInFlight requests and maxInFlightBytes of payload, whatever other
+// connections do. Large requests may borrow more; see window.
 package nbd

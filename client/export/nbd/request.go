@@ -19,11 +19,12 @@ type request struct {
 	cookie, offset uint64
 	length         uint32
 
-	held    int64   // bytes of the connection's budget
-	buffer  *[]byte // that payload lies in, if it is from the pool
-	payload []byte  // of a write, or of the reply
-	head    []byte  // the reply without its payload; lies in space
-	space   [28]byte
+	held     int64   // bytes of the connection's window
+	borrowed bool    // those are from the process's budget
+	buffer   *[]byte // that payload lies in, if it is from the pool
+	payload  []byte  // of a write, or of the reply
+	head     []byte  // the reply without its payload; lies in space
+	space    [28]byte
 }
 
 func decodeRequest(b []byte, r *request) error {

@@ -6,26 +6,19 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 )
 
-const (
-	// drainGrace is how long requests in flight may still take after the client has
-	// vanished or the server has begun to stop.
-	drainGrace = 500 * time.Millisecond
-	// leastHeld is what a small request takes of the budget, which thereby also
-	// bounds the number of requests.
-	leastHeld = maxInFlightBytes / maxInFlight
-)
+// drainGrace is how long requests in flight may still take after the client has
+// vanished or the server has begun to stop.
+const drainGrace = 500 * time.Millisecond
 
 // transmission serves one connection after negotiation.
 type transmission struct {
 	agreement
 	server  *Server
 	conn    net.Conn
-	budget  *semaphore.Weighted // maxInFlightBytes; taken before a payload is allocated, returned after the reply
-	work    chan *request       // to a worker that is idle
+	window  *window       // taken before a payload is allocated, returned after the reply
+	work    chan *request // to a worker that is idle
 	workers sync.WaitGroup
 
 	mu      sync.Mutex
@@ -40,7 +33,8 @@ type transmission struct {
 // transmit serves requests until the client disconnects or ctx ends. It returns when
 // none is in flight any more.
 func (s *Server) transmit(ctx context.Context, c net.Conn, a agreement) error {
-	t := &transmission{agreement: a, server: s, conn: c, budget: semaphore.NewWeighted(maxInFlightBytes), work: make(chan *request)}
+	t := &transmission{agreement: a, server: s, conn: c, window: newWindow(), work: make(chan *request)}
+	defer t.window.close()
 	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
 	drain := func() {
@@ -78,11 +72,11 @@ func (t *transmission) receive(ctx context.Context) error {
 // accept reads a request's payload and starts the request, or refuses it.
 func (t *transmission) accept(ctx context.Context, r *request) error {
 	refused := t.check(r)
-	r.held = leastHeld
+	var payload int64
 	if refused == nil && r.carriesData() {
-		r.held = max(r.held, int64(r.length))
+		payload = int64(r.length)
 	}
-	if err := t.budget.Acquire(ctx, r.held); err != nil {
+	if err := t.window.admit(ctx, r, payload); err != nil {
 		return err
 	}
 	if refused != nil {
@@ -166,7 +160,7 @@ func (t *transmission) sendBatch() {
 		if r.buffer != nil {
 			t.server.buffers.put(r.buffer)
 		}
-		t.budget.Release(r.held)
+		t.window.release(r)
 	}
 	clear(t.batch)
 }
