@@ -65,8 +65,8 @@ func bufferCheckpointRank(ctx context.Context, c *session, p struct {
 	if err != nil {
 		return result, err
 	}
-	v := c.newVolume(vol, true)
-	v.class, v.afterClose = checkpoint.Class, func(ctx context.Context) error {
+	v := c.newVolume(vol, checkpoint.Class, true)
+	v.afterClose = func(ctx context.Context) error {
 		_, err := checkpoint.FinishRank(ctx, c.cell, p.Name, p.Rank)
 		return err
 	}

@@ -130,10 +130,10 @@ func (v *volume) describe(number uint32) wire.Handle {
 }
 
 // newVolume wraps an open volume.
-func (c *session) newVolume(vol *client.Volume, writable bool) *volume {
-	v := &volume{Volume: vol, reader: vol, writable: writable, id: idOf(c.cell, vol)}
+func (c *session) newVolume(vol *client.Volume, class string, writable bool) *volume {
+	v := &volume{Volume: vol, reader: vol, class: class, writable: writable, id: idOf(c.cell, vol)}
 	if isSnapshot(vol.Name()) {
-		v.reader = c.server.cache.wrap(c.cell.Tenant(), vol, v.id)
+		v.reader = c.server.cache.wrap(c.cell.Tenant(), vol, v.id, class)
 	}
 	return v
 }
@@ -150,12 +150,11 @@ func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, erro
 	if err != nil {
 		return wire.Handle{}, err
 	}
-	v := c.newVolume(vol, p.Write)
+	v := c.newVolume(vol, class, p.Write)
 	if p.ExpectID != "" && p.ExpectID != v.id {
 		err = errs.New(errs.Conflict, op, "the name now refers to other data").WithHint("it was removed and created again; open it anew")
 		return wire.Handle{}, errors.Join(err, vol.CloseContext(ctx))
 	}
-	v.class = class
 	if p.Dataset {
 		if err := c.server.datasets.attach(ctx, c.cell, v); err != nil {
 			return wire.Handle{}, err

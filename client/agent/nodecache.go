@@ -94,13 +94,13 @@ func (n *nodeCache) close() error {
 }
 
 // wrap returns a reader of a snapshot that uses the cache, if there is one.
-func (n *nodeCache) wrap(tenant string, snapshot *client.Volume, id string) batchReader {
+func (n *nodeCache) wrap(tenant string, snapshot *client.Volume, id, class string) batchReader {
 	if n.store == nil {
 		return snapshot
 	}
 	h := fnv.New64a()
 	h.Write([]byte(id))
-	return cached.Snapshot(snapshot, n.store, partition(n.cell, tenant), h.Sum64())
+	return cached.Snapshot(snapshot, class, n.store, partition(n.cell, tenant), h.Sum64())
 }
 
 // dataWrapper returns what puts the data volumes of file systems behind the cache, or nil if there is none.

@@ -23,6 +23,7 @@ type Volume struct {
 	store     *cache.Cache
 	partition uint64 // the value for cache.Key.Cell
 	reader    uint64 // identifies the volume to the eviction policy
+	class     string // in which the snapshot was opened
 	isData    bool
 
 	stored atomic.Int64 // a snapshot's bytes of data, once Reserve has found room for them
@@ -30,8 +31,8 @@ type Volume struct {
 
 // Snapshot returns a snapshot behind a partition of the cache. Its extent map translates offsets to the addresses in segments, so
 // versions of a dataset share cached data. reader is a number that all handles of the snapshot have in common.
-func Snapshot(v *client.Volume, store *cache.Cache, partition, reader uint64) *Volume {
-	return &Volume{Volume: v, store: store, partition: partition, reader: reader}
+func Snapshot(v *client.Volume, class string, store *cache.Cache, partition, reader uint64) *Volume {
+	return &Volume{Volume: v, store: store, partition: partition, reader: reader, class: class}
 }
 
 // Data returns a data volume of a file system behind a partition of the cache. Each of its blocks is written once, so the offset
@@ -163,12 +164,7 @@ func (s *Volume) fetch(ctx context.Context, class string, pieces []piece) error 
 			batch[i] = p.fillRange()
 		}
 	}
-	var err error
-	for part := range slices.Chunk(batch, client.MaxBatchRanges) {
-		if err = s.Volume.ReadBatchIn(ctx, class, part); err != nil {
-			break
-		}
-	}
+	err := s.readFromCell(ctx, class, batch)
 	for _, p := range pieces {
 		switch {
 		case p.fill == nil:
@@ -180,4 +176,32 @@ func (s *Volume) fetch(ctx context.Context, class string, pieces []piece) error 
 		}
 	}
 	return err
+}
+
+// readFromCell reads a batch that is not empty. Read-ahead follows only single reads, so the pieces
+// of one read are joined again. Readv can do that only in the handle's class.
+func (s *Volume) readFromCell(ctx context.Context, class string, batch []client.Range) error {
+	if bufs := consecutive(batch); bufs != nil && !s.isData && (class == "" || class == s.class) {
+		_, err := s.Readv(ctx, bufs, batch[0].Offset)
+		return err
+	}
+	for part := range slices.Chunk(batch, client.MaxBatchRanges) {
+		if err := s.Volume.ReadBatchIn(ctx, class, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// consecutive returns the buffers of ranges that follow each other without a gap, or else nil.
+func consecutive(batch []client.Range) (bufs [][]byte) {
+	next := batch[0].Offset
+	for _, r := range batch {
+		if r.Offset != next {
+			return nil
+		}
+		bufs = append(bufs, r.Buf)
+		next += int64(len(r.Buf))
+	}
+	return bufs
 }
