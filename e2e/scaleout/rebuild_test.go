@@ -37,6 +37,7 @@ type rebuildResult struct {
 }
 
 func TestARebuildGetsFasterWithTheDrivesOfEachServer(t *testing.T) {
+	skiptest.Long(t, "it writes and rebuilds over a gigabyte")
 	one := rebuildCase{servers: 4, drives: 1, shards: 32}.run(t)
 	many := rebuildCase{servers: 4, drives: 8, shards: 128}.run(t)
 	t.Logf("one drive: %+v; eight: %+v", one, many)

@@ -144,6 +144,7 @@ type Collector struct {
 	segments   segmentCache
 	reshaping  bool // some segments have a former geometry of the volume
 	limiter    limiter
+	wideBursts activity
 	wideWrites rateMeter
 	writes     activity       // the application's
 	consumed   write.Consumed // by the application, when the last round began
@@ -219,7 +220,7 @@ func (c *Collector) collect(ctx context.Context, s *collection) error {
 	})
 	defer c.cfg.Writer.CloseCold()
 	defer c.cfg.Writer.SetWriteLimit(0)
-	s.busy = s.background && (c.wroteWithin(c.cfg.Interval) || s.busy)
+	s.busy = s.background && (c.busy() || s.busy)
 	c.core.Begin(s.background)
 	err := c.runRounds(ctx, s)
 	if report, send := c.core.End(err, c.cfg.Writer.Starved(), c.avoiding); send {
@@ -248,7 +249,7 @@ func (c *Collector) runRounds(ctx context.Context, s *collection) error {
 		var moved int64
 		if next != nil {
 			moved, err = c.runRound(ctx, &round{Round: *next}, &s.report)
-			s.busy = s.busy && c.wroteWithin(c.cfg.Interval)
+			s.busy = s.busy && c.busy()
 		}
 		now := c.cfg.RT.Now()
 		if !c.core.Finished(now, next, collect.Outcome{Moved: moved, Took: now.Sub(began), Err: err, Waiting: c.cfg.Writer.Starved()}) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/client/internal/gc/clean"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/space/backpressure"
@@ -81,14 +82,26 @@ type activity struct {
 	changed time.Time
 }
 
+// changedWithin takes the counter's value, and reports whether a change was seen in the last d.
+func (a *activity) changedWithin(now time.Time, count uint64, d time.Duration) bool {
+	if count != a.count {
+		*a = activity{count, now}
+	}
+	return !a.changed.IsZero() && now.Sub(a.changed) < d
+}
+
 // wroteWithin reports whether the Collector has noticed a write of the application in the
 // last d.
 func (c *Collector) wroteWithin(d time.Duration) bool {
-	now := c.cfg.RT.Now()
-	if count := c.cfg.Writer.Writes(); count != c.writes.count {
-		c.writes = activity{count, now}
-	}
-	return !c.writes.changed.IsZero() && now.Sub(c.writes.changed) < d
+	return c.writes.changedWithin(c.cfg.RT.Now(), c.cfg.Writer.Writes(), d)
+}
+
+// busy reports whether the volume counts as being written. A wide writer's does until the writer
+// narrows. Its segments mix the data of successive bursts, so the idle goal would move much that
+// is about to be deleted.
+func (c *Collector) busy() bool {
+	wide := c.wideBursts.changedWithin(c.cfg.RT.Now(), uint64(c.cfg.Writer.Consumed().Wide), write.NarrowAfter)
+	return c.wroteWithin(c.cfg.Interval) || wide
 }
 
 // limiter spreads bytes over time. Idle time earns no credit. It is no token bucket, because it charges
