@@ -53,7 +53,7 @@ func TestRebuildReport(t *testing.T) {
 	}
 	fmt.Printf("\nSimulated: the rebuild of a server at 2+2, with NVMe drives and 400 Gbit/s\n")
 	fmt.Printf("%7s %11s %10s %12s %7s %28s\n", "servers", "drives each", "MB/s", "limit, MB/s", "share", "small reads, times as long")
-	for _, c := range []rebuildCase{{4, 1, 64}, {4, 4, 192}, {4, 8, 384}, {8, 4, 384}} {
+	for _, c := range []rebuildCase{{4, 1, 32}, {8, 1, 64}, {4, 4, 96}, {4, 8, 192}} {
 		got := c.run(t)
 		fmt.Printf("%7d %11d %10.0f %12.0f %7.2f %28.1f\n", c.servers, c.drives, got.rate/1e6, c.limit()/1e6, got.rate/c.limit(), got.readDelay)
 	}

@@ -50,20 +50,29 @@ func TestAWideWritersCheckpointsAreNotMovedBetweenSaves(t *testing.T) {
 	}
 }
 
-// TestRotationReport is a part of `make bench-scale`. In the case without a pause, the rate and the fill
-// show whether space is freed as fast as it is taken.
+// TestRotationReport is a part of `make bench-scale`.
 func TestRotationReport(t *testing.T) {
 	if !*report {
 		skiptest.RunBy(t, "bench-scale")
 	}
 	fmt.Printf("\nSimulated: rotating checkpoints in a cell that is %d%% full; device writes for each byte\n", rotationFill)
 	fmt.Printf("%15s %6s %7s %6s %6s %11s %11s\n", "checkpoint, MiB", "pause", "narrow", "wide", "ratio", "wide, MB/s", "fullest, %")
-	for _, r := range []rotation{{70, 8, time.Minute}, {70, 16, 7 * time.Second}, {300, 32, 0}} {
+	for _, r := range []rotation{{70, 8, time.Minute}, {70, 16, 7 * time.Second}} {
 		t.Run(fmt.Sprint(r.mib, "-", r.pause), func(t *testing.T) {
 			narrow, wide := r.run(t, narrowCell), r.run(t, wideCell)
 			fmt.Printf("%15d %6v %7.2f %6.2f %6.2f %11.0f %11.0f\n", r.mib*shrink, r.pause, narrow.cost, wide.cost, wide.cost/narrow.cost, wide.rate/1e6, wide.fullest)
 		})
 	}
+}
+
+// TestPaceReport is a part of `make bench-scale`. The node writes more than the cell has free, so it keeps
+// its rate only if space is freed as fast as it is taken.
+func TestPaceReport(t *testing.T) {
+	if !*report {
+		skiptest.RunBy(t, "bench-scale")
+	}
+	got := rotation{mib: 300, saves: 22}.run(t, wideCell)
+	fmt.Printf("\nSimulated: checkpoints without a pause are saved at %.0f MB/s, with %.2f device writes for each byte; the cell gets %.0f%% full\n", got.rate/1e6, got.cost, got.fullest)
 }
 
 func (r rotation) run(t *testing.T, servers int) (got rotationResult) {
