@@ -44,7 +44,7 @@ var mayImport = map[string][]string{
 	// The roles: beside each other, known to each other by proto alone.
 	"meta/state":                        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe", "meta/state/"},
 	"meta/placement":                    {"internal/errs", "internal/layout", "internal/space/backpressure", "meta/state"},
-	"meta/reconcile":                    {"internal/errs", "internal/layout", "meta/placement", "meta/state"},
+	"meta/reconcile":                    {"internal/errs", "internal/layout", "internal/rebuildslots", "meta/placement", "meta/state"},
 	"meta/replica":                      {"internal/", "meta/replica/"},
 	"meta/backup":                       {"internal/errs"},
 	"meta":                              {"internal/", "meta/", "proto/"},
@@ -56,7 +56,7 @@ var mayImport = map[string][]string{
 	"client/internal/reader/read":       {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/export":                     {"client", "client/export/", "internal/iotimeout", "internal/predecessor", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
+	"client/export":                     {"client", "client/export/", "internal/iotimeout", "internal/membudget", "internal/predecessor", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
