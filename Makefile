@@ -281,8 +281,8 @@ test-crash: ## the store under every kind of power cut and disk error at every d
 fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
 	$(GO) run ./internal/tidy/fuzz -seconds $(SECONDS)
 
-torture: ## injects faults into a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n]
-	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
+torture: ## injects faults into a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n] [WIDE=1]
+	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args $(if $(WIDE),-torture.wide) -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
 
 torture-endings: ## repeats the ending of torture, with poisoned buffers: ENDINGS=n [ENGINE=aio|io_uring] [TLS=1] [SEED=n]
 	GOFLAGS="$(GOFLAGS) -tags=poison" $(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -endings=$(or $(ENDINGS),10) \

@@ -39,6 +39,7 @@ func serveOn(address string, args []string) error {
 		flags.StringVar(&cfg.Dir, "dir", "", "")
 		flags.StringVar(&cfg.Listen, "listen", "", "")
 		flags.DurationVar(&cfg.RebuildAfter, "rebuild-after", 0, "")
+		flags.Int64Var(&cfg.ShardLength, "shard-length", 0, "")
 		err := flags.Parse(args[2:])
 		if err == nil {
 			cfg.Peers = strings.Split(*peers, ",")

@@ -71,7 +71,7 @@ func (x *torture) anyHarm() {
 }
 
 // victim is a chunk server that harm may come to for a while.
-func (x *torture) victim() *cluster.Process { return x.c.Chunkds[x.r.IntN(damagedServer)] }
+func (x *torture) victim() *cluster.Process { return x.c.Chunkds[x.r.IntN(x.damagedServer())] }
 
 // onDisk is one with a disk that may ail.
 func (x *torture) onDisk() *cluster.Process { return x.c.Chunkds[x.r.IntN(tortureOnDisks)] }
@@ -341,13 +341,13 @@ func (x *torture) damage(what string, harm func(path string) error) {
 	}
 	path := files[x.r.IntN(len(files))]
 	if x.harmed(path, harm(path)) {
-		x.note(what, x.c.Chunkds[damagedServer])
+		x.note(what, x.c.Chunkds[x.damagedServer()])
 	}
 }
 
 // shardFiles are those of the damaged server.
 func (x *torture) shardFiles() []string {
-	files, err := filepath.Glob(filepath.Join(x.c.Dir(), x.c.Chunkds[damagedServer].Name, "shards", "*"))
+	files, err := filepath.Glob(filepath.Join(x.c.Dir(), x.c.Chunkds[x.damagedServer()].Name, "shards", "*"))
 	check(x.t, err)
 	return files
 }

@@ -63,7 +63,7 @@ func (x *torture) lose(what string) *cluster.Process {
 // holders are the servers with shards of the resting volume, but for the damaged one.
 func (x *torture) holders() []*cluster.Process {
 	r := x.segmentsOf(resting)
-	return slices.DeleteFunc(slices.Clone(x.c.Chunkds[:damagedServer]), func(p *cluster.Process) bool {
+	return slices.DeleteFunc(slices.Clone(x.c.Chunkds[:x.damagedServer()]), func(p *cluster.Process) bool {
 		return !slices.ContainsFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == p.Addr })
 	})
 }
@@ -110,7 +110,7 @@ func (x *torture) segmentsOf(volume string) *pb.ListSegmentsReply {
 // find, and scrubs until nothing is found. That must hold after a restart too: a process
 // reads files that the next one can't open.
 func (x *torture) repair() {
-	v := x.c.Chunkds[damagedServer]
+	v := x.c.Chunkds[x.damagedServer()]
 	x.scrub() // the server has its files open then
 	needed, before := x.rests(v), x.noticed()
 	x.note("corrupt or delete every shard file", v)
@@ -182,7 +182,7 @@ func (x *torture) scrub() uint64 {
 func (x *torture) scrubs(cell *client.Cell, start bool) ([]client.ScrubInfo, error) {
 	list, err := cell.Scrub(x.t.Context(), start, false)
 	list = slices.DeleteFunc(list, func(d client.ScrubInfo) bool { return d.Error != "" })
-	if err == nil && len(list) < tortureServers-1 {
+	if err == nil && len(list) < len(x.c.Chunkds)-1 {
 		err = fmt.Errorf("%d servers answer", len(list))
 	}
 	return list, err

@@ -74,6 +74,9 @@ func TestTorture(t *testing.T) {
 		}
 	}
 	x.ending(rested, veteran)
+	if *tortureWide {
+		x.checkWidths()
+	}
 	t.Logf("%d faults in %.0f s: %v; %d operations there at the end", len(x.timeline), time.Since(x.began).Seconds(), x.counts, x.history.Last())
 }
 
@@ -108,6 +111,9 @@ func (x *torture) begin(opts cluster.Options) (*workload.History, *client.Volume
 	t.Logf("seed %d: %d+2, ordinary blocks: %v", x.seed, x.dataShards(), x.ordinary())
 	opts.Dir, opts.Logger = dir, slog.New(slog.NewTextHandler(log, nil))
 	opts.Chunkds, opts.MetaArgs = tortureServers, []string{"--rebuild-after", rebuildAfter.String()}
+	if *tortureWide {
+		widenCell(&opts)
+	}
 	x.c = start(t, opts)
 	cell := dial(t, x.c)
 	for _, name := range []string{resting, "v"} {
@@ -160,6 +166,7 @@ type torture struct {
 	began    time.Time
 	timeline []string
 	counts   map[string]int
+	widths   []int        // of the wide writers
 	restore  func() error // ends the fault that lasts; nil: none does
 	since    time.Time    // of the fault that lasts
 	due      time.Time    // of restore
@@ -169,7 +176,7 @@ type torture struct {
 }
 
 // damagedServer is the one whose files are damaged.
-const damagedServer = tortureServers - 1
+func (x *torture) damagedServer() int { return len(x.c.Chunkds) - 1 }
 
 func (x *torture) note(what string, who *cluster.Process) {
 	x.counts[what]++
@@ -181,6 +188,10 @@ func (x *torture) spawn() {
 	x.plan = workload.Plan{Volume: "v", Seed: x.r.Uint64(), First: x.history.Last() + 1, Blocks: volumeBlocks, Most: mostBlocks, Every: 2 * time.Millisecond, Ordinary: x.ordinary()}
 	if x.flushEach {
 		x.plan.FlushEach, x.plan.Most = true, eagerBlocks
+	}
+	if *tortureWide {
+		x.spawnWide()
+		return
 	}
 	x.writer, x.out = spawnWriter(x.t, x.c, x.plan)
 	x.progress(1)
@@ -227,6 +238,9 @@ func (x *torture) checkLeft() {
 	x.t.Helper()
 	began, flushed := workload.Progress(x.out.String())
 	verifyCrash(x.t, x.c, x.history, x.plan, flushed, began)
+	if *tortureWide {
+		x.noteWidth()
+	}
 }
 
 // heal ends the fault that lasts.

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"strake/ctl/bench/cluster"
+	"strake/e2e/internal/width"
 	"strake/e2e/release"
 	"strake/internal/network"
 	"strake/internal/skiptest"
@@ -25,8 +26,6 @@ import (
 const (
 	// A writer has 16 segments open before it has written wideFlushed. It is killed within wideTail more.
 	wideFlushed, wideTail = 544 * mib, 48 * mib
-	// releaseWidth is the most segments that the writer of a release has open.
-	releaseWidth = 4
 )
 
 // The test is not parallel, because other cells would wait for its writes.
@@ -47,9 +46,9 @@ func TestEachReleaseRecoversAndReadsTheVolumeOfAKilledWideWriter(t *testing.T) {
 		want := c.killWideWriter(name)
 		// The dead writer still has the lease, so the release's client recovers the volume itself.
 		c.run(old.binary, "volume import %s %s --offset %d --force", name, block, wideFlushed+wideTail)
-		width := c.widthOf(name)
-		t.Logf("%v: the writer had %d segments open", old.release, width)
-		if width <= releaseWidth {
+		open := width.Of(c.segmentsOf(name))
+		t.Logf("%v: the writer had %d segments open", old.release, open)
+		if open <= width.Narrow {
 			t.Error("the writer was not wide, so this test proves nothing")
 		}
 		if !slices.Equal(c.sumOfFlushed(old.binary, name), want) {
@@ -87,21 +86,6 @@ func (c *cell) sumOfFlushed(binary, name string) []byte {
 		c.t.Fatalf("%v: %v\n%s", export, err, stderr)
 	}
 	return sum.Sum(nil)
-}
-
-// widthOf returns the most sealed segments of a volume whose stripes are interleaved.
-func (c *cell) widthOf(name string) (width int) {
-	list := slices.DeleteFunc(c.segmentsOf(name), func(s *pb.Segment) bool { return s.Map || s.GetSeal().GetLastSeq() == 0 })
-	for _, s := range list {
-		open := 0
-		for _, other := range list {
-			if other.Seal.FirstSeq <= s.Seal.FirstSeq && s.Seal.FirstSeq <= other.Seal.LastSeq {
-				open++
-			}
-		}
-		width = max(width, open)
-	}
-	return width
 }
 
 func (c *cell) segmentsOf(name string) (list []*pb.Segment) {

@@ -1,0 +1,27 @@
+// Package width finds out from a volume's segments how wide its writers were, so that a test of wide writers
+// can show that it had some.
+package width
+
+import (
+	"slices"
+
+	"strake/proto/pb"
+)
+
+// Narrow is the most segments that a writer has open without widening.
+const Narrow = 4
+
+// Of returns the most sealed data segments whose stripes are interleaved.
+func Of(segments []*pb.Segment) (width int) {
+	list := slices.DeleteFunc(slices.Clone(segments), func(s *pb.Segment) bool { return s.Map || s.GetSeal().GetLastSeq() == 0 })
+	for _, s := range list {
+		open := 0
+		for _, other := range list {
+			if other.Seal.FirstSeq <= s.Seal.FirstSeq && s.Seal.FirstSeq <= other.Seal.LastSeq {
+				open++
+			}
+		}
+		width = max(width, open)
+	}
+	return width
+}
