@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"strake/internal/errs"
@@ -25,6 +26,8 @@ func (s *Server) OpenVolume(ctx context.Context, r *pb.OpenVolumeRequest) (*pb.O
 	var open state.OpenVolume
 	view := s.leader.Alive.AwaitReadable(ctx, s.store.View, func(v *state.View) []state.Segment {
 		open, err = v.Open(wire.RefIn(r.GetTenant(), r.GetName(), 0))
+		// A segment that no writer has got yet holds no stripe, and its shards may not exist.
+		open.Segments = slices.DeleteFunc(open.Segments, func(s state.Segment) bool { return s.State == state.Allocated })
 		return open.Segments
 	})
 	if err != nil {

@@ -87,7 +87,7 @@ func (g *Group) receive(ctx context.Context, rank int) (p post, err error) {
 	return p, errs.As(err, errs.Version, "decode the message of rank %d", rank)
 }
 
-// openMailbox opens a rank's mailbox for reading. That can fail for a moment while its writer gets or seals segments.
+// openMailbox opens a rank's mailbox for reading. That can fail for a moment while its writer seals segments.
 func (g *Group) openMailbox(ctx context.Context, rank int) (v *client.Volume, err error) {
 	tries := 0
 	err = poll(ctx, mailboxPoll, func() (_ bool, err error) {
@@ -96,7 +96,7 @@ func (g *Group) openMailbox(ctx context.Context, rank int) (v *client.Volume, er
 		if err == nil || tries == openTries {
 			return true, err
 		}
-		return false, ignore(err, errs.NotHere, errs.Busy)
+		return false, ignore(err, errs.Busy)
 	})
 	return v, err
 }
