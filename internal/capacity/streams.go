@@ -9,7 +9,7 @@ import (
 // What a client does; see docs/internals/scale-out.md.
 const (
 	maxOpenSegments = 16
-	readConnections = 4 // to each server; writes use one
+	maxConnections  = 4 // to each server; writes use one for each device
 	// connectionRate is about what one core moves through TLS, in bytes per second.
 	connectionRate = 2e9
 )
@@ -58,7 +58,7 @@ func (c Cell) writer(nodeLink float64) Throughput {
 		Throughput{nodeShare * nodeLink, "node link"},
 		Throughput{writerShare * devices * c.WriteRate, "devices"},
 		Throughput{writerShare * servers * c.LinkRate, "network"},
-		Throughput{writerShare * servers * connectionRate, "connections"},
+		Throughput{writerShare * min(devices, maxConnections*servers) * connectionRate, "connections"},
 	)
 	t.Rate *= c.efficiency()
 	return t
@@ -71,7 +71,7 @@ func (c Cell) readers(n Nodes, files int) Throughput {
 		Throughput{nodeShare * nodes * n.LinkRate, "node link"},
 		Throughput{c.busy(c.devices(), files) * c.ReadRate, "devices"},
 		Throughput{c.busy(servers, files) * c.LinkRate, "network"},
-		Throughput{nodes * c.busy(servers, 1) * readConnections * connectionRate, "connections"},
+		Throughput{nodes * c.busy(servers, 1) * maxConnections * connectionRate, "connections"},
 	)
 }
 
