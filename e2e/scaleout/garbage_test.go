@@ -19,7 +19,7 @@ func TestRelocationReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// The links are slowed so much that half of the writes outlast the collector's interval.
 		const size, slowdown = 3 * gib / 2, 128
-		c, ctx := startFilledCell(t, wideCell, 2*size, slowdown), t.Context()
+		c, ctx := startFilledCell(t, wideCell, 2*size, 16*mib, slowdown), t.Context()
 		node := c.node()
 		_, err := node.CreateVolume(ctx, "v", client.VolumeOptions{Size: 2 * size, K: dataShards, M: parityShards})
 		c.must(err)

@@ -77,7 +77,7 @@ func TestPaceReport(t *testing.T) {
 
 func (r rotation) run(t *testing.T, servers int) (got rotationResult) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := startFilledCell(t, servers, keptCheckpoints*r.mib*mib, shrink), t.Context()
+		c, ctx := startFilledCell(t, servers, keptCheckpoints*r.mib*mib, shardLength/shrink, shrink), t.Context()
 		node := c.node()
 		_, err := node.CreateFileSystem(ctx, "fs", client.FileSystemOptions{Size: rotationCellBytes, K: dataShards, M: parityShards, Overcommit: true})
 		c.must(err)
@@ -126,7 +126,7 @@ type filledCell struct {
 
 // startFilledCell starts a cell that some more data will make rotationFill percent full. Its links
 // have the write rate and the latency of the drives, slowed by a factor.
-func startFilledCell(t *testing.T, servers int, data int64, slowdown hardware.Rate) *filledCell {
+func startFilledCell(t *testing.T, servers int, data, shardBytes int64, slowdown hardware.Rate) *filledCell {
 	c := &filledCell{}
 	free := rotationCellBytes*(100-rotationFill)/100 + data*(dataShards+parityShards)/dataShards
 	for range servers {
@@ -138,7 +138,7 @@ func startFilledCell(t *testing.T, servers int, data int64, slowdown hardware.Ra
 	wires.Latency = time.Duration(slowdown) * 150 * time.Microsecond
 	sw := hardware.NewSwitch(wires, m.connection/slowdown)
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // See startRig.
-	cell := inprocess.Start(t, inprocess.Options{Network: wires, Direct: true, Chunkds: servers, ShardLength: shardLength / shrink, NoObjective: true,
+	cell := inprocess.Start(t, inprocess.Options{Network: wires, Direct: true, Chunkds: servers, ShardLength: shardBytes, NoObjective: true,
 		Host:       sw.AddHost(m.nodeLink / slowdown),
 		ChunkdHost: func(int) network.Network { return sw.AddHost(m.drive.Write / slowdown) },
 		Disk:       func(server int) (vfs.FS, error) { return countedDisk{c.disks[server], &c.written}, nil }})

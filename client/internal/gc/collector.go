@@ -51,6 +51,7 @@ type Writer interface {
 	Context() context.Context
 	Writes() uint64
 	RelocationRoom(ctx context.Context) (layout.Geometry, layout.BlockCount, error)
+	RelocationDepth(blocks layout.BlockCount) int
 	ReserveRelocation(ctx context.Context, length layout.ShardOffset) (_ layout.Geometry, unused layout.ShardOffset, _ error)
 	Relocate(ctx context.Context, list []clean.Live, data *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error)
 	CloseCold()

@@ -39,6 +39,7 @@ type model struct {
 	readers bool
 	flat    bool
 	starved bool
+	wide    bool        // it takes groups of small relocations
 	outage  error       // of the metadata service
 	refused []time.Time // when calls met it
 }
@@ -86,8 +87,18 @@ func (*model) SetGeometry(layout.Geometry)                                   {}
 func (*model) CloseCold()                                                    {}
 func (m *model) MovePages(_ []layout.SegmentID, flat bool)                   { m.flat = flat }
 
-func (*model) RelocationRoom(context.Context) (layout.Geometry, layout.BlockCount, error) {
+func (m *model) RelocationRoom(context.Context) (layout.Geometry, layout.BlockCount, error) {
+	if m.wide {
+		return geometry, 3, nil
+	}
 	return geometry, layout.MaxStripeBlocks, nil
+}
+
+func (m *model) RelocationDepth(layout.BlockCount) int {
+	if m.wide {
+		return 8
+	}
+	return 1
 }
 
 func (*model) ReserveRelocation(context.Context, layout.ShardOffset) (layout.Geometry, layout.ShardOffset, error) {
@@ -167,6 +178,16 @@ func TestACorruptVictimIsSkippedAndTriedAgainLater(t *testing.T) {
 		m.wantLeft(t, c, 1, 2)
 		time.Sleep(collect.FirstSkip)
 		m.wantLeft(t, c, 1)
+	})
+}
+
+func TestACorruptVictimInAGroupLeavesEveryOtherBlockMovedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(8, 8, 8, 8, 8)
+		m.wide, m.corrupt = true, 2
+		if r := m.wantLeft(t, m.start(0), 2); r.Unreadable != 1 || r.Moved != 4*8*layout.BlockSize {
+			t.Errorf("report %+v", r)
+		}
 	})
 }
 

@@ -52,46 +52,6 @@ func (c *Collector) reserve(ctx context.Context, r *collect.Round, victims []col
 	return c.cfg.Writer.ReserveRelocation(ctx, length)
 }
 
-// move appends blocks to the log. It reads each batch while the one before is in flight.
-func (c *Collector) move(ctx context.Context, r *round, list []clean.Live) (moved int64, err error) {
-	var inFlight func(context.Context) error
-	for len(list) > 0 && err == nil {
-		var most layout.BlockCount
-		if _, most, err = c.cfg.Writer.RelocationRoom(ctx); err != nil {
-			break
-		}
-		if r.Level == backpressure.Urgent {
-			most = min(most, c.urgentBlocks(list))
-		}
-		batch, blocks, rest := clean.Batch(list, min(most, c.batchBlocks()))
-		if err = c.pause(ctx, r, blocks.Bytes()); err != nil {
-			break
-		}
-		var data *buffer.Buffer
-		data, err = c.read(ctx, r, batch)
-		if err != nil {
-			if !r.done.Reordered {
-				list, err = c.dropUnreadable(ctx, r, batch, rest, err)
-			}
-			continue
-		}
-		n, wait, writeErr := c.cfg.Writer.Relocate(ctx, batch, data)
-		list, err = rest, writeErr
-		r.done.Raced = r.done.Raced || err == nil && n < blocks
-		if n > 0 {
-			moved += n.Bytes()
-			if inFlight != nil {
-				err = cmp.Or(err, inFlight(ctx))
-			}
-			inFlight = wait
-		}
-	}
-	if inFlight != nil {
-		err = cmp.Or(err, inFlight(ctx))
-	}
-	return moved, err
-}
-
 // liveBlocks lists the live blocks of victims in block order, or while space is short in the order
 // in which they are stored, which is faster to read. It skips victims whose stripe headers cannot be read.
 func (c *Collector) liveBlocks(ctx context.Context, r *round, victims []collect.Segment) (all []clean.Live, err error) {

@@ -98,6 +98,13 @@ func (w *Writer) RelocationRoom(ctx context.Context) (g layout.Geometry, room la
 	return g, room, err
 }
 
+// RelocationDepth returns how many batches of some blocks to prepare at once. That is at least one.
+func (w *Writer) RelocationDepth(blocks layout.BlockCount) int {
+	w.m.Lock()
+	defer w.m.Unlock()
+	return w.core.RelocationDepth(blocks)
+}
+
 // ReserveRelocation waits for a segment for relocated blocks that has at least a length of each
 // shard unused. It may have less if the cell allows no shard that long.
 func (w *Writer) ReserveRelocation(ctx context.Context, length layout.ShardOffset) (g layout.Geometry, unused layout.ShardOffset, err error) {

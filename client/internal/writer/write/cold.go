@@ -33,7 +33,7 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 		return g, 0, false, errs.New(errs.Closed, "relocate", "the volume is being released")
 	}
 	if s := c.cold.segment; s != nil {
-		ready = now >= c.pauseUntil && c.moving.Len() == 0 && s.flight < min(coldInFlight, c.cfg.InFlight) &&
+		ready = now >= c.pauseUntil && c.moving.Len() == 0 && s.flight < min(max(coldInFlight, c.coldDepth()), c.cfg.InFlight) &&
 			c.unflushed() < c.cfg.MemoryCap // writes that wait for space may fill the cap
 		return s.pub.Geometry, s.room(), ready, nil
 	}
@@ -44,6 +44,21 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 		c.do(Action{Kind: Allocate, Allocation: c.cold.allocation})
 	}
 	return g, 0, false, err
+}
+
+// coldDepth is how many relocations should be prepared at once. A wide writer makes garbage faster than
+// one at a time could free it.
+func (c *Core) coldDepth() int { return min(c.Width(), mostColdDepth) }
+
+// RelocationDepth returns how many relocations of some blocks to prepare at once. If that is more than
+// one, the open segment has room for all of them.
+func (c *Core) RelocationDepth(blocks layout.BlockCount) int {
+	s := c.cold.segment
+	if s == nil {
+		return 1
+	}
+	unit := s.pub.Geometry.ShapeFor(min(blocks, fullStripe(s.pub.Geometry)), c.lastSeq+1).UnitBlocks().Bytes()
+	return max(1, min(c.coldDepth(), int(int64(c.ColdUnused())/unit)))
 }
 
 // ReserveCold makes the next segment for relocations have shards of at least a length, and ends the
