@@ -53,9 +53,14 @@ refuses 32 'timed out after 300ms' mount -t strake -o mount-timeout=300ms home:/
 # autofs lets only its own process group reach the directory. The command and the mount's process are
 # both in that while they wait for the cell, and no process of a finished mount is.
 in_group() { pgrep -c -g 0 -f -- "--source=.* $PWD/$1\$" || true; }
-mount -t strake home:/ "$PWD/later" &
-until [[ $(in_group later) == 2 ]]; do kill -0 $!; done
-if wait $!; then exit 1; fi
+seen=0
+for _ in {1..10}; do # On a busy machine, a mount can give up before it is seen.
+  mount -t strake home:/ "$PWD/later" &
+  while ((seen != 2)) && kill -0 $!; do seen=$(in_group later); done
+  if wait $!; then exit 1; fi
+  if ((seen == 2)); then break; fi
+done
+test "$seen" = 2
 test "$(in_group a)" = 0
 mount -n -s -t strake -o "cell=$cell,hard" 'home:/my dir' later # as autofs calls it
 later/true
