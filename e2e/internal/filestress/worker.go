@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -61,20 +60,6 @@ func (w *worker) must(what string, call func() error) span {
 	at, errno := timed(call)
 	w.expect(what, errno)
 	return at
-}
-
-// openStall is the stall of a thread after which its open may fail with ESTALE.
-const openStall = 1500 * time.Millisecond
-
-// openPath repeats an open once if it has failed in that way, and counts that.
-func (w *worker) openPath(path string, flags int) (int, error) {
-	began := time.Now()
-	fd, err := unix.Open(path, flags, 0o644)
-	if err == unix.ESTALE && time.Since(began) >= openStall {
-		w.StalledOpens++
-		return unix.Open(path, flags, 0o644)
-	}
-	return fd, err
 }
 
 // openFile opens a file of the scene. After a fault, it returns a descriptor with which all calls fail.

@@ -1,0 +1,40 @@
+package filestress
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// openStall is the stall of a thread after which its open may fail with ESTALE.
+const openStall = 1500 * time.Millisecond
+
+// openPath is open with retryIfStalled.
+func (w *worker) openPath(path string, flags int) (int, error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	return w.retryIfStalled(runQueueWait, func() (int, error) { return unix.Open(path, flags, 0o644) })
+}
+
+// retryIfStalled repeats an open that a stall of its own thread has failed, and counts that. A wait for
+// the mount is no stall, however long it takes.
+func (h *history) retryIfStalled(stalled func() time.Duration, open func() (int, error)) (int, error) {
+	before := stalled()
+	fd, err := open()
+	if err == unix.ESTALE && stalled()-before >= openStall {
+		h.StalledOpens++
+		return open()
+	}
+	return fd, err
+}
+
+// runQueueWait returns how long the thread has waited for a processor, or 0 if the kernel does not say.
+func runQueueWait() (waited time.Duration) {
+	var ran time.Duration
+	text, _ := os.ReadFile("/proc/thread-self/schedstat")
+	_, _ = fmt.Sscan(string(text), &ran, &waited)
+	return waited
+}
