@@ -285,3 +285,27 @@ func TestReadsAndWritesWaitUntilTheProcessHasANewSessionWithTheCell(t *testing.T
 		sees(t, reader, "f", []byte("content"))
 	})
 }
+
+func TestADataVolumeThatIsNotOpenYetIsWaitedForDuringAnOutage(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		outage := func() {
+			end := time.Now().Add(5 * time.Minute)
+			cell.SetFaults(filestest.Faults{Open: func(string, files.OpenOptions) error {
+				if time.Now().Before(end) {
+					return errs.New(errs.Unavailable, "replay the log", "too many servers are down")
+				}
+				return nil
+			}})
+		}
+		writer, reader := openNode(t, cell), openNode(t, cell)
+		outage()
+		must(t, create(t, writer, "f", "content").Close(t.Context()))
+		outage()
+		brief, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := openName(t, reader, "f", false).ReadAt(brief, make([]byte, 1), 0); errs.KindOf(err) != errs.Deadline {
+			t.Errorf("a read with a timeout returns %v", err)
+		}
+		sees(t, reader, "f", []byte("content"))
+	})
+}

@@ -139,7 +139,10 @@ func (p *Pool) activate(ctx context.Context, v *Volume) (err error) {
 		return errs.New(errs.LeaseHeld, "", "the node has yet to close data volume %d", v.number)
 	}
 	if handle == nil {
-		handle, err = p.openVolume(ctx, v.number, true)
+		err = p.throughOutage(ctx, func() (err error) {
+			handle, err = p.openVolume(ctx, v.number, true)
+			return err
+		})
 		if err != nil {
 			return err
 		}

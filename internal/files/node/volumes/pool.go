@@ -28,6 +28,9 @@ const (
 
 var retryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 
+// outageDelay is longer, because each attempt calls the leader and many servers.
+var outageDelay = task.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
+
 // Config configures a Pool. All fields but NoWait are required.
 type Config struct {
 	RT     task.Runtime
@@ -120,6 +123,20 @@ func (p *Pool) Release(list ...*Volume) {
 func (p *Pool) openVolume(ctx context.Context, number files.VolumeNumber, write bool) (files.Volume, error) {
 	options := files.OpenOptions{Write: write, Data: true, Salvage: p.cfg.NoWait}
 	return p.Open(ctx, p.cfg.Tenant+"/"+files.DataVolume(p.cfg.ID, number), options)
+}
+
+// throughOutage repeats a step that reads a volume's log while too many servers are down. The cell
+// waits for those only in reads and writes of data.
+func (p *Pool) throughOutage(ctx context.Context, step func() error) error {
+	for try := 1; ; try++ {
+		err := step()
+		if errs.KindOf(err) != errs.Unavailable || p.cfg.NoWait {
+			return err
+		}
+		if p.cfg.RT.Sleep(ctx, outageDelay.Delay(try)) != nil {
+			return errs.New(errs.KindOf(ctx.Err()), "wait for the servers of a data volume", "%v", err)
+		}
+	}
 }
 
 // Open opens any volume, which the caller must close.
