@@ -309,3 +309,35 @@ func TestADataVolumeThatIsNotOpenYetIsWaitedForDuringAnOutage(t *testing.T) {
 		sees(t, reader, "f", []byte("content"))
 	})
 }
+
+// outdatedWriters is a cell whose writers find their segments gone, and do not know why yet.
+type outdatedWriters struct{ files.Cell }
+
+type outdatedWriter struct{ files.Volume }
+
+func (c outdatedWriters) Open(ctx context.Context, name string, o files.OpenOptions) (files.Volume, error) {
+	v, err := c.Cell.Open(ctx, name, o)
+	if err == nil && o.Write {
+		v = outdatedWriter{v}
+	}
+	return v, err
+}
+
+func (outdatedWriter) ReadAt(context.Context, []byte, int64) error {
+	return errs.New(errs.Corrupt, "", "the shard is not on this device")
+}
+
+func TestAWritersOutdatedMapIsNotTakenForDamage(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		cfg := openNode(t, cell).cfg
+		cfg.Cell = outdatedWriters{cell}
+		fs, err := Open(t.Context(), cfg)
+		must(t, err)
+		defer fs.Close(t.Context())
+		h := create(t, fs, "log", "one")
+		must(t, h.Sync(t.Context()))
+		appendWithin(t, h, " two", time.Second)
+		must(t, h.Close(t.Context()))
+		sees(t, fs, "log", []byte("one two"))
+	})
+}

@@ -24,35 +24,56 @@ func (p *Pool) Learn(positions []*filespb.VolumePosition) {
 
 // With runs a read through the node's writer if it has one, and otherwise through a handle for reading.
 func (p *Pool) With(ctx context.Context, number files.VolumeNumber, read func(files.Volume) error) error {
-	v, flushed := p.useForReading(number)
-	defer p.Release(v)
-	if isFollowed := v.opening != nil; isFollowed {
-		err := p.readFollowed(ctx, v, flushed, read)
-		if errs.KindOf(err) == errs.NotFound { // The volume was empty, and has been removed.
-			return files.ErrHole
-		}
+	own := p.useOwn(number)
+	if own == nil {
+		return p.withFollowed(ctx, number, read)
+	}
+	defer p.Release(own)
+	err := read(own.handle)
+	// A writer learns late that it has lost its lease. If the cell has moved its data since, its map
+	// leads to segments that are gone, which looks like damage.
+	mayBeDeposed := files.Damaged(err) || err != nil && own.handle.Err() != nil
+	if !mayBeDeposed {
 		return err
 	}
-	err := read(v.handle)
-	if err != nil && v.handle.Err() != nil { // The writer has stopped, so the next attempt follows the volume.
-		return p.With(ctx, number, read)
+	followErr := p.withFollowed(ctx, number, read)
+	if errors.Is(followErr, files.ErrHole) && own.handle.Err() == nil { // The blocks are not flushed yet.
+		return err
 	}
-	return err
+	return followErr
 }
 
-// useForReading returns a volume, which the caller must release, and how far it is known to be flushed.
-func (p *Pool) useForReading(number files.VolumeNumber) (*Volume, files.Position) {
+// useOwn returns a volume that the node writes, which the caller must release, or nil.
+func (p *Pool) useOwn(number files.VolumeNumber) *Volume {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	v := p.own[number]
 	if v == nil || !v.usable() {
-		if p.followed[number] == nil {
-			p.followed[number] = &Volume{number: number, opening: task.NewSemaphore(p.cfg.RT, 1)}
-		}
-		v = p.followed[number]
+		return nil
 	}
 	v.users++
-	return v, p.positions[number]
+	return v
+}
+
+func (p *Pool) withFollowed(ctx context.Context, number files.VolumeNumber, read func(files.Volume) error) error {
+	v, flushed := p.useFollowed(number)
+	defer p.Release(v)
+	err := p.readFollowed(ctx, v, flushed, read)
+	if errs.KindOf(err) == errs.NotFound { // The volume was empty, and has been removed.
+		return files.ErrHole
+	}
+	return err
+}
+
+// useFollowed returns a volume, which the caller must release, and how far it is known to be flushed.
+func (p *Pool) useFollowed(number files.VolumeNumber) (*Volume, files.Position) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.followed[number] == nil {
+		p.followed[number] = &Volume{number: number, opening: task.NewSemaphore(p.cfg.RT, 1)}
+	}
+	p.followed[number].users++
+	return p.followed[number], p.positions[number]
 }
 
 // readFollowed reads a volume that another node may be writing. A block is written only once (F1), so whatever the handle
