@@ -23,7 +23,7 @@ const nameServerHeaders = 16 << 10
 type backendField = privatefield.Value[fileBackend]
 
 // linkBackend lets files.CellOf and leaderlink.Of reach c. A copy of a Cell needs a link of its own.
-func (c *Cell) linkBackend() { *privatefield.In(c) = fileBackend{c} }
+func (c *Cell) linkBackend() { *privatefield.In(&c.backendField) = fileBackend{c} }
 
 // Leader implements leaderlink.Backend.
 func (b fileBackend) Leader() grpc.ClientConnInterface { return b.cell.session.Conn.Leader() }
