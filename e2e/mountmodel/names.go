@@ -15,7 +15,7 @@ import (
 func playRotation(w *world) {
 	ctx, keepsOld := context.Background(), w.chance(70)
 	inode, newest := w.create(file, []byte{0}), byte(0)
-	w.oldServer = w.chance(30)
+	w.oldServer, w.namesChange = w.chance(30), true
 	k := w.boot(1, setup{cacheNames: pick(w, 0, time.Second, time.Second)})[0]
 	w.repeat(k, 10, func(linux.Thread) {
 		w.sleep(pick(w, 0, w.delays.longest/4))

@@ -52,6 +52,8 @@ type world struct {
 	cellDown bool
 	// oldServer makes new nodes work as with a name server of release 0.3.0.
 	oldServer bool
+	// namesChange says that another node replaces the files that programs open.
+	namesChange bool
 
 	bystanders bystanders
 	programs   []chan struct{} // each is closed when its program has ended
@@ -127,7 +129,8 @@ func (w *world) count(err error) {
 		return
 	}
 	w.failed++
-	timedOut := err == syscall.EIO || err == syscall.ESTALE || err == syscall.EBUSY
+	mayRestartTwice := w.namesChange || w.oldServer // The latter restarts an open for a new size too.
+	timedOut := err == syscall.EIO || err == syscall.ESTALE && mayRestartTwice || err == syscall.EBUSY
 	if !timedOut || w.delays.longest < time.Second {
 		w.violate("success", "a call has failed without a cause: %v", err)
 	}

@@ -28,7 +28,6 @@ func lineFiles() map[string]int {
 // batch is the lines that a process has tried to write between an open and its close.
 type batch struct {
 	Worker, Node int
-	CachesNames  bool
 	File         string
 	First, Count int
 	Time         span
@@ -46,7 +45,7 @@ func writeLines(w *worker) {
 	t := planTrouble(w.task)
 	until := now() + int64(t.delay+t.pause+aftermath)
 	for next := 0; now() < until; {
-		b := batch{Worker: w.Worker, Node: w.Node, CachesNames: w.CachesNames, First: next}
+		b := batch{Worker: w.Worker, Node: w.Node, First: next}
 		lines := 1 + w.rand.IntN(8)
 		if jobs := []string{firstJob, secondJob}; w.Worker < len(jobs) {
 			b.File, lines = jobs[w.Worker], math.MaxInt
@@ -105,8 +104,6 @@ func (b *batch) note(call string, err error) {
 func (b batch) excuseIn(t trouble) excuse {
 	affected := b.Node == t.node && b.Time.overlaps(span{t.time.Start, t.time.End + int64(aftermath)})
 	switch {
-	case affected && b.Failed == "open" && b.Errno == unix.ESTALE && b.CachesNames && t.pause == 0 && b.Time.overlaps(t.time):
-		return crashedOpen
 	case !affected || b.Errno != unix.EIO || b.Failed == "open":
 	case b.File == lockedLines && (t.pause == 0 || t.mayEndSession()):
 		return lostLock

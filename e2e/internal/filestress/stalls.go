@@ -9,14 +9,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openStall is the stall of a thread after which its open may fail with ESTALE.
+// openStall is the stall of a thread after which its open of a changing name may fail with ESTALE.
 const openStall = 1500 * time.Millisecond
 
-// openPath is open with retryIfStalled.
+// openPath is open with retryIfStalled, in a scene that removes and replaces names.
 func (w *worker) openPath(path string, flags int) (int, error) {
+	open := func() (int, error) { return unix.Open(path, flags, 0o644) }
+	if w.churn == 0 {
+		return open()
+	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	return w.retryIfStalled(runQueueWait, func() (int, error) { return unix.Open(path, flags, 0o644) })
+	return w.retryIfStalled(runQueueWait, open)
 }
 
 // retryIfStalled repeats an open that a stall of its own thread has failed, and counts that. A wait for

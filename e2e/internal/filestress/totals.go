@@ -23,8 +23,7 @@ const (
 	unknownPlace   excuse = "appends whose position was not checked, after another node's change"
 	cachedStat     excuse = "stats whose result was not checked, on a mount that caches names"
 	cachedRename   excuse = "pairs of names on which a rename did nothing, through a cached name of its target"
-	crashedOpen    excuse = "opens that failed during a takeover, on a mount that caches names"
-	stalledOpen    excuse = "opens that failed with ESTALE after their thread had waited 1.5 s for a processor"
+	stalledOpen    excuse = "opens of changing names that failed with ESTALE after their thread had waited 1.5 s for a processor"
 	lostLock       excuse = "descriptors that failed with their node's lock"
 	overtakenWrite excuse = "descriptors of shared files that failed after their session had expired"
 )

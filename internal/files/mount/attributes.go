@@ -56,6 +56,7 @@ func ownerBits(a node.Attr, uid uint32) uint32 {
 }
 
 func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
+	defer f.restarts.End(in.Pid, f.restarts.Begin(in.Pid))
 	if f.inodes.unverified(f.ids.Inode(in.NodeId)) {
 		return fuse.EIO
 	}

@@ -46,15 +46,16 @@ func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, g
 }
 
 func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+	r, ahead := f.restarts.BeginLookup(in.Pid, in.NodeId, name)
+	defer f.restarts.End(in.Pid, r)
+	defer func() {
+		f.restarts.LookedUp(in.Pid, in.NodeId, name, node.Attr{Inode: files.Inode(out.Ino), Mode: out.Mode})
+	}()
 	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
-		r, ahead := f.restarts.BeginLookup(in.Pid, name)
 		if r == nil || !f.policy.Follows(coherence.OpenAhead) {
 			return f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
 		}
-		defer f.restarts.EndLookup(in.Pid, r)
-		a, err := f.lookUpAgain(ctx, in, name, r, ahead)
-		f.restarts.LookedUp(r, name, err == syscall.ENOENT)
-		return a, err
+		return f.lookUpAgain(ctx, in, name, r, ahead)
 	})
 	at := nodeid.At(in.NodeId, name)
 	switch status {

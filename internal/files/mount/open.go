@@ -1,7 +1,6 @@
 package mount
 
 import (
-	"cmp"
 	"context"
 	"sync/atomic"
 	"syscall"
@@ -67,7 +66,13 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 		if used, ok := f.lastLookups.NameOf(in.Pid, f.ids.Inode(in.NodeId)); ok {
 			name = used
 		}
-		opened, err := f.open(ctx, in, name, seen)
+		a := f.beginAttempt(&in.InHeader, seen.Inode, name.name, accessOf(in.Flags))
+		if a.restart != nil {
+			if last, ok := a.restart.Walk.End(); ok { // An earlier process may have answered that lookup.
+				name = entryName{f.ids.Inode(last.Parent), string(last.Name)}
+			}
+		}
+		opened, err := f.open(ctx, a, name.dir, seen)
 		if err != nil {
 			return err
 		}
@@ -79,59 +84,39 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 	})
 }
 
-// open returns the file, or fails with ESTALE to restart the open if this is its first attempt.
-func (f *fileSystem) open(ctx context.Context, in *fuse.OpenIn, name entryName, seen node.Attr) (*node.Handle, error) {
-	access := accessOf(in.Flags)
-	if r := f.restarts.Take(in.Pid, f.ids.Inode(in.NodeId), name.name, access); r != nil {
-		if f.maySkipChecks(ctx, r, name, seen.Inode) {
+// open returns the file, or fails with ESTALE to restart the open if this is its first attempt. dir is
+// as for skippedLookups.
+func (f *fileSystem) open(ctx context.Context, a attempt, dir files.Inode, seen node.Attr) (*node.Handle, error) {
+	if r := a.restart; r != nil {
+		if f.maySkipChecks(ctx, r) {
 			return f.finishRestart(ctx, r, seen)
 		}
-		f.restarts.Reject(in.Pid, r)
+		r.Ahead.Close(f.rt)
 	}
-	if seen.Mode == 0 {
+	if seen.Mode == 0 && !a.isLate() {
 		// The mount has no attributes, because an earlier process answered the lookup and then
 		// crashed. Restart the open.
-		return nil, f.restartOpen(in.Pid, "", access, reopen.Ahead{Inode: seen.Inode})
+		a.Name = ""
+		return nil, f.restartOpen(a, reopen.Ahead{Inode: seen.Inode})
 	}
-	current, err := f.verifyCached(ctx, in.Pid, seen, name.dir)
+	current, err := f.verifyPath(ctx, a, seen, dir)
 	if err != nil {
 		return nil, err
 	}
 	ahead, exact := reopen.Ahead{Inode: seen.Inode}, false
 	if current {
-		ahead, exact = f.openAhead(ctx, seen, access)
-		ahead.Dir = name.dir
+		ahead, exact = f.openAhead(ctx, seen, a.Flags)
+		ahead.Dir = dir
 	}
 	switch {
 	case ahead.Err == syscall.ESTALE:
 		ahead = reopen.Ahead{Inode: seen.Inode}
 	case ahead.Err != nil:
 		return nil, ahead.Err
-	case exact && ahead.Inode == f.ids.Inode(in.NodeId):
+	case exact && ahead.Inode == a.Inode:
 		return ahead.Handle, nil
 	}
-	return nil, f.restartOpen(in.Pid, name.name, access, ahead)
-}
-
-// maySkipChecks reports whether an open can be served as a second attempt. If it may be a new call
-// through a cached name, the thread must have looked a name up that still leads to the file.
-func (f *fileSystem) maySkipChecks(ctx context.Context, r *reopen.Restart, name entryName, inode files.Inode) bool {
-	if !r.Doubtful || !r.AnyName {
-		return true
-	}
-	a, err := f.fs.Lookup(ctx, name.dir, name.name)
-	return r.Found && err == nil && a.Inode == inode
-}
-
-// restartOpen returns the error that makes the kernel repeat an open, with a lookup of each name in
-// its path.
-func (f *fileSystem) restartOpen(thread uint32, name string, access int, ahead reopen.Ahead) error {
-	anyName := f.inodes.cacheNames > 0 && thread != 0
-	if anyName {
-		ahead.Dir = 0 // The next lookup in that directory may be of another name.
-	}
-	f.restarts.Add(thread, &reopen.Restart{Name: name, Flags: access, AnyName: anyName, Ahead: ahead})
-	return syscall.ESTALE
+	return nil, f.restartOpen(a, ahead)
 }
 
 // openAhead opens a file, and reports whether the kernel can use the handle without asking for its
@@ -148,64 +133,7 @@ func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int)
 	return ahead, exact
 }
 
-// lookUpAgain is the lookup of a restarted open. It opens the file that it finds, so that no other
-// node can remove or change that before the kernel asks for it.
-func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, name string, r *reopen.Restart, ahead reopen.Ahead) (node.Attr, error) {
-	// What the same system call has found a moment ago is as valid as a new answer. But the mount
-	// cannot tell the calls of the threads that it cannot see apart.
-	if ahead.Handle != nil && ahead.Dir == f.ids.Inode(in.NodeId) && in.Pid != 0 {
-		a, _ := ahead.Handle.Attr()
-		return a, nil
-	}
-	for {
-		a, err := f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
-		if err != nil || !isRegular(a) {
-			return a, err
-		}
-		if f.walkerWithGroups(in).User.MayOpen(a, r.Flags) != nil { // The kernel may know better.
-			if ahead.Inode != a.Inode {
-				f.restarts.Prepare(in.Pid, r, reopen.Ahead{Inode: a.Inode})
-			}
-			return a, nil
-		}
-		opened, _ := f.openAhead(ctx, a, r.Flags)
-		if opened.Err == syscall.ESTALE {
-			continue
-		}
-		if opened.Handle != nil {
-			a, _ = opened.Handle.Attr()
-		}
-		f.restarts.Prepare(in.Pid, r, opened)
-		if ctx.Err() != nil {
-			return a, opened.Err
-		}
-		return a, nil // the open gets the error
-	}
-}
-
 func isRegular(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFREG }
-
-// finishRestart is the second attempt of an open.
-func (f *fileSystem) finishRestart(ctx context.Context, r *reopen.Restart, seen node.Attr) (*node.Handle, error) {
-	if wasOpened := r.Ahead.Handle != nil || r.Ahead.Err != nil; wasOpened && r.Ahead.Inode == seen.Inode {
-		f.inodes.confirmSize(seen.Inode, r.Ahead.Revision)
-		return r.Ahead.Handle, r.Ahead.Err
-	}
-	// The path has led to the inode without a lookup of that name, as through /proc or a bind
-	// mount.
-	r.Ahead.Close(f.rt)
-	h, err := f.fs.Reopen(ctx, seen.Inode, paths.Writes(r.Flags))
-	if err == syscall.ESTALE {
-		return nil, syscall.ENOENT
-	}
-	if err != nil {
-		return nil, err
-	}
-	if a, _ := h.Attr(); a.Inode != seen.Inode { // a cache has given the name a new inode, which this path cannot reach
-		return nil, cmp.Or(h.Close(ctx), error(syscall.ENOENT))
-	}
-	return h, nil
-}
 
 func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
@@ -232,16 +160,19 @@ func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, o
 // open is restarted, because the kernel is the better judge of permissions. If that happens twice,
 // the mount opens the file.
 func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
-	r := f.restarts.Take(in.Pid, 0, name, accessOf(in.Flags))
+	// With O_EXCL, no open of a file that exists can be the second attempt.
+	a := f.beginAttempt(&in.InHeader, 0, name, int(in.Flags&(syscall.O_ACCMODE|syscall.O_EXCL)))
+	r := a.restart
 	if r != nil {
 		r.Ahead.Close(f.rt)
-	} else {
-		current, err := f.verifyCached(ctx, in.Pid, node.Attr{Inode: f.ids.Inode(in.NodeId)}, 0)
+	}
+	if r == nil || r.Late {
+		current, err := f.verifyPath(ctx, a, node.Attr{Inode: f.ids.Inode(in.NodeId)}, 0)
 		if err != nil {
 			return nil, err
 		}
 		if !current {
-			return nil, f.restartOpen(in.Pid, name, accessOf(in.Flags), reopen.Ahead{})
+			return nil, f.restartOpen(a, reopen.Ahead{})
 		}
 	}
 	for {
@@ -250,7 +181,7 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 			return h, err
 		}
 		if r == nil {
-			return nil, f.restartOpen(in.Pid, name, accessOf(in.Flags), reopen.Ahead{})
+			return nil, f.restartOpen(a, reopen.Ahead{})
 		}
 		h, err = f.openInsteadOfCreating(ctx, in, name)
 		if err != syscall.ESTALE {

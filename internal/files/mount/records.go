@@ -13,6 +13,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/locks"
+	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 	"strake/internal/fusemount/ledger"
@@ -31,6 +32,7 @@ const (
 	handleKeys     = "handle/"
 	fileKeys       = "file/"
 	redoKeys       = "redo/"
+	restartKeys    = "restart/"
 )
 
 const (
@@ -113,6 +115,26 @@ func redoLogs(l *ledger.Ledger) map[files.Inode][]byte {
 		}
 	}
 	return logs
+}
+
+// recordRestarts has the ledger keep the opens that are between their two attempts, and takes over
+// those that it has.
+func (f *fileSystem) recordRestarts() error {
+	keys := f.records.Keys(restartKeys)
+	inherited := make([]reopen.Saved, len(keys))
+	for i, key := range keys {
+		if _, err := f.records.GetJSON(key, &inherited[i]); err != nil {
+			return err
+		}
+	}
+	f.restarts.SaveWith(func(thread uint32, s *reopen.Saved) {
+		if key := keyOf(restartKeys, uint64(thread)); s == nil {
+			f.records.put(key, nil)
+		} else {
+			f.records.put(key, s)
+		}
+	}, inherited)
+	return nil
 }
 
 func (f *fileSystem) recordOpen(h *handle) {

@@ -68,8 +68,8 @@ type suspendedRestart struct {
 	Changes    coherence.Revision
 	HasHandle  bool
 	AnyName    bool
-	Missed     string
-	Misses     int
+	Doubtful   bool
+	Walk       reopen.Walk
 }
 
 type suspendedDirectory struct {
@@ -137,7 +137,7 @@ func (f *fileSystem) describeState(pending map[uint32][]*reopen.Restart) (s susp
 	for thread, list := range pending {
 		for _, r := range list {
 			a := r.Ahead
-			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.Name, r.Flags, a.Inode, a.Dir, a.Revision, a.Handle != nil, r.AnyName, r.Missed, r.Misses})
+			s.Restarts = append(s.Restarts, suspendedRestart{thread, r.Name, r.Flags, a.Inode, a.Dir, a.Revision, a.Handle != nil, r.AnyName, r.Doubtful, r.Walk})
 			if a.Handle != nil {
 				handles = append(handles, a.Handle)
 			}
@@ -228,6 +228,9 @@ func (f *fileSystem) inherit(o Options) error {
 		return nil
 	}
 	f.records = &records{Ledger: o.Connection.Ledger, started: make(chan struct{})}
+	if err := f.recordRestarts(); err != nil {
+		return err
+	}
 	switch {
 	case o.Inheritance == nil:
 		return f.records.PutJSON(sharedLocksKey, f.fs.SharesLocks())
@@ -278,7 +281,7 @@ func (f *fileSystem) resume(s *suspended) {
 	}
 	for _, saved := range s.Restarts {
 		r := &reopen.Restart{Name: saved.Name, Flags: saved.Flags, Ahead: reopen.Ahead{Inode: saved.Inode, Dir: saved.Dir, Revision: saved.Changes}}
-		r.AnyName, r.Missed, r.Misses = saved.AnyName, saved.Missed, saved.Misses
+		r.AnyName, r.Doubtful, r.Walk = saved.AnyName, saved.Doubtful, saved.Walk
 		if saved.HasHandle {
 			r.Ahead.Handle, opened = opened[0], opened[1:]
 		}

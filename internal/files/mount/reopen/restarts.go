@@ -15,8 +15,7 @@ import (
 const (
 	// restartTimeout is how long the mount waits for the second attempt of an open, which covers a
 	// failover of the name server. None comes if the process is killed, or if the kernel fails the
-	// open by itself. Neither timeout runs while the mount serves a lookup of the file's name,
-	// because that may wait for the file's lock.
+	// open by itself. Neither timeout runs while the thread waits for the mount.
 	restartTimeout = 10 * time.Second
 	// preparedTimeout is how long it waits once a lookup has opened the file. After a second
 	// attempt that ended with ENOENT, that lookup may belong to a stat. So this is shorter than the
@@ -25,22 +24,18 @@ const (
 	// timerStep is the most that one wait counts for. A pause of the mount's own process thus expires
 	// no restart whose second attempt is waiting to be read.
 	timerStep = 250 * time.Millisecond
-	// maxMisses is how often one attempt looks a missing name up: to check what it has cached, and
-	// anew.
-	maxMisses = 2
 )
 
 // Table holds the opens that were answered with ESTALE, and that the kernel is about to repeat. It
 // is safe for concurrent use.
 type Table struct {
-	rt task.Runtime
+	rt    task.Runtime
+	saver func(thread uint32, s *Saved) // may be nil
 
 	mu sync.Mutex
 	// pending has one restart for each thread, and several for the ID 0 of the threads that the
 	// mount cannot see.
 	pending map[uint32][]*Restart
-	// doubted has the threads whose next restart may come from a second attempt.
-	doubted map[uint32]bool
 }
 
 // Restart is an open between its two attempts.
@@ -51,23 +46,25 @@ type Restart struct {
 	// it. The restart then follows all lookups of its thread, for as long as they can be the second
 	// attempt's.
 	AnyName bool
-	// Doubtful says that the thread's last restart has expired. The open may then have been a late
-	// second attempt, which the kernel does not repeat, and the next one may belong to another
-	// system call.
+	// Doubtful says that the open may have been a late second attempt itself. The kernel does not
+	// repeat that, so the next one may belong to another system call.
 	Doubtful bool
+	// First is the number of the request that was restarted.
+	First uint64
 
 	// The rest is guarded by Table.mu until the restart is taken.
-	Ahead   Ahead
-	lookups int  // in progress
-	Found   bool // the last lookup has found its name
-	// Missed is the name that the last lookups have not found, and misses counts those lookups.
-	Missed string
-	Misses int
+	Ahead Ahead
+	Walk  Walk // is empty without AnyName
+	// Late says that the second attempt has probably failed in the kernel. No file is open for it.
+	Late bool
+	// second is the number of the request that has taken the restart, which a crash may repeat.
+	second   uint64
+	requests int // of the thread, in progress
 	// left is the time that remained at startedAt, when its timer was last started. It never grows,
 	// so a thread that keeps polling the name after a failed open does not keep the file's lock.
-	left      time.Duration
-	startedAt time.Time
-	stopTimer context.CancelFunc
+	left        time.Duration
+	startedAt   time.Time
+	cancelTimer context.CancelFunc // may be nil
 }
 
 // Ahead is the outcome of opening a file before the kernel asks for that. Its zero value is none.
@@ -90,26 +87,46 @@ func (a Ahead) Close(rt task.Runtime) {
 
 // NewTable returns an empty Table.
 func NewTable(rt task.Runtime) *Table {
-	return &Table{rt: rt, doubted: map[uint32]bool{}, pending: map[uint32][]*Restart{}}
+	return &Table{rt: rt, pending: map[uint32][]*Restart{}}
 }
 
 // Add records that a thread's open is being answered with ESTALE.
 func (rs *Table) Add(thread uint32, r *Restart) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	rs.pending[thread] = append(rs.pending[thread], r)
-	if rs.doubted[thread] {
-		delete(rs.doubted, thread)
-		r.Doubtful, r.Ahead.Dir = true, 0
+	if former := rs.of(thread); former != nil {
+		rs.abandon(thread, former)
 	}
+	if len(rs.pending) >= threadsKept { // Nothing tells the mount that a thread has ended.
+		rs.forgetLate()
+	}
+	rs.pending[thread] = append(rs.pending[thread], r)
 	r.left = restartTimeout
 	rs.startTimer(thread, r)
+	rs.save(thread, r)
 }
 
-// startTimer has a restart abandoned when its time is over. The caller holds mu.
+// of returns the restart of a thread that the mount can see, or nil. The caller holds mu.
+func (rs *Table) of(thread uint32) *Restart {
+	if thread == 0 || len(rs.pending[thread]) == 0 {
+		return nil
+	}
+	return rs.pending[thread][0]
+}
+
+// forgetLate ends all late restarts. The caller holds mu.
+func (rs *Table) forgetLate() {
+	for thread := range rs.pending {
+		if r := rs.of(thread); r != nil && r.Late {
+			rs.remove(thread, r)
+		}
+	}
+}
+
+// startTimer makes a restart late when its time is over. The caller holds mu.
 func (rs *Table) startTimer(thread uint32, r *Restart) {
 	ctx, stop := context.WithCancel(context.Background())
-	r.startedAt, r.stopTimer = rs.rt.Now(), stop
+	r.startedAt, r.cancelTimer = rs.rt.Now(), stop
 	step := min(r.left, timerStep)
 	rs.rt.Go(func() {
 		_ = rs.rt.Sleep(ctx, step) // The context is checked under the lock.
@@ -123,29 +140,25 @@ func (rs *Table) startTimer(thread uint32, r *Restart) {
 			rs.startTimer(thread, r)
 			return
 		}
-		rs.abandon(thread, r)
-		if r.Misses < maxMisses {
-			rs.doubt(thread)
-		}
+		rs.expire(thread, r)
 	})
 }
 
-// Reject ends a doubtful restart that was taken, so that its open counts as a first attempt.
-func (rs *Table) Reject(thread uint32, r *Restart) {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	r.Ahead.Close(rs.rt)
-	if r.Found { // A path without lookups, as through /proc, could otherwise never be opened.
-		rs.doubt(thread)
+func (r *Restart) stopTimer() {
+	if r.cancelTimer != nil {
+		r.cancelTimer()
 	}
 }
 
-// doubt marks a thread's next restart. The caller holds mu.
-func (rs *Table) doubt(thread uint32) {
-	if len(rs.doubted) == threadsKept { // Nothing tells the mount that a thread has ended.
-		clear(rs.doubted)
+// expire makes a restart late. The caller holds mu.
+func (rs *Table) expire(thread uint32, r *Restart) {
+	if thread == 0 { // The next open need not even be of the same thread.
+		rs.abandon(thread, r)
+		return
 	}
-	rs.doubted[thread] = true
+	r.stopTimer()
+	r.Ahead.Close(rs.rt)
+	r.Late, r.Ahead = true, Ahead{Inode: r.Ahead.Inode}
 }
 
 // abandon ends a restart whose second attempt will not come. The caller holds mu.
@@ -167,53 +180,76 @@ func (rs *Table) remove(thread uint32, r *Restart) bool {
 	if len(rs.pending[thread]) == 0 {
 		delete(rs.pending, thread)
 	}
+	if rs.isSaved(r) {
+		rs.saver(thread, nil)
+	}
 	return true
 }
 
-// BeginLookup returns a thread's restart for a name, or nil, and what has been opened for it so
-// far. The restart does not expire until EndLookup.
-func (rs *Table) BeginLookup(thread uint32, name string) (*Restart, Ahead) {
+// BeginLookup returns the restart for which a lookup should open its file, or nil, and what has been
+// opened for that so far. The restart does not expire until End.
+func (rs *Table) BeginLookup(thread uint32, parent uint64, name string) (*Restart, Ahead) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for _, r := range rs.pending[thread] {
-		attemptFailed := r.Misses > 0 && r.Missed != name || r.Misses == maxMisses
-		if r.AnyName && attemptFailed {
+	for _, r := range slices.Clone(rs.pending[thread]) {
+		switch {
+		case r.second != 0 || !r.Walk.mayContinue(parent, name):
 			rs.abandon(thread, r)
-			break
+		case r.Walk.Misses >= usualMisses:
+			rs.expire(thread, r)
+		case !r.Late && (r.AnyName || r.Name == name):
+			rs.hold(r)
+			return r, r.Ahead
 		}
-		if r.Name != name && !r.AnyName {
-			continue
-		}
-		if r.lookups == 0 {
-			r.stopTimer()
-			r.left -= min(rs.rt.Now().Sub(r.startedAt), timerStep)
-		}
-		r.lookups++
-		return r, r.Ahead
 	}
 	return nil, Ahead{}
 }
 
-// EndLookup must follow a BeginLookup that has returned a restart.
-func (rs *Table) EndLookup(thread uint32, r *Restart) {
+// Begin returns a thread's restart, or nil, for any other request that an open can cause. The restart
+// does not expire until End.
+func (rs *Table) Begin(thread uint32) *Restart {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	r.lookups--
-	if r.lookups == 0 && slices.Contains(rs.pending[thread], r) {
+	r := rs.of(thread)
+	if r != nil {
+		rs.hold(r)
+	}
+	return r
+}
+
+// hold stops a restart's timer for a request. The caller holds mu.
+func (rs *Table) hold(r *Restart) {
+	if r.requests == 0 {
+		r.stopTimer()
+		r.left -= min(rs.rt.Now().Sub(r.startedAt), timerStep)
+	}
+	r.requests++
+}
+
+// End takes the result of Begin or BeginLookup when the request is answered.
+func (rs *Table) End(thread uint32, r *Restart) {
+	if r == nil {
+		return
+	}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r.requests--
+	if r.requests == 0 && !r.Late && slices.Contains(rs.pending[thread], r) {
 		rs.startTimer(thread, r)
 	}
 }
 
-// LookedUp records whether a lookup in progress has found that its name is missing.
-func (rs *Table) LookedUp(r *Restart, name string, missing bool) {
+// LookedUp records what a lookup has found. The attributes are zero if it has failed.
+func (rs *Table) LookedUp(thread uint32, parent uint64, name string, found node.Attr) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	r.Found = !missing
-	if missing {
-		r.Missed = name
-		r.Misses++
-	} else {
-		r.Missed, r.Misses = "", 0
+	switch r := rs.of(thread); {
+	case r == nil || !r.AnyName:
+	case found.Inode != 0 && r.Walk.Misses >= usualMisses: // The attempt has failed with ENOENT.
+		rs.abandon(thread, r)
+	default:
+		r.Walk = r.Walk.with(Step{parent, []byte(name), found.Inode, found.Mode})
+		rs.save(thread, r)
 	}
 }
 
@@ -230,44 +266,69 @@ func (rs *Table) Prepare(thread uint32, r *Restart, ahead Ahead) {
 	r.left = min(r.left, preparedTimeout)
 }
 
-// Take ends the restart that an open with these flags belongs to, and returns it. It returns nil
-// for a first attempt. The inode is 0 if the open creates its file.
-func (rs *Table) Take(thread uint32, inode files.Inode, name string, flags int) *Restart {
+// Attempt is a request to open or create a file.
+type Attempt struct {
+	Thread  uint32
+	Request uint64      // its number
+	Inode   files.Inode // 0 if it creates the file
+	Name    string
+	Flags   int
+}
+
+// Take ends the restart that an attempt belongs to, and returns it. It returns nil for a first attempt.
+func (rs *Table) Take(a Attempt) *Restart {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for _, r := range slices.Clone(rs.pending[thread]) {
-		if r.leadsTo(inode, name) && r.Flags == flags {
-			rs.remove(thread, r)
-			return r
+	i := slices.IndexFunc(rs.pending[a.Thread], func(r *Restart) bool { return r.leadsTo(a) })
+	if i < 0 {
+		if r := rs.of(a.Thread); r != nil { // The thread has gone on to another open.
+			rs.abandon(a.Thread, r)
 		}
-		if r.AnyName { // The thread has gone on to another open.
-			rs.abandon(thread, r)
-		}
+		return nil
 	}
-	return nil
+	r := rs.pending[a.Thread][i]
+	if !rs.isSaved(r) {
+		rs.remove(a.Thread, r)
+		return r
+	}
+	// Only the thread's next request shows that the kernel has got the reply.
+	taken := *r
+	r.second, r.Ahead.Handle = a.Request, nil
+	rs.expire(a.Thread, r)
+	rs.save(a.Thread, r)
+	return &taken
 }
 
-// leadsTo reports whether the second attempt can end with a file. The caller holds Table.mu.
-func (r *Restart) leadsTo(inode files.Inode, name string) bool {
-	switch {
+// leadsTo reports whether an attempt can be the second one. The caller holds Table.mu.
+func (r *Restart) leadsTo(a Attempt) bool {
+	sameInode := a.Inode != 0 && a.Inode == r.Ahead.Inode
+	switch last, ended := r.Walk.End(); {
+	case r.second != 0:
+		return a.Request == r.second
+	case a.Request == r.First || a.Flags != r.Flags:
+		return false
 	case !r.AnyName: // The inode may have been renamed since its lookup, so either identifies it.
-		return r.Name == name || inode != 0 && r.Ahead.Inode == inode
-	case inode == 0:
-		return r.Missed == name
+		return a.Name == r.Name || sameInode
+	case ended:
+		return a.Inode == last.Inode && (a.Inode != 0 || a.Name == string(last.Name))
 	}
-	return r.Misses == 0 && r.Ahead.Inode == inode
+	return sameInode // The path leads through /proc or a bind mount.
 }
 
-// TakeAll ends all restarts, and returns them by their threads.
+// TakeAll ends the restarts that are not late, and returns them by their threads. They stay saved.
 func (rs *Table) TakeAll() map[uint32][]*Restart {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	all := rs.pending
-	rs.pending = map[uint32][]*Restart{}
-	for _, list := range all {
+	all := map[uint32][]*Restart{}
+	for thread, list := range rs.pending {
+		if list[0].Late { // It is the thread's only one.
+			continue
+		}
 		for _, r := range list {
 			r.stopTimer()
 		}
+		all[thread] = list
+		delete(rs.pending, thread)
 	}
 	return all
 }

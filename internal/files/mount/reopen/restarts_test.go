@@ -26,11 +26,11 @@ func withRestart(t *testing.T, test func(*testing.T, *Table)) {
 
 // lookUp serves a lookup that takes some time, and reports whether it belonged to a restart.
 func lookUp(rs *Table, takes time.Duration) bool {
-	r, _ := rs.BeginLookup(thread, "log")
+	r, _ := rs.BeginLookup(thread, 1, "log")
 	if r == nil {
 		return false
 	}
-	defer rs.EndLookup(thread, r)
+	defer rs.End(thread, r)
 	time.Sleep(takes)
 	rs.Prepare(thread, r, Ahead{Inode: found})
 	return true
@@ -39,7 +39,7 @@ func lookUp(rs *Table, takes time.Duration) bool {
 func TestARestartOutlastsALookupThatWaitsForTheLock(t *testing.T) {
 	withRestart(t, func(t *testing.T, rs *Table) {
 		lookUp(rs, 3*restartTimeout)
-		r := rs.Take(thread, found, "log", syscall.O_WRONLY)
+		r := rs.Take(Attempt{thread, 1, found, "log", syscall.O_WRONLY})
 		if r == nil || r.Ahead.Inode != found {
 			t.Errorf("the second attempt has found the restart %+v", r)
 		}
@@ -81,8 +81,25 @@ func TestARestartOutlastsAPauseOfTheMount(t *testing.T) {
 		table := NewTable(paused{task.Real, time.Now().Add(time.Minute)})
 		table.Add(1, &Restart{Name: "f"})
 		time.Sleep(time.Minute + time.Millisecond)
-		if table.Take(1, 2, "f", 0) == nil {
-			t.Error("the second attempt counts as a first one, and can fail with ESTALE")
+		if r := table.Take(Attempt{Thread: 1, Request: 1, Name: "f"}); r == nil || r.Late {
+			t.Error("the second attempt counts as late, and can fail with ESTALE")
 		}
 	})
+}
+
+func TestTheRestartsOfThreadsThatHaveEndedAreBounded(t *testing.T) {
+	table, saved := NewTable(task.Real), map[uint32]*Saved{}
+	table.SaveWith(func(thread uint32, s *Saved) {
+		saved[thread] = s
+		if s == nil {
+			delete(saved, thread)
+		}
+	}, nil)
+	for thread := uint32(1); thread <= threadsKept+1; thread++ {
+		table.Add(thread, &Restart{AnyName: true, Ahead: Ahead{Inode: found}})
+		table.Take(Attempt{Thread: thread, Request: 1, Inode: found})
+	}
+	if len(saved) != 1 || len(table.pending) != 1 {
+		t.Errorf("%d restarts are saved and %d pending, want 1", len(saved), len(table.pending))
+	}
 }

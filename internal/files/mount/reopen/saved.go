@@ -1,0 +1,37 @@
+package reopen
+
+import "strake/internal/files"
+
+// Saved is what the process after a crash needs of a restart with AnyName. It is a format: later
+// releases must read what this one has written.
+type Saved struct {
+	Thread        uint32
+	Flags         int
+	Inode         files.Inode
+	Doubtful      bool
+	First, Second uint64
+	Walk          Walk
+}
+
+// SaveWith has the table pass each change of a thread's restart to save, or nil at its end. It takes
+// over those that earlier processes have saved, as late ones. It must precede all other calls.
+func (rs *Table) SaveWith(save func(thread uint32, s *Saved), inherited []Saved) {
+	rs.saver = save
+	for _, s := range inherited {
+		rs.pending[s.Thread] = []*Restart{{
+			Flags: s.Flags, AnyName: true, Doubtful: s.Doubtful, Late: true,
+			First: s.First, second: s.Second, Walk: s.Walk, Ahead: Ahead{Inode: s.Inode},
+		}}
+	}
+}
+
+// isSaved leaves the restarts of a mount without cached names out, because that restarts an open only
+// after another node's change.
+func (rs *Table) isSaved(r *Restart) bool { return rs.saver != nil && r.AnyName }
+
+// save must follow a change of a restart. The caller holds mu.
+func (rs *Table) save(thread uint32, r *Restart) {
+	if rs.isSaved(r) {
+		rs.saver(thread, &Saved{thread, r.Flags, r.Ahead.Inode, r.Doubtful, r.First, r.second, r.Walk})
+	}
+}

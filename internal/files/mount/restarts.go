@@ -1,0 +1,160 @@
+package mount
+
+import (
+	"cmp"
+	"context"
+	"syscall"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"strake/internal/files"
+	"strake/internal/files/mount/reopen"
+	"strake/internal/files/node"
+	"strake/internal/files/paths"
+)
+
+// This file restarts an open, and serves its second attempt (one-restart). See package reopen.
+
+// attempt is a request to open or create a file.
+type attempt struct {
+	reopen.Attempt
+	restart *reopen.Restart // nil if it is certainly the first
+}
+
+func (f *fileSystem) beginAttempt(in *fuse.InHeader, inode files.Inode, name string, flags int) attempt {
+	a := reopen.Attempt{Thread: in.Pid, Request: in.Unique, Inode: inode, Name: name, Flags: flags}
+	return attempt{a, f.restarts.Take(a)}
+}
+
+// isLate reports whether an attempt on a mount with cached names looks like a second one that a stall
+// or a crash has delayed.
+func (a attempt) isLate() bool {
+	r := a.restart
+	if r == nil || !r.Late || !r.AnyName {
+		return false
+	}
+	_, lookedUp := r.Walk.End()
+	return lookedUp || !r.Doubtful
+}
+
+// maySkipChecks reports whether an open can be served as a second attempt. If it may be a new call
+// through a cached name, the thread must have looked a path up that still leads to the file.
+func (f *fileSystem) maySkipChecks(ctx context.Context, r *reopen.Restart) bool {
+	if r.Late {
+		return false
+	}
+	if !r.Doubtful || !r.AnyName {
+		return true
+	}
+	_, lookedUp := r.Walk.End()
+	current, _ := f.repeatLookups(ctx, f.lookupsOf(r.Walk)) // The checks meet an error again.
+	return lookedUp && current
+}
+
+// verifyPath reports whether an attempt may go on. verifyCached also asks for a restart as a
+// precaution, which would fail a second attempt. So a late one restarts only if a name has changed by
+// which the kernel may have reached the inode.
+func (f *fileSystem) verifyPath(ctx context.Context, a attempt, seen node.Attr, dir files.Inode) (current bool, err error) {
+	if !a.isLate() {
+		return f.verifyCached(ctx, a.Thread, seen, dir)
+	}
+	return f.repeatLookups(ctx, append(f.lookupsOf(a.restart.Walk), f.inodes.skippedLookups(seen.Inode, dir)...))
+}
+
+// lookupsOf returns those that have found their names.
+func (f *fileSystem) lookupsOf(w reopen.Walk) (list []lookup) {
+	for _, s := range w.Steps {
+		if s.Inode != 0 {
+			list = append(list, lookup{entryName{f.ids.Inode(s.Parent), string(s.Name)}, s.Inode})
+		}
+	}
+	return list
+}
+
+// repeatLookups reports whether some names still lead to their inodes.
+func (f *fileSystem) repeatLookups(ctx context.Context, list []lookup) (current bool, err error) {
+	for _, l := range list {
+		a, err := f.fs.Lookup(ctx, l.name.dir, l.name.name)
+		if _, refused := err.(syscall.Errno); refused {
+			return false, nil
+		}
+		if err != nil || a.Inode != l.inode {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// restartOpen returns the error that makes the kernel repeat an open, with a lookup of each name in
+// its path.
+func (f *fileSystem) restartOpen(a attempt, ahead reopen.Ahead) error {
+	r := &reopen.Restart{Name: a.Name, Flags: a.Flags, First: a.Request, Ahead: ahead}
+	r.AnyName = f.inodes.cacheNames > 0 && a.Thread != 0
+	if former := a.restart; former != nil {
+		// Without a lookup, the doubt must end, or a path through /proc could never be opened.
+		_, lookedUp := former.Walk.End()
+		r.Doubtful = former.Late || lookedUp
+	}
+	if r.AnyName || r.Doubtful {
+		r.Ahead.Dir = 0 // The next lookup in that directory may be of another name, or of another call.
+	}
+	f.restarts.Add(a.Thread, r)
+	return syscall.ESTALE
+}
+
+// lookUpAgain is the lookup of a restarted open. It opens the file that it finds, so that no other
+// node can remove or change that before the kernel asks for it.
+func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, name string, r *reopen.Restart, ahead reopen.Ahead) (node.Attr, error) {
+	// What the same system call has found a moment ago is as valid as a new answer. But the mount
+	// cannot tell the calls of the threads that it cannot see apart.
+	if ahead.Handle != nil && ahead.Dir == f.ids.Inode(in.NodeId) && in.Pid != 0 {
+		a, _ := ahead.Handle.Attr()
+		return a, nil
+	}
+	for {
+		a, err := f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
+		if err != nil || !isRegular(a) {
+			return a, err
+		}
+		if f.walkerWithGroups(in).User.MayOpen(a, r.Flags) != nil { // The kernel may know better.
+			if ahead.Inode != a.Inode {
+				f.restarts.Prepare(in.Pid, r, reopen.Ahead{Inode: a.Inode})
+			}
+			return a, nil
+		}
+		opened, _ := f.openAhead(ctx, a, r.Flags)
+		if opened.Err == syscall.ESTALE {
+			continue
+		}
+		if opened.Handle != nil {
+			a, _ = opened.Handle.Attr()
+		}
+		f.restarts.Prepare(in.Pid, r, opened)
+		if ctx.Err() != nil {
+			return a, opened.Err
+		}
+		return a, nil // the open gets the error
+	}
+}
+
+// finishRestart is the second attempt of an open.
+func (f *fileSystem) finishRestart(ctx context.Context, r *reopen.Restart, seen node.Attr) (*node.Handle, error) {
+	if wasOpened := r.Ahead.Handle != nil || r.Ahead.Err != nil; wasOpened && r.Ahead.Inode == seen.Inode {
+		f.inodes.confirmSize(seen.Inode, r.Ahead.Revision)
+		return r.Ahead.Handle, r.Ahead.Err
+	}
+	// The path has led to the inode without a lookup of that name, as through /proc or a bind
+	// mount.
+	r.Ahead.Close(f.rt)
+	h, err := f.fs.Reopen(ctx, seen.Inode, paths.Writes(r.Flags))
+	if err == syscall.ESTALE {
+		return nil, syscall.ENOENT
+	}
+	if err != nil {
+		return nil, err
+	}
+	if a, _ := h.Attr(); a.Inode != seen.Inode { // a cache has given the name a new inode, which this path cannot reach
+		return nil, cmp.Or(h.Close(ctx), error(syscall.ENOENT))
+	}
+	return h, nil
+}
