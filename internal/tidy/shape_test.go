@@ -82,7 +82,6 @@ func ruleFilesAreShort(t *tree) (bad []string) {
 var largePackages = map[string]string{
 	"client/archive":              "the released Store and its methods, which cannot move; the formats and transfers are below it",
 	"e2e/sim":                     "its faults and disasters all work on the private state of one simulated cell",
-	"internal/files/node":         "the client of a file system: a file's writes, leases and locks all change one state under one mutex",
 	"meta/state":                  "one state machine: each command may touch any record",
 	"meta/state/internal/catalog": "its records and their indexes, which change together; separate because codec, table and tenant import them",
 }

@@ -11,6 +11,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node"
+	"strake/internal/files/node/attrs"
 )
 
 const (
@@ -143,7 +144,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 // reports whether there are any.
 func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 	_, last := f.inodes.last(files.Inode(r.Inode))
-	mode := node.Unprivileged(last.Mode)
+	mode := attrs.Unprivileged(last.Mode)
 	if r.Mode != nil || mode == last.Mode || last.Mode&syscall.S_IFMT == syscall.S_IFDIR {
 		return false
 	}

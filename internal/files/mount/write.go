@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/files/coherence"
-	"strake/internal/files/node"
+	"strake/internal/files/node/attrs"
 )
 
 // write is a program's write, or a piece of one.
@@ -117,7 +117,7 @@ func (w write) overwrite(ctx context.Context, cached bool) (n int, err error) {
 
 func (f *fileSystem) dropPrivileges(ctx context.Context, h *handle) error {
 	a, _ := h.Attr()
-	if node.Unprivileged(a.Mode) == a.Mode {
+	if attrs.Unprivileged(a.Mode) == a.Mode {
 		return nil
 	}
 	defer f.invalidateAttributes(a.Inode)

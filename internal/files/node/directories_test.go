@@ -15,6 +15,7 @@ import (
 	"strake/internal/files/dircache"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
+	"strake/internal/files/node/attrs"
 )
 
 type delivery = func() (*filespb.Reply, error)
@@ -37,7 +38,7 @@ func hasMode(t *testing.T, fs *FS, want uint32) {
 	t.Helper()
 	a, err := fs.Lookup(t.Context(), files.RootInode, "d")
 	must(t, err)
-	if got := a.Mode & permissionBits; got != want {
+	if got := a.Mode & attrs.PermissionBits; got != want {
 		t.Errorf("the directory has the mode %o, want %o", got, want)
 	}
 }
@@ -51,7 +52,7 @@ func TestSettingADirectorysModeNeitherWaitsForTheNodesOwnLeaseNorEndsLeasing(t *
 			t.Errorf("the change has waited for %v", waited)
 		}
 		hasMode(t, fs, 0o755)
-		if _, known := fs.knownDirectory(files.RootInode, "d"); !known {
+		if _, known := fs.conn.KnownDirectory(files.RootInode, "d"); !known {
 			t.Error("the next lookup would need a call")
 		}
 	})
@@ -136,7 +137,7 @@ func TestChangesOfOtherDirectoriesDoNotMultiplyANodesLookups(t *testing.T) {
 			dir = mkdir(t, other, dir, "d")
 		}
 		var calls atomic.Int64
-		session := uint64(reader.currentSession())
+		session := uint64(reader.conn.CurrentSession())
 		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver delivery) (*filespb.Reply, error) {
 			if r.Session == session && r.GetLookup() != nil {
 				calls.Add(1)
@@ -172,8 +173,10 @@ func TestChangesOfOtherDirectoriesDoNotMultiplyANodesLookups(t *testing.T) {
 				time.Sleep(500 * time.Millisecond)
 			}
 		})
-		if busy := callsOfWalks(); busy > quiet*11/10 {
-			t.Errorf("the walks took %d calls, and %d beside the changes", quiet, busy)
+		busy := callsOfWalks()
+		t.Logf("the walks took %d calls, and %d beside the changes", quiet, busy)
+		if busy > quiet*11/10 {
+			t.Error("the changes have added more than a tenth")
 		}
 	})
 }

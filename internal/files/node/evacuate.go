@@ -9,6 +9,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/requests"
 	"strake/internal/files/node/writebuf"
 )
 
@@ -29,29 +30,19 @@ func (fs *FS) Evacuate(ctx context.Context, inode files.Inode, progress func(byt
 	if err != nil {
 		return err
 	}
-	if err := h.keepUntilClose(ctx); err != nil {
+	if err := h.Keep(ctx, evacuationTime); err != nil {
 		return cmp.Or(err, h.Close(ctx))
 	}
 	before, _ := h.Attr()
 	copyErr := fs.rewriteStranded(ctx, h, before, progress)
 	syncErr := h.Sync(ctx)
 	// The time is set back before the close, while no other node can write the file.
-	_, timeErr := fs.call(ctx, setAttrRequest(&filespb.SetAttr{Inode: uint64(before.Inode), Mtime: &before.Mtime}), nil)
+	_, timeErr := fs.conn.Call(ctx, requests.SetAttr(&filespb.SetAttr{Inode: uint64(before.Inode), Mtime: &before.Mtime}), nil)
 	return cmp.Or(copyErr, syncErr, timeErr, h.Close(ctx))
 }
 
-// keepUntilClose takes the file's write lock, and keeps it as long as the handle is open.
-func (h *Handle) keepUntilClose(ctx context.Context) error {
-	return h.change(ctx, 0, func() error {
-		h.f.fs.mu.Lock()
-		defer h.f.fs.mu.Unlock()
-		h.keep(evacuationTime)
-		return nil
-	})
-}
-
 func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress func(bytes int64)) error {
-	reply, err := fs.call(ctx, lockRequest(a.Inode, 0, false), nil) // A plain open would not find a file of a cache now.
+	reply, err := fs.conn.Call(ctx, requests.Lock(a.Inode, 0, false), nil) // A plain open would not find a file of a cache now.
 	if err != nil {
 		return err
 	}

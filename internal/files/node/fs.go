@@ -5,18 +5,18 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
-	"slices"
+	"os"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/dircache"
 	"strake/internal/files/filespb"
-	"strake/internal/files/nameclient"
+	"strake/internal/files/node/blockio"
+	"strake/internal/files/node/connection"
 	"strake/internal/files/node/localindex"
+	"strake/internal/files/node/openfile"
+	"strake/internal/files/node/tasks"
 	"strake/internal/files/node/volumes"
 	"strake/internal/files/node/writebuf"
 	"strake/internal/layout"
@@ -56,57 +56,25 @@ type Config struct {
 
 // FS is an open file system. It is safe for concurrent use.
 type FS struct {
+	Files
+
 	cfg      Config
-	server   *nameclient.Client
-	volumes  *volumes.Pool
 	id       uint64            // of the index volume
 	cache    bool              // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
-	shared   bool              // the node shares its locks; it does not change after Open
 	snapshot *localindex.Index // the index in the node's own memory; nil for a live file system
 	resumed  []*Handle         // those of a predecessor that was suspended
-	adoption *adoption         // nil unless a predecessor has left redo logs, and after FinishAdoption
 
-	ctx   context.Context // ends with Close
-	stop  context.CancelFunc
-	tasks task.Scope
-	wake  chan struct{} // asks for an early heartbeat
+	mu      sync.Mutex // is shared with conn, blocks and open
+	tasks   *tasks.Group
+	conn    *connection.Conn
+	volumes *volumes.Pool
+	blocks  *blockio.IO
+	flights *writebuf.Window
+	open    *openfile.Table
 
-	connecting *task.Semaphore  // is held while a session is opened
-	slots      *task.Semaphore  // counts the numbered requests in flight
-	flights    *writebuf.Window // counts the writes in flight
-
-	bigBuffers      writebuf.Quota
-	logBytes        atomic.Int64 // the data in all redo logs
-	explainedFormat atomic.Bool  // the log has said what the file system's format lacks
-
-	mu sync.Mutex // guards all below
-	connection
-	directories dircache.Cache
-	files       map[files.Inode]*file
-	recent      map[files.Inode]lookedUp // the lookups that may serve an open; see recentAge
-	// committed holds the results of the node's own commits, for as long as a call that began before one is in flight.
-	// The reply to such a call may be older than the commit, and arrive after the file is closed.
-	committed map[files.Inode]Attr
-
-	// losers lists the programs that have lost an exclusive lock. The slice is replaced and never changed,
-	// so a reader may keep it after releasing mu.
-	losers   []Program
-	creating int // counts the calls in flight that create a file
-
-	usage       Usage     // as of the newest reply
-	growth      int64     // the blocks by which open files have grown since their commits
-	generations uint64    // the last generation that a file was given
-	evictedAt   time.Time // when the node last asked a cache to evict
+	wake            chan struct{} // asks for an early heartbeat
+	explainedFormat atomic.Bool   // the log has said what the file system's format lacks
 }
-
-// Usage describes the space of a file system.
-type Usage struct {
-	Blocks uint64 // its size
-	Used   uint64 // the blocks in files
-	Names  uint64 // the number of names
-}
-
-func usageOf(r *filespb.Reply) Usage { return Usage{r.Size, r.Used, r.Names} }
 
 // Open opens a file system or its snapshot. The name of a standby's replica stands for its newest step.
 // Errors: NotFound, Busy, Version, and those of ctx.
@@ -137,26 +105,26 @@ func Open(ctx context.Context, cfg Config) (*FS, error) {
 func newFS(cfg Config, info *filespb.FileSystem) *FS {
 	cfg.Name.Tenant = info.Tenant
 	fs := &FS{
-		cfg:        cfg,
-		id:         info.Id,
-		cache:      info.Cache,
-		tasks:      task.Scope{RT: cfg.RT},
-		wake:       make(chan struct{}, 1),
-		connecting: task.NewSemaphore(cfg.RT, 1),
-		slots:      task.NewSemaphore(cfg.RT, files.Slots),
-		flights:    writebuf.NewWindow(cfg.RT, membudget.Process()),
-		connection: newConnection(),
-		files:      map[files.Inode]*file{},
-		recent:     map[files.Inode]lookedUp{},
-		committed:  map[files.Inode]Attr{},
+		cfg:     cfg,
+		id:      info.Id,
+		cache:   info.Cache,
+		tasks:   tasks.New(cfg.RT),
+		flights: writebuf.NewWindow(cfg.RT, membudget.Process()),
+		wake:    make(chan struct{}, 1),
 	}
-	fs.server = nameclient.New(nameclient.Config{
-		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, ID: info.Id, Served: fs.wasServed, Gone: fs.noteGone,
-	}, info.Server)
+	fs.conn = connection.New(connection.Config{
+		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, Owner: cfg.Owner, RecordSession: cfg.RecordSession,
+		Lost: fs.loseSession, MayChange: func(ctx context.Context) error { return fs.open.CheckProgram(ctx) },
+	}, &fs.mu, info)
 	fs.volumes = volumes.New(volumes.Config{
-		RT: cfg.RT, Tasks: &fs.tasks, Cell: cfg.Cell, Tenant: info.Tenant, ID: info.Id, NoWait: cfg.Salvage || cfg.NoWait, Call: fs.call,
+		RT: cfg.RT, Tasks: &fs.tasks.Scope, Cell: cfg.Cell, Tenant: info.Tenant, ID: info.Id, NoWait: cfg.Salvage || cfg.NoWait, Call: fs.conn.Call,
 	})
-	fs.ctx, fs.stop = context.WithCancel(context.Background())
+	fs.blocks = blockio.New(blockio.Config{Tasks: fs.tasks, Conn: fs.conn, Volumes: fs.volumes, Cache: cfg.Cache, Evicts: info.Cache}, &fs.mu)
+	fs.open = openfile.New(openfile.Config{
+		RT: cfg.RT, Log: cfg.Log, Name: cfg.Name, IsCache: info.Cache, PageSize: cmp.Or(cfg.PageSize, os.Getpagesize()), SaveLog: cfg.SaveLog,
+		Tasks: fs.tasks, Conn: fs.conn, Volumes: fs.volumes, Blocks: fs.blocks, Flights: fs.flights, Wake: fs.wake,
+	}, &fs.mu)
+	fs.Files = fs.open
 	return fs
 }
 
@@ -173,13 +141,20 @@ func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
 	}
 	fs.tasks.Go(fs.heartbeats)
 	if !fs.cfg.Frozen {
-		if fs.shared && fs.adoption == nil {
+		if fs.conn.SharesLocks() && !fs.open.Adopting() {
 			fs.tasks.Go(fs.watch)
 		}
 		return nil
 	}
-	fs.mark() // The mark is never removed, so no garbage from now on is freed while the session lasts.
+	fs.conn.Mark() // The mark is never removed, so no garbage from now on is freed while the session lasts.
 	return fs.loadIndex(ctx, info)
+}
+
+func (fs *FS) openFirstSession(ctx context.Context, info *filespb.FileSystem) error {
+	if before := fs.cfg.Predecessor; before != nil {
+		return fs.continueSession(ctx, before)
+	}
+	return fs.conn.Begin(ctx, info)
 }
 
 // ID returns that of the index volume.
@@ -192,7 +167,7 @@ func (fs *FS) Name() layout.VolumeName { return fs.cfg.Name }
 func (fs *FS) Removed() bool {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	return fs.gone != nil
+	return fs.conn.Gone()
 }
 
 // Cache reports whether the file system is a cache.
@@ -203,36 +178,14 @@ func (fs *FS) ReadOnly() bool { return fs.snapshot != nil }
 
 // Close commits the files that are still open, releases the node's volumes and ends its session. If ctx
 // ends first, those expire. No other call may be in progress or follow.
-func (fs *FS) Close(ctx context.Context) (err error) {
-	// In a cache, a file that is still open is not complete. During an adoption, its changes may depend
-	// on a lost lock.
-	if !fs.cache && fs.adoption == nil {
-		for _, f := range fs.openFiles() {
-			err = errors.Join(err, f.commitAndWait(ctx, filespb.Commit_WRITING))
-		}
-	}
-	fs.stop()
+func (fs *FS) Close(ctx context.Context) error {
+	err := fs.open.CommitForClose(ctx)
 	fs.tasks.Close()
 	fs.flights.Close()
 	fs.volumes.Close(ctx)
 	if fs.snapshot != nil {
 		fs.snapshot.Close(ctx)
 	}
-	fs.closeSession(ctx)
+	fs.conn.Close(ctx)
 	return err
-}
-
-func (fs *FS) openFiles() []*file {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	return sortedValues(fs.files)
-}
-
-// sortedValues keeps the order of a map from reaching the simulator's history.
-func sortedValues[K cmp.Ordered, V any](m map[K]V) []V {
-	list := make([]V, 0, len(m))
-	for _, key := range slices.Sorted(maps.Keys(m)) {
-		list = append(list, m[key])
-	}
-	return list
 }

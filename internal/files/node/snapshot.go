@@ -31,6 +31,9 @@ func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
 	if err == nil {
 		fs.snapshot, err = localindex.Load(ctx, volume, settingsOf(info), fs.cfg.IndexProgress)
 	}
+	if err == nil {
+		fs.conn.UseIndex(fs.snapshot.View)
+	}
 	if files.Damaged(err) {
 		return files.IndexDamaged(fs.cfg.Name.String(), err)
 	}
@@ -41,6 +44,9 @@ func (fs *FS) salvageIndex(ctx context.Context, info *filespb.FileSystem) error 
 	remains, err := fs.cfg.Cell.OpenRemains(ctx, fs.indexName(info))
 	if err == nil {
 		fs.snapshot, err = localindex.Salvage(ctx, remains, settingsOf(info))
+	}
+	if err == nil {
+		fs.conn.UseIndex(fs.snapshot.View)
 	}
 	return errs.Wrap(err, "salvage the index")
 }

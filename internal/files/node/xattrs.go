@@ -11,7 +11,7 @@ import (
 
 // Xattrs returns all extended attributes of an inode, by name. One that has been removed has none.
 func (fs *FS) Xattrs(ctx context.Context, inode files.Inode) ([]*filespb.Xattr, error) {
-	reply, err := fs.call(ctx, &filespb.Request{Op: &filespb.Request_GetXattrs{GetXattrs: &filespb.GetXattrs{Inode: uint64(inode)}}}, nil)
+	reply, err := fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_GetXattrs{GetXattrs: &filespb.GetXattrs{Inode: uint64(inode)}}}, nil)
 	if err == syscall.ESTALE || errs.KindOf(err) == errs.Version { // An older name server stores none.
 		return nil, nil
 	}
@@ -20,7 +20,7 @@ func (fs *FS) Xattrs(ctx context.Context, inode files.Inode) ([]*filespb.Xattr, 
 
 // SetXattr sets or removes an extended attribute. It fails with EOPNOTSUPP if the file system's format has none.
 func (fs *FS) SetXattr(ctx context.Context, r *filespb.SetXattr) (attr Attr, err error) {
-	_, err = fs.call(ctx, &filespb.Request{Op: &filespb.Request_SetXattr{SetXattr: r}}, func(reply *filespb.Reply) { attr = fs.current(reply.Attr) })
+	_, err = fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_SetXattr{SetXattr: r}}, func(reply *filespb.Reply) { attr = fs.open.Current(reply.Attr) })
 	return attr, fs.explainFormat(err, syscall.EOPNOTSUPP)
 }
 

@@ -1,0 +1,55 @@
+package attrs
+
+import (
+	"syscall"
+
+	"strake/internal/files/filespb"
+)
+
+// Deferred holds the attributes that a file's next commit sets. The time of the last write is not among them,
+// because every commit can carry that.
+type Deferred struct {
+	Set *filespb.SetAttr // nil if there are none
+	// Former has the mode and the owner that Set replaces. If another node changes one of them first, its change stays.
+	Former *filespb.SetAttr
+}
+
+// Add takes a change of a file that has some attributes before it.
+func (d *Deferred) Add(r *filespb.SetAttr, before Attr) {
+	if d.Set == nil {
+		d.Set = &filespb.SetAttr{}
+		d.Former = &filespb.SetAttr{Mode: new(before.Mode & PermissionBits), Uid: new(before.UID), Gid: new(before.GID)}
+	}
+	replace(&d.Set.Mode, r.Mode)
+	replace(&d.Set.Uid, r.Uid)
+	replace(&d.Set.Gid, r.Gid)
+	replace(&d.Set.Atime, r.Atime)
+}
+
+func replace[T any](field **T, value *T) {
+	if value != nil {
+		*field = new(*value)
+	}
+}
+
+// Over returns the attributes that the name server will have after the commit, if it has some now.
+func (d Deferred) Over(a Attr) Attr {
+	if d.Set == nil {
+		return a
+	}
+	return a.With(d.Set.Unless(d.Former, a.Mode&PermissionBits, a.UID, a.GID))
+}
+
+// ChangesRights reports whether the commit sets the mode or the owner.
+func (d Deferred) ChangesRights() bool {
+	return d.Set != nil && (d.Set.Mode != nil || d.Set.Uid != nil || d.Set.Gid != nil)
+}
+
+// OnlyWidens reports whether everyone keeps their rights through a change, and no program gains another user's.
+func OnlyWidens(from, to Attr) bool {
+	const setID = syscall.S_ISUID | syscall.S_ISGID
+	keepsBits := from.Mode&^to.Mode == 0 && to.Mode&setID == 0
+	keepsOwner := from.UID == to.UID || from.UID == 0 // Root needs no rights.
+	groupIsLikeOthers := from.Mode>>3&7 == from.Mode&7
+	return keepsBits && keepsOwner && (from.GID == to.GID || groupIsLikeOthers)
+}

@@ -1,0 +1,82 @@
+package node
+
+import (
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/task"
+)
+
+const (
+	heartbeatInterval = 500 * time.Millisecond
+	// heartbeatGap is the least time between heartbeats. Each close of a written file asks for one.
+	heartbeatGap     = 50 * time.Millisecond
+	maintainInterval = time.Second
+)
+
+// heartbeats is the task that keeps the session alive. Each heartbeat lists all that the node still needs, so the
+// name server takes back the rest, and a lost heartbeat costs only time.
+func (fs *FS) heartbeats() {
+	for fs.cfg.RT.Sleep(fs.tasks.Context(), heartbeatGap) == nil {
+		task.WaitFor(fs.tasks.Context(), fs.cfg.RT, fs.wake, heartbeatInterval-heartbeatGap)
+		if err := fs.conn.Heartbeat(fs.tasks.Context(), fs.listNeeds, fs.heartbeatArrived); errs.KindOf(err) == errs.NotFound {
+			fs.cfg.Log.Error("the file system was removed", "err", err)
+			return
+		}
+	}
+}
+
+// listNeeds adds what the node still needs to a heartbeat. The caller holds mu.
+func (fs *FS) listNeeds(beat *filespb.NodeHeartbeat) {
+	fs.volumes.Report(beat)
+	fs.open.Report(beat)
+}
+
+// heartbeatArrived takes the reply to a heartbeat. The caller holds mu.
+func (fs *FS) heartbeatArrived(beat *filespb.NodeHeartbeat, reply *filespb.Reply) {
+	fs.volumes.Reported(beat)
+	if len(reply.Ranges) > 0 {
+		fs.volumes.StartDiscarding(fs.tasks.Context(), reply.Ranges, fs.wake)
+	}
+}
+
+// loseSession gives up the locks and the volumes, which the name server has taken back. The caller holds mu.
+func (fs *FS) loseSession(why error) {
+	fs.volumes.LoseSession()
+	fs.open.LoseSession(why)
+}
+
+// maintain is the task that commits old changes, tidies the tables of locks and the records of cached pages,
+// and gives up idle volumes and memory.
+func (fs *FS) maintain() {
+	for fs.cfg.RT.Sleep(fs.tasks.Context(), maintainInterval) == nil {
+		fs.mu.Lock()
+		now := fs.cfg.RT.Now()
+		fs.open.Maintain(now)
+		fs.volumes.CloseIdle(now)
+		fs.flights.Trim()
+		fs.mu.Unlock()
+	}
+}
+
+// watch is the task that learns what other nodes want of this one.
+func (fs *FS) watch() {
+	for fs.tasks.Context().Err() == nil && !fs.Removed() {
+		reply, err := fs.conn.Watch(fs.tasks.Context())
+		if err != nil {
+			_ = fs.cfg.RT.Sleep(fs.tasks.Context(), heartbeatInterval) // The heartbeats meet the same error, and deal with it.
+			continue
+		}
+		fs.mu.Lock()
+		for _, wanted := range reply.Wanted {
+			if wanted.Claim {
+				fs.open.DelegationRecalled(files.Inode(wanted.Inode))
+			} else {
+				fs.open.LeaseRecalled(files.Inode(wanted.Inode), files.Clock(wanted.Since))
+			}
+		}
+		fs.mu.Unlock()
+	}
+}

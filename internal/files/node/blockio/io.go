@@ -1,0 +1,31 @@
+package blockio
+
+import (
+	"sync"
+	"time"
+
+	"strake/internal/files/node/connection"
+	"strake/internal/files/node/tasks"
+	"strake/internal/files/node/volumes"
+)
+
+// Config configures New. All fields but Cache and Evicts are required.
+type Config struct {
+	Tasks   *tasks.Group
+	Conn    *connection.Conn
+	Volumes *volumes.Pool
+	Cache   Cache
+	// Evicts says that the file system itself is a cache. Its reads do not use Cache.
+	Evicts bool
+}
+
+// IO reads and writes the data of one node. It is safe for concurrent use.
+type IO struct {
+	cfg Config
+
+	mu        *sync.Mutex // the node's; guards the field below
+	evictedAt time.Time   // when the node last asked a cache to evict
+}
+
+// New returns an IO.
+func New(cfg Config, mu *sync.Mutex) *IO { return &IO{cfg: cfg, mu: mu} }

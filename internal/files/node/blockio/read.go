@@ -1,0 +1,46 @@
+package blockio
+
+import (
+	"context"
+
+	"strake/internal/files"
+	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/tasks"
+)
+
+// Stored says where some committed bytes of a file lie. They are never written again (F1), so a copy of them cannot be stale.
+type Stored struct {
+	Volume files.VolumeNumber
+	// Flushed is how far a reader must know the volume's log to find them.
+	Flushed        files.Position
+	Offset, Length int64 // in the volume, in bytes
+}
+
+// Cache holds data of one file system near the node.
+type Cache interface {
+	// Read fills p with the bytes at a place, or reports false if the node must read them itself.
+	Read(ctx context.Context, at Stored, p []byte) bool
+}
+
+// Locate returns where a committed extent lies.
+func (b *IO) Locate(e blockmap.Extent) Stored {
+	return Stored{e.Volume, b.cfg.Volumes.Flushed(e.Volume), e.Address.Offset(), e.Bytes()}
+}
+
+// Read fills the parts of p that lie in some extents. p is for the bytes at an offset of their file.
+// mayCache is asked before each use of the node's cache.
+func (b *IO) Read(ctx context.Context, parts blockmap.Map, p []byte, off uint64, mayCache func() bool) error {
+	return tasks.ForEach(ctx, b.cfg.Tasks.RT, len(parts), func(ctx context.Context, i int) error {
+		e := parts[i]
+		from, to := e.Bounds(p, off)
+		intoExtent := off + from - e.Block*files.BlockSize
+		at := e.Address.Offset() + int64(intoExtent)
+		if b.cfg.Cache != nil && !b.cfg.Evicts && !e.Dirty && mayCache() {
+			place := Stored{e.Volume, b.cfg.Volumes.Flushed(e.Volume), at, int64(to - from)}
+			if b.cfg.Cache.Read(ctx, place, p[from:to]) {
+				return nil
+			}
+		}
+		return b.cfg.Volumes.With(ctx, e.Volume, func(v files.Volume) error { return v.ReadAt(ctx, p[from:to], at) })
+	})
+}

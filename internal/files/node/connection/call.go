@@ -1,0 +1,175 @@
+package connection
+
+import (
+	"context"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/names"
+	"strake/internal/task"
+)
+
+// completeTries is how often a node asks for a file of a cache that was closed, and is about to be released.
+const completeTries = 6
+
+// RetryDelay paces the attempts of an operation that the name server has refused for now.
+var RetryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
+
+// Call runs an operation. If it succeeds, install gets the reply under mu, before any heartbeat can say that the node
+// does not need what it grants. install may be nil. A request that has a session is made only in that one.
+func (c *Conn) Call(ctx context.Context, r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
+	if c.index != nil {
+		if !names.Reads(r) {
+			return nil, syscall.EROFS
+		}
+		return c.finish(r, c.index.Read(r), install)
+	}
+	if names.Numbered(r) {
+		if err := c.takeSlot(ctx, r); err != nil {
+			return nil, err
+		}
+		defer c.returnSlot(r.Slot)
+	}
+	if r.GetAwaitLock() == nil { // That waits long, and its reply grants nothing.
+		defer c.Unmark(c.Mark())
+	}
+	only := files.Session(r.Session)
+	for {
+		session, err := c.sessionFor(ctx, r, only)
+		if err != nil {
+			return nil, err
+		}
+		r.Session = uint64(session)
+		began := c.cfg.RT.Now()
+		reply, repeated, err := c.send(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		if !reply.Expired {
+			c.learnDirectories(r, reply, began)
+			return c.finish(r, reply, install)
+		}
+		c.expire(session)
+		// Most requests can be made again in a new session. But an earlier attempt of a change may have
+		// succeeded before the session ended, and a commit needs the lock and the addresses that are now lost.
+		mayBeDone := repeated && r.Number != 0
+		if mayBeDone || r.GetCommit() != nil {
+			return nil, Expired()
+		}
+	}
+}
+
+// CallUntilComplete is Call for a request that may find a file of a cache between its close and its release.
+func (c *Conn) CallUntilComplete(ctx context.Context, r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
+	for try := 1; ; try++ {
+		reply, err := c.Call(ctx, r, install)
+		if err != syscall.EAGAIN {
+			return reply, err
+		}
+		if try == completeTries {
+			return nil, syscall.ENOENT
+		}
+		if err := c.cfg.RT.Sleep(ctx, RetryDelay.Delay(try)); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// sessionFor returns the session in which to make a request. If only is not 0, it must be that one.
+func (c *Conn) sessionFor(ctx context.Context, r *filespb.Request, only files.Session) (files.Session, error) {
+	session, err := c.Connect(ctx)
+	switch {
+	case err != nil:
+		return 0, err
+	case only != 0 && session != only:
+		return 0, Expired()
+	case changesFiles(r): // The locks that were lost are known before there is a new session.
+		return session, c.cfg.MayChange(ctx)
+	}
+	return session, nil
+}
+
+// changesFiles reports whether a request is a program's change of a file or a name, or begins one.
+func changesFiles(r *filespb.Request) bool {
+	switch r.Op.(type) {
+	case *filespb.Request_Create, *filespb.Request_Link, *filespb.Request_Remove, *filespb.Request_Rename,
+		*filespb.Request_SetAttr, *filespb.Request_SetXattr:
+		return true
+	}
+	return r.GetOpen().GetWrite()
+}
+
+// takeSlot gives a request a slot and a number, by which the name server recognizes it if it is repeated.
+func (c *Conn) takeSlot(ctx context.Context, r *filespb.Request) error {
+	if err := c.slots.Acquire(ctx); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastNumber++
+	r.Number = c.lastNumber
+	last := len(c.freeSlots) - 1
+	r.Slot = c.freeSlots[last]
+	c.freeSlots = c.freeSlots[:last]
+	c.directories.Begin(r)
+	return nil
+}
+
+func (c *Conn) returnSlot(slot uint32) {
+	c.mu.Lock()
+	c.freeSlots = append(c.freeSlots, slot)
+	c.ownChanges++
+	c.mu.Unlock()
+	c.slots.Release()
+}
+
+// OwnChanges returns a number that rises whenever one of the node's changes of the index has ended.
+func (c *Conn) OwnChanges() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ownChanges
+}
+
+// finish takes a reply: it returns the name server's refusal as an error, or passes the reply to install.
+func (c *Conn) finish(r *filespb.Request, reply *filespb.Reply, install func(*filespb.Reply)) (*filespb.Reply, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if clock := files.Clock(reply.Clock); clock >= c.clock {
+		c.clock = clock
+		c.usage = usageOf(reply)
+	}
+	errno := syscall.Errno(reply.Errno)
+	switch {
+	case errno == syscall.ESTALE && inDirectory(r):
+		return reply, syscall.ENOENT
+	case errno != 0:
+		return reply, errno
+	case install == nil:
+		return reply, nil
+	case files.Session(r.Session) != c.session && !names.Reads(r): // What it grants was lost with that session.
+		return nil, Expired()
+	}
+	install(reply)
+	return reply, nil
+}
+
+// inDirectory reports whether a request is about the names in a directory. If that directory no longer exists, the
+// name server answers ESTALE, which released mounts rely on. Inode numbers are never reused, so ENOENT is true too.
+func inDirectory(r *filespb.Request) bool {
+	switch r.Op.(type) {
+	case *filespb.Request_Lookup, *filespb.Request_List, *filespb.Request_Create, *filespb.Request_Link,
+		*filespb.Request_Remove, *filespb.Request_Rename:
+		return true
+	}
+	return false
+}
+
+// send delivers a request to the current name server, and reports whether that took several attempts.
+//
+// A node that shares its locks waits while the name server is on an old chunk server, because no other
+// was up. But it can do without a predecessor's write locks.
+func (c *Conn) send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
+	return c.server.Send(ctx, r, c.shared && r.GetCloseSession().GetSuccessor() == 0)
+}

@@ -1,0 +1,102 @@
+package connection
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/dircache"
+	"strake/internal/files/filespb"
+	"strake/internal/files/nameclient"
+	"strake/internal/files/names"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+// Config configures New. All fields but RecordSession are required.
+type Config struct {
+	RT    task.Runtime
+	Log   *slog.Logger
+	Cell  files.Cell
+	Name  layout.VolumeName
+	Owner string // names the node in messages
+	// RecordSession gets each session, so that the process after a crash can end it.
+	RecordSession func(files.Session)
+	// Lost is called under mu when a session has ended.
+	Lost func(why error)
+	// MayChange can refuse a program's request to change a file or a name.
+	MayChange func(ctx context.Context) error
+}
+
+// Conn is a node's connection to its name server. It is safe for concurrent use.
+type Conn struct {
+	cfg    Config
+	server *nameclient.Client
+	// These do not change once the node is open.
+	shared bool        // the node shares its locks
+	index  *names.View // answers the calls instead of the name server; nil for a live file system
+
+	connecting *task.Semaphore // is held while a session is opened
+	slots      *task.Semaphore // counts the numbered requests in flight
+
+	mu        *sync.Mutex   // guards all below
+	session   files.Session // 0 while the node has none
+	renewedAt time.Time     // when the last call began that has opened or renewed it
+	gone      error         // is set for good once the file system has been removed
+
+	lastNumber uint64   // of a numbered request
+	ownChanges uint64   // counts the numbered requests that have ended
+	freeSlots  []uint32 // those without a request in flight
+
+	clock files.Clock         // the highest in any reply
+	marks map[files.Clock]int // counts the calls in flight by the clock at their start; see Mark
+
+	directories dircache.Cache
+	usage       Usage // as of the newest reply
+}
+
+// New returns a Conn that has no session yet.
+func New(cfg Config, mu *sync.Mutex, info *filespb.FileSystem) *Conn {
+	c := &Conn{
+		cfg:        cfg,
+		connecting: task.NewSemaphore(cfg.RT, 1),
+		slots:      task.NewSemaphore(cfg.RT, files.Slots),
+		mu:         mu,
+		marks:      map[files.Clock]int{},
+	}
+	for slot := range uint32(files.Slots) {
+		c.freeSlots = append(c.freeSlots, slot)
+	}
+	c.server = nameclient.New(nameclient.Config{
+		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, ID: info.Id, Served: c.wasServed, Gone: c.noteGone,
+	}, info.Server)
+	return c
+}
+
+// UseIndex has an index in the node's memory answer all calls. It must precede the first.
+func (c *Conn) UseIndex(index *names.View) { c.index = index }
+
+// ReadOnly reports whether UseIndex was called.
+func (c *Conn) ReadOnly() bool { return c.index != nil }
+
+// SharesLocks reports whether the node shares its locks.
+func (c *Conn) SharesLocks() bool { return c.shared }
+
+// Gone reports whether the file system is known to be removed. The caller holds mu.
+func (c *Conn) Gone() bool { return c.gone != nil }
+
+// noteGone takes the news that the file system has been removed.
+func (c *Conn) noteGone(why error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gone = why
+	c.loseSession(why)
+}
+
+func (c *Conn) wasServed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.clock != 0
+}

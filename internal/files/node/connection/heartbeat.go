@@ -1,0 +1,74 @@
+package connection
+
+import (
+	"context"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// Heartbeat renews the session. list adds all that the node still needs, and arrived gets the reply.
+// Both run under mu.
+func (c *Conn) Heartbeat(ctx context.Context, list func(*filespb.NodeHeartbeat), arrived func(*filespb.NodeHeartbeat, *filespb.Reply)) error {
+	if _, err := c.Connect(ctx); err != nil {
+		return err
+	}
+	session, beat := c.needs(list)
+	began := c.cfg.RT.Now()
+	r := &filespb.Request{Session: uint64(session), Op: &filespb.Request_Heartbeat{Heartbeat: beat}}
+	reply, _, err := c.send(ctx, r)
+	if err != nil || session == 0 { // Another call has found the session expired since connect.
+		return err
+	}
+	if reply.Expired {
+		c.expire(session)
+		return nil
+	}
+	_, err = c.finish(r, reply, func(reply *filespb.Reply) {
+		c.renewedAt = began
+		arrived(beat, reply)
+	})
+	return err
+}
+
+// needs returns a heartbeat, and the session that it belongs to.
+func (c *Conn) needs(list func(*filespb.NodeHeartbeat)) (files.Session, *filespb.NodeHeartbeat) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	seen := c.clock
+	for clock := range c.marks {
+		seen = min(seen, clock)
+	}
+	beat := &filespb.NodeHeartbeat{Seen: uint64(seen)}
+	list(beat)
+	return c.session, beat
+}
+
+// Mark keeps heartbeats at the current clock until Unmark. A reply that is on its way may grant a lock or name extents,
+// and a heartbeat with a later clock that lacks them would let the name server take them back.
+func (c *Conn) Mark() files.Clock {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.marks[c.clock]++
+	return c.clock
+}
+
+// MarkAgain makes a mark last for one more Unmark. The caller holds mu.
+func (c *Conn) MarkAgain(clock files.Clock) { c.marks[clock]++ }
+
+// Unmark ends a mark.
+func (c *Conn) Unmark(clock files.Clock) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.marks[clock]--
+	if c.marks[clock] == 0 {
+		delete(c.marks, clock)
+	}
+}
+
+// Watch waits until other nodes want something of this one, or for some time.
+func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
+	r := &filespb.Request{Session: uint64(c.CurrentSession()), Op: &filespb.Request_Watch{Watch: &filespb.Watch{}}}
+	reply, _, err := c.send(ctx, r)
+	return reply, err
+}

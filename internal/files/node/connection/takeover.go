@@ -1,0 +1,68 @@
+package connection
+
+import (
+	"context"
+
+	"strake/internal/files"
+	"strake/internal/files/node/suspended"
+)
+
+// This file passes a connection from one process to the next.
+
+// EndChanges waits for the numbered requests in flight, and lets no other begin. One that arrived late could undo a change of the
+// next process.
+func (c *Conn) EndChanges(ctx context.Context) error {
+	for taken := range files.Slots {
+		if err := c.slots.Acquire(ctx); err != nil {
+			for range taken {
+				c.slots.Release()
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// Describe fills in the connection's part of a state. The caller holds mu.
+func (c *Conn) Describe(s *suspended.Node) {
+	s.Session, s.LastNumber, s.Clock = c.session, c.lastNumber, c.clock
+}
+
+// Continue takes the place of Begin for a node that continues another process, and must share its locks
+// if that did. s is nil after a crash. No task may be running yet.
+func (c *Conn) Continue(shared bool, s *suspended.Node) {
+	c.shared = shared
+	if s != nil {
+		c.session, c.lastNumber, c.clock = s.Session, s.LastNumber, s.Clock
+	}
+}
+
+// EndSession ends that of a process that has crashed. All nodes would otherwise wait for its locks
+// until it expires. This also keeps a commit that was in flight at the crash from changing a file after
+// the node has opened that again.
+func (c *Conn) EndSession(ctx context.Context, session files.Session) error {
+	_, _, err := c.send(ctx, closeSessionRequest(session))
+	return err
+}
+
+// Succeed is EndSession that first opens a new session, and passes the write locks on to that. It
+// returns that session if it has got them, and otherwise 0.
+func (c *Conn) Succeed(ctx context.Context, former files.Session) (successor files.Session, err error) {
+	_, err = c.openUnrecordedSession(ctx, c.shared)
+	if err != nil { // There may be no room for one more session.
+		return 0, c.EndSession(ctx, former)
+	}
+	session, r := c.CurrentSession(), closeSessionRequest(former)
+	r.GetCloseSession().Successor = uint64(session)
+	reply, _, err := c.send(ctx, r)
+	switch {
+	case err != nil || reply.Errno != 0: // A name server before release 0.5.0 refuses it.
+		if err := c.EndSession(ctx, former); err != nil {
+			return 0, err
+		}
+	case !reply.Expired:
+		successor = session
+	}
+	c.RecordSession(session)
+	return successor, nil
+}

@@ -1,0 +1,249 @@
+package openfile
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"syscall"
+
+	"google.golang.org/protobuf/proto"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locks"
+	"strake/internal/files/node/attrs"
+	"strake/internal/files/node/suspended"
+	"strake/internal/files/redo"
+)
+
+// This file has what a node must record for a crash, and how the next process continues from that.
+
+// Exposure is what a crash would cost a file's writers. It is a format: see package suspended.
+type Exposure struct {
+	// Uncommitted says that they would lose changes without the redo log, or have lost some.
+	Uncommitted bool
+	// Logged says that the saved redo log, if there is one, tells all that. Release 0.4.0 saves none.
+	Logged bool `json:",omitempty"`
+	// Version is the one on which their cached pages are based.
+	Version files.Clock
+}
+
+// Exposure returns that of the handle's file.
+func (h *Handle) Exposure() Exposure {
+	f := h.f
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	if f.changed && f.removed || len(f.suspects) > 0 || f.unsettled != nil || f.failedWriters > 0 || f.pages.Outdated() {
+		return Exposure{Uncommitted: true}
+	}
+	return Exposure{Uncommitted: f.changed, Logged: true, Version: f.attr.Version}
+}
+
+// Owners returns a lock on the whole file for each owner that has taken some through the handle,
+// even if they were lost. It is exclusive if any lock of that owner is.
+func (h *Handle) Owners() []locks.Lock {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	fileLocks := h.f.locks
+	if fileLocks == nil {
+		return nil
+	}
+	return fileLocks.Owners(h)
+}
+
+// Orphan describes a handle of a process that has crashed.
+type Orphan struct {
+	Inode         files.Inode
+	Write, Tracks bool
+	Exposure      Exposure     // as last recorded
+	Owners        []locks.Lock // likewise
+	// AwaitAppend is Piece.AwaitEnd for an append that may be in progress, or nil.
+	AwaitAppend func()
+}
+
+// adoption is what a node keeps from its start after a crash until FinishAdoption.
+type adoption struct {
+	logs map[files.Inode][]byte
+	// If the session former was still open, it has passed its write locks to successor.
+	former, successor files.Session
+	mark              files.Clock // keeps the heartbeats from releasing those
+}
+
+// BeginAdoption takes the redo logs of a process that has crashed, and replaces its session, which may
+// be 0. The new session gets the write locks, so that a node which waits for one cannot overtake the
+// logged changes.
+func (t *Table) BeginAdoption(ctx context.Context, former files.Session, logs map[files.Inode][]byte) error {
+	t.adoption = &adoption{logs: logs, mark: t.Conn.Mark()}
+	if former == 0 {
+		return nil
+	}
+	successor, err := t.Conn.Succeed(ctx, former)
+	if successor != 0 {
+		t.adoption.former, t.adoption.successor = former, successor
+	}
+	return err
+}
+
+// Adopting reports whether FinishAdoption has yet to follow a BeginAdoption.
+func (t *Table) Adopting() bool { return t.adoption != nil }
+
+func errCrashed() error {
+	return errs.New(errs.LeaseLost, "", "the file was being written when the mount's process crashed").WithHint("open the file again")
+}
+
+// Adopt opens an orphan's file again, with the changes in its redo log. A handle that has lost changes
+// fails from the start, and its locks count as lost with their session (F10). If the file has been
+// removed, its reads fail. The caller must pass the handle to SetPrograms, and then call FinishAdoption.
+func (t *Table) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
+	t.mu.Lock()
+	f := t.hold(o.Inode)
+	f.attr.Inode = o.Inode
+	loaded := f.loaded()
+	t.mu.Unlock()
+	if !loaded {
+		err := f.fetch(ctx)
+		if _, refused := err.(syscall.Errno); err != nil && !refused {
+			f.unhold()
+			return nil, err
+		}
+	}
+	if len(o.Owners) > 0 {
+		defer f.useLocks().Done()
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := f.resumeHandle(suspended.Handle{Write: o.Write, Tracks: o.Tracks, Owners: o.Owners, Ranges: o.Owners})
+	if len(o.Owners) > 0 {
+		f.locks.Lost = append(f.locks.Lost, o.Owners...)
+	}
+	if o.Write && !f.continues(o) {
+		h.failAlone(errCrashed())
+	} else if o.AwaitAppend != nil && f.canRedo() && t.adoption.former != 0 {
+		f.noteCall(Piece{AwaitEnd: o.AwaitAppend})
+	}
+	return h, nil
+}
+
+// continues reports whether an orphan can go on writing, and restores its changes. The caller holds mu.
+func (f *file) continues(o Orphan) bool {
+	if !f.loaded() || !f.table.UsesLeases() { // Such a node takes the write lock only at an open.
+		return false
+	}
+	hasAll, since := !o.Exposure.Uncommitted, f.attr.Version
+	if a := f.table.adoption; a != nil && a.logs[f.inode] != nil && o.Exposure.Logged {
+		if f.log == nil {
+			f.adoptLog(a.logs[f.inode])
+		}
+		hasAll, since = f.canRedo(), f.log.Base.Since
+	}
+	// The write-back of an old page would undo what other nodes have written since.
+	pagesAreOld := o.Tracks && (o.Exposure.Version < since || f.attr.Version > max(since, f.owned))
+	return hasAll && !pagesAreOld
+}
+
+// adoptLog gives the file a log, which is incomplete if changes are lost. The former session has
+// ended, so the file shows all commits of that. The caller holds mu, and no task uses the file yet.
+func (f *file) adoptLog(encoded []byte) {
+	f.owned = f.attr.Version
+	log, err := redo.Decode(encoded)
+	if err != nil {
+		f.table.Log.Error("a file's uncommitted changes are lost", "inode", f.inode, "err", err)
+		f.restartLog(f.owned)
+		f.log.Drop()
+		return
+	}
+	f.log, f.inherited = log, log.Receipt
+	switch {
+	case log.Incomplete:
+	case f.attr.Version == log.Base.Version:
+		f.restoreChanges(errCrashed())
+		f.maintaining = true // It must not be committed before all lost locks are known.
+	case log.Changes > 0 && !f.table.keptLockFor(log.InDoubt) && !showsCommit(log, f.attr, f.extents):
+		log.Drop()
+	case log.InDoubt != nil && log.InDoubt.Mtime == f.attr.Mtime: // No other node has written since.
+		f.restartLog(log.Base.Since)
+	default:
+		f.restartLog(f.owned)
+	}
+}
+
+// keptLockFor reports whether only a commit, which may be nil, can have let its file change. The
+// caller holds mu.
+func (t *Table) keptLockFor(c *redo.Commit) bool {
+	return c != nil && c.Session != 0 && c.Session == t.adoption.former && t.Conn.Session() == t.adoption.successor
+}
+
+// restoreChanges makes the file an interrupted one with the changes in its log. The caller holds mu.
+func (f *file) restoreChanges(cause error) {
+	log, pending := f.log, &filespb.Commit{}
+	if proto.Unmarshal(log.Attributes, pending) != nil {
+		log.Drop()
+	}
+	if log.Changes == 0 {
+		return
+	}
+	log.Rebase(log.Base)
+	if log.Touched {
+		pending.Mtime = &log.Mtime
+	}
+	f.changed, f.touched = true, pending.Mtime != nil
+	f.deferred = attrs.Deferred{Set: pending.Deferred, Former: pending.Former}
+	f.attr = f.deferred.Over(f.attr)
+	if f.touched {
+		f.attr.Mtime = *pending.Mtime
+	}
+	f.attr.Size, f.attr.Ctime = log.Size, max(f.attr.Ctime, log.Ctime)
+	f.recountBlocks()
+	f.renew()
+	f.interrupted = cause
+}
+
+// FinishAdoption must follow the last Adopt, and precede any other use of the handles. It fails those
+// whose changes depended on a lock.
+func (t *Table) FinishAdoption() {
+	a := t.adoption
+	t.adoption = nil
+	for _, inode := range slices.Sorted(maps.Keys(a.logs)) {
+		t.mu.Lock()
+		f := t.files[inode]
+		adopted := f != nil && f.log != nil
+		t.mu.Unlock()
+		if adopted {
+			f.finishAdoption(a.mark)
+		} else if t.SaveLog != nil {
+			t.SaveLog(inode, nil, 0)
+		}
+	}
+	t.Conn.Unmark(a.mark)
+}
+
+// finishAdoption holds busy and a mark until the file has its write lock, so that neither a handover
+// nor a heartbeat gives away one that the session has inherited.
+func (f *file) finishAdoption(mark files.Clock) {
+	t := f.table
+	if f.busy.Acquire(t.ctx) != nil {
+		return
+	}
+	t.mu.Lock()
+	t.Conn.MarkAgain(mark)
+	f.maintaining = false
+	mayBeMidAppend := f.call != nil
+	f.suspects = slices.Clone(t.losers)
+	if f.changed && (f.failedWriters > 0 || f.locks != nil && len(f.locks.Lost) > 0) {
+		f.fail(errCrashed())
+	}
+	t.mu.Unlock()
+	f.checkSuspects()
+	_ = f.settle(t.ctx) // No write is in flight.
+	f.saveLog()
+	t.Tasks.Go(func() {
+		defer f.busy.Release()
+		defer t.Conn.Unmark(mark)
+		_ = f.regain(t.ctx) // The next use of the file tries again.
+		if mayBeMidAppend {
+			_ = f.acquireLease(t.ctx)
+		}
+	})
+}

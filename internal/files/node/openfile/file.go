@@ -1,0 +1,237 @@
+package openfile
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/node/advisory"
+	"strake/internal/files/node/attrs"
+	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/requests"
+	"strake/internal/files/node/volumes"
+	"strake/internal/files/node/writebuf"
+	"strake/internal/task"
+)
+
+// keepAll is changes.truncatedAt for a file that was not truncated. It is past the last block of any file.
+const keepAll = blockmap.PastEnd
+
+// manyExtents is the number from which a node asks only for the changes of a file.
+const manyExtents = 16
+
+// file is an inode that the node has open. All its handles share it.
+type file struct {
+	table *Table
+	inode files.Inode
+	// busy serializes the writes and commits, and guards buffer and counted.
+	busy   *task.Semaphore
+	buffer writebuf.Buffer
+	// counted is the block of the file before which attr.Blocks includes the buffer's blocks.
+	counted uint64
+	// drained gets a signal when the last write in flight has ended.
+	drained chan struct{}
+
+	// The rest is guarded by Table.mu. A change of a locked file also needs busy.
+
+	refs    int // the handles, and the calls that are about to make one
+	writers int // the handles that can write
+
+	// attr and extents include the node's own changes, except that attr.Version is that of the last commit.
+	attr      attrs.Attr
+	extents   blockmap.Map
+	committed commit // what a failure returns to
+	// generation changes with the content, and no other file of the node ever has the same. It is 0 until the first load.
+	generation uint64
+	stale      bool        // the extents are missing or old, so the next read must fetch them
+	newest     files.Clock // the highest version that the node has heard of
+	reloads    uint64      // counts the versions of other nodes that have replaced the extents
+	needsAll   bool        // the changes since its version did not add up to the file, so the next call asks for all extents
+
+	locked  bool                 // the node has the file's write lock, and lists it in its heartbeats
+	owned   files.Clock          // the version that the file had when the node last held the lock
+	stage   filespb.Commit_Stage // of the last commit since the node took the lock
+	removed bool                 // it has no name, so nothing can be committed, and no lock is needed
+
+	changes
+	// dropped holds the uncommitted extents that a later write or a truncation has replaced. Their own writes may still be in flight.
+	dropped     blockmap.Map
+	inFlight    int  // counts the writes in flight
+	maintaining bool // a task is committing it in the background
+
+	failures
+	logged
+	handover
+	pages cachedPages
+	locks *advisory.Locks[*Handle] // nil while the file's advisory locks are not used
+}
+
+// commit is a file as of its last commit. The file shares its extents until it changes them.
+type commit struct {
+	extents      blockmap.Map
+	size, blocks uint64
+	forked       bool // the file has a copy of the extents
+}
+
+// changes describes what has happened to a file since its last commit.
+type changes struct {
+	changed     bool      // the content, the size or a deferred attribute has changed
+	since       time.Time // of the first change, or of the last commit in the background
+	touched     bool      // attr.Mtime is newer than the name server's
+	truncatedAt uint64    // the lowest block at which the file was truncated, or keepAll
+	growth      int64     // its part of Table.growth
+	spills      int       // counts the writes that were started
+	// isNew says that the node has created the file, and that no descriptor of it has been closed or synced yet.
+	isNew    bool
+	deferred attrs.Deferred
+	wrote    []*volumes.Volume // the volumes that have its dirty extents; the file counts as a user of each
+	interruption
+}
+
+// hold returns the file of an inode, with one more reference. The caller holds mu.
+func (t *Table) hold(inode files.Inode) *file {
+	f := t.files[inode]
+	if f == nil {
+		f = &file{
+			table:   t,
+			inode:   inode,
+			busy:    task.NewSemaphore(t.RT, 1),
+			drained: make(chan struct{}, 1),
+			stale:   true,
+			changes: changes{truncatedAt: keepAll},
+		}
+		t.files[inode] = f
+	}
+	f.refs++
+	return f
+}
+
+// drop undoes hold. The caller holds mu.
+func (f *file) drop() {
+	f.refs--
+	if f.refs > 0 {
+		return
+	}
+	delete(f.table.files, f.inode)
+	if f.removed { // No commit will claim its blocks. Its last writer has waited for their writes.
+		f.revert()
+	}
+}
+
+// unhold is drop for a caller that does not hold mu.
+func (f *file) unhold() {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.drop()
+}
+
+func (f *file) size() uint64 {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	return f.attr.Size
+}
+
+// renew marks a change of the content. The caller holds mu.
+func (f *file) renew() {
+	f.table.generations++
+	f.generation = f.table.generations
+}
+
+// loaded reports whether the file has ever had its extents. The caller holds mu.
+func (f *file) loaded() bool { return f.generation != 0 }
+
+// markCommitted makes the file's present state the one that a failure returns to. The caller holds mu.
+func (f *file) markCommitted() {
+	f.committed = commit{extents: f.extents, size: f.attr.Size, blocks: f.attr.Blocks}
+}
+
+// load takes the extents in a reply, unless the file has newer ones. The caller holds mu.
+func (f *file) load(reply *filespb.Reply) {
+	reported := attrs.Of(reply.Attr)
+	if f.changed || reported.Version < f.attr.Version {
+		return
+	}
+	if f.stale || reported.Version > f.attr.Version {
+		next, complete := f.extentsIn(reply)
+		f.needsAll = !complete
+		if !complete {
+			f.stale = true
+			return
+		}
+		if f.loaded() && reported.Version > f.attr.Version {
+			f.pages.replaced(f.attr.Version, f.extents, next)
+			f.reloads++
+		}
+		f.table.Volumes.Learn(reply.Positions)
+		f.extents = next
+		f.renew()
+		f.pages.loadedAt = f.table.RT.Now()
+	}
+	f.pages.confirmedAt = f.table.RT.Now()
+	f.attr = reported
+	f.stale = f.attr.Version < f.newest
+	f.markCommitted()
+}
+
+// extentsIn returns the file's extents as of a reply. One with only the changes does not show what a truncation has dropped.
+// The result then has more blocks than the file, and is not complete. The caller holds mu.
+func (f *file) extentsIn(reply *filespb.Reply) (next blockmap.Map, complete bool) {
+	if !reply.OnlyChanges {
+		for _, e := range reply.Extents {
+			next = append(next, blockmap.Of(e))
+		}
+		return next, true
+	}
+	next = slices.Clone(f.extents)
+	for _, e := range reply.Extents {
+		next.Replace(e.Block, e.Block+e.Count, blockmap.Of(e))
+	}
+	return next, next.Blocks() == reply.Attr.Blocks
+}
+
+// knownVersion returns the version from which the changes would do instead of all extents, or 0. The caller holds mu.
+func (f *file) knownVersion() files.Clock {
+	if !f.table.UsesLeases() || f.needsAll || f.changed || len(f.extents) < manyExtents {
+		return 0
+	}
+	return f.attr.Version
+}
+
+// heardOf records that a version of the file exists. No later read returns an older one, unless the file is
+// removed before the node has fetched it. The caller holds mu.
+func (f *file) heardOf(version files.Clock) {
+	if version > f.attr.Version && !f.exclusive() { // With the lock, it can only be the node's own commit.
+		f.newest = max(f.newest, version)
+		f.stale = true
+	}
+}
+
+// fetch loads the committed extents. A file that has been removed keeps what it has.
+func (f *file) fetch(ctx context.Context) error {
+	if err := f.awaitRelease(ctx); err != nil { // Until then, the file has changes and loads nothing.
+		return err
+	}
+	f.table.mu.Lock()
+	since := f.knownVersion()
+	f.table.mu.Unlock()
+	_, err := f.table.Conn.CallUntilComplete(ctx, requests.Open(f.inode, since), f.load)
+	if err == nil && since != 0 && f.lacksExtents() {
+		_, err = f.table.Conn.CallUntilComplete(ctx, requests.Open(f.inode, 0), f.load)
+	}
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	if err == syscall.ESTALE && f.loaded() {
+		f.stale = false
+		return nil
+	}
+	return err
+}
+
+func (f *file) lacksExtents() bool {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	return f.needsAll
+}

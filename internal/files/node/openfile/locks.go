@@ -1,0 +1,211 @@
+package openfile
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locks"
+	"strake/internal/files/locktable"
+	"strake/internal/files/node/advisory"
+	"strake/internal/planted"
+)
+
+// This file ties advisory locks to the file's content: an unlock commits it, and a lock ends with the
+// handle through which it was last taken. Package advisory has the locks themselves.
+
+// closingTime is how long locks count as closing once the close of a descriptor has returned.
+const closingTime = 200 * time.Millisecond
+
+// useLocks returns the file's locks. The caller must call Done.
+func (f *file) useLocks() *advisory.Locks[*Handle] {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	if f.locks == nil {
+		f.beginLocks()
+	}
+	f.locks.Use()
+	return f.locks
+}
+
+// beginLocks gives the file its locks, which count as a reference. The caller holds mu.
+func (f *file) beginLocks() {
+	t := f.table
+	t.hold(f.inode)
+	f.locks = advisory.New[*Handle](advisory.Config{
+		Tasks: t.Tasks, Conn: t.Conn, Inode: f.inode, LostChanged: t.findLosers,
+		Stored: func(a *filespb.Attr) { t.Current(a) }, // This tells the file of the last holder's commit.
+	}, t.mu)
+}
+
+// Lock takes an advisory lock for a program, which may be nil, or changes the mode of one. CatchUp then makes the file show what
+// the last holder has written. The lock ends with the handle at the latest. If Lock fails, it has taken nothing.
+//
+// Errors: those that Wait names, and ENOLCK if the node has too many locks on the file or if the owner has lost one.
+func (h *Handle) Lock(ctx context.Context, l locks.Lock, program locktable.Program, wait advisory.Wait) error {
+	if !h.f.table.Conn.SharesLocks() {
+		return syscall.ENOLCK
+	}
+	fileLocks := h.f.useLocks()
+	defer fileLocks.Done()
+	if !l.Exclusive && h.HoldsExclusive(l) {
+		if err := h.commitBeforeUnlock(ctx); err != nil {
+			return err
+		}
+	}
+	wanted := locktable.Grant[*Handle]{Lock: l, Handle: h, Program: program}
+	if wait == advisory.WaitInQueue {
+		h.f.table.mu.Lock()
+		h.stopKeeping() // The holder may need to write the file before it releases its lock.
+		converts := l.Kind == locks.Flock && fileLocks.Held.HasOwner(l)
+		h.f.table.mu.Unlock()
+		if converts { // As on Linux, it waits without its old lock, so that two readers can both ask to write.
+			if err := fileLocks.Lock(ctx, wanted, advisory.NoWait); err != syscall.EAGAIN {
+				return err
+			}
+			if err := h.Unlock(ctx, l); err != nil {
+				return err
+			}
+		}
+	}
+	return fileLocks.Lock(ctx, wanted, wait)
+}
+
+// TestLock returns a lock that conflicts with one, if there is any. Its PID is 0 if it is held on another node.
+func (h *Handle) TestLock(ctx context.Context, l locks.Lock) (conflict locks.Lock, found bool, err error) {
+	fileLocks := h.f.useLocks()
+	defer fileLocks.Done()
+	return fileLocks.Test(ctx, l)
+}
+
+// CatchUp makes the handle read the newest version of which the node has heard.
+func (h *Handle) CatchUp(ctx context.Context) error {
+	if err := h.f.decide(ctx); err != nil {
+		return err
+	}
+	_, generation := h.Attr()
+	isCurrent := generation != 0
+	if isCurrent {
+		return nil
+	}
+	return h.f.fetch(ctx)
+}
+
+// heldIn returns the locks that the owner of one holds in its range, with those that it has lost.
+func (h *Handle) heldIn(l locks.Lock) locks.Set {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	fileLocks := h.f.locks
+	if fileLocks == nil {
+		return nil
+	}
+	return append(fileLocks.Held.Overlapping(l), fileLocks.Lost.Overlapping(l)...)
+}
+
+// Holds reports whether the owner of a lock has any in its range.
+func (h *Handle) Holds(l locks.Lock) bool { return len(h.heldIn(l)) > 0 }
+
+// HoldsExclusive is Holds for exclusive locks.
+func (h *Handle) HoldsExclusive(l locks.Lock) bool {
+	return slices.ContainsFunc(h.heldIn(l), func(held locks.Lock) bool { return held.Exclusive })
+}
+
+// Unlock commits the file, and releases what the owner of a lock holds in its range. It does that even if the commit fails,
+// and then returns its error. If ctx ends first, it may have released nothing.
+func (h *Handle) Unlock(ctx context.Context, l locks.Lock) error {
+	if !h.Holds(l) {
+		return nil
+	}
+	fileLocks := h.f.useLocks()
+	defer fileLocks.Done()
+	commitErr := h.commitBeforeUnlock(ctx)
+	if ctx.Err() != nil {
+		return commitErr
+	}
+	if err := fileLocks.Release(l); err != nil {
+		return err
+	}
+	if err := fileLocks.Sync(ctx); err != nil {
+		return err
+	}
+	return commitErr
+}
+
+// commitBeforeUnlock commits what the node has written, through any handle. A cache shows a file only at its close.
+func (h *Handle) commitBeforeUnlock(ctx context.Context) error {
+	f := h.f
+	f.table.mu.Lock()
+	h.stopKeeping()
+	needed := f.changed && !f.table.IsCache && !planted.Is(planted.UnlockBeforeCommit)
+	f.table.mu.Unlock()
+	if !needed {
+		return nil
+	}
+	return f.table.Tasks.Detached(ctx, f.busy, func() error { return f.commitOrLose(filespb.Commit_WRITING) })
+}
+
+// MayClose tells other programs that the handle's locks may be about to end, so that they wait a moment instead of failing.
+// Linux reports the close of a descriptor before the call returns, but only later that it was the last one. With certain, the
+// caller will close the handle.
+func (h *Handle) MayClose(ctx context.Context, certain bool) error {
+	if !h.HasLocks() {
+		return nil
+	}
+	t := h.f.table
+	fileLocks := h.f.useLocks()
+	defer fileLocks.Done()
+	t.mu.Lock()
+	h.closes++
+	closes := h.closes
+	fileLocks.MarkClosing(h, true)
+	t.mu.Unlock()
+	if certain {
+		return nil
+	}
+	// The kernel sends the release only after this call has returned, so the time begins then.
+	err := fileLocks.Sync(ctx)
+	t.Tasks.Go(func() {
+		_ = t.RT.Sleep(t.ctx, closingTime) // If the node is closed, so is the session.
+		t.mu.Lock()
+		if h.closes == closes {
+			fileLocks.MarkClosing(h, false)
+		}
+		t.mu.Unlock()
+		_ = fileLocks.Sync(t.ctx) // It is repeated.
+	})
+	return err
+}
+
+// HasLocks reports whether any lock, held or lost, belongs to the handle.
+func (h *Handle) HasLocks() bool {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	fileLocks := h.f.locks
+	return fileLocks != nil && fileLocks.Has(h)
+}
+
+// unlockAll commits the file, and then releases the locks that still belong to the handle. If ctx
+// ends first, it may have released nothing.
+func (h *Handle) unlockAll(ctx context.Context) {
+	if !h.HasLocks() {
+		return
+	}
+	fileLocks := h.f.useLocks()
+	defer fileLocks.Done()
+	_ = h.commitBeforeUnlock(ctx) // The close reports a loss.
+	if ctx.Err() != nil {
+		return
+	}
+	fileLocks.ReleaseAll(h)
+	_ = fileLocks.Sync(ctx) // It is repeated.
+}
+
+// DelegationRecalled gives up a delegation in the background. The reply that grants it may still be on its way. The caller holds mu.
+func (t *Table) DelegationRecalled(inode files.Inode) {
+	if f := t.files[inode]; f != nil && f.locks != nil {
+		f.locks.ReturnDelegationSoon()
+	}
+}

@@ -1,0 +1,183 @@
+package openfile
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockmap"
+	"strake/internal/files/pagemerge"
+)
+
+// This file connects a file to the pagemerge.Tracker of its cached pages.
+
+// A page is cached without asking the name server for a tenth of the time that the file has been
+// seen unchanged, within these bounds. That makes a store over another node's unseen bytes rare.
+const minTrust, maxTrust = 2 * time.Millisecond, time.Second
+
+// cachedPages is what a file knows of the kernel's pages. It is guarded by Table.mu.
+type cachedPages struct {
+	pagemerge.Tracker
+	// bypassed says that the node has appended without the pages.
+	bypassed bool
+	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that
+	// there was no newer one.
+	loadedAt, confirmedAt time.Time
+}
+
+// TrackPages must be called before WriteBack is used with the handle. From then on, all cached
+// pages of the file's blocks must come from ReadPages or from writes.
+func (h *Handle) TrackPages() {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	h.tracks = true
+	h.f.pages.Track(h.f.table.PageSize)
+}
+
+// CachedPages reports whether any handle tracks the file's cached pages, and whether some of those
+// may differ from the file. mark is for PagesDropped.
+func (h *Handle) CachedPages() (tracked, outdated bool, mark uint64) {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	c := &h.f.pages
+	return c.Tracked(), c.Outdated(), c.Mark()
+}
+
+// PagesDropped says that the caller has dropped all pages that it had when CachedPages returned a
+// mark. mayReturn says that their write-backs can still arrive.
+func (h *Handle) PagesDropped(mark uint64, mayReturn bool) {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	h.f.pages.Dropped(mark, mayReturn)
+}
+
+// isDoubtful reports whether a new cached page must wait for the name server's version of the file.
+// That is so if a mapping may change the cached page, and another node may have written the file
+// unnoticed: the kernel asks for nothing before a page fault. Programs that take locks get the new
+// version with those.
+func (f *file) isDoubtful() bool {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	c := &f.pages
+	holdsAdvisoryLock := f.locks != nil && len(f.locks.Held) > 0
+	needsNoFetch := f.locked || f.changed || f.removed || holdsAdvisoryLock
+	if !c.Tracked() || needsNoFetch {
+		return false
+	}
+	trust := min(max(c.confirmedAt.Sub(c.loadedAt)/10, minTrust), maxTrust)
+	return f.table.RT.Now().Sub(c.confirmedAt) > trust
+}
+
+// ExpectAppend says that the caller has put the bytes of an append into its cached pages, at the
+// offset that it takes for the end.
+func (h *Handle) ExpectAppend(p []byte, off uint64) {
+	f := h.f
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	if certain := f.exclusive() && f.attr.Size == off; !certain {
+		f.pages.Copied(p, off)
+	}
+}
+
+// replaced records that the file is about to change from a version with some extents to one with
+// others.
+func (c *cachedPages) replaced(version files.Clock, old, next blockmap.Map) {
+	if !c.Tracked() {
+		return
+	}
+	var changed pagemerge.Extents
+	for _, e := range old.ChangedIn(next) {
+		changed = append(changed, pagemerge.Extent{Block: e.Block, Count: e.Count, Volume: e.Volume, Address: e.Address})
+	}
+	c.Replaced(version, changed)
+}
+
+// mayBeCut records that the caller takes an offset for the end of the file, and may have zeroed the
+// rest of its cached page there.
+func (f *file) mayBeCut(end uint64) {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	if f.reloads > 0 || f.pages.bypassed { // Otherwise the caller knows the size.
+		f.pages.MayBeCut(end, f.attr.Size)
+	}
+}
+
+// WriteBack writes the bytes that a mapping has changed in the cached pages of some blocks. It
+// never extends the file. If p ends within a page, the caller may have zeroed the rest of that.
+func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
+	f := h.f
+	return h.change(ctx, 0, func() error {
+		defer f.mayBeCut(off + uint64(len(p)))
+		f.table.mu.Lock()
+		untilEnd := f.attr.Size - min(f.attr.Size, off)
+		p = p[:min(uint64(len(p)), untilEnd)]
+		differ := f.pages.Differs(off, len(p))
+		f.table.mu.Unlock()
+		if differ {
+			return f.merge(ctx, p, off)
+		}
+		_, err := f.write(ctx, p, off)
+		return err
+	})
+}
+
+// merge is WriteBack for cached pages that may differ from the file. The caller holds busy.
+func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
+	merged := make([]byte, len(p))
+	if _, err := f.readChanged(ctx, merged, off, false); err != nil {
+		return err
+	}
+	before := slices.Clone(merged)
+	if err := f.readBase(ctx, before, p, off); err != nil {
+		return err
+	}
+	at, ok := pagemerge.Merge(merged, before, p)
+	if !ok {
+		return errs.New(errs.Conflict, "", "a shared mapping has stored at offset %d of inode %d, over another node's value that it had not seen", off+uint64(at), f.inode).
+			WithHint("open the file, or take a lock on it, after the other node has written")
+	}
+	if _, err := f.write(ctx, merged, off); err != nil {
+		return err
+	}
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.pages.Merged(p, off)
+	return nil
+}
+
+// readBase turns p, the file's bytes at an offset, into those that their cached pages were given.
+// current is what those hold now.
+func (f *file) readBase(ctx context.Context, p, current []byte, off uint64) error {
+	f.table.mu.Lock()
+	base, known := f.pages.Base(off, len(p))
+	f.table.mu.Unlock()
+	if !known {
+		return errs.New(errs.Conflict, "", "the kernel has written offset %d of inode %d back too late to merge it with other nodes' changes", off, f.inode).
+			WithHint("open the file again, and repeat the changes since the last sync")
+	}
+	var stored blockmap.Map
+	for _, old := range base.Old {
+		e := blockmap.Extent{Block: old.Block, Count: old.Count, Volume: old.Volume, Address: old.Address}
+		from, to := e.Bounds(p, off)
+		clear(p[from:to])
+		if e.Volume != 0 {
+			stored = append(stored, e)
+		}
+	}
+	if err := f.readExtents(ctx, stored, p, off); err != nil {
+		return err
+	}
+	base.Patch(p, current, off)
+	return nil
+}
+
+// listPageVersions adds the versions that the cached pages need to a heartbeat. The caller holds
+// mu.
+func (f *file) listPageVersions(beat *filespb.NodeHeartbeat) {
+	for _, l := range f.pages.Layers() {
+		beat.Open = append(beat.Open, uint64(f.inode), uint64(l.Version))
+	}
+}

@@ -1,0 +1,63 @@
+package openfile_test
+
+import (
+	"testing"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filestest"
+	"strake/internal/files/node"
+	"strake/internal/files/node/openfile"
+)
+
+// restart moves a machine's node to its next process, and returns what becomes of a handle.
+func (m *machine) restart(h *node.Handle) *node.Handle {
+	m.t.Helper()
+	s, err := m.fs.Suspend(m.t.Context(), []*node.Handle{h})
+	must(m.t, err)
+	if !s.Handles[0].Failed || h.Exposure() != (node.Exposure{Uncommitted: true}) {
+		m.t.Error("a process that does not get the redo log would report no loss")
+	}
+	clear(m.ledger.Logs)
+	m.cfg.Predecessor = &node.Predecessor{SharedLocks: true, Suspended: s}
+	m.fs, err = node.Open(m.t.Context(), m.cfg)
+	must(m.t, err)
+	return m.fs.Resumed()[0]
+}
+
+func TestARestartWithoutSpaceKeepsTheRefusedWrites(t *testing.T) {
+	for _, trouble := range []string{"a full cell", "a full file system", "a removed file", "a crash afterwards"} {
+		t.Run(trouble, func(t *testing.T) {
+			inCell(t, func(t *testing.T, cell *filestest.Cell) {
+				ctx, m, other := t.Context(), newMachine(t, cell), openNode(t, cell)
+				h, filler := create(t, m.fs, "log", "one"), create(t, other, "filler", "")
+				if trouble == "a full file system" {
+					writeText(t, filler, string(make([]byte, fileSystemBytes)), 0)
+				}
+				must(t, filler.Close(ctx))
+				if trouble == "a removed file" {
+					must(t, m.fs.Remove(ctx, files.RootInode, "log", false))
+					must(t, h.Sync(ctx))
+				}
+				if trouble != "a full file system" {
+					fillCell(cell)
+				}
+				appendWithin(t, h, " two", time.Second)
+				h = m.restart(m.restart(h))
+				if trouble == "a crash afterwards" {
+					h = m.takeOver(m.crash(h))[0]
+				}
+				appendWithin(t, h, " three", time.Second)
+
+				cell.SetFaults(filestest.Faults{})
+				must(t, other.Remove(ctx, files.RootInode, "filler", false))
+				time.Sleep(2 * openfile.CommitAge)
+				reads(t, h, []byte("one two three"))
+				if trouble != "a removed file" {
+					sees(t, other, "log", []byte("one two three"))
+				}
+				must(t, h.Close(ctx))
+			})
+		})
+	}
+}

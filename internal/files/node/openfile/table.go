@@ -1,0 +1,106 @@
+package openfile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locktable"
+	"strake/internal/files/node/attrs"
+	"strake/internal/files/node/blockio"
+	"strake/internal/files/node/connection"
+	"strake/internal/files/node/tasks"
+	"strake/internal/files/node/volumes"
+	"strake/internal/files/node/writebuf"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+// Config configures New. All fields but IsCache and SaveLog are required.
+type Config struct {
+	RT      task.Runtime
+	Log     *slog.Logger
+	Name    layout.VolumeName
+	IsCache bool // the file system is a cache, which evicts files
+	// PageSize and SaveLog are as in node.Config.
+	PageSize int
+	SaveLog  func(inode files.Inode, log []byte, saved int)
+
+	Tasks   *tasks.Group
+	Conn    *connection.Conn
+	Volumes *volumes.Pool
+	Blocks  *blockio.IO
+	Flights *writebuf.Window // counts the writes in flight
+	Wake    chan struct{}    // asks for an early heartbeat
+}
+
+// Table holds the files that a node has open. It is safe for concurrent use.
+type Table struct {
+	Config
+	ctx      context.Context // that of the tasks
+	adoption *adoption       // nil except between BeginAdoption and FinishAdoption
+
+	bigBuffers writebuf.Quota
+	logBytes   atomic.Int64 // the data in all redo logs
+
+	mu     *sync.Mutex // guards all below
+	files  map[files.Inode]*file
+	recent map[files.Inode]lookedUp // the lookups that may serve an open; see recentAge
+	// committed holds the results of the node's own commits, for as long as a call that began before one is in flight.
+	// The reply to such a call may be older than the commit, and arrive after the file is closed.
+	committed map[files.Inode]attrs.Attr
+
+	// losers lists the programs that have lost an exclusive lock. The slice is replaced and never changed,
+	// so a reader may keep it after releasing mu.
+	losers   []locktable.Program
+	creating int // counts the calls in flight that create a file
+
+	growth      int64  // the blocks by which open files have grown since their commits
+	generations uint64 // the last generation that a file was given
+}
+
+// New returns an empty Table.
+func New(cfg Config, mu *sync.Mutex) *Table {
+	return &Table{
+		Config:    cfg,
+		ctx:       cfg.Tasks.Context(),
+		mu:        mu,
+		files:     map[files.Inode]*file{},
+		recent:    map[files.Inode]lookedUp{},
+		committed: map[files.Inode]attrs.Attr{},
+	}
+}
+
+// CommitForClose commits the files that are still open when the node is closed.
+func (t *Table) CommitForClose(ctx context.Context) (err error) {
+	// In a cache, a file that is still open is not complete. During an adoption, its changes may depend
+	// on a lost lock.
+	if !t.IsCache && t.adoption == nil {
+		for _, f := range t.openFiles() {
+			err = errors.Join(err, f.commitAndWait(ctx, filespb.Commit_WRITING))
+		}
+	}
+	return err
+}
+
+func (t *Table) openFiles() []*file {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return sortedValues(t.files)
+}
+
+// sortedValues keeps the order of a map from reaching the simulator's history.
+func sortedValues[K cmp.Ordered, V any](m map[K]V) []V {
+	list := make([]V, 0, len(m))
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		list = append(list, m[key])
+	}
+	return list
+}

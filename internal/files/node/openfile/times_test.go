@@ -1,0 +1,120 @@
+package openfile_test
+
+import (
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/files/filespb"
+	"strake/internal/files/filestest"
+	"strake/internal/files/node"
+	"strake/internal/files/node/openfile"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+// skewed is a clock that differs from the name server's.
+type skewed struct {
+	task.Runtime
+	by time.Duration
+}
+
+func (s skewed) Now() time.Time { return s.Runtime.Now().Add(s.by) }
+
+// withSkews runs a test with a node whose clock is behind, right and ahead.
+func withSkews(t *testing.T, test func(*testing.T, *filestest.Cell, *node.FS)) {
+	for _, skew := range []time.Duration{-time.Hour, 0, time.Hour} {
+		t.Run(fmt.Sprint(skew), func(t *testing.T) {
+			inCell(t, func(t *testing.T, cell *filestest.Cell) {
+				name := layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}
+				fs, err := node.Open(t.Context(), node.Config{RT: skewed{task.Real, skew}, Log: slog.New(slog.DiscardHandler), Cell: cell, Name: name})
+				must(t, err)
+				t.Cleanup(func() { _ = fs.Close(t.Context()) }) // The name server is already stopping.
+				test(t, cell, fs)
+			})
+		})
+	}
+}
+
+// statOn returns what stat shows of a handle's file on some node.
+func statOn(t *testing.T, fs *node.FS, h *node.Handle) node.Attr {
+	t.Helper()
+	a, _, err := fs.GetAttr(t.Context(), h.Inode())
+	must(t, err)
+	a.Version = 0
+	return a
+}
+
+func TestNeitherACommitNorACloseChangesWhatStatHasShown(t *testing.T) {
+	withSkews(t, func(t *testing.T, cell *filestest.Cell, fs *node.FS) {
+		ctx, other := t.Context(), openNode(t, cell)
+		for name, change := range map[string]struct {
+			on  *node.FS
+			set *filespb.SetAttr
+		}{
+			"a write":                {},
+			"a deferred mode":        {fs, &filespb.SetAttr{Mode: new(uint32(0o666))}},
+			"a mode that is durable": {fs, &filespb.SetAttr{Mode: new(uint32(0o600))}},
+			"a time":                 {fs, &filespb.SetAttr{Mtime: new(int64(5))}},
+			"another node's mode":    {other, &filespb.SetAttr{Mode: new(uint32(0o600))}},
+		} {
+			h := create(t, fs, name, "")
+			for step, commit := range []func(){
+				func() { time.Sleep(openfile.CommitAge + 2*maintainInterval) },
+				func() { must(t, h.Sync(ctx)) },
+				func() { must(t, h.Close(ctx)) },
+			} {
+				time.Sleep(time.Second)
+				appendWithin(t, h, "more", 0)
+				time.Sleep(time.Second)
+				if change.set != nil {
+					change.set.Inode = uint64(h.Inode())
+					_, err := change.on.SetAttr(ctx, change.set)
+					must(t, err)
+				}
+				shown := statOn(t, fs, h)
+				time.Sleep(time.Second)
+				commit()
+				if here, there := statOn(t, fs, h), statOn(t, other, h); here != shown || there != shown {
+					t.Fatalf("%s, commit %d: stat showed\n%+v, and then\n%+v, and on another node\n%+v", name, step, shown, here, there)
+				}
+			}
+		}
+	})
+}
+
+func TestEachWriteAdvancesTheChangeTime(t *testing.T) {
+	withSkews(t, func(t *testing.T, _ *filestest.Cell, fs *node.FS) {
+		h := create(t, fs, "f", "")
+		for range 3 {
+			before := statOn(t, fs, h).Ctime
+			appendWithin(t, h, "more", 0)
+			if after := statOn(t, fs, h).Ctime; after <= before {
+				t.Fatalf("a write has moved the change time by %d ns", after-before)
+			}
+			must(t, h.Sync(t.Context()))
+		}
+	})
+}
+
+func TestAnOlderNameServerGetsCommitsWithoutAChangeTime(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		fs, refusals := openNode(t, cell), 0
+		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+			if commit := r.GetCommit(); commit != nil && commit.Ctime != nil {
+				refusals++
+				return nil, errs.New(errs.Version, "", "the request has a field that this server does not know")
+			}
+			return deliver()
+		}})
+		for _, name := range []string{"first", "second"} {
+			must(t, create(t, fs, name, name).Close(t.Context()))
+			sees(t, openNode(t, cell), name, []byte(name))
+		}
+		if refusals != 1 {
+			t.Errorf("the name server has refused %d commits, want 1", refusals)
+		}
+	})
+}

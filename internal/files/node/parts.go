@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locktable"
+	"strake/internal/files/node/advisory"
+	"strake/internal/files/node/attrs"
+	"strake/internal/files/node/blockio"
+	"strake/internal/files/node/connection"
+	"strake/internal/files/node/openfile"
+	"strake/internal/files/node/suspended"
+)
+
+// This file passes on what a node's users need of its parts, which document it.
+
+// Files has the calls of an FS that an [openfile.Table] serves.
+type Files interface {
+	Open(ctx context.Context, inode files.Inode, write bool) (*Handle, error)
+	OpenFound(ctx context.Context, found Attr, write bool) (*Handle, error)
+	OpenTruncated(ctx context.Context, inode files.Inode) (*Handle, error)
+	Reopen(ctx context.Context, inode files.Inode, write bool) (*Handle, error)
+	CreateFile(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error)
+	CreateFileWhenFree(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error)
+	Adopt(ctx context.Context, o Orphan) (*Handle, error)
+	GetAttr(ctx context.Context, inode files.Inode) (attr Attr, linked bool, err error)
+	SetAttr(ctx context.Context, r *filespb.SetAttr) (Attr, error)
+	UsesLeases() bool
+}
+
+// The types in the calls of an FS and its handles.
+type (
+	Attr      = attrs.Attr
+	Handle    = openfile.Handle
+	Piece     = openfile.Piece
+	Exposure  = openfile.Exposure
+	Orphan    = openfile.Orphan
+	Cache     = blockio.Cache
+	Stored    = blockio.Stored
+	Staged    = blockio.Staged
+	Program   = locktable.Program
+	Wait      = advisory.Wait
+	Usage     = connection.Usage
+	Suspended = suspended.Node
+)
+
+// The values of Wait.
+const (
+	NoWait      = advisory.NoWait
+	WaitBriefly = advisory.WaitBriefly
+	WaitInQueue = advisory.WaitInQueue
+)
+
+// ErrMidAppend is an error of Suspend.
+var ErrMidAppend = openfile.ErrMidAppend
+
+// AllowsSharedLocks reports whether the servers let a new node of a file system share its locks.
+func AllowsSharedLocks(info *filespb.FileSystem) bool { return connection.AllowsSharedLocks(info) }
+
+// SharesLocks reports whether the node can take advisory locks, which then hold on all nodes that can.
+func (fs *FS) SharesLocks() bool { return fs.conn.SharesLocks() }
+
+// PageSize returns the size of the cached pages.
+func (fs *FS) PageSize() int { return fs.open.PageSize }
+
+// OwnChanges returns a number that rises whenever one of the node's changes of the index has ended.
+func (fs *FS) OwnChanges() uint64 { return fs.conn.OwnChanges() }
+
+// Usage returns the current usage.
+func (fs *FS) Usage(ctx context.Context) (Usage, error) { return fs.conn.Usage(ctx) }
+
+// LastUsage returns the usage in the name server's last reply.
+func (fs *FS) LastUsage() Usage {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.conn.LastUsage()
+}
+
+// Stage is [blockio.IO.Stage].
+func (fs *FS) Stage(ctx context.Context, data []byte) (*Staged, error) {
+	return fs.blocks.Stage(ctx, data)
+}

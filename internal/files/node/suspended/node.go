@@ -1,0 +1,65 @@
+package suspended
+
+import (
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locks"
+	"strake/internal/files/node/attrs"
+	"strake/internal/files/node/blockmap"
+	"strake/internal/files/pagemerge"
+)
+
+// Node is the state of a node between two processes.
+type Node struct {
+	Session    files.Session
+	LastNumber uint64
+	Clock      files.Clock
+	Positions  map[files.VolumeNumber]files.Position
+	Files      []File
+	Handles    []Handle // in the order in which Suspend was given them
+}
+
+// File is an open file.
+type File struct {
+	Attr          attrs.Attr
+	Extents       blockmap.Map
+	Loaded, Stale bool
+	Newest, Owned files.Clock
+	Reloads       uint64
+	Locked        bool
+	Stage         filespb.Commit_Stage
+	IsNew         bool
+	// A file that is Removed cannot be committed, and keeps its changes in the volumes that it Wrote.
+	Removed, Changed bool
+	Wrote            []files.VolumeNumber
+	// Interrupted is nil unless the last commit was refused. The other fields then describe the file
+	// without its changes, which is how release 0.4.0 continues it.
+	Interrupted *Changes
+
+	LastCopy  uint64
+	Layers    []pagemerge.Layer
+	Patches   []pagemerge.Patch
+	Forgotten pagemerge.Extents // Release 0.4.0 leaves it out.
+
+	HasLockTable bool
+	Held, Lost   locks.Set
+}
+
+// Changes are those of a file that could not be committed.
+type Changes struct {
+	Log     []byte
+	Removed bool
+}
+
+// Handle is one open of a file.
+type Handle struct {
+	Inode                 files.Inode
+	Write, Tracks, Failed bool
+	// Continues overrides Failed for a process that restores the changes of an interrupted file.
+	Continues bool
+	// Owners has the last lock of each owner that has taken some through the handle.
+	Owners []locks.Lock
+	// Ranges has the locks that belong to the handle. Release 0.4.0 leaves it out, and gives all locks
+	// of an owner to one handle.
+	Ranges locks.Set
+}
