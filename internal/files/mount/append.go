@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"strake/internal/files/coherence"
+	"strake/internal/files/mount/kernelwait"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 )
@@ -51,7 +52,7 @@ func (w write) dropMisplaced(ctx context.Context) error {
 	err := f.dropPages(ctx, w.id, pages.Unlocked)
 	if !pages.Doubtful.Empty() {
 		dropped := f.startNotifying(func() { f.invalidate(w.id, pages.Doubtful) })
-		f.waits.prefer(ctx, dropped, doubtfulWait, droppingLockedPage, w.id)
+		f.waits.Prefer(ctx, dropped, doubtfulWait, kernelwait.DroppingLockedPage, w.id)
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/mount/decode"
 	"strake/internal/files/node"
 	"strake/internal/files/node/attrs"
 )
@@ -109,7 +110,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
 		defer f.recordFileByNumber(f.ids.Inode(in.NodeId))
 		var a node.Attr
-		r, setsAttributes := changesOf(f.ids.Inode(in.NodeId), in)
+		r, setsAttributes := decode.Changes(f.ids.Inode(in.NodeId), in)
 		size, resize := in.GetSize()
 		// The kernel leaves it to the mount to clear the set-user-ID bit. Before a write, it sends
 		// a request that sets nothing.
@@ -189,27 +190,3 @@ func (f *fileSystem) truncateByPath(ctx context.Context, number files.Inode, siz
 	}
 	return last, err // a cache has given the name a new inode, and this one stays as it is for its readers
 }
-
-// changesOf returns what a request sets besides the size.
-func changesOf(inode files.Inode, in *fuse.SetAttrIn) (r *filespb.SetAttr, some bool) {
-	r = &filespb.SetAttr{Inode: uint64(inode)}
-	if mode, ok := in.GetMode(); ok {
-		r.Mode = &mode
-	}
-	if uid, ok := in.GetUID(); ok {
-		r.Uid = &uid
-	}
-	if gid, ok := in.GetGID(); ok {
-		r.Gid = &gid
-	}
-	if t, ok := in.GetATime(); ok {
-		r.Atime = new(nanoseconds(t))
-	}
-	if t, ok := in.GetMTime(); ok && in.Valid&fuse.FATTR_SIZE == 0 { // a truncation sets it anyway
-		r.Mtime = new(nanoseconds(t))
-	}
-	return r, r.Mode != nil || r.Uid != nil || r.Gid != nil || r.Atime != nil || r.Mtime != nil
-}
-
-// nanoseconds clamps a time to the years that 64 bits hold, 1678 to 2262.
-func nanoseconds(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }

@@ -13,6 +13,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/coherence"
 	"strake/internal/files/mount/background"
+	"strake/internal/files/mount/kernelwait"
 	"strake/internal/files/mount/nodeid"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
@@ -56,7 +57,7 @@ type fileSystem struct {
 	requests Requests
 	kernel   Kernel
 	policy   *coherence.Policy
-	waits    *waits
+	waits    *kernelwait.Waits
 	onlyUser *uint32
 	root     atomic.Pointer[node.Attr] // as last seen
 
@@ -106,7 +107,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		rt:            h.RT,
 		requests:      h.Requests,
 		background:    background.New(h.RT),
-		waits:         newWaits(h.RT, o.Logger),
+		waits:         kernelwait.New(h.RT, o.Logger),
 		onlyUser:      o.OnlyUser,
 		restarts:      reopen.NewTable(h.RT),
 		writeBackRoom: semaphore.NewWeighted(maxWriteBack),

@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files/locks"
+	"strake/internal/files/mount/decode"
 	"strake/internal/files/mount/guess"
 	"strake/internal/files/node"
 )
@@ -29,22 +30,13 @@ func (c *inodes) mayHaveInherited(h *handle, thread uint32) bool {
 	return guess.Inherited(thread, h.name.name, openers)
 }
 
-func lockIn(in *fuse.LkIn) locks.Lock {
-	l := locks.Whole(locks.Flock, in.Owner, in.Lk.Typ == syscall.F_WRLCK)
-	l.PID = in.Lk.Pid
-	if in.LkFlags&fuse.LK_FLOCK == 0 {
-		l.Kind, l.First, l.Last = locks.Range, in.Lk.Start, in.Lk.End
-	}
-	return l
-}
-
 func (f *fileSystem) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
 	h := f.handle(in.Fh)
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		if err := f.beforeLocking(ctx, h); err != nil {
 			return err
 		}
-		conflict, found, err := h.TestLock(ctx, lockIn(in))
+		conflict, found, err := h.TestLock(ctx, decode.Lock(in))
 		out.Lk = fuse.FileLock{Start: conflict.First, End: conflict.Last, Typ: syscall.F_RDLCK, Pid: conflict.PID}
 		if !found {
 			out.Lk = fuse.FileLock{Typ: syscall.F_UNLCK}
@@ -56,7 +48,7 @@ func (f *fileSystem) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fu
 }
 
 func (f *fileSystem) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
-	h, l := f.handle(in.Fh), lockIn(in)
+	h, l := f.handle(in.Fh), decode.Lock(in)
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		if in.Lk.Typ == syscall.F_UNLCK {
 			return f.unlock(ctx, h, l)
@@ -74,7 +66,7 @@ func (f *fileSystem) SetLkw(interrupt <-chan struct{}, in *fuse.LkIn) fuse.Statu
 	if in.Lk.Typ == syscall.F_UNLCK {
 		return f.SetLk(interrupt, in)
 	}
-	h, l := f.handle(in.Fh), lockIn(in)
+	h, l := f.handle(in.Fh), decode.Lock(in)
 	held := h.Holds(l)
 	status := f.requests.RunUntil(interrupt, &in.InHeader, func(ctx context.Context) error { return f.lock(ctx, h, l, node.WaitInQueue) })
 	if status != fuse.OK {

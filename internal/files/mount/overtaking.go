@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/files/coherence"
+	"strake/internal/files/mount/kernelwait"
 	"strake/internal/task"
 )
 
@@ -54,7 +55,7 @@ func (w write) drop(r coherence.Range) {
 
 func (w write) dropUnlocked(ctx context.Context, r coherence.Range) error {
 	defer w.unguard(r)
-	if err := w.f.notify(ctx, droppingPages, w.id, func() { w.drop(r) }); err != nil {
+	if err := w.f.notify(ctx, kernelwait.DroppingPages, w.id, func() { w.drop(r) }); err != nil {
 		return err
 	}
 	return w.f.ready(ctx, w.h)
@@ -73,7 +74,7 @@ func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
 		w.unguard(r)
 	})
 	gone := false
-	err := f.waits.require(ctx, droppingPages, w.id, func(ctx context.Context) error {
+	err := f.waits.Require(ctx, kernelwait.DroppingPages, w.id, func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			gone = task.WaitFor(ctx, f.rt, dropped, doubtfulWait)
 			if gone {

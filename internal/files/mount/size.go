@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/coherence"
+	"strake/internal/files/mount/kernelwait"
 	"strake/internal/files/node"
 )
 
@@ -33,7 +34,7 @@ func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	c.mu.Unlock()
 	// A write that waits for the lease can hold up the refresh, and must not hold up every stat.
 	// Only an open and a lock promise a seek or a read the new size, and those wait by themselves.
-	f.waits.prefer(ctx, refreshed, statWait, raisingSize, uint64(a.Inode))
+	f.waits.Prefer(ctx, refreshed, statWait, kernelwait.RaisingSize, uint64(a.Inode))
 }
 
 // resized records the reply to SETATTR, which the kernel always applies, and while no write is in
@@ -92,7 +93,7 @@ func (f *fileSystem) awaitRaise(ctx context.Context, number files.Inode) error {
 	if isOver(raised) || !f.policy.Follows(coherence.RaiseBeforeTruncation) {
 		return nil
 	}
-	err := f.waits.require(ctx, raisingSize, uint64(number), func(ctx context.Context) error { return f.await(ctx, raised) })
+	err := f.waits.Require(ctx, kernelwait.RaisingSize, uint64(number), func(ctx context.Context) error { return f.await(ctx, raised) })
 	if err != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()

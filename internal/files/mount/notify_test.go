@@ -11,6 +11,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files/coherence"
 	"strake/internal/files/mount/background"
+	"strake/internal/files/mount/kernelwait"
 	"strake/internal/task"
 )
 
@@ -23,20 +24,20 @@ type slowKernel struct {
 func (k slowKernel) Invalidate(uint64, int64, int64) { time.Sleep(k.delay) }
 
 func TestAWaitForTheKernelFailsAndIsLoggedOnlyIfItExpires(t *testing.T) {
-	for delay, want := range map[time.Duration]struct{ count, lines int }{kernelWait / 2: {0, 0}, 2 * kernelWait: {5, 3}} {
+	for delay, want := range map[time.Duration]struct{ count, lines int }{kernelwait.Limit / 2: {0, 0}, 2 * kernelwait.Limit: {5, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
-			f := &fileSystem{rt: task.Real, background: background.New(task.Real), kernel: slowKernel{delay: delay}, waits: newWaits(task.Real, slog.New(slog.NewTextHandler(&log, nil)))}
+			f := &fileSystem{rt: task.Real, background: background.New(task.Real), kernel: slowKernel{delay: delay}, waits: kernelwait.New(task.Real, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))}
 			for range 5 {
 				err := f.dropPages(t.Context(), 2, coherence.Span(0, 1))
-				if expires := delay > kernelWait; expires != (errs.KindOf(err) == errs.Unavailable) {
+				if expires := delay > kernelwait.Limit; expires != (errs.KindOf(err) == errs.Unavailable) {
 					t.Errorf("a delay of %v gives the error %v", delay, err)
 				}
 			}
 			time.Sleep(delay)
-			count, lines := int(f.waits.expired[droppingPages]), strings.Count(log.String(), string(droppingPages))
+			count, lines := strings.Count(log.String(), string(kernelwait.DroppingPages)), strings.Count(log.String(), "WARN")
 			if count != want.count || lines != want.lines {
-				t.Errorf("a delay of %v gives %d expired waits in %d lines, want %+v", delay, count, lines, want)
+				t.Errorf("a delay of %v gives %d expired waits with %d warnings, want %+v", delay, count, lines, want)
 			}
 		})
 	}

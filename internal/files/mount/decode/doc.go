@@ -1,0 +1,2 @@
+// Package decode converts the arguments of the kernel's requests to those of a node.
+package decode
