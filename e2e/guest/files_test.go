@@ -47,7 +47,7 @@ func TestMounts(t *testing.T) {
 	t.Run("maps, appends and restarted opens", m.script(`
 		filesystems.test -test.run 'TestAMapOf|AsynchronousAppend|AWriterThatWaited|RewrittenFile|MountedCache|AnotherNodeHasMoved|EarlierReader'
 		mount.test`))
-	t.Run("locks and turns", m.script(`filesystems.test -test.timeout 10m -test.run 'AcrossMounts|TwoMountsTakeTurns'`))
+	t.Run("locks and turns", m.script(`filesystems.test -test.v -test.timeout 10m -test.run 'AcrossMounts|TwoMountsTakeTurns'`))
 	t.Run("signals and outages", m.script(`
 		filesystems.test -test.run 'CanBeTerminated|ThreadedProgram|NestedMount'`))
 	t.Run("the mount of a dataset", m.script(`dataset.test`))
