@@ -127,16 +127,6 @@ func (j *restorer) update(ctx context.Context, vol *client.Volume, progress func
 	return err
 }
 
-// resize gives a volume a size, and discards what lies beyond that.
-func resize(ctx context.Context, cell *client.Cell, name string, size int64) error {
-	v, err := cell.Volume(ctx, name)
-	if err != nil || v.Size == size {
-		return err
-	}
-	_, err = cell.ResizeVolumeWith(ctx, name, client.ResizeOptions{Size: size, Shrink: size < v.Size, Overcommit: true})
-	return err
-}
-
 // adopt gives the scratch volume's snapshot its name. The cell records the digest, so that later restores can build on it.
 func (j *restorer) adopt(ctx context.Context, snapshot uint64) error {
 	if !j.staging {

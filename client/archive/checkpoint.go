@@ -57,7 +57,7 @@ func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cel
 	if to.Snapshot != stepName(about.Step) || o.K != 0 || o.Tier != "" && o.Tier != layout.Tier(0).String() {
 		return errs.New(errs.InvalidArgument, "", "a checkpoint keeps its step, and has the cell's default geometry and tier").WithHint("give only the run, as in --as %s", run)
 	}
-	metadata, err := readMetadata(ctx, r, m)
+	metadata, err := transfer.ReadMetadata(ctx, r, m)
 	if err != nil {
 		return err
 	}
@@ -75,32 +75,8 @@ func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cel
 				"to undo that, remove it and restore it into another run with --as", about.Step, run, latest.Step)
 		}
 	}
-	return saveCheckpoint(ctx, r, m, metadata, cell, run, o)
-}
-
-// saveCheckpoint replaces a checkpoint of the same step.
-func saveCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, metadata []byte, cell *client.Cell, run string, o RestoreOptions) error {
-	about := m.Checkpoint
-	save, err := checkpoint.Begin(ctx, cell, run, about.Step)
-	if err != nil {
-		return err
-	}
 	meter := &meter{report: o.Progress, phase: "restoring", total: contentOf(m.Images[1:])}
-	for rank := 0; err == nil && rank < len(about.RankBytes); rank++ {
-		if about.RankBytes[rank] > 0 {
-			err = restoreRank(ctx, r, m.Images[rank+1], cell, save.ID(), rank, o.Class, meter)
-		}
-	}
-	if err == nil {
-		_, err = save.Commit(ctx, about.RankBytes, metadata)
-	}
-	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
-		defer cancel()
-		_ = save.Close(ctx) // err says why the restore failed
-		_, _ = checkpoint.Prune(ctx, cell, run, 0)
-	}
-	return err
+	return transfer.SaveCheckpoint(ctx, r, m, metadata, cell, run, o.Class, meter.add)
 }
 
 // compareCheckpoint fails unless a checkpoint in the cell has an archive's data and metadata.
@@ -126,26 +102,6 @@ func compareCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, met
 	return err
 }
 
-func restoreRank(ctx context.Context, r repo.Repo, image format.Image, cell *client.Cell, id string, rank int, class string, meter *meter) error {
-	name, err := checkpoint.CreateRankVolume(ctx, cell, id, rank, image.Size)
-	if err != nil {
-		return err
-	}
-	vol, err := cell.Open(ctx, name, client.OpenOptions{Write: true, Class: class})
-	if err != nil {
-		return err
-	}
-	return closeVolume(ctx, vol, transfer.Download(ctx, r, image, transfer.Strictly(r), vol, meter.add))
-}
-
-func readMetadata(ctx context.Context, r repo.Repo, m *format.Manifest) ([]byte, error) {
-	if m.Checkpoint.MetadataBytes > checkpoint.MaxMetadataBytes {
-		return nil, format.Corrupt("its metadata is too large")
-	}
-	p := make([]byte, m.Checkpoint.MetadataBytes)
-	return p, (&Reader{repo: r, image: m.Images[0]}).ReadBatch(ctx, []client.Range{{Offset: m.Checkpoint.MetadataOffset, Buf: p}})
-}
-
 // Checkpoint is an archived checkpoint.
 type Checkpoint struct {
 	Info
@@ -166,8 +122,8 @@ func (s *Store) OpenCheckpoint(ctx context.Context, name string) (*Checkpoint, e
 	}
 	c := &Checkpoint{Info: infoOf(n, record), RankBytes: record.Manifest.Checkpoint.RankBytes}
 	for _, image := range record.Manifest.Images[1:] {
-		c.Ranks = append(c.Ranks, &Reader{repo: s.repo(n), image: image})
+		c.Ranks = append(c.Ranks, &Reader{transfer.Reader{Repo: s.repo(n), Image: image}})
 	}
-	c.Metadata, err = readMetadata(ctx, s.repo(n), record.Manifest)
+	c.Metadata, err = transfer.ReadMetadata(ctx, s.repo(n), record.Manifest)
 	return c, errs.Wrap(err, "open archive %s", name)
 }

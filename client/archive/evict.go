@@ -8,6 +8,7 @@ import (
 	"strake/client"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/transfer"
 	"strake/client/dataset"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -149,7 +150,7 @@ func emptyDatasetHead(ctx context.Context, cell *client.Cell, tag layout.VolumeN
 	} else if err != nil {
 		return false, err
 	}
-	defer func() { err = closeVolume(ctx, head, err) }()
+	defer func() { err = transfer.CloseVolume(ctx, head, err) }()
 	if err := cell.Diff(ctx, tag.String(), head.Name(), func(_, _ int64) error { return errDiffers }); err == errDiffers {
 		return false, nil
 	} else if err != nil {
@@ -179,7 +180,7 @@ func (e *Eviction) measureHead(ctx context.Context, cell *client.Cell, tag layou
 	for extent, err := range head.Extents(ctx, 0, head.Size()) {
 		e.HeadBytes += extent.Length
 		if err != nil {
-			return closeVolume(ctx, head, err)
+			return transfer.CloseVolume(ctx, head, err)
 		}
 	}
 	return head.CloseContext(ctx)

@@ -81,7 +81,7 @@ type writerFunc func([]byte) error
 func (f writerFunc) Write(p []byte) (int, error) { return len(p), f(p) }
 
 func exportFiles(ctx context.Context, r repo.Repo, m *format.Manifest, f Target, salvage bool, meter *meter) (lost []string, _ error) {
-	view, err := readIndex(ctx, r, m)
+	view, err := transfer.ReadIndex(ctx, r, m)
 	if err == nil {
 		err = f.Begin(ctx, -1, -1)
 	}

@@ -17,7 +17,6 @@ import (
 	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/journal"
 	"strake/internal/files/locks"
 	"strake/internal/files/names"
 	"strake/internal/files/node"
@@ -83,7 +82,7 @@ func (src *source) fileSystemImages(ctx context.Context, b transfer.Builder, met
 // annotation keeps other nodes out, and lets the same call continue. It returns the files that a salvage has left out.
 func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *Result) (lost []string, err error) {
 	head, digest := headOf(j.to), j.manifest.Images[0].Digest.String()
-	view, err := readIndex(ctx, j.repo, j.manifest)
+	view, err := transfer.ReadIndex(ctx, j.repo, j.manifest)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +97,7 @@ func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *
 		return nil, err
 	}
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transfer.ReleaseTimeout)
 		defer cancel()
 		_ = fs.Close(ctx) // after a success, all files are closed
 	}()
@@ -118,18 +117,6 @@ func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *
 		return nil, err
 	}
 	return lost, j.cell.SetAnnotation(ctx, head, files.RestoreAnnotation, files.Restoring+digest, digest)
-}
-
-func readIndex(ctx context.Context, r repo.Repo, m *format.Manifest) (*names.View, error) {
-	tree, err := journal.Read(ctx, indexReader{&Reader{repo: r, image: m.Images[0]}})
-	if err != nil {
-		return nil, err
-	}
-	view := names.NewView(tree, names.Settings{})
-	if problems := view.Check(); len(problems) > 0 {
-		return nil, format.Corrupt("its index is inconsistent: %s", problems[0])
-	}
-	return view, nil
 }
 
 // prepareFileSystem creates the target if necessary, and returns its annotation.
@@ -204,20 +191,13 @@ func (j *restorer) restoreFiles(ctx context.Context, view *names.View, fs *node.
 	return r.Run(ctx, func() error { return cmp.Or(fs.Remove(ctx, files.RootInode, lock, false), h.Close(ctx)) })
 }
 
-// indexReader is the image of an index volume, as package journal reads it.
-type indexReader struct{ *Reader }
-
-func (r indexReader) ReadAt(ctx context.Context, p []byte, off int64) error {
-	return r.ReadBatch(ctx, []client.Range{{Offset: off, Buf: p}})
-}
-
 // dataReaders reads the images of data volumes concurrently. It reuses Readers, which remember where they last were.
 type dataReaders struct {
 	repo   repo.Repo
 	images []format.Image
 
 	mu   sync.Mutex
-	idle []*Reader // guarded by mu; the newest is last
+	idle []*transfer.Reader // guarded by mu; the newest is last
 }
 
 func (d *dataReaders) read(ctx context.Context, volume uint64, p []byte, off int64) error {
@@ -225,18 +205,18 @@ func (d *dataReaders) read(ctx context.Context, volume uint64, p []byte, off int
 	if err != nil {
 		return err
 	}
-	err = indexReader{r}.ReadAt(ctx, p, off)
+	err = r.ReadAt(ctx, p, off)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.idle = append(d.idle[max(0, len(d.idle)-maxIdleReaders):], r)
 	return err
 }
 
-func (d *dataReaders) take(volume uint64) (*Reader, error) {
+func (d *dataReaders) take(volume uint64) (*transfer.Reader, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i, r := range slices.Backward(d.idle) {
-		if r.image.DataVolume == volume {
+		if r.Image.DataVolume == volume {
 			d.idle = slices.Delete(d.idle, i, i+1)
 			return r, nil
 		}
@@ -245,5 +225,5 @@ func (d *dataReaders) take(volume uint64) (*Reader, error) {
 	if i < 1 {
 		return nil, format.Corrupt("it has no image of data volume %d", volume)
 	}
-	return &Reader{repo: d.repo, image: d.images[i]}, nil
+	return &transfer.Reader{Repo: d.repo, Image: d.images[i]}, nil
 }

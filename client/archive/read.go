@@ -3,7 +3,6 @@ package archive
 import (
 	"cmp"
 	"context"
-	"sync"
 
 	"strake/client"
 	"strake/client/archive/internal/format"
@@ -51,15 +50,7 @@ func verify(ctx context.Context, r repo.Repo, m *format.Manifest, progress Progr
 
 // Reader reads parts of an archived snapshot, and checks each block against its SHA-256. It is a
 // dataset.Source. It is safe for concurrent use, and serves one call at a time.
-type Reader struct {
-	repo  repo.Repo
-	image format.Image
-
-	mu      sync.Mutex      // held during I/O; it guards the index of the last chunk that was read
-	page    *format.Page    // nil: none
-	overlay *format.Overlay // nil: none
-	chunk   int64
-}
+type Reader struct{ blocks transfer.Reader }
 
 // NewReader opens an archived snapshot or tag. Errors are those of Verify.
 func (s *Store) NewReader(ctx context.Context, name string) (*Reader, error) {
@@ -73,51 +64,13 @@ func (s *Store) NewReader(ctx context.Context, name string) (*Reader, error) {
 	if err != nil {
 		return nil, errs.Wrap(err, "open archive %s", name)
 	}
-	return &Reader{repo: s.repo(n), image: record.Manifest.Images[0]}, nil
+	return &Reader{transfer.Reader{Repo: s.repo(n), Image: record.Manifest.Images[0]}}, nil
 }
 
 // Size is the snapshot's size in bytes.
-func (r *Reader) Size() int64 { return r.image.Size }
+func (r *Reader) Size() int64 { return r.blocks.Size() }
 
 // ReadBatch fills the buffers of all ranges. Errors: ErrOutOfRange, and those of Verify.
 func (r *Reader) ReadBatch(ctx context.Context, ranges []client.Range) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, part := range ranges {
-		at, p := part.Offset, part.Buf
-		if at < 0 || int64(len(p)) > r.image.Size-at {
-			return errs.New(errs.OutOfRange, "read archive", "%d bytes at %d are outside its %d bytes", len(p), at, r.image.Size)
-		}
-		for len(p) > 0 {
-			n := min(int64(len(p)), format.ChunkBytes-at%format.ChunkBytes)
-			if err := r.readInChunk(ctx, p[:n], at); err != nil {
-				return err
-			}
-			at, p = at+n, p[n:]
-		}
-	}
-	return nil
-}
-
-func (r *Reader) readInChunk(ctx context.Context, p []byte, at int64) (err error) {
-	chunk, skip := at-at%format.ChunkBytes, at%format.BlockBytes
-	if r.chunk/format.PageBytes != chunk/format.PageBytes {
-		r.page = nil
-	}
-	if r.chunk != chunk {
-		r.chunk, r.overlay = chunk, nil
-	}
-	if r.page == nil {
-		r.page, err = r.repo.Page(ctx, r.image, at)
-	}
-	if err == nil && r.overlay == nil {
-		r.overlay, err = r.repo.Overlay(ctx, r.page.Leaf(at).Layers(at))
-	}
-	if err != nil {
-		return err
-	}
-	blocks := make([]byte, (skip+int64(len(p))+format.BlockBytes-1)/format.BlockBytes*format.BlockBytes)
-	err = r.repo.ReadBlocks(ctx, r.overlay, int((at-chunk)/format.BlockBytes), blocks)
-	copy(p, blocks[skip:])
-	return err
+	return r.blocks.ReadBatch(ctx, ranges)
 }

@@ -20,8 +20,6 @@ import (
 const (
 	// pollInterval is how often a wait for another process looks again.
 	pollInterval = 200 * time.Millisecond
-	// releaseTimeout bounds the cleanup after a failure.
-	releaseTimeout = 3 * time.Second
 	// completeSuffix names the snapshot of a scratch volume that holds a whole image.
 	completeSuffix = "@complete"
 )
@@ -246,7 +244,7 @@ func watchScratch(ctx context.Context, cell *client.Cell, scratch string, total 
 // createScratch creates the scratch volume, and reports whether it will become a new volume. A clone only gets its size.
 func (j *restorer) createScratch(ctx context.Context, size int64) (isNew bool, _ error) {
 	if j.shares {
-		return false, orRetry(resize(ctx, j.cell, j.scratch(), size))
+		return false, orRetry(transfer.Resize(ctx, j.cell, j.scratch(), size))
 	}
 	create := func(o client.VolumeOptions) error {
 		o.Size, o.Overcommit = size, true
@@ -275,7 +273,7 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 	if err != nil {
 		return complete, orRetry(err)
 	}
-	defer func() { err = closeVolume(ctx, vol, err) }()
+	defer func() { err = transfer.CloseVolume(ctx, vol, err) }()
 	// Another process may have finished between the last look and the lease.
 	if done, err := j.check(ctx); done || err != nil {
 		return complete, cmp.Or(err, errRetry)
@@ -308,15 +306,4 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 
 func headOf(n layout.VolumeName) string {
 	return layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.String()
-}
-
-// closeVolume closes a volume and returns the first error. After a failure or a cancellation it
-// still tries to release the lease, so that the next attempt need not wait.
-func closeVolume(ctx context.Context, vol *client.Volume, failure error) error {
-	if failure != nil {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
-		defer cancel()
-	}
-	return cmp.Or(failure, vol.CloseContext(ctx))
 }

@@ -10,6 +10,7 @@ import (
 
 	"strake/client"
 	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
 	"strake/client/archive/internal/settings"
 	"strake/client/s3"
 	"strake/internal/errs"
@@ -41,7 +42,7 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 	var newest []recorded
 	for _, h := range holdings {
 		for _, f := range h.faults {
-			if !concernsOne(f.err) && !errors.Is(f.err, errs.NotFound) { // RestoreAll has reported those that last
+			if !repo.ConcernsOne(f.err) && !errors.Is(f.err, errs.NotFound) { // RestoreAll has reported those that last
 				err = cmp.Or(err, errs.Wrap(f.err, "restore the settings of %s", f.Name))
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"strake/client"
@@ -12,41 +11,11 @@ import (
 	"strake/internal/errs"
 )
 
-// createAsArchived calls create with the archived geometry, tier and class, unless the options name others. If the
-// cell refuses them, it leaves out as few as it can.
-func (j *restorer) createAsArchived(create func(client.VolumeOptions) error) (err error) {
-	was := settings.Decode(j.manifest.Settings).Volume
-	const geometry, tier, class = 1, 2, 4
-	var tried []client.VolumeOptions
-	for _, without := range []int{0, class, tier, geometry, class | tier, class | geometry, tier | geometry, class | tier | geometry} {
-		o := client.VolumeOptions{K: j.o.K, M: j.o.M, Tier: j.o.Tier}
-		var dropped []string
-		if o.K == 0 && without&geometry == 0 {
-			o.K, o.M = was.K, was.M
-		} else if o.K == 0 {
-			dropped = append(dropped, fmt.Sprintf("geometry %d+%d", was.K, was.M))
-		}
-		if o.Tier == "" && without&tier == 0 {
-			o.Tier = was.Tier
-		} else if o.Tier == "" {
-			dropped = append(dropped, "tier "+was.Tier)
-		}
-		if without&class == 0 {
-			o.Class = was.Class
-		} else {
-			dropped = append(dropped, "class "+was.Class)
-		}
-		if slices.Contains(tried, o) {
-			continue
-		}
-		tried, err = append(tried, o), create(o)
-		switch errs.KindOf(err) {
-		case errs.OK:
-			j.dropped = dropped
-			return nil
-		case errs.AlreadyExists, errs.Canceled, errs.Deadline, errs.Unauthenticated:
-			return err
-		}
+// createAsArchived calls create with the archived settings, unless the options name others.
+func (j *restorer) createAsArchived(create func(client.VolumeOptions) error) error {
+	dropped, err := settings.Decode(j.manifest.Settings).Volume.Create(client.VolumeOptions{K: j.o.K, M: j.o.M, Tier: j.o.Tier}, create)
+	if err == nil {
+		j.dropped = dropped
 	}
 	return err
 }

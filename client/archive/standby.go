@@ -72,7 +72,7 @@ func (f *follower) follow(ctx context.Context, run *standbypb.Replica) error {
 		for _, fault := range h.faults {
 			switch err := errs.Wrap(fault.err, "%s", fault.Name); {
 			case errors.Is(err, errUnfinished) || errors.Is(err, errNoArchive): // It is being created or removed.
-			case concernsOne(err):
+			case repo.ConcernsOne(err):
 				failures = append(failures, err)
 			default:
 				return err
@@ -192,7 +192,7 @@ func (f *follower) takeSteps(ctx context.Context, archives []Info) error {
 		switch err := take(a); {
 		case err == nil && stepOf(a).IsAfter(newest):
 			newest = stepOf(a)
-		case err != nil && !concernsOne(err):
+		case err != nil && !repo.ConcernsOne(err):
 			return err
 		}
 	}

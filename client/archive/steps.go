@@ -162,7 +162,7 @@ func (f *follower) begin(ctx context.Context, request *standbypb.StepRequest) (*
 }
 
 func (f *follower) updateVolume(ctx context.Context, a archived, earlier []archived) error {
-	if err := resize(ctx, f.cell, f.name.String(), a.Images[0].Size); err != nil {
+	if err := transfer.Resize(ctx, f.cell, f.name.String(), a.Images[0].Size); err != nil {
 		return err
 	}
 	vol, err := f.cell.Open(ctx, f.name.String(), client.OpenOptions{Write: true, Force: true}) // That fences an earlier job.
@@ -174,14 +174,14 @@ func (f *follower) updateVolume(ctx context.Context, a archived, earlier []archi
 		u.Was = append(u.Was, was.image())
 	}
 	_, err = u.Run(ctx)
-	return closeVolume(ctx, vol, err)
+	return transfer.CloseVolume(ctx, vol, err)
 }
 
 func (f *follower) updateFileSystem(ctx context.Context, a archived, earlier []archived) error {
 	if len(earlier) > 0 && earlier[0].Images[0].Digest == a.Images[0].Digest && earlier[0].FileSystem.Size == a.FileSystem.Size {
 		return nil
 	}
-	index, err := readIndex(ctx, a.repo, a.Manifest)
+	index, err := transfer.ReadIndex(ctx, a.repo, a.Manifest)
 	if err != nil {
 		return err
 	}
@@ -189,12 +189,12 @@ func (f *follower) updateFileSystem(ctx context.Context, a archived, earlier []a
 	u := &filetree.Updater{Restorer: filetree.Restorer{From: index, Read: blocks.Read, Progress: func(int64) {}}, Matches: blocks.Matches}
 	u.Load = func(ctx context.Context) (*names.View, error) { return filetree.ReadIndex(ctx, f.cell, f.name) }
 	if len(earlier) > 0 && isSameFileSystem(earlier[0].Origin, a.Origin) {
-		u.Base, err = readIndex(ctx, earlier[0].repo, earlier[0].Manifest)
+		u.Base, err = transfer.ReadIndex(ctx, earlier[0].repo, earlier[0].Manifest)
 		if err != nil && !repo.IsUnreadable(err) {
 			return err
 		}
 	}
-	if err := resize(ctx, f.cell, f.name.String(), max(a.FileSystem.Size, int64(index.UsedBytes()))); err != nil {
+	if err := transfer.Resize(ctx, f.cell, f.name.String(), max(a.FileSystem.Size, int64(index.UsedBytes()))); err != nil {
 		return err
 	}
 	u.To, err = node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: jobCell{files.CellOf(f.cell), f.token},
@@ -203,7 +203,7 @@ func (f *follower) updateFileSystem(ctx context.Context, a archived, earlier []a
 		return err
 	}
 	err = u.Run(ctx)
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), transfer.ReleaseTimeout)
 	defer cancel()
 	_ = u.To.Close(closing) // After a success, all files are committed.
 	return err
@@ -265,9 +265,9 @@ func (f *follower) saveCheckpoint(ctx context.Context, info Info) error {
 	if _, err := f.begin(ctx, request); err != nil {
 		return err
 	}
-	metadata, err := readMetadata(ctx, a.repo, a.Manifest)
+	metadata, err := transfer.ReadMetadata(ctx, a.repo, a.Manifest)
 	if err == nil {
-		err = saveCheckpoint(ctx, a.repo, a.Manifest, metadata, f.cell, f.name.String(), RestoreOptions{Class: backgroundClass})
+		err = transfer.SaveCheckpoint(ctx, a.repo, a.Manifest, metadata, f.cell, f.name.String(), backgroundClass, func(int64) {})
 	}
 	if err == nil {
 		_, err = f.leader.EndStep(ctx, request)

@@ -11,7 +11,6 @@ import (
 	"strconv"
 
 	"strake/client"
-	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
 	"strake/client/archive/internal/transfer"
@@ -94,7 +93,7 @@ type verification struct {
 func (v *verification) run(ctx context.Context, volumes []*holding) error {
 	for _, h := range volumes {
 		for _, f := range h.faults {
-			if !concernsOne(f.err) && !errors.Is(f.err, errs.NotFound) {
+			if !repo.ConcernsOne(f.err) && !errors.Is(f.err, errs.NotFound) {
 				return f.err
 			} else if !errors.Is(f.err, errNoArchive) { // else it was removed meanwhile
 				v.finish(Result{Info: f.Info}, f.err)
@@ -115,11 +114,6 @@ func (v *verification) run(ctx context.Context, volumes []*holding) error {
 	}
 	return &errs.Error{Kind: errs.KindOf(v.first), Cause: v.first, Hint: errs.HintOf(v.first),
 		Message: strconv.Itoa(v.failed) + " of " + layout.CountText(v.total, "archive", "archives") + " failed; the first"}
-}
-
-// concernsOne reports whether an error leaves other archives worth reading.
-func concernsOne(err error) bool {
-	return repo.IsUnreadable(err) || errors.Is(err, crypt.ErrNoKey) || errors.Is(err, errs.Version)
 }
 
 func (v *verification) finish(result Result, err error) {
@@ -146,7 +140,7 @@ func (v *verification) checkVolume(ctx context.Context, list []Info) (err error)
 		if err != nil {
 			if _, _, now := v.store.lookUp(ctx, a.Name); errors.Is(now, errNoArchive) { // it was removed meanwhile
 				continue
-			} else if !concernsOne(err) {
+			} else if !repo.ConcernsOne(err) {
 				return err
 			}
 		} else if a.Damaged {
@@ -168,7 +162,7 @@ func (v *verification) checkArchive(ctx context.Context, m *format.Manifest) (da
 				v.checked[ref.Ref] = err
 			}
 			damage = cmp.Or(damage, err)
-			if err != nil && !concernsOne(err) {
+			if err != nil && !repo.ConcernsOne(err) {
 				return err
 			}
 		}
@@ -202,7 +196,7 @@ func (v *verification) checkPage(ctx context.Context, image format.Image, ref fo
 			var found error
 			err = p.Go(func(ctx context.Context, buf []byte) error {
 				found = v.repo.ReadChunk(ctx, one.Layers, buf)
-				if concernsOne(found) {
+				if repo.ConcernsOne(found) {
 					return nil
 				}
 				return found

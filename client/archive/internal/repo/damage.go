@@ -78,3 +78,8 @@ func (r Repo) ClearDamage(ctx context.Context, m *format.Manifest) error {
 	}
 	return err
 }
+
+// ConcernsOne reports whether an error leaves other archives worth reading.
+func ConcernsOne(err error) bool {
+	return IsUnreadable(err) || errors.Is(err, crypt.ErrNoKey) || errors.Is(err, errs.Version)
+}

@@ -1,0 +1,46 @@
+package settings
+
+import (
+	"fmt"
+	"slices"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+// Create calls create with the archived geometry, tier and class, unless the given options name others. If the
+// cell refuses them, it leaves out as few as it can, and returns their descriptions.
+func (was Volume) Create(given client.VolumeOptions, create func(client.VolumeOptions) error) (_ []string, err error) {
+	const geometry, tier, class = 1, 2, 4
+	var tried []client.VolumeOptions
+	for _, without := range []int{0, class, tier, geometry, class | tier, class | geometry, tier | geometry, class | tier | geometry} {
+		o := given
+		var dropped []string
+		if o.K == 0 && without&geometry == 0 {
+			o.K, o.M = was.K, was.M
+		} else if o.K == 0 {
+			dropped = append(dropped, fmt.Sprintf("geometry %d+%d", was.K, was.M))
+		}
+		if o.Tier == "" && without&tier == 0 {
+			o.Tier = was.Tier
+		} else if o.Tier == "" {
+			dropped = append(dropped, "tier "+was.Tier)
+		}
+		if without&class == 0 {
+			o.Class = was.Class
+		} else {
+			dropped = append(dropped, "class "+was.Class)
+		}
+		if slices.Contains(tried, o) {
+			continue
+		}
+		tried, err = append(tried, o), create(o)
+		switch errs.KindOf(err) {
+		case errs.OK:
+			return dropped, nil
+		case errs.AlreadyExists, errs.Canceled, errs.Deadline, errs.Unauthenticated:
+			return nil, err
+		}
+	}
+	return nil, err
+}
