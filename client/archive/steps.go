@@ -4,24 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"strake/client"
-	"strake/client/archive/internal/filetree"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
 	"strake/client/archive/internal/settings"
+	"strake/client/archive/internal/standby"
 	"strake/client/archive/internal/transfer"
 	"strake/client/checkpoint"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/filespb"
-	"strake/internal/files/names"
-	"strake/internal/files/node"
 	"strake/internal/pb/standbypb"
 	"strake/internal/task"
 )
@@ -30,14 +23,6 @@ import (
 
 // resetTimeout bounds the wait for a file system to drop a step that was interrupted.
 const resetTimeout = 5 * time.Minute
-
-// archived is a manifest with the directory that has its objects.
-type archived struct {
-	repo repo.Repo
-	*format.Manifest
-}
-
-func (a archived) image() transfer.Stored { return transfer.Stored{Repo: a.repo, Image: a.Images[0]} }
 
 // stepOf returns what a listing says about the step to an archive.
 func stepOf(a Info) *standbypb.Step {
@@ -62,17 +47,17 @@ func strangerIn(a Info, r *standbypb.Replica) string {
 	return ""
 }
 
-func (f *follower) load(ctx context.Context, name string) (archived, error) {
+func (f *follower) load(ctx context.Context, name string) (standby.Archived, error) {
 	n, record, err := f.store.lookUp(ctx, name)
 	if errors.Is(err, errs.Unauthenticated) {
 		err = &errs.Error{Kind: errs.Unauthenticated, Cause: err,
 			Hint: errs.HintOf(err) + "; that is a flag of `strake standby create`, and the file must be on every chunk server"}
 	}
-	return archived{f.store.repo(n), record.Manifest}, err
+	return standby.Archived{Repo: f.store.repo(n), Manifest: record.Manifest}, err
 }
 
 // loadEarlier returns the archives of a replica's base and of its unfinished steps, or none if one of them is gone or has lost its key.
-func (f *follower) loadEarlier(ctx context.Context, r *standbypb.Replica) (list []archived, _ error) {
+func (f *follower) loadEarlier(ctx context.Context, r *standbypb.Replica) (list []standby.Archived, _ error) {
 	if r.Base == nil {
 		return nil, nil
 	}
@@ -108,11 +93,7 @@ func (f *follower) takeStep(ctx context.Context, info Info, present map[string]b
 	if err != nil {
 		return err
 	}
-	if a.FileSystem != nil {
-		err = f.updateFileSystem(ctx, a, earlier)
-	} else {
-		err = f.updateVolume(ctx, a, earlier)
-	}
+	err = standby.Target{Cell: f.cell, Name: f.name, Token: f.token}.Update(ctx, a, earlier)
 	if err != nil {
 		return err
 	}
@@ -124,7 +105,7 @@ func (f *follower) takeStep(ctx context.Context, info Info, present map[string]b
 	return err
 }
 
-func (f *follower) createReplica(ctx context.Context, a archived) error {
+func (f *follower) createReplica(ctx context.Context, a standby.Archived) error {
 	name := f.name.String()
 	r, err := f.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: f.name.Tenant, Volume: f.name.Volume})
 	if err == nil && (r.Kind == standbypb.ReplicaOfFileSystem) != (a.FileSystem != nil) {
@@ -159,74 +140,6 @@ func (f *follower) begin(ctx context.Context, request *standbypb.StepRequest) (*
 			return before, err
 		}
 	}
-}
-
-func (f *follower) updateVolume(ctx context.Context, a archived, earlier []archived) error {
-	if err := transfer.Resize(ctx, f.cell, f.name.String(), a.Images[0].Size); err != nil {
-		return err
-	}
-	vol, err := f.cell.Open(ctx, f.name.String(), client.OpenOptions{Write: true, Force: true}) // That fences an earlier job.
-	if err != nil {
-		return err
-	}
-	u := &transfer.Update{To: a.image(), Volume: vol, Progress: func(int64) {}}
-	for _, was := range earlier {
-		u.Was = append(u.Was, was.image())
-	}
-	_, err = u.Run(ctx)
-	return transfer.CloseVolume(ctx, vol, err)
-}
-
-func (f *follower) updateFileSystem(ctx context.Context, a archived, earlier []archived) error {
-	if len(earlier) > 0 && earlier[0].Images[0].Digest == a.Images[0].Digest && earlier[0].FileSystem.Size == a.FileSystem.Size {
-		return nil
-	}
-	index, err := transfer.ReadIndex(ctx, a.repo, a.Manifest)
-	if err != nil {
-		return err
-	}
-	blocks := &transfer.Blocks{Repo: a.repo, Images: a.Images}
-	u := &filetree.Updater{Restorer: filetree.Restorer{From: index, Read: blocks.Read, Progress: func(int64) {}}, Matches: blocks.Matches}
-	u.Load = func(ctx context.Context) (*names.View, error) { return filetree.ReadIndex(ctx, f.cell, f.name) }
-	if len(earlier) > 0 && isSameFileSystem(earlier[0].Origin, a.Origin) {
-		u.Base, err = transfer.ReadIndex(ctx, earlier[0].repo, earlier[0].Manifest)
-		if err != nil && !repo.IsUnreadable(err) {
-			return err
-		}
-	}
-	if err := transfer.Resize(ctx, f.cell, f.name.String(), max(a.FileSystem.Size, int64(index.UsedBytes()))); err != nil {
-		return err
-	}
-	u.To, err = node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: jobCell{files.CellOf(f.cell), f.token},
-		Name: f.name, Owner: "the standby", Restoring: true})
-	if err != nil {
-		return err
-	}
-	err = u.Run(ctx)
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), transfer.ReleaseTimeout)
-	defer cancel()
-	_ = u.To.Close(closing) // After a success, all files are committed.
-	return err
-}
-
-// isSameFileSystem reports whether two snapshots give the same meaning to inode numbers and addresses.
-func isSameFileSystem(a, b format.Origin) bool { return a.Cell == b.Cell && a.Volume == b.Volume }
-
-// jobCell gives the token to the calls with which a node finds its name server, so that a job without a valid one cannot.
-type jobCell struct {
-	files.Cell
-	token uint64
-}
-
-func (c jobCell) Meta() filespb.FileSystemsClient { return jobLeader{c.Cell.Meta(), c.token} }
-
-type jobLeader struct {
-	filespb.FileSystemsClient
-	token uint64
-}
-
-func (l jobLeader) GetFileSystem(ctx context.Context, r *filespb.GetFileSystemRequest, options ...grpc.CallOption) (*filespb.FileSystem, error) {
-	return l.FileSystemsClient.GetFileSystem(standbypb.AsStandbyJob(ctx, l.token), r, options...)
 }
 
 // followRun saves the run's newest checkpoint, and removes those beyond the number that the standby keeps.
@@ -265,9 +178,9 @@ func (f *follower) saveCheckpoint(ctx context.Context, info Info) error {
 	if _, err := f.begin(ctx, request); err != nil {
 		return err
 	}
-	metadata, err := transfer.ReadMetadata(ctx, a.repo, a.Manifest)
+	metadata, err := transfer.ReadMetadata(ctx, a.Repo, a.Manifest)
 	if err == nil {
-		err = transfer.SaveCheckpoint(ctx, a.repo, a.Manifest, metadata, f.cell, f.name.String(), backgroundClass, func(int64) {})
+		err = transfer.SaveCheckpoint(ctx, a.Repo, a.Manifest, metadata, f.cell, f.name.String(), backgroundClass, func(int64) {})
 	}
 	if err == nil {
 		_, err = f.leader.EndStep(ctx, request)

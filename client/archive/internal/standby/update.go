@@ -1,0 +1,112 @@
+package standby
+
+import (
+	"context"
+	"log/slog"
+
+	"google.golang.org/grpc"
+
+	"strake/client"
+	"strake/client/archive/internal/filetree"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/transfer"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/names"
+	"strake/internal/files/node"
+	"strake/internal/layout"
+	"strake/internal/pb/standbypb"
+	"strake/internal/task"
+)
+
+// Archived is a manifest with the directory that has its objects.
+type Archived struct {
+	Repo repo.Repo
+	*format.Manifest
+}
+
+func (a Archived) image() transfer.Stored { return transfer.Stored{Repo: a.Repo, Image: a.Images[0]} }
+
+// Target is the replica that a job may change.
+type Target struct {
+	Cell  *client.Cell
+	Name  layout.VolumeName
+	Token uint64
+}
+
+// Update gives the replica the content of an archive. Each of its blocks is that of one of the earlier archives, if any are given.
+func (t Target) Update(ctx context.Context, a Archived, earlier []Archived) error {
+	if a.FileSystem != nil {
+		return t.updateFileSystem(ctx, a, earlier)
+	}
+	return t.updateVolume(ctx, a, earlier)
+}
+
+func (t Target) updateVolume(ctx context.Context, a Archived, earlier []Archived) error {
+	if err := transfer.Resize(ctx, t.Cell, t.Name.String(), a.Images[0].Size); err != nil {
+		return err
+	}
+	vol, err := t.Cell.Open(ctx, t.Name.String(), client.OpenOptions{Write: true, Force: true}) // That fences an earlier job.
+	if err != nil {
+		return err
+	}
+	u := &transfer.Update{To: a.image(), Volume: vol, Progress: func(int64) {}}
+	for _, was := range earlier {
+		u.Was = append(u.Was, was.image())
+	}
+	_, err = u.Run(ctx)
+	return transfer.CloseVolume(ctx, vol, err)
+}
+
+func (t Target) updateFileSystem(ctx context.Context, a Archived, earlier []Archived) error {
+	if len(earlier) > 0 && earlier[0].Images[0].Digest == a.Images[0].Digest && earlier[0].FileSystem.Size == a.FileSystem.Size {
+		return nil
+	}
+	index, err := transfer.ReadIndex(ctx, a.Repo, a.Manifest)
+	if err != nil {
+		return err
+	}
+	blocks := &transfer.Blocks{Repo: a.Repo, Images: a.Images}
+	u := &filetree.Updater{Restorer: filetree.Restorer{From: index, Read: blocks.Read, Progress: func(int64) {}}, Matches: blocks.Matches}
+	u.Load = func(ctx context.Context) (*names.View, error) { return filetree.ReadIndex(ctx, t.Cell, t.Name) }
+	if len(earlier) > 0 && isSameFileSystem(earlier[0].Origin, a.Origin) {
+		u.Base, err = transfer.ReadIndex(ctx, earlier[0].Repo, earlier[0].Manifest)
+		if err != nil && !repo.IsUnreadable(err) {
+			return err
+		}
+	}
+	if err := transfer.Resize(ctx, t.Cell, t.Name.String(), max(a.FileSystem.Size, int64(index.UsedBytes()))); err != nil {
+		return err
+	}
+	u.To, err = node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: jobCell{files.CellOf(t.Cell), t.Token},
+		Name: t.Name, Owner: "the standby", Restoring: true})
+	if err != nil {
+		return err
+	}
+	err = u.Run(ctx)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), transfer.ReleaseTimeout)
+	defer cancel()
+	_ = u.To.Close(closing) // After a success, all files are committed.
+	return err
+}
+
+// isSameFileSystem reports whether two snapshots give the same meaning to inode numbers and addresses.
+func isSameFileSystem(a, b format.Origin) bool { return a.Cell == b.Cell && a.Volume == b.Volume }
+
+// jobCell gives the token to the calls with which a node finds its name server, so that a job without a valid one cannot.
+type jobCell struct {
+	files.Cell
+	token uint64
+}
+
+func (c jobCell) Meta() filespb.FileSystemsClient { return jobLeader{c.Cell.Meta(), c.token} }
+
+type jobLeader struct {
+	filespb.FileSystemsClient
+	token uint64
+}
+
+func (l jobLeader) GetFileSystem(ctx context.Context, r *filespb.GetFileSystemRequest, options ...grpc.CallOption) (*filespb.FileSystem, error) {
+	return l.FileSystemsClient.GetFileSystem(standbypb.AsStandbyJob(ctx, l.token), r, options...)
+}
