@@ -9,6 +9,8 @@ const (
 	LastAutomatic Level = 11
 	// BlockHashes lets chunk servers store a second hash of each block.
 	BlockHashes Level = 12
+	// ReplicaRenames lets a standby rename the snapshots and tags of its replicas.
+	ReplicaRenames Level = 12
 	// Newest is the highest level that this program supports.
 	Newest = BlockHashes
 )
@@ -19,6 +21,7 @@ var features = []struct {
 	name  string
 }{
 	{BlockHashes, "block hashes"},
+	{ReplicaRenames, "reused names in standbys"},
 }
 
 // Off returns the names of this program's features that are off at level l.

@@ -113,6 +113,7 @@ var kinds = [1 << 8]kind{
 	TypeRaiseFloor:       of[RaiseFloor](),
 	TypeSetGeometry:      of[SetGeometry](),
 	TypeRenameVolume:     of[RenameVolume](),
+	TypeRenameSnapshot:   of[RenameSnapshot](),
 	TypeUpdateTables:     of[UpdateTables](),
 	TypeEvictTag:         of[EvictTag](),
 	TypeCancelEviction:   of[CancelEviction](),

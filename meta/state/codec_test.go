@@ -78,6 +78,7 @@ func samples() []Command {
 		MoveVolume{Volume: ref, Tier: layout.Warm, Overcommit: true},
 		SetGeometry{Volume: ref, K: 4, M: 2, Overcommit: true},
 		RenameVolume{Volume: ref, Name: "w"},
+		RenameSnapshot{Volume: ref, From: "s", To: "t"},
 		RaiseFloor{Volume: 1, Epoch: 2, Seq: 3},
 		SetVolumeQoS{Volume: ref, Class: 1, SetBytes: true, LimitBytes: 1 << 20, SetOps: true, LimitOps: 5},
 		RetireTenant{Tenant: "t"},

@@ -65,6 +65,7 @@ const (
 	TypeRaiseFloor       Type = 56
 	TypeSetGeometry      Type = 57
 	TypeRenameVolume     Type = 58
+	TypeRenameSnapshot   Type = 59
 )
 
 // Command is one of this package's command structs, passed by value.

@@ -162,7 +162,7 @@ func TestARepeatedCommandGivesItsFirstResultAndChangesNothing(t *testing.T) {
 			switch cmd.Type() {
 			case TypeRegisterServer, TypeFreeSegments, TypeEndReservation, TypeAdoptSnapshot:
 				continue // a new incarnation each time; freeing goes on; what ended or was adopted is gone
-			case TypeRenameVolume:
+			case TypeRenameVolume, TypeRenameSnapshot:
 				continue // it is only sent inside UpdateTables, which recognizes a repeat
 			case TypeRestoreCell:
 				continue // a server applies it once, outside the log

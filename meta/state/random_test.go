@@ -98,6 +98,9 @@ func (g *commander) administer(v *View, vol Volume) Command {
 	case 9:
 		return SetGeometry{Volume: VolumeRef{ID: vol.ID}, K: uint8(1 + g.rnd.Intn(4)), M: uint8(1 + g.rnd.Intn(2))}
 	case 10:
+		if list, _ := v.Snapshots(vol.FamilyID(), 0, 1); len(list) > 0 && g.id%2 == 0 {
+			return RenameSnapshot{Volume: VolumeRef{ID: vol.ID}, From: list[0].Name, To: fmt.Sprint("s", g.rnd.Intn(6))}
+		}
 		return RenameVolume{Volume: VolumeRef{ID: vol.ID}, Name: fmt.Sprint("v", g.rnd.Intn(6))}
 	case 0:
 		return SetVolumeQoS{Volume: VolumeRef{ID: vol.ID}, Class: layout.Class(g.rnd.Intn(6)), SetOps: true, LimitOps: int64(g.id % 3)}

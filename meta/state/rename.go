@@ -72,3 +72,33 @@ func (c RenameVolume) admit(t *machine, v *Volume) error {
 	}
 	return nil
 }
+
+// RenameSnapshot gives a snapshot or a tag another name. It keeps its ID, data, holds and readers.
+type RenameSnapshot struct {
+	Volume VolumeRef `cbor:"1,keyasint,omitempty" since:"12"`
+	From   string    `cbor:"2,keyasint,omitempty" since:"12"`
+	To     string    `cbor:"3,keyasint,omitempty" since:"12"`
+}
+
+func (RenameSnapshot) Type() Type           { return TypeRenameSnapshot }
+func (RenameSnapshot) CommandID() CommandID { return 0 }
+func (RenameSnapshot) since() uint32        { return 12 }
+
+func (c RenameSnapshot) check() error {
+	const op = "rename snapshot"
+	return cmp.Or(checkSnapshotRef(op, c.Volume, c.From), checkSnapshotRef(op, c.Volume, c.To))
+}
+
+func (c RenameSnapshot) apply(t *machine, r *Result) error {
+	const op = "rename snapshot"
+	f, err := t.ResolveSnapshot(op, c.Volume, c.From)
+	if err != nil {
+		return err
+	}
+	if _, taken := t.SnapshotNames.Get(catalog.SnapshotKey(f.Family, c.To)); taken {
+		return errs.New(errs.AlreadyExists, op, "the name %s is in use", c.To).WithHint("choose another name")
+	}
+	f.Name, r.Volume = c.To, f.Volume
+	t.PutSnapshot(f)
+	return nil
+}
