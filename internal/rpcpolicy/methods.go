@@ -133,14 +133,18 @@ var methods = map[string]Policy{
 	"Space/SetCellSettings":         {meta, admins, Refused, audited},
 
 	"Standbys/BeginStep":      {meta, chunk, Refused, routine},
+	"Standbys/CheckStandbys":  {meta, admins, Refused, audited},
 	"Standbys/EndStep":        {meta, chunk, Refused, routine},
 	"Standbys/GetReplica":     {meta, users, OwnVolume, reading},
 	"Standbys/GetStandbyJob":  {meta, chunk, Refused, reading},
 	"Standbys/ListStandbys":   {meta, members, Allowed, reading},
 	"Standbys/PromoteStandby": {meta, admins, Refused, lasting},
 	"Standbys/RemoveStandby":  {meta, admins, Refused, lasting},
+	"Standbys/RenameStep":     {meta, chunk, Refused, audited},
+	"Standbys/ReportBacklog":  {meta, chunk, Refused, routine},
 	"Standbys/ReportOffers":   {meta, chunk, Refused, routine},
 	"Standbys/ReportSource":   {meta, chunk, Refused, routine},
+	"Standbys/RewindReplica":  {meta, chunk, Refused, routine},
 	"Standbys/SetStandby":     {meta, admins, Refused, lasting},
 
 	"Tenants/CreateTenant":   {meta, admins, Refused, audited},

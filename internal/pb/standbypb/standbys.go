@@ -24,6 +24,9 @@ const (
 // MaxReplicas is the most that a cell has.
 const MaxReplicas = 4096
 
+// MaxCacheBytes bounds the cache of one name.
+const MaxCacheBytes = 3 << 20
+
 const standbyJobKey = "strake-standby-job"
 
 // AsStandbyJob returns a context whose calls carry the token of a standby's job.

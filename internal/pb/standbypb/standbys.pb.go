@@ -204,6 +204,7 @@ type StandbyReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Standbys      []*Standby             `protobuf:"bytes,1,rep,name=standbys,proto3" json:"standbys,omitempty"`
 	Replicas      []*Replica             `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	Notices       []*Notice              `protobuf:"bytes,3,rep,name=notices,proto3" json:"notices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,6 +253,74 @@ func (x *StandbyReply) GetReplicas() []*Replica {
 	return nil
 }
 
+func (x *StandbyReply) GetNotices() []*Notice {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+// Notice is something that users should know about a name, and that is no failure. The name need not have a replica.
+type Notice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Notice) Reset() {
+	*x = Notice{}
+	mi := &file_standbys_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Notice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Notice) ProtoMessage() {}
+
+func (x *Notice) ProtoReflect() protoreflect.Message {
+	mi := &file_standbys_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Notice.ProtoReflect.Descriptor instead.
+func (*Notice) Descriptor() ([]byte, []int) {
+	return file_standbys_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Notice) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Notice) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Notice) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // Step is an archive, as a replica has it or is getting it.
 type Step struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -269,7 +338,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_standbys_proto_msgTypes[3]
+	mi := &file_standbys_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -281,7 +350,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_standbys_proto_msgTypes[3]
+	mi := &file_standbys_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -294,7 +363,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_standbys_proto_rawDescGZIP(), []int{3}
+	return file_standbys_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Step) GetArchive() string {
@@ -366,13 +435,15 @@ type Replica struct {
 	Problem       string                 `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`
 	LagNs         int64                  `protobuf:"varint,10,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`
 	IntervalNs    int64                  `protobuf:"varint,11,opt,name=interval_ns,json=intervalNs,proto3" json:"interval_ns,omitempty"` // the lag that is usual for it; 0 unless steps are expected
+	Backlog       *Backlog               `protobuf:"bytes,12,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	Checked       bool                   `protobuf:"varint,13,opt,name=checked,proto3" json:"checked,omitempty"` // a job for it has ended since its standby was last set or checked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_standbys_proto_msgTypes[4]
+	mi := &file_standbys_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -384,7 +455,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_standbys_proto_msgTypes[4]
+	mi := &file_standbys_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -397,7 +468,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_standbys_proto_rawDescGZIP(), []int{4}
+	return file_standbys_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Replica) GetTenant() string {
@@ -477,6 +548,81 @@ func (x *Replica) GetIntervalNs() int64 {
 	return 0
 }
 
+func (x *Replica) GetBacklog() *Backlog {
+	if x != nil {
+		return x.Backlog
+	}
+	return nil
+}
+
+func (x *Replica) GetChecked() bool {
+	if x != nil {
+		return x.Checked
+	}
+	return false
+}
+
+// Backlog is what the store is known to have, and a replica lacks.
+type Backlog struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Newer            string                 `protobuf:"bytes,1,opt,name=newer,proto3" json:"newer,omitempty"`                                                    // the full name of an archive that is newer than the newest step
+	NewerTakenUnixNs int64                  `protobuf:"varint,2,opt,name=newer_taken_unix_ns,json=newerTakenUnixNs,proto3" json:"newer_taken_unix_ns,omitempty"` // of the newest such archive whose manifest has been read, or 0
+	Older            uint32                 `protobuf:"varint,3,opt,name=older,proto3" json:"older,omitempty"`                                                   // the number of older tags or checkpoints
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Backlog) Reset() {
+	*x = Backlog{}
+	mi := &file_standbys_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backlog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backlog) ProtoMessage() {}
+
+func (x *Backlog) ProtoReflect() protoreflect.Message {
+	mi := &file_standbys_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backlog.ProtoReflect.Descriptor instead.
+func (*Backlog) Descriptor() ([]byte, []int) {
+	return file_standbys_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Backlog) GetNewer() string {
+	if x != nil {
+		return x.Newer
+	}
+	return ""
+}
+
+func (x *Backlog) GetNewerTakenUnixNs() int64 {
+	if x != nil {
+		return x.NewerTakenUnixNs
+	}
+	return 0
+}
+
+func (x *Backlog) GetOlder() uint32 {
+	if x != nil {
+		return x.Older
+	}
+	return 0
+}
+
 type GetReplicaRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -487,7 +633,7 @@ type GetReplicaRequest struct {
 
 func (x *GetReplicaRequest) Reset() {
 	*x = GetReplicaRequest{}
-	mi := &file_standbys_proto_msgTypes[5]
+	mi := &file_standbys_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -499,7 +645,7 @@ func (x *GetReplicaRequest) String() string {
 func (*GetReplicaRequest) ProtoMessage() {}
 
 func (x *GetReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standbys_proto_msgTypes[5]
+	mi := &file_standbys_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -512,7 +658,7 @@ func (x *GetReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReplicaRequest.ProtoReflect.Descriptor instead.
 func (*GetReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_standbys_proto_rawDescGZIP(), []int{5}
+	return file_standbys_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetReplicaRequest) GetTenant() string {
@@ -537,7 +683,7 @@ type GetStandbyJobRequest struct {
 
 func (x *GetStandbyJobRequest) Reset() {
 	*x = GetStandbyJobRequest{}
-	mi := &file_standbys_proto_msgTypes[6]
+	mi := &file_standbys_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -549,7 +695,7 @@ func (x *GetStandbyJobRequest) String() string {
 func (*GetStandbyJobRequest) ProtoMessage() {}
 
 func (x *GetStandbyJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standbys_proto_msgTypes[6]
+	mi := &file_standbys_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -562,22 +708,26 @@ func (x *GetStandbyJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStandbyJobRequest.ProtoReflect.Descriptor instead.
 func (*GetStandbyJobRequest) Descriptor() ([]byte, []int) {
-	return file_standbys_proto_rawDescGZIP(), []int{6}
+	return file_standbys_proto_rawDescGZIP(), []int{8}
 }
 
 type StandbyJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Standby       *Standby               `protobuf:"bytes,1,opt,name=standby,proto3" json:"standby,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the volume and the run to bring up to date; empty: list the store instead
-	Volume        *Replica               `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
-	Run           *Replica               `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Standby *Standby               `protobuf:"bytes,1,opt,name=standby,proto3" json:"standby,omitempty"`
+	Name    string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the volume and the run to bring up to date; empty: list the store instead
+	Volume  *Replica               `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	Run     *Replica               `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
+	// A leader of release 0.4.0 sets none of the rest.
+	TracksBacklog bool   `protobuf:"varint,5,opt,name=tracks_backlog,json=tracksBacklog,proto3" json:"tracks_backlog,omitempty"` // it knows ReportBacklog and Offers.newest
+	RenamesSteps  bool   `protobuf:"varint,6,opt,name=renames_steps,json=renamesSteps,proto3" json:"renames_steps,omitempty"`    // RenameStep works
+	Cache         []byte `protobuf:"bytes,7,opt,name=cache,proto3" json:"cache,omitempty"`                                       // from the last job for the name in this term
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StandbyJob) Reset() {
 	*x = StandbyJob{}
-	mi := &file_standbys_proto_msgTypes[7]
+	mi := &file_standbys_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -589,7 +739,7 @@ func (x *StandbyJob) String() string {
 func (*StandbyJob) ProtoMessage() {}
 
 func (x *StandbyJob) ProtoReflect() protoreflect.Message {
-	mi := &file_standbys_proto_msgTypes[7]
+	mi := &file_standbys_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -602,7 +752,7 @@ func (x *StandbyJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyJob.ProtoReflect.Descriptor instead.
 func (*StandbyJob) Descriptor() ([]byte, []int) {
-	return file_standbys_proto_rawDescGZIP(), []int{7}
+	return file_standbys_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StandbyJob) GetStandby() *Standby {
@@ -633,17 +783,39 @@ func (x *StandbyJob) GetRun() *Replica {
 	return nil
 }
 
-// Offers has a fingerprint for each name, as TENANT/NAME, that changes when there may be something new.
+func (x *StandbyJob) GetTracksBacklog() bool {
+	if x != nil {
+		return x.TracksBacklog
+	}
+	return false
+}
+
+func (x *StandbyJob) GetRenamesSteps() bool {
+	if x != nil {
+		return x.RenamesSteps
+	}
+	return false
+}
+
+func (x *StandbyJob) GetCache() []byte {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
+// Offers describes the names in a store, by TENANT/NAME.
 type Offers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Fingerprints  map[string]uint64      `protobuf:"bytes,1,rep,name=fingerprints,proto3" json:"fingerprints,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Fingerprints  map[string]uint64      `protobuf:"bytes,1,rep,name=fingerprints,proto3" json:"fingerprints,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // each changes when there may be something new
+	Newest        map[string]string      `protobuf:"bytes,2,rep,name=newest,proto3" json:"newest,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`              // the archive that was written last, after the @
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Offers) Reset() {
 	*x = Offers{}
-	mi := &file_standbys_proto_msgTypes[8]
+	mi := &file_standbys_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +827,7 @@ func (x *Offers) String() string {
 func (*Offers) ProtoMessage() {}
 
 func (x *Offers) ProtoReflect() protoreflect.Message {
-	mi := &file_standbys_proto_msgTypes[8]
+	mi := &file_standbys_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,12 +840,19 @@ func (x *Offers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offers.ProtoReflect.Descriptor instead.
 func (*Offers) Descriptor() ([]byte, []int) {
-	return file_standbys_proto_rawDescGZIP(), []int{8}
+	return file_standbys_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Offers) GetFingerprints() map[string]uint64 {
 	if x != nil {
 		return x.Fingerprints
+	}
+	return nil
+}
+
+func (x *Offers) GetNewest() map[string]string {
+	if x != nil {
+		return x.Newest
 	}
 	return nil
 }
@@ -688,7 +867,7 @@ type StepRequest struct {
 
 func (x *StepRequest) Reset() {
 	*x = StepRequest{}
-	mi := &file_standbys_proto_msgTypes[9]
+	mi := &file_standbys_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -700,7 +879,7 @@ func (x *StepRequest) String() string {
 func (*StepRequest) ProtoMessage() {}
 
 func (x *StepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standbys_proto_msgTypes[9]
+	mi := &file_standbys_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -713,7 +892,7 @@ func (x *StepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRequest.ProtoReflect.Descriptor instead.
 func (*StepRequest) Descriptor() ([]byte, []int) {
-	return file_standbys_proto_rawDescGZIP(), []int{9}
+	return file_standbys_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StepRequest) GetRun() bool {
@@ -739,7 +918,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_standbys_proto_msgTypes[10]
+	mi := &file_standbys_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -751,7 +930,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_standbys_proto_msgTypes[10]
+	mi := &file_standbys_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -764,7 +943,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_standbys_proto_rawDescGZIP(), []int{10}
+	return file_standbys_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SourceReport) GetGone() string {
@@ -772,6 +951,162 @@ func (x *SourceReport) GetGone() string {
 		return x.Gone
 	}
 	return ""
+}
+
+type BacklogReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        *Backlog               `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Run           *Backlog               `protobuf:"bytes,2,opt,name=run,proto3" json:"run,omitempty"`
+	Notices       []string               `protobuf:"bytes,3,rep,name=notices,proto3" json:"notices,omitempty"`
+	Cache         []byte                 `protobuf:"bytes,4,opt,name=cache,proto3" json:"cache,omitempty"` // summaries of the manifests that jobs have read; empty: unchanged
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BacklogReport) Reset() {
+	*x = BacklogReport{}
+	mi := &file_standbys_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BacklogReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BacklogReport) ProtoMessage() {}
+
+func (x *BacklogReport) ProtoReflect() protoreflect.Message {
+	mi := &file_standbys_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BacklogReport.ProtoReflect.Descriptor instead.
+func (*BacklogReport) Descriptor() ([]byte, []int) {
+	return file_standbys_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *BacklogReport) GetVolume() *Backlog {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *BacklogReport) GetRun() *Backlog {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *BacklogReport) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+func (x *BacklogReport) GetCache() []byte {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
+type RenameStepRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenameStepRequest) Reset() {
+	*x = RenameStepRequest{}
+	mi := &file_standbys_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenameStepRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenameStepRequest) ProtoMessage() {}
+
+func (x *RenameStepRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standbys_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenameStepRequest.ProtoReflect.Descriptor instead.
+func (*RenameStepRequest) Descriptor() ([]byte, []int) {
+	return file_standbys_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RenameStepRequest) GetSnapshot() uint64 {
+	if x != nil {
+		return x.Snapshot
+	}
+	return 0
+}
+
+func (x *RenameStepRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type RewindReplicaRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RewindReplicaRequest) Reset() {
+	*x = RewindReplicaRequest{}
+	mi := &file_standbys_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RewindReplicaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RewindReplicaRequest) ProtoMessage() {}
+
+func (x *RewindReplicaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standbys_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RewindReplicaRequest.ProtoReflect.Descriptor instead.
+func (*RewindReplicaRequest) Descriptor() ([]byte, []int) {
+	return file_standbys_proto_rawDescGZIP(), []int{15}
 }
 
 var File_standbys_proto protoreflect.FileDescriptor
@@ -794,10 +1129,15 @@ const file_standbys_proto_rawDesc = "" +
 	"\x06offers\x18\v \x01(\x04R\x06offers\x12\x18\n" +
 	"\aproblem\x18\f \x01(\tR\aproblem\"*\n" +
 	"\x0eStandbyPattern\x12\x18\n" +
-	"\apattern\x18\x01 \x01(\tR\apattern\"~\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\"\xb3\x01\n" +
 	"\fStandbyReply\x126\n" +
 	"\bstandbys\x18\x01 \x03(\v2\x1a.strake.standby.v1.StandbyR\bstandbys\x126\n" +
-	"\breplicas\x18\x02 \x03(\v2\x1a.strake.standby.v1.ReplicaR\breplicas\"\x8f\x02\n" +
+	"\breplicas\x18\x02 \x03(\v2\x1a.strake.standby.v1.ReplicaR\breplicas\x123\n" +
+	"\anotices\x18\x03 \x03(\v2\x19.strake.standby.v1.NoticeR\anotices\"H\n" +
+	"\x06Notice\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\x8f\x02\n" +
 	"\x04Step\x12\x18\n" +
 	"\aarchive\x18\x01 \x01(\tR\aarchive\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1a\n" +
@@ -807,7 +1147,7 @@ const file_standbys_proto_rawDesc = "" +
 	"sourceCell\x12'\n" +
 	"\x0fsource_snapshot\x18\x06 \x01(\x04R\x0esourceSnapshot\x12&\n" +
 	"\x0fsource_every_ns\x18\a \x01(\x03R\rsourceEveryNs\x12#\n" +
-	"\rsource_family\x18\b \x01(\x04R\fsourceFamily\"\xdc\x02\n" +
+	"\rsource_family\x18\b \x01(\x04R\fsourceFamily\"\xac\x03\n" +
 	"\aReplica\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -823,40 +1163,67 @@ const file_standbys_proto_rawDesc = "" +
 	"\x06lag_ns\x18\n" +
 	" \x01(\x03R\x05lagNs\x12\x1f\n" +
 	"\vinterval_ns\x18\v \x01(\x03R\n" +
-	"intervalNs\"C\n" +
+	"intervalNs\x124\n" +
+	"\abacklog\x18\f \x01(\v2\x1a.strake.standby.v1.BacklogR\abacklog\x12\x18\n" +
+	"\achecked\x18\r \x01(\bR\achecked\"d\n" +
+	"\aBacklog\x12\x14\n" +
+	"\x05newer\x18\x01 \x01(\tR\x05newer\x12-\n" +
+	"\x13newer_taken_unix_ns\x18\x02 \x01(\x03R\x10newerTakenUnixNs\x12\x14\n" +
+	"\x05older\x18\x03 \x01(\rR\x05older\"C\n" +
 	"\x11GetReplicaRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\"\x16\n" +
-	"\x14GetStandbyJobRequest\"\xb8\x01\n" +
+	"\x14GetStandbyJobRequest\"\x9a\x02\n" +
 	"\n" +
 	"StandbyJob\x124\n" +
 	"\astandby\x18\x01 \x01(\v2\x1a.strake.standby.v1.StandbyR\astandby\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
 	"\x06volume\x18\x03 \x01(\v2\x1a.strake.standby.v1.ReplicaR\x06volume\x12,\n" +
-	"\x03run\x18\x04 \x01(\v2\x1a.strake.standby.v1.ReplicaR\x03run\"\x9a\x01\n" +
+	"\x03run\x18\x04 \x01(\v2\x1a.strake.standby.v1.ReplicaR\x03run\x12%\n" +
+	"\x0etracks_backlog\x18\x05 \x01(\bR\rtracksBacklog\x12#\n" +
+	"\rrenames_steps\x18\x06 \x01(\bR\frenamesSteps\x12\x14\n" +
+	"\x05cache\x18\a \x01(\fR\x05cache\"\x94\x02\n" +
 	"\x06Offers\x12O\n" +
-	"\ffingerprints\x18\x01 \x03(\v2+.strake.standby.v1.Offers.FingerprintsEntryR\ffingerprints\x1a?\n" +
+	"\ffingerprints\x18\x01 \x03(\v2+.strake.standby.v1.Offers.FingerprintsEntryR\ffingerprints\x12=\n" +
+	"\x06newest\x18\x02 \x03(\v2%.strake.standby.v1.Offers.NewestEntryR\x06newest\x1a?\n" +
 	"\x11FingerprintsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"L\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a9\n" +
+	"\vNewestEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"L\n" +
 	"\vStepRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\bR\x03run\x12+\n" +
 	"\x04step\x18\x02 \x01(\v2\x17.strake.standby.v1.StepR\x04step\"\"\n" +
 	"\fSourceReport\x12\x12\n" +
-	"\x04gone\x18\x01 \x01(\tR\x04gone2\xb0\x06\n" +
+	"\x04gone\x18\x01 \x01(\tR\x04gone\"\xa1\x01\n" +
+	"\rBacklogReport\x122\n" +
+	"\x06volume\x18\x01 \x01(\v2\x1a.strake.standby.v1.BacklogR\x06volume\x12,\n" +
+	"\x03run\x18\x02 \x01(\v2\x1a.strake.standby.v1.BacklogR\x03run\x12\x18\n" +
+	"\anotices\x18\x03 \x03(\tR\anotices\x12\x14\n" +
+	"\x05cache\x18\x04 \x01(\fR\x05cache\"C\n" +
+	"\x11RenameStepRequest\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x16\n" +
+	"\x14RewindReplicaRequest2\x89\t\n" +
 	"\bStandbys\x12I\n" +
 	"\n" +
 	"SetStandby\x12\x1a.strake.standby.v1.Standby\x1a\x1f.strake.standby.v1.StandbyReply\x12S\n" +
 	"\rRemoveStandby\x12!.strake.standby.v1.StandbyPattern\x1a\x1f.strake.standby.v1.StandbyReply\x12R\n" +
 	"\fListStandbys\x12!.strake.standby.v1.StandbyPattern\x1a\x1f.strake.standby.v1.StandbyReply\x12T\n" +
-	"\x0ePromoteStandby\x12!.strake.standby.v1.StandbyPattern\x1a\x1f.strake.standby.v1.StandbyReply\x12N\n" +
+	"\x0ePromoteStandby\x12!.strake.standby.v1.StandbyPattern\x1a\x1f.strake.standby.v1.StandbyReply\x12S\n" +
+	"\rCheckStandbys\x12!.strake.standby.v1.StandbyPattern\x1a\x1f.strake.standby.v1.StandbyReply\x12N\n" +
 	"\n" +
 	"GetReplica\x12$.strake.standby.v1.GetReplicaRequest\x1a\x1a.strake.standby.v1.Replica\x12W\n" +
 	"\rGetStandbyJob\x12'.strake.standby.v1.GetStandbyJobRequest\x1a\x1d.strake.standby.v1.StandbyJob\x12J\n" +
 	"\fReportOffers\x12\x19.strake.standby.v1.Offers\x1a\x1f.strake.standby.v1.StandbyReply\x12G\n" +
 	"\tBeginStep\x12\x1e.strake.standby.v1.StepRequest\x1a\x1a.strake.standby.v1.Replica\x12J\n" +
 	"\aEndStep\x12\x1e.strake.standby.v1.StepRequest\x1a\x1f.strake.standby.v1.StandbyReply\x12P\n" +
-	"\fReportSource\x12\x1f.strake.standby.v1.SourceReport\x1a\x1f.strake.standby.v1.StandbyReplyB\x1eZ\x1cstrake/internal/pb/standbypbb\x06proto3"
+	"\fReportSource\x12\x1f.strake.standby.v1.SourceReport\x1a\x1f.strake.standby.v1.StandbyReply\x12R\n" +
+	"\rReportBacklog\x12 .strake.standby.v1.BacklogReport\x1a\x1f.strake.standby.v1.StandbyReply\x12S\n" +
+	"\n" +
+	"RenameStep\x12$.strake.standby.v1.RenameStepRequest\x1a\x1f.strake.standby.v1.StandbyReply\x12Y\n" +
+	"\rRewindReplica\x12'.strake.standby.v1.RewindReplicaRequest\x1a\x1f.strake.standby.v1.StandbyReplyB\x1eZ\x1cstrake/internal/pb/standbypbb\x06proto3"
 
 var (
 	file_standbys_proto_rawDescOnce sync.Once
@@ -870,57 +1237,76 @@ func file_standbys_proto_rawDescGZIP() []byte {
 	return file_standbys_proto_rawDescData
 }
 
-var file_standbys_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_standbys_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_standbys_proto_goTypes = []any{
 	(*Standby)(nil),              // 0: strake.standby.v1.Standby
 	(*StandbyPattern)(nil),       // 1: strake.standby.v1.StandbyPattern
 	(*StandbyReply)(nil),         // 2: strake.standby.v1.StandbyReply
-	(*Step)(nil),                 // 3: strake.standby.v1.Step
-	(*Replica)(nil),              // 4: strake.standby.v1.Replica
-	(*GetReplicaRequest)(nil),    // 5: strake.standby.v1.GetReplicaRequest
-	(*GetStandbyJobRequest)(nil), // 6: strake.standby.v1.GetStandbyJobRequest
-	(*StandbyJob)(nil),           // 7: strake.standby.v1.StandbyJob
-	(*Offers)(nil),               // 8: strake.standby.v1.Offers
-	(*StepRequest)(nil),          // 9: strake.standby.v1.StepRequest
-	(*SourceReport)(nil),         // 10: strake.standby.v1.SourceReport
-	nil,                          // 11: strake.standby.v1.Offers.FingerprintsEntry
+	(*Notice)(nil),               // 3: strake.standby.v1.Notice
+	(*Step)(nil),                 // 4: strake.standby.v1.Step
+	(*Replica)(nil),              // 5: strake.standby.v1.Replica
+	(*Backlog)(nil),              // 6: strake.standby.v1.Backlog
+	(*GetReplicaRequest)(nil),    // 7: strake.standby.v1.GetReplicaRequest
+	(*GetStandbyJobRequest)(nil), // 8: strake.standby.v1.GetStandbyJobRequest
+	(*StandbyJob)(nil),           // 9: strake.standby.v1.StandbyJob
+	(*Offers)(nil),               // 10: strake.standby.v1.Offers
+	(*StepRequest)(nil),          // 11: strake.standby.v1.StepRequest
+	(*SourceReport)(nil),         // 12: strake.standby.v1.SourceReport
+	(*BacklogReport)(nil),        // 13: strake.standby.v1.BacklogReport
+	(*RenameStepRequest)(nil),    // 14: strake.standby.v1.RenameStepRequest
+	(*RewindReplicaRequest)(nil), // 15: strake.standby.v1.RewindReplicaRequest
+	nil,                          // 16: strake.standby.v1.Offers.FingerprintsEntry
+	nil,                          // 17: strake.standby.v1.Offers.NewestEntry
 }
 var file_standbys_proto_depIdxs = []int32{
 	0,  // 0: strake.standby.v1.StandbyReply.standbys:type_name -> strake.standby.v1.Standby
-	4,  // 1: strake.standby.v1.StandbyReply.replicas:type_name -> strake.standby.v1.Replica
-	3,  // 2: strake.standby.v1.Replica.newest:type_name -> strake.standby.v1.Step
-	3,  // 3: strake.standby.v1.Replica.base:type_name -> strake.standby.v1.Step
-	3,  // 4: strake.standby.v1.Replica.unfinished:type_name -> strake.standby.v1.Step
-	0,  // 5: strake.standby.v1.StandbyJob.standby:type_name -> strake.standby.v1.Standby
-	4,  // 6: strake.standby.v1.StandbyJob.volume:type_name -> strake.standby.v1.Replica
-	4,  // 7: strake.standby.v1.StandbyJob.run:type_name -> strake.standby.v1.Replica
-	11, // 8: strake.standby.v1.Offers.fingerprints:type_name -> strake.standby.v1.Offers.FingerprintsEntry
-	3,  // 9: strake.standby.v1.StepRequest.step:type_name -> strake.standby.v1.Step
-	0,  // 10: strake.standby.v1.Standbys.SetStandby:input_type -> strake.standby.v1.Standby
-	1,  // 11: strake.standby.v1.Standbys.RemoveStandby:input_type -> strake.standby.v1.StandbyPattern
-	1,  // 12: strake.standby.v1.Standbys.ListStandbys:input_type -> strake.standby.v1.StandbyPattern
-	1,  // 13: strake.standby.v1.Standbys.PromoteStandby:input_type -> strake.standby.v1.StandbyPattern
-	5,  // 14: strake.standby.v1.Standbys.GetReplica:input_type -> strake.standby.v1.GetReplicaRequest
-	6,  // 15: strake.standby.v1.Standbys.GetStandbyJob:input_type -> strake.standby.v1.GetStandbyJobRequest
-	8,  // 16: strake.standby.v1.Standbys.ReportOffers:input_type -> strake.standby.v1.Offers
-	9,  // 17: strake.standby.v1.Standbys.BeginStep:input_type -> strake.standby.v1.StepRequest
-	9,  // 18: strake.standby.v1.Standbys.EndStep:input_type -> strake.standby.v1.StepRequest
-	10, // 19: strake.standby.v1.Standbys.ReportSource:input_type -> strake.standby.v1.SourceReport
-	2,  // 20: strake.standby.v1.Standbys.SetStandby:output_type -> strake.standby.v1.StandbyReply
-	2,  // 21: strake.standby.v1.Standbys.RemoveStandby:output_type -> strake.standby.v1.StandbyReply
-	2,  // 22: strake.standby.v1.Standbys.ListStandbys:output_type -> strake.standby.v1.StandbyReply
-	2,  // 23: strake.standby.v1.Standbys.PromoteStandby:output_type -> strake.standby.v1.StandbyReply
-	4,  // 24: strake.standby.v1.Standbys.GetReplica:output_type -> strake.standby.v1.Replica
-	7,  // 25: strake.standby.v1.Standbys.GetStandbyJob:output_type -> strake.standby.v1.StandbyJob
-	2,  // 26: strake.standby.v1.Standbys.ReportOffers:output_type -> strake.standby.v1.StandbyReply
-	4,  // 27: strake.standby.v1.Standbys.BeginStep:output_type -> strake.standby.v1.Replica
-	2,  // 28: strake.standby.v1.Standbys.EndStep:output_type -> strake.standby.v1.StandbyReply
-	2,  // 29: strake.standby.v1.Standbys.ReportSource:output_type -> strake.standby.v1.StandbyReply
-	20, // [20:30] is the sub-list for method output_type
-	10, // [10:20] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	5,  // 1: strake.standby.v1.StandbyReply.replicas:type_name -> strake.standby.v1.Replica
+	3,  // 2: strake.standby.v1.StandbyReply.notices:type_name -> strake.standby.v1.Notice
+	4,  // 3: strake.standby.v1.Replica.newest:type_name -> strake.standby.v1.Step
+	4,  // 4: strake.standby.v1.Replica.base:type_name -> strake.standby.v1.Step
+	4,  // 5: strake.standby.v1.Replica.unfinished:type_name -> strake.standby.v1.Step
+	6,  // 6: strake.standby.v1.Replica.backlog:type_name -> strake.standby.v1.Backlog
+	0,  // 7: strake.standby.v1.StandbyJob.standby:type_name -> strake.standby.v1.Standby
+	5,  // 8: strake.standby.v1.StandbyJob.volume:type_name -> strake.standby.v1.Replica
+	5,  // 9: strake.standby.v1.StandbyJob.run:type_name -> strake.standby.v1.Replica
+	16, // 10: strake.standby.v1.Offers.fingerprints:type_name -> strake.standby.v1.Offers.FingerprintsEntry
+	17, // 11: strake.standby.v1.Offers.newest:type_name -> strake.standby.v1.Offers.NewestEntry
+	4,  // 12: strake.standby.v1.StepRequest.step:type_name -> strake.standby.v1.Step
+	6,  // 13: strake.standby.v1.BacklogReport.volume:type_name -> strake.standby.v1.Backlog
+	6,  // 14: strake.standby.v1.BacklogReport.run:type_name -> strake.standby.v1.Backlog
+	0,  // 15: strake.standby.v1.Standbys.SetStandby:input_type -> strake.standby.v1.Standby
+	1,  // 16: strake.standby.v1.Standbys.RemoveStandby:input_type -> strake.standby.v1.StandbyPattern
+	1,  // 17: strake.standby.v1.Standbys.ListStandbys:input_type -> strake.standby.v1.StandbyPattern
+	1,  // 18: strake.standby.v1.Standbys.PromoteStandby:input_type -> strake.standby.v1.StandbyPattern
+	1,  // 19: strake.standby.v1.Standbys.CheckStandbys:input_type -> strake.standby.v1.StandbyPattern
+	7,  // 20: strake.standby.v1.Standbys.GetReplica:input_type -> strake.standby.v1.GetReplicaRequest
+	8,  // 21: strake.standby.v1.Standbys.GetStandbyJob:input_type -> strake.standby.v1.GetStandbyJobRequest
+	10, // 22: strake.standby.v1.Standbys.ReportOffers:input_type -> strake.standby.v1.Offers
+	11, // 23: strake.standby.v1.Standbys.BeginStep:input_type -> strake.standby.v1.StepRequest
+	11, // 24: strake.standby.v1.Standbys.EndStep:input_type -> strake.standby.v1.StepRequest
+	12, // 25: strake.standby.v1.Standbys.ReportSource:input_type -> strake.standby.v1.SourceReport
+	13, // 26: strake.standby.v1.Standbys.ReportBacklog:input_type -> strake.standby.v1.BacklogReport
+	14, // 27: strake.standby.v1.Standbys.RenameStep:input_type -> strake.standby.v1.RenameStepRequest
+	15, // 28: strake.standby.v1.Standbys.RewindReplica:input_type -> strake.standby.v1.RewindReplicaRequest
+	2,  // 29: strake.standby.v1.Standbys.SetStandby:output_type -> strake.standby.v1.StandbyReply
+	2,  // 30: strake.standby.v1.Standbys.RemoveStandby:output_type -> strake.standby.v1.StandbyReply
+	2,  // 31: strake.standby.v1.Standbys.ListStandbys:output_type -> strake.standby.v1.StandbyReply
+	2,  // 32: strake.standby.v1.Standbys.PromoteStandby:output_type -> strake.standby.v1.StandbyReply
+	2,  // 33: strake.standby.v1.Standbys.CheckStandbys:output_type -> strake.standby.v1.StandbyReply
+	5,  // 34: strake.standby.v1.Standbys.GetReplica:output_type -> strake.standby.v1.Replica
+	9,  // 35: strake.standby.v1.Standbys.GetStandbyJob:output_type -> strake.standby.v1.StandbyJob
+	2,  // 36: strake.standby.v1.Standbys.ReportOffers:output_type -> strake.standby.v1.StandbyReply
+	5,  // 37: strake.standby.v1.Standbys.BeginStep:output_type -> strake.standby.v1.Replica
+	2,  // 38: strake.standby.v1.Standbys.EndStep:output_type -> strake.standby.v1.StandbyReply
+	2,  // 39: strake.standby.v1.Standbys.ReportSource:output_type -> strake.standby.v1.StandbyReply
+	2,  // 40: strake.standby.v1.Standbys.ReportBacklog:output_type -> strake.standby.v1.StandbyReply
+	2,  // 41: strake.standby.v1.Standbys.RenameStep:output_type -> strake.standby.v1.StandbyReply
+	2,  // 42: strake.standby.v1.Standbys.RewindReplica:output_type -> strake.standby.v1.StandbyReply
+	29, // [29:43] is the sub-list for method output_type
+	15, // [15:29] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_standbys_proto_init() }
@@ -934,7 +1320,7 @@ func file_standbys_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_standbys_proto_rawDesc), len(file_standbys_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,12 +25,16 @@ const (
 	Standbys_RemoveStandby_FullMethodName  = "/strake.standby.v1.Standbys/RemoveStandby"
 	Standbys_ListStandbys_FullMethodName   = "/strake.standby.v1.Standbys/ListStandbys"
 	Standbys_PromoteStandby_FullMethodName = "/strake.standby.v1.Standbys/PromoteStandby"
+	Standbys_CheckStandbys_FullMethodName  = "/strake.standby.v1.Standbys/CheckStandbys"
 	Standbys_GetReplica_FullMethodName     = "/strake.standby.v1.Standbys/GetReplica"
 	Standbys_GetStandbyJob_FullMethodName  = "/strake.standby.v1.Standbys/GetStandbyJob"
 	Standbys_ReportOffers_FullMethodName   = "/strake.standby.v1.Standbys/ReportOffers"
 	Standbys_BeginStep_FullMethodName      = "/strake.standby.v1.Standbys/BeginStep"
 	Standbys_EndStep_FullMethodName        = "/strake.standby.v1.Standbys/EndStep"
 	Standbys_ReportSource_FullMethodName   = "/strake.standby.v1.Standbys/ReportSource"
+	Standbys_ReportBacklog_FullMethodName  = "/strake.standby.v1.Standbys/ReportBacklog"
+	Standbys_RenameStep_FullMethodName     = "/strake.standby.v1.Standbys/RenameStep"
+	Standbys_RewindReplica_FullMethodName  = "/strake.standby.v1.Standbys/RewindReplica"
 )
 
 // StandbysClient is the client API for Standbys service.
@@ -46,6 +50,8 @@ type StandbysClient interface {
 	ListStandbys(ctx context.Context, in *StandbyPattern, opts ...grpc.CallOption) (*StandbyReply, error)
 	// PromoteStandby ends the standbys within a pattern, and begins to promote the replicas that it matches. It returns both.
 	PromoteStandby(ctx context.Context, in *StandbyPattern, opts ...grpc.CallOption) (*StandbyReply, error)
+	// CheckStandbys has the standbys that concern a pattern check their stores at once, and returns them.
+	CheckStandbys(ctx context.Context, in *StandbyPattern, opts ...grpc.CallOption) (*StandbyReply, error)
 	// GetReplica returns the replica that a volume is, without what concerns the store.
 	GetReplica(ctx context.Context, in *GetReplicaRequest, opts ...grpc.CallOption) (*Replica, error)
 	// The remaining calls are those of jobs, and need a job's token. So does every change of a replica by other services.
@@ -54,10 +60,16 @@ type StandbysClient interface {
 	// BeginStep records that the job is about to change a replica, and returns that as it was before. It fails with Busy while a
 	// file system returns to its last step. A volume's step is complete once its snapshot exists.
 	BeginStep(ctx context.Context, in *StepRequest, opts ...grpc.CallOption) (*Replica, error)
-	// EndStep records that a run has a checkpoint.
+	// EndStep records a run's most recent checkpoint.
 	EndStep(ctx context.Context, in *StepRequest, opts ...grpc.CallOption) (*StandbyReply, error)
 	// ReportSource says what has become of a volume in the cell that archives it.
 	ReportSource(ctx context.Context, in *SourceReport, opts ...grpc.CallOption) (*StandbyReply, error)
+	// ReportBacklog says what the job has yet to copy.
+	ReportBacklog(ctx context.Context, in *BacklogReport, opts ...grpc.CallOption) (*StandbyReply, error)
+	// RenameStep gives a snapshot or a tag of the replica another name. It needs a finalized cell.
+	RenameStep(ctx context.Context, in *RenameStepRequest, opts ...grpc.CallOption) (*StandbyReply, error)
+	// RewindReplica rolls a volume back to its newest step, after it has copied older ones.
+	RewindReplica(ctx context.Context, in *RewindReplicaRequest, opts ...grpc.CallOption) (*StandbyReply, error)
 }
 
 type standbysClient struct {
@@ -102,6 +114,16 @@ func (c *standbysClient) PromoteStandby(ctx context.Context, in *StandbyPattern,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StandbyReply)
 	err := c.cc.Invoke(ctx, Standbys_PromoteStandby_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *standbysClient) CheckStandbys(ctx context.Context, in *StandbyPattern, opts ...grpc.CallOption) (*StandbyReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StandbyReply)
+	err := c.cc.Invoke(ctx, Standbys_CheckStandbys_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -168,6 +190,36 @@ func (c *standbysClient) ReportSource(ctx context.Context, in *SourceReport, opt
 	return out, nil
 }
 
+func (c *standbysClient) ReportBacklog(ctx context.Context, in *BacklogReport, opts ...grpc.CallOption) (*StandbyReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StandbyReply)
+	err := c.cc.Invoke(ctx, Standbys_ReportBacklog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *standbysClient) RenameStep(ctx context.Context, in *RenameStepRequest, opts ...grpc.CallOption) (*StandbyReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StandbyReply)
+	err := c.cc.Invoke(ctx, Standbys_RenameStep_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *standbysClient) RewindReplica(ctx context.Context, in *RewindReplicaRequest, opts ...grpc.CallOption) (*StandbyReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StandbyReply)
+	err := c.cc.Invoke(ctx, Standbys_RewindReplica_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StandbysServer is the server API for Standbys service.
 // All implementations must embed UnimplementedStandbysServer
 // for forward compatibility.
@@ -181,6 +233,8 @@ type StandbysServer interface {
 	ListStandbys(context.Context, *StandbyPattern) (*StandbyReply, error)
 	// PromoteStandby ends the standbys within a pattern, and begins to promote the replicas that it matches. It returns both.
 	PromoteStandby(context.Context, *StandbyPattern) (*StandbyReply, error)
+	// CheckStandbys has the standbys that concern a pattern check their stores at once, and returns them.
+	CheckStandbys(context.Context, *StandbyPattern) (*StandbyReply, error)
 	// GetReplica returns the replica that a volume is, without what concerns the store.
 	GetReplica(context.Context, *GetReplicaRequest) (*Replica, error)
 	// The remaining calls are those of jobs, and need a job's token. So does every change of a replica by other services.
@@ -189,10 +243,16 @@ type StandbysServer interface {
 	// BeginStep records that the job is about to change a replica, and returns that as it was before. It fails with Busy while a
 	// file system returns to its last step. A volume's step is complete once its snapshot exists.
 	BeginStep(context.Context, *StepRequest) (*Replica, error)
-	// EndStep records that a run has a checkpoint.
+	// EndStep records a run's most recent checkpoint.
 	EndStep(context.Context, *StepRequest) (*StandbyReply, error)
 	// ReportSource says what has become of a volume in the cell that archives it.
 	ReportSource(context.Context, *SourceReport) (*StandbyReply, error)
+	// ReportBacklog says what the job has yet to copy.
+	ReportBacklog(context.Context, *BacklogReport) (*StandbyReply, error)
+	// RenameStep gives a snapshot or a tag of the replica another name. It needs a finalized cell.
+	RenameStep(context.Context, *RenameStepRequest) (*StandbyReply, error)
+	// RewindReplica rolls a volume back to its newest step, after it has copied older ones.
+	RewindReplica(context.Context, *RewindReplicaRequest) (*StandbyReply, error)
 	mustEmbedUnimplementedStandbysServer()
 }
 
@@ -215,6 +275,9 @@ func (UnimplementedStandbysServer) ListStandbys(context.Context, *StandbyPattern
 func (UnimplementedStandbysServer) PromoteStandby(context.Context, *StandbyPattern) (*StandbyReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method PromoteStandby not implemented")
 }
+func (UnimplementedStandbysServer) CheckStandbys(context.Context, *StandbyPattern) (*StandbyReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckStandbys not implemented")
+}
 func (UnimplementedStandbysServer) GetReplica(context.Context, *GetReplicaRequest) (*Replica, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetReplica not implemented")
 }
@@ -232,6 +295,15 @@ func (UnimplementedStandbysServer) EndStep(context.Context, *StepRequest) (*Stan
 }
 func (UnimplementedStandbysServer) ReportSource(context.Context, *SourceReport) (*StandbyReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportSource not implemented")
+}
+func (UnimplementedStandbysServer) ReportBacklog(context.Context, *BacklogReport) (*StandbyReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportBacklog not implemented")
+}
+func (UnimplementedStandbysServer) RenameStep(context.Context, *RenameStepRequest) (*StandbyReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method RenameStep not implemented")
+}
+func (UnimplementedStandbysServer) RewindReplica(context.Context, *RewindReplicaRequest) (*StandbyReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method RewindReplica not implemented")
 }
 func (UnimplementedStandbysServer) mustEmbedUnimplementedStandbysServer() {}
 func (UnimplementedStandbysServer) testEmbeddedByValue()                  {}
@@ -322,6 +394,24 @@ func _Standbys_PromoteStandby_Handler(srv interface{}, ctx context.Context, dec 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(StandbysServer).PromoteStandby(ctx, req.(*StandbyPattern))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Standbys_CheckStandbys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StandbyPattern)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbysServer).CheckStandbys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standbys_CheckStandbys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbysServer).CheckStandbys(ctx, req.(*StandbyPattern))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -434,6 +524,60 @@ func _Standbys_ReportSource_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Standbys_ReportBacklog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BacklogReport)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbysServer).ReportBacklog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standbys_ReportBacklog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbysServer).ReportBacklog(ctx, req.(*BacklogReport))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Standbys_RenameStep_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RenameStepRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbysServer).RenameStep(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standbys_RenameStep_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbysServer).RenameStep(ctx, req.(*RenameStepRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Standbys_RewindReplica_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RewindReplicaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbysServer).RewindReplica(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standbys_RewindReplica_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbysServer).RewindReplica(ctx, req.(*RewindReplicaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Standbys_ServiceDesc is the grpc.ServiceDesc for Standbys service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -458,6 +602,10 @@ var Standbys_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Standbys_PromoteStandby_Handler,
 		},
 		{
+			MethodName: "CheckStandbys",
+			Handler:    _Standbys_CheckStandbys_Handler,
+		},
+		{
 			MethodName: "GetReplica",
 			Handler:    _Standbys_GetReplica_Handler,
 		},
@@ -480,6 +628,18 @@ var Standbys_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportSource",
 			Handler:    _Standbys_ReportSource_Handler,
+		},
+		{
+			MethodName: "ReportBacklog",
+			Handler:    _Standbys_ReportBacklog_Handler,
+		},
+		{
+			MethodName: "RenameStep",
+			Handler:    _Standbys_RenameStep_Handler,
+		},
+		{
+			MethodName: "RewindReplica",
+			Handler:    _Standbys_RewindReplica_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/fnv"
 	"slices"
 	"strings"
 	"sync"
@@ -80,12 +81,15 @@ type job struct {
 	retryAt   time.Time
 	wanted    bool // in this round
 	announced bool // an event says that it is failing
+	// launch starts it on a server. It is set in each round in which the job is due, as it has been since dueSince.
+	launch   func(layout.ServerID)
+	dueSince time.Time
 }
 
 // New returns a Controller. It is idle until Run.
 func New(l *leader.Leader) *Controller {
 	standbys := standby.New(l)
-	standbys.PolicyStores, standbys.DisownSnapshots = policyStores, disownSnapshots
+	standbys.PolicyStores, standbys.DisownSnapshots, standbys.Overlap = policyStores, disownSnapshots, overlap
 	return &Controller{Standbys: standbys, leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{},
 		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}, aliases: map[string]state.VolumeRef{}}
 }
@@ -116,13 +120,14 @@ func (c *Controller) Run(ctx context.Context) {
 				// A chunk server of an earlier release would also remove the checkpoints that other policies have archived.
 				h := storedHistory(view, p.historyKey())
 				selective := h.KeptUpTo != 0 || slices.ContainsFunc(patterns, p.sharesRunsWith)
-				c.startJobs(ctx, running, view, p, work{input: fmt.Sprint(c.lastScan().published[p.key()], h.KeptUpTo), selective: selective})
+				c.startJobs(ctx, running, p, work{input: fmt.Sprint(c.lastScan().published[p.key()], h.KeptUpTo), selective: selective})
 			case !p.isPattern() && p.isCurrent(view, patterns):
 				c.startPolicy(ctx, running, view, p)
 			}
 		}
 		c.startStoreJobs(ctx, running, view)
 		c.startStandbys(ctx, running, view)
+		c.dispatch(view)
 		c.dropUnwanted(view)
 	}
 	_ = running.Wait() // jobs keep their errors
@@ -148,20 +153,20 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 		return // problemOf reports it
 	}
 	h, scheduled := historyOf(view, &v, p), 0
-	var tags [2]uint64 // the count and the newest of those to archive
+	tags := fnv.New64a() // changes with what the store is told about them
 	for f := range snapshotsOf(view, p) {
 		if f.Kind == state.PlainSnapshot && layout.IsScheduledSnapshot(f.Name) {
 			scheduled++
-		} else if p.Tags && f.Kind == state.TagSnapshot && f.Digest != nil {
-			tags = [...]uint64{tags[0] + 1, uint64(f.ID)}
+		} else if p.writes() && f.Kind == state.TagSnapshot && f.Digest != nil {
+			fmt.Fprintln(tags, uint64(f.ID), f.Evicted.URL)
 		}
 	}
 	if now := c.rt.Now(); h.isDue(p, now) {
 		input := fmt.Sprint(now.Truncate(p.Every).Unix(), h.Checked, p.SetUnix)
-		c.start(ctx, running, view, jobKey{snapshotJob, p.key()}, input, func(ctx context.Context, _ layout.ServerID) error { return c.takeSnapshot(ctx, p) })
+		c.start(ctx, running, jobKey{snapshotJob, p.key()}, input, func(ctx context.Context, _ layout.ServerID) error { return c.takeSnapshot(ctx, p) })
 	}
 	newest := h.newest(view)
-	c.startJobs(ctx, running, view, p, work{input: fmt.Sprint(newest.ID, h.KeptUpTo, h.NewlyPlain, tags, c.idleTags(view, p)), newestUnix: newest.AtUnix,
+	c.startJobs(ctx, running, p, work{input: fmt.Sprint(newest.ID, h.KeptUpTo, h.NewlyPlain, tags.Sum64(), c.idleTags(view, p)), newestUnix: newest.AtUnix,
 		selective: h.KeptUpTo != 0 || scheduled > len(h.Snapshots)})
 }
 
@@ -199,9 +204,12 @@ func (c *Controller) takeSnapshot(ctx context.Context, p policy) error {
 }
 
 // startJobs applies a policy if it or the input has changed, and verifies its archives.
-func (c *Controller) startJobs(ctx context.Context, running *task.Group, view *state.View, p policy, w work) {
-	c.startVerification(ctx, running, view, p)
-	c.start(ctx, running, view, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), p.Damage, w.input), func(ctx context.Context, server layout.ServerID) error {
+func (c *Controller) startJobs(ctx context.Context, running *task.Group, p policy, w work) {
+	c.startVerification(ctx, running, p)
+	if p.writes() { // A job also finds what the store has lost.
+		w.input += fmt.Sprint(" ", c.rt.Now().Truncate(reviewInterval).Unix())
+	}
+	c.start(ctx, running, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), p.Damage, w.input), func(ctx context.Context, server layout.ServerID) error {
 		reply, err := c.applyPolicy(ctx, server, p, w.selective)
 		if reply.GetEncrypted() {
 			c.noteEncrypted(p, true)
@@ -257,25 +265,25 @@ func (c *Controller) problemOf(p policy) string {
 	return p.Problem
 }
 
-// start runs a job unless it is running, has succeeded with this input, or waits after a failure.
-func (c *Controller) start(ctx context.Context, running *task.Group, view *state.View, key jobKey, input string, run func(context.Context, layout.ServerID) error) {
+// start queues a job for this round's dispatch, unless it is running, has succeeded with this input, or waits after a failure.
+func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey, input string, run func(context.Context, layout.ServerID) error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	j := cmp.Or(c.jobs[key], &job{})
 	c.jobs[key], j.wanted = j, true
 	if j.running || input == j.input && (j.err == nil || c.rt.Now().Before(j.retryAt)) {
+		j.dueSince = time.Time{}
 		return
 	}
-	server, ok := c.chooseServer(view, key.kind, j)
-	if !ok {
-		return
+	j.dueSince = cmp.Or(j.dueSince, c.rt.Now())
+	j.launch = func(server layout.ServerID) {
+		ctx, j.cancel = c.rt.WithTimeout(ctx, jobTimeout)
+		j.running, j.server, j.input, j.dueSince = true, server, input, time.Time{}
+		running.Go(func() error {
+			c.finish(key, j, run(ctx, server))
+			return nil
+		})
 	}
-	ctx, j.cancel = c.rt.WithTimeout(ctx, jobTimeout)
-	j.running, j.server, j.input = true, server, input
-	running.Go(func() error {
-		c.finish(key, j, run(ctx, server))
-		return nil
-	})
 }
 
 func (c *Controller) finish(key jobKey, j *job, err error) {
@@ -291,26 +299,6 @@ func (c *Controller) finish(key jobKey, j *job, err error) {
 		j.failures = 0
 	}
 	j.retryAt = c.rt.Now().Add(retryDelay.Delay(j.failures))
-}
-
-// chooseServer returns a chunk server that runs no job of the kind, which bounds its memory and
-// keeps policies from delaying staging. Each run takes the next server. The caller holds mu.
-func (c *Controller) chooseServer(view *state.View, kind jobKind, j *job) (best layout.ServerID, ok bool) {
-	load := map[layout.ServerID]int{}
-	for key, other := range c.jobs {
-		if other.running && key.kind == kind {
-			load[other.server]++
-		}
-	}
-	if kind == snapshotJob {
-		return 0, load[0] < maxSnapshotsAtOnce
-	}
-	for _, s := range view.Servers() {
-		if s.Up && c.leader.Alive.Up(s.ID) && load[s.ID] == 0 && (best == 0 || best <= j.server && s.ID > j.server) {
-			best = s.ID
-		}
-	}
-	return best, best != 0
 }
 
 // dropUnwanted cancels the jobs whose policy, request or server is gone, and forgets finished ones.

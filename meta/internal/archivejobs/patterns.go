@@ -29,7 +29,7 @@ const (
 // scan is what a look at all volumes has found.
 type scan struct {
 	at        time.Time
-	published map[string]string // by pattern's key: changes when a checkpoint of its tenants is published
+	published map[string]uint64 // by pattern's key: changes when a checkpoint of its tenants is published, held, released or removed
 	uncovered int               // volumes for whose policy there is no room
 	names     uint64            // a hash that changes when a volume is created, renamed, removed or undeleted
 }
@@ -129,7 +129,7 @@ func (c *Controller) scanVolumes(ctx context.Context) error {
 	if !stale && (!inUse || c.rt.Now().Sub(c.lastScan().at) < scanInterval) {
 		return nil
 	}
-	found := scan{at: c.rt.Now(), published: map[string]string{}}
+	found := scan{at: c.rt.Now(), published: map[string]uint64{}}
 	var changed []layout.VolumeID
 	names, families, room := fnv.New64a(), map[string]bool{}, maxPolicies-policies.Count(view, "")
 	for v := range allVolumes(view, false) {
@@ -192,16 +192,19 @@ func (c *Controller) updateCopies(ctx context.Context, volumes []layout.VolumeID
 	return nil
 }
 
-// notePublished keeps the newest published checkpoint of each pattern's tenants. A volume's name may
+// notePublished hashes the published checkpoints of each pattern's tenants. A volume's name may
 // abbreviate its run, so only the job can match that.
-func notePublished(view *state.View, patterns []policy, v *state.Volume, published map[string]string) {
+func notePublished(view *state.View, patterns []policy, v *state.Volume, published map[string]uint64) {
 	if !strings.HasPrefix(v.Name, layout.CheckpointPrefix) {
 		return
 	}
 	f, err := view.FindSnapshot(state.VolumeRef{ID: v.ID}, "published")
 	for _, p := range patterns {
 		if err == nil && p.Checkpoints && (layout.Pattern{Tenant: p.Tenant, Volume: "*"}).Matches(layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}) {
-			published[p.key()] = max(published[p.key()], fmt.Sprintf("%020d", f.ID))
+			held, _ := view.FindSnapshot(state.VolumeRef{ID: v.ID}, "held") // It has the holds of a checkpoint from an earlier release.
+			hash := fnv.New64a()
+			fmt.Fprintln(hash, published[p.key()], uint64(f.ID), len(f.Holds)+len(held.Holds))
+			published[p.key()] = hash.Sum64()
 		}
 	}
 }

@@ -32,14 +32,14 @@ func (c *Controller) startStoreJobs(ctx context.Context, running *task.Group, vi
 	}
 	for _, list := range users {
 		first := list[0]
-		c.start(ctx, running, view, jobKey{storeJob, "list of volumes in the store of " + first.key()}, fmt.Sprint(first.settings(), scan.names),
+		c.start(ctx, running, jobKey{storeJob, "list of volumes in the store of " + first.key()}, fmt.Sprint(first.settings(), scan.names),
 			func(ctx context.Context, server layout.ServerID) error { return c.listVolumes(ctx, server, first) })
 		var lastSet uint64
 		for _, p := range list {
 			lastSet = max(lastSet, p.SetUnix)
 		}
 		input := fmt.Sprint(first.settings(), len(list), lastSet, c.rt.Now().Truncate(reviewInterval).Unix())
-		c.start(ctx, running, view, jobKey{storeJob, "review of the store of " + first.key()}, input,
+		c.start(ctx, running, jobKey{storeJob, "review of the store of " + first.key()}, input,
 			func(ctx context.Context, server layout.ServerID) error { return c.review(ctx, server, view, first) })
 	}
 }

@@ -10,18 +10,17 @@ import (
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
-	"strake/meta/state"
 	"strake/proto/pb"
 )
 
 // startVerification has a chunk server read a policy's archives back, if that is due. Damage is a
 // result: it is reported until the next verification, and is no reason to download everything again.
-func (c *Controller) startVerification(ctx context.Context, running *task.Group, view *state.View, p policy) {
+func (c *Controller) startVerification(ctx context.Context, running *task.Group, p policy) {
 	last := cmp.Or(p.VerifiedUnix, p.SetUnix)
 	if p.VerifyEvery == 0 || c.rt.Now().Sub(time.Unix(int64(last), 0)) < p.VerifyEvery {
 		return
 	}
-	c.start(ctx, running, view, jobKey{verifyJob, p.key()}, fmt.Sprint(p.settings(), last), func(ctx context.Context, server layout.ServerID) error {
+	c.start(ctx, running, jobKey{verifyJob, p.key()}, fmt.Sprint(p.settings(), last), func(ctx context.Context, server layout.ServerID) error {
 		_, found := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name(), Verify: true})
 		if found != nil && errs.KindOf(found) != errs.Corrupt {
 			return found

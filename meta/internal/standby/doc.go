@@ -1,6 +1,6 @@
 // Package standby is the leader's part of standbys. A standby has a pattern and a store. For each volume, file system and run in the
 // store that the pattern matches, the cell keeps a replica, which jobs on chunk servers bring up to date in steps. Package archivejobs
-// schedules those jobs, and package client/archive has their code.
+// schedules those jobs, and package client/archive/internal/standby has their code.
 //
 // A step changes the replica's volume in place, and ends with a snapshot. Users see only those snapshots, so a step appears whole
 // or not at all, and all steps of a volume share their blocks.

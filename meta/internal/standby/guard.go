@@ -53,12 +53,16 @@ func usesOf(view *state.View, request any) (uses []use) {
 	case *pb.RollbackVolumeRequest:
 		return named(r.Tenant, r.Volume, changes)
 	case *pb.AdoptSnapshotRequest:
+		if r.Stage { // An evicted tag only gets its own data back.
+			return nil
+		}
 		return named(r.Tenant, r.Volume, changes)
 	case *opspb.RenameVolumeRequest:
 		return named(r.Tenant, r.Name, changes)
 	case *pb.EvictTagRequest:
 		tag, _ := view.SnapshotByID(layout.SnapshotID(r.Tag))
-		return []use{{volume: state.VolumeRef{ID: tag.Volume}, action: changes}}
+		branch, _ := view.Volume(tag.Volume) // After a rewind or staging, that is a hidden one with the same name.
+		return named(branch.Tenant, branch.Name, changes)
 	case *pb.RemoveVolumeRequest:
 		return []use{{volume: wire.RefIn(r.Tenant, r.Name, r.Id), action: removes}}
 	case *filespb.RemoveFileSystemRequest:
@@ -177,7 +181,7 @@ func (u use) isAllowed(view *state.View, r replica) bool {
 	case u.action == removesSnapshot && r.isRun():
 		return false
 	case u.action == removesSnapshot:
-		return u.snapshot != r.Newest.Snapshot && u.snapshot != r.Base.Snapshot
+		return u.snapshot != r.Newest.Snapshot // Without its snapshot, an older base at worst counts as unfinished again (S2).
 	}
 	session, _ := view.Session(layout.SessionID(u.session))
 	return session.Janitor || layout.IsRecovery(session.Owner) || layout.IsJobNamed(session.Owner, layout.NameServerJob)

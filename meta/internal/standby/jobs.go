@@ -10,8 +10,12 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/pb/standbypb"
 	"strake/meta/state"
 )
+
+// revisitInterval is how often a job runs although nothing has changed. It frees what was being read the last time.
+const revisitInterval = time.Hour
 
 // Job is work for a chunk server. A standby has one that lists its store, and one for each name that it finds there.
 type Job struct {
@@ -20,23 +24,40 @@ type Job struct {
 	// Input changes when the job should run again.
 	Input string
 
-	standby standby
-	name    layout.VolumeName
+	standby  standby
+	name     layout.VolumeName
+	offer    offer // from the listing at listedAt
+	listedAt time.Time
+}
+
+// offer is what a listing has shown of a name.
+type offer struct {
+	fingerprint uint64
+	newest      string // the archive that was written last, after the @; "" if the job did not say
 }
 
 // scan is what the last listing of a store has found.
 type scan struct {
 	setting uint64 // of the standby
 	at      time.Time
-	offers  map[layout.VolumeName]uint64
+	offers  map[layout.VolumeName]offer
 	err     error
 }
 
 // outcome is what the jobs for a name have achieved.
 type outcome struct {
-	input    string // of the last one
-	err      error
-	upToDate time.Time // when a listing last showed that the cell has all there is
+	// upToDate is when a listing last showed nothing that the cell lacks, or else when this term first saw the name.
+	upToDate time.Time
+
+	// These are of the last job that has ended. input is empty if none has.
+	input   string
+	setting uint64
+	err     error
+
+	// report is the last one of a job, without its cache. It covers the archives up to examined.
+	report   *standbypb.BacklogReport
+	examined offer
+	cache    []byte
 }
 
 // running is a job that has a token.
@@ -54,9 +75,6 @@ func (s *Service) Jobs(view *state.View) (jobs []Job) {
 	list, now := standbysOf(view), s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.began.IsZero() {
-		s.began = now
-	}
 	maps.DeleteFunc(s.scans, func(key string, _ scan) bool {
 		return !slices.ContainsFunc(list, func(sb standby) bool { return sb.key() == key })
 	})
@@ -67,10 +85,9 @@ func (s *Service) Jobs(view *state.View) (jobs []Job) {
 	for _, n := range s.names(view, list) {
 		sb, _ := list.governing(n)
 		found := s.scans[sb.key()]
-		volume, hasVolume := find(view, keyOf(n.Tenant, n.Volume))
-		job := Job{Key: keyOf(n.Tenant, n.Volume), standby: sb, name: n}
-		job.Input = fmt.Sprint(sb.Setting, found.offers[n], hasVolume && volume.Phase == following)
-		if o := s.outcomes[n]; o != nil && o.err == nil && o.input == job.Input {
+		job := Job{Key: keyOf(n.Tenant, n.Volume), standby: sb, name: n, offer: found.offers[n], listedAt: found.at}
+		job.Input = fmt.Sprint(sb.Setting, job.offer.fingerprint, now.Truncate(revisitInterval).Unix(), view.Version(), localInput(view, job.Key))
+		if o := s.outcomeOf(n); o.err == nil && o.input == job.Input && found.at.After(o.upToDate) {
 			o.upToDate = found.at
 		}
 		wanted[n] = true
@@ -80,6 +97,29 @@ func (s *Service) Jobs(view *state.View) (jobs []Job) {
 	}
 	maps.DeleteFunc(s.outcomes, func(n layout.VolumeName, _ *outcome) bool { return !wanted[n] })
 	return jobs
+}
+
+// localInput changes when something happens in this cell that a volume's job must look at. A job tells tags apart by their digests.
+func localInput(view *state.View, key string) string {
+	r, ok := find(view, key)
+	if !ok || r.Phase != following {
+		return ""
+	}
+	digested := 0
+	for f := range r.snapshots(view) {
+		if f.Digest != nil && len(f.Holds) == 0 {
+			digested++
+		}
+	}
+	return fmt.Sprint(" ", digested)
+}
+
+// outcomeOf adds an outcome if a name has none. The caller holds mu.
+func (s *Service) outcomeOf(n layout.VolumeName) *outcome {
+	if s.outcomes[n] == nil {
+		s.outcomes[n] = &outcome{upToDate: s.now()}
+	}
+	return s.outcomes[n]
 }
 
 // names returns those that a standby covers, and that are in its store or have a replica. The caller holds mu.
@@ -127,12 +167,22 @@ func (s *Service) Run(job Job, call func(token uint64) error) error {
 		}
 		found.err = err
 		s.scans[job.Key] = found
-	case s.outcomes[job.name] == nil:
-		s.outcomes[job.name] = &outcome{input: job.Input, err: err}
 	default:
-		s.outcomes[job.name].input, s.outcomes[job.name].err = job.Input, err
+		s.outcomeOf(job.name).end(job, err)
 	}
 	return err
+}
+
+func (o *outcome) end(job Job, err error) {
+	o.input, o.setting, o.err = job.Input, job.standby.Setting, err
+	if err != nil {
+		return
+	}
+	// A job of release 0.4.0 sends no report.
+	o.report, o.examined = &standbypb.BacklogReport{Notices: o.report.GetNotices()}, job.offer
+	if job.listedAt.After(o.upToDate) {
+		o.upToDate = job.listedAt
+	}
 }
 
 // revoke returns when no call with the job's token is in progress, and reports whether the token was revoked before.

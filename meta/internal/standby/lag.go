@@ -57,15 +57,22 @@ func (s *Service) describe(view *state.View) *standbypb.StandbyReply {
 		out := r.message()
 		out.Base, out.Unfinished, out.Problem = nil, nil, problemText(s.stalls[r.key()])
 		if r.Phase == following {
-			s.addLag(out, list)
+			s.addLag(view, r, out, list)
 		}
 		reply.Replicas = append(reply.Replicas, out)
 	}
 	for _, n := range s.names(view, list) {
-		o := s.outcomes[n]
-		if hasNothingToCopy := o != nil && o.err == nil; !hasRow[n] && !hasNothingToCopy {
-			out := replica{Tenant: n.Tenant, Name: n.Volume}.message()
-			s.addLag(out, list)
+		o := s.outcomeOf(n)
+		for _, text := range o.report.GetNotices() {
+			reply.Notices = append(reply.Notices, &standbypb.Notice{Tenant: n.Tenant, Name: n.Volume, Text: text})
+		}
+		if hasRow[n] {
+			continue
+		}
+		r := replica{Tenant: n.Tenant, Name: n.Volume}
+		out := r.message()
+		s.addLag(view, r, out, list)
+		if hasNothingToCopy := out.Checked && o.err == nil && out.Backlog.GetNewer() == ""; !hasNothingToCopy {
 			reply.Replicas = append(reply.Replicas, out)
 		}
 	}
@@ -73,24 +80,34 @@ func (s *Service) describe(view *state.View) *standbypb.StandbyReply {
 	return reply
 }
 
-// addLag completes a replica that is not promoted. If its source is archived on a schedule, its lag is the age of its newest step.
-// Otherwise an old step may well be the source's newest, so the lag counts from the last time at which that was known. The caller holds mu.
-func (s *Service) addLag(r *standbypb.Replica, list standbyList) {
-	sb, covered := list.governing(nameOf(r))
+// addLag completes the message of a replica that is not promoted. The caller holds mu.
+func (s *Service) addLag(view *state.View, r replica, out *standbypb.Replica, list standbyList) {
+	sb, covered := list.governing(r.name())
 	if !covered {
-		r.State = standbypb.ReplicaStopped
+		out.State, out.Backlog = standbypb.ReplicaStopped, backlogOf(view, r, &outcome{}, offer{})
 		return
 	}
-	o := cmp.Or(s.outcomes[nameOf(r)], &outcome{})
-	r.Problem = problemText(o.err)
-	if r.Gone != "" || r.Newest == nil {
-		return
+	o := s.outcomeOf(r.name())
+	out.Problem, out.Checked = problemText(o.err), o.input != "" && o.setting == sb.Setting
+	out.Backlog = backlogOf(view, r, o, s.scans[sb.key()].offers[r.name()])
+	if r.Gone == "" {
+		out.LagNs = max(s.now().UnixNano()-behindSince(r.Newest, out.Backlog, o.upToDate), 0)
+		out.IntervalNs = int64(sb.Every + r.Newest.SourceEvery)
 	}
-	since := time.Unix(0, r.Newest.TakenUnixNs)
-	if r.Newest.SourceEveryNs == 0 {
-		since = cmp.Or(o.upToDate, s.began, s.now())
+}
+
+// behindSince returns the Unix time, in nanoseconds, from which a replica's lag counts. If its source is archived on a schedule, that
+// is the time of its newest step. Otherwise an old step may well be the source's newest, so it is the last time at which that was
+// known, or that of a newer archive.
+func behindSince(newest step, backlog *standbypb.Backlog, upToDate time.Time) int64 {
+	if newest.SourceEvery != 0 {
+		return newest.TakenUnixNano
 	}
-	r.LagNs, r.IntervalNs = int64(max(s.now().Sub(since), 0)), int64(sb.Every)+r.Newest.SourceEveryNs
+	since := upToDate.UnixNano()
+	if backlog.NewerTakenUnixNs != 0 {
+		since = min(since, backlog.NewerTakenUnixNs)
+	}
+	return max(since, newest.TakenUnixNano)
 }
 
 // Warnings describes the standbys that fail or are behind, with one sentence for each kind of trouble.

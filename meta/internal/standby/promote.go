@@ -23,7 +23,9 @@ func (s *Service) PromoteStandby(ctx context.Context, request *standbypb.Standby
 	if err != nil {
 		return nil, err
 	}
-	before := matching(s.describe(view).Replicas, p)
+	described := s.describe(view)
+	before := matching(described.Replicas, p)
+	reply.Notices = described.Notices
 	if len(before) == 0 {
 		return reply, nil
 	}
@@ -65,16 +67,21 @@ func markForPromotion(tx *consensus.Tx, r replica) {
 	}
 }
 
-// withUncopied adds the names that the store offered before a promotion, and of which the cell has nothing.
+// withUncopied adds what the store offered before a promotion, and the cell lacks: the backlogs, and the names of which it has nothing.
 func withUncopied(list, before []*standbypb.Replica) []*standbypb.Replica {
-	listed := map[string]bool{}
+	listed := map[layout.VolumeName][]*standbypb.Replica{}
 	for _, r := range list {
-		listed[keyOf(r.Tenant, r.Name)] = true
+		listed[nameOf(r)] = append(listed[nameOf(r)], r)
 	}
-	for _, r := range before {
-		if !listed[keyOf(r.Tenant, r.Name)] {
-			r.State = standbypb.ReplicaStopped
-			list = append(list, r)
+	for _, was := range before {
+		for _, r := range listed[nameOf(was)] {
+			if r.Kind == was.Kind {
+				r.Backlog = withoutArrived(was.Backlog, r.Newest)
+			}
+		}
+		if listed[nameOf(was)] == nil {
+			was.State = standbypb.ReplicaStopped
+			list = append(list, was)
 		}
 	}
 	return list
@@ -114,8 +121,8 @@ func (s *Service) advancePromotion(ctx context.Context, key string) (more bool, 
 			}
 			return nil
 		case !r.isAtNewest():
-			tx.Also = state.RollbackVolume{Volume: state.VolumeRef{ID: v.ID}, Snapshot: r.Newest.Snapshot, AtUnix: uint64(s.now().Unix())}
-			r.Base, r.Unfinished, more = r.Newest, nil, true
+			r.rewind(tx, s.now())
+			more = true
 		case leftover != "":
 			tx.Also, more = state.RemoveSnapshot{Volume: state.VolumeRef{ID: v.ID}, Name: leftover}, true
 		default:
@@ -136,17 +143,9 @@ func (s *Service) advancePromotion(ctx context.Context, key string) (more bool, 
 
 // snapshotOfRollback returns the name of a snapshot in which a rollback has saved part of a step, or "".
 func snapshotOfRollback(view *state.View, r replica) string {
-	if r.isRun() {
-		return ""
-	}
-	for after, more := layout.SnapshotID(0), true; more; {
-		var page []state.Frozen
-		page, more = view.Snapshots(r.Family, after, state.MaxPage)
-		for _, f := range page {
-			if f.Kind == state.AutomaticSnapshot {
-				return f.Name
-			}
-			after = f.ID
+	for f := range r.snapshots(view) {
+		if f.Kind == state.AutomaticSnapshot {
+			return f.Name
 		}
 	}
 	return ""

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"iter"
 	"time"
 
 	"strake/internal/errs"
@@ -145,6 +146,45 @@ func (r *replica) begin(s step) {
 		r.Base, others = step{}, nil
 	}
 	r.Unfinished = append(others, s)
+}
+
+// rename follows a snapshot to its new name. A step that was to get that name gets the old one, so that it stays unfinished.
+func (r *replica) rename(from, to string) {
+	steps := []*step{&r.Newest, &r.Base}
+	for i := range r.Unfinished {
+		steps = append(steps, &r.Unfinished[i])
+	}
+	for _, s := range steps {
+		switch s.Snapshot {
+		case from:
+			s.Snapshot = to
+		case to:
+			s.Snapshot = from
+		}
+	}
+}
+
+// rewind rolls a volume back to its newest step. The caller stores the row.
+func (r *replica) rewind(tx *consensus.Tx, now time.Time) {
+	v, _ := r.volume(tx.View)
+	tx.Also = state.RollbackVolume{Volume: state.VolumeRef{ID: v.ID}, Snapshot: r.Newest.Snapshot, AtUnix: uint64(now.Unix())}
+	r.Base, r.Unfinished = r.Newest, nil
+}
+
+// snapshots returns those of the replica's volume, oldest first. A run has none.
+func (r replica) snapshots(view *state.View) iter.Seq[state.Frozen] {
+	return func(yield func(state.Frozen) bool) {
+		for after, more := layout.SnapshotID(0), !r.isRun(); more; {
+			var page []state.Frozen
+			page, more = view.Snapshots(r.Family, after, state.MaxPage)
+			for _, f := range page {
+				after = f.ID
+				if !yield(f) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // isAtNewest reports whether the volume has the content of the newest step.

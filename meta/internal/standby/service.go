@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -22,16 +21,16 @@ const maxBatch = 256
 type Service struct {
 	standbypb.UnimplementedStandbysServer
 	// PolicyStores returns the URL and the endpoint of each store to which a policy writes. DisownSnapshots keeps policies from taking
-	// a volume's present snapshots for their own. Set both before the first call.
+	// a volume's present snapshots for their own. Overlap reports whether some text matches two patterns. Set all before the first call.
 	PolicyStores    func(*state.View) [][2]string
 	DisownSnapshots func(_ *consensus.Tx, family layout.VolumeID)
+	Overlap         func(a, b string) bool
 
 	leader *leader.Leader
 	store  *consensus.Store
 
 	// mu guards the rest, which lasts for a term.
 	mu       sync.Mutex
-	began    time.Time // when this term first looked for jobs
 	running  map[uint64]*running
 	scans    map[string]scan                // by the key of the standby
 	outcomes map[layout.VolumeName]*outcome // of the last job for each name
@@ -49,7 +48,7 @@ func New(l *leader.Leader) *Service {
 func (s *Service) EndTerm() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.began, s.scans, s.outcomes, s.stalls = time.Time{}, map[string]scan{}, map[layout.VolumeName]*outcome{}, map[string]error{}
+	s.scans, s.outcomes, s.stalls = map[string]scan{}, map[layout.VolumeName]*outcome{}, map[string]error{}
 }
 
 // SetStandby implements standbypb.StandbysServer.
@@ -79,6 +78,29 @@ func (s *Service) SetStandby(ctx context.Context, r *standbypb.Standby) (*standb
 		}
 		standbys.Put(tx, set.key(), set)
 		followedStores.Put(tx, storeKey, set.Store)
+		return nil
+	})
+}
+
+// CheckStandbys implements standbypb.StandbysServer.
+func (s *Service) CheckStandbys(ctx context.Context, r *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
+	p, err := patternIn(r.GetPattern())
+	if err != nil {
+		return nil, err
+	}
+	reply := &standbypb.StandbyReply{}
+	return reply, s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		list := standbysOf(tx.View)
+		if sb, covered := list.governing(layout.VolumeName{Tenant: p.Tenant, Volume: p.Volume}); covered && !layout.IsPattern(r.GetPattern()) {
+			list = standbyList{sb}
+		}
+		for _, sb := range list {
+			if s.Overlap(sb.Tenant, p.Tenant) && s.Overlap(sb.Volume, p.Volume) {
+				sb.Setting = s.store.Runtime.Uint64()
+				standbys.Put(tx, sb.key(), sb)
+				reply.Standbys = append(reply.Standbys, sb.message())
+			}
+		}
 		return nil
 	})
 }
@@ -162,7 +184,8 @@ func viewOfTenant(whole *standbypb.StandbyReply, tenant string) *standbypb.Stand
 			r.Problem = "its last step has failed; an administrator can see why"
 		}
 	}
-	return &standbypb.StandbyReply{Replicas: own}
+	notices := slices.DeleteFunc(whole.Notices, func(n *standbypb.Notice) bool { return n.Tenant != tenant })
+	return &standbypb.StandbyReply{Replicas: own, Notices: notices}
 }
 
 // GetReplica implements standbypb.StandbysServer.
@@ -210,6 +233,7 @@ func (r replica) isStale(view *state.View) bool {
 	if _, exists := r.volume(view); exists || r.isRun() {
 		return r.isEmptiedRun(view)
 	}
-	v, known := view.Volume(r.Family) // Only a promotion rolls a replica back, and so gives it another ID.
-	return r.Phase == promoted || !known || v.Purged
+	v, known := view.Volume(r.Family)
+	steps, _ := view.Snapshots(r.Family, 0, 1) // A rewind purges the volume with that ID, but only a real purge removes the steps.
+	return r.Phase == promoted || (!known || v.Purged) && len(steps) == 0
 }

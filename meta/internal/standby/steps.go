@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/internal/pb/standbypb"
 	"strake/meta/internal/consensus"
@@ -17,11 +18,12 @@ import (
 func (s *Service) GetStandbyJob(ctx context.Context, _ *standbypb.GetStandbyJobRequest) (*standbypb.StandbyJob, error) {
 	out := &standbypb.StandbyJob{}
 	return out, s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(view *state.View, job Job) error {
-		out.Standby = job.standby.message()
+		out.Standby, out.TracksBacklog = job.standby.message(), true
+		out.RenamesSteps = formatlevel.Level(view.Version()) >= formatlevel.ReplicaRenames
 		if job.Lists {
 			return nil
 		}
-		out.Name = job.Key
+		out.Name, out.Cache = job.Key, s.cacheOf(job.name)
 		if r, ok := find(view, job.Key); ok {
 			out.Volume = r.message()
 		}
@@ -35,13 +37,13 @@ func (s *Service) GetStandbyJob(ctx context.Context, _ *standbypb.GetStandbyJobR
 // ReportOffers implements standbypb.StandbysServer.
 func (s *Service) ReportOffers(ctx context.Context, r *standbypb.Offers) (*standbypb.StandbyReply, error) {
 	return &standbypb.StandbyReply{}, s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
-		found := scan{setting: job.standby.Setting, at: s.now(), offers: map[layout.VolumeName]uint64{}}
+		found := scan{setting: job.standby.Setting, at: s.now(), offers: map[layout.VolumeName]offer{}}
 		for name, fingerprint := range r.GetFingerprints() {
 			n, err := layout.ParseVolumeName(name)
 			if err != nil || n.Snapshot != "" || !job.Lists {
 				return errs.New(errs.InvalidArgument, "", "the job cannot offer %q", name)
 			}
-			found.offers[n] = fingerprint
+			found.offers[n] = offer{fingerprint, bounded(r.GetNewest()[name])}
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -162,8 +164,35 @@ func (s *Service) EndStep(ctx context.Context, request *standbypb.StepRequest) (
 		return nil, err
 	}
 	return &standbypb.StandbyReply{}, s.change(ctx, true, func(tx *consensus.Tx, r replica) error {
-		r.complete(done)
+		r.Base, r.Newest = done, done // The source may have gone back to an earlier checkpoint.
 		replicas.Put(tx, r.key(), r)
+		return nil
+	})
+}
+
+// RenameStep implements standbypb.StandbysServer.
+func (s *Service) RenameStep(ctx context.Context, request *standbypb.RenameStepRequest) (*standbypb.StandbyReply, error) {
+	return &standbypb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
+		f, exists := tx.SnapshotByID(layout.SnapshotID(request.GetSnapshot()))
+		if !exists || f.Removed || f.Family != r.Family {
+			return errs.New(errs.NotFound, "", "%s has no snapshot %d", r.name(), request.GetSnapshot())
+		}
+		if f.Name != request.GetName() {
+			tx.Also = state.RenameSnapshot{Volume: state.VolumeRef{Tenant: r.Tenant, Name: r.Name}, From: f.Name, To: request.GetName()}
+			r.rename(f.Name, request.GetName())
+			replicas.Put(tx, r.key(), r)
+		}
+		return nil
+	})
+}
+
+// RewindReplica implements standbypb.StandbysServer.
+func (s *Service) RewindReplica(ctx context.Context, _ *standbypb.RewindReplicaRequest) (*standbypb.StandbyReply, error) {
+	return &standbypb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
+		if !r.isAtNewest() {
+			r.rewind(tx, s.now())
+			replicas.Put(tx, r.key(), r)
+		}
 		return nil
 	})
 }

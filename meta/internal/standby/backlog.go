@@ -1,0 +1,83 @@
+package standby
+
+import (
+	"context"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/pb/standbypb"
+	"strake/meta/state"
+)
+
+const (
+	// maxCachedBytes bounds the caches of all names. A job that gets no cache reads all manifests of its name.
+	maxCachedBytes = 256 << 20
+	maxNotices     = 4 // for each name
+)
+
+// ReportBacklog implements standbypb.StandbysServer.
+func (s *Service) ReportBacklog(ctx context.Context, report *standbypb.BacklogReport) (*standbypb.StandbyReply, error) {
+	return &standbypb.StandbyReply{}, s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
+		if job.Lists || len(report.Cache) > standbypb.MaxCacheBytes || max(len(report.Volume.GetNewer()), len(report.Run.GetNewer())) > maxText {
+			return errs.New(errs.InvalidArgument, "", "the report is malformed")
+		}
+		kept := &standbypb.BacklogReport{Volume: report.Volume, Run: report.Run}
+		for _, text := range report.Notices[:min(len(report.Notices), maxNotices)] {
+			kept.Notices = append(kept.Notices, bounded(text))
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		o := s.outcomeOf(job.name)
+		o.report, o.examined = kept, job.offer
+		if len(report.Cache) > 0 && s.cachedBytes()-len(o.cache)+len(report.Cache) <= maxCachedBytes {
+			o.cache = report.Cache
+		}
+		return nil
+	})
+}
+
+// cachedBytes returns the size of all caches. The caller holds mu.
+func (s *Service) cachedBytes() (total int) {
+	for _, o := range s.outcomes {
+		total += len(o.cache)
+	}
+	return total
+}
+
+func (s *Service) cacheOf(n layout.VolumeName) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.outcomeOf(n).cache
+}
+
+// backlogOf returns what a replica is known to lack. The last listing knows of archives that no job has looked at, and the replica's
+// row knows of an unfinished step even after a change of leader.
+func backlogOf(view *state.View, r replica, o *outcome, listed offer) *standbypb.Backlog {
+	reported := o.report.GetVolume()
+	if r.isRun() || r.Kind == "" && reported.GetNewer() == "" {
+		reported = o.report.GetRun()
+	}
+	b := withoutArrived(reported, r.Newest.message())
+	if wasExamined := o.examined != (offer{}) && o.examined == listed; wasExamined {
+		return b
+	}
+	for _, s := range r.Unfinished {
+		if s.message().IsAfter(r.Newest.message()) && s.TakenUnixNano > b.NewerTakenUnixNs {
+			b.Newer, b.NewerTakenUnixNs = s.Archive, s.TakenUnixNano
+		}
+	}
+	name := r.name().String() + "@" + listed.newest
+	_, absent := view.FindSnapshot(state.VolumeRef{Tenant: r.Tenant, Name: r.Name}, listed.newest)
+	if listed.newest != "" && listed.newest != o.examined.newest && absent != nil && name != r.Newest.Archive {
+		b.Newer = name
+	}
+	return b
+}
+
+// withoutArrived returns a copy of a backlog, which may be nil, without an archive that has become the newest step since.
+func withoutArrived(b *standbypb.Backlog, newest *standbypb.Step) *standbypb.Backlog {
+	if b.GetNewer() == newest.GetArchive() && b.GetNewerTakenUnixNs() <= newest.GetTakenUnixNs() {
+		return &standbypb.Backlog{Older: b.GetOlder()}
+	}
+	return &standbypb.Backlog{Newer: b.GetNewer(), NewerTakenUnixNs: b.GetNewerTakenUnixNs(), Older: b.GetOlder()}
+}
