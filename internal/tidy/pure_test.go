@@ -10,6 +10,7 @@ import (
 // must give the same bytes, so they may not reach the machine at all.
 var cores = []string{
 	"internal/layout", "internal/errs", "internal/tokenbucket", "internal/rebuildslots", "internal/space/fit", "internal/formatlevel", "internal/retention", "client/archive/internal/lineage",
+	"client/archive/internal/versions", "client/archive/internal/follow",
 	"proto/stripe", "proto/frame", "internal/blocksum",
 	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table", "meta/state/tenant", "meta/placement", "meta/reconcile", "meta/internal/objective/feedback", "meta/internal/share/regulate",
 	"chunkd/format", "chunkd/sched/mclock",

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
 	"time"
@@ -88,6 +89,11 @@ type Manifest struct {
 	// from before release 0.4.0 has neither.
 	Policy string `json:"policy,omitempty"`
 	Manual bool   `json:"manual,omitempty"`
+	// SourceName is the name of the snapshot or tag in its cell, after the @. Releases before 0.5.0 did not record it.
+	SourceName string `json:"source_name,omitempty"`
+	// Setback is subtracted from the snapshot's ID to order the archives. It is set for an old version that has reached its cell
+	// after a newer one, as in a restore.
+	Setback uint64 `json:"setback,omitempty"`
 	// Settings are those of the volume, its tenant and its policy.
 	Settings json.RawMessage `json:"settings,omitempty"`
 	// Encrypted holds the settings and the images' digests, if the images have a key.
@@ -138,6 +144,9 @@ type Checkpoint struct {
 	MetadataBytes  int64   `json:"metadata_bytes"`
 	RankBytes      []int64 `json:"rank_bytes"`
 }
+
+// StepName returns the name of the archive of a checkpoint, after the @.
+func StepName(step int64) string { return fmt.Sprintf("step-%d", step) }
 
 // FileSystem marks the snapshot of a file system.
 type FileSystem struct {

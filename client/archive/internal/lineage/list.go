@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -110,4 +111,17 @@ func (l List) Next(live []Entry, archived map[string]bool) (next []Entry, change
 		return a.Name == b.Name && slices.Equal(a.IDs, b.IDs) && slices.Equal(a.Former, b.Former)
 	})
 	return next, !same || l.At.IsZero()
+}
+
+// Directories returns a name, and then the former names of the volume that has it. lists are by cell.
+func Directories(name string, lists map[string]List) []string {
+	directories := []string{name}
+	for _, cell := range slices.Sorted(maps.Keys(lists)) {
+		for _, former := range lists[cell].FormerNames(name) {
+			if !slices.Contains(directories, former) {
+				directories = append(directories, former)
+			}
+		}
+	}
+	return directories
 }

@@ -1,0 +1,13 @@
+// Package follow makes the decisions of a standby's job. Given the archives in a store and what a replica has, it says what has
+// become of the source, and what to rename, copy, evict and prune. It is pure; package standby carries the decisions out. A job
+// that stops after any action leaves a state from which the next plan continues.
+//
+// # Invariants
+//
+//	F1  A replica takes only archives of its own source.
+//	F2  A tag that the source has on flash is copied, the newest first. No other tag is.
+//	F3  Before a version is copied, any other that has its name gets a new one.
+//	F4  A tag's data leaves the replica only by eviction to an archive that has it. A removal in the source causes
+//	    that only if a live version has no room.
+//	F5  A run's most recent checkpoint is the source's, in whatever order its checkpoints arrive.
+package follow

@@ -1,0 +1,128 @@
+package follow
+
+import (
+	"maps"
+	"slices"
+
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/lineage"
+	"strake/client/archive/internal/versions"
+)
+
+// Store is what a job has read: the archives under a name, and under the former names of the volume that has it.
+type Store struct {
+	directories []string
+	volumes     map[string][]versions.Version // by the last name of their volume, oldest first
+	// Checkpoints are those of the run with the name, oldest first.
+	Checkpoints []versions.Version
+}
+
+// NewStore arranges the archives of some directories. The first of those has the name that the job follows, and the catalog.
+func NewStore(directories []string, archives []versions.Archive, lists map[string]lineage.List, catalog versions.Catalog) Store {
+	s := Store{directories: directories, volumes: map[string][]versions.Version{}}
+	var ofVolumes []versions.Archive
+	var traces []lineage.Archive
+	for _, a := range archives {
+		if a.Kind != format.KindCheckpoint {
+			ofVolumes = append(ofVolumes, a)
+			traces = append(traces, lineage.Archive{Name: a.Dir, Origin: a.Origin, TakenAt: a.TakenAt, CreatedAt: a.CreatedAt})
+		} else if a.Dir == directories[0] {
+			s.Checkpoints = append(s.Checkpoints, versions.Version{Archive: a})
+		}
+	}
+	for i, fate := range lineage.Follow(traces, lists) {
+		s.volumes[fate.Name] = append(s.volumes[fate.Name], versions.Version{Archive: ofVolumes[i], Fate: fate})
+	}
+	for _, list := range [][]versions.Version{s.volumes[directories[0]], s.Checkpoints} {
+		versions.Resolve(list, catalog)
+		versions.Sort(list, func(v versions.Version) versions.Archive { return v.Archive })
+	}
+	for name, list := range s.volumes {
+		s.volumes[name] = slices.DeleteFunc(list, func(v versions.Version) bool { return v.Fate.Superseded })
+	}
+	return s
+}
+
+// FormerNames returns the earlier names of the volume that the job follows.
+func (s Store) FormerNames() []string { return s.directories[1:] }
+
+// RenamedTo returns the name that a replica's source has now, or "" if that is still the replica's.
+func (s Store) RenamedTo(r Replica) string {
+	isVacated := len(s.volumes[r.Name]) == 0
+	isOfSource := func(v versions.Version) bool {
+		isNewest := v.Dir == r.Newest.Dir && v.Stored == r.Newest.Stored && v.TakenAt.Equal(r.Newest.TakenAt)
+		return isNewest || isVacated && v.Dir == r.Name
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.volumes)) {
+		if r.Exists && name != r.Name && slices.ContainsFunc(s.volumes[name], isOfSource) {
+			return name
+		}
+	}
+	return ""
+}
+
+// Source says what has become of the volume or run that a name stands for.
+type Source int
+
+// The states of a source.
+const (
+	Absent Source = iota // it has no archives that matter, and that is no news
+	Active
+	Dormant // all its versions are evicted or removed
+	Removed
+	Renamed
+	Vanished    // its archives are gone, for no known reason
+	OtherCell   // the name now has archives of another cell
+	OtherVolume // or of another volume
+)
+
+// SourceOf returns the state of a replica's source, and one archive of each of its versions, oldest first (F1).
+func (s Store) SourceOf(r Replica) (Source, []versions.Version) {
+	list := s.volumes[r.Name]
+	switch {
+	case len(list) > 0:
+	case s.RenamedTo(r) != "":
+		return Renamed, nil
+	case r.Exists && !r.Ended:
+		return Vanished, nil
+	default:
+		return Absent, nil
+	}
+	newest := list[len(list)-1]
+	if source := r.Newest.relationTo(newest); source != Active {
+		return source, nil
+	}
+	own := onePerName(slices.DeleteFunc(slices.Clone(list), func(v versions.Version) bool { return r.Newest.relationTo(v) != Active }), r.Name)
+	switch {
+	case newest.Fate.Removed && !r.Exists:
+		return Absent, nil
+	case newest.Fate.Removed:
+		return Removed, own
+	case !slices.ContainsFunc(own, func(v versions.Version) bool { return v.State.IsLive() }):
+		return Dormant, own
+	}
+	return Active, own
+}
+
+// relationTo returns Active if an archive can follow the step, or else whose it is.
+func (s Step) relationTo(v versions.Version) Source {
+	switch {
+	case s.Snapshot == "":
+	case v.Origin.Cell != s.Cell:
+		return OtherCell
+	case v.Kind != format.KindCheckpoint && v.Origin.Family != s.Family && min(v.Origin.Family, s.Family) != 0:
+		return OtherVolume
+	}
+	return Active
+}
+
+// onePerName prefers the archives in a directory to those of the same versions under former names.
+func onePerName(list []versions.Version, dir string) []versions.Version {
+	chosen := map[string]string{}
+	for _, v := range list {
+		if chosen[v.Name] != dir {
+			chosen[v.Name] = v.Dir
+		}
+	}
+	return slices.DeleteFunc(list, func(v versions.Version) bool { return chosen[v.Name] != v.Dir })
+}

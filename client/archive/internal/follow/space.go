@@ -1,0 +1,52 @@
+package follow
+
+import (
+	"slices"
+
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/versions"
+)
+
+// Surplus returns the steps beyond those that the standby keeps. Tags do not count.
+func Surplus(r Replica, keep int) []Snapshot {
+	steps := slices.DeleteFunc(slices.Clone(r.Snapshots), func(s Snapshot) bool { return s.IsTag })
+	return steps[:max(len(steps)-keep, 0)]
+}
+
+// Eviction frees a tag's flash, once its archive is verified.
+type Eviction struct {
+	Tag Snapshot
+	To  versions.Version
+}
+
+// Evictions returns the tags that the source has evicted, and those that it has removed if a copy lacks room (F4). The newest step
+// stays for the promotion. So does a tag whose archive is under a former name, where staging would not find it.
+func Evictions(r Replica, list []versions.Version, lacksRoom bool) (evictions []Eviction) {
+	copyOf := r.identify(list)
+	for _, s := range r.Snapshots {
+		v := copyOf[s.ID]
+		isUnwanted := v.State == versions.Evicted || v.State == versions.Removed && lacksRoom
+		isArchived := s.Digest != "" && s.Digest == v.Digest && v.Dir == r.Name
+		if isUnwanted && isArchived && !s.Evicted && !s.Held && s.Name != r.Newest.Snapshot {
+			evictions = append(evictions, Eviction{s, v})
+		}
+	}
+	return evictions
+}
+
+// Layers has the sizes of the objects that hold an archive's data.
+type Layers map[format.Hash]int64
+
+// ShouldRewind decides how a volume that has last copied an older tag, its base, takes its next step. Going on from the base stores
+// again what only the newest step shares with the next. Going back to the newest step keeps all of that on flash for good.
+func ShouldRewind(base, newest, next Layers) bool {
+	var saved, pinned int64
+	for name, size := range newest {
+		if next[name] == 0 {
+			pinned += size
+		} else if base[name] == 0 {
+			saved += size
+		}
+	}
+	return saved > pinned
+}

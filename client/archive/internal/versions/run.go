@@ -1,0 +1,44 @@
+package versions
+
+import "slices"
+
+func resolveRun(list []*Version, c Catalog) {
+	saves := map[int64]Save{}
+	for _, s := range c.Run.Saves {
+		saves[s.Step] = s
+	}
+	isStale := slices.ContainsFunc(list, func(v *Version) bool { return c.predates(v.Archive) })
+	for _, v := range list {
+		save, exists := saves[v.Step]
+		v.Latest = save.Latest && save.TakenAt.Equal(v.TakenAt) && !isStale
+		if save.Held {
+			v.State = Held
+		} else if !exists && !c.predates(v.Archive) {
+			v.State = Removed
+		}
+	}
+}
+
+// MostRecent returns the checkpoint from which jobs should resume, from a sorted list that is not empty. If the source's own has no
+// archive, that is the newest, even if it is removed: a job may prune its checkpoints as fast as they are archived.
+func MostRecent(checkpoints []Version) Version {
+	if i := slices.IndexFunc(checkpoints, func(v Version) bool { return v.Latest }); i >= 0 {
+		return checkpoints[i]
+	}
+	return checkpoints[len(checkpoints)-1]
+}
+
+// Call returns the number that gives the copy of a checkpoint its place in a run, whenever it is saved; see checkpoint.Caller. The
+// run's most recent checkpoint has the given cell and rank, and no other gets a higher number.
+func (a Archive) Call(cell string, rank int64) uint64 {
+	if a.Origin.Cell != cell || a.Rank() > rank {
+		return 1
+	}
+	return CallOf(a.Rank())
+}
+
+// CallOf is Call for the most recent checkpoint itself.
+func CallOf(rank int64) uint64 {
+	const offset = 1 << 20 // A setback can make a rank negative.
+	return uint64(max(rank+offset, 2))
+}
