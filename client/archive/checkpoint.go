@@ -24,10 +24,14 @@ func (s *Store) CreateCheckpoint(ctx context.Context, cell *client.Cell, run str
 		return Result{}, err
 	}
 	defer c.Close()
+	var record repo.Record
 	var result Result
 	src, err := checkpointSource(ctx, cell, c)
 	if err == nil {
-		_, result, err = s.create(ctx, src, o)
+		record, result, err = s.create(ctx, src, o)
+	}
+	if err == nil {
+		s.recordVersions(ctx, src, record, &result)
 	}
 	return result, errs.Wrap(err, "archive checkpoint %s step %d", c.Run, c.Step)
 }
@@ -44,17 +48,17 @@ func checkpointSource(ctx context.Context, cell *client.Cell, c *checkpoint.Chec
 		src.snapshots, about.RankBytes = append(src.snapshots, rank.Snapshot), append(about.RankBytes, rank.Bytes)
 		src.bytes += rank.Bytes
 	}
-	src.name, err = parseName(c.Run + "@" + stepName(c.Step))
+	src.manifest.Setback = checkpointSetback(ctx, cell, c, snapshot.ID)
+	src.name, err = parseName(c.Run + "@" + format.StepName(c.Step))
 	return src, err
 }
 
-func stepName(step int64) string { return fmt.Sprintf("step-%d", step) }
-
 // restoreCheckpoint saves a checkpoint as a training run would. If it fails, the run's next save
 // frees what it wrote.
-func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cell *client.Cell, to layout.VolumeName, o RestoreOptions, result *Result) (err error) {
+func (j *restorer) restoreCheckpoint(ctx context.Context, result *Result) error {
+	r, m, cell, to, o := j.repo, j.manifest, j.cell, j.to, j.o
 	run, about := headOf(to), m.Checkpoint
-	if to.Snapshot != stepName(about.Step) || o.K != 0 || o.Tier != "" && o.Tier != layout.Tier(0).String() {
+	if to.Snapshot != format.StepName(about.Step) || o.K != 0 || o.Tier != "" && o.Tier != layout.Tier(0).String() {
 		return errs.New(errs.InvalidArgument, "", "a checkpoint keeps its step, and has the cell's default geometry and tier").WithHint("give only the run, as in --as %s", run)
 	}
 	metadata, err := transfer.ReadMetadata(ctx, r, m)
@@ -68,15 +72,24 @@ func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cel
 	} else if !errors.Is(err, errs.NotFound) {
 		return err
 	}
-	if latest, err := checkpoint.Open(ctx, cell, run, checkpoint.Latest); err == nil {
-		_ = latest.Close()
-		if latest.Step > about.Step { // it was only read
-			result.Warning = fmt.Sprintf("step %d is now the most recent checkpoint of %s, in place of step %d, and a job resumes from it; "+
-				"to undo that, remove it and restore it into another run with --as", about.Step, run, latest.Step)
-		}
-	}
+	before := latestStep(ctx, cell, run)
 	meter := &meter{report: o.Progress, phase: "restoring", total: contentOf(m.Images[1:])}
-	return transfer.SaveCheckpoint(ctx, r, m, metadata, cell, run, o.Class, meter.add)
+	err = transfer.SaveCheckpoint(ctx, r, m, metadata, cell, run, j.caller, o.Class, meter.add)
+	if err == nil && before > about.Step && latestStep(ctx, cell, run) != before {
+		result.Warning = fmt.Sprintf("step %d is now the most recent checkpoint of %s, in place of step %d, and a job resumes from it; "+
+			"to undo that, remove it and restore it into another run with --as", about.Step, run, before)
+	}
+	return err
+}
+
+// latestStep returns that of a run's most recent checkpoint, or -1.
+func latestStep(ctx context.Context, cell *client.Cell, run string) int64 {
+	latest, err := checkpoint.Open(ctx, cell, run, checkpoint.Latest)
+	if err != nil {
+		return -1
+	}
+	_ = latest.Close() // It was only read.
+	return latest.Step
 }
 
 // compareCheckpoint fails unless a checkpoint in the cell has an archive's data and metadata.
@@ -113,17 +126,17 @@ type Checkpoint struct {
 // OpenCheckpoint opens RUN@step-N for reading without a cell. Errors: ErrInvalidArgument (it is no checkpoint),
 // and those of Verify.
 func (s *Store) OpenCheckpoint(ctx context.Context, name string) (*Checkpoint, error) {
-	n, record, err := s.lookUp(ctx, name)
+	record, err := s.lookUp(ctx, name)
 	if err == nil && record.Manifest.Checkpoint == nil {
 		err = errs.New(errs.InvalidArgument, "", "it is no checkpoint")
 	}
 	if err != nil {
 		return nil, errs.Wrap(err, "open archive %s", name)
 	}
-	c := &Checkpoint{Info: infoOf(n, record), RankBytes: record.Manifest.Checkpoint.RankBytes}
+	c := &Checkpoint{Info: record.info(), RankBytes: record.Manifest.Checkpoint.RankBytes}
 	for _, image := range record.Manifest.Images[1:] {
-		c.Ranks = append(c.Ranks, &Reader{transfer.Reader{Repo: s.repo(n), Image: image}})
+		c.Ranks = append(c.Ranks, &Reader{transfer.Reader{Repo: s.repo(record.name), Image: image}})
 	}
-	c.Metadata, err = transfer.ReadMetadata(ctx, s.repo(n), record.Manifest)
+	c.Metadata, err = transfer.ReadMetadata(ctx, s.repo(record.name), record.Manifest)
 	return c, errs.Wrap(err, "open archive %s", name)
 }

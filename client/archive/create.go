@@ -48,6 +48,7 @@ type source struct {
 	size      int64           // of that tag
 	bytes     int64           // of data, if known
 	policy    *client.Policy  // that has asked for it, or nil
+	twin      *repo.Record    // an archive with the same data, or nil
 }
 
 // Create archives a snapshot, also of a file system, or a tag. It uploads only the blocks that differ from the volume's
@@ -61,7 +62,10 @@ func (s *Store) Create(ctx context.Context, cell *client.Cell, name string, o Cr
 	if err != nil {
 		return Result{}, errs.Wrap(err, "archive %s", name)
 	}
-	_, result, err := s.create(ctx, src, o)
+	record, result, err := s.createVersion(ctx, src, o)
+	if err == nil {
+		s.recordVersions(ctx, src, record, &result)
+	}
 	return result, errs.Wrap(err, "archive %s", name)
 }
 
@@ -79,6 +83,7 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 		if slices.Contains(prefix.IDsOf(v), info.VolumeID) { // another volume may have taken the name meanwhile
 			src.manifest.Origin.Oldest, src.manifest.Origin.Family = slices.Min(append(v.FormerIDs, v.ID)), v.FamilyID
 		}
+		src.manifest.Setback = tagSetback(ctx, cell, v, info)
 		if v.FileSystem {
 			src.manifest.FileSystem = &format.FileSystem{Size: v.Size}
 		}
@@ -90,6 +95,7 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 		src.digest, src.size = info.Digest, info.Size
 	}
 	src.name, err = parseName(info.Name) // a digest has become the tag's name
+	src.manifest.SourceName = src.name.Snapshot
 	return src, err
 }
 
@@ -113,7 +119,7 @@ func originOf(cell *client.Cell, snapshot client.SnapshotInfo) format.Origin {
 func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
 	r := s.repo(src.name)
 	src.manifest.Manual = src.policy == nil
-	existing, err := s.find(ctx, src.name, "")
+	existing, err := s.find(ctx, src.name)
 	switch {
 	case errors.Is(err, errNoArchive) || errors.Is(err, errUnfinished):
 		if !o.SharedPrefix {
@@ -150,6 +156,7 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 func (src *source) keepPlaceOf(old *format.Manifest) {
 	m := &src.manifest
 	m.TakenAt, m.Origin, m.Policy, m.Manual, m.ByPolicy = old.TakenAt, old.Origin, old.Policy, old.Manual, old.ByPolicy
+	m.Setback = old.Setback
 }
 
 // removeReplaced removes the older archives of a record's name, except for holds.
@@ -171,6 +178,9 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 	var err error
 	if !o.Full {
 		plan.Base, err = s.baseFor(ctx, src.name, o)
+	}
+	if src.twin != nil && src.twin.Manifest.Key() == s.keys.Current().ID() {
+		plan.Base = src.twin
 	}
 	if err == nil {
 		err = s.checkEncryption(ctx, src, o)
@@ -243,7 +253,7 @@ func (s *Store) concede(ctx context.Context, n layout.VolumeName, draft *repo.Dr
 	if draft.Discard(ctx) == nil {
 		_, _ = s.repo(n).Sweep(ctx) // the next removal sweeps again
 	}
-	winner, err := s.find(ctx, n, "")
+	winner, err := s.find(ctx, n)
 	if err != nil || !sameData(images, winner.Manifest.Images) {
 		return repo.Record{}, Result{}, aborted
 	}

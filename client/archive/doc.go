@@ -11,6 +11,7 @@
 // # Invariants
 //
 //   - An archive is listed only after all its objects are stored.
+//   - A name that was used again reads the version that had it last. The earlier ones stay, as NAME.ID.
 //   - A restore writes to a volume of its own, which gets its name only after its digest matched.
 //   - A tag is evicted only after a hold was written to the store, and the held archive was read
 //     back and has the tag's digest.

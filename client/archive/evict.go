@@ -48,19 +48,21 @@ func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o Cre
 		return e, errs.New(errs.PermissionDenied, "", "only its owner, tenant %s, can evict it", src.name.Tenant)
 	}
 	if tag.Evicted != nil {
-		record, err := s.find(ctx, src.name, tag.Evicted.Digest)
+		record, err := s.findEvicted(ctx, src.name, tag.Evicted.Digest)
 		if err != nil {
 			return e, errs.Wrap(err, "it is already evicted to %s", tag.Evicted.URL)
 		}
 		e.Result = Result{Info: infoOf(src.name, record), Existed: true}
+		e.Name = src.name.String()
+		s.recordVersions(ctx, src, record, &e.Result)
 		return e, e.measureHead(ctx, cell, src.name)
 	}
 	src.madeBy(by)
 	var record repo.Record
-	if record, e.Result, err = s.create(ctx, src, o); err != nil {
+	if record, e.Result, err = s.createVersion(ctx, src, o); err != nil {
 		return e, err
 	}
-	if record, err = hold(ctx, s.repo(src.name), record, format.Hold{Cell: cell.ID(), Tag: tag.ID, Epoch: tag.EvictionEpoch}); err != nil {
+	if record, err = hold(ctx, s.repo(src.name), record, src.name.Snapshot, format.Hold{Cell: cell.ID(), Tag: tag.ID, Epoch: tag.EvictionEpoch}); err != nil {
 		return e, err
 	}
 	if err := verify(ctx, s.repo(src.name), record.Manifest, o.Progress); err != nil {
@@ -78,6 +80,7 @@ func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o Cre
 	if err := cell.EvictTag(ctx, tag, client.Eviction{URL: s.URL(), Digest: e.Digest}); err != nil {
 		return e, err
 	}
+	s.recordVersions(ctx, src, record, &e.Result)
 	return e, e.measureHead(ctx, cell, src.name)
 }
 
@@ -120,11 +123,11 @@ func refuseCloned(ctx context.Context, cell *client.Cell, clone string) error {
 }
 
 // hold writes a second manifest of an archive, which Remove deletes only with the cell's consent.
-func hold(ctx context.Context, r repo.Repo, archive repo.Record, h format.Hold) (repo.Record, error) {
+func hold(ctx context.Context, r repo.Repo, archive repo.Record, tag string, h format.Hold) (repo.Record, error) {
 	if old := archive.Manifest.Hold; old != nil && *old == h {
 		return archive, nil
 	}
-	draft, err := r.Begin(ctx, archive.Snapshot, repo.Plan{Base: &archive, Hold: true})
+	draft, err := r.Begin(ctx, tag, repo.Plan{Base: &archive, Hold: true})
 	if err != nil {
 		return repo.Record{}, err
 	}

@@ -32,11 +32,11 @@ type ExportOptions struct {
 //
 // Errors: ErrInvalidArgument for a checkpoint, which OpenCheckpoint reads; those of Verify and of the target.
 func (s *Store) Export(ctx context.Context, name string, f Target, o ExportOptions) (Salvaged, error) {
-	n, record, err := s.lookUp(ctx, name)
+	record, err := s.lookUp(ctx, name)
 	if err != nil {
 		return Salvaged{}, errs.Wrap(err, "restore %s", name)
 	}
-	m, r, out := record.Manifest, s.repo(n), Salvaged{Result: Result{Info: infoOf(n, record)}}
+	m, r, out := record.Manifest, s.repo(record.name), Salvaged{Result: Result{Info: record.info(), Warning: record.warning}}
 	checking, meter := &meter{report: o.Progress, phase: "verifying", total: out.Content}, &meter{report: o.Progress, phase: "restoring", total: out.Content}
 	switch {
 	case m.Checkpoint != nil:

@@ -43,7 +43,7 @@ func (s *Store) follow(ctx context.Context, tenant string, list []Info) error {
 	lists, damage := s.root().Lists(ctx, tenant)
 	expiries, err := s.root().Expiries(ctx, tenant)
 	for i, fate := range lineage.Follow(archives, lists) {
-		a, n := of[i], of[i].name()
+		a, n := of[i], of[i].stored
 		a.Removed, a.superseded = fate.Removed, fate.Superseded
 		if fate.Name != n.Volume {
 			a.RenamedTo = layout.VolumeName{Tenant: tenant, Volume: fate.Name}.String()
@@ -95,7 +95,7 @@ func (s *Store) SetExpiry(ctx context.Context, archives []Info, at time.Time) er
 		dates := prefix.Expiries{}
 		maps.Copy(dates, stored[n.Volume])
 		for _, a := range byVolume[volume] {
-			dates[a.name().Snapshot] = prefix.Expiry{Origin: a.origin, At: at.UTC()}
+			dates[cmp.Or(a.stored, a.name()).Snapshot] = prefix.Expiry{Origin: a.origin, At: at.UTC()}
 		}
 		maps.DeleteFunc(dates, func(_ string, e prefix.Expiry) bool { return e.At.IsZero() })
 		if err == nil {
@@ -163,7 +163,7 @@ func (s *Store) removeDueOf(ctx context.Context, cell *client.Cell, n layout.Vol
 	list = slices.DeleteFunc(list, func(a Info) bool { return a.ExpiresAt.IsZero() })
 	if len(list) < len(dates) {
 		maps.DeleteFunc(dates, func(snapshot string, _ prefix.Expiry) bool {
-			return !slices.ContainsFunc(list, func(a Info) bool { return a.name().Snapshot == snapshot })
+			return !slices.ContainsFunc(list, func(a Info) bool { return a.stored.Snapshot == snapshot })
 		})
 		if err := s.root().PutExpiries(ctx, n, dates); err != nil {
 			return err

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"strake/client/archive/internal/format"
-	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/lineage"
+	"strake/client/archive/internal/prefix"
+	"strake/client/archive/internal/versions"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -19,8 +21,9 @@ type holding struct {
 	name layout.VolumeName
 	// archives are complete, and oldest first. They are those of the volumes whose last name this is, whatever their
 	// names were at the time, and the checkpoints of the run.
-	archives []Info
-	faults   []fault
+	archives   []Info
+	faults     []fault
+	mostRecent versions.Version // of the checkpoints; set by resolve
 }
 
 // fault is a part of the store that a restore needs and cannot get.
@@ -75,12 +78,8 @@ func (s *Store) directoriesOf(ctx context.Context, n layout.VolumeName) []layout
 		return directories
 	}
 	lists, _ := s.root().Lists(ctx, n.Tenant) // follow meets the error again
-	for _, l := range lists {
-		for _, former := range l.FormerNames(n.Volume) {
-			if other := (layout.VolumeName{Tenant: n.Tenant, Volume: former}); !slices.Contains(directories, other) {
-				directories = append(directories, other)
-			}
-		}
+	for _, former := range lineage.Directories(n.Volume, lists)[1:] {
+		directories = append(directories, layout.VolumeName{Tenant: n.Tenant, Volume: former})
 	}
 	return directories
 }
@@ -117,7 +116,7 @@ func (s *Store) holdingsIn(ctx context.Context, directories []layout.VolumeName)
 func (s *Store) completeArchives(ctx context.Context, n layout.VolumeName) (complete []Info, faults []fault) {
 	list, err := s.listVolume(ctx, n)
 	if err == nil && len(list) == 0 && n.Snapshot == "" {
-		err = checkNoData(ctx, s.repo(n))
+		err = s.repo(n).CheckNoData(ctx)
 	}
 	if err != nil {
 		return nil, []fault{{Info{Name: n.String(), State: StateUnreadable}, errs.Wrap(err, "list its archives")}}
@@ -128,24 +127,45 @@ func (s *Store) completeArchives(ctx context.Context, n layout.VolumeName) (comp
 		if a.State == StateComplete || a.State == StateUnfinished && len(complete) > 0 && layout.IsScheduledSnapshot(name) {
 			continue
 		}
-		if _, _, err := s.lookUp(ctx, a.Name); err != nil {
+		if _, err := s.find(ctx, a.stored); err != nil {
 			faults = append(faults, fault{a, err})
 		}
+	}
+	if n.Snapshot == "" {
+		faults = append(faults, s.lostLast(ctx, n, false)...)
 	}
 	return complete, faults
 }
 
-// checkNoData fails if the store has data of a volume that has no archives.
-func checkNoData(ctx context.Context, r repo.Repo) error {
-	objects, err := r.Inventory(ctx)
-	if err != nil || len(objects) == 0 {
-		return err
+// lostLast returns the fault of a directory that has lost its newest manifest. strict is as for prefix.Prefix.Lost.
+func (s *Store) lostLast(ctx context.Context, n layout.VolumeName, strict bool) []fault {
+	lost, err := s.root().Lost(ctx, n, strict)
+	if lost != "" {
+		err = prefix.LostError(lost)
 	}
-	if roots, err := r.Roots(ctx); err != nil || slices.ContainsFunc(roots, func(root repo.Root) bool { return root.Draft }) {
-		return err // its first archive has just been begun
+	if err == nil {
+		return nil
 	}
-	return errs.New(errs.Corrupt, "", "the store has %s of its data, but no manifest", layout.CountText(len(objects), "object", "objects")).
-		WithHint("recover the manifests from the bucket's versions or a replica; if its archives were removed on purpose, run that `strake archive rm` again")
+	return []fault{{Info{Name: cmp.Or(lost, n.String()), State: StateUnreadable}, err}}
+}
+
+// resolve gives the archives of a holding their names, states and order.
+func (s *Store) resolve(ctx context.Context, h *holding) error {
+	catalog, err := s.root().Catalog(ctx, h.name)
+	list := make([]versions.Version, len(h.archives))
+	for i, a := range h.archives {
+		list[i] = versions.Version{Archive: a.summary, Fate: lineage.Fate{Removed: a.Removed, Superseded: a.superseded}}
+	}
+	versions.Resolve(list, catalog)
+	for i, v := range list {
+		h.archives[i].version = v
+	}
+	versions.Sort(h.archives, func(a Info) versions.Archive { return a.version.Archive })
+	if list = slices.DeleteFunc(list, func(v versions.Version) bool { return v.Kind != format.KindCheckpoint }); len(list) > 0 {
+		versions.Sort(list, func(v versions.Version) versions.Archive { return v.Archive })
+		h.mostRecent = versions.MostRecent(list)
+	}
+	return err
 }
 
 // ofVolume returns the archives of the volume that holds the name.

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"time"
 
 	"strake/client"
-	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/prefix"
 	"strake/client/s3"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -39,18 +38,31 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 	if err != nil {
 		return archived, err
 	}
-	expired := expiredSnapshots(p, snapshots, 0)
 	if store == nil {
-		return archived, removeSnapshots(ctx, cell, p, expired...)
+		return archived, removeSnapshots(ctx, cell, p, expiredSnapshots(p, snapshots, 0)...)
 	}
 	stored, err := store.listVolume(ctx, nameOf(volume))
-	if err != nil {
+	if onlyStages := p.Every == 0 && !p.Tags && p.EvictAfter == 0 && len(p.IdleTags) == 0; err != nil || onlyStages {
 		return archived, errs.Wrap(err, "list archives")
 	}
+	err = store.watchLast(ctx, cell, nameOf(volume), func() (err error) {
+		archived, err = store.applyToVolume(ctx, cell, p, volume, snapshots, stored)
+		if errs.KindOf(err).Retryable() {
+			return err
+		}
+		return errors.Join(err, errs.Wrap(store.root().RecordTags(ctx, cell, nameOf(volume), highestID(stored, cell)), "record the tags"))
+	})
+	return archived, err
+}
+
+// applyToVolume is ApplyPolicy for a volume that has these snapshots of policies, and these archives.
+func (s *Store) applyToVolume(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo,
+	snapshots []client.SnapshotInfo, stored []Info) (archived time.Time, _ error) {
+	expired := expiredSnapshots(p, snapshots, 0)
 	var failures []error
 	for _, snapshot := range snapshots {
 		goes := hasSnapshot(expired, snapshot.ID)
-		err := store.archiveScheduled(ctx, cell, p, snapshot, stored, goes)
+		err := s.archiveScheduled(ctx, cell, p, snapshot, stored, goes)
 		if err == nil && goes {
 			err = removeSnapshots(ctx, cell, p, snapshot)
 		}
@@ -64,14 +76,15 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 		}
 	}
 	if p.Tags {
-		taken, err := store.archiveTags(ctx, cell, p, stored)
+		taken, err := s.archiveTags(ctx, cell, p, stored)
 		failures = append(failures, err)
 		if p.Every == 0 {
 			archived = taken
 		}
 	}
+	failures = append(failures, s.checkEvicted(ctx, cell, p, stored))
 	kept := slices.DeleteFunc(snapshots, func(s client.SnapshotInfo) bool { return hasSnapshot(expired, s.ID) })
-	return archived, errors.Join(append(failures, store.prune(ctx, cell, p, volume, kept), store.evictIdle(ctx, cell, p))...)
+	return archived, errors.Join(append(failures, s.prune(ctx, cell, p, volume, kept), s.evictIdle(ctx, cell, p))...)
 }
 
 func nameOf(volume client.VolumeInfo) layout.VolumeName {
@@ -81,9 +94,6 @@ func nameOf(volume client.VolumeInfo) layout.VolumeName {
 
 // archiveScheduled makes sure that a policy's snapshot has an archive. With recheck, it compares
 // an existing one with the snapshot and repairs it.
-//
-// The snapshot's name may belong to another archive, such as that of an earlier volume in the
-// same period. The new archive is then named SNAPSHOT.ID.
 func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, p client.Policy, snapshot client.SnapshotInfo, stored []Info, recheck bool) error {
 	own := slices.IndexFunc(stored, func(a Info) bool { return a.isOfSnapshot(cell, snapshot) })
 	if own >= 0 && !recheck && s.canRead(stored[own]) {
@@ -96,17 +106,7 @@ func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, p clien
 		return errs.New(errs.NotFound, "archive "+snapshot.Name, "another snapshot has taken its name")
 	}
 	src.madeBy(&p)
-	// Even with the same data, the archive of another volume of this cell does not stand for this one: it shares that volume's fate.
-	taken := own >= 0 && stored[own].Name != src.name.String() || own < 0 && slices.ContainsFunc(stored, func(a Info) bool {
-		return a.Name == src.name.String() && (a.State == StateUnreadable || a.Kind == format.KindSnapshot && a.Cell == cell.ID())
-	})
-	if !taken {
-		_, _, err = s.create(ctx, src, optionsOf(p))
-	}
-	if taken || errors.Is(err, errs.AlreadyExists) {
-		src.name.Snapshot += idSuffix(snapshot.ID)
-		_, _, err = s.create(ctx, src, optionsOf(p))
-	}
+	_, _, err = s.createVersion(ctx, src, optionsOf(p))
 	return errs.Wrap(err, "archive %s", snapshot.Name)
 }
 
@@ -148,7 +148,21 @@ func stillHas(ctx context.Context, cell *client.Cell, tag client.SnapshotInfo) b
 	return !errors.Is(err, errs.NotFound)
 }
 
-func idSuffix(snapshot uint64) string { return "." + strconv.FormatUint(snapshot, 10) }
+// checkEvicted fails if the store has lost the only copy of a tag.
+func (s *Store) checkEvicted(ctx context.Context, cell *client.Cell, p client.Policy, stored []Info) error {
+	tags, err := prefix.Snapshots(ctx, cell, p.Volume, true)
+	for _, tag := range tags {
+		if tag.Evicted == nil || tag.Evicted.URL != s.URL() || slices.ContainsFunc(stored, func(a Info) bool { return a.Digest == tag.Evicted.Digest }) {
+			continue
+		}
+		n, _ := layout.ParseVolumeName(tag.Name) // It is the cell's.
+		if _, err := s.findEvicted(ctx, n, tag.Evicted.Digest); errors.Is(err, errNoArchive) && stillHas(ctx, cell, tag) {
+			return errs.New(errs.Corrupt, "", "%s has lost the manifest of the evicted tag %s", s.URL(), tag.Name).
+				WithHint("recover it from the bucket's versions or a replica; to accept the loss, remove the tag")
+		}
+	}
+	return err
+}
 
 // removeSnapshots removes expired snapshots, as long as the policy is in force and their names are still theirs.
 func removeSnapshots(ctx context.Context, cell *client.Cell, p client.Policy, list ...client.SnapshotInfo) error {

@@ -24,6 +24,8 @@ var seeds = flag.Int("seeds", 2, "number of random histories of policies")
 //   - all that a preview named goes, and an event names each;
 //   - nothing on an encrypted prefix is plain;
 //   - RestoreAll gives each name the newest archived data of the volume that has it.
+//
+// Meanwhile another tenant changes its tags and checkpoints, and two cells take turns as its standby; see versionHistory.
 func TestNoHistoryOfPoliciesLosesOrLeaksAnArchive(t *testing.T) {
 	skiptest.Long(t, "each history takes several seconds")
 	const steps = 60
@@ -32,9 +34,14 @@ func TestNoHistoryOfPoliciesLosesOrLeaksAnArchive(t *testing.T) {
 			withPolicies(t, func(w *world) {
 				h := &history{world: w, random: rand.New(rand.NewPCG(seed, 0)), live: map[string]int{}, removed: map[uint64]modelVolume{}, known: map[string]content{}}
 				h.start(seed%2 == 1)
+				v := startVersions(h, rand.New(rand.NewPCG(seed, 1)))
 				for range steps {
+					v.change()
 					h.step()
+					v.check()
 				}
+				v.checkRestoreAll()
+				v.moveAndComeBack()
 				h.checkRecovery()
 			})
 		})
@@ -208,7 +215,7 @@ func contentOf(text string) (c content) {
 func (h *history) check() {
 	h.Helper()
 	now, fresh := map[string]content{}, map[int]int{}
-	for _, a := range h.list("") {
+	for _, a := range h.list("default/") {
 		c, old := h.known[a.Name]
 		if !old {
 			c = contentOf(string(h.exported(a.Name)))
@@ -247,11 +254,11 @@ func (h *history) checkRecovery() {
 		h.must(m.Stop())
 	}
 	newest := map[int]int{}
-	for _, name := range h.archives("") {
+	for _, name := range h.archives("default/") {
 		c := contentOf(string(h.exported(name)))
 		newest[c.volume] = max(newest[c.volume], c.version)
 	}
-	restored := h.recover("", archive.RestoreOptions{SkipRemoved: true})
+	restored := h.recover("default/", archive.RestoreOptions{SkipRemoved: true})
 	want := map[string]string{}
 	for name, volume := range h.live {
 		if volume != 0 && newest[volume] != 0 {

@@ -22,15 +22,15 @@ func contentOf(images []format.Image) (bytes int64) {
 // digest. It needs no cell. It records all damaged objects in the store, so that new archives do
 // not share them. Errors: ErrCorrupt, ErrVersion, ErrNotFound, and those of package s3.
 func (s *Store) Verify(ctx context.Context, name string, progress Progress) (Result, error) {
-	n, record, err := s.lookUp(ctx, name)
+	record, err := s.lookUp(ctx, name)
 	if err == nil {
-		err = verify(ctx, s.repo(n), record.Manifest, progress)
+		err = verify(ctx, s.repo(record.name), record.Manifest, progress)
 	}
 	if err != nil {
 		return Result{}, errs.Wrap(err, "verify archive %s", name)
 	}
-	info := infoOf(n, record)
-	return Result{Info: info, Transferred: contentOf(record.Manifest.Images), Warning: s.plaintextWarning(info)}, nil
+	info := record.info()
+	return Result{Info: info, Transferred: contentOf(record.Manifest.Images), Warning: cmp.Or(record.warning, s.plaintextWarning(info))}, nil
 }
 
 func verify(ctx context.Context, r repo.Repo, m *format.Manifest, progress Progress) (damage error) {
@@ -54,9 +54,12 @@ type Reader struct{ blocks transfer.Reader }
 
 // NewReader opens an archived snapshot or tag. Errors are those of Verify.
 func (s *Store) NewReader(ctx context.Context, name string) (*Reader, error) {
-	n, record, err := s.lookUp(ctx, name)
+	record, err := s.lookUp(ctx, name)
 	if err == nil && record.Manifest.Checkpoint != nil {
 		err = errs.New(errs.InvalidArgument, "", "it is a checkpoint").WithHint("restore it with `strake archive restore`")
+	}
+	if err == nil && record.isReplaced { // A Reader has no way to warn.
+		err = errs.New(errs.NotFound, "", "the version that has this name now has no readable archive").WithHint("the earlier one is %s", record.name)
 	}
 	if err == nil && record.Manifest.FileSystem != nil {
 		err = errs.New(errs.InvalidArgument, "", "it is a file system").WithHint("restore it with `strake archive restore`")
@@ -64,7 +67,7 @@ func (s *Store) NewReader(ctx context.Context, name string) (*Reader, error) {
 	if err != nil {
 		return nil, errs.Wrap(err, "open archive %s", name)
 	}
-	return &Reader{transfer.Reader{Repo: s.repo(n), Image: record.Manifest.Images[0]}}, nil
+	return &Reader{transfer.Reader{Repo: s.repo(record.name), Image: record.Manifest.Images[0]}}, nil
 }
 
 // Size is the snapshot's size in bytes.

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -34,18 +35,28 @@ type Removal struct {
 
 // Remove removes an archive, complete or not, and deletes the objects that no other archive
 // needs. If an earlier call was interrupted, it deletes what that left and returns ErrNotFound.
+// A name that a later tag has taken still removes the archive that was made under it, so a repeated call never removes a second one.
 //
 // Errors: ErrBusy (an evicted tag needs it), ErrNotFound, and those of package s3.
 func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Removal, error) {
-	return s.remove(ctx, name, o, func() error { return nil })
+	n, err := parseName(name)
+	var d *directory
+	if err == nil {
+		d, err = s.readDirectory(ctx, n)
+	}
+	if err != nil {
+		return Removal{Name: n.String()}, errs.Wrap(err, "remove archive %s", name)
+	}
+	stored := n
+	stored.Snapshot = d.filed(n.Snapshot)
+	removal, err := s.remove(ctx, stored, o, func() error { return nil })
+	removal.Name = n.String()
+	return removal, err
 }
 
 // remove calls unlisted as soon as the archive is gone, which may be long before its space is freed.
-func (s *Store) remove(ctx context.Context, name string, o RemoveOptions, unlisted func() error) (Removal, error) {
-	n, err := parseName(name)
-	if err == nil {
-		err = s.unlist(ctx, n, o)
-	}
+func (s *Store) remove(ctx context.Context, n layout.VolumeName, o RemoveOptions, unlisted func() error) (Removal, error) {
+	err := s.unlist(ctx, n, o)
 	if err == nil {
 		err = unlisted()
 	}
@@ -62,7 +73,7 @@ func (s *Store) remove(ctx context.Context, name string, o RemoveOptions, unlist
 			err = &errs.Error{Kind: errs.KindOf(sweepErr), Message: "it is removed, but not all its space is freed", Cause: sweepErr, Hint: hint}
 		}
 	}
-	return removal, errs.Wrap(err, "remove archive %s", name)
+	return removal, errs.Wrap(err, "remove archive %s", n)
 }
 
 // unlist deletes the roots of an archive. A hold that appears meanwhile is a root of its own, and
@@ -73,7 +84,7 @@ func (s *Store) unlist(ctx context.Context, n layout.VolumeName, o RemoveOptions
 	if err != nil {
 		return err
 	} else if len(records) == 0 {
-		return s.noArchive()
+		return cmp.Or(s.root().ExpectRemoval(ctx, n), s.noArchive())
 	}
 	for _, record := range records {
 		if errors.Is(record.Err, errs.Version) {
@@ -85,6 +96,7 @@ func (s *Store) unlist(ctx context.Context, n layout.VolumeName, o RemoveOptions
 			}
 		}
 	}
+	_ = s.root().ExpectRemoval(ctx, n) // A bucket that is full must still allow removals.
 	for _, record := range slices.Backward(records) {
 		if record.Draft {
 			err = r.Abort(ctx, record.Root)
@@ -106,6 +118,7 @@ func release(ctx context.Context, n layout.VolumeName, record repo.Record, o Rem
 		return refusal
 	}
 	hold := record.Manifest.Hold
+	n.Snapshot = record.Snapshot // That is the name of the tag.
 	asked := false
 	err := o.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
 		asked = cell.ID() == hold.Cell

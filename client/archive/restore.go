@@ -12,6 +12,7 @@ import (
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
 	"strake/client/archive/internal/transfer"
+	"strake/client/checkpoint"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -62,19 +63,34 @@ func (s *Store) newRestorer(ctx context.Context, cell *client.Cell, name string,
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "")
 	}
-	if isForeign(cell, to) {
-		return nil, errs.New(errs.NotFound, "", "tenant %s has no access to the volumes of tenant %s", cell.Tenant(), to.Tenant).
-			WithHint("restore it into your own tenant with --as %s", to.Volume)
+	if err := checkOwnTenant(cell, to); err != nil {
+		return nil, err
 	}
 	if n, err := layout.ParseVolumeNameIn(cell.Tenant(), name); err == nil {
 		name = n.String() // as Create has named it
 	}
-	n, record, err := s.lookUp(ctx, name)
+	found, err := s.lookUp(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	to.Snapshot = cmp.Or(to.Snapshot, n.Snapshot)
-	return &restorer{repo: s.repo(n), read: transfer.Strictly(s.repo(n)), manifest: record.Manifest, cell: cell, to: to, o: o}, nil
+	if o.As == "" || to.Snapshot == "" {
+		to.Snapshot = found.name.Snapshot
+	}
+	return s.restorerOf(found, cell, to, o), nil
+}
+
+func (s *Store) restorerOf(m match, cell *client.Cell, to layout.VolumeName, o RestoreOptions) *restorer {
+	r := s.repo(m.name)
+	return &restorer{repo: r, read: transfer.Strictly(r), manifest: m.Manifest, cell: cell, to: to, o: o, warning: m.warning}
+}
+
+// checkOwnTenant refuses a target that the caller may not write.
+func checkOwnTenant(cell *client.Cell, to layout.VolumeName) error {
+	if !isForeign(cell, to) {
+		return nil
+	}
+	return errs.New(errs.NotFound, "", "tenant %s has no access to the volumes of tenant %s", cell.Tenant(), to.Tenant).
+		WithHint("restore it into your own tenant with --as %s", to.Volume)
 }
 
 // isForeign reports whether the caller is confined to another tenant than that of a name.
@@ -89,9 +105,9 @@ func (j *restorer) result() Result {
 func (j *restorer) restore(ctx context.Context) (result Result, err error) {
 	m := j.manifest
 	result = j.result()
-	defer func() { result.Warning = cmp.Or(result.Warning, j.droppedSettings()) }()
+	defer func() { result.Warning = cmp.Or(j.warning, result.Warning, j.droppedSettings()) }()
 	if m.Checkpoint != nil {
-		err := restoreCheckpoint(ctx, j.repo, m, j.cell, j.to, j.o, &result)
+		err := j.restoreCheckpoint(ctx, &result)
 		return result, err
 	}
 	if m.FileSystem != nil {
@@ -122,6 +138,8 @@ type restorer struct {
 	cell     *client.Cell
 	to       layout.VolumeName
 	o        RestoreOptions
+	warning  string            // about the archive's name
+	caller   checkpoint.Caller // gives a checkpoint its place in the run; zero: the most recent
 
 	staging bool     // the target is an evicted tag
 	shares  bool     // the scratch volume is a clone of a base

@@ -9,12 +9,14 @@ import (
 
 	"strake/client"
 	"strake/client/archive/internal/format"
+	"strake/client/checkpoint"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
-// RestoreAll restores the newest archive of each volume, and then every tag and checkpoint in
-// their original order. If a volume's newest archive is corrupt, it takes the one before. A volume that was
+// RestoreAll restores the newest archive of each volume, and then every tag and checkpoint. What the source had evicted or
+// removed comes last, and a tag whose name was used again becomes NAME.ID.
+// If a volume's newest archive is corrupt, it takes the one before. A volume that was
 // renamed gets its last name. One that was removed comes back too, unless another has its name or the options skip it.
 // pattern is as for List; a caller who is confined to a tenant gets only that tenant's.
 //
@@ -34,13 +36,7 @@ func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern strin
 		return errs.Wrap(err, "%s", op)
 	}
 	r := &recovery{store: s, cell: cell, o: o, report: report}
-	var rest [][]Info
-	for i := 0; i < len(volumes) && ctx.Err() == nil; i++ { // volumes come first, in case the cell fills up
-		rest = append(rest, r.restoreVolume(ctx, volumes[i]))
-	}
-	for i := 0; i < len(rest) && ctx.Err() == nil; i++ {
-		r.restoreRest(ctx, volumes[i].name, rest[i])
-	}
+	r.run(ctx, volumes)
 	switch {
 	case ctx.Err() != nil:
 		return errs.Wrap(ctx.Err(), "%s", op)
@@ -75,6 +71,37 @@ type recovery struct {
 	kind          errs.Kind // of the first failure
 }
 
+// run restores what matters most first, in case the cell fills up.
+func (r *recovery) run(ctx context.Context, all []*holding) {
+	var live, dead []*holding
+	for _, h := range all {
+		if err := r.store.resolve(ctx, h); err != nil {
+			r.finish(Result{Info: Info{Name: h.name.String(), State: StateUnreadable}}, errs.Wrap(err, "restore %s", h.name))
+		} else if len(h.archives) == 0 || slices.ContainsFunc(h.archives, h.isLive) {
+			live = append(live, h)
+		} else {
+			dead = append(dead, h)
+		}
+	}
+	for _, group := range [][]*holding{live, dead} {
+		rest := make([][]Info, len(group))
+		for i := 0; i < len(group) && ctx.Err() == nil; i++ {
+			rest[i] = r.restoreVolume(ctx, group[i])
+		}
+		for i := 0; i < len(group) && ctx.Err() == nil; i++ {
+			rest[i] = r.restoreRest(ctx, group[i], rest[i], group[i].isLive)
+		}
+		for i := 0; i < len(group) && ctx.Err() == nil; i++ {
+			r.restoreRest(ctx, group[i], rest[i], func(Info) bool { return true })
+		}
+	}
+}
+
+// isLive reports whether the source had an archive's version on flash, or jobs will resume from it.
+func (h *holding) isLive(a Info) bool {
+	return a.version.State.IsLive() && !a.Removed && !a.superseded || a.version == h.mostRecent
+}
+
 func (r *recovery) finish(result Result, err error) {
 	r.total++
 	if err != nil {
@@ -86,26 +113,39 @@ func (r *recovery) finish(result Result, err error) {
 	r.report(result, err)
 }
 
-// restore restores one archive into the volume or run to. head, unless it is zero, is an existing volume that should have its content.
-func (r *recovery) restore(ctx context.Context, a Info, to layout.VolumeName, head client.VolumeInfo, warning string) error {
-	o := r.o
-	if a.Kind == format.KindCheckpoint {
-		o.K, o.M, o.Tier = 0, 0, ""
-	}
-	to.Snapshot = a.name().Snapshot
-	o.As = to.In(r.cell.Tenant())
-	result, err := r.store.Restore(ctx, r.cell, a.name().In(r.cell.Tenant()), o)
+// restore restores one archive of a holding. head, unless it is zero, is an existing volume that should have its content.
+func (r *recovery) restore(ctx context.Context, a Info, h *holding, head client.VolumeInfo, warning string) error {
+	to, v := h.name, a.version
+	to.Snapshot = v.Name
+	result, err := r.copy(ctx, a, h, to)
+	err = errs.Wrap(err, "restore %s", a.name().In(r.cell.Tenant()))
 	if err == nil && head.ID != 0 {
 		err = r.checkHead(ctx, head, to.String())
+	}
+	if v.IsReplacedAs(v.Source) {
+		warning = cmp.Or(warning, replacedWarning(to, v))
 	}
 	result.Removed = a.Removed
 	if err != nil {
 		result = Result{Info: a}
-	} else if warning != "" && !result.Existed {
-		result.Warning = warning
+	} else if !result.Existed {
+		result.Warning = cmp.Or(warning, v.Doubt(), result.Warning)
 	}
 	r.finish(result, err)
 	return err
+}
+
+func (r *recovery) copy(ctx context.Context, a Info, h *holding, to layout.VolumeName) (Result, error) {
+	record, err := r.store.find(ctx, a.stored)
+	if err := cmp.Or(checkOwnTenant(r.cell, to), err); err != nil {
+		return Result{}, err
+	}
+	job := r.store.restorerOf(match{Record: record, name: a.stored}, r.cell, to, r.o)
+	if last := h.mostRecent; a.Kind == format.KindCheckpoint {
+		job.o.K, job.o.M, job.o.Tier = 0, 0, ""
+		job.caller = checkpoint.Caller{Job: r.cell.Job(), Process: "restore from " + last.Origin.Cell, Call: a.version.Call(last.Origin.Cell, last.Rank())}
+	}
+	return job.restore(ctx)
 }
 
 // checkHead fails unless a snapshot was taken of a volume's current branch, or is its origin.
@@ -147,8 +187,8 @@ func (r *recovery) restoreVolume(ctx context.Context, h *holding) (rest []Info) 
 		} else if absent != nil && slices.ContainsFunc(h.archives, func(b Info) bool { return b.Cell != a.Cell }) {
 			warning = fmt.Sprintf("several cells have archived %s; it now has the content from cell %s", h.name, a.Cell)
 		}
-		rest = slices.DeleteFunc(rest, func(b Info) bool { return b.name().Snapshot == a.name().Snapshot })
-		switch err := r.restore(ctx, a, h.name, volume, warning); {
+		rest = slices.DeleteFunc(rest, func(b Info) bool { return b.Kind == a.Kind && b.version.Name == a.version.Name })
+		switch err := r.restore(ctx, a, h, volume, warning); {
 		case errors.Is(err, errs.Corrupt):
 			damaged = cmp.Or(damaged, a)
 		case err != nil && absent != nil: // an older tag would create the volume, and the next run could not correct that
@@ -164,28 +204,40 @@ func (r *recovery) restoreVolume(ctx context.Context, h *holding) (rest []Info) 
 
 func isRemoved(a Info) bool { return a.Removed }
 
-// tagsAndCheckpoints returns one archive for each name. A volume that was renamed may have a tag under both its names.
+// tagsAndCheckpoints returns one archive for each name. A volume that was renamed may have a tag under both its names. It leaves out
+// a tag that has lost its name to one with the same data.
 func tagsAndCheckpoints(archives []Info) (list []Info) {
-	position := map[string]int{}
+	type key struct{ kind, name string }
+	chosen := map[key]Info{}
 	for _, a := range archives {
-		i, seen := position[a.name().Snapshot]
-		switch {
-		case a.Kind == format.KindSnapshot:
-		case !seen:
-			position[a.name().Snapshot], list = len(list), append(list, a)
-		case list[i].superseded || !a.superseded && !a.Damaged:
-			list[i] = a
+		k := key{a.Kind, a.version.Name}
+		if _, seen := chosen[k]; a.Kind != format.KindSnapshot && (!seen || !a.Damaged) {
+			chosen[k] = a
+		}
+	}
+	for _, a := range archives {
+		v := a.version
+		isRedundant := v.IsReplacedAs(v.Source) && chosen[key{a.Kind, v.Source}].summary.HasDataOf(a.summary)
+		if chosen[key{a.Kind, v.Name}].stored == a.stored && !isRedundant {
+			list = append(list, a)
 		}
 	}
 	return list
 }
 
-func (r *recovery) restoreRest(ctx context.Context, to layout.VolumeName, list []Info) {
+// restoreRest restores the archives of a list that are due, and returns the others.
+func (r *recovery) restoreRest(ctx context.Context, h *holding, list []Info, isDue func(Info) bool) (later []Info) {
 	for i, a := range list {
-		// The checkpoint that is restored last becomes the most recent, so none may overtake one that the next run restores.
-		if err := r.restore(ctx, a, to, client.VolumeInfo{}, ""); err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
-			r.skip(list[i+1:], a)
-			return
+		if !isDue(a) {
+			later = append(later, a)
+			continue
+		}
+		// A checkpoint starts over, so the others would only download their data to meet the same failure.
+		err := r.restore(ctx, a, h, client.VolumeInfo{}, "")
+		if err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
+			r.skip(append(later, list[i+1:]...), a)
+			return nil
 		}
 	}
+	return later
 }

@@ -53,15 +53,9 @@ func policySnapshots(ctx context.Context, cell *client.Cell, p client.Policy, vo
 }
 
 // scheduledSnapshots lists the snapshots that are named like those of a policy, oldest first.
-func scheduledSnapshots(ctx context.Context, cell *client.Cell, volume string) (list []client.SnapshotInfo, _ error) {
-	for after := uint64(0); ; {
-		page, next, err := cell.Snapshots(ctx, volume, after, 0, false)
-		list = append(list, slices.DeleteFunc(page, func(s client.SnapshotInfo) bool { return !isScheduled(s.Name, s.Kind) })...)
-		after = next
-		if err != nil || next == 0 {
-			return list, err
-		}
-	}
+func scheduledSnapshots(ctx context.Context, cell *client.Cell, volume string) ([]client.SnapshotInfo, error) {
+	list, err := prefix.Snapshots(ctx, cell, volume, false)
+	return slices.DeleteFunc(list, func(s client.SnapshotInfo) bool { return !isScheduled(s.Name, s.Kind) }), err
 }
 
 func isScheduled(name, kind string) bool {
@@ -98,7 +92,7 @@ func (a Info) isFromSchedule(p client.Policy) bool {
 		return a.Kind == format.KindSnapshot && !a.manual
 	}
 	recorded := append(settings.Decode([]byte(a.settings)).Policies, p)[0]
-	_, ok := retention.OnSchedule(strings.TrimSuffix(a.name().Snapshot, idSuffix(a.origin.Snapshot)), a.TakenAt, recorded.Every)
+	_, ok := retention.OnSchedule(a.summary.WithoutID(), a.TakenAt, recorded.Every)
 	return ok
 }
 
@@ -162,7 +156,7 @@ func (s *Store) removeExpired(ctx context.Context, cell *client.Cell, list []Inf
 		if err := check(); err != nil {
 			return err
 		}
-		switch _, failure := s.remove(ctx, old.Name, InCell(cell), func() error { return reportRemoval(ctx, cell, old.Name, reason) }); {
+		switch _, failure := s.remove(ctx, old.stored, InCell(cell), func() error { return reportRemoval(ctx, cell, old.Name, reason) }); {
 		case repo.IsUnreadable(failure) || errors.Is(failure, crypt.ErrNoKey): // another archive blocks the sweep, and may be the next to go
 			err = failure
 		case failure == nil:

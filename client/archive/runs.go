@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/settings"
 	"strake/client/checkpoint"
 	"strake/internal/errs"
@@ -27,7 +28,12 @@ func (s *Store) archiveCheckpoints(ctx context.Context, cell *client.Cell, p cli
 	runs, err := savesOf(ctx, cell, pattern)
 	failures := []error{err}
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
-		saved, err := s.archiveRun(ctx, cell, p, run, runs[run], isOutranked(p, others, run))
+		n, _ := layout.ParseVolumeName(run) // savesOf has parsed it
+		var saved time.Time
+		err := s.watchLast(ctx, cell, n, func() (err error) {
+			saved, err = s.archiveRun(ctx, cell, p, n, runs[run], isOutranked(p, others, run))
+			return err
+		})
 		failures = append(failures, err)
 		if saved.After(archived) {
 			archived = saved
@@ -63,8 +69,7 @@ func isOutranked(p client.Policy, others []client.Policy, run string) bool {
 
 // archiveRun starts with the newest checkpoint, because a job may save faster than the store takes them. A policy that
 // is outranked archives none, and only applies its retention to those that it archived before.
-func (s *Store) archiveRun(ctx context.Context, cell *client.Cell, p client.Policy, run string, saves []checkpoint.Info, outranked bool) (archived time.Time, _ error) {
-	n, _ := layout.ParseVolumeName(run) // savesOf has parsed it
+func (s *Store) archiveRun(ctx context.Context, cell *client.Cell, p client.Policy, n layout.VolumeName, saves []checkpoint.Info, outranked bool) (archived time.Time, _ error) {
 	stored, err := s.listVolume(ctx, n)
 	if err != nil {
 		return archived, errs.Wrap(err, "list archives")
@@ -81,6 +86,9 @@ func (s *Store) archiveRun(ctx context.Context, cell *client.Cell, p client.Poli
 		}
 	}
 	if stored, err = s.listVolume(ctx, n); err == nil {
+		if !outranked {
+			failures = append(failures, errs.Wrap(s.root().RecordSaves(ctx, cell, n, saves, highestID(stored, cell)), "record the checkpoints"))
+		}
 		err = s.applyRetention(ctx, cell, p, expiredCheckpoints(p, ownCheckpoints(p, stored, cell), saves))
 	}
 	return archived, errors.Join(append(failures, err)...)
@@ -92,7 +100,7 @@ func expiredCheckpoints(p client.Policy, list []Info, saves []checkpoint.Info) [
 }
 
 func (a Info) isOf(c checkpoint.Info) bool {
-	return a.Name == c.Run+"@"+stepName(c.Step) && a.TakenAt.Equal(c.CreatedAt)
+	return a.Name == c.Run+"@"+format.StepName(c.Step) && a.TakenAt.Equal(c.CreatedAt)
 }
 
 // archiveSave reports whether a checkpoint has an archive now. It replaces the policy's archive of an earlier save of the step.

@@ -114,10 +114,14 @@ func (s *Store) stage(ctx context.Context, cell *client.Cell, name string, progr
 	if err != nil {
 		return err
 	}
-	record, err := s.find(ctx, n, tag.Evicted.Digest)
+	record, err := s.findEvicted(ctx, n, tag.Evicted.Digest)
 	if err != nil {
 		return err
 	}
 	job := &restorer{repo: s.repo(n), read: transfer.Strictly(s.repo(n)), manifest: record.Manifest, cell: cell, to: n, staging: true, o: RestoreOptions{Class: backgroundClass, Progress: progress}}
-	return job.run(ctx)
+	if err := job.run(ctx); err != nil {
+		return err
+	}
+	_ = s.root().RecordTags(ctx, cell, n, 0) // The keys may be read-only, and the volume's next archive records it too.
+	return nil
 }

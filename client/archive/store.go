@@ -12,6 +12,7 @@ import (
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/prefix"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/versions"
 	"strake/client/s3"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -88,6 +89,14 @@ type Info struct {
 	// ExpiresAt is the date that SetExpiry has given to the archive of a removed volume.
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
 
+	// RestoresAs is the name of its tag in the source cell, after the @, if the archive has another. It can be read by both.
+	RestoresAs string `json:"restores_as,omitempty"`
+
+	// stored names the archive's objects. It differs from Name if that has gone to a later version.
+	stored  layout.VolumeName
+	summary versions.Archive
+	version versions.Version // among the archives of its directory, or of its holding
+
 	superseded bool // another volume with archives has its volume's last name
 	origin     format.Origin
 	byPolicy   bool
@@ -97,8 +106,8 @@ type Info struct {
 }
 
 func infoOf(volume layout.VolumeName, r repo.Record) Info {
-	volume.Snapshot = r.Snapshot
-	info := Info{Name: volume.String(), State: StateComplete}
+	volume.Snapshot = r.Stored()
+	info := Info{Name: volume.String(), State: StateComplete, stored: volume}
 	if r.Manifest != nil {
 		info.origin, info.Cell = r.Manifest.Origin, r.Manifest.Origin.Cell
 		info.Key, info.byPolicy, info.settings = r.Manifest.Key(), r.Manifest.ByPolicy, string(r.Manifest.Settings)
@@ -160,7 +169,8 @@ func isComplete(r repo.Record) bool { return !r.Draft && r.Err == nil }
 
 // List returns the archives of a volume, or of a tenant if name is "TENANT/", or all of them if
 // it is empty. The archives of each volume are in the order in which their snapshots were taken.
-// A volume's name also selects the archives that it has under its former names.
+// A volume's name also selects the archives that it has under its former names. A name with a snapshot selects the archive
+// that Remove would remove, and then the one that Restore would read, if that is another.
 func (s *Store) List(ctx context.Context, name string) ([]Info, error) {
 	volumes, err := s.root().Volumes(ctx, name)
 	if err != nil {
@@ -170,6 +180,9 @@ func (s *Store) List(ctx context.Context, name string) ([]Info, error) {
 	}
 	head := headOf(volumes[0])
 	list, err := s.listDirectories(ctx, s.directoriesOf(ctx, volumes[0]))
+	if volumes[0].Snapshot != "" {
+		return list, err
+	}
 	return inOrderTaken(slices.DeleteFunc(list, func(a Info) bool { return headOf(a.name()) != head && a.RenamedTo != head })), err
 }
 
@@ -198,13 +211,9 @@ func (a Info) name() layout.VolumeName {
 	return n
 }
 
-// listVolume describes each name once, although holds and concurrent archivers add records.
+// listVolume describes the archives in a directory, or those that a name with a snapshot stands for.
 func (s *Store) listVolume(ctx context.Context, n layout.VolumeName) (list []Info, _ error) {
-	roots, err := s.repo(n).Roots(ctx)
-	if err != nil {
-		return nil, err
-	}
-	records, err := s.repo(n).Load(ctx, roots)
+	d, err := s.readDirectory(ctx, n)
 	if err != nil {
 		return nil, err
 	}
@@ -212,23 +221,20 @@ func (s *Store) listVolume(ctx context.Context, n layout.VolumeName) (list []Inf
 	if err != nil {
 		return nil, err
 	}
-	position := map[string]int{}
-	for _, r := range records {
-		i, seen := position[r.Snapshot]
-		if n.Snapshot != "" && r.Snapshot != n.Snapshot {
+	list = d.list(n.Snapshot)
+	for i, a := range list {
+		if a.State != StateComplete {
 			continue
-		} else if !seen {
-			i, position[r.Snapshot], list = len(list), len(list), append(list, infoOf(n, r))
 		}
-		evicted := list[i].Evicted || r.IsHold() && !r.Draft
-		if isComplete(r) || list[i].State == StateUnfinished {
-			if list[i], err = s.describe(ctx, n, r, damaged); err != nil {
-				return nil, err
-			}
+		found, err := s.repo(n).DamageOf(ctx, d.record(a.stored.Snapshot).Manifest, damaged)
+		if err != nil {
+			return nil, err
 		}
-		list[i].Evicted = evicted
+		if len(found) > 0 {
+			list[i].Damaged, list[i].Problem = true, a.Name+" has "+layout.CountText(len(found), "damaged object", "damaged objects")
+		}
 	}
-	return inOrderTaken(list), nil
+	return list, nil
 }
 
 func inOrderTaken(list []Info) []Info {
@@ -236,20 +242,6 @@ func inOrderTaken(list []Info) []Info {
 		return cmp.Or(a.TakenAt.Compare(b.TakenAt), cmp.Compare(a.origin.Snapshot, b.origin.Snapshot))
 	})
 	return list
-}
-
-// describe is infoOf with the damage that is known.
-func (s *Store) describe(ctx context.Context, n layout.VolumeName, r repo.Record, damaged repo.Damage) (Info, error) {
-	info := infoOf(n, r)
-	if !isComplete(r) {
-		return info, nil
-	}
-	found, err := s.repo(n).DamageOf(ctx, r.Manifest, damaged)
-	info.Damaged = len(found) > 0
-	if info.Damaged {
-		info.Problem = info.Name + " has " + layout.CountText(len(found), "damaged object", "damaged objects")
-	}
-	return info, err
 }
 
 func parseName(name string) (layout.VolumeName, error) {
@@ -271,14 +263,31 @@ func (s *Store) noArchive() error {
 	return &errs.Error{Op: s.URL(), Kind: errs.NotFound, Cause: errNoArchive, Hint: "list the archives with `strake archive ls " + s.URL() + "`"}
 }
 
-// find returns the newest complete archive with a name and, unless it is empty, a digest.
-func (s *Store) find(ctx context.Context, n layout.VolumeName, digest string) (repo.Record, error) {
+// find returns the newest complete archive that is stored under a name.
+func (s *Store) find(ctx context.Context, n layout.VolumeName) (repo.Record, error) {
 	records, err := s.repo(n).Named(ctx, n.Snapshot)
+	if err != nil {
+		return repo.Record{}, err
+	}
+	return s.choose(records, "")
+}
+
+// findEvicted returns an archive that has the data of an evicted tag. A standby may have renamed the tag.
+func (s *Store) findEvicted(ctx context.Context, tag layout.VolumeName, digest string) (repo.Record, error) {
+	records, err := s.repo(tag).Select(ctx, func(r repo.Root) bool { return versions.Stem(r.Snapshot) == versions.Stem(tag.Snapshot) })
+	if err != nil {
+		return repo.Record{}, err
+	}
+	return s.choose(records, digest)
+}
+
+// choose returns the newest record that is complete and has a digest, unless that is empty.
+func (s *Store) choose(records []repo.Record, digest string) (_ repo.Record, err error) {
 	for _, r := range slices.Backward(records) {
 		if isComplete(r) && r.Manifest.Encrypted != nil {
 			_, r.Err = s.keys.Find(r.Manifest.Key())
 		}
-		if isComplete(r) && (digest == "" || infoOf(n, r).Digest == digest) {
+		if isComplete(r) && (digest == "" || infoOf(layout.VolumeName{}, r).Digest == digest) {
 			return r, nil
 		}
 		if !r.Draft {
@@ -289,14 +298,4 @@ func (s *Store) find(ctx context.Context, n layout.VolumeName, digest string) (r
 		err = &errs.Error{Op: s.URL(), Kind: errs.NotFound, Cause: errUnfinished, Hint: "finish it with `strake archive create`, or use another archive"}
 	}
 	return repo.Record{}, cmp.Or(err, s.noArchive())
-}
-
-// lookUp is find for a name as text.
-func (s *Store) lookUp(ctx context.Context, name string) (layout.VolumeName, repo.Record, error) {
-	n, err := parseName(name)
-	if err != nil {
-		return n, repo.Record{}, err
-	}
-	record, err := s.find(ctx, n, "")
-	return n, record, err
 }

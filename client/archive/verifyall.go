@@ -30,7 +30,7 @@ type VerifyOptions struct {
 // VerifyAll checks the archives that a pattern of List names, and calls report for each. It downloads an
 // object once, however many archives share it, and compares every block with its SHA-256. It records
 // damage as Verify does, and continues after a failure. It also fails for all that RestoreAll would miss,
-// such as a volume with data but no manifest at all, or an unfinished archive that is not a policy's next one.
+// such as a lost newest manifest, or an unfinished archive that is not a policy's next one.
 //
 // Errors: ErrNotFound (there is no archive), the kind of the first failure, and those of package s3.
 func (s *Store) VerifyAll(ctx context.Context, pattern string, o VerifyOptions, report func(Result, error)) error {
@@ -67,6 +67,9 @@ func (s *Store) VerifyPolicy(ctx context.Context, p client.Policy) error {
 				WithHint("check the bucket's rules and who may delete from it")
 		}
 		h.faults = slices.DeleteFunc(h.faults, func(f fault) bool { return f.State == StateUnfinished }) // a job may be creating it
+		if len(h.faults) == 0 {
+			h.faults = s.lostLast(ctx, n, true)
+		}
 		h.archives = slices.DeleteFunc(h.archives, func(a Info) bool { return p.Checkpoints && a.Kind != format.KindCheckpoint })
 		volumes = append(volumes, h)
 	}
@@ -133,12 +136,12 @@ func (v *verification) checkVolume(ctx context.Context, list []Info) (err error)
 	}
 	for _, a := range list {
 		before := v.meter.done
-		_, record, err := v.store.lookUp(ctx, a.Name)
+		record, err := v.store.find(ctx, a.stored)
 		if err == nil {
 			err = v.checkArchive(ctx, record.Manifest)
 		}
 		if err != nil {
-			if _, _, now := v.store.lookUp(ctx, a.Name); errors.Is(now, errNoArchive) { // it was removed meanwhile
+			if _, now := v.store.find(ctx, a.stored); errors.Is(now, errNoArchive) { // it was removed meanwhile
 				continue
 			} else if !repo.ConcernsOne(err) {
 				return err

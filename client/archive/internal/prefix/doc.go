@@ -4,8 +4,9 @@
 //	_encrypted              the prefix has had encrypted archives
 //	TENANT/_volumes/CELL    the tenant's volumes that the cell had at a time
 //	TENANT/_expiry/VOLUME   the dates on which archives under that name are removed
+//	TENANT/_versions/NAME   the tags and checkpoints that the cell had under that name
 //	TENANT/VOLUME/          see package repo
 //
-// No name of a tenant or a volume starts with an underscore, so earlier releases ignore the first three. No archive needs
+// No name of a tenant or a volume starts with an underscore, so earlier releases ignore the first four. No archive needs
 // them to be restored.
 package prefix

@@ -23,11 +23,12 @@ type Prefix struct {
 	Dir     string // empty, or ends in a slash
 	Keys    crypt.Keys
 	Codec   *repo.Codec
+	Known   repo.Record // as in repo.Repo
 }
 
 // Repo returns the directory of a volume's archives.
 func (p Prefix) Repo(n layout.VolumeName) repo.Repo {
-	return repo.Repo{Objects: p.Objects, Dir: p.Dir + n.Tenant + "/" + n.Volume + "/", Keys: p.Keys, Codec: p.Codec}
+	return repo.Repo{Objects: p.Objects, Dir: p.Dir + n.Tenant + "/" + n.Volume + "/", Keys: p.Keys, Codec: p.Codec, Known: p.Known}
 }
 
 // Tenants returns the tenants that have archives.
@@ -121,6 +122,9 @@ func (p Prefix) each(ctx context.Context, dir string, visit func(name string) er
 // Tidy deletes this package's objects once a removal has left no archives that they could describe.
 func (p Prefix) Tidy(ctx context.Context, n layout.VolumeName) error {
 	if roots, err := p.Repo(n).Roots(ctx); err != nil || len(roots) > 0 {
+		return err
+	}
+	if err := p.Objects.Delete(ctx, p.catalogKey(n)); err != nil {
 		return err
 	}
 	if volumes, err := p.Volumes(ctx, n.Tenant+"/"); err != nil || len(volumes) > 0 {

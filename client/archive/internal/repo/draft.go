@@ -113,12 +113,17 @@ func (d *Draft) listLeftovers(ctx context.Context) error {
 	return nil
 }
 
+// Generation returns the number with which a valid ID begins.
+func Generation(id string) int64 {
+	generation, _ := strconv.ParseInt(id[:10], 10, 64)
+	return generation
+}
+
 // newID returns an ID that sorts after those of the roots (I4).
 func newID(roots []Root, hold bool) string {
 	var newest int64
 	for _, root := range roots {
-		generation, _ := strconv.ParseInt(root.ID[:10], 10, 64) // the key has matched the pattern
-		newest = max(newest, generation)
+		newest = max(newest, Generation(root.ID))
 	}
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // never fails

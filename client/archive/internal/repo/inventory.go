@@ -6,6 +6,8 @@ import (
 
 	"strake/client/archive/internal/format"
 	"strake/client/s3"
+	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 // Inventory has the sizes of a volume's pages and layers, by fingerprint.
@@ -50,4 +52,25 @@ func (r Repo) IsWhole(ctx context.Context, m *format.Manifest) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// HasUpload reports whether the store has objects that the draft with an ID has uploaded.
+func (r Repo) HasUpload(ctx context.Context, id string) (bool, error) {
+	for _, err := range r.Objects.List(ctx, r.Dir+dataDir+id+"/", true) {
+		return err == nil, err
+	}
+	return false, nil
+}
+
+// CheckNoData fails if the store has data of a volume that has no archives.
+func (r Repo) CheckNoData(ctx context.Context) error {
+	objects, err := r.Inventory(ctx)
+	if err != nil || len(objects) == 0 {
+		return err
+	}
+	if roots, err := r.Roots(ctx); err != nil || slices.ContainsFunc(roots, func(root Root) bool { return root.Draft }) {
+		return err // its first archive has just been begun
+	}
+	return errs.New(errs.Corrupt, "", "the store has %s of its data, but no manifest", layout.CountText(len(objects), "object", "objects")).
+		WithHint("recover the manifests from the bucket's versions or a replica; if its archives were removed on purpose, run that `strake archive rm` again")
 }

@@ -15,6 +15,7 @@ import (
 
 	"strake/client/archive/internal/crypt"
 	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/versions"
 	"strake/client/s3"
 	"strake/internal/errs"
 )
@@ -39,6 +40,7 @@ type Repo struct {
 	Dir     string // ends in a slash
 	Keys    crypt.Keys
 	Codec   *Codec
+	Known   Record // one that the caller has just read or written, which Load does not download again
 }
 
 // Root names a draft or a manifest.
@@ -112,12 +114,26 @@ type Record struct {
 	Err      error            // of kind Version, or see IsUnreadable
 }
 
+// Stored returns the name of the record's archive. The key of a hold has the name of its tag instead, where every release looks for it.
+func (r Record) Stored() string {
+	if r.IsHold() && r.Manifest != nil {
+		if _, name, _ := strings.Cut(r.Manifest.Name, "@"); versions.MayStore(name, r.Snapshot) {
+			return name
+		}
+	}
+	return r.Snapshot
+}
+
 // Load reads roots. It leaves out those that have been deleted, and the marks of aborted drafts.
 func (r Repo) Load(ctx context.Context, roots []Root) ([]Record, error) {
 	records := make([]Record, len(roots))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(smallRequests)
 	for i, root := range roots {
+		if root == r.Known.Root {
+			records[i] = r.Known
+			continue
+		}
 		group.Go(func() error {
 			switch m, err := r.readManifest(ctx, root); {
 			case IsUnreadable(err) || errors.Is(err, errs.Version):
@@ -134,13 +150,21 @@ func (r Repo) Load(ctx context.Context, roots []Root) ([]Record, error) {
 	return slices.DeleteFunc(records, func(r Record) bool { return r.ID == "" }), err
 }
 
-// Named reads the roots of one snapshot, oldest first.
-func (r Repo) Named(ctx context.Context, snapshot string) ([]Record, error) {
+// Named reads the roots of one archive, oldest first.
+func (r Repo) Named(ctx context.Context, stored string) ([]Record, error) {
+	records, err := r.Select(ctx, func(root Root) bool {
+		return root.Snapshot == stored || root.IsHold() && versions.MayStore(stored, root.Snapshot)
+	})
+	return slices.DeleteFunc(records, func(r Record) bool { return r.Stored() != stored }), err
+}
+
+// Select reads some of the roots, oldest first.
+func (r Repo) Select(ctx context.Context, wanted func(Root) bool) ([]Record, error) {
 	roots, err := r.Roots(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return r.Load(ctx, slices.DeleteFunc(roots, func(root Root) bool { return root.Snapshot != snapshot }))
+	return r.Load(ctx, slices.DeleteFunc(roots, func(root Root) bool { return !wanted(root) }))
 }
 
 func (r Repo) readManifest(ctx context.Context, root Root) (m *format.Manifest, err error) {
@@ -177,6 +201,14 @@ func (r Repo) exists(ctx context.Context, root Root) (bool, error) {
 // Newest returns a volume's newest complete archive, or nil.
 func (r Repo) Newest(ctx context.Context) (*Record, error) {
 	roots, err := r.Roots(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.NewestOf(ctx, roots)
+}
+
+// NewestOf is Newest for a caller that has listed the roots.
+func (r Repo) NewestOf(ctx context.Context, roots []Root) (*Record, error) {
 	for _, root := range slices.Backward(roots) {
 		if root.Draft || root.IsHold() { // a hold repeats an archive that may be old
 			continue
@@ -187,5 +219,5 @@ func (r Repo) Newest(ctx context.Context) (*Record, error) {
 			return &records[0], nil
 		}
 	}
-	return nil, err
+	return nil, nil
 }

@@ -20,34 +20,34 @@ import (
 	"strake/internal/task"
 )
 
-// Archived is a manifest with the directory that has its objects.
-type Archived struct {
-	Repo repo.Repo
+// archived is a manifest with the directory that has its objects.
+type archived struct {
+	repo repo.Repo
 	*format.Manifest
 }
 
-func (a Archived) image() transfer.Stored { return transfer.Stored{Repo: a.Repo, Image: a.Images[0]} }
+func (a archived) image() transfer.Stored { return transfer.Stored{Repo: a.repo, Image: a.Images[0]} }
 
-// Target is the replica that a job may change.
-type Target struct {
-	Cell  *client.Cell
-	Name  layout.VolumeName
-	Token uint64
+// target is the replica that a job may change.
+type target struct {
+	cell  *client.Cell
+	name  layout.VolumeName
+	token uint64
 }
 
-// Update gives the replica the content of an archive. Each of its blocks is that of one of the earlier archives, if any are given.
-func (t Target) Update(ctx context.Context, a Archived, earlier []Archived) error {
+// update gives the replica the content of an archive. Each of its blocks is that of one of the earlier archives, if any are given.
+func (t target) update(ctx context.Context, a archived, earlier []archived) error {
 	if a.FileSystem != nil {
 		return t.updateFileSystem(ctx, a, earlier)
 	}
 	return t.updateVolume(ctx, a, earlier)
 }
 
-func (t Target) updateVolume(ctx context.Context, a Archived, earlier []Archived) error {
-	if err := transfer.Resize(ctx, t.Cell, t.Name.String(), a.Images[0].Size); err != nil {
+func (t target) updateVolume(ctx context.Context, a archived, earlier []archived) error {
+	if err := transfer.Resize(ctx, t.cell, t.name.String(), a.Images[0].Size); err != nil {
 		return err
 	}
-	vol, err := t.Cell.Open(ctx, t.Name.String(), client.OpenOptions{Write: true, Force: true}) // That fences an earlier job.
+	vol, err := t.cell.Open(ctx, t.name.String(), client.OpenOptions{Write: true, Force: true}) // That fences an earlier job.
 	if err != nil {
 		return err
 	}
@@ -59,28 +59,28 @@ func (t Target) updateVolume(ctx context.Context, a Archived, earlier []Archived
 	return transfer.CloseVolume(ctx, vol, err)
 }
 
-func (t Target) updateFileSystem(ctx context.Context, a Archived, earlier []Archived) error {
+func (t target) updateFileSystem(ctx context.Context, a archived, earlier []archived) error {
 	if len(earlier) > 0 && earlier[0].Images[0].Digest == a.Images[0].Digest && earlier[0].FileSystem.Size == a.FileSystem.Size {
 		return nil
 	}
-	index, err := transfer.ReadIndex(ctx, a.Repo, a.Manifest)
+	index, err := transfer.ReadIndex(ctx, a.repo, a.Manifest)
 	if err != nil {
 		return err
 	}
-	blocks := &transfer.Blocks{Repo: a.Repo, Images: a.Images}
+	blocks := &transfer.Blocks{Repo: a.repo, Images: a.Images}
 	u := &filetree.Updater{Restorer: filetree.Restorer{From: index, Read: blocks.Read, Progress: func(int64) {}}, Matches: blocks.Matches}
-	u.Load = func(ctx context.Context) (*names.View, error) { return filetree.ReadIndex(ctx, t.Cell, t.Name) }
+	u.Load = func(ctx context.Context) (*names.View, error) { return filetree.ReadIndex(ctx, t.cell, t.name) }
 	if len(earlier) > 0 && isSameFileSystem(earlier[0].Origin, a.Origin) {
-		u.Base, err = transfer.ReadIndex(ctx, earlier[0].Repo, earlier[0].Manifest)
+		u.Base, err = transfer.ReadIndex(ctx, earlier[0].repo, earlier[0].Manifest)
 		if err != nil && !repo.IsUnreadable(err) {
 			return err
 		}
 	}
-	if err := transfer.Resize(ctx, t.Cell, t.Name.String(), max(a.FileSystem.Size, int64(index.UsedBytes()))); err != nil {
+	if err := transfer.Resize(ctx, t.cell, t.name.String(), max(a.FileSystem.Size, int64(index.UsedBytes()))); err != nil {
 		return err
 	}
-	u.To, err = node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: jobCell{files.CellOf(t.Cell), t.Token},
-		Name: t.Name, Owner: "the standby", Restoring: true})
+	u.To, err = node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: jobCell{files.CellOf(t.cell), t.token},
+		Name: t.name, Owner: "the standby", Restoring: true})
 	if err != nil {
 		return err
 	}

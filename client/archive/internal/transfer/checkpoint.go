@@ -10,9 +10,10 @@ import (
 )
 
 // SaveCheckpoint replaces a checkpoint of the same step.
-func SaveCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, metadata []byte, cell *client.Cell, run, class string, progress func(int64)) error {
+func SaveCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, metadata []byte, cell *client.Cell,
+	run string, by checkpoint.Caller, class string, progress func(int64)) error {
 	about := m.Checkpoint
-	save, err := checkpoint.Begin(ctx, cell, run, about.Step)
+	save, err := checkpoint.BeginAs(ctx, cell, run, about.Step, by)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,143 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"strake/client"
+	"strake/client/archive/internal/follow"
+	"strake/client/archive/internal/prefix"
+	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/versions"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/leaderlink"
+	"strake/internal/pb/standbypb"
+)
+
+const backgroundClass = "background"
+
+// Run does what the leader says about a token. open returns a store, and the function that closes it.
+func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.Policy) (prefix.Prefix, func(), error)) error {
+	ctx = standbypb.AsStandbyJob(ctx, token)
+	leader := standbypb.NewStandbysClient(leaderlink.Of(cell))
+	order, err := leader.GetStandbyJob(ctx, &standbypb.GetStandbyJobRequest{})
+	if err != nil {
+		return err
+	}
+	from := order.GetStandby()
+	store, closeStore, err := open(client.Policy{URL: from.Url, Endpoint: from.Endpoint, Region: from.Region, Profile: from.Profile,
+		CredentialsFile: from.CredentialsFile, KeyFile: from.KeyFile})
+	if err != nil {
+		return err
+	}
+	defer closeStore()
+	store.Objects = repo.ReadOnly{Objects: store.Objects}
+	j := &job{target: target{cell: cell.ForJob("", backgroundClass), token: token}, order: order, leader: leader, store: store,
+		keep: int(from.Keep), report: &standbypb.BacklogReport{}}
+	j.pattern, _ = layout.ParsePattern(from.Pattern) // The leader has checked it, and the name.
+	if order.Name == "" {
+		return j.list(ctx)
+	}
+	j.name, _ = layout.ParseVolumeName(order.Name)
+	err = j.follow(ctx)
+	if errs.KindOf(err) == errs.NoSpace && errs.ReasonOf(err) != errs.OverQuota { // The usual hint is about a volume that users can write.
+		err = &errs.Error{Kind: errs.NoSpace, Cause: err,
+			Hint: "add devices, delete other data, or keep fewer steps with `strake standby create --keep`"}
+	}
+	return err
+}
+
+// job is one call of Run.
+type job struct {
+	target
+	order   *standbypb.StandbyJob // has the replicas as they were when the job began
+	leader  standbypb.StandbysClient
+	store   prefix.Prefix
+	pattern layout.Pattern
+	keep    int
+
+	archives []versions.Archive // all that the job has found
+	report   *standbypb.BacklogReport
+}
+
+func (j *job) list(ctx context.Context) error {
+	found, err := j.store.Offers(ctx, j.pattern)
+	if err != nil {
+		return err
+	}
+	offers := &standbypb.Offers{Fingerprints: map[string]uint64{}, Newest: map[string]string{}}
+	for _, o := range found {
+		key := o.Name.Tenant + "/" + o.Name.Volume
+		offers.Fingerprints[key] = o.Fingerprint
+		if j.order.TracksBacklog && len(offers.Newest) < standbypb.MaxReplicas { // That keeps the request within its limit.
+			offers.Newest[key] = o.Newest
+		}
+	}
+	_, err = j.leader.ReportOffers(ctx, offers)
+	return err
+}
+
+func (j *job) follow(ctx context.Context) error {
+	store, failures, err := j.read(ctx)
+	if err != nil {
+		return err
+	}
+	if !j.order.Volume.IsPromoted() {
+		failures = append(failures, j.followVolume(ctx, store))
+	}
+	if !j.order.Run.IsPromoted() {
+		failures = append(failures, j.followRun(ctx, store.Checkpoints))
+	}
+	j.sendReport(ctx)
+	return errors.Join(failures...)
+}
+
+// sendReport ignores a failure, which must not keep data from arriving. The next report replaces this one.
+func (j *job) sendReport(ctx context.Context) {
+	if !j.order.TracksBacklog {
+		return
+	}
+	if _, err := j.leader.ReportBacklog(ctx, j.report); err == nil {
+		j.report.Cache = nil
+	}
+}
+
+func (j *job) notice(text string) { j.report.Notices = append(j.report.Notices, text) }
+
+func (j *job) url() string { return j.store.Objects.URL(j.store.Dir) }
+
+// sibling returns another name of the job's tenant.
+func (j *job) sibling(volume string) layout.VolumeName {
+	return layout.VolumeName{Tenant: j.name.Tenant, Volume: volume}
+}
+
+// nameOf returns the full name under which an archive is stored.
+func (j *job) nameOf(a versions.Archive) string { return j.sibling(a.Dir).String() + "@" + a.Stored }
+
+// backlogOf describes the versions that a replica lacks, which are newest first.
+func (j *job) backlogOf(newest follow.Step, missing []versions.Version) *standbypb.Backlog {
+	if len(missing) == 0 || !newest.Precedes(missing[0]) {
+		return &standbypb.Backlog{Older: uint32(len(missing))}
+	}
+	return &standbypb.Backlog{Newer: j.nameOf(missing[0].Archive), NewerTakenUnixNs: missing[0].TakenAt.UnixNano(), Older: uint32(len(missing) - 1)}
+}
+
+// stepOut returns the step that gives a replica an archive under a name.
+func (j *job) stepOut(a versions.Archive, snapshot string) *standbypb.Step {
+	return &standbypb.Step{Archive: j.nameOf(a), Snapshot: snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.Origin.Cell,
+		SourceSnapshot: uint64(max(a.Rank(), 0)), SourceFamily: a.Origin.Family, SourceEveryNs: int64(a.Every)}
+}
+
+// stepIn converts a step, which may be nil.
+func stepIn(s *standbypb.Step) follow.Step {
+	if s == nil {
+		return follow.Step{}
+	}
+	volume, stored, _ := strings.Cut(s.Archive, "@")
+	n, _ := layout.ParseVolumeName(volume) // A job has written it.
+	return follow.Step{Snapshot: s.Snapshot, Dir: n.Volume, Stored: stored, Cell: s.SourceCell, Family: s.SourceFamily,
+		Rank: int64(s.SourceSnapshot), TakenAt: time.Unix(0, s.TakenUnixNs)}
+}

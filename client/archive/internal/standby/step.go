@@ -1,0 +1,91 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"strake/client"
+	"strake/client/archive/internal/follow"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/settings"
+	"strake/internal/errs"
+	"strake/internal/pb/standbypb"
+	"strake/internal/task"
+)
+
+const (
+	// resetTimeout bounds the wait for a file system to drop a step that was interrupted.
+	resetTimeout = 5 * time.Minute
+	resetPoll    = 200 * time.Millisecond
+)
+
+// takeStep gives the replica the content of an archive. It creates the replica if there is none.
+func (j *job) takeStep(ctx context.Context, c follow.Copy, isAhead bool) error {
+	a, err := j.load(ctx, c.Archive)
+	if err != nil {
+		return err
+	}
+	if err := j.createReplica(ctx, a); err != nil {
+		return err
+	}
+	if isAhead {
+		j.rewind(ctx, a)
+	}
+	step := j.stepOut(c.Archive, c.As)
+	step.Digest = a.Images[0].Digest.String()
+	before, err := j.begin(ctx, &standbypb.StepRequest{Step: step})
+	if err != nil {
+		return err
+	}
+	earlier, err := j.loadSteps(ctx, append([]*standbypb.Step{before.Base}, before.Unfinished...)...)
+	if err != nil {
+		return err
+	}
+	if err := j.update(ctx, a, earlier); err != nil {
+		return err
+	}
+	freeze := j.cell.CreateSnapshots
+	if a.Kind == format.KindTag {
+		freeze = j.cell.CreateTags
+	}
+	_, err = freeze(ctx, j.name.String()+"@"+step.Snapshot)
+	return err
+}
+
+func (j *job) createReplica(ctx context.Context, a archived) error {
+	name := j.name.String()
+	r, err := j.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: j.name.Volume})
+	if err == nil && (r.Kind == standbypb.ReplicaOfFileSystem) != (a.FileSystem != nil) {
+		return errs.New(errs.Conflict, "", "the replica is a %s, and the source's name now has another kind", r.Kind).
+			WithHint("run `strake standby promote %s`, and then rename or remove it", name)
+	}
+	if !errors.Is(err, errs.NotFound) {
+		return err
+	}
+	_, err = settings.Decode(a.Settings).Volume.Create(client.VolumeOptions{}, func(o client.VolumeOptions) (err error) {
+		if a.FileSystem != nil {
+			_, err = j.cell.CreateFileSystem(ctx, name, client.FileSystemOptions{Size: a.FileSystem.Size, K: o.K, M: o.M, Tier: o.Tier, Class: o.Class, Overcommit: true})
+			return err
+		}
+		o.Size, o.Overcommit = a.Images[0].Size, true
+		_, err = j.cell.CreateVolume(ctx, name, o)
+		return err
+	})
+	if errors.Is(err, errs.AlreadyExists) {
+		return errs.New(errs.AlreadyExists, "", "this cell has a volume or file system of its own named %s, which stays as it is", name).WithHint("rename or remove that")
+	}
+	return err
+}
+
+// begin records a step, and returns the replica as it was before.
+func (j *job) begin(ctx context.Context, request *standbypb.StepRequest) (*standbypb.Replica, error) {
+	waiting, cancel := context.WithTimeout(ctx, resetTimeout)
+	defer cancel()
+	for {
+		before, err := j.leader.BeginStep(ctx, request)
+		if !errors.Is(err, errs.Busy) || task.Real.Sleep(waiting, resetPoll) != nil {
+			return before, err
+		}
+	}
+}

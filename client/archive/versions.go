@@ -1,0 +1,160 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/prefix"
+	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/versions"
+	"strake/client/checkpoint"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// This file has what a cell tells a store about its versions. Package versions interprets it.
+
+// createVersion archives a snapshot or a tag so that its name means it. If an archive of another version has that name, the new
+// one is stored as NAME.ID. Only a policy may do that with other data.
+func (s *Store) createVersion(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
+	d, err := s.readDirectory(ctx, src.name)
+	if err != nil {
+		return repo.Record{}, Result{}, err
+	}
+	name, origin, taken := src.name.Snapshot, src.manifest.Origin, map[string]bool{}
+	createAs := func(stored string, twin *repo.Record) (repo.Record, Result, error) {
+		attempt := *src
+		attempt.name.Snapshot, attempt.twin = stored, twin
+		record, result, err := s.create(ctx, &attempt, o)
+		result.Name = src.name.String()
+		return record, result, err
+	}
+	for _, v := range d.versions {
+		if v.ID() == (versions.ID{Cell: origin.Cell, Snapshot: origin.Snapshot}) {
+			return createAs(v.Stored, nil)
+		}
+		taken[v.Listed] = true
+	}
+	for _, stored := range d.stored {
+		taken[stored] = !d.record(stored).Draft
+	}
+	beside, rival := versions.Free(name, fmt.Sprint(origin.Snapshot), taken), d.meant(name)
+	switch {
+	case !taken[name]:
+		return createAs(name, nil)
+	case rival.Kind != "" && rival.Source != name: // The name is only the one that another version has got in the store.
+		return createAs(beside, nil)
+	case src.policy != nil && (rival.Kind == "" || rival.Kind == format.KindSnapshot && rival.Origin.Cell == origin.Cell):
+		return createAs(beside, nil)
+	}
+	record, result, err := createAs(rival.Stored, nil)
+	if errors.Is(err, errs.AlreadyExists) && src.policy != nil {
+		return createAs(beside, nil)
+	}
+	if err != nil || !s.needsOwnManifest(ctx, src, record.Manifest) {
+		return record, result, err
+	}
+	record, _, err = createAs(beside, &record)
+	return record, result, err
+}
+
+// needsOwnManifest reports whether an archive with a tag's name and data cannot stand for it. That of another volume shares that
+// volume's fate, and that of a snapshot is left out where all tags are copied.
+func (s *Store) needsOwnManifest(ctx context.Context, src *source, m *format.Manifest) bool {
+	own, other := src.manifest.Origin, m.Origin
+	switch {
+	case src.manifest.Kind != format.KindTag:
+		return false
+	case own.Cell != other.Cell: // A cell that has only restored from the store adds nothing to it.
+		return s.root().CheckOwner(ctx, own.Cell, src.name) == nil
+	}
+	return m.Kind != format.KindTag || own.Volume != other.Volume && own.Family != cmp.Or(other.Family, other.Oldest, other.Volume)
+}
+
+// tagSetback places a tag before the snapshot from which its volume's content descends, if it has arrived later and on another
+// branch. Staging also moves a tag to a branch, so that says nothing about one that may have been evicted.
+func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag client.SnapshotInfo) uint64 {
+	isAncestor := func(s client.SnapshotInfo) bool { return s.VolumeID == v.ID || s.Name == v.Origin }
+	if tag.Kind != format.KindTag || tag.EvictionEpoch > 0 || isAncestor(tag) {
+		return 0
+	}
+	list, _ := prefix.Snapshots(ctx, cell, v.Name, false) // The data matters more than its order.
+	for _, s := range slices.Backward(list) {
+		if s.ID < tag.ID && isAncestor(s) {
+			return tag.ID - s.ID + 1
+		}
+	}
+	return 0
+}
+
+// checkpointSetback places a checkpoint before the more recent ones of its run. id is that of the snapshot with its metadata.
+func checkpointSetback(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, id uint64) (setback uint64) {
+	saves, _ := checkpoint.List(ctx, cell, c.Run) // The data matters more than its order.
+	own := slices.IndexFunc(saves, func(s checkpoint.Info) bool { return s.ID == c.ID })
+	metadata, _ := c.MetadataLocation()
+	for i := own + 1; own >= 0 && i < len(saves); i++ {
+		later, err := cell.Snapshot(ctx, saves[i].ID+strings.TrimPrefix(metadata, c.ID))
+		if err == nil && later.ID < id {
+			setback = max(setback, id-later.ID+uint64(i-own))
+		}
+	}
+	return setback
+}
+
+// recordVersions updates the catalog after an archive was made by hand. A failure is only a warning.
+func (s *Store) recordVersions(ctx context.Context, src *source, made repo.Record, result *Result) {
+	root := s.root()
+	root.Known = made
+	var seen uint64
+	if src.manifest.Origin.Cell == src.cell.ID() {
+		seen = src.manifest.Origin.Snapshot
+	}
+	var err error
+	if src.manifest.Checkpoint == nil {
+		err = root.RecordTags(ctx, src.cell, src.name, seen)
+	} else {
+		var saves []checkpoint.Info
+		if saves, err = checkpoint.List(ctx, src.cell, headOf(src.name)); err == nil {
+			err = root.RecordSaves(ctx, src.cell, src.name, saves, seen)
+		}
+	}
+	if err != nil {
+		result.Warning = cmp.Or(result.Warning, "the store was not told which versions have been evicted or removed: "+err.Error())
+	}
+}
+
+// highestID returns that of the newest of a cell's versions among some archives.
+func highestID(list []Info, cell *client.Cell) (id uint64) {
+	for _, a := range list {
+		if a.Cell == cell.ID() {
+			id = max(id, a.origin.Snapshot)
+		}
+	}
+	return id
+}
+
+// watchLast runs a policy's work on a directory. If the store had lost the last manifest, the cell gets an event once that work has
+// written another. Until then, the loss is an error.
+func (s *Store) watchLast(ctx context.Context, cell *client.Cell, n layout.VolumeName, work func() error) error {
+	missing, err := s.root().Lost(ctx, n, true)
+	if err != nil {
+		return errs.Wrap(err, "list archives")
+	}
+	failure := work()
+	if missing == "" || errs.KindOf(failure).Retryable() {
+		return failure
+	}
+	lost, err := s.root().Lost(ctx, n, false)
+	if lost != "" {
+		err = prefix.LostError(lost)
+	} else if err == nil {
+		err = reportRemoval(ctx, cell, missing, "its manifest was missing from the store; the policy archives again what the cell still has")
+	}
+	return errors.Join(failure, err)
+}
