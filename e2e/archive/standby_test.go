@@ -254,12 +254,9 @@ func moveBack(first, second *site, rounds uint64) {
 	stop()
 	wantVolume, wantFile := second.journal()
 
-	second.run("policy rm vision/*") // Its next snapshot would become the newest step, and have a name that the test does not know.
 	swapped := []string{"s3://backup/cell1", store + "2"}
 	second.follow("failover.md", "Move without losing anything", 0, swapped...)
-	first.follow("failover.md", "Move without losing anything", 1, swapped...)
-	first.awaitStep(journalVolume, contains("move-1"))
-	first.awaitStep(journalFiles, contains("move-1"))
+	first.follow("failover.md", "Move without losing anything", 1)
 	// The old volumes may have more snapshots than the policy keeps, because those were waiting to be archived.
 	first.follow("failover.md", "Take over after a disaster", 0, "s3://backup/cell2", store+" --yes")
 	if volume, file := first.journal(); !bytes.Equal(volume, wantVolume) || !bytes.Equal(file, wantFile) {
@@ -273,4 +270,31 @@ func (s *site) readFile(path string) []byte {
 	data, err := os.ReadFile(path)
 	s.must(err)
 	return data
+}
+
+func TestAPromotionCatchesUpOrChangesNothing(t *testing.T) {
+	first := start(t)
+	second := first.newNeighbor(cluster.Options{Chunkds: 3})
+	backUp := func(name string, seed byte) {
+		first.snapshot(name, random(seed, blockBytes))
+		first.run("archive create " + name + " " + store)
+	}
+	backUp("v@monday", 1)
+	create := "standby create * --every 1000h --from " + store + " --s3-credentials " + second.credentials
+	second.run(create)
+	second.awaitStep("v", contains("monday"))
+	first.run("snapshot create v@tuesday")
+	first.run("archive create v@tuesday " + store)
+	backUp("new@tuesday", 2)
+
+	second.must(os.Rename(second.credentials, second.credentials+".away"))
+	second.refused("standby promote * --catch-up", "unavailable", "nothing is promoted")
+	second.wantListedReplicas("v")
+	second.must(os.Rename(second.credentials+".away", second.credentials))
+	promoted := replicasIn(second.run("standby promote * --catch-up -o json"))
+	for _, name := range []string{"v", "new"} {
+		if r := promoted[name]; r.State != "promoted" || r.Step != "tuesday" {
+			t.Errorf("%s is %+v", name, r)
+		}
+	}
 }

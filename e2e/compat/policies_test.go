@@ -136,3 +136,39 @@ func TestKeptArchivesOutlastOlderServers(t *testing.T) {
 		}
 	})
 }
+
+// TestAReusedNameSurvivesAnUpgradeAndARollback lets release 0.4.0 archive and copy a tag that was created twice.
+func TestAReusedNameSurvivesAnUpgradeAndARollback(t *testing.T) {
+	eachRelease(t, release.Fourth, func(t *testing.T, old baseline, current build) {
+		c, standby := startOldCellOf(t, old, current, 1, 2), startOldCellOf(t, old, current, 1, 2)
+		store := c.startStore()
+		awaitTag := func(name string) {
+			c.eventually(func() bool { return standby.try(c.current, "snapshot show "+name).Code == 0 })
+		}
+		c.create(c.old, "data", "")
+		c.run(c.old, "policy set data --tags --to %s", store)
+		standby.run(c.old, "standby create data --every 1s --from %s", store)
+		c.write(c.old, "data", 0, 4096)
+		c.snapshot(c.old, "tag", "data@v1")
+		awaitTag("data@v1")
+		standby.want["data@v1.1"] = c.want["data@v1"]
+		c.run(c.old, "tag rm data@v1 --yes")
+		c.write(c.old, "data", 4096, 4096)
+		c.snapshot(c.old, "tag", "data@v1")
+		awaitTag("data@v1.2")
+		standby.want["data@v1"] = c.want["data@v1"]
+
+		for _, site := range []*cell{c, standby} {
+			site.replace(c.current, slices.Concat(site.Metas, site.Chunkds)...)
+		}
+		c.eventually(func() bool { return strings.Contains(standby.run(c.old, "standby ls -o json"), "cell finalize") })
+		standby.run(c.current, "cell finalize")
+		standby.run(c.current, "standby promote data --catch-up")
+		standby.verify([]string{c.old, c.current})
+
+		c.run(c.current, "archive create data@v1 %s --evict", store)
+		c.replace(c.old, slices.Concat(c.Chunkds, c.Metas)...)
+		c.run(c.old, "stage data@v1 --wait")
+		c.verify([]string{c.old}, "data@v1")
+	})
+}

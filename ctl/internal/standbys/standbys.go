@@ -3,6 +3,8 @@ package standbys
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"strake/client"
@@ -41,6 +43,36 @@ type Replica struct {
 	Lag     *time.Duration `json:"lag_ns,omitempty"`
 	Note    string         `json:"note,omitempty"`
 	Problem string         `json:"problem,omitempty"`
+	// Newer is an archive that is newer than Step, and Missing counts the older tags or checkpoints that have not arrived.
+	Newer   string `json:"newer_archive,omitempty"`
+	Missing int    `json:"missing_versions,omitempty"`
+	Checked bool   `json:"-"` // as in standbypb.Replica
+}
+
+// Backlog describes what the store has and the replica lacks, or returns "".
+func (r Replica) Backlog() string {
+	var parts []string
+	if r.Newer != "" {
+		parts = append(parts, "the newer archive "+r.Newer)
+	}
+	if r.Missing > 0 {
+		parts = append(parts, layout.CountText(r.Missing, "older version", "older versions"))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// Remark is the note and the backlog in one text.
+func (r Replica) Remark() string {
+	if r.Backlog() == "" {
+		return r.Note
+	}
+	return strings.TrimPrefix(r.Note+"; lacks "+r.Backlog(), "; ")
+}
+
+// Notice is something that users should know about a name, and that is no failure.
+type Notice struct {
+	Name string `json:"name"`
+	Text string `json:"text"`
 }
 
 // Failing is the State of a replica whose last job has failed.
@@ -50,6 +82,18 @@ const Failing = "failing"
 type List struct {
 	Standbys []Standby `json:"standbys"`
 	Replicas []Replica `json:"replicas"`
+	Notices  []Notice  `json:"notices,omitempty"`
+}
+
+// Matching returns the list with only the replicas and notices that a pattern matches.
+func (l List) Matching(p layout.Pattern) List {
+	differs := func(name string) bool {
+		n, _ := layout.ParseVolumeName(name) // It is the cell's.
+		return !p.Matches(n)
+	}
+	l.Replicas = slices.DeleteFunc(slices.Clone(l.Replicas), func(r Replica) bool { return differs(r.Name) })
+	l.Notices = slices.DeleteFunc(slices.Clone(l.Notices), func(n Notice) bool { return differs(n.Name) })
+	return l
 }
 
 // Client returns the client of a cell's service.
@@ -81,11 +125,15 @@ func ListOf(reply *standbypb.StandbyReply) List {
 	for _, r := range reply.GetReplicas() {
 		list.Replicas = append(list.Replicas, replicaOf(r))
 	}
+	for _, n := range reply.GetNotices() {
+		list.Notices = append(list.Notices, Notice{layout.VolumeName{Tenant: n.Tenant, Volume: n.Name}.String(), n.Text})
+	}
 	return list
 }
 
 func replicaOf(r *standbypb.Replica) Replica {
 	out := Replica{Name: layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}.String(), Kind: r.Kind, State: r.State, Note: r.Gone, Problem: r.Problem}
+	out.Newer, out.Missing, out.Checked = r.Backlog.GetNewer(), int(r.Backlog.GetOlder()), r.Checked
 	if r.Newest != nil {
 		out.Step, out.Moment = r.Newest.Snapshot, time.Unix(0, r.Newest.TakenUnixNs).UTC()
 	}

@@ -22,7 +22,11 @@ const promotionTimeout = 2 * time.Minute
 
 const promoteHelp = `Make the replicas that match a pattern writable, each with the content of its newest step, and end the
 standbys within that pattern. A step that has not fully arrived is dropped. The command needs neither
-the store nor the other cell, and prints the moment to which each replica returns.
+the store nor the other cell, and prints the moment to which each replica returns. It names
+any newer archive that it knows of, which the replica then never gets.
+
+--catch-up first checks the store, and waits until everything there has arrived. If that fails for any
+name, or you interrupt the wait, nothing is promoted. Use it whenever the store can be reached.
 
 It does not fence the other cell. If that still runs, stop its jobs first.
 
@@ -31,17 +35,27 @@ A narrower pattern promotes only some replicas, and the standby goes on with the
 const notFenced = "the other cell is not fenced: if it still runs, stop its jobs, because what they write does not arrive here any more"
 
 func (a *app) standbyPromote() *cobra.Command {
-	return &cobra.Command{
+	var catchUp bool
+	c := &cobra.Command{
 		Use: "promote PATTERN", Short: "make replicas writable, after a disaster or for a move", Long: promoteHelp, Args: cli.ExactArgs(1),
-		Example: "  strake standby promote 'vision/*'\n  strake standby promote vision/train",
+		Example: "  strake standby promote 'vision/*' --catch-up\n  strake standby promote vision/train",
 		RunE: func(c *cobra.Command, args []string) error {
 			p, err := a.standbyPattern(args[0])
 			if err != nil {
 				return err
 			}
-			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error { return a.promote(ctx, cell, p) })
+			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
+				if catchUp {
+					if err := a.catchUp(ctx, cell, p); err != nil {
+						return errs.Wrap(err, "nothing is promoted: catch up with %s", p)
+					}
+				}
+				return a.promote(ctx, cell, p)
+			})
 		},
 	}
+	c.Flags().BoolVar(&catchUp, "catch-up", false, "first copy what the store has and the replicas lack")
+	return c
 }
 
 func isPromoting(r standbys.Replica) bool { return r.State == standbypb.ReplicaPromoting }
@@ -52,20 +66,24 @@ func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) 
 	if err != nil {
 		return a.adminHint(errs.Wrap(err, "%s", op))
 	}
-	replicas := standbys.ListOf(reply).Replicas
+	promoted, notes := standbys.ListOf(reply).Matching(p), a.NewNotes()
+	for _, text := range noticeTexts(promoted) {
+		notes.Add(text)
+	}
+	replicas := promoted.Replicas
 	if len(replicas) == 0 {
 		return errs.New(errs.NotFound, op, "no replica matches, so nothing was changed").WithHint("list them with `strake standby ls`")
 	}
-	notes := a.NewNotes()
 	notes.Add(notFenced)
 	if slices.ContainsFunc(replicas, isPromoting) {
 		notes.Add("waiting for the replicas that drop an unfinished step")
-		now, err := awaitStandbys(ctx, cell, promotionTimeout, func(list standbys.List) bool { return !slices.ContainsFunc(matchingReplicas(list, p), isPromoting) })
+		now, err := awaitStandbys(ctx, cell, promotionTimeout, func(list standbys.List) bool { return !slices.ContainsFunc(list.Matching(p).Replicas, isPromoting) })
 		if err != nil {
 			return errs.Wrap(err, "%s: wait for the promotion, which goes on", op)
 		}
 		for _, later := range now.Replicas {
 			if i := slices.IndexFunc(replicas, func(r standbys.Replica) bool { return r.Name == later.Name && r.Kind == later.Kind }); i >= 0 {
+				later.Newer, later.Missing = replicas[i].Newer, replicas[i].Missing
 				replicas[i] = later
 			}
 		}
@@ -92,6 +110,9 @@ func printPromotion(w io.Writer, replicas []standbys.Replica) {
 			fmt.Fprintf(w, "%s is still returning to %s; see `strake status`\n", r.Name, r.Step)
 		default:
 			fmt.Fprintf(w, "%s is not promoted, because no step of it has arrived\n", r.Name)
+		}
+		if r.Backlog() != "" {
+			cli.Hanging(w, "  ", "it lacks "+r.Backlog()+", which `strake archive restore` can still get")
 		}
 		if r.Problem != "" {
 			cli.Hanging(w, "  ", r.Problem)

@@ -82,6 +82,11 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 		rows = append(rows, append(row, slices.Repeat([]string{"-"}, len(header)-len(row))...))
 	}
 	cli.Table(w, header, rows)
+	for _, info := range list {
+		if info.RestoresAs != "" {
+			fmt.Fprintf(w, "%s is the current version of @%s\n", info.Name, info.RestoresAs)
+		}
+	}
 	cli.PrintWarnings(w, problems)
 }
 

@@ -73,6 +73,9 @@ func refuseRemoval(ctx context.Context, store *archive.Store, name string) error
 		return errs.New(errs.NotFound, op, "%s has no such archive", store.URL()).WithHint("list the archives with `strake archive ls %s`", store.URL())
 	}
 	refusal := errs.New(errs.InvalidArgument, op, "this %s archive with %s of data would be lost", list[0].State, sizeText(list[0].Content))
+	if len(list) > 1 {
+		refusal.Message += "; it is the earlier version, " + list[0].Name + ", and the current one is " + list[1].Name
+	}
 	if list[0].Evicted {
 		refusal.Message += "; a tag was evicted to it, so it may be the only copy"
 	}

@@ -29,8 +29,9 @@ interruption, run the same command again; a checkpoint starts over.
 or TENANT/. It continues after a failure, lists what it could not restore, and then exits with 1.
 A renamed volume gets its last name. Removed volumes come back too, unless you give --skip-removed.
 It also restores the classes, tenants and policies that the cell lacks. With --policies-to, a policy that
-it cannot restore is a failure. If a volume's newest manifest is missing from the store, it restores the
-archive before that one, and does not notice.
+it cannot restore is a failure. So is a lost newest manifest; the volume then gets the archive before it.
+
+If a tag was removed and created again, its name means the later version. The earlier one is NAME@TAG.ID.
 
 --to-file needs no cell. A snapshot or tag becomes a sparse raw image, a file system a tar file, and a
 checkpoint a directory that PyTorch loads.

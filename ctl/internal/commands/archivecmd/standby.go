@@ -73,7 +73,7 @@ func (a *app) standbyCreate() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&s.Url, "from", "", "store to which the other cell archives, s3://BUCKET/PREFIX")
 	f.DurationVar(&every, "every", 5*time.Minute, "time between checks of the store")
-	f.Uint32Var(&s.Keep, "keep", 3, "number of steps to keep of each replica, besides its tags")
+	f.Uint32Var(&s.Keep, "keep", 3, "number of steps to keep of each replica, besides its tags and held checkpoints")
 	f.StringVar(&s.KeyFile, "encryption-key", "", "absolute path of the key file on the chunk servers")
 	f.StringVar(&s.CredentialsFile, "s3-credentials", "/etc/strake/s3", "absolute path of the credentials file on the chunk servers")
 	f.StringVar(&s.Profile, "profile", "", "profile in that file (default: default)")
@@ -158,18 +158,18 @@ func (a *app) standbyList() *cobra.Command {
 				if err != nil {
 					return a.adminHint(err)
 				}
-				list.Replicas = matchingReplicas(list, p)
+				list = list.Matching(p)
 				return a.Print(list, func(w io.Writer) { printStandbys(w, list) })
 			})
 		},
 	}
 }
 
-func matchingReplicas(list standbys.List, p layout.Pattern) []standbys.Replica {
-	return slices.DeleteFunc(slices.Clone(list.Replicas), func(r standbys.Replica) bool {
-		n, _ := layout.ParseVolumeName(r.Name) // It is the cell's.
-		return !p.Matches(n)
-	})
+func noticeTexts(list standbys.List) (texts []string) {
+	for _, n := range list.Notices {
+		texts = append(texts, n.Name+": "+n.Text)
+	}
+	return texts
 }
 
 func timeText(t time.Time) string {
@@ -198,7 +198,7 @@ func printStandbys(w io.Writer, list standbys.List) {
 	if len(rows) > 0 && len(list.Replicas) > 0 {
 		fmt.Fprintln(w)
 	}
-	cli.PrintWarnings(w, append(problems, printReplicas(w, list.Replicas)...))
+	cli.PrintWarnings(w, slices.Concat(problems, printReplicas(w, list.Replicas), noticeTexts(list)))
 }
 
 // printReplicas returns their problems.
@@ -209,7 +209,7 @@ func printReplicas(w io.Writer, list []standbys.Replica) (problems []string) {
 		if r.Lag != nil {
 			lag = r.Lag.String()
 		}
-		rows = append(rows, []string{r.Name, cmp.Or(r.Kind, "-"), r.State, cmp.Or(r.Step, "-"), timeText(r.Moment), lag, cmp.Or(r.Note, "-")})
+		rows = append(rows, []string{r.Name, cmp.Or(r.Kind, "-"), r.State, cmp.Or(r.Step, "-"), timeText(r.Moment), lag, cmp.Or(r.Remark(), "-")})
 		if r.Problem != "" {
 			problems = append(problems, r.Name+": "+r.Problem)
 		}

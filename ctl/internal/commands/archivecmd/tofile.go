@@ -20,6 +20,7 @@ func (a *app) restoreToFile(ctx context.Context, store *archive.Store, name, pat
 	report := func(r archive.Result, form string) func(io.Writer) {
 		return func(w io.Writer) {
 			fmt.Fprintf(w, "restored %s to %s, as %s: %s of data\n", r.Name, path, form, sizeText(r.Content))
+			printWarning(w, r)
 		}
 	}
 	switch c, err := store.OpenCheckpoint(ctx, name); {

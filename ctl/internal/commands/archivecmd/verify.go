@@ -20,8 +20,7 @@ Damaged objects are recorded in the store, so that new archives do not share the
 --all checks every archive, or those of a VOLUME or TENANT/, and downloads shared data once. With
 --sample, it checks that all objects exist, and reads a random part of them. It continues after a
 failure, and then exits with 1. It fails for everything that "restore --all" would miss, such as a volume
-that has data but no manifest at all. Neither notices a lost manifest while the volume has another:
-if the newest is lost, "restore --all" restores the one before it.`
+whose newest manifest is lost. Neither notices the loss of an older manifest.`
 
 // percent is a flag value above 0 and up to 100, with or without its sign.
 type percent float64

@@ -1,0 +1,76 @@
+package archivecmd
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"strake/client"
+	"strake/ctl/internal/standbys"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/pb/standbypb"
+	"strake/internal/task"
+)
+
+const (
+	catchUpPoll    = 500 * time.Millisecond
+	withoutCatchUp = "to promote what has arrived, leave out --catch-up"
+)
+
+// catchUp returns when the replicas that match a pattern have all that their stores had at the call. A copy can take any time.
+func (a *app) catchUp(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
+	reply, err := standbys.Client(cell).CheckStandbys(ctx, patternRequest(p))
+	if errors.Is(err, errs.Version) {
+		return errs.New(errs.Version, "", "the metadata leader runs an older release").WithHint("upgrade it; %s", withoutCatchUp)
+	} else if err != nil {
+		return a.adminHint(err)
+	}
+	asked, notes, announced := standbys.ListOf(reply).Standbys, a.NewNotes(), map[string]bool{}
+	for {
+		list, err := standbys.Read(ctx, cell)
+		if err != nil {
+			return err
+		}
+		list = list.Matching(p)
+		if done, err := hasCaughtUp(asked, list); done || err != nil {
+			return err
+		}
+		for _, r := range list.Replicas {
+			if r.Backlog() != "" && !announced[r.Name] {
+				announced[r.Name] = true
+				notes.Add("waiting until " + r.Name + " has " + r.Backlog())
+			}
+		}
+		if err := task.Real.Sleep(ctx, catchUpPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// hasCaughtUp reports whether the standbys that were asked have listed their stores since, and each replica's job has then succeeded.
+func hasCaughtUp(asked []standbys.Standby, list standbys.List) (done bool, _ error) {
+	done = true
+	for _, s := range list.Standbys {
+		switch {
+		case !slices.ContainsFunc(asked, func(other standbys.Standby) bool { return other.Pattern == s.Pattern }):
+		case s.Problem != "":
+			return false, errs.New(errs.Unavailable, "", "the cell cannot list %s: %s", s.URL, s.Problem).WithHint(withoutCatchUp)
+		case s.CheckedAt.IsZero():
+			done = false
+		}
+	}
+	for _, r := range list.Replicas {
+		switch {
+		case isPromoting(r) || r.State == standbypb.ReplicaPromoted:
+		case r.State == standbypb.ReplicaStopped:
+			return false, errs.New(errs.Conflict, "", "no standby follows %s", r.Name).WithHint("run `strake standby create` again; %s", withoutCatchUp)
+		case !r.Checked:
+			done = false
+		case r.Problem != "":
+			return false, errs.New(errs.Conflict, "", "%s: %s", r.Name, r.Problem).WithHint(withoutCatchUp)
+		}
+	}
+	return done, nil
+}
