@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/chunkd/store"
+	"strake/internal/iotimeout"
 	"strake/internal/vfs"
 	"strake/proto/pb"
 )
@@ -31,12 +32,12 @@ type prober struct {
 	triggered chan struct{} // capacity 1: requests an immediate probe
 
 	mu         sync.Mutex
-	write      time.Duration // guarded by mu: write latency of the last successful probe
-	read       time.Duration // guarded by mu: its read latency
-	begun      time.Time     // guarded by mu: start of the probe in flight; zero if none
-	unreported bool          // guarded by mu: a probe has succeeded since the last report
-	counted    uint64        // guarded by mu: total bytes transferred at the last report
-	at         time.Time     // guarded by mu: time of the last report
+	write      time.Duration       // guarded by mu: write latency of the last successful probe
+	read       time.Duration       // guarded by mu: its read latency
+	inFlight   *iotimeout.Watchdog // guarded by mu: times the probe in flight; nil if none
+	unreported bool                // guarded by mu: a probe has succeeded since the last report
+	counted    uint64              // guarded by mu: total bytes transferred at the last report
+	at         time.Time           // guarded by mu: time of the last report
 }
 
 func newProber(d *device) *prober { return &prober{device: d, triggered: make(chan struct{}, 1)} }
@@ -61,13 +62,13 @@ func (p *prober) run(ctx context.Context) {
 		case <-ticker.C:
 		case <-p.triggered:
 		}
-		p.setStart(time.Now())
+		p.begin()
 		p.device.store.CheckDirectory()
 		p.device.condition.tryCreate(p.device.dir)
 		if trial == nil {
 			var err error
 			if trial, err = p.device.store.NewTrial(probeFile, func() bool { return false }); err != nil {
-				p.setStart(time.Time{})
+				p.end()
 				continue // usually a full device, whose latency does not matter
 			}
 		}
@@ -75,47 +76,57 @@ func (p *prober) run(ctx context.Context) {
 	}
 }
 
-// setStart records when the probe in flight started. The zero time means that none is in flight.
-func (p *prober) setStart(at time.Time) {
+// begin starts the clock of a probe, or starts it again.
+func (p *prober) begin() {
+	p.end()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.begun = at
+	p.inFlight = iotimeout.Watch(hungAfter, nil)
 }
 
-// inFlightFor returns the age of the probe in flight, or 0 if there is none.
-func (p *prober) inFlightFor(now time.Time) time.Duration {
+// end records that no probe is in flight.
+func (p *prober) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.begun.IsZero() {
+	if p.inFlight != nil {
+		p.inFlight.Stop()
+		p.inFlight = nil
+	}
+}
+
+// inFlightFor returns the age of the probe in flight without pauses of the process, or 0 if there is none.
+func (p *prober) inFlightFor() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.inFlight == nil {
 		return 0
 	}
-	return now.Sub(p.begun)
+	return p.inFlight.Elapsed()
 }
 
 func (p *prober) probe(t *store.Trial, b []byte, at int64) {
-	begun := time.Now()
-	p.setStart(begun)
+	p.begin()
 	err := t.Write(b, at, true)
-	wrote := time.Now()
+	write := p.inFlightFor()
 	if err == nil {
 		err = t.Read(b, at)
 	}
-	read := time.Since(wrote)
+	read := max(0, p.inFlightFor()-write)
+	p.end()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.begun = time.Time{}
 	if err == nil { // a failed probe yields no sample; the store detects device failures itself
-		p.write, p.read, p.unreported = wrote.Sub(begun), read, true
+		p.write, p.read, p.unreported = write, read, true
 	}
 }
 
 // report returns the latency for a heartbeat, or nil if there is no new result and no overdue probe.
 func (p *prober) report(now time.Time) *pb.DeviceLatency {
-	moved := p.device.store.Counters()
+	moved, inFlightFor := p.device.store.Counters(), p.inFlightFor()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := &pb.DeviceLatency{Device: uint64(p.device.store.Superblock().Device), ReadNs: uint64(p.read), WriteNs: uint64(p.write)}
-	if inFlightFor := now.Sub(p.begun); !p.begun.IsZero() && inFlightFor > overdue {
+	if inFlightFor > overdue {
 		out.ReadNs, out.WriteNs = 0, uint64(inFlightFor)
 	} else if !p.unreported {
 		return nil

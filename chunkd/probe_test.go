@@ -3,6 +3,7 @@ package chunkd
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"strake/chunkd/format"
@@ -16,7 +17,9 @@ import (
 
 // A device that answers nothing does not fail by itself: what it holds would never be
 // made again elsewhere. Should it answer after all, it is up again.
-func TestADeviceThatHangsIsDownUntilItAnswers(t *testing.T) {
+func TestADeviceThatHangsIsDownUntilItAnswers(t *testing.T) { synctest.Test(t, hangAndAnswer) }
+
+func hangAndAnswer(t *testing.T) {
 	d := deviceOn(t, memfs.New(memfs.Options{Capacity: 1 << 30}))
 	p := newProber(d)
 	s := &Server{devices: []*device{d}, probers: []*prober{p}}
@@ -27,11 +30,12 @@ func TestADeviceThatHangsIsDownUntilItAnswers(t *testing.T) {
 		}
 	}
 	said("up")
-	p.setStart(time.Now().Add(-hungAfter / 2))
+	p.begin()
+	time.Sleep(hungAfter / 2)
 	said("up")
-	p.setStart(time.Now().Add(-2 * hungAfter))
+	time.Sleep(hungAfter)
 	said("down")
-	p.setStart(time.Time{})
+	p.end()
 	said("up")
 }
 

@@ -138,7 +138,7 @@ func (s *Server) report() []*pb.Device {
 	for i, d := range s.devices {
 		super, usage := d.store.Superblock(), s.usage(d)
 		state := "up"
-		if d.store.Err() != nil || i < len(s.probers) && s.probers[i].inFlightFor(time.Now()) > hungAfter {
+		if d.store.Err() != nil || i < len(s.probers) && s.probers[i].inFlightFor() > hungAfter {
 			state = "down"
 		}
 		list = append(list, &pb.Device{Id: uint64(super.Device), Uuid: super.UUID[:], TotalBytes: usage.Total, UsedBytes: usage.Stored,

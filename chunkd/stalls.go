@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 )
 
 const (
@@ -131,14 +132,16 @@ func (s *Server) await(ctx context.Context, do func(*device) error) map[*device]
 	}
 	results := map[*device]error{}
 	pending := slices.Clone(s.devices)
-	var timeout <-chan time.Time
+	var timeout <-chan struct{}
 	for slow := time.After(stalls.grace(0)); len(pending) > 0; {
 		select {
 		case o := <-outcomes:
 			results[o.device] = o.err
 			pending = slices.DeleteFunc(pending, func(d *device) bool { return d == o.device })
 			if o.err == nil && timeout == nil {
-				timeout = time.After(stalls.grace(time.Since(begun)))
+				watchdog := iotimeout.Watch(stalls.grace(time.Since(begun)), nil)
+				defer watchdog.Stop()
+				timeout = watchdog.Done()
 			}
 			continue
 		case <-slow:

@@ -1,5 +1,6 @@
-// Package iotimeout is the timeout of a disk's or a mount's request. It works like context.WithTimeout, but its
-// clock stops while the request waits for the volume's own rate limit, because such a wait is no failure.
+// Package iotimeout is the timeout of a request to a drive, a disk or a mount. It works like context.WithTimeout, but its
+// clock stops during waits that are no failure: while the request waits for the volume's own rate limit, and while the
+// process itself does not run, as after SIGSTOP or in a frozen container or machine.
 //
 // The context's Deadline therefore moves: it is when the context ends if there is no further pause. Work that runs during
 // a pause must not derive its own timeout from it, because context.WithTimeout sets no timer for a later deadline.
@@ -11,15 +12,26 @@ import (
 	"time"
 )
 
+// The timer runs in steps, and the time by which a step is late does not count. A freeze of the process
+// therefore costs at most one step: a tenth of the timeout, within these bounds.
+const (
+	steps   = 10
+	minStep = 10 * time.Millisecond
+	maxStep = time.Second
+)
+
 type key struct{}
 
 type timeout struct {
 	context.Context // the parent
 	ended           context.Context
+	cancel          context.CancelCauseFunc
+	step            time.Duration
 
 	mu     sync.Mutex // guards all below
 	timer  *time.Timer
 	end    time.Time // without the current pause
+	due    time.Time // of the timer
 	pauses int
 	since  time.Time // when the current pause began
 }
@@ -27,11 +39,44 @@ type timeout struct {
 // With returns a context that ends with context.DeadlineExceeded after d, not counting pauses.
 func With(parent context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	ended, cancel := context.WithCancelCause(parent)
-	t := &timeout{Context: parent, ended: ended, end: time.Now().Add(d)}
-	t.timer = time.AfterFunc(d, func() { cancel(context.DeadlineExceeded) })
+	now := time.Now()
+	t := &timeout{Context: parent, ended: ended, cancel: cancel, step: min(max(d/steps, minStep), maxStep), end: now.Add(d)}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timer = time.AfterFunc(t.nextStep(now), t.tick)
 	return t, func() {
 		cancel(nil)
 		t.timer.Stop()
+	}
+}
+
+// nextStep begins a step, and returns its length. The caller holds mu.
+func (t *timeout) nextStep(now time.Time) time.Duration {
+	length := min(t.step, t.end.Sub(now))
+	t.due = now.Add(length)
+	return length
+}
+
+// skipFreeze moves the end by the time that the timer is overdue. The caller holds mu.
+func (t *timeout) skipFreeze(now time.Time) {
+	if t.pauses == 0 && now.After(t.due) && t.due.Before(t.end) && t.ended.Err() == nil {
+		t.end = t.end.Add(now.Sub(t.due))
+		t.due = now
+	}
+}
+
+func (t *timeout) tick() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.pauses > 0 || t.ended.Err() != nil {
+		return
+	}
+	now := time.Now()
+	t.skipFreeze(now)
+	if now.Before(t.end) {
+		t.timer.Reset(t.nextStep(now))
+	} else {
+		t.cancel(context.DeadlineExceeded)
 	}
 }
 
@@ -52,6 +97,7 @@ func Pause(ctx context.Context) (resume func(counts bool)) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.skipFreeze(time.Now())
 	t.pauses++
 	if t.pauses == 1 {
 		t.since = time.Now()
@@ -70,12 +116,13 @@ func (t *timeout) resume(counts bool) {
 	if !counts {
 		t.end = t.end.Add(time.Since(t.since))
 	}
-	t.timer.Reset(time.Until(t.end))
+	t.timer.Reset(t.nextStep(time.Now()))
 }
 
 func (t *timeout) Deadline() (time.Time, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.skipFreeze(time.Now()) // After a freeze, the caller may run before the timer does.
 	end := t.end
 	if t.pauses > 0 {
 		end = end.Add(time.Since(t.since))

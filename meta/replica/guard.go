@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 )
 
 // store is what raft keeps its log, term and vote in.
@@ -72,7 +73,7 @@ func (g *guard) write(what string, do func() error) error {
 	if err := g.failure(); err != nil {
 		return err
 	}
-	watchdog := time.AfterFunc(g.limit, func() {
+	watchdog := iotimeout.Watch(g.limit, func() {
 		g.fail(errs.New(errs.Unavailable, what, "the disk did not answer within %v", g.limit).
 			WithHint("check the disk of this server's directory, then start it again"))
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"strake/internal/errs"
+	"strake/internal/iotimeout/freezetest"
 )
 
 // faulty is a store in memory whose writes fail or hang when told.
@@ -270,4 +271,16 @@ func (b *breakable) GetLog(i uint64, l *raft.Log) error {
 		l.Data = []byte("rot")
 	}
 	return err
+}
+
+func TestAPauseOfTheProcessIsNoFailureOfTheDisk(t *testing.T) {
+	const limit = time.Second
+	g := newGuard(newFaulty(), limit, func(error) {}, nil)
+	err := g.write("write the log", func() error {
+		freezetest.Freeze(t, limit*11/10)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }

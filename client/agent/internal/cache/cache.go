@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 	"strake/internal/vfs"
 )
 
@@ -136,10 +137,12 @@ func (c *Cache) Close() error {
 		c.writers.Wait()
 		done <- c.closeFiles()
 	}()
+	watchdog := iotimeout.Watch(retryInterval, nil)
+	defer watchdog.Stop()
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(retryInterval):
+	case <-watchdog.Done():
 		return errs.New(errs.Deadline, "close the cache", "its disk does not respond")
 	}
 }

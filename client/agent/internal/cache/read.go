@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/iotimeout"
 	"strake/internal/poison"
 )
 
@@ -83,8 +84,8 @@ func (c *Cache) readWithTimeout(i int32, s Span, dst []byte) error {
 	buf := c.buffers.get(whole.Len())
 	done := make(chan error, 1)
 	go func() { done <- c.readVerified(i, whole, (*buf)[:whole.Len()]) }()
-	timer := time.NewTimer(diskTimeout)
-	defer timer.Stop()
+	watchdog := iotimeout.Watch(diskTimeout, nil)
+	defer watchdog.Stop()
 	select {
 	case err := <-done:
 		if err == nil {
@@ -92,7 +93,7 @@ func (c *Cache) readWithTimeout(i int32, s Span, dst []byte) error {
 		}
 		c.buffers.put(buf)
 		return err
-	case <-timer.C:
+	case <-watchdog.Done():
 		return errTimeout
 	}
 }
