@@ -21,6 +21,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/pb/linkpb"
 	"strake/internal/telemetry"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -210,6 +211,7 @@ func (s *Server) serve() {
 	if s.stopNames == nil {
 		s.log.Info("this chunk server runs no name servers of file systems, because Config.ServeNames is not set")
 	}
+	linkpb.RegisterLinksServer(s.grpc, s.witness())
 	rpc.RegisterHealth(s.grpc, s.ready)
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -8,7 +8,8 @@ import (
 	"os"
 	"time"
 
-	"strake/chunkd/internal/link"
+	"strake/internal/linkprobe"
+	"strake/internal/network/link"
 	"strake/proto/pb"
 )
 
@@ -45,4 +46,13 @@ func (l *dataLink) report(r *pb.HeartbeatRequest, now time.Time) {
 	for _, c := range r.Capacities {
 		c.Link, c.LinkSpeed = l.found.ID, cmp.Or(l.setSpeed, l.found.Speed)
 	}
+}
+
+// witness returns the service through which the leader has this server probe the links of others.
+func (s *Server) witness() linkprobe.Witness {
+	leader := func() string {
+		address, _ := s.meta.Heard()
+		return address
+	}
+	return linkprobe.Witness{Responder: &linkprobe.Responder{Policy: s.cfg.Policy, Address: s.link.address}, Cell: s.identity.cell, Leader: leader}
 }

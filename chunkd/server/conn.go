@@ -12,6 +12,7 @@ import (
 	"strake/chunkd/sched"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/linkprobe"
 	"strake/internal/network"
 	"strake/internal/qos"
 	"strake/internal/vfs"
@@ -138,6 +139,8 @@ func (c *conn) receive() error {
 func (c *conn) checkLengths(h *frame.Request) error {
 	meta, payload := metaCaps[h.Kind], 0
 	switch {
+	case !c.access.Greeted() && h.Kind == frame.Ping && !c.access.Peer.NeedsTokens():
+		meta = linkprobe.PingPadding
 	case !c.access.Greeted():
 		meta = min(meta, firstMeta)
 	case h.Kind == frame.Append:

@@ -14,6 +14,9 @@ func (c *conn) dispatch(r *request) error {
 	case frame.Append:
 		return c.append(r)
 	}
+	if r.Kind == frame.Ping && r.Meta > 0 {
+		return c.echo(r)
+	}
 	if err := c.allowed(r); err != nil {
 		return c.refuse(r, err)
 	}
@@ -68,6 +71,16 @@ func (c *conn) hello(r *request) error {
 		return c.welcome(r, body.AppendTo(nil))
 	}
 	return c.answer(r, body.AppendTo(nil))
+}
+
+// echo returns the padding of a ping with which another server probes the link. It counts as no request.
+func (c *conn) echo(r *request) error {
+	network.Admit(c.nc)
+	if err := c.room(frame.HeaderLen + len(r.meta)); err != nil {
+		return err
+	}
+	c.out.add(&r.reply, r.meta, nil)
+	return nil
 }
 
 // answer adds a reply without payload to the connection's batch.

@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/linkprobe"
 	"strake/proto/frame"
 )
 
@@ -33,6 +34,7 @@ func TestBeforeHelloNobodyGetsMemory(t *testing.T) {
 	meta, payload := unit(ref(9, 0), 1, 0, 4096)
 	for name, send := range map[string]func(*peer){
 		"a payload":  func(p *peer) { p.send(frame.Request{Kind: frame.Append}, meta, payload) },
+		"large ping": func(p *peer) { p.send(frame.Request{Kind: frame.Ping}, make([]byte, linkprobe.PingPadding+1), nil) },
 		"large meta": func(p *peer) { p.send(frame.Request{Kind: frame.Read}, make([]byte, 8192), nil) },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -51,6 +51,9 @@ var methods = map[string]Policy{
 	"Issuer/Join":             {meta, Anyone, Refused, audited}, // its token authenticates it
 	"Issuer/RenewCertificate": {meta, Anyone, Refused, audited}, // the certificate in the request does
 
+	"Links/Echo":  {meta | chunk, meta | chunk, Refused, reading},
+	"Links/Probe": {chunk, meta, Refused, routine},
+
 	"Meta/AcquireLease":     {meta, users, OwnVolume | OwnSession, lasting},
 	"Meta/AddMember":        {meta, admins, Refused, audited},
 	"Meta/AllocateSegments": {meta, users, OwnVolume, routine},

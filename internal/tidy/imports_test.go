@@ -28,6 +28,8 @@ var mayImport = map[string][]string{
 	"internal/poison":    {},
 	"internal/telemetry": {"internal/errs", "internal/mismatch", "internal/identity", "internal/network/"},
 	"internal":           {"internal/"},
+	// The probes of the network, which both kinds of server run.
+	"internal/linkprobe": {"internal/", "proto/frame", "proto/pb", "proto/rpc"},
 	// The contract.
 	"proto/stripe":       {"internal/errs", "internal/layout"},
 	"proto/stripe/build": {"internal/blocksum", "internal/errs", "internal/layout", "internal/erasure", "internal/bufpool", "internal/cpuyield", "proto/stripe"},
@@ -95,7 +97,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			allowed = append(allowed, "proto/") // the transport's conformance suite runs over it
 		}
 		if f.test && f.dir == "proto/rpc" {
-			allowed = append(allowed, "internal/files/filespb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb") // it checks the policy of every service
+			allowed = append(allowed, "internal/files/filespb", "internal/pb/linkpb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb") // it checks the policy of every service
 		}
 		if f.test && f.dir == "client/archive" {
 			allowed = append(allowed, "chunkd") // the interface through which chunk servers run its jobs

@@ -80,6 +80,7 @@ func ruleFilesAreShort(t *tree) (bad []string) {
 
 // largePackages may exceed the limits of a package, for the given reason.
 var largePackages = map[string]string{
+	"chunkd/server":               "the released Server and its control service, whose exported names cannot move",
 	"client/archive":              "the released Store and its methods, which cannot move; the formats and transfers are below it",
 	"e2e/sim":                     "its faults and disasters all work on the private state of one simulated cell",
 	"meta/state":                  "one state machine: each command may touch any record",

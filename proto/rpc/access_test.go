@@ -18,6 +18,7 @@ import (
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
+	"strake/internal/pb/linkpb"
 	"strake/internal/pb/opspb"
 	"strake/internal/pb/standbypb"
 	"strake/internal/pb/witnesspb"
@@ -41,6 +42,7 @@ func methods() (list []string) {
 	protoregistry.GlobalFiles.RangeFilesByPackage(opspb.File_operations_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(standbypb.File_standbys_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(witnesspb.File_witness_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(linkpb.File_links_proto.Package(), add)
 	return list
 }
 
@@ -87,8 +89,13 @@ func TestCallsAreAuthorizedByRole(t *testing.T) {
 		for _, method := range methods() {
 			policy, _ := rpcpolicy.Of(method)
 			open := method == pb.Issuer_Join_FullMethodName || method == pb.Issuer_RenewCertificate_FullMethodName
-			if err := call(t, network.Policy{Network: n}, at[policy.Server], method); !open && !errors.Is(err, errs.Unauthenticated) {
-				t.Errorf("%s without a certificate: %v", method, err)
+			for role, addr := range at {
+				if policy.Server&role == 0 {
+					continue
+				}
+				if err := call(t, network.Policy{Network: n}, addr, method); !open && !errors.Is(err, errs.Unauthenticated) {
+					t.Errorf("%s without a certificate: %v", method, err)
+				}
 			}
 		}
 		for _, c := range []struct {
@@ -103,6 +110,8 @@ func TestCallsAreAuthorizedByRole(t *testing.T) {
 			{client, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.PermissionDenied},
 			{chunk, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.PermissionDenied},
 			{meta, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.OK},
+			{chunk, identity.Chunk, linkpb.Links_Echo_FullMethodName, errs.OK},
+			{client, identity.Chunk, linkpb.Links_Probe_FullMethodName, errs.PermissionDenied},
 			{chunk, identity.Meta, pb.Issuer_CreateJoinToken_FullMethodName, errs.PermissionDenied},
 			{cell.Policy(identity.Monitor, "p"), identity.Meta, pb.Meta_OpenVolume_FullMethodName, errs.PermissionDenied},
 			{client, identity.Chunk, pb.Meta_OpenVolume_FullMethodName, errs.Unauthenticated}, // a chunk server poses as a metadata server

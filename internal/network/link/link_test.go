@@ -45,3 +45,13 @@ func TestAnAddressLeadsToItsInterface(t *testing.T) {
 		t.Errorf("no address is on %q", name)
 	}
 }
+
+func TestTrafficIsThatOfTheBusierDirection(t *testing.T) {
+	root := fstest.MapFS{"proc/net/dev": {Data: []byte("Inter-| Receive\n  eth0:700 1 0 0 0 0 0 0 500 1 0 0 0 0 0 0\n veth0: 9 1 0 0 0 0 0 0 9 1 0 0 0 0 0 0\n")}}
+	now := CountersOf(root, "eth0")
+	for earlier, want := range map[Counters]uint64{{}: 700, {600, 100}: 400, {900, 900}: 0} {
+		if got := now.Since(earlier); got != want {
+			t.Errorf("from %v to %v: %d bytes, want %d", earlier, now, got, want)
+		}
+	}
+}

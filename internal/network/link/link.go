@@ -1,4 +1,4 @@
-// Package link finds the network link that carries a chunk server's data, and its speed.
+// Package link finds the network link that carries a server's data, its speed and its traffic.
 package link
 
 import (
@@ -73,6 +73,27 @@ func InterfaceOf(address netip.Addr) (name string, found bool) {
 		}
 	}
 	return "", false
+}
+
+// Counters are the bytes that an interface has moved.
+type Counters struct{ Received, Sent uint64 }
+
+// CountersOf returns the counters of an interface in the process's network namespace, or zeros.
+func CountersOf(root fs.FS, name string) (c Counters) {
+	const receivedColumn, sentColumn = 0, 8
+	for line := range strings.Lines(readText(root, "proc/net/dev")) {
+		rest, found := strings.CutPrefix(strings.TrimSpace(line), name+":")
+		if columns := strings.Fields(rest); found && len(columns) > sentColumn {
+			c.Received, _ = strconv.ParseUint(columns[receivedColumn], 10, 64)
+			c.Sent, _ = strconv.ParseUint(columns[sentColumn], 10, 64)
+		}
+	}
+	return c
+}
+
+// Since returns the bytes moved in the busier direction since an earlier reading. A counter that was reset counts as 0.
+func (c Counters) Since(earlier Counters) uint64 {
+	return max(c.Received-min(c.Received, earlier.Received), c.Sent-min(c.Sent, earlier.Sent))
 }
 
 func exists(root fs.FS, name string) bool {
