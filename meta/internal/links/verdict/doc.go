@@ -1,0 +1,22 @@
+// Package verdict decides which servers have a faulty network link. It is pure: it plans rounds of
+// probes, takes their results, and returns the verdicts that changed.
+//
+// # The rule
+//
+// A failed probe shows only that one of its two ends is at fault. The majority decides which: it is
+// the group of more than half of the chunk servers that all reach each other in a round, directly or
+// through others. A server is blamed if all its paths from the majority failed, or all its paths to the
+// majority, and there were at least two. Without a majority, no chunk server is blamed.
+//
+// The same rule is applied again with slow paths counted as failed. It then spares a server whose link
+// carries so much that it must be busy rather than slow. The speed that a port reports is no evidence,
+// because a cell may mix speeds on purpose.
+//
+// The leader is also blamed if most of the servers whose heartbeats it gets do not answer its calls.
+//
+// # Invariants
+//
+//	I1  A chunk server is blamed only by other chunk servers, never by a client or the leader.
+//	I2  No single round and no single witness makes a link faulty.
+//	I3  A round blames at most a quarter of the chunk servers, or one, for being slow.
+package verdict

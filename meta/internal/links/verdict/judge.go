@@ -1,0 +1,187 @@
+package verdict
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+const (
+	// MinServers is the fewest chunk servers among which a majority can outvote one.
+	MinServers = minWitnesses + 1
+	// fullWitnesses is how many servers probe each node in a full round. In a routine round, one does.
+	fullWitnesses = 3
+	// fullTransfers is how many transfers a full round may time on a path.
+	fullTransfers = 3
+
+	// A link gains points in a round that blames it, and loses one in any other. It is faulty once
+	// it has faultyPoints, and until it has none and its hold is over.
+	slowPoints   = 1
+	brokenPoints = 2
+	faultyPoints = 4
+	// The hold doubles with each relapse within forgetAfter, up to maxHoldTimes the first.
+	maxHoldTimes = 16
+	forgetAfter  = time.Hour
+)
+
+// Limits are the figures that the rule takes from its caller.
+type Limits struct {
+	TransferBytes int64         // the size of a timed transfer
+	FastTransfer  time.Duration // no transfer is slow that takes less
+	Hold          time.Duration // how long a faulty link must go without blame
+}
+
+// Plan lists the probes of a round.
+type Plan struct {
+	Paths     []Path
+	Transfers int // how many may be timed on each path
+}
+
+// Change is a new verdict. Its symptom is None if the link has recovered.
+type Change struct {
+	Node
+	Fault
+}
+
+// Judge holds the evidence of one leader's term. It is not safe for concurrent use.
+type Judge struct {
+	limits  Limits
+	rounds  uint64
+	full    bool // the next round has several witnesses for each node
+	urgent  bool
+	records map[Node]*record
+}
+
+// record is the history of a link that has been blamed.
+type record struct {
+	points   int
+	faulty   bool
+	fault    Fault // of the last blame
+	blamedAt time.Duration
+	hold     time.Duration
+}
+
+// New returns a Judge without evidence. Its first round is a full one, because a bad link may have ended the last term.
+func New(limits Limits) *Judge {
+	return &Judge{limits: limits, full: true, urgent: true, records: map[Node]*record{}}
+}
+
+// Urgent reports whether a verdict is pending, so that the next round should follow soon.
+func (j *Judge) Urgent() bool { return j.urgent }
+
+// Plan chooses the next round's paths. They differ from round to round, and their number grows linearly with the cell.
+func (j *Judge) Plan(servers, members []Node) (plan Plan) {
+	n := len(servers)
+	if n < MinServers {
+		return plan
+	}
+	witnesses := 1
+	plan.Transfers = int(j.rounds % 2)
+	if j.full {
+		witnesses = fullWitnesses
+		if j.rounds > 0 || len(members) > 1 { // Transfers are costly, and at first only a former leader is suspected.
+			plan.Transfers = fullTransfers
+		}
+	}
+	random := rand.New(rand.NewPCG(j.rounds, 0))
+	ring := slices.Clone(servers)
+	random.Shuffle(n, func(a, b int) { ring[a], ring[b] = ring[b], ring[a] })
+	steps := []int{1} // which connects all servers
+	for _, step := range random.Perm(n - 2)[:min(witnesses-1, n-2)] {
+		steps = append(steps, step+2)
+	}
+	for i, from := range ring {
+		for _, step := range steps {
+			plan.Paths = append(plan.Paths, Path{From: from, To: ring[(i+step)%n]})
+		}
+	}
+	for i, member := range members {
+		for w := range witnesses {
+			plan.Paths = append(plan.Paths, Path{From: ring[(i*witnesses+w)%n], To: member})
+		}
+	}
+	return plan
+}
+
+// Decide takes the results of the planned round, and returns the verdicts that changed, in the order
+// of its hosts. A node that is not among those keeps its record.
+func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
+	a := analyze(round, j.limits)
+	blamed, needed := a.blame(), j.tooFewLeft(a.servers)
+	j.rounds++
+	j.urgent = !j.full && a.suspicious()
+	j.full = j.urgent
+	for _, h := range round.Hosts {
+		fault, isBlamed := blamed[h.Node]
+		if isBlamed && j.records[h.Node] == nil {
+			j.records[h.Node] = &record{}
+		}
+		r := j.records[h.Node]
+		if r == nil {
+			continue
+		}
+		wasFaulty := r.faulty
+		if isBlamed {
+			r.blame(fault, j.limits.Hold, now)
+		} else {
+			r.excuse(needed, now)
+		}
+		if r.faulty != wasFaulty {
+			changes = append(changes, Change{h.Node, j.Fault(h.Node)})
+		}
+		j.full = j.full || r.faulty || r.points > 0
+		j.urgent = j.urgent || 0 < r.points && r.points < faultyPoints
+	}
+	return changes
+}
+
+// tooFewLeft reports whether half of the servers are faulty. The cell then cannot wait for their holds.
+func (j *Judge) tooFewLeft(servers []Node) bool {
+	faulty := 0
+	for _, n := range servers {
+		if j.Fault(n).Symptom != None {
+			faulty++
+		}
+	}
+	return 2*faulty >= len(servers)
+}
+
+func (r *record) blame(fault Fault, firstHold, now time.Duration) {
+	if now-r.blamedAt > forgetAfter && !r.faulty {
+		r.hold = 0
+	}
+	points := brokenPoints
+	if fault.Symptom == SlowTransfers {
+		points = slowPoints
+	}
+	r.points = min(r.points+points, faultyPoints)
+	r.fault, r.blamedAt = fault, now
+	if r.points == faultyPoints && !r.faulty {
+		r.faulty = true
+		r.hold = min(max(2*r.hold, firstHold), maxHoldTimes*firstHold)
+	}
+}
+
+func (r *record) excuse(needed bool, now time.Duration) {
+	r.points = max(r.points-1, 0)
+	if r.points == 0 && (needed || now-r.blamedAt >= r.hold) {
+		r.faulty = false
+	}
+}
+
+// Fault returns the evidence against a faulty link, or the zero Fault.
+func (j *Judge) Fault(n Node) Fault {
+	if r := j.records[n]; r != nil && r.faulty {
+		return r.fault
+	}
+	return Fault{}
+}
+
+// Suspected reports whether a link is faulty, or has been blamed lately.
+func (j *Judge) Suspected(n Node) bool {
+	r := j.records[n]
+	return r != nil && (r.faulty || r.points > 0)
+}
+
+// Forget drops the record of a server that has restarted, perhaps at other addresses.
+func (j *Judge) Forget(n Node) { delete(j.records, n) }

@@ -1,0 +1,237 @@
+package verdict
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"strake/internal/layout"
+)
+
+var (
+	limits           = Limits{TransferBytes: 256 << 10, FastTransfer: 16 * time.Millisecond, Hold: 30 * time.Second}
+	leader, follower = Node{Member: "a"}, Node{Member: "b"}
+	one, two         = Node{Server: 1}, Node{Server: 2}
+)
+
+// world changes the results of a healthy cell. Either field may be nil.
+type world struct {
+	path func(*Path)
+	host func(*Host)
+}
+
+// cell runs rounds of a Judge, two seconds apart.
+type cell struct {
+	*Judge
+	servers []Node
+	now     time.Duration
+	faulty  map[Node]Symptom
+}
+
+func newCell(servers int) *cell {
+	c := &cell{Judge: New(limits), faulty: map[Node]Symptom{}}
+	for i := range servers {
+		c.servers = append(c.servers, Node{Server: layout.ServerID(i + 1)})
+	}
+	return c
+}
+
+func (c *cell) run(rounds int, w world) {
+	for range rounds {
+		c.now += 2 * time.Second
+		for _, change := range c.Decide(c.observe(w), c.now) {
+			c.faulty[change.Node] = change.Symptom
+			if change.Symptom == None {
+				delete(c.faulty, change.Node)
+			}
+		}
+	}
+}
+
+func (c *cell) observe(w world) Round {
+	members, round, unanswered := []Node{leader, follower}, Round{Leader: leader}, map[Node]bool{}
+	for _, n := range slices.Concat(c.servers, members) {
+		h := Host{Node: n}
+		if w.host != nil && n.Server != 0 {
+			w.host(&h)
+		}
+		unanswered[n] = h.Unanswered
+		round.Hosts = append(round.Hosts, h)
+	}
+	plan := c.Plan(c.servers, members)
+	for _, p := range plan.Paths {
+		p.RoundTrip, p.Transfer = 100*time.Microsecond, time.Millisecond
+		if w.path != nil {
+			w.path(&p)
+		}
+		if plan.Transfers == 0 || failed(p) {
+			p.Transfer = 0
+		}
+		if !unanswered[p.From] {
+			round.Paths = append(round.Paths, p)
+		}
+	}
+	return round
+}
+
+type match = func(*Path) bool
+
+func to(n Node) match     { return func(p *Path) bool { return p.To == n } }
+func from(n Node) match   { return func(p *Path) bool { return p.From == n } }
+func either(n Node) match { return func(p *Path) bool { return p.From == n || p.To == n } }
+func every(*Path) bool    { return true }
+
+func fail(m match, s Symptom) func(*Path) {
+	return func(p *Path) {
+		if m(p) {
+			p.Symptom = s
+		}
+	}
+}
+
+func delay(m match, roundTrip, transfer time.Duration) func(*Path) {
+	return func(p *Path) {
+		if m(p) {
+			p.RoundTrip, p.Transfer = roundTrip, transfer
+		}
+	}
+}
+
+// first gives the first server one description, and the others another.
+func first(own, others Host) func(*Host) {
+	return func(h *Host) {
+		n := h.Node
+		*h = others
+		if n == one {
+			*h = own
+		}
+		h.Node = n
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	const ms, gbit = time.Millisecond, 125e6
+	type want = map[Node]Symptom
+	unanswered, crawl := first(Host{Unanswered: true}, Host{}), delay(either(one), ms, 100*ms)
+	for name, test := range map[string]struct {
+		world
+		want want
+	}{
+		"MTU black hole":           {world{path: fail(either(one), NoLargePackets)}, want{one: NoLargePackets}},
+		"data port":                {world{path: fail(to(one), NoData)}, want{one: NoData}},
+		"control port":             {world{fail(to(one), NoControl), unanswered}, want{one: NoControl}},
+		"outbound":                 {world{path: fail(from(one), NoAnswer)}, want{one: NoWayOut}},
+		"blocked and busy":         {world{fail(to(one), NoData), first(Host{Traffic: gbit}, Host{})}, want{one: NoData}},
+		"slow":                     {world{path: crawl}, want{one: SlowTransfers}},
+		"slow and full":            {world{delay(either(one), 200*ms, 900*ms), first(Host{Traffic: gbit / 50}, Host{Traffic: gbit})}, want{one: SlowTransfers}},
+		"leader's MTU":             {world{path: fail(to(leader), NoLargePackets)}, want{leader: NoLargePackets}},
+		"leader reaches no server": {world{host: func(h *Host) { h.Unanswered = true }}, want{leader: NoWayOut}},
+		"slow follower":            {world{path: delay(to(follower), ms, 100*ms)}, want{follower: SlowTransfers}},
+
+		"healthy":                  {},
+		"leader misses one server": {world: world{host: unanswered}},
+		"one broken pair":          {world: world{path: fail(func(p *Path) bool { return either(one)(p) && either(two)(p) }, NoAnswer)}},
+		"all paths broken":         {world: world{path: fail(every, NoAnswer)}},
+		"all paths slow":           {world: world{path: delay(every, ms, 500*ms)}},
+		"one busy link":            {world: world{crawl, first(Host{Traffic: gbit}, Host{})}},
+		"one busy processor":       {world: world{path: delay(either(one), 30*ms, 100*ms)}},
+		"a port of 1 Gbit/s among 100": {world: world{path: func(p *Path) {
+			p.Transfer = 20 * time.Microsecond
+			delay(either(one), p.RoundTrip, 2*ms)(p)
+		}}},
+	} {
+		for _, servers := range []int{3, 4, 8, 40} {
+			for before := range 3 {
+				c := newCell(servers)
+				c.run(before, world{})
+				c.run(1, test.world)
+				if len(c.faulty) > 0 {
+					t.Errorf("%s, %d servers: one round gave %v", name, servers, c.faulty)
+				}
+				c.run(5, test.world)
+				for range 10 {
+					if !maps.Equal(c.faulty, test.want) {
+						t.Fatalf("%s, %d servers, at %v: got %v, want %v", name, servers, c.now, c.faulty, test.want)
+					}
+					c.run(1, test.world)
+				}
+			}
+		}
+	}
+}
+
+// The bad servers may reach each other, as those of one rack do behind a bad uplink.
+func TestExactlyTheBadMinorityIsFound(t *testing.T) {
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 1))
+		c := newCell(4 + random.IntN(30))
+		noIn, noOut, together := map[Node]bool{}, map[Node]bool{}, random.IntN(2) == 0
+		for _, i := range random.Perm(len(c.servers))[:1+random.IntN(len(c.servers)/4)] {
+			kind := random.IntN(3)
+			noIn[c.servers[i]], noOut[c.servers[i]] = together || kind != 0, together || kind != 1
+		}
+		bad := func(n Node) bool { return noIn[n] || noOut[n] }
+		broken := func(p *Path) bool { return (noIn[p.To] || noOut[p.From]) && !(together && bad(p.From) && bad(p.To)) }
+		for range 20 {
+			c.run(1, world{path: fail(broken, NoAnswer)})
+			for n := range c.records {
+				if !bad(n) {
+					t.Fatalf("seed %d: the healthy %v was blamed", seed, n)
+				}
+			}
+		}
+		if len(c.faulty) != len(noIn) {
+			t.Fatalf("seed %d: found %v of %v", seed, c.faulty, noIn)
+		}
+	}
+}
+
+func TestManySlowLinksAreNoFault(t *testing.T) {
+	c := newCell(8)
+	slow := func(p *Path) bool { return p.From.Server > 5 || p.To.Server > 5 }
+	c.run(200, world{path: delay(slow, time.Millisecond, 100*time.Millisecond)})
+	if len(c.faulty) > 0 {
+		t.Errorf("got %v", c.faulty)
+	}
+}
+
+func TestTheHoldDoublesWithEachRelapse(t *testing.T) {
+	c := newCell(5)
+	for _, times := range []time.Duration{1, 2, 4, 8, 16, 16} {
+		c.run(3, world{path: fail(to(one), NoData)})
+		repaired := c.now
+		for len(c.faulty) > 0 {
+			c.run(1, world{})
+		}
+		if held := c.now - repaired; held != times*limits.Hold {
+			t.Errorf("it was held for %v, want %v", held, times*limits.Hold)
+		}
+	}
+}
+
+func TestNoServerIsHeldWhenTooFewOthersAreLeft(t *testing.T) {
+	c := newCell(3)
+	c.run(3, world{path: fail(to(one), NoData)})
+	c.servers = c.servers[:2]
+	c.run(faultyPoints, world{})
+	if len(c.faulty) > 0 {
+		t.Errorf("got %v", c.faulty)
+	}
+}
+
+func TestALeaderIsIsolatedOnlyGivenSeveralWitnesses(t *testing.T) {
+	for check, want := range map[SelfCheck]bool{
+		{Asked: 5, Followers: 2}:            false,
+		{Asked: 1, Answered: 1}:             false,
+		{Asked: 7, Answered: 2}:             false,
+		{Asked: 5, Followers: 2, Failed: 1}: false,
+		{Asked: 5, Answered: 3}:             true,
+		{Asked: 5, Followers: 2, Failed: 2}: true,
+	} {
+		if check.Isolated() != want {
+			t.Errorf("%+v: want %v", check, want)
+		}
+	}
+}

@@ -1,0 +1,194 @@
+package verdict
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	// minWitnesses is how many paths must fail.
+	minWitnesses = 2
+	// A transfer is slow if it takes more than slowTimes as long as is usual.
+	slowTimes = 8
+	// Distance and a busy processor delay small messages too. So a slow transfer must also take more than
+	// roundTrips of those, each counted as at most maxRoundTrip.
+	roundTrips   = 4
+	maxRoundTrip = 50 * time.Millisecond
+)
+
+// Node names a chunk server or a metadata server. One field is set.
+type Node struct {
+	Server layout.ServerID
+	Member string // the metadata server's address
+}
+
+// Symptom is what is wrong with a path or a link.
+type Symptom int
+
+// The symptoms up to NoLargePackets are the outcomes of a probe.
+const (
+	None           Symptom = iota
+	NoControl              // the control address does not answer
+	NoData                 // the data address does not answer
+	NoAnswer               // no address answers
+	NoLargePackets         // only small messages are answered
+	NoWayOut               // the server does not reach the others
+	NoHeartbeats           // the leader does not hear servers that are running
+	SlowTransfers
+)
+
+// Path is a probe from a chunk server to another node, and its result.
+type Path struct {
+	From, To  Node
+	Symptom   Symptom
+	RoundTrip time.Duration
+	Transfer  time.Duration // 0: none was timed
+}
+
+// Host is a node whose process ran throughout a round.
+type Host struct {
+	Node
+	Traffic    uint64 // bytes a second that its link carried
+	Unanswered bool   // the leader's call to it failed
+}
+
+// Round is the evidence of one round. Paths whose ends are not both in Hosts are ignored.
+type Round struct {
+	Leader Node
+	Hosts  []Host
+	Paths  []Path
+}
+
+// Fault is the evidence against a link.
+type Fault struct {
+	Symptom   Symptom
+	Witnesses int
+	// Rate and Usual are the speeds of a slow link and of the others, in bytes a second.
+	Rate, Usual int64
+}
+
+// analysis is a Round with what follows from it.
+type analysis struct {
+	Round
+	limits  Limits
+	hosts   map[Node]Host
+	servers []Node        // the chunk servers
+	usual   time.Duration // the lower quartile of the transfers, because one link is in many paths
+}
+
+func analyze(r Round, limits Limits) *analysis {
+	a := &analysis{Round: r, limits: limits, hosts: map[Node]Host{}}
+	for _, h := range r.Hosts {
+		a.hosts[h.Node] = h
+		if h.Server != 0 {
+			a.servers = append(a.servers, h.Node)
+		}
+	}
+	a.Paths = slices.DeleteFunc(slices.Clone(r.Paths), func(p Path) bool { return !a.has(p.From) || !a.has(p.To) })
+	var transfers []time.Duration
+	for _, p := range a.Paths {
+		if p.Transfer > 0 && p.To.Server != 0 {
+			transfers = append(transfers, p.Transfer)
+		}
+	}
+	if len(transfers) > 0 {
+		slices.Sort(transfers)
+		a.usual = transfers[(len(transfers)-1)/4]
+	}
+	return a
+}
+
+func (a *analysis) has(n Node) bool {
+	_, ok := a.hosts[n]
+	return ok
+}
+
+func failed(p Path) bool { return p.Symptom != None }
+
+// slowAfter returns the time from which a transfer is slow.
+func (a *analysis) slowAfter() time.Duration { return max(a.limits.FastTransfer, slowTimes*a.usual) }
+
+func (a *analysis) slow(p Path) bool {
+	return p.Transfer > max(a.slowAfter(), roundTrips*min(p.RoundTrip, maxRoundTrip))
+}
+
+// busy reports whether a link carries more than a slow one could.
+func (a *analysis) busy(n Node) bool { return a.hosts[n].Traffic >= uint64(a.rate(a.slowAfter())) }
+
+func (a *analysis) rate(transfer time.Duration) int64 {
+	return a.limits.TransferBytes * int64(time.Second) / int64(max(transfer, time.Microsecond))
+}
+
+// suspicious reports whether anything calls for more witnesses.
+func (a *analysis) suspicious() bool {
+	return slices.ContainsFunc(a.Paths, func(p Path) bool { return failed(p) || a.slow(p) && !a.busy(p.To) })
+}
+
+// blame applies the package's rule.
+func (a *analysis) blame() map[Node]Fault {
+	faults := map[Node]Fault{}
+	for n, paths := range a.cutOff(failed) {
+		fault := Fault{Symptom: paths[0].Symptom, Witnesses: len(paths)}
+		if paths[0].From == n {
+			fault.Symptom = NoWayOut
+		}
+		faults[n] = fault
+	}
+	maps.Copy(faults, a.slowLinks(faults))
+	unanswered := 0
+	for _, h := range a.Hosts {
+		if h.Unanswered {
+			unanswered++
+		}
+	}
+	if most(unanswered, len(a.servers)) {
+		faults[a.Leader] = Fault{Symptom: NoWayOut, Witnesses: unanswered}
+	}
+	return faults
+}
+
+// most reports whether so many witnesses are enough, and more than half of all.
+func most(witnesses, all int) bool { return witnesses >= minWitnesses && 2*witnesses > all }
+
+// slowLinks returns the slow links among those that are not broken. If many are slow, the cell is built that way (I3).
+func (a *analysis) slowLinks(broken map[Node]Fault) map[Node]Fault {
+	faults := map[Node]Fault{}
+	for n, paths := range a.cutOff(func(p Path) bool { return failed(p) || a.slow(p) }) {
+		if a.busy(n) {
+			continue
+		}
+		fault := Fault{Symptom: SlowTransfers, Witnesses: len(paths), Usual: a.rate(a.usual)}
+		for _, p := range paths {
+			if !failed(p) {
+				fault.Rate = max(fault.Rate, a.rate(p.Transfer))
+			}
+		}
+		faults[n] = fault
+	}
+	servers := 0
+	for n := range faults {
+		if _, isBroken := broken[n]; isBroken {
+			delete(faults, n)
+		} else if n.Server != 0 {
+			servers++
+		}
+	}
+	if servers > max(1, len(a.servers)/4) {
+		return nil
+	}
+	return faults
+}
+
+// SelfCheck is what a leader has found out after the heartbeats of most chunk servers stopped.
+type SelfCheck struct {
+	// Asked is how many of those servers it has called, and Answered how many of them are running.
+	Asked, Answered int
+	// Followers is how many metadata servers answer Raft's heartbeats, and Failed how many of them fail a probe.
+	Followers, Failed int
+}
+
+// Isolated reports whether the leader's own link explains the silence.
+func (c SelfCheck) Isolated() bool { return most(c.Answered, c.Asked) || most(c.Failed, c.Followers) }
