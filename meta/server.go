@@ -15,6 +15,7 @@ import (
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/task"
 	"strake/internal/telemetry"
 	"strake/internal/vfs"
 	"strake/meta/replica"
@@ -104,16 +105,17 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 // build connects state machine, replica and API.
 func (s *Server) build(fs vfs.FS) (err error) {
 	s.machine = server.NewMachine(s.happened)
+	resign := make(chan struct{}, 1)
 	s.replica, err = replica.Open(replica.Options{
 		ID: s.cfg.Advertise, FS: fs, Machine: s.machine, Listener: s.mux.Raft(), Dial: s.dialPeer,
 		Lead:  func(ctx context.Context, term uint64) { s.api.Lead(ctx, term) },
-		Fatal: s.fail, Logger: s.cfg.Logger, Timing: s.cfg.Raft,
+		Fatal: s.fail, Resign: resign, Logger: s.cfg.Logger, Timing: s.cfg.Raft,
 	})
 	if err != nil {
 		return err
 	}
 	s.api = server.New(server.Options{
-		Policy: s.cfg.Policy, RenewExpired: s.cfg.RenewExpired,
+		Policy: s.cfg.Policy, RenewExpired: s.cfg.RenewExpired, Resign: func() { task.Notify(resign) },
 		Replica: s.replica, Machine: s.machine, Pool: s.pool, Peek: s.peek, Waiting: s.waiting, Superseded: s.superseded, Since: s.cfg.since,
 		ShardLength: s.cfg.ShardLength, NoObjective: s.cfg.NoObjective, Logger: s.cfg.Logger, Timing: s.cfg.Timing,
 	})

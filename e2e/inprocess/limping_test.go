@@ -100,7 +100,7 @@ func TestTwoClientsConvictADevice(t *testing.T) {
 }
 
 // TestAServerThatAnswersNobodyGetsNoSegments: its heartbeats go on, and nothing comes
-// of its data. Two clients that read find out.
+// of its data. Reads go on, and status names its link, not its device.
 func TestAServerThatAnswersNobodyGetsNoSegments(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{Chunkds: 5})
@@ -116,12 +116,14 @@ func TestAServerThatAnswersNobodyGetsNoSegments(t *testing.T) {
 			readers = append(readers, open(t, cell, "v", client.OpenOptions{}))
 		}
 		c.Chunkds[at].data.pause()
-		c.Eventually("the device limps", func() error {
-			for _, r := range readers { // a single read may be saved by a hedge, and suspect nobody
+		c.Eventually("status names the link", func() error {
+			time.Sleep(time.Second)
+			for _, r := range readers {
 				holds(t, r, want, 0)
 			}
-			return stateOf(t, cells[0], mute, "limping")
+			return hasFaultyLinks(t, cells[0], 1)
 		})
+		waitForState(t, c, cells[0], mute, "up")
 		create(t, cells[0], "w", 16*mib, 2, 1)
 		w := open(t, cells[0], "w", writing)
 		write(t, w, want, 0)
@@ -133,12 +135,20 @@ func TestAServerThatAnswersNobodyGetsNoSegments(t *testing.T) {
 			}
 		}
 		c.Chunkds[at].data.resume()
-		waitForState(t, c, cells[0], mute, "up")
+		c.Eventually("the link has recovered", func() error { return hasFaultyLinks(t, cells[0], 0) })
 		closed(t, w)
 		for _, r := range readers {
 			closed(t, r)
 		}
 	})
+}
+
+func hasFaultyLinks(t *testing.T, cell *client.Cell, want int) error {
+	status, err := cell.Status(t.Context())
+	if err == nil && strings.Count(fmt.Sprint(status.Problems), "has a faulty network link") != want {
+		err = fmt.Errorf("the problems are %q", status.Problems)
+	}
+	return err
 }
 
 // waitForState waits until a server's device is in a state, and gives its id.

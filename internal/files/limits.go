@@ -51,6 +51,9 @@ const DirectoryLease = 50 * time.Millisecond
 // Name servers rely on it, so it can never grow.
 const DirectoryAge = 500 * time.Millisecond
 
+// LogStalled is the problem that a name server reports while a write of its log hangs. The leader acts on this text, so it does not change.
+const LogStalled = "a write of its index makes no progress"
+
 // RestoreAnnotation identifies the archive that a file system came from. Its value begins with Restoring until all files are there.
 const RestoreAnnotation, Restoring = "restore", "incomplete:"
 

@@ -25,7 +25,7 @@ type mover struct {
 // aim turns to the devices of a tier.
 func (m *mover) aim(fills []Fill) {
 	m.goal = balanceOfTier(fills)
-	m.takers = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.busy(f.Server) })
+	m.takers = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.pl.faultyLink(f.Server) || m.busy(f.Server) })
 }
 
 // busy reports whether a server runs too many moves and rebuilds for a rebalance to add one. No data is

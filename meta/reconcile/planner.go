@@ -21,6 +21,10 @@ type Planner struct {
 	// KeepsMap, if set, reports whether a snapshot may not be compacted although no session has it open.
 	KeepsMap func(*state.View, *state.Frozen) bool
 
+	// FaultyLink, if set, reports whether a server is up but hard to reach. It gets no jobs, and a rebuilt
+	// shard only if no other server can take it. Its shards still count as whole.
+	FaultyLink func(layout.ServerID) bool
+
 	limits Limits
 	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0: unknown
 

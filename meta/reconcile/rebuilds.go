@@ -115,7 +115,13 @@ func (b *builder) placerNow() *placement.Placer {
 	p := b.pl.p
 	if p.stale {
 		up := func(id layout.ServerID) bool { return !b.pl.silent(id) }
-		p.placer, p.stale = p.placer.Renew(placement.Of(b.pl.view, up, p.figuresOf)), false
+		cluster := placement.Of(b.pl.view, up, p.figuresOf)
+		for i, d := range cluster.Devices {
+			if d.State == state.DeviceUp && b.pl.faultyLink(d.Server) {
+				cluster.Devices[i].State = state.DeviceLimping // which makes it the last resort
+			}
+		}
+		p.placer, p.stale = p.placer.Renew(cluster), false
 	}
 	return p.placer
 }

@@ -105,9 +105,14 @@ func (pl *plan) frees() {
 // would keep all space of a cell of k+m servers from coming back.
 func (pl *plan) delete(s *state.Segment) {
 	shards, all := pl.shards(s)
-	if all || pl.othersGone(s, shards) {
-		pl.add(Delete{Segment: s.ID, Shards: shards})
+	if !all && !pl.othersGone(s, shards) {
+		return
 	}
+	t := Delete{Segment: s.ID, Shards: shards}
+	if pl.failures(t) > 0 { // A faulty link must not keep the space from coming back either.
+		t.Shards = slices.DeleteFunc(shards, func(sh Shard) bool { return pl.faultyLink(sh.Server) })
+	}
+	pl.add(t)
 }
 
 // othersGone tells whether all of a segment's devices but those of some shards have

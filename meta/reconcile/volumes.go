@@ -42,11 +42,15 @@ func (pl *plan) upServers() []layout.ServerID {
 	}
 	pl.up = []layout.ServerID{}
 	for _, s := range pl.view.Servers() {
-		if s.Up && !pl.silent(s.ID) {
+		if s.Up && !pl.silent(s.ID) && !pl.faultyLink(s.ID) {
 			pl.up = append(pl.up, s.ID)
 		}
 	}
 	return pl.up
+}
+
+func (pl *plan) faultyLink(id layout.ServerID) bool {
+	return pl.p.FaultyLink != nil && pl.p.FaultyLink(id)
 }
 
 // silent tells whether a server that is up by the state is about to be marked down.

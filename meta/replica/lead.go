@@ -41,6 +41,8 @@ func (r *Replica) watch() {
 			if leads {
 				stop = r.lead()
 			}
+		case <-r.opts.Resign:
+			r.resign()
 		case <-states:
 		case <-ticker.C:
 			alarm.look(r)

@@ -14,7 +14,7 @@ import (
 	"strake/internal/vfs"
 )
 
-// Options are what a Replica needs. All fields but Lead, Logger and Timing must
+// Options are what a Replica needs. All fields but Lead, Resign, Logger and Timing must
 // be set.
 type Options struct {
 	ID       string // the address that this server advertises, its name in raft
@@ -25,6 +25,8 @@ type Options struct {
 	// Lead runs while this server leads: it begins when all that earlier leaders
 	// acknowledged was applied, and must return soon after ctx ends.
 	Lead func(ctx context.Context, term uint64)
+	// Resign makes this server give up the leadership whenever it delivers a value.
+	Resign <-chan struct{}
 	// Fatal is told, once, that this server can't go on: its log failed, hangs
 	// or is damaged, a command can't be applied, or it was removed from the
 	// cell. The process must end. It is called on a goroutine of its own.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,11 +38,15 @@ func (a advertised) String() string { return string(a) }
 // transport is raft's network transport; it notes what followers answer.
 type transport struct {
 	*raft.NetworkTransport
-	peers *peers
+	peers      *peers
+	mutedUntil atomic.Pointer[time.Time] // see Replica.resign
 }
 
 // AppendEntries implements raft.Transport. Heartbeats come this way.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if t.muted() {
+		return errResigned
+	}
 	round, begun := t.peers.round(), time.Now()
 	err := t.NetworkTransport.AppendEntries(id, target, args, resp)
 	if err == nil {

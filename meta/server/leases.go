@@ -138,7 +138,7 @@ func (s *Server) checkWriter(r writerRequest) (layout.VolumeID, error) {
 	return volume, session.CheckWriter(s.store.View(), volume, layout.SessionID(r.GetSession()), layout.Epoch(r.GetEpoch()))
 }
 
-// RequestMove implements pb.MetaServer. Leaving a server that is down is always granted.
+// RequestMove implements pb.MetaServer. Leaving a server that is down, or whose link is faulty, is always granted.
 func (s *Server) RequestMove(_ context.Context, r *pb.RequestMoveRequest) (*pb.RequestMoveReply, error) {
 	volume, err := s.checkWriter(r)
 	if err != nil {
@@ -149,7 +149,7 @@ func (s *Server) RequestMove(_ context.Context, r *pb.RequestMoveRequest) (*pb.R
 	if !ok {
 		return nil, errs.New(errs.NotFound, "request a move", "chunk server %d is not registered", r.GetServer())
 	}
-	if !srv.Up || !s.leader.Alive.Present(srv.ID) {
+	if !srv.Up || !s.leader.Alive.Present(srv.ID) || s.leader.Links.Faulty(srv.ID) {
 		return &pb.RequestMoveReply{Granted: true}, nil
 	}
 	if retry := s.leader.Moves.Take(s.opts.Runtime.Now(), volume, srv.ID, view); retry > 0 {

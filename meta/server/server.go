@@ -14,6 +14,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/mismatch"
 	"strake/internal/network"
+	"strake/internal/pb/linkpb"
 	"strake/internal/rpcpolicy"
 	"strake/internal/task"
 	"strake/internal/telemetry"
@@ -62,6 +63,8 @@ type Options struct {
 	Waiting func() string // why this server is in no cell yet
 	// Superseded is called when a witness knows a later restore of the cell: this server must stop.
 	Superseded func(witness string)
+	// Resign, if set, is called when this leader's network link is faulty. It must not block.
+	Resign func()
 	// Since returns the version of a command; nil: state.Since.
 	Since func(state.Command) uint32
 	// ShardLength is that of a cell that forms, in bytes.
@@ -108,7 +111,8 @@ func New(opts Options) *Server {
 	opts.Runtime = cmp.Or(opts.Runtime, task.Real)
 	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial,
 		Updating: task.NewSemaphore(opts.Runtime, 1)}
-	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded})
+	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded,
+		ProbesLinks: opts.Pool != nil, Policy: opts.Policy, Resign: opts.Resign})
 	s := &Server{opts: opts, store: store, leader: l, status: status.New(l), archiveJobs: archivejobs.New(l), audit: audit.New(store),
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1),
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
@@ -202,7 +206,8 @@ func (s *Server) needsLeader(method string) bool {
 	if method == pb.Issuer_CreateJoinToken_FullMethodName { // its handler decides, but the leader audits it
 		return s.leading() == nil
 	}
-	return method != pb.Meta_Peek_FullMethodName && !strings.HasPrefix(method, "/grpc.health.") && !strings.HasPrefix(method, "/strake.v1.Issuer/")
+	return method != pb.Meta_Peek_FullMethodName && method != linkpb.Links_Echo_FullMethodName &&
+		!strings.HasPrefix(method, "/grpc.health.") && !strings.HasPrefix(method, "/strake.v1.Issuer/")
 }
 
 // interceptStream is intercept for calls that stream.

@@ -4,6 +4,8 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/files/filespb"
+	"strake/internal/linkprobe"
+	"strake/internal/pb/linkpb"
 	"strake/internal/pb/opspb"
 	"strake/internal/pb/standbypb"
 	"strake/internal/pb/witnesspb"
@@ -29,6 +31,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	opspb.RegisterAccessServer(to, s.issuer)
 	opspb.RegisterOperationsServer(to, operations{s: s})
 	standbypb.RegisterStandbysServer(to, s.archiveJobs.Standbys)
+	linkpb.RegisterLinksServer(to, &linkprobe.Responder{Policy: s.opts.Policy})
 	witnesspb.RegisterWitnessServer(to, witness{s: s})
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, archives{s.archiveJobs, s})

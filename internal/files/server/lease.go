@@ -135,6 +135,9 @@ func (s *Server) status() *filespb.NameServer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := &filespb.NameServer{Server: s.cfg.ChunkServer, Secret: s.cfg.Secret, Nodes: uint64(len(s.sessions)), Problem: s.problem}
+	if s.problem == "" && s.logStalled() {
+		out.Problem = files.LogStalled
+	}
 	if view := s.durable.Load(); view != nil {
 		out.Ready = true
 		out.UsedBytes = view.UsedBytes()

@@ -13,6 +13,10 @@ import (
 // spaceDelay is the time between attempts to write to an index volume that has no space.
 const spaceDelay = time.Second
 
+// stalledAfter is how long a write of the log may take before the server reports it. It goes on waiting, because only
+// the leader knows whether another server would do better.
+const stalledAfter = 10 * time.Second
+
 // rewriteDelay is the time between checkpoints that replace a damaged index. The cell needs some of it to drop the old one.
 const rewriteDelay = time.Minute
 
@@ -57,7 +61,9 @@ func (s *Server) takeBatch() (entries []byte, after *names.View, done chan struc
 func (w *logWriter) append(clock files.Clock, entries []byte) bool {
 	for {
 		began := w.cfg.RT.Now()
+		w.setAppending(began)
 		err := w.journal.Append(w.ctx, clock, entries)
+		w.setAppending(time.Time{})
 		if err == nil {
 			w.extendLease(began) // A successor would have fenced the write.
 			return true
@@ -67,6 +73,17 @@ func (w *logWriter) append(clock files.Clock, entries []byte) bool {
 			return false
 		}
 	}
+}
+
+func (s *Server) setAppending(since time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.appendingAt = since
+}
+
+// logStalled reports whether a write of the log hangs. The caller holds mu.
+func (s *Server) logStalled() bool {
+	return !s.appendingAt.IsZero() && s.cfg.RT.Now().Sub(s.appendingAt) > stalledAfter
 }
 
 // publish lets reads see a batch that is durable, and only then lets its requests return.

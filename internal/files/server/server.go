@@ -70,6 +70,7 @@ type Server struct {
 	queues      map[files.Inode]*queue
 	directories *dirlease.Table
 	validUntil  time.Time                      // no other name server serves before this time
+	appendingAt time.Time                      // when the write of the log that is in flight began; zero if there is none
 	problem     string                         // why the server cannot load or write the index, for the reports
 	fromCell    *filespb.ReportFileSystemReply // the leader's reply to the last report
 	settings    names.Settings                 // from that reply

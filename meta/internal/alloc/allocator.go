@@ -27,6 +27,9 @@ const MaxAttempts = 8
 
 // Allocator allocates segments. It is safe for concurrent use.
 type Allocator struct {
+	// Avoid, if set before the first call, lists the servers that get a shard only if too few others are left.
+	Avoid func() []layout.ServerID
+
 	store  *consensus.Store
 	alive  *fleet.Liveness
 	chunks *fleet.Client

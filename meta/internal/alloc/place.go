@@ -3,6 +3,7 @@ package alloc
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 
 	"strake/internal/errs"
@@ -114,6 +115,9 @@ func (a *allocation) request(view *state.View, v *state.Volume, i uint64) placem
 	req := placement.Request{Geometry: v.Geometry, Refused: a.refused, ShardLength: max(length, a.leastLength(v.Geometry, v.Geometry.K))}
 	for _, id := range a.avoid {
 		req.AvoidServers = append(req.AvoidServers, layout.ServerID(id))
+	}
+	if a.Avoid != nil {
+		req.AvoidServers = slices.Concat(a.Avoid(), req.AvoidServers)
 	}
 	for id, err := range a.failed {
 		if errs.KindOf(err) != errs.NoSpace {

@@ -59,7 +59,7 @@ func (c *Controller) chooseServer(view *state.View, kind jobKind, j *job, load m
 	}
 	for others := 0; others < room && best == 0; others++ {
 		for _, s := range view.Servers() {
-			if s.Up && c.leader.Alive.Up(s.ID) && load[slot{kind, s.ID}] == others && (best == 0 || best <= j.server && s.ID > j.server) {
+			if c.leader.TakesWork(&s) && load[slot{kind, s.ID}] == others && (best == 0 || best <= j.server && s.ID > j.server) {
 				best = s.ID
 			}
 		}

@@ -56,7 +56,7 @@ func (c *Controller) inspect(ctx context.Context, view *state.View, p *pb.Policy
 	ctx, cancel := c.rt.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	for _, s := range view.Servers() {
-		if s.Up && c.leader.Alive.Up(s.ID) {
+		if c.leader.TakesWork(&s) {
 			reply, err := c.call(ctx, s.ID, &pb.RunArchiveJobRequest{Inspect: p})
 			if err != nil && ctx.Err() != nil {
 				err = errs.New(errs.Deadline, "", "chunk server %d has not listed it within %v", s.ID, inspectTimeout)

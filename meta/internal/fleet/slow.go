@@ -14,18 +14,25 @@ import (
 // maxDeviceReports limits the devices of one report by a client.
 const maxDeviceReports = 64
 
+// Links has the verdicts on chunk servers' network links. To a client, a bad link looks like a slow device.
+type Links interface {
+	Faulty(layout.ServerID) bool
+	Suspected(layout.ServerID) bool
+}
+
 // SlowDevices feeds the limping.Judge of a term with what servers measure and clients report.
 type SlowDevices struct {
 	limits limping.Limits
 	clock  func() time.Duration
+	links  Links
 
 	mu    sync.Mutex
 	judge *limping.Judge // guarded by mu
 }
 
 // NewSlowDevices returns a SlowDevices. A slow device must be fast for hold to be up again.
-func NewSlowDevices(hold time.Duration, clock func() time.Duration) *SlowDevices {
-	s := &SlowDevices{limits: limping.DefaultLimits(), clock: clock}
+func NewSlowDevices(hold time.Duration, clock func() time.Duration, links Links) *SlowDevices {
+	s := &SlowDevices{limits: limping.DefaultLimits(), clock: clock, links: links}
 	s.limits.Hold = hold
 	s.Begin()
 	return s
@@ -39,8 +46,11 @@ func (s *SlowDevices) Begin() {
 }
 
 // Slow reports whether a device is slow, and why. Until the device has been evaluated in
-// this term, its record counts.
+// this term, its record counts. A device behind a faulty link is not evaluated, and is not slow.
 func (s *SlowDevices) Slow(d *state.Device) (slow bool, why string) {
+	if s.links.Faulty(d.Server) {
+		return false, ""
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.judge.Knows(d.ID) {
@@ -54,7 +64,7 @@ func (s *SlowDevices) Evaluate(view *state.View, alive *Liveness) []limping.Verd
 	_, n := view.FleetSize()
 	devices := make([]limping.Device, 0, n)
 	for d := range view.AllDevices() {
-		if stats, _ := alive.Stats(d.ID); max(d.State, stats.State) <= state.DeviceLimping && alive.Present(d.Server) {
+		if stats, _ := alive.Stats(d.ID); max(d.State, stats.State) <= state.DeviceLimping && alive.Present(d.Server) && !s.links.Faulty(d.Server) {
 			devices = append(devices, limping.Device{ID: d.ID, Server: d.Server, Limps: d.State == state.DeviceLimping})
 		}
 	}
@@ -81,7 +91,7 @@ func (s *SlowDevices) Measured(srv *state.Server, latencies []*pb.DeviceLatency)
 	return suspected
 }
 
-// Reported takes a client's latency reports. It ignores a caller without a session.
+// Reported takes a client's latency reports. It ignores a caller without a session, and complaints that a link may explain.
 func (s *SlowDevices) Reported(view *state.View, session layout.SessionID, reports []*pb.DeviceReport) {
 	if _, ok := view.Session(session); !ok {
 		return
@@ -89,6 +99,9 @@ func (s *SlowDevices) Reported(view *state.View, session layout.SessionID, repor
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range reports[:min(len(reports), maxDeviceReports)] {
+		if d, _ := view.Device(layout.DeviceID(r.GetDevice())); s.links.Suspected(d.Server) && !r.GetSound() {
+			continue
+		}
 		s.judge.Say(uint64(session), layout.DeviceID(r.GetDevice()), limping.Word{
 			Took: time.Duration(r.GetTookNs()), Others: time.Duration(r.GetOthersNs()), Sound: r.GetSound()}, s.clock())
 	}

@@ -67,6 +67,7 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	}
 	l.Alive.SetTransport(srv.ID, r.GetTransport())
 	l.Alive.SetLevels(srv.ID, r)
+	l.Links.Heartbeat(srv.ID, r)
 	l.heard(srv.ID, append(updates, omitted(view, &srv, updates)...))
 	if !srv.Up {
 		l.Wake()

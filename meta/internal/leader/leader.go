@@ -12,11 +12,13 @@ import (
 
 	"strake/internal/identity"
 	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/internal/task"
 	"strake/meta/internal/alloc"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/journal"
+	"strake/meta/internal/links"
 	"strake/meta/internal/objective"
 	"strake/meta/internal/oldreaders"
 	"strake/meta/internal/plan"
@@ -37,6 +39,10 @@ type Config struct {
 	MinGarbage uint64
 	// Superseded is called when a chunk server knows a later restore of the cell.
 	Superseded func(witness string)
+	// ProbesLinks says that there is a network to probe, which simulators lack. links.Config explains the rest.
+	ProbesLinks bool
+	Policy      network.Policy
+	Resign      func()
 }
 
 // Leader holds the controllers of one metadata server. They are idle outside a term.
@@ -48,6 +54,7 @@ type Leader struct {
 	Alive      *fleet.Liveness
 	Slow       *fleet.SlowDevices
 	Prober     *fleet.Prober
+	Links      *links.Monitor
 	Rejections fleet.Rejections
 	Sessions   *session.Table
 	Barriers   *session.Barriers
@@ -66,11 +73,12 @@ type Leader struct {
 	endangered atomic.Bool   // at the last scan, a server was in maintenance and some segment had no redundancy
 	Relocated  atomic.Uint64 // bytes that garbage collection has moved on this server's orders
 
-	rt         task.Runtime
-	log        *slog.Logger
-	superseded func(witness string)
-	wake       chan struct{} // buffer of one: the control loop may have work
-	leading    atomic.Bool
+	rt          task.Runtime
+	log         *slog.Logger
+	superseded  func(witness string)
+	wake        chan struct{} // buffer of one: the control loop may have work
+	leading     atomic.Bool
+	probesLinks bool
 
 	mu   sync.Mutex
 	down map[layout.ServerID]bool // guarded by mu: servers whose writers must be told of a failure
@@ -83,9 +91,15 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	limits.GarbageLeast = cmp.Or(cfg.MinGarbage, limits.GarbageLeast)
 	l := &Leader{Timing: t, Store: store, rt: rt, log: store.Log, superseded: cfg.Superseded, wake: make(chan struct{}, 1), down: map[layout.ServerID]bool{}}
 	l.Planner = plan.New(rt, limits, max(t.ServerSilence/2, 2*t.Control))
-	l.Chunks = &fleet.Client{Runtime: rt, Dial: store.Dial, Timeout: t.ChunkCall}
 	l.Alive = fleet.NewLiveness(rt, t.ServerSilence)
-	l.Slow = fleet.NewSlowDevices(t.LimpingHold, l.Planner.Now)
+	l.Links = links.New(links.Config{Store: store, Alive: l.Alive, Journal: &l.Journal, Policy: cfg.Policy, Silence: t.ServerSilence, Hold: t.LimpingHold,
+		Failed: l.linkFailed, StopTimeouts: l.Planner.StopClock, Resign: cfg.Resign})
+	l.probesLinks = cfg.ProbesLinks
+	if l.probesLinks {
+		store.Dial = l.Links.Guard(store.Dial)
+	}
+	l.Chunks = &fleet.Client{Runtime: rt, Dial: store.Dial, Timeout: t.ChunkCall}
+	l.Slow = fleet.NewSlowDevices(t.LimpingHold, l.Planner.Now, l.Links)
 	l.Prober = fleet.NewProber(l.Alive, l.Chunks)
 	l.Sessions = session.NewTable(rt, t.SessionTTL, l.Planner.Renewed)
 	l.Blocked.View = store.View
@@ -93,6 +107,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Space = space.New(store, l.Alive, l.Sessions, l.Planner.WillClean)
 	l.OldReaders = oldreaders.New(store)
 	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober, l.Space)
+	l.Allocator.Avoid = l.Links.FaultyServers
 	l.Shards = repair.NewShards(store, l.Chunks, &l.Reports)
 	l.Orphans = repair.NewOrphans(store, l.Alive, l.Planner)
 	l.Rebuilder = &repair.Rebuilder{Store: store, Alive: l.Alive, Chunks: l.Chunks, Planner: l.Planner, Orphans: l.Orphans, Timeout: t.RebuildCall, Poll: t.Control}
@@ -116,6 +131,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
 		p.ShortOfSpace, p.InMaintenance = l.Space.Short, l.holdsOffRebuild
 		p.KeepsMap = oldreaders.Keep
+		p.FaultyLink = l.Links.Faulty
 	})
 	l.Alive.Begin()
 	l.Space.Begin()
@@ -136,6 +152,11 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 
 // Leading reports whether Lead has set up a term that has not ended.
 func (l *Leader) Leading() bool { return l.leading.Load() }
+
+// TakesWork reports whether a chunk server may be given a name server or a job.
+func (l *Leader) TakesWork(srv *state.Server) bool {
+	return srv.Up && l.Alive.Up(srv.ID) && !l.Links.Faulty(srv.ID)
+}
 
 // Wake makes the control loop run soon.
 func (l *Leader) Wake() { task.Notify(l.wake) }
@@ -163,6 +184,7 @@ func (l *Leader) Applied(at time.Time, events []state.Event) {
 			srv, _ := l.Store.View().Server(e.Server)
 			l.Alive.Forget(srv.Devices)
 			l.Prober.Forget(&srv)
+			l.Links.Forget(srv.ID)
 			l.heard(e.Server, nil)
 		case state.ServerWentDown:
 			l.noteDown(e.Server)
@@ -193,6 +215,12 @@ func makesWork(e state.Event) bool {
 	return false
 }
 
+// linkFailed moves the writers away from a server whose link is faulty.
+func (l *Leader) linkFailed(id layout.ServerID) {
+	l.noteDown(id)
+	l.Wake()
+}
+
 // noteDown queues a notice to the writers on a server that is down, or has a device that is.
 func (l *Leader) noteDown(id layout.ServerID) {
 	l.mu.Lock()
@@ -200,7 +228,7 @@ func (l *Leader) noteDown(id layout.ServerID) {
 	l.down[id] = true
 }
 
-// notifyWriters tells the sessions with unsealed segments on failed devices to move on.
+// notifyWriters tells the sessions with unsealed segments on failed devices or behind faulty links to move on.
 func (l *Leader) notifyWriters() {
 	l.mu.Lock()
 	ids := slices.Sorted(maps.Keys(l.down))
@@ -210,7 +238,7 @@ func (l *Leader) notifyWriters() {
 	for _, id := range ids {
 		srv, _ := view.Server(id)
 		for _, device := range srv.Devices {
-			if d, _ := view.Device(device); srv.Up && d.State != state.DeviceDown {
+			if d, _ := view.Device(device); srv.Up && d.State != state.DeviceDown && !l.Links.Faulty(id) {
 				continue
 			}
 			for seg := range view.AllOnDevice(device, 0) {

@@ -32,6 +32,9 @@ func (l *Leader) run(ctx context.Context) {
 			l.superseded(witness)
 		}
 	})
+	if l.probesLinks {
+		spawn(func() { l.Links.Run(ctx) })
+	}
 	var nextScan, nextSpace time.Time
 	var survey reconcile.Survey
 	began := l.rt.Now()

@@ -22,7 +22,7 @@ type Timing struct {
 	DeleteAfter   time.Duration // 30 s: how long a server or device may be gone before segments are deleted without it
 	RebuildCall   time.Duration // 30 min: for the rebuild of one shard, and more if it is not urgent
 	PurgeAfter    time.Duration // 24 h: how long a removed volume can be brought back, unless the cell has a setting
-	LimpingHold   time.Duration // 30 s: how long a slow device must be fast before it is up again
+	LimpingHold   time.Duration // 30 s: how long a slow device or a faulty link must work before it is used again
 }
 
 func (t Timing) withDefaults() Timing {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -55,6 +56,9 @@ type fileSystem struct {
 	servedAt  time.Time // or when this term first saw it
 	damagedAt time.Time // since when its index has seemed damaged; zero if it does not
 
+	flowedAt     time.Time // when its log was last seen not to be stalled
+	stallMovedAt time.Time // when a stalled log last moved its name server
+
 	squeeze  squeeze          // of a cache
 	sealUpTo layout.SegmentID // the last segment that a backup wants sealed
 }
@@ -88,7 +92,7 @@ func (c *Controller) Server(index *state.Volume) (report *filespb.NameServer) {
 func (c *Controller) Run(ctx context.Context) {
 	c.mu.Lock()
 	for _, fs := range c.known {
-		fs.servedAt = time.Time{} // of an earlier term
+		fs.servedAt, fs.flowedAt = time.Time{}, time.Time{} // of an earlier term
 	}
 	c.mu.Unlock()
 	calls := task.Scope{RT: c.rt}
@@ -100,6 +104,7 @@ func (c *Controller) Run(ctx context.Context) {
 		view := c.store.View()
 		for _, v := range view.FileSystems() {
 			c.noteHealth(v)
+			c.evictIfUnfit(ctx, view, v)
 			if holder, _ := view.Session(v.Holder); v.Removed || v.Holder != 0 && !holder.Janitor {
 				continue
 			}
@@ -130,6 +135,9 @@ func (c *Controller) nextServer(id layout.VolumeID, candidates []layout.ServerID
 		load := map[layout.ServerID]int{}
 		for _, other := range c.known {
 			load[other.server]++
+		}
+		if fs.report.GetProblem() == files.LogStalled { // That counts as a failure.
+			fs.starts = max(fs.starts, 1)
 		}
 		for _, server := range candidates {
 			better := load[server] < load[best]

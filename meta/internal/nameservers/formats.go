@@ -69,7 +69,7 @@ func (c *Controller) candidates(view *state.View, index *state.Volume) (ids []la
 	var old []layout.ServerID
 	for _, s := range view.Servers() {
 		switch {
-		case !s.Up || !c.leader.Alive.Up(s.ID):
+		case !c.leader.TakesWork(&s):
 		case isOld(&s):
 			old = append(old, s.ID)
 		default:

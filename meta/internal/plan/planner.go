@@ -23,6 +23,7 @@ type Planner struct {
 	mu      sync.Mutex
 	read    time.Time          // guarded by mu: the last clock reading
 	now     time.Duration      // guarded by mu: time since the term began, without pauses
+	stopped bool               // guarded by mu: see StopClock
 	planner *reconcile.Planner // guarded by mu; nil outside a term
 }
 
@@ -54,10 +55,15 @@ func (c *Planner) With(f func(p *reconcile.Planner, now time.Duration)) {
 	}
 	last := c.read
 	c.read = c.rt.Now()
-	if c.read.Sub(last) <= c.maxGap {
+	if c.read.Sub(last) <= c.maxGap && !c.stopped {
 		c.now += c.read.Sub(last)
 	}
 	f(c.planner, c.now)
+}
+
+// StopClock stops or restarts the clock. Time in which the leader cannot be reached counts no more than a pause.
+func (c *Planner) StopClock(stopped bool) {
+	c.With(func(*reconcile.Planner, time.Duration) { c.stopped = stopped })
 }
 
 // Now returns the planner's clock.

@@ -19,6 +19,7 @@ const (
 	kindServerDown            = "server_down"
 	kindServerRejected        = "server_rejected"
 	kindServerUnreachable     = "server_unreachable"
+	kindLinkFaulty            = "link_faulty"
 	kindDeviceFailed          = "device_failed"
 	kindDeviceSlow            = "device_slow"
 	kindDeviceCopied          = "device_copied"
@@ -50,7 +51,7 @@ const (
 // problemKinds and warningKinds are exported as metrics even while their count is 0.
 var (
 	problemKinds = []string{kindLost, kindAtRisk, kindDegraded, kindBadShards, kindRebuildStuck, kindRecoveryBlocked, kindWritesBlocked,
-		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
+		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable, kindLinkFaulty,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
 		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished}

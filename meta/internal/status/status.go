@@ -86,6 +86,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkFill(view, c)
 	rp.checkOutage(view, r, c)
 	checkRecoveries(view, c)
+	rp.checkLinks(view, c)
 	checkMembers(r.Members, c)
 	rp.checkServers(view, r.SegmentsLost > 0, c)
 	rp.checkDevices(view, r.SegmentsLost > 0, c)

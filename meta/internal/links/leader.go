@@ -1,0 +1,140 @@
+package links
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"strake/internal/linkprobe"
+	"strake/internal/pb/linkpb"
+	"strake/internal/task"
+	"strake/meta/internal/links/verdict"
+	"strake/meta/state"
+)
+
+const (
+	// sampleSize is how many of the silent servers the leader calls.
+	sampleSize = 7
+	// checksPerSilence is how often the leader counts the silent servers within the heartbeat timeout.
+	checksPerSilence = 6
+)
+
+// resignDelay spaces a server's resignations, in case the other metadata servers are no better off.
+var resignDelay = task.Backoff{First: 10 * time.Second, Max: 10 * time.Minute}
+
+// watchHeartbeats keeps a leader that cannot be reached from taking everything else for dead. When most
+// heartbeats stop, it stops the leader's timeouts until it knows that its own link is not the cause.
+func (m *Monitor) watchHeartbeats(ctx context.Context) {
+	defer m.cfg.StopTimeouts(false)
+	cleared := false     // the present silence is not the leader's fault
+	lastOK := time.Now() // when the leader was last known not to be isolated
+	for wait := m.cfg.Silence / 2; task.Real.Sleep(ctx, wait) == nil; wait = m.cfg.Silence / checksPerSilence {
+		view := m.cfg.Store.View()
+		silent := m.silentMajority(view)
+		m.cfg.StopTimeouts(silent != nil && !cleared)
+		isolated := silent != nil && m.checkSelf(ctx, view, silent).Isolated()
+		m.cfg.StopTimeouts(isolated)
+		cleared = silent != nil && !isolated
+		if !isolated {
+			lastOK = time.Now()
+		}
+		// Servers need a moment to find a new leader, or one that was paused.
+		lasting := time.Since(lastOK) > m.cfg.Silence*3/2 && m.silentMajority(view) != nil
+		m.setIsolated(view, lasting)
+		if lasting {
+			m.resign()
+		}
+	}
+}
+
+// silentMajority returns the control addresses of the servers that are about to go down, if they are the majority.
+func (m *Monitor) silentMajority(view *state.View) (silent []string) {
+	up := 0
+	for _, srv := range view.Servers() {
+		if !srv.Up {
+			continue
+		}
+		up++
+		if m.cfg.Alive.Silence(srv.ID) >= m.cfg.Silence/2 {
+			silent = append(silent, srv.ControlAddress)
+		}
+	}
+	if 2*len(silent) <= up {
+		return nil
+	}
+	return silent
+}
+
+// checkSelf calls some silent servers, and probes the other metadata servers.
+func (m *Monitor) checkSelf(ctx context.Context, view *state.View, silent []string) verdict.SelfCheck {
+	ctx, cancel := context.WithTimeout(ctx, linkprobe.Timeout)
+	defer cancel()
+	rand.Shuffle(len(silent), func(a, b int) { silent[a], silent[b] = silent[b], silent[a] })
+	silent = silent[:min(len(silent), sampleSize)]
+	members, leader := m.members()
+	followers := slices.DeleteFunc(members, func(n verdict.Node) bool { return n == leader })
+
+	var answered, failed atomic.Int32
+	var checks sync.WaitGroup
+	for _, address := range silent {
+		checks.Go(func() {
+			if _, err := m.ask(ctx, address, &linkpb.ProbeRequest{}); err == nil {
+				answered.Add(1)
+			}
+		})
+	}
+	for _, n := range followers {
+		checks.Go(func() {
+			result := linkprobe.Probe(ctx, m.cfg.Policy, view.Cell().ID, target(view, n, leader), 0)
+			if symptoms[result.GetOutcome()] != verdict.None {
+				failed.Add(1)
+			}
+		})
+	}
+	checks.Wait()
+	return verdict.SelfCheck{Asked: len(silent), Answered: int(answered.Load()), Followers: len(followers), Failed: int(failed.Load())}
+}
+
+func (m *Monitor) setIsolated(view *state.View, isolated bool) {
+	m.mu.Lock()
+	changed := m.isolated != isolated
+	m.isolated = isolated
+	m.mu.Unlock()
+	if !changed {
+		return
+	}
+	_, leader := m.members()
+	change := verdict.Change{Node: leader}
+	if isolated {
+		change.Symptom = verdict.NoHeartbeats
+	}
+	m.announce(view, change)
+}
+
+// resign gives up the leadership, if the other metadata servers can elect a leader without this one.
+func (m *Monitor) resign() {
+	voters, others := 0, 0
+	for _, member := range m.cfg.Store.Replica.Members() {
+		if member.Voter {
+			voters++
+		}
+		if member.Voter && member.Reachable && !member.Leader {
+			others++
+		}
+	}
+	if m.cfg.Resign == nil || 2*others <= voters {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.resignations > 0 && time.Since(m.resignedAt) < resignDelay.Delay(m.resignations) {
+		return
+	}
+	m.resignations++
+	m.resignedAt = time.Now()
+	m.cfg.Store.Log.Warn("giving up the leadership because of this server's network link")
+	m.cfg.Resign()
+}

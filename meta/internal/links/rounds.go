@@ -1,0 +1,203 @@
+package links
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/linkprobe"
+	"strake/internal/pb/linkpb"
+	"strake/internal/task"
+	"strake/meta/internal/links/verdict"
+	"strake/meta/state"
+)
+
+const (
+	// A round begins every routineInterval, or every urgentInterval while a verdict is pending. A name
+	// server must move well within the 20 s after which it ends the sessions of nodes that cannot reach it.
+	routineInterval = 5 * time.Second
+	urgentInterval  = 2 * time.Second
+	// callTimeout limits the call that asks a witness for its probes.
+	callTimeout = linkprobe.Timeout + 500*time.Millisecond
+)
+
+func (m *Monitor) runRounds(ctx context.Context) {
+	term := time.Now()
+	for began := term; task.Real.Sleep(ctx, m.interval()-time.Since(began)) == nil; {
+		began = time.Now()
+		view := m.cfg.Store.View()
+		var round verdict.Round
+		starved := linkprobe.Starved(func() { round = m.probe(ctx, view) })
+		if starved || ctx.Err() != nil {
+			continue
+		}
+		for _, change := range m.decide(round, time.Since(term)) {
+			m.announce(view, change)
+			if srv, ok := view.Server(change.Server); ok && change.Symptom != verdict.None {
+				m.calls.abort(srv.ControlAddress)
+				m.cfg.Failed(srv.ID)
+			}
+		}
+		if m.fault(round.Leader).Symptom != verdict.None {
+			m.resign()
+		}
+	}
+}
+
+// interval returns the time between rounds. A server that was killed must be down before two rounds can blame it.
+func (m *Monitor) interval() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.judge.Urgent() {
+		return max(urgentInterval, m.cfg.Silence/2)
+	}
+	return max(routineInterval, m.cfg.Silence)
+}
+
+func (m *Monitor) decide(round verdict.Round, now time.Duration) []verdict.Change {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	changes := m.judge.Decide(round, now)
+	for _, change := range changes {
+		m.updateFaulty(change.Server)
+	}
+	return changes
+}
+
+// participants returns the chunk servers that are up and know probes, which began with format levels in release 0.5.0.
+func (m *Monitor) participants(view *state.View) (servers []verdict.Node) {
+	for _, srv := range view.Servers() {
+		if levels, _ := m.cfg.Alive.Levels(srv.ID); levels.Newest > 0 && m.cfg.Alive.Up(srv.ID) {
+			servers = append(servers, verdict.Node{Server: srv.ID})
+		}
+	}
+	return servers
+}
+
+// members returns the metadata servers that answer Raft's heartbeats, and the leader among them.
+func (m *Monitor) members() (members []verdict.Node, leader verdict.Node) {
+	for _, member := range m.cfg.Store.Replica.Members() {
+		if member.Reachable {
+			members = append(members, verdict.Node{Member: member.Address})
+		}
+		if member.Leader {
+			leader.Member = member.Address
+		}
+	}
+	return members, leader
+}
+
+// probe runs one round.
+func (m *Monitor) probe(ctx context.Context, view *state.View) verdict.Round {
+	began := time.Now()
+	servers := m.participants(view)
+	members, leader := m.members()
+	m.mu.Lock()
+	plan := m.judge.Plan(servers, members)
+	m.mu.Unlock()
+	found := m.askAll(ctx, view, plan, leader)
+
+	round := verdict.Round{Leader: leader, Paths: found.paths}
+	for _, n := range servers {
+		// A server that has died or is paused fails probes too, but its heartbeats stop.
+		if m.cfg.Alive.Silence(n.Server) < max(time.Since(began), m.cfg.Silence/2) && !found.abstained[n] {
+			round.Hosts = append(round.Hosts, m.host(n, found))
+		}
+	}
+	members, _ = m.members()
+	for _, n := range members {
+		round.Hosts = append(round.Hosts, verdict.Host{Node: n, Traffic: found.traffic[n]})
+	}
+	return round
+}
+
+func (m *Monitor) host(n verdict.Node, found *findings) verdict.Host {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return verdict.Host{Node: n, Traffic: max(found.traffic[n], m.served[n.Server]), Unanswered: found.unanswered[n]}
+}
+
+// askAll asks all witnesses at once, so that their results are comparable.
+func (m *Monitor) askAll(ctx context.Context, view *state.View, plan verdict.Plan, leader verdict.Node) *findings {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	byWitness := map[verdict.Node][]verdict.Path{}
+	for _, p := range plan.Paths {
+		byWitness[p.From] = append(byWitness[p.From], p)
+	}
+	found := &findings{traffic: map[verdict.Node]uint64{}, unanswered: map[verdict.Node]bool{}, abstained: map[verdict.Node]bool{}}
+	var asking sync.WaitGroup
+	for witness, paths := range byWitness {
+		request := &linkpb.ProbeRequest{Transfers: uint32(plan.Transfers)}
+		for _, p := range paths {
+			request.Targets = append(request.Targets, target(view, p.To, leader))
+		}
+		srv, _ := view.Server(witness.Server)
+		asking.Go(func() {
+			results, err := m.ask(ctx, srv.ControlAddress, request)
+			found.add(paths, results, err)
+		})
+	}
+	asking.Wait()
+	return found
+}
+
+func target(view *state.View, n, leader verdict.Node) *linkpb.Target {
+	if srv, ok := view.Server(n.Server); ok {
+		return &linkpb.Target{ControlAddress: srv.ControlAddress, DataAddress: srv.DataAddress}
+	}
+	if n == leader { // A single metadata server need not advertise an address that others can use.
+		return &linkpb.Target{}
+	}
+	return &linkpb.Target{ControlAddress: n.Member}
+}
+
+func (m *Monitor) ask(ctx context.Context, address string, request *linkpb.ProbeRequest) ([]*linkpb.Result, error) {
+	conn, err := m.cfg.Store.Dial(address)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := linkpb.NewLinksClient(conn).Probe(ctx, request)
+	return reply.GetResults(), linkprobe.CallError(err)
+}
+
+// findings collects the replies of a round.
+type findings struct {
+	mu         sync.Mutex // guards all below while witnesses are asked
+	paths      []verdict.Path
+	traffic    map[verdict.Node]uint64
+	unanswered map[verdict.Node]bool
+	abstained  map[verdict.Node]bool // witnesses without any known outcome, such as starved ones, which are not judged either
+}
+
+// add takes the reply of the witness of some paths.
+func (f *findings) add(paths []verdict.Path, results []*linkpb.Result, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	kind := errs.KindOf(err)
+	f.unanswered[paths[0].From] = kind == errs.Unavailable || kind == errs.Deadline
+	if len(results) != len(paths) {
+		return
+	}
+	f.abstained[paths[0].From] = true
+	for i, p := range paths {
+		r := results[i]
+		if symptom, known := symptoms[r.GetOutcome()]; known {
+			f.abstained[p.From] = false
+			p.Symptom = symptom
+			p.RoundTrip, p.Transfer = time.Duration(r.GetRoundTripNs()), time.Duration(r.GetTransferNs())
+			f.paths = append(f.paths, p)
+			f.traffic[p.To] = max(f.traffic[p.To], r.GetTraffic())
+		}
+	}
+}
+
+// symptoms has the outcomes that say something about the network. It is immutable.
+var symptoms = map[linkpb.Outcome]verdict.Symptom{
+	linkpb.Outcome_REACHED:          verdict.None,
+	linkpb.Outcome_NO_CONTROL:       verdict.NoControl,
+	linkpb.Outcome_NO_DATA:          verdict.NoData,
+	linkpb.Outcome_NO_ANSWER:        verdict.NoAnswer,
+	linkpb.Outcome_NO_LARGE_PACKETS: verdict.NoLargePackets,
+}
