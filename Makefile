@@ -202,6 +202,9 @@ coverage: ## the statements of client, chunkd and meta that seeds and fake-time 
 test-processes: ## cells of real processes on loopback, the quick start and `strake bench`: [RACE=1]
 	@$(if $(RACE),CGO_ENABLED=1) $(GO) test -vet=off -timeout 30m $(if $(RACE),-race -short) $(filter $(PROCESS_TESTS),$(ALL_PACKAGES))
 
+test-links: build ## a cell of real processes whose links lose packets, in network namespaces; needs root and nft
+	STRAKE_BIN=$(abspath bin/strake) $(GO) test -vet=off -count 1 ./e2e/badlinks -exec $(abspath e2e/badlinks/inside.sh) -run RealLinks
+
 test-python: build ## flake8, mypy, the Python tests and the examples: [SUITE=unstable]
 	e2e/python/root.sh e2e/python/test.sh
 

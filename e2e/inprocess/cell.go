@@ -51,6 +51,10 @@ type Options struct {
 	// model links, and need Direct. By default all use Network itself.
 	ChunkdHost func(server int) network.Network
 	Host       network.Network
+	// MetaHost connects a metadata server in place of Host.
+	MetaHost func(server int) network.Network
+	// JobsOnHosts runs each chunk server's jobs and name servers on its ChunkdHost, in place of Host.
+	JobsOnHosts bool
 	// TLS gives every server a certificate. Dial then connects as an administrator.
 	TLS bool
 	// TrustedFabric is Policy.TrustedFabric for all servers and clients.
@@ -188,6 +192,9 @@ func (c *Cell) startMetas() (err error) {
 	}
 	for i, a := range addresses {
 		m := &Meta{Policy: c.PolicyOf(identity.Meta, fmt.Sprint("meta-", i)), cell: c, address: a, peers: addresses, disk: memfs.New(memfs.Options{})}
+		if c.o.MetaHost != nil {
+			m.Policy.Network = c.o.MetaHost(i)
+		}
 		if c.o.MetaDisk != nil {
 			if m.disk, err = c.o.MetaDisk(i); err != nil {
 				return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"strake/chunkd"
+	"strake/client"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -81,7 +82,7 @@ func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 
 func (s *Chunkd) start() (err error) {
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
-		Recoverer: s.cell.o.Recoverer(s.cell.janitor), Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
+		Recoverer: s.cell.o.Recoverer(s.janitor()), Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Tier: s.Tier, Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	cfg.Tuning.ReadCache = s.cell.o.ReadCache
 	if s.cell.o.DiskBytes == 0 {
@@ -110,6 +111,13 @@ func (s *Chunkd) start() (err error) {
 		s.control.lead(cfg.Control)
 	}
 	return err
+}
+
+func (s *Chunkd) janitor() *client.Janitor {
+	if !s.cell.o.JobsOnHosts {
+		return s.cell.janitor
+	}
+	return client.NewJanitor(s.cell.configAs(s.Policy, client.Config{Logger: s.cell.logger(fmt.Sprint("janitor ", s.number))}))
 }
 
 func (s *Chunkd) open(string) (vfs.FS, error) {

@@ -6,7 +6,7 @@
 // Each [Host] has one link with the same rate in both directions, to a switch without a limit. A
 // connection moves one piece of at most 64 KiB at a time. The piece takes its turn on the sender's link,
 // on the receiver's, and on the connection's own limit, which stands for the core that runs TLS.
-// Connections therefore share a link equally, as TCP's would. No packet is lost, and there is no slow start.
+// Connections therefore share a link equally, as TCP's would. There is no slow start, and only a [Fault] loses packets.
 //
 // # Drives
 //

@@ -2,9 +2,11 @@ package hardware
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"strake/internal/network/memnet"
@@ -37,6 +39,7 @@ type Host struct {
 	rate           atomic.Int64
 	in, out        timeline
 	sent, received atomic.Int64
+	fault          atomic.Pointer[Fault]
 }
 
 // AddHost attaches a machine with a link.
@@ -73,6 +76,9 @@ func (h *Host) Listen(ctx context.Context, address string) (net.Listener, error)
 
 // Dial connects to a listener of any host.
 func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if err := h.connect(ctx, address); err != nil {
+		return nil, err
+	}
 	h.sw.mu.Lock()
 	defer h.sw.mu.Unlock()
 	inner, err := h.sw.network.Dial(ctx, address) // It never waits.
@@ -81,7 +87,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	l := h.sw.listeners[address]
 	l.callers = append(l.callers, h)
-	return &conn{Conn: inner, local: h, remote: l.host}, nil
+	return newConn(inner, h, l.host, route{h, l.host, address}), nil
 }
 
 type listener struct {
@@ -100,24 +106,54 @@ func (l *listener) Accept() (net.Conn, error) {
 	defer l.host.sw.mu.Unlock()
 	caller := l.callers[0]
 	l.callers = l.callers[1:]
-	return &conn{Conn: inner, local: l.host, remote: caller}, nil
+	return newConn(inner, l.host, caller, route{caller, l.host, l.Addr().String()}), nil
 }
 
 // conn is one end of a connection.
 type conn struct {
 	net.Conn
 	local, remote *Host
+	route         route
+	// ended is closed by end, when the connection is closed or a write has failed.
+	ended chan struct{}
+	end   func()
 }
 
-// Read returns one piece, once it has crossed both links. Neither a deadline nor Close cuts that short.
+func newConn(inner net.Conn, local, remote *Host, r route) *conn {
+	ended := make(chan struct{})
+	return &conn{Conn: inner, local: local, remote: remote, route: r, ended: ended, end: sync.OnceFunc(func() { close(ended) })}
+}
+
+func (c *conn) Close() error {
+	c.end()
+	return c.Conn.Close()
+}
+
+// Write also ends a pending Read if the peer is gone, as a TCP reset does. gRPC spins until then, which would stop fake time.
+func (c *conn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if errors.Is(err, syscall.EPIPE) {
+		c.end()
+	}
+	return n, err
+}
+
+// Read returns one piece, once it has crossed both links. A deadline does not cut that short.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p[:min(len(p), c.local.piece(), c.remote.piece())])
 	if n == 0 {
 		return 0, err
 	}
+	if err := c.route.deliver(n, c.ended); err != nil {
+		c.Close()
+		return 0, err
+	}
 	sending := c.remote.out.reserve(Rate(c.remote.rate.Load()).timeFor(n))
 	receiving := c.local.in.reserve(Rate(c.local.rate.Load()).timeFor(n))
-	time.Sleep(max(sending, receiving, c.local.sw.connectionRate.timeFor(n)))
+	select {
+	case <-time.After(max(sending, receiving, c.local.sw.connectionRate.timeFor(n))):
+	case <-c.ended:
+	}
 	c.remote.sent.Add(int64(n))
 	c.local.received.Add(int64(n))
 	return n, err
