@@ -35,16 +35,20 @@ func (s *Server) localAddress(ctx context.Context) netip.Addr {
 	return append(found, netip.Addr{})[0]
 }
 
-// report adds the link to the capacities in a heartbeat.
-func (l *dataLink) report(r *pb.HeartbeatRequest, now time.Time) {
+// report adds the link to the capacities in a heartbeat. While RDMA works, the data leaves by its port, which need not be TCP's.
+func (l *dataLink) report(r *pb.HeartbeatRequest, rdma *rdmaState, now time.Time) {
 	if now.Sub(l.checkedAt) >= linkCheckEvery {
 		l.found, l.checkedAt = link.Link{}, now
 		if name, ok := link.InterfaceOf(l.address); ok {
 			l.found = link.Find(os.DirFS("/"), name)
 		}
 	}
+	used := l.found
+	if rdma.why == nil {
+		used = rdma.link
+	}
 	for _, c := range r.Capacities {
-		c.Link, c.LinkSpeed = l.found.ID, cmp.Or(l.setSpeed, l.found.Speed)
+		c.Link, c.LinkSpeed = used.ID, cmp.Or(l.setSpeed, used.Speed)
 	}
 }
 

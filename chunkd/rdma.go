@@ -3,8 +3,10 @@ package chunkd
 import (
 	"context"
 	"net/netip"
+	"os"
 	"time"
 
+	"strake/internal/network/link"
 	"strake/internal/network/rdma"
 	"strake/proto/pb"
 )
@@ -20,6 +22,7 @@ const (
 type rdmaState struct {
 	local  netip.Addr
 	device string
+	link   link.Link
 	why    *rdma.Fallback
 }
 
@@ -46,6 +49,7 @@ func (s *Server) checkRDMA(local netip.Addr) *rdma.Fallback {
 	now := &rdmaState{local: local, why: why}
 	if why == nil {
 		now.device = port.String()
+		now.link = link.FindRDMA(os.DirFS("/"), port.Device, port.Number, port.GIDIndex)
 	}
 	s.rdma.Store(now)
 	switch {

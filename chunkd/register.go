@@ -198,7 +198,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 	}
 	now := time.Now()
 	s.classes.report(req, now)
-	s.link.report(req, now)
+	s.link.report(req, s.rdma.Load(), now)
 	req.Transport = s.transport(now)
 	for _, p := range s.probers {
 		if l := p.report(now); l != nil {

@@ -2,6 +2,7 @@
 package link
 
 import (
+	"fmt"
 	"io/fs"
 	"net"
 	"net/netip"
@@ -12,6 +13,9 @@ import (
 
 const (
 	interfaces = "sys/class/net"
+	adapters   = "sys/class/infiniband"
+	// ipOverInfiniBand is the type of such an interface, ARPHRD_INFINIBAND.
+	ipOverInfiniBand = "32"
 	// megabit is the kernel's unit of speed, in bytes a second.
 	megabit = 1_000_000 / 8
 )
@@ -28,17 +32,62 @@ func Find(root fs.FS, name string) Link {
 	if !physical { // A virtual interface, such as a pod's, reports a speed that means nothing.
 		return Link{}
 	}
-	var l Link
-	if boot := readText(root, "proc/sys/kernel/random/boot_id"); boot != "" {
-		l.ID = boot + "/" + name
-	}
+	l := Link{ID: idOf(root, name)}
 	speed, _ := strconv.ParseInt(readText(root, path.Join(interfaces, name, "speed")), 10, 32)
 	l.Speed = max(0, speed) * megabit // A driver that does not know says -1.
 	return l
 }
 
+// FindRDMA returns the link of an RDMA device's port. If the port has a network interface, the link has the same ID as that.
+func FindRDMA(root fs.FS, device string, port, gidIndex int) Link {
+	dir := path.Join(adapters, device, "ports", strconv.Itoa(port))
+	if readText(root, dir+"/link_layer") == "Ethernet" { // The interface may be a bond, or that of a software device.
+		name := readText(root, fmt.Sprintf("%s/gid_attrs/ndevs/%d", dir, gidIndex))
+		if l := Find(root, name); l.Speed > 0 || !exists(root, path.Join(adapters, device, "device")) {
+			return l
+		}
+	}
+	l := Link{ID: idOf(root, fmt.Sprintf("%s:%d", device, port))}
+	siblings, _ := fs.ReadDir(root, path.Join(adapters, device, "device/net")) // none without IP over InfiniBand
+	for _, s := range siblings {
+		if readText(root, path.Join(interfaces, s.Name(), "dev_port")) == strconv.Itoa(port-1) {
+			l.ID = Find(root, s.Name()).ID
+		}
+	}
+	rate, _, _ := strings.Cut(readText(root, dir+"/rate"), " Gb/sec") // such as "400 Gb/sec (4X NDR)"
+	gigabits, _ := strconv.ParseFloat(rate, 64)
+	l.Speed = int64(gigabits * 1000 * megabit)
+	return l
+}
+
+// idOf returns the ID of a port of this machine, or "".
+func idOf(root fs.FS, port string) string {
+	boot := readText(root, "proc/sys/kernel/random/boot_id")
+	if boot == "" {
+		return ""
+	}
+	return boot + "/" + port
+}
+
+// parentOf returns the interface of the port if name is that of an InfiniBand partition, such as ib0.8001, and otherwise name.
+// It follows iflink only between two such interfaces, because that of a pod's interface counts in another network namespace.
+func parentOf(root fs.FS, name string) string {
+	attribute := func(of, file string) string { return readText(root, path.Join(interfaces, of, file)) }
+	if attribute(name, "type") != ipOverInfiniBand {
+		return name
+	}
+	all, _ := fs.ReadDir(root, interfaces) // It has been readable just now.
+	for _, other := range all {
+		if attribute(other.Name(), "type") == ipOverInfiniBand && attribute(other.Name(), "ifindex") == attribute(name, "iflink") {
+			return other.Name()
+		}
+	}
+	return name
+}
+
 // portOf returns the port or bond that carries an interface's packets, such as those of a VLAN.
 func portOf(root fs.FS, name string) (port string, found bool) {
+	name = parentOf(root, name)
 	dir := path.Join(interfaces, name)
 	if exists(root, dir+"/device") || exists(root, dir+"/bonding") {
 		return name, true

@@ -55,3 +55,32 @@ func TestTrafficIsThatOfTheBusierDirection(t *testing.T) {
 		}
 	}
 }
+
+func TestRDMAPortsAndPartitionsCountAsTheirLink(t *testing.T) {
+	root := fstest.MapFS{"proc/sys/kernel/random/boot_id": {Data: []byte("boot\n")}}
+	for dir, files := range map[string]map[string]string{
+		"net/ib0":           {"device": "", "type": "32", "ifindex": "4", "iflink": "4", "dev_port": "0", "speed": "400000"},
+		"net/ib0.8001":      {"type": "32", "ifindex": "5", "iflink": "4"},
+		"net/veth":          {"type": "1", "ifindex": "6", "iflink": "4", "speed": "10000"},
+		"net/bond0":         {"bonding": "", "speed": "200000"},
+		"infiniband/mlx5_0": {"device/net/ib0": "", "ports/1/rate": "400 Gb/sec (4X NDR)\n", "ports/2/rate": "2.5 Gb/sec (1X SDR)\n"},
+		"infiniband/roce":   {"device": "", "ports/1/link_layer": "Ethernet", "ports/1/rate": "100 Gb/sec (4X EDR)", "ports/1/gid_attrs/ndevs/3": "bond0"},
+		"infiniband/rxe0":   {"ports/1/link_layer": "Ethernet", "ports/1/rate": "10 Gb/sec (1X QDR)", "ports/1/gid_attrs/ndevs/1": "veth"},
+	} {
+		for name, text := range files {
+			root["sys/class/"+dir+"/"+name] = &fstest.MapFile{Data: []byte(text)}
+		}
+	}
+	for name, test := range map[string]struct{ got, want Link }{
+		"a partition":              {Find(root, "ib0.8001"), Link{"boot/ib0", 50e9}},
+		"a pod's interface":        {Find(root, "veth"), Link{}},
+		"a port with an interface": {FindRDMA(root, "mlx5_0", 1, 0), Link{"boot/ib0", 50e9}},
+		"a port without one":       {FindRDMA(root, "mlx5_0", 2, 0), Link{"boot/mlx5_0:2", 312.5e6}},
+		"RoCE on a bond":           {FindRDMA(root, "roce", 1, 3), Link{"boot/bond0", 25e9}},
+		"a software device":        {FindRDMA(root, "rxe0", 1, 1), Link{}},
+	} {
+		if test.got != test.want {
+			t.Errorf("%s: got %+v, want %+v", name, test.got, test.want)
+		}
+	}
+}
