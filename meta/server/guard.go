@@ -16,14 +16,18 @@ import (
 )
 
 // guarded confines a handler to the caller's tenant, protects replicas, and records its calls in the audit log.
-// It also warns the caller if the call has ended the chance of a rollback.
+// It also warns the caller if the call has created a tenant in passing, or ended the chance of a rollback.
 func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
 		before := s.store.View()
 		reply, err := tenancy.Guard(ctx, s.store, method, req, s.archiveJobs.Standbys.Guard(handle))
 		err = s.audit.Record(ctx, before, tenancy.LogOf(ctx, before), method, req, err)
 		policy, _ := rpcpolicy.Of(method)
-		s.upgrade.AfterCall(ctx, before, err == nil && policy.Audited())
+		changed := err == nil && policy.Audited()
+		if changed {
+			tenancy.AnnounceImplicit(ctx, before, s.store.View(), req)
+		}
+		s.upgrade.AfterCall(ctx, before, changed)
 		return reply, err
 	}
 }

@@ -1,0 +1,27 @@
+package tenancy
+
+import (
+	"context"
+	"fmt"
+
+	"strake/internal/notice"
+	"strake/meta/state"
+	"strake/meta/state/tenant"
+)
+
+// AnnounceImplicit tells the caller if its request has created a tenant merely by naming it. That name may be misspelled.
+func AnnounceImplicit(ctx context.Context, before, after *state.View, request any) {
+	var name string
+	switch r := request.(type) {
+	case interface{ GetToTenant() string }:
+		name = r.GetToTenant()
+	case interface{ GetTenant() string }:
+		name = r.GetTenant()
+	}
+	if name == "" || exists(before, name) || !exists(after, name) {
+		return
+	}
+	if _, explicit := tenant.Records.Get(after, name); !explicit {
+		notice.Send(ctx, fmt.Sprintf("this command has created the tenant %s, without quotas; `strake tenant ls` lists the tenants", name))
+	}
+}
