@@ -50,6 +50,13 @@ type CellStatus struct {
 	RollbackTo string `json:"rollback_to,omitempty"`
 	// FeaturesOff names the features that begin when the cell is finalized.
 	FeaturesOff []string `json:"features_off,omitempty"`
+	// DataBytes estimates what is stored, and RoomBytes how much more fits. Neither counts parity or garbage.
+	// For a confined caller, they are its own data, and the room within its quotas.
+	DataBytes uint64 `json:"data_bytes"`
+	RoomBytes uint64 `json:"room_bytes"`
+	// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2. It is empty, and
+	// the two figures are zero, while the metadata leader runs a release before 0.5.0.
+	RoomGeometry string `json:"room_geometry,omitempty"`
 }
 
 // MemberStatus is one metadata server.
@@ -108,6 +115,7 @@ func (c *Client) Status(ctx context.Context) (CellStatus, error) {
 		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...), Tiers: tiersFromPB(r.Tiers), Tenant: r.Tenant,
 		RDMA: rdmaStatusFromPB(r.Rdma), GuaranteedBytes: r.GuaranteedBytes, LiveBytes: r.LiveBytes, OverwriteLimitBytes: r.OverwriteLimitBytes, Overwrites: r.Overwrites,
 		FormatLevel: r.FormatLevel, Finalized: r.Finalized, RollbackTo: r.RollbackTo, FeaturesOff: r.FeaturesOff,
+		DataBytes: r.DataBytes, RoomBytes: r.RoomBytes, RoomGeometry: r.RoomGeometry,
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})

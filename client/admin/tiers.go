@@ -17,12 +17,16 @@ type TierStatus struct {
 	UsedBytes     uint64 `json:"used_bytes"`
 	ReservedBytes uint64 `json:"reserved_bytes"`
 	OtherBytes    uint64 `json:"other_bytes"`
+	// DataBytes and RoomBytes are the tier's part of those in CellStatus.
+	DataBytes uint64 `json:"data_bytes"`
+	RoomBytes uint64 `json:"room_bytes"`
 }
 
 func tiersFromPB(list []*pb.TierStatus) (out []TierStatus) {
 	for _, t := range list {
 		out = append(out, TierStatus{Tier: layout.Tier(t.Tier).String(), Devices: t.Devices, Volumes: t.Volumes,
-			TotalBytes: t.TotalBytes, UsedBytes: t.UsedBytes, ReservedBytes: t.ReservedBytes, OtherBytes: t.OtherBytes})
+			TotalBytes: t.TotalBytes, UsedBytes: t.UsedBytes, ReservedBytes: t.ReservedBytes, OtherBytes: t.OtherBytes,
+			DataBytes: t.DataBytes, RoomBytes: t.RoomBytes})
 	}
 	return out
 }

@@ -437,6 +437,8 @@ type TierStatus struct {
 	UsedBytes     uint64                 `protobuf:"varint,5,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
 	ReservedBytes uint64                 `protobuf:"varint,6,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
 	OtherBytes    uint64                 `protobuf:"varint,7,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"`
+	DataBytes     uint64                 `protobuf:"varint,8,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"` // this field and the next are as in StatusReply
+	RoomBytes     uint64                 `protobuf:"varint,9,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -520,6 +522,20 @@ func (x *TierStatus) GetOtherBytes() uint64 {
 	return 0
 }
 
+func (x *TierStatus) GetDataBytes() uint64 {
+	if x != nil {
+		return x.DataBytes
+	}
+	return 0
+}
+
+func (x *TierStatus) GetRoomBytes() uint64 {
+	if x != nil {
+		return x.RoomBytes
+	}
+	return 0
+}
+
 type StatusReply struct {
 	state                 protoimpl.MessageState `protogen:"open.v1"`
 	Cell                  uint64                 `protobuf:"varint,1,opt,name=cell,proto3" json:"cell,omitempty"`
@@ -551,6 +567,9 @@ type StatusReply struct {
 	Finalized             bool                   `protobuf:"varint,101,opt,name=finalized,proto3" json:"finalized,omitempty"`                                                 // the level is the newest that the leader supports
 	RollbackTo            string                 `protobuf:"bytes,102,opt,name=rollback_to,json=rollbackTo,proto3" json:"rollback_to,omitempty"`                              // the oldest release that the servers can return to; empty if there is none
 	FeaturesOff           []string               `protobuf:"bytes,103,rep,name=features_off,json=featuresOff,proto3" json:"features_off,omitempty"`                           // until the cell is finalized
+	DataBytes             uint64                 `protobuf:"varint,110,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"`                                // what is stored, without parity and garbage
+	RoomBytes             uint64                 `protobuf:"varint,111,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`                                // how much more fits, without parity
+	RoomGeometry          string                 `protobuf:"bytes,112,opt,name=room_geometry,json=roomGeometry,proto3" json:"room_geometry,omitempty"`                        // what room_bytes assumes of the hot tier, such as 4+2; empty before release 0.5.0
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -786,6 +805,27 @@ func (x *StatusReply) GetFeaturesOff() []string {
 		return x.FeaturesOff
 	}
 	return nil
+}
+
+func (x *StatusReply) GetDataBytes() uint64 {
+	if x != nil {
+		return x.DataBytes
+	}
+	return 0
+}
+
+func (x *StatusReply) GetRoomBytes() uint64 {
+	if x != nil {
+		return x.RoomBytes
+	}
+	return 0
+}
+
+func (x *StatusReply) GetRoomGeometry() string {
+	if x != nil {
+		return x.RoomGeometry
+	}
+	return ""
 }
 
 type Member struct {
@@ -11800,7 +11840,7 @@ const file_meta_proto_rawDesc = "" +
 	"\rapplied_index\x18\x0e \x01(\x04R\fappliedIndex\x12\x1a\n" +
 	"\brestored\x18\x0f \x01(\x04R\brestored\x12\x1e\n" +
 	"\vnow_unix_ms\x18\x10 \x01(\x03R\tnowUnixMs\"\x0f\n" +
-	"\rStatusRequest\"\xdc\x01\n" +
+	"\rStatusRequest\"\x9a\x02\n" +
 	"\n" +
 	"TierStatus\x12\x12\n" +
 	"\x04tier\x18\x01 \x01(\rR\x04tier\x12\x18\n" +
@@ -11812,7 +11852,11 @@ const file_meta_proto_rawDesc = "" +
 	"used_bytes\x18\x05 \x01(\x04R\tusedBytes\x12%\n" +
 	"\x0ereserved_bytes\x18\x06 \x01(\x04R\rreservedBytes\x12\x1f\n" +
 	"\vother_bytes\x18\a \x01(\x04R\n" +
-	"otherBytes\"\x95\b\n" +
+	"otherBytes\x12\x1d\n" +
+	"\n" +
+	"data_bytes\x18\b \x01(\x04R\tdataBytes\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x18\t \x01(\x04R\troomBytes\"\xf8\b\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -11851,7 +11895,12 @@ const file_meta_proto_rawDesc = "" +
 	"\tfinalized\x18e \x01(\bR\tfinalized\x12\x1f\n" +
 	"\vrollback_to\x18f \x01(\tR\n" +
 	"rollbackTo\x12!\n" +
-	"\ffeatures_off\x18g \x03(\tR\vfeaturesOff\"\x80\x01\n" +
+	"\ffeatures_off\x18g \x03(\tR\vfeaturesOff\x12\x1d\n" +
+	"\n" +
+	"data_bytes\x18n \x01(\x04R\tdataBytes\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x18o \x01(\x04R\troomBytes\x12#\n" +
+	"\rroom_geometry\x18p \x01(\tR\froomGeometry\"\x80\x01\n" +
 	"\x06Member\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x14\n" +

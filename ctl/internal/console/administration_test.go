@@ -65,6 +65,19 @@ func TestTheOverviewLeavesOutTheFilesOfOtherPrograms(t *testing.T) {
 	}
 }
 
+func TestTheOverviewUsesTheWordsOfStatus(t *testing.T) {
+	f := &fixed{}
+	f.Cell.Status.At = time.Now()
+	f.Cell.Status.Value = client.CellStatus{Health: "healthy", ServersUp: 3, DataBytes: 40 << 20, RoomBytes: 2 << 30, RoomGeometry: "2+1"}
+	if got := textOf(request(f.site(t), "GET", "/").Body.String()); !strings.Contains(got, "40 MiB stored room for 2.0 GiB more at 2+1") {
+		t.Error(got)
+	}
+	f.Cell.Status.Value.ServersUp = 0
+	if got := textOf(request(f.site(t), "GET", "/").Body.String()); !strings.Contains(got, "Not ready") || strings.Contains(got, "Healthy") {
+		t.Error(got)
+	}
+}
+
 func TestBackupsShowTheirAgeAndTheLateOnesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixed{}

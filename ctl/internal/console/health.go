@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"strake/client"
+	"strake/ctl/internal/statustext"
 	"strake/internal/errs"
 )
 
@@ -60,8 +61,8 @@ func healthOf(s client.CellStatus) health {
 		h = health{Label: "Data at risk", Tone: "bad", Summary: "Some data has no redundancy left. One more failure would make it unreadable."}
 	case s.Health != "healthy":
 		h = health{Label: "Degraded", Tone: "warn", Summary: "The cell needs attention."}
-	case s.ServersUp == 0:
-		h.Summary = "The cell cannot store data yet."
+	case statustext.Health(s.Health, s.ServersUp) == statustext.NotReady:
+		return health{Label: "Not ready", Tone: "plain", Summary: "The cell needs chunk servers to store data.", Findings: findings("plain", s.Warnings)}
 	}
 	problems := findings(h.Tone, s.Problems)
 	slices.SortStableFunc(problems, func(a, b finding) int { return trueFirst(a.isCause(), b.isCause()) })

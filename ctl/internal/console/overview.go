@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"strake/client"
+	"strake/ctl/internal/statustext"
 )
 
 // How much of each list the overview shows.
@@ -13,6 +14,7 @@ const (
 )
 
 type overview struct {
+	Room   string // empty if the leader does not report it
 	Space  space
 	Charts []titledChart
 	Racks  paged[rack]
@@ -24,6 +26,7 @@ type overview struct {
 func overviewView(p *page) any {
 	s := p.Status.Value
 	return overview{
+		Room:   statustext.Room(s),
 		Space:  space{s.TotalBytes, s.UsedBytes, s.ReservedBytes, s.OtherBytes}.Own(),
 		Charts: p.charts(ranges[0].span),
 		Racks:  paginate(p, "racks", overviewRacks, racksOf(p.servers())),

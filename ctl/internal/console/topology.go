@@ -35,8 +35,14 @@ func (s space) Own() space {
 // Free returns the bytes that can still be reserved.
 func (s space) Free() uint64 { return s.Total - s.Taken() }
 
-// Fill returns the fraction that is taken.
-func (s space) Fill() float64 { return ratio(float64(s.Taken()), float64(s.Total)) }
+// Fill returns the fraction that is taken of what other programs' files leave. If they leave nothing, it is 1.
+func (s space) Fill() float64 {
+	if s.Total > 0 && s.Free() == 0 {
+		return 1
+	}
+	own := s.Own()
+	return ratio(float64(own.Taken()), float64(own.Total))
+}
 
 // Level returns the fill in fifths, from 0 to 4.
 func (s space) Level() int { return min(4, int(5*s.Fill())) }

@@ -8,7 +8,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/space/fit"
 	"strake/meta/internal/maintenance"
-	"strake/meta/internal/space"
 	"strake/meta/placement"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -109,7 +108,7 @@ func (rp *Reporter) checkOutage(view *state.View, r *pb.StatusReply, c *conditio
 	cluster := rp.allUp(view)
 	var texts []string
 	for _, tier := range layout.Tiers {
-		whole := space.TierOf(cluster, tier)
+		whole := rp.tierOf(view, cluster, tier)
 		if cluster.Single || whole.Servers() < 2 {
 			continue
 		}
@@ -139,12 +138,12 @@ func (rp *Reporter) MaintenanceWarnings(view *state.View, server layout.ServerID
 	}
 	cluster, now := rp.allUp(view), placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
 	for _, tier := range layout.Tiers {
-		whole := space.TierOf(cluster, tier)
+		whole := rp.tierOf(view, cluster, tier)
 		inTier := slices.ContainsFunc(whole.Devices, func(d fit.Device) bool { return d.Server == server })
 		if !inTier || len(geometries(view, tier)) == 0 {
 			continue
 		}
-		left := space.TierOf(now, tier).Without(away...)
+		left := rp.tierOf(view, now, tier).Without(away...)
 		o := rp.outageOf(view, tier, whole, left)
 		for _, g := range o.stopped {
 			list = append(list, fmt.Sprintf("writes to %v volumes will wait until the server returns: they need %d servers\nadd a server first", g, g.M+1))

@@ -38,6 +38,7 @@ func New(l *leader.Leader) *Reporter { return &Reporter{Leader: l} }
 // Cell returns the status of the cell.
 func (rp *Reporter) Cell(view *state.View) *pb.StatusReply {
 	r, _ := rp.status(view)
+	rp.addRoom(view, r)
 	return r
 }
 

@@ -18,6 +18,7 @@ func (rp *Reporter) Tenant(view *state.View, tenant string) *pb.StatusReply {
 	r := &pb.StatusReply{Tenant: tenant, Cell: cell.Cell, Members: cell.Members, ServersUp: cell.ServersUp, ServersDown: cell.ServersDown,
 		ShardLength: cell.ShardLength, TotalBytes: cell.TotalBytes, OtherBytes: cell.OtherBytes,
 		Volumes: usage.Volumes, UsedBytes: usage.StoredBytes, ReservedBytes: usage.ReservedBytes, GuaranteedBytes: guaranteed(view, tenant)}
+	rp.addRoom(view, r)
 	var own []*state.Volume
 	view.EachVolume(func(v *state.Volume) {
 		if v.Tenant == tenant {

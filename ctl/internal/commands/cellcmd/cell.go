@@ -11,6 +11,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/statustext"
 	"strake/internal/discovery"
 	"strake/internal/errs"
 )
@@ -46,7 +47,7 @@ func cellTable(w io.Writer, list []client.FleetCell) {
 	}
 	var rows [][]string
 	for _, c := range list {
-		rows = append(rows, []string{c.Name, cmp.Or(c.ID, "not formed"), c.Health, fmt.Sprintf("%d up, %d down", c.ServersUp, c.ServersDown),
+		rows = append(rows, []string{c.Name, cmp.Or(c.ID, "not formed"), statustext.Health(c.Health, c.ServersUp), fmt.Sprintf("%d up, %d down", c.ServersUp, c.ServersDown),
 			strconv.FormatUint(c.Volumes, 10), strings.Join(c.Servers, ",")})
 	}
 	cli.Table(w, []string{"CELL", "ID", "HEALTH", "CHUNK SERVERS", "VOLUMES", "METADATA SERVERS"}, rows)

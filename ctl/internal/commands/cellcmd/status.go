@@ -14,6 +14,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/commands/qoscmd"
 	"strake/ctl/internal/standbys"
+	"strake/ctl/internal/statustext"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -27,10 +28,10 @@ var healthExit = map[string]int{"healthy": 0, "degraded": 1, "at-risk": 2}
 func (a *app) statusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "show the health of the cell; exit 0 healthy, 1 degraded, 2 data at risk", Args: cli.ExactArgs(0),
-		Long: `Show the health of the cell, its problems and its warnings.
+		Long: `Show the health of the cell, how much data it stores and has room for, its problems and its warnings.
 
 Exit codes:
-  0  healthy; there may be warnings, such as a shared file system or a cell on one host
+  0  healthy, or still without chunk servers; there may be warnings, such as a cell on one host
   1  degraded: a problem is listed, or no metadata server could be reached
   2  data is at risk or lost, or the metadata servers have no quorum`,
 		Example: "  strake status\n  strake status --cell 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 -o json",
@@ -105,11 +106,34 @@ func formatsText(s client.CellStatus) string {
 	return fmt.Sprintf("level %d, not finalized; a rollback to release %s or later is possible", s.FormatLevel, s.RollbackTo)
 }
 
+func healthText(s client.CellStatus) string {
+	health := statustext.Health(s.Health, s.ServersUp)
+	if health == statustext.NotReady {
+		health += ": the cell needs chunk servers to store data"
+	}
+	return health
+}
+
+func dataText(s client.CellStatus) string {
+	room := statustext.Room(s)
+	if room == "" {
+		return ""
+	}
+	return layout.SizeText(s.DataBytes) + " stored, " + room
+}
+
+func resilienceText(s client.CellStatus) string {
+	if s.Overwrites == "" {
+		return ""
+	}
+	return "if one server stops, " + s.Overwrites
+}
+
 func statusText(w io.Writer, s shownStatus) {
 	space := fmt.Sprintf("%s used, %s reserved by open segments and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))
 	scope := ""
 	if s.Tenant != "" {
-		scope = s.Tenant + "; the next three lines count only its data"
+		scope = s.Tenant + "; the lines below count only its data"
 		space = fmt.Sprintf("%s used and %s reserved by open segments, in a cell of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.TotalBytes))
 	}
 	guaranteed := ""
@@ -117,18 +141,19 @@ func statusText(w io.Writer, s shownStatus) {
 		guaranteed = layout.SizeText(s.GuaranteedBytes) + " for volumes with reserved space, used or not"
 	}
 	cli.Pairs(w, [][2]string{
-		{"cell", s.Cell}, {"health", s.Health},
+		{"cell", s.Cell}, {"health", healthText(s.CellStatus)},
 		{"chunk servers", fmt.Sprintf("%d up, %d down", s.ServersUp, s.ServersDown)},
 		{"RDMA", rdmaText(s.RDMA)},
 		{"tenant", scope},
+		{"data", dataText(s.CellStatus)},
 		{"volumes", strconv.FormatUint(s.Volumes, 10)},
 		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
-		{"space", space}, {"guaranteed", guaranteed},
-		{"a server down", s.Overwrites},
+		{"space", space + " (raw, with parity)"}, {"guaranteed", guaranteed},
+		{"resilience", resilienceText(s.CellStatus)},
 		{"standby", standbyText(s.Standby)},
 		{"formats", formatsText(s.CellStatus)},
 	})
-	tierTable(w, s.Tiers)
+	tierTable(w, s.CellStatus)
 	fmt.Fprintln(w)
 	cli.MemberTable(w, s.Members)
 	for _, p := range s.Problems {
@@ -138,17 +163,21 @@ func statusText(w io.Writer, s shownStatus) {
 	cli.PrintWarnings(w, s.Warnings)
 }
 
-func tierTable(w io.Writer, tiers []client.TierStatus) {
-	if len(tiers) == 0 {
+func tierTable(w io.Writer, s client.CellStatus) {
+	if len(s.Tiers) == 0 {
 		return
 	}
 	var rows [][]string
-	for _, t := range tiers {
+	for _, t := range s.Tiers {
+		stored, room := "-", "-"
+		if s.RoomGeometry != "" {
+			stored, room = layout.SizeText(t.DataBytes), layout.SizeText(t.RoomBytes)
+		}
 		rows = append(rows, []string{t.Tier, fmt.Sprint(t.Devices), fmt.Sprint(t.Volumes),
-			layout.SizeText(t.UsedBytes), layout.SizeText(t.ReservedBytes), layout.SizeText(t.OtherBytes), layout.SizeText(t.TotalBytes)})
+			layout.SizeText(t.UsedBytes), layout.SizeText(t.ReservedBytes), layout.SizeText(t.OtherBytes), layout.SizeText(t.TotalBytes), stored, room})
 	}
 	fmt.Fprintln(w)
-	cli.Table(w, []string{"TIER", "DEVICES", "VOLUMES", "USED", "RESERVED", "OTHER", "TOTAL"}, rows)
+	cli.Table(w, []string{"TIER", "DEVICES", "VOLUMES", "USED", "RESERVED", "OTHER", "TOTAL", "STORED", "ROOM"}, rows)
 }
 
 func (a *app) serverCommand() *cobra.Command {
