@@ -84,7 +84,7 @@ func (e *Exam) Run(ctx context.Context) []Finding {
 	}
 	return runAll(ctx, append(checks,
 		check{"file-system", e.checkSharing}, check{"write-cache", e.checkWriteCaches}, check{"limits", e.checkLimits},
-		check{"io-uring", e.checkEngine}, check{"modules", e.checkModules}, check{"mtu", e.checkMTU}, check{"ports", e.checkPorts},
+		check{"io-uring", e.checkEngine}, check{"modules", e.checkModules}, check{"mounts", e.checkMounts}, check{"mtu", e.checkMTU}, check{"ports", e.checkPorts},
 		check{"rdma", e.checkRDMA}, check{"rdma", e.checkTransport}, check{"pfc", e.checkPFC}, check{"ecn", e.checkECN}, check{"gpudirect", e.checkGPUDirect},
 		check{"certificates", e.checkCertificates}, check{"cell", e.checkCell}, check{"agent", e.checkAgent},
 		check{"clock", e.checkClock}, check{"versions", e.checkVersions}, check{"versions", e.checkKernelVersion}, check{"versions", e.checkQEMU}))

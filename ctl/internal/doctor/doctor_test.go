@@ -116,6 +116,19 @@ var kernelFaults = []fault{
 	{"ok gpudirect", "no NVIDIA GPU", func(m *fake) { m.asNode(); m.put(gpu0+"/class", "0x068000") }},
 	{"unchecked gpudirect", "gdscheck", (*fake).asNode},
 	{"warning agent", "systemctl enable", (*fake).asNode},
+	{"warning mounts", "add fuse.strake to PRUNEFS", func(m *fake) { m.installUpdatedb("# PRUNEFS=\"fuse.strake\"\nPRUNEFS=\"NFS fuse.ceph\"") }},
+	{"ok mounts", "updatedb skips", func(m *fake) { m.installUpdatedb(`PRUNEFS = "NFS FUSE.strake"`) }},
+	{"warning mounts", "AppArmor", func(m *fake) {
+		m.asNode()
+		m.put("/sys/module/apparmor/parameters/enabled", "Y")
+		m.put("/etc/apparmor.d/fusermount3", "profile fusermount3")
+	}},
+}
+
+func (m *fake) installUpdatedb(config string) {
+	m.asNode()
+	m.put("/usr/bin/updatedb", "")
+	m.put("/etc/updatedb.conf", config)
 }
 
 var networkFaults = []fault{

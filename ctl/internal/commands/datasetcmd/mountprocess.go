@@ -7,9 +7,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/doctor"
 	"strake/ctl/internal/remount"
 	"strake/internal/errs"
 	filesmount "strake/internal/files/mount"
@@ -49,7 +51,15 @@ func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 	if errors.Is(err, remount.ErrDone) {
 		return nil
 	}
-	return err
+	return explainAppArmor(err, doctor.Machine{})
+}
+
+// explainAppArmor replaces the hint of a mount that the kernel has denied to fusermount3, if AppArmor is the likely cause.
+func explainAppArmor(err error, m doctor.Machine) error {
+	if err == nil || !strings.Contains(err.Error(), "mount failed: Permission denied") || !m.ConfinesFusermount() {
+		return err
+	}
+	return &errs.Error{Kind: errs.KindOf(err), Cause: err, Hint: "AppArmor confines fusermount3: " + doctor.FusermountRemedy}
 }
 
 // mountWhenReachable is mount, but a process that takes over waits for a cell that is down. A first connection would give up.
