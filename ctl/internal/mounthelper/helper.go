@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 )
 
@@ -70,7 +71,8 @@ func (r *request) mount(stdout, stderr io.Writer) int {
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, r.arguments()...)
+	cmd := exec.CommandContext(ctx, executable.Own(), r.arguments()...)
+	cmd.Args[0] = program
 	cmd.Env, cmd.Stdout, cmd.Stderr = environment(), stdout, stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	err = cmd.Run()

@@ -7,4 +7,6 @@
 // For a crash, a mount in the background has a standby: a child that holds the connection open and waits. When the mount's process is
 // gone, the standby takes its place and starts a standby of its own. It does so too if a planned restart fails after the point of no
 // return, which rolls that back.
+//
+// Package executable decides which programs a mount may run.
 package remount

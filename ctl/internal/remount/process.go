@@ -230,13 +230,3 @@ func (p *Process) workDir() string {
 	}
 	return dir
 }
-
-// ownProgram reaches the running program even if an upgrade has removed its file.
-const ownProgram = "/proc/self/exe"
-
-// isRunning reports whether a path leads to the file of the running program.
-func isRunning(path string) bool {
-	named, namedErr := os.Stat(path)
-	running, runningErr := os.Stat(ownProgram)
-	return namedErr == nil && runningErr == nil && os.SameFile(named, running)
-}

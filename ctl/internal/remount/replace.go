@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 	"strake/internal/fusemount"
 	"strake/internal/task"
@@ -67,11 +68,11 @@ func (p *Process) serveRequests(ctx context.Context, listener *net.UnixListener)
 
 // serveRequest does not return if it restarts the mount. It returns nil if there is no need to.
 func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
-	peer, err := userOf(conn)
+	peer, err := peerOf(conn)
 	if err != nil {
 		return err
 	}
-	if _, _, original := unix.Getresuid(); peer != 0 && peer != original {
+	if _, _, original := unix.Getresuid(); peer.Uid != 0 && int(peer.Uid) != original {
 		return errs.New(errs.PermissionDenied, "", "only root and the user who has mounted it may restart it")
 	}
 	var r Request
@@ -81,17 +82,22 @@ func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	if err := checkProgram(r.Program, p.orders.Device); err != nil {
 		return err
 	}
-	if r.IfOutdated && isRunning(r.Program) {
+	program, err := openProgram(r.Program, peer, conn)
+	if err != nil {
+		return err
+	}
+	defer program.Close()
+	if r.IfOutdated && program.IsRunning() {
 		return nil
 	}
 	if !p.awaitServing(ctx, takeoverTimeout) {
 		return errs.New(errs.Unavailable, "", "a new process has taken it over, and waits for the cell").
 			WithHint("check `strake status`, and run the command again when the cell is back")
 	}
-	if err := p.try(ctx, r.Program); err != nil {
+	if err := p.try(ctx, program); err != nil {
 		return err
 	}
-	return p.replace(ctx, r.Program, conn)
+	return p.replace(ctx, program, conn)
 }
 
 // awaitServing reports whether the process serves the mount within some time.
@@ -103,11 +109,11 @@ func (p *Process) awaitServing(ctx context.Context, timeout time.Duration) bool 
 }
 
 // try makes sure that a program can serve the mount.
-func (p *Process) try(ctx context.Context, program string) error {
+func (p *Process) try(ctx context.Context, program *executable.Program) error {
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, program)
+	cmd := exec.CommandContext(ctx, program.Path)
 	cmd.Args, cmd.Env, cmd.Dir, cmd.Stderr = os.Args, p.environment(p.ordersFor(trial)), p.workDir(), &stderr
 	cmd.Cancel = func() error { return fusemount.AsOriginalUser(cmd.Process.Kill) }
 	var err error
@@ -120,16 +126,16 @@ func (p *Process) try(ctx context.Context, program string) error {
 	const unchanged = "the mount goes on as before"
 	switch {
 	case err == nil && needsMount:
-		return errs.New(errs.Conflict, "", "%s uses files on the mount when it starts, and no process could serve those during the restart", program).
+		return errs.New(errs.Conflict, "", "%s uses files on the mount when it starts, and no process could serve those during the restart", program.Name).
 			WithHint(unchanged + "; keep the program, its libraries, its configuration and its credentials on another file system")
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
-		return errs.New(errs.Unavailable, "", "%s has not reached the cell within %v", program, trialTimeout).WithHint(unchanged + "; check `strake status`")
+		return errs.New(errs.Unavailable, "", "%s has not reached the cell within %v", program.Name, trialTimeout).WithHint(unchanged + "; check `strake status`")
 	case stderr.Len() > 0:
-		return errs.New(errs.Conflict, "", "%s cannot serve the mount: %s", program, causeIn(stderr.Bytes())).WithHint(unchanged)
+		return errs.New(errs.Conflict, "", "%s cannot serve the mount: %s", program.Name, causeIn(stderr.Bytes())).WithHint(unchanged)
 	}
-	return errs.New(errs.Conflict, "", "%s cannot serve the mount: %v", program, err).WithHint(unchanged)
+	return errs.New(errs.Conflict, "", "%s cannot serve the mount: %v", program.Name, err).WithHint(unchanged)
 }
 
 // causeIn returns the error in what a command has printed, as text or as JSON.
@@ -144,7 +150,7 @@ func causeIn(stderr []byte) string {
 }
 
 // replace suspends the mount, and executes a program in place of this one. It returns only if the mount works as before.
-func (p *Process) replace(ctx context.Context, program string, requester *net.UnixConn) error {
+func (p *Process) replace(ctx context.Context, program *executable.Program, requester *net.UnixConn) error {
 	p.replacing.Lock()
 	defer p.replacing.Unlock()
 	o, copies, err := p.successorOrders(requester)
@@ -159,15 +165,15 @@ func (p *Process) replace(ctx context.Context, program string, requester *net.Un
 		return err
 	}
 
-	p.options.Logger.Info("the mount restarts", "dir", p.Connection.Dir(), "program", program)
+	p.options.Logger.Info("the mount restarts", "dir", p.Connection.Dir(), "program", program.Name)
 	syscall.ForkLock.Lock() // No child may inherit the copies.
 	for _, fd := range copies {
 		_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // It is open.
 	}
 	err = fusemount.AsOriginalUser(func() error {
 		_ = os.Chdir(dir) // Without it, only relative paths fail.
-		newErr := unix.Exec(program, os.Args, env)
-		return errors.Join(newErr, unix.Exec(ownProgram, os.Args, env))
+		newErr := unix.Exec(program.Path, os.Args, env)
+		return errors.Join(newErr, unix.Exec(executable.Running, os.Args, env))
 	})
 	panic(fmt.Errorf("the mount is suspended, and can execute no program: %w", err)) // Its standby takes over.
 }

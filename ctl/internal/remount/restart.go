@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"syscall"
@@ -51,18 +52,15 @@ func addressOf(device string) *net.UnixAddr {
 	return &net.UnixAddr{Net: "unix", Name: "@strake/mount/" + device}
 }
 
-// userOf returns the user at the other end of a socket.
-func userOf(conn *net.UnixConn) (int, error) {
+// peerOf returns the process at the other end of a socket.
+func peerOf(conn *net.UnixConn) (*unix.Ucred, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	var peer *unix.Ucred
 	controlErr := raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	if err := errors.Join(controlErr, err); err != nil {
-		return 0, err
-	}
-	return int(peer.Uid), nil
+	return peer, errors.Join(controlErr, err)
 }
 
 // Mount is an entry of the mount table.
@@ -129,8 +127,15 @@ func Restart(ctx context.Context, m Mount, request Request) (Result, error) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if server, err := userOf(conn); err != nil || server != m.User && m.User != 0 { // Root can mount for any user.
+	server, err := peerOf(conn)
+	if err != nil || int(server.Uid) != m.User && m.User != 0 { // Root can mount for any user.
 		return Result{}, errs.New(errs.PermissionDenied, "", "a process of another user answers for it")
+	}
+	if m.User == 0 && os.Geteuid() == 0 {
+		request.Program, err = pathFor(server, request.Program)
+		if err != nil {
+			return Result{}, err
+		}
 	}
 	_ = json.NewEncoder(conn).Encode(request) // A mount that refuses the user does not read it.
 	var r reply

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 	"strake/internal/fusemount"
 	"strake/internal/task"
@@ -57,7 +58,7 @@ func (p *Process) startStandby() (*child, error) {
 		return nil, err
 	}
 	defer theirs.Close()
-	cmd := &exec.Cmd{Path: p.installedProgram(), Args: os.Args, Dir: p.workDir(), ExtraFiles: append([]*os.File{theirs}, p.Connection.Files()...)}
+	cmd := &exec.Cmd{Args: os.Args, Dir: p.workDir(), ExtraFiles: append([]*os.File{theirs}, p.Connection.Files()...)}
 	if log, err := os.OpenFile(p.options.Log(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err == nil {
 		defer log.Close()
 		cmd.Stdout, cmd.Stderr = log, log
@@ -69,7 +70,11 @@ func (p *Process) startStandby() (*child, error) {
 		o.Connection = append(o.Connection, o.Lifeline+1+i)
 	}
 	cmd.Env = append(p.environment(o), p.options.StandbyEnv...)
-	if err := fusemount.AsOriginalUser(cmd.Start); err != nil {
+	err = fusemount.AsOriginalUser(func() error {
+		cmd.Path = p.installedProgram() // Which paths are protected depends on the user.
+		return cmd.Start()
+	})
+	if err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
 	c := &child{process: cmd.Process, lifeline: ours, ended: make(chan struct{})}
@@ -80,15 +85,12 @@ func (p *Process) startStandby() (*child, error) {
 	return c, nil
 }
 
-// installedProgram returns the path of the running program, so that its name shows in lists of processes. If another program has
-// taken that path, it returns ownProgram: the other may be of an earlier release. It also does so if the
-// mount has covered that path.
+// installedProgram is executable.Own for a program whose path the mount may have covered.
 func (p *Process) installedProgram() string {
-	path, err := os.Executable()
-	if err != nil || p.isOnMount(path) || !isRunning(path) {
-		return ownProgram
+	if path, err := os.Executable(); err != nil || p.isOnMount(path) {
+		return executable.Running
 	}
-	return path
+	return executable.Own()
 }
 
 // keepStandby replaces each standby that ends, and dismisses the last one when ctx does.

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
@@ -61,6 +62,7 @@ func (p Program) Tree() *cobra.Command {
 
 // Main runs a command line and returns its exit code.
 func (p Program) Main(args []string, stdout, stderr io.Writer) int {
+	executable.RestoreName()
 	stderr = forConcurrentUse(stderr)
 	a := &App{Program: p, Out: &sink{to: stdout}, Err: stderr}
 	root := a.root()

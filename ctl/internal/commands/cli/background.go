@@ -15,6 +15,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
+	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 )
 
@@ -45,12 +46,14 @@ func Detach() {
 }
 
 func (a *App) startDaemon(ctx context.Context, attributes *syscall.SysProcAttr) error {
-	program, err := os.Executable()
+	program, err := executable.OpenOwn()
 	if err != nil {
-		return errs.As(err, errs.Unavailable, "start the daemon")
+		return errs.Wrap(err, "start the daemon")
 	}
+	defer program.Close()
 	withholdDescriptors()
-	cmd := exec.Command(program, os.Args[1:]...)
+	cmd := exec.Command(program.Path, os.Args[1:]...)
+	cmd.Args[0] = program.Name
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), daemonVariable+"=1"), attributes
 	ready, theirs, err := os.Pipe()
 	if err != nil {

@@ -45,19 +45,16 @@ func (a *app) serveCommand() *cobra.Command {
 snapshots and reservations. The node plugin attaches and mounts; it needs root, and the
 programs of util-linux, e2fsprogs and xfsprogs. deploy/kubernetes has the manifests.`,
 		Example: "  strake csi serve --controller\n  strake csi serve --node gpu-17 --launcher /run/strake/launcher.sock",
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkConfig(cfg); err != nil {
 				return err
 			}
 			cfg.Version, cfg.Logger, cfg.Host = a.Program.Version, a.Logger(), attach.Local(a.Logger())
 			cfg.Launcher = launcher.Remote(socketPath(socket))
 			if socket == "" {
-				cfg.Launcher, err = launcher.Self(cmd, a.Logger())
+				cfg.Launcher = launcher.Self(cmd, a.Logger())
 			} else {
 				cfg.Program = "/proc/self/exe"
-			}
-			if err != nil {
-				return err
 			}
 			return a.serve(cmd.Context(), cfg, endpoint, badConfig())
 		},
@@ -138,9 +135,9 @@ restart or be upgraded while pods use their volumes. It needs root.
 With --program, each node plugin that starts puts its own program into that file. The launcher
 then starts new daemons from it, and restarts its mounts with it under the running pods.`,
 		Example: "  strake csi launcher --socket /run/strake/launcher.sock",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			local, err := launcher.Self(cmd, a.Logger())
-			if err == nil && program != "" {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			local := launcher.Self(cmd, a.Logger())
+			if program != "" {
 				local, err = local.Upgradable(program)
 			}
 			if err != nil {
@@ -150,11 +147,14 @@ then starts new daemons from it, and restarts its mounts with it under the runni
 			if err != nil {
 				return err
 			}
-			var resuming sync.WaitGroup
-			defer resuming.Wait()
+			var tasks sync.WaitGroup
+			defer tasks.Wait()
 			ctx, cancel := context.WithCancel(cmd.Context())
 			defer cancel()
-			resuming.Go(func() { local.Resume(ctx, attach.Local(a.Logger())) })
+			tasks.Go(func() { local.Resume(ctx, attach.Local(a.Logger())) })
+			if inPod := os.Getenv("KUBERNETES_SERVICE_HOST") != ""; inPod {
+				tasks.Go(func() { launcher.LimitOOMKills(ctx, a.Logger()) })
+			}
 			return launcher.Serve(ctx, l, local)
 		},
 	}

@@ -199,13 +199,11 @@ func (a *app) prologCommand() *cobra.Command {
 		Long: `Mount a job's datasets and scratch space below ` + slurm.JobsDir + `/JOB, and start to prefetch.
 Slurm's prolog runs this command, as root. After a failure, the job's tasks print the cause and
 do not start. The command itself fails only if the node is at fault.`,
-	}, func(cmd *cobra.Command, n slurm.Node, id slurm.JobID) (err error) {
+	}, func(cmd *cobra.Command, n slurm.Node, id slurm.JobID) error {
 		if n.Name == "" {
 			return cli.Usagef("SLURMD_NODENAME is not set: this command is for Slurm's prolog")
 		}
-		if n.Launcher, err = launcher.Self(cmd, n.Logger); err != nil {
-			return err
-		}
+		n.Launcher = launcher.Self(cmd, n.Logger)
 		p, err := n.Prolog(cmd.Context(), id)
 		if err != nil {
 			return err

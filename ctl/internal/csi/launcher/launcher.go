@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"strake/client/export/attach"
+	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 )
 
@@ -72,15 +73,14 @@ type Local struct {
 }
 
 // Self returns a launcher that runs this program with the global flags of cmd that select the cell.
-func Self(cmd *cobra.Command, log *slog.Logger) (Local, error) {
-	program, err := os.Executable()
-	l := Local{Program: program, Logger: log}
+func Self(cmd *cobra.Command, log *slog.Logger) Local {
+	l := Local{Program: executable.Own(), Logger: log}
 	cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Changed && f.Name != "output" && f.Name != "trace" {
 			l.Flags = append(l.Flags, "--"+f.Name+"="+f.Value.String())
 		}
 	})
-	return l, errs.As(err, errs.Unavailable, "find the strake program")
+	return l
 }
 
 // Launch implements Launcher.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/fstest"
 
 	"strake/client/export/attach"
 	"strake/internal/errs"
@@ -125,5 +126,33 @@ func TestAMountThatBeginsDuringAnUpgradeGetsTheNewProgram(t *testing.T) {
 	check(t, local.Launch(t.Context(), Request{Verb: Mount, Dir: "/pod"}))
 	if call, err := os.ReadFile(dir + "/call"); err != nil || !strings.HasSuffix(string(call), "--outdated -- /pod\n") {
 		t.Errorf("the new program has run with %q (%v)", call, err)
+	}
+}
+
+func TestNoOtherUserCanReplaceTheLaunchersProgram(t *testing.T) {
+	own := scripted(t, "")
+	volume := t.TempDir()
+	check(t, os.Chmod(volume, 0o777))
+	below := filepath.Join(volume, "below")
+	check(t, os.Mkdir(below, 0o755))
+	if local, err := own.Upgradable(below + "/strake"); err != nil || local.Program != own.Program {
+		t.Errorf("below a directory that all can write, the launcher runs %s (%v)", local.Program, err)
+	}
+	local, err := own.Upgradable(volume + "/strake")
+	check(t, err)
+	if info, _ := os.Stat(volume); !local.upgradable || info.Mode().Perm() != 0o755 {
+		t.Errorf("in an emptyDir, the launcher runs %s, and leaves the mode %v", local.Program, info.Mode())
+	}
+}
+
+func TestALackOfMemoryKillsOnlyOneDaemon(t *testing.T) {
+	const setting = "sys/fs/cgroup/kubepods/launcher/memory.oom.group"
+	for groups, want := range map[string]string{"0::/kubepods/launcher\n": "0", "4:memory:/kubepods/launcher\n0::/\n": "1\n"} {
+		root := t.TempDir()
+		check(t, os.CopyFS(root, fstest.MapFS{"proc/self/cgroup": {Data: []byte(groups)}, setting: {Data: []byte("1\n")}}))
+		check(t, clearOOMGroup(root))
+		if got, err := os.ReadFile(filepath.Join(root, setting)); string(got) != want {
+			t.Errorf("in the groups %q, the setting is %q (%v), want %q", groups, got, err, want)
+		}
 	}
 }

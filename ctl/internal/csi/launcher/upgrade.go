@@ -2,7 +2,6 @@ package launcher
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"io/fs"
@@ -11,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 	"strake/internal/task"
 )
@@ -54,9 +54,13 @@ func offerOnce(ctx context.Context, l Launcher, program string) error {
 }
 
 // Upgradable returns a launcher that runs the program at a path, and replaces it on request. Until the first upgrade, the path is a
-// link to l's program.
+// link to l's program. If another user could replace the program there, the launcher takes no upgrades.
 func (l Local) Upgradable(path string) (Local, error) {
 	path, err := filepath.Abs(path)
+	if err == nil && !protect(path) {
+		l.Logger.Warn("the launcher keeps its own program, because another user could replace that of --program", "program", path)
+		return l, nil
+	}
 	if err == nil {
 		err = os.Symlink(l.Program, path)
 	}
@@ -67,10 +71,30 @@ func (l Local) Upgradable(path string) (Local, error) {
 	return l, nil
 }
 
+// protect closes the directory of a program to other users, because kubelet makes an emptyDir writable for all. It returns false
+// if they could replace the program even so.
+func protect(program string) bool {
+	dir := filepath.Dir(program)
+	info, err := os.Stat(dir)
+	if err != nil {
+		return true // Creating the link reports that.
+	}
+	if info.Mode()&fs.ModeSticky != 0 { // It is meant to be shared, and any user could create the file first.
+		return false
+	}
+	if isEmptyDir := info.Mode().Perm() == 0o777; isEmptyDir {
+		_ = os.Chmod(dir, info.Mode()&^0o022) // The checks below notice a failure.
+	}
+	if _, err := os.Lstat(program); err != nil {
+		return executable.Protected("/", dir)
+	}
+	return executable.Protected("/", program)
+}
+
 // upgrade installs a program, and restarts the mounts that run another.
 func (l Local) upgrade(ctx context.Context, program io.Reader) error {
 	if !l.upgradable {
-		return errs.New(errs.InvalidArgument, "upgrade the launcher", "it was started without --program")
+		return errs.New(errs.InvalidArgument, "upgrade the launcher", "it was started without --program, or with an unsafe one")
 	}
 	if err := l.install(ctx, program); err != nil {
 		return errs.As(err, errs.Unavailable, "install %s", l.Program)
@@ -89,7 +113,7 @@ func (l Local) install(ctx context.Context, program io.Reader) error {
 	if err := errors.Join(err, file.Chmod(0o755), file.Sync(), file.Close()); err != nil {
 		return err
 	}
-	if sameContent(file.Name(), l.Program) {
+	if executable.SameContent(file.Name(), l.Program) {
 		return nil
 	}
 	offered := l
@@ -99,24 +123,6 @@ func (l Local) install(ctx context.Context, program io.Reader) error {
 	}
 	l.Logger.Info("the launcher changes to the node plugin's program")
 	return os.Rename(file.Name(), l.Program)
-}
-
-// sameContent reports whether two files can be read, and have the same bytes.
-func sameContent(a, b string) bool {
-	first, firstErr := digestOf(a)
-	second, secondErr := digestOf(b)
-	return firstErr == nil && secondErr == nil && first == second
-}
-
-func digestOf(path string) (string, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	hash := sha256.New()
-	_, err = io.Copy(hash, file)
-	return string(hash.Sum(nil)), err
 }
 
 // catchUp restarts a new mount if an upgrade has come since the program was as in before. That upgrade may have missed the mount.

@@ -240,6 +240,36 @@ def program_on_the_mount():
     assert remount("a") == pid
 
 
+def program_of_another_user():
+    """Root may run a release that a user has unpacked, but its mounts must not depend on that user's files."""
+    os.mkdir("theirs")
+    program = shutil.copy(shutil.which("strake"), "theirs/strake")
+    write("theirs/other", b"#!/bin/sh\ntouch started; exit 1\n")
+    os.chmod("theirs/other", 0o755)
+    os.chown("theirs", 1, 1)
+    pid = mount("runs", "a")
+    with socket.socket(socket.AF_UNIX) as request:  # This is what a path from another mount namespace looks like.
+        device = os.stat("a").st_dev
+        request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
+        request.sendall(json.dumps({"program": os.path.abspath("theirs/other")}).encode())
+        reply = request.recv(4096)
+    assert not os.path.exists("started") and b"another user can replace" in reply, reply
+    assert remount("a", program=program) == pid
+    assert os.path.samefile(f"/proc/{pid}/exe", program)
+
+    os.chown(program, 1, 1)
+    assert remount("a", program=program) == pid
+    second = json.loads(strake("mount", "runs", "b", program=program).stdout)["pid"]
+    for process in (pid, standby_of(pid), second, standby_of(second)):
+        assert os.stat(f"/proc/{process}/exe").st_uid == 0
+    assert read(f"/proc/{second}/comm") == b"strake\n"
+    assert json.loads(strake("remount", "--outdated", "a", program=program).stdout)[0]["unchanged"]
+    write(program, b"")
+    crash(pid)
+    write("a/file", b"content")
+    assert read("b/file") == b"content"
+
+
 def home_on_the_mount():
     """The mount would keep its log there, and look for credentials there."""
     os.symlink("a", "home")
