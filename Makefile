@@ -19,12 +19,17 @@ ifeq ($(RDMA),dynamic)
 RDMA_TAGS := $(RDMA_TAGS),strake_rdma_dynamic
 HAS_VERBS  = pkg-config --exists libibverbs 2>/dev/null && command -v gcc >/dev/null
 BINARY     = bin/strake-rdma-dynamic
-ifneq ($(filter dist wheel image image-csi,$(MAKECMDGOALS)),)
+ifneq ($(filter dist wheel image image-csi images images-% push-images,$(MAKECMDGOALS)),)
 $(error RDMA=dynamic is only for the targets build and install)
 endif
 endif
-# Of ARCHES, the one for which `make dist` can link C.
-RDMA_ARCH  = $(if $(filter 0,$(RDMA)),,$(filter $(shell $(GO) env GOHOSTARCH),$(ARCHES)))
+HOST_ARCH  = $(shell $(GO) env GOHOSTARCH)
+# These take an architecture. For another one than the machine's, C needs Debian's cross tools.
+FOR_ARCH    = GOOS=linux GOARCH=$1 GOAMD64=v1 GOARM64=v8.0
+CROSS       = $(if $(filter $(HOST_ARCH),$1),,$(subst amd64,x86_64,$(subst arm64,aarch64,$1))-linux-gnu-)
+CROSS_TOOLS = $(if $(CROSS),CC=$(CROSS)gcc PKG_CONFIG=$(CROSS)pkg-config)
+VERBS_FOR   = $(CROSS)pkg-config --static --exists libibverbs 2>/dev/null && command -v $(CROSS)gcc >/dev/null
+NO_VERBS_FOR = $(if $(CROSS),the RDMA binary for $1 needs: apt-get install crossbuild-essential-$1 pkgconf:$1 libibverbs-dev:$1,$(NO_VERBS))
 GENERATE = CGO_ENABLED=0 $(GO) run -trimpath ./ctl/generate
 # Generates man pages, completions and licence notices into $share for the command that follows.
 # The directory is temporary so that `sudo make install` leaves none that root owns.
@@ -78,21 +83,32 @@ endif
 install: build ## binary, systemd units, man pages and completions: [PREFIX=/usr/local] [DESTDIR=dir] [RDMA=1]
 	$(WITH_SHARE) deploy/package/install.sh $(BINARY) "$$share" "$(PREFIX)" "$(DESTDIR)"
 
-dist: ## reproducible tar.gz and .deb packages in dist/, and strake-rdma for this machine's architecture: [ARCHES="amd64 arm64"] [RDMA=0]
+dist: ## reproducible tar.gz and .deb packages in dist/, and strake-rdma where its C tools are installed: [ARCHES="amd64 arm64"] [RDMA=0]
 	@command -v dpkg-deb >/dev/null || { echo "make dist: dpkg-deb not found: install the dpkg package" >&2; exit 1; }
-	for arch in $(ARCHES); do \
-	  rm -f bin/linux-$$arch/strake-rdma; \
-	  GOOS=linux GOARCH=$$arch GOAMD64=v1 GOARM64=v8.0 $(BUILD) -buildvcs=false -o bin/linux-$$arch/strake ./cmd/strake || exit; done
-	for arch in $(RDMA_ARCH); do \
-	  $(HAS_VERBS) || { echo "make dist: leaving out strake-rdma; $(NO_VERBS)" >&2; [ "$(RDMA)" != 1 ]; exit; }; \
-	  GOOS=linux GOARCH=$$arch GOAMD64=v1 GOARM64=v8.0 $(BUILD_RDMA) -buildvcs=false -o bin/linux-$$arch/strake-rdma ./cmd/strake || exit; done
+	rm -f $(ARCHES:%=bin/linux-%/strake-rdma)
+	@$(MAKE) --no-print-directory $(ARCHES:%=bin/linux-%/strake) $(if $(filter 0,$(RDMA)),,$(ARCHES:%=optional-rdma-%))
 	$(WITH_SHARE) deploy/package/dist.sh "$(VERSION)" "$$share" $(ARCHES)
+
+# RDMA=1 requires it only for the machine's own architecture.
+optional-rdma-%:
+	@if $(call VERBS_FOR,$*); then $(MAKE) --no-print-directory bin/linux-$*/strake-rdma; else \
+	  echo "make dist: leaving out strake-rdma; $(call NO_VERBS_FOR,$*)" >&2; [ "$(RDMA) $*" != "1 $(HOST_ARCH)" ]; fi
 
 capi: ## the C library in bin/capi
 	$(MAKE) -C client/capi
 
 wheel: build ## the Python wheel, with the binary in it, in dist/: [RDMA=1]
 	STRAKE_BIN=$(BINARY) STRAKE_VERSION="$(VERSION)" python3 client/python/build_backend.py dist
+
+# Go knows best whether these are current.
+.PHONY: always
+.PRECIOUS: bin/linux-%/strake bin/linux-%/strake-rdma
+bin/linux-%/strake: always
+	$(call FOR_ARCH,$*) $(BUILD) -buildvcs=false -o $@ ./cmd/strake
+
+bin/linux-%/strake-rdma: always
+	@$(call VERBS_FOR,$*) || { echo "$(call NO_VERBS_FOR,$*)" >&2; exit 1; }
+	$(call FOR_ARCH,$*) $(call CROSS_TOOLS,$*) $(BUILD_RDMA) -buildvcs=false -o $@ ./cmd/strake
 
 image: build bin/etcd bin/etcdctl ## the container images strake and strake-etcd: [RDMA=1]
 	rm -rf bin/image && mkdir -p bin/image/empty && cp $(BINARY) bin/image/strake && cp bin/etcd bin/etcdctl bin/image
@@ -102,6 +118,24 @@ image: build bin/etcd bin/etcdctl ## the container images strake and strake-etcd
 image-csi: build ## the container image strake-csi, for the CSI node plugin and launcher: [RDMA=1]
 	rm -rf bin/image-csi && mkdir -p bin/image-csi && cp $(BINARY) bin/image-csi/strake
 	docker build -q -t strake-csi:$(IMAGE_TAG) -t strake-csi:latest -f deploy/kubernetes/csi/Dockerfile bin/image-csi
+
+images: $(addprefix images-,$(ARCHES)) ## strake and strake-csi for each architecture, with the tags VERSION-ARCH: [ARCHES="amd64 arm64"] [RDMA=1]
+
+images-%: bin/linux-%/$(notdir $(BINARY))
+	rm -rf bin/image-$* && mkdir -p bin/image-$*/empty && cp $< bin/image-$*/strake
+	docker build -q --platform linux/$* -t strake:$(IMAGE_TAG)-$* -f deploy/image/Dockerfile bin/image-$*
+	docker build -q --platform linux/$* -t strake-csi:$(IMAGE_TAG)-$* -f deploy/kubernetes/csi/Dockerfile bin/image-$*
+
+push-images: $(if $(REGISTRY),images) ## push those, and the tag VERSION that serves all architectures: REGISTRY=host/path
+	$(if $(REGISTRY),,$(error give the registry, as in: make push-images REGISTRY=registry.example.com))
+	set -e; for image in strake:$(IMAGE_TAG) strake-csi:$(IMAGE_TAG); do \
+	  for arch in $(ARCHES); do docker tag $$image-$$arch $(REGISTRY)/$$image-$$arch; docker push $(REGISTRY)/$$image-$$arch; done; \
+	  docker buildx imagetools create -t $(REGISTRY)/$$image $(addprefix $(REGISTRY)/$$image-,$(ARCHES)); done
+
+chart: ## copy the Kubernetes manifests into the Helm chart
+	rm -rf deploy/helm/strake/base && mkdir -p deploy/helm/strake/base/csi
+	cp deploy/kubernetes/*.yaml deploy/kubernetes/*.sh deploy/helm/strake/base
+	cp deploy/kubernetes/csi/*.yaml deploy/helm/strake/base/csi
 
 bin/etcd: deploy/etcd/go.mod deploy/etcd/go.sum
 	mkdir -p bin && cp "$$(CGO_ENABLED=0 $(GO) -C deploy/etcd tool -n server)" $@

@@ -5,6 +5,7 @@ kind: Kustomization
 namespace: strake
 resources:
   - csi/namespace.yaml
+  - csi/quota.yaml
   - config.yaml
   - meta.yaml
   - chunkd.yaml

@@ -74,7 +74,7 @@ contexts: [{name: test, context: {cluster: test, user: test}}]
 		return err == nil
 	})
 	c.spawn(t, controllers, "--kubeconfig="+kubeconfig, "--leader-elect=false", "--secure-port=0", "--kube-api-qps=200", "--kube-api-burst=200",
-		"--controllers=daemonset,statefulset,deployment,replicaset,disruption,garbagecollector,serviceaccount")
+		"--controllers=daemonset,statefulset,deployment,replicaset,disruption,garbagecollector,serviceaccount,resourcequota")
 	node := c.write(t, "node.yaml", "apiVersion: v1\nkind: Node\nmetadata: {name: gpu-1}\n")
 	_, err = c.run(t.Context(), "kubectl", "create", "--filename", node)
 	check(t, err)

@@ -122,7 +122,7 @@ func testUninstall(r *release) {
 	_, err := r.tryHelm("uninstall", "storage", "--wait")
 	check(r.t, err)
 	r.expect("the pods that are left", r.awaitCount(3, "pods"), pods)
-	r.kubectl("get", "configmap/strake", "csidriver/strake")
+	r.kubectl("get", "configmap/strake", "csidriver/strake", "resourcequota/strake-critical-pods")
 
 	r.refuse("Start no server for the claim device-strake-chunkd-8", "--set=chunkd.replicas=8")
 	r.apply("--set=image.tag=v2", "--wait")

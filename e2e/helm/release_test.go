@@ -33,7 +33,7 @@ func (c cluster) newRelease(t *testing.T, namespace, values string) *release {
 func (r *release) remove() {
 	_, err := r.tryHelm("uninstall", "storage", "--ignore-not-found")
 	check(r.t, err)
-	r.kubectl("delete", "daemonset,configmap,csidriver", "--selector=app.kubernetes.io/instance=storage")
+	r.kubectl("delete", "daemonset,configmap,csidriver,resourcequota", "--selector=app.kubernetes.io/instance=storage")
 }
 
 func (r *release) kubectl(args ...string) string {

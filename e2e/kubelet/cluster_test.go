@@ -22,6 +22,7 @@ type cluster struct {
 	nodes  map[string]*node
 }
 
+// startCluster starts the nodes "storage", "a" and "b". A test may add the node "spare".
 func startCluster(t *testing.T) *cluster {
 	work := os.Getenv("STRAKE_KUBELET_DIR")
 	if work == "" {
@@ -85,7 +86,7 @@ func (c *cluster) startControlPlane(t *testing.T) {
 	check(t, err)
 	tokens := filepath.Join(c.dir, "tokens.csv")
 	writeFile(t, tokens, "admin,admin,admin,system:masters\nstorage,system:node:storage,storage,system:nodes\n"+
-		"a,system:node:a,a,system:nodes\nb,system:node:b,b,system:nodes\n")
+		"a,system:node:a,a,system:nodes\nb,system:node:b,b,system:nodes\nspare,system:node:spare,spare,system:nodes\n")
 	c.spawn(t, "apiserver", "kube-apiserver", "--etcd-servers="+etcd, "--cert-dir="+c.dir,
 		"--bind-address="+controlAddress, "--advertise-address="+controlAddress, "--secure-port=443", "--service-cluster-ip-range=10.96.0.0/24",
 		"--token-auth-file="+tokens, "--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction", "--allow-privileged",

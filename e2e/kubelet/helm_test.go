@@ -18,15 +18,20 @@ func ofServers(t *testing.T, path string) string {
 	return fieldOf(t, "pods -n strake --selector=statefulset.kubernetes.io/pod-name", "{.items[*]."+path+"}")
 }
 
-// TestHelm takes the steps of docs/guides/helm.md under a job that must see no error: an upgrade, an uninstall and a reinstall.
-func TestHelm(t *testing.T) {
-	startCluster(t)
+// installChart installs the chart as docs/guides/helm.md says, and imports the datasets.
+func installChart(t *testing.T) {
 	kubectl(t, "create", "namespace", "strake")
 	kubectl(t, "label", "namespace", "strake", "pod-security.kubernetes.io/enforce=privileged")
 	run(t, manifests+"/secrets.sh", os.Getenv("STRAKE_CREDENTIALS"), "-n", "strake")
 	helm(t, "install")
 	awaitInstallation(t)
 	importImages(t)
+}
+
+// TestHelm takes the steps of docs/guides/helm.md under a job that must see no error: an upgrade, an uninstall and a reinstall.
+func TestHelm(t *testing.T) {
+	startCluster(t)
+	installChart(t)
 	j := startJob(t)
 
 	before := ofServers(t, "metadata.uid")

@@ -30,6 +30,7 @@ func TestManifests(t *testing.T) {
 	t.Run("fsGroup on shared claims", testFSGroup)
 	t.Run("inline volumes", testInlineVolumes)
 	t.Run("locked memory", testLockedMemory)
+	t.Run("benchmark", testBenchmark)
 	t.Run("restart and upgrade", testRestartAndUpgrade)
 	t.Run("a node dies", c.testDeadNode)
 }

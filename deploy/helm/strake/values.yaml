@@ -32,6 +32,9 @@ config: {}
 extraVolumes: []
 extraVolumeMounts: []
 
+# Whether to create the ResourceQuota without which GKE admits no pod of a system priority class.
+priorityQuota: true
+
 meta:
   # 1, 3 or 5.
   replicas: 3
@@ -48,6 +51,9 @@ meta:
   tolerations: []
   affinity: {}
   priorityClassName: ""
+  # Unless they are empty, these replace the whole security context of the pod and of its container.
+  podSecurityContext: {}
+  securityContext: {}
   podLabels: {}
   podAnnotations: {}
   extraArgs: []
@@ -68,6 +74,8 @@ chunkd:
   tolerations: []
   affinity: {}
   priorityClassName: ""
+  podSecurityContext: {}
+  securityContext: {}
   podLabels: {}
   podAnnotations: {}
   extraArgs: []
@@ -81,6 +89,8 @@ controller:
   tolerations: []
   affinity: {}
   priorityClassName: system-cluster-critical
+  podSecurityContext: {}
+  securityContext: {}
   podLabels: {}
   podAnnotations: {}
   extraArgs: []
@@ -93,10 +103,14 @@ nodes:
     - operator: Exists
   affinity: {}
   priorityClassName: system-node-critical
+  # How many node plugins or agents may be down during an update, as a percentage or a number. Dead nodes count.
+  maxUnavailable: 10%
 
 nodePlugin:
   resources:
     requests: {cpu: 50m, memory: 64Mi}
+  podSecurityContext: {}
+  securityContext: {}
   podLabels: {}
   podAnnotations: {}
   extraArgs: []
@@ -106,6 +120,8 @@ launcher:
   # Limits would apply to the I/O of all the node's volumes together.
   resources:
     requests: {cpu: 500m, memory: 1Gi}
+  podSecurityContext: {}
+  securityContext: {}
   podLabels: {}
   podAnnotations: {}
   extraArgs: []
@@ -117,6 +133,8 @@ agent:
   buffer: {enabled: true, hostPath: /var/lib/strake-buffer, size: 20GiB}
   resources:
     requests: {cpu: 500m, memory: 1Gi}
+  podSecurityContext: {}
+  securityContext: {}
   podLabels: {}
   podAnnotations: {}
   extraArgs: []
@@ -127,26 +145,31 @@ sidecars:
     image: {repository: registry.k8s.io/sig-storage/csi-provisioner, tag: v6.4.1}
     resources:
       requests: {cpu: 10m, memory: 64Mi}
+    securityContext: {}
     extraArgs: []
   attacher:
     image: {repository: registry.k8s.io/sig-storage/csi-attacher, tag: v4.13.1}
     resources:
       requests: {cpu: 10m, memory: 64Mi}
+    securityContext: {}
     extraArgs: []
   resizer:
     image: {repository: registry.k8s.io/sig-storage/csi-resizer, tag: v2.3.1}
     resources:
       requests: {cpu: 10m, memory: 64Mi}
+    securityContext: {}
     extraArgs: []
   snapshotter:
     image: {repository: registry.k8s.io/sig-storage/csi-snapshotter, tag: v8.7.1}
     resources:
       requests: {cpu: 10m, memory: 64Mi}
+    securityContext: {}
     extraArgs: []
   registrar:
     image: {repository: registry.k8s.io/sig-storage/csi-node-driver-registrar, tag: v2.15.0}
     resources:
       requests: {cpu: 10m, memory: 32Mi}
+    securityContext: {}
     extraArgs: []
 
 # A namespace uses the tenant of the same name, unless these say otherwise.

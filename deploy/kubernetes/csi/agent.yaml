@@ -6,6 +6,10 @@ metadata:
   name: strake-agent
   labels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: agent}
 spec:
+  # The pods of dead nodes count as unavailable. If they use this up, rollout.sh finishes the update.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 10%}}
+  # A release that fails soon after its start must not reach the other nodes.
+  minReadySeconds: 30
   selector:
     matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: agent}
   template:
@@ -27,9 +31,16 @@ spec:
             - {name: STRAKE_AGENT_TENANT_SOCKETS, value: /run/strake-agent/tenants}
           envFrom:
             - configMapRef: {name: strake}
+          # The socket answers once the agent has reached the cell. An upgrade applies this file before it changes
+          # the image, so earlier releases must know the command. Without a cache, use the node plugin's probe.
+          readinessProbe:
+            exec: {command: [/strake, cache, show, --socket, /run/strake-agent/agent.sock]}
+            periodSeconds: 10
+            timeoutSeconds: 10
           resources:
             requests: {cpu: 500m, memory: 1Gi}
-          securityContext: {runAsUser: 0, runAsGroup: 0, allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          # SELinux keeps an ordinary container out of the host's directories.
+          securityContext: {runAsUser: 0, runAsGroup: 0, allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}, seLinuxOptions: {type: spc_t}}
           volumeMounts:
             - {name: socket, mountPath: /run/strake-agent}
             - {name: cache, mountPath: /var/cache/strake}

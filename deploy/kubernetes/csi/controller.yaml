@@ -6,6 +6,8 @@ metadata:
   labels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-controller}
 spec:
   replicas: 2
+  # A controller that cannot reach the cell exits sooner, and so replaces none that works.
+  minReadySeconds: 30
   selector:
     matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-controller}
   template:

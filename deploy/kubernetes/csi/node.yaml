@@ -5,6 +5,10 @@ metadata:
   name: strake-csi-node
   labels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-node}
 spec:
+  # The pods of dead nodes count as unavailable. If they use this up, rollout.sh finishes the update.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 10%}}
+  # A release that fails soon after its start must not reach the other nodes.
+  minReadySeconds: 30
   selector:
     matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-node}
   template:
@@ -26,6 +30,13 @@ spec:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           envFrom:
             - configMapRef: {name: strake}
+          # An update goes on only once this pod has reached the cell. The plugin must be able to unmount
+          # during an outage, so the probe never gives up.
+          startupProbe:
+            exec: {command: [/strake, class, ls, --credentials, /etc/strake/credentials]}
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 1000000
           resources:
             requests: {cpu: 50m, memory: 64Mi}
           securityContext: {privileged: true}
@@ -45,7 +56,8 @@ spec:
             - {name: KUBELET_DIR, value: /var/lib/kubelet}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
-          securityContext: {runAsUser: 0, allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          # SELinux keeps an ordinary container from the socket of a privileged one.
+          securityContext: {runAsUser: 0, allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}, seLinuxOptions: {type: spc_t}}
           volumeMounts:
             - {name: socket, mountPath: /csi}
             - {name: registration, mountPath: /registration}

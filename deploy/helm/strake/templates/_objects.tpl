@@ -13,7 +13,7 @@
   {{- end }}
 
   {{- /* Running pods need these to keep their mounts, and to unmount them, after an uninstall. */}}
-  {{- if or (has $object.kind (list "DaemonSet" "CSIDriver")) (and (eq $object.kind "ConfigMap") .root.Values.csi.enabled) }}
+  {{- if or (has $object.kind (list "DaemonSet" "CSIDriver")) (and (has $object.kind (list "ConfigMap" "ResourceQuota")) .root.Values.csi.enabled) }}
     {{- $_ = merge $object.metadata (dict "annotations" (dict "helm.sh/resource-policy" "keep")) }}
   {{- end }}
 
@@ -56,6 +56,10 @@
   {{- if hasKey $spec "replicas" }}
     {{- $_ := set $spec "replicas" (int $values.replicas) }}
   {{- end }}
+  {{- if dig "updateStrategy" "rollingUpdate" "" $spec }}
+    {{- $live := lookup "apps/v1" "DaemonSet" .root.Release.Namespace .object.metadata.name }}
+    {{- include "strake.rollingUpdate" (dict "update" $spec.updateStrategy.rollingUpdate "values" $all.nodes "live" $live) }}
+  {{- end }}
   {{- range $spec.volumeClaimTemplates }}
     {{- $_ := set .spec.resources.requests "storage" (trimSuffix "B" $values.storage.size) }}
     {{- include "strake.put" (list .spec "storageClassName" $values.storage.className) }}
@@ -68,11 +72,22 @@
   {{- else if eq $key "chunkd" }}
     {{- include "strake.setEnv" (list $main "STRAKE_CHUNKD_DOMAIN" $values.failureDomain) }}
   {{- else if eq $key "agent" }}
-    {{- include "strake.agent" (dict "pod" $pod "values" $values) }}
+    {{- include "strake.agent" (dict "root" .root "pod" $pod "values" $values) }}
   {{- else if has $key (list "controller" "nodePlugin") }}
     {{- include "strake.tenants" (dict "container" $main "values" $all.tenants) }}
   {{- end }}
   {{- include "strake.containers" (dict "root" .root "pod" $pod "values" $values) }}
+{{- end }}
+
+{{- /* In a small cluster, a percentage comes to one pod, which a single dead node would use up. It is then raised to two. */ -}}
+{{- define "strake.rollingUpdate" }}
+  {{- $most := .values.maxUnavailable | default .update.maxUnavailable }}
+  {{- if and (kindIs "string" $most) (dig "status" "numberUnavailable" 0 .live) }}
+    {{- if le (mul (trimSuffix "%" $most | atoi) .live.status.desiredNumberScheduled) 100 }}
+      {{- $most = 2 }}
+    {{- end }}
+  {{- end }}
+  {{- $_ := set .update "maxUnavailable" $most }}
 {{- end }}
 
 {{- define "strake.tenants" }}
@@ -91,6 +106,12 @@
 
 {{- define "strake.agent" }}
   {{- $agent := first .pod.containers }}
+  {{- if not .values.cache.enabled }}
+    {{- /* The agent's own probe asks for the cache, so it gets that of the node plugin. */}}
+    {{- $plugin := first (.root.Files.Get "base/csi/node.yaml" | fromYaml).spec.template.spec.containers }}
+    {{- $_ := unset $agent "readinessProbe" }}
+    {{- $_ = set $agent "startupProbe" $plugin.startupProbe }}
+  {{- end }}
   {{- range $name, $values := pick .values "cache" "buffer" }}
     {{- $prefix := print "STRAKE_AGENT_" (upper $name) }}
     {{- if $values.enabled }}

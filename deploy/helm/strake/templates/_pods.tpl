@@ -11,6 +11,7 @@
   {{- include "strake.put" (list $pod "nodeSelector" (include "strake.strings" .placement.nodeSelector | fromJson)) }}
   {{- include "strake.put" (list $pod "tolerations" .placement.tolerations) }}
   {{- include "strake.put" (list $pod "priorityClassName" .placement.priorityClassName) }}
+  {{- include "strake.put" (list $pod "securityContext" (.values.podSecurityContext | default $pod.securityContext)) }}
   {{- $affinity := deepCopy (.placement.affinity | default dict) }}
   {{- if .values.antiAffinity }}
     {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
@@ -53,6 +54,7 @@
 {{- define "strake.container" }}
   {{- $container := .container }}
   {{- include "strake.put" (list $container "resources" .values.resources) }}
+  {{- include "strake.put" (list $container "securityContext" (.values.securityContext | default $container.securityContext)) }}
   {{- range .values.extraArgs }}
     {{- include "strake.extend" (list $container "args" (list (include "strake.string" .))) }}
   {{- end }}

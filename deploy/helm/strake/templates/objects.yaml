@@ -5,13 +5,19 @@ applies the values to them, and compares the result with the cluster before it p
 The Namespace is left out, because uninstalling it would delete the servers' claims.
 */ -}}
 {{- if not (.Files.Get "base/kustomization.yaml") }}
-  {{- fail "The chart's directory base is missing. It is a link to deploy/kubernetes, so copy the chart with `helm package` or `cp -rL`." }}
+  {{- fail "The chart's directory base is missing. `make chart` copies it from deploy/kubernetes." }}
 {{- end }}
 {{- include "strake.checkValues" . }}
 {{- $objects := list }}
 {{- range $file := without (.Files.Get "base/kustomization.yaml" | fromYaml).resources "csi/namespace.yaml" }}
   {{- $part := ternary $.Values.csi $.Values.cell (hasPrefix "csi/" $file) }}
-  {{- if or $part.enabled (eq $file "config.yaml") }}
+  {{- $wanted := or $part.enabled (eq $file "config.yaml") }}
+  {{- if eq $file "csi/quota.yaml" }}
+    {{- $critical := contains "system-" (print $.Values.meta.priorityClassName $.Values.chunkd.priorityClassName) }}
+    {{- /* After --reuse-values from an earlier chart, the value is missing. */}}
+    {{- $wanted = and (or $wanted $critical) (ne (toJson $.Values.priorityQuota) "false") }}
+  {{- end }}
+  {{- if $wanted }}
     {{- $text := $.Files.Get (print "base/" $file) | replace "/var/lib/kubelet" (clean $.Values.csi.kubeletDir) }}
     {{- range splitList "\n---\n" $text }}
       {{- $object := fromYaml . }}

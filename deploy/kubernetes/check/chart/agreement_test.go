@@ -96,7 +96,7 @@ func TestAPackageWorksWithoutTheRepository(t *testing.T) {
 func TestACopyWithoutTheBaseSaysWhatIsMissing(t *testing.T) {
 	dir := t.TempDir()
 	check(t, os.CopyFS(dir, os.DirFS(chart)))
-	check(t, os.Remove(dir+"/base"))
+	check(t, os.RemoveAll(dir+"/base"))
 	_, err := helm(t, "template", dir)
 	if err == nil || !strings.Contains(err.Error(), "directory base is missing") {
 		t.Errorf("got %v, want an error that names the directory", err)

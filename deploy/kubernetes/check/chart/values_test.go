@@ -3,6 +3,7 @@ package chart
 import (
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -154,6 +155,49 @@ func TestTheAgentsCacheAndBufferCanBeMovedOrTurnedOff(t *testing.T) {
 	}
 }
 
+func TestAClustersOwnRulesCanBeMet(t *testing.T) {
+	const quota = "ResourceQuota/strake-critical-pods kind"
+	o := render(t, `
+priorityQuota: false
+nodes: {maxUnavailable: 3}
+meta: {podSecurityContext: {runAsNonRoot: true}}
+agent: {securityContext: {privileged: true}, cache: {enabled: false}}
+sidecars: {registrar: {securityContext: {seLinuxOptions: {type: super_t}}}}`)
+	o.expect(t, quota, "null")
+	o.expect(t, node+" spec updateStrategy rollingUpdate maxUnavailable", "3")
+	o.expect(t, agent+" spec updateStrategy rollingUpdate maxUnavailable", "3")
+	o.expect(t, launcher+" spec updateStrategy", "{type: OnDelete}")
+	o.expect(t, meta+pod+"securityContext", "{runAsNonRoot: true}")
+	o.expect(t, agent+pod+"containers agent securityContext", "{privileged: true}")
+	o.expectText(t, agent+pod+"containers agent startupProbe", "class ls")
+	o.expect(t, node+pod+"containers registrar securityContext", "{seLinuxOptions: {type: super_t}}")
+	render(t, "csi: {enabled: false}\nmeta: {priorityClassName: system-cluster-critical}").expect(t, quota, "ResourceQuota")
+}
+
+// --reuse-values gives the chart the defaults of the former one, which lack the newer values.
+func TestMissingValuesGiveTheBase(t *testing.T) {
+	compare(t, render(t, "priorityQuota: null\nnodes: {maxUnavailable: null}\nagent: {securityContext: null}"), kustomize(t, repository+"/deploy/kubernetes"))
+}
+
+// Without a cluster, lookup finds nothing. So this test adds a template that passes a DaemonSet's status in.
+func TestOneDeadNodeDoesNotUseUpAPercentage(t *testing.T) {
+	dir := t.TempDir()
+	check(t, os.CopyFS(dir, os.DirFS(chart)))
+	for _, test := range []struct {
+		nodes, dead int
+		want        string
+	}{{3, 0, "10%"}, {3, 1, "2"}, {10, 1, "2"}, {11, 1, "10%"}} {
+		check(t, os.WriteFile(dir+"/templates/test.yaml", fmt.Appendf(nil, `{{- $update := dict }}
+{{- $live := dict "status" (dict "desiredNumberScheduled" %d "numberUnavailable" %d) }}
+{{- include "strake.rollingUpdate" (dict "update" $update "values" .Values.nodes "live" $live) }}
+{{ toYaml $update }}`, test.nodes, test.dead), 0o600))
+		text, err := helm(t, "template", dir, "--show-only=templates/test.yaml")
+		if err != nil || !strings.Contains(text, "maxUnavailable: "+test.want+"\n") {
+			t.Errorf("%+v: got %s (%v)", test, text, err)
+		}
+	}
+}
+
 func TestNumbersAndBooleansBecomeStrings(t *testing.T) {
 	o := render(t, `
 config: {STRAKE_TRUSTED_FABRIC: true}
@@ -204,22 +248,24 @@ func TestMistakesAreRefusedWithTheirPlace(t *testing.T) {
 		"meta: {replicas: 2}":      "'/meta/replicas': value must be one of 1, 3, 5",
 		`cell: {enabled: "false"}`: "'/cell/enabled': got string, want boolean",
 		"image: {tag: v1@sha256:" + strings.Repeat("ab", 32) + "}": "Set csiImage.tag too",
-		"chunkd: {replicas: 1}":                      "at least 2",
-		"chunkd: {failureDomain: 'a/b/${POD_NAME}'}": "round brackets",
-		"image: {tag: 1.10}":                         "'/image/tag': got number, want string",
-		"image: {repository: 'a/strake:v1'}":         "Put the tag or digest into image.tag",
-		"chunkd: {storage: {size: 100}}":             "chunkd.storage.size is 100. Write a positive number and a unit",
-		"meta: {storage: {size: 20gb}}":              "meta.storage.size is 20gb.",
-		"agent: {cache: {size: 0GiB}}":               "agent.cache.size is 0GiB.",
-		"agent: {resources: {limit: {}}}":            "'limit' not allowed",
-		"meta: {resources: {limits: {memory: 4GB}}}": "'/meta/resources/limits/memory'",
-		"csi: {kubeletDir: kubelet}":                 "'/csi/kubeletDir'",
-		"tenants: {shared: public}":                  "'/tenants/shared': got string",
-		"cell: {address: 'a:7400'}":                  "the servers need etcd://HOST:PORT/CELL",
-		"cell: {address: 'etcd://etcd:2379'}":        "the servers need etcd://HOST:PORT/CELL",
-		"config: {STRAKE_CELL: a}":                   "Set cell.address instead",
-		"storageClass: {default: true}":              "Set chunkd.storage.className to a StorageClass other than strake",
-		"meta: {storage: {className: strake}}":       "Set meta.storage.className to a StorageClass other than strake",
+		"nodes: {maxUnavailable: 0%}":                              "'/nodes/maxUnavailable'",
+		"nodes: {maxUnavailable: 0}":                               "'/nodes/maxUnavailable'",
+		"chunkd: {replicas: 1}":                                    "at least 2",
+		"chunkd: {failureDomain: 'a/b/${POD_NAME}'}":               "round brackets",
+		"image: {tag: 1.10}":                                       "'/image/tag': got number, want string",
+		"image: {repository: 'a/strake:v1'}":                       "Put the tag or digest into image.tag",
+		"chunkd: {storage: {size: 100}}":                           "chunkd.storage.size is 100. Write a positive number and a unit",
+		"meta: {storage: {size: 20gb}}":                            "meta.storage.size is 20gb.",
+		"agent: {cache: {size: 0GiB}}":                             "agent.cache.size is 0GiB.",
+		"agent: {resources: {limit: {}}}":                          "'limit' not allowed",
+		"meta: {resources: {limits: {memory: 4GB}}}":               "'/meta/resources/limits/memory'",
+		"csi: {kubeletDir: kubelet}":                               "'/csi/kubeletDir'",
+		"tenants: {shared: public}":                                "'/tenants/shared': got string",
+		"cell: {address: 'a:7400'}":                                "the servers need etcd://HOST:PORT/CELL",
+		"cell: {address: 'etcd://etcd:2379'}":                      "the servers need etcd://HOST:PORT/CELL",
+		"config: {STRAKE_CELL: a}":                                 "Set cell.address instead",
+		"storageClass: {default: true}":                            "Set chunkd.storage.className to a StorageClass other than strake",
+		"meta: {storage: {className: strake}}":                     "Set meta.storage.className to a StorageClass other than strake",
 
 		"cell: {enabled: false}\ncsi: {enabled: false}": "nothing to install",
 	} {
