@@ -17,8 +17,7 @@ const (
 // The shares of a limit that long streams reach. They are fitted to e2e/scaleout.
 const (
 	nodeShare   = 0.9  // of a node's link
-	writerShare = 0.85 // of the servers and devices in use, as is the next
-	readerShare = 0.75
+	serverShare = 0.85 // of the servers and devices in use
 )
 
 // Nodes describes equal client machines.
@@ -56,9 +55,9 @@ func (c Cell) writer(nodeLink float64) Throughput {
 	servers, devices := min(shards, float64(c.Servers)), min(shards, c.devices())
 	t := lowest(
 		Throughput{nodeShare * nodeLink, "node link"},
-		Throughput{writerShare * devices * c.WriteRate, "devices"},
-		Throughput{writerShare * servers * c.LinkRate, "network"},
-		Throughput{writerShare * min(devices, maxConnections*servers) * connectionRate, "connections"},
+		Throughput{serverShare * devices * c.WriteRate, "devices"},
+		Throughput{serverShare * servers * c.LinkRate, "network"},
+		Throughput{serverShare * min(devices, maxConnections*servers) * connectionRate, "connections"},
 	)
 	t.Rate *= c.efficiency()
 	return t
@@ -80,7 +79,7 @@ func (c Cell) readers(n Nodes, files int) Throughput {
 func (c Cell) busy(all float64, files int) float64 {
 	k := float64(c.Geometry.K)
 	untouched := math.Pow(1-k/all, float64(files)*c.openSegments())
-	return max(k, readerShare*all*(1-untouched))
+	return max(k, serverShare*all*(1-untouched))
 }
 
 func lowest(limits ...Throughput) Throughput {

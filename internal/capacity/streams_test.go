@@ -13,11 +13,13 @@ func datacenter(servers int) Cell {
 
 // The figures are from `make bench-scale`, which is too large for a test.
 func TestStreamsMatchTheRigsLargeCases(t *testing.T) {
-	for servers, rig := range map[int]struct{ read, write float64 }{24: {47e9, 25e9}, 96: {48e9, 29e9}} {
+	for servers, rig := range map[int]struct{ read, write, sameFile float64 }{24: {49e9, 25e9, 119e9}, 96: {49e9, 28e9, 284e9}} {
 		s := datacenter(servers).Streams(Nodes{16, 50e9})
 		near(t, fmt.Sprint("a reader of ", servers), s.OneReader.Rate, rig.read, 0.1)
 		near(t, fmt.Sprint("a writer to ", servers), s.OneWriter.Rate, rig.write, 0.1)
+		near(t, fmt.Sprint("the same file on ", servers), s.SameFile.Rate, rig.sameFile, 0.15)
 	}
+	near(t, "a file each on 24", datacenter(24).Streams(Nodes{16, 50e9}).OwnFiles.Rate, 127e9, 0.1)
 }
 
 func TestStreamsStayWithinTheHardwareAndGrowWithTheCell(t *testing.T) {
