@@ -158,9 +158,13 @@ func TestAReusedNameSurvivesAnUpgradeAndARollback(t *testing.T) {
 		awaitTag("data@v1.2")
 		standby.want["data@v1"] = c.want["data@v1"]
 
-		for _, site := range []*cell{c, standby} {
-			site.replace(c.current, slices.Concat(site.Metas, site.Chunkds)...)
-		}
+		// The new leaders' last jobs succeed on old chunk servers, and must run again after those are upgraded.
+		c.replace(c.current, c.Metas...)
+		standby.replace(c.current, standby.Metas...)
+		c.snapshot(c.old, "tag", "data@v2")
+		awaitTag("data@v2")
+		c.replace(c.current, c.Chunkds...)
+		standby.replace(c.current, standby.Chunkds...)
 		c.eventually(func() bool { return strings.Contains(standby.run(c.old, "standby ls -o json"), "cell finalize") })
 		standby.run(c.current, "cell finalize")
 		standby.run(c.current, "standby promote data --catch-up")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
@@ -73,7 +74,8 @@ const (
 // job is what this term knows of recurring work.
 type job struct {
 	running   bool
-	server    layout.ServerID // that runs it; 0: the leader
+	server    layout.ServerID   // that runs it; 0: the leader
+	level     formatlevel.Level // the newest that this server supported when the last run started
 	cancel    context.CancelFunc
 	input     string // what the last run started from
 	err       error  // of the last run
@@ -271,7 +273,9 @@ func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey,
 	defer c.mu.Unlock()
 	j := cmp.Or(c.jobs[key], &job{})
 	c.jobs[key], j.wanted = j, true
-	if j.running || input == j.input && (j.err == nil || c.rt.Now().Before(j.retryAt)) {
+	// A newer release may do more with the same input, such as writing a catalog of versions.
+	serverWasUpgraded := (key.kind == policyJob || key.kind == stepJob) && c.levelOf(j.server) > j.level
+	if j.running || input == j.input && !serverWasUpgraded && (j.err == nil || c.rt.Now().Before(j.retryAt)) {
 		j.dueSince = time.Time{}
 		return
 	}
@@ -279,11 +283,18 @@ func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey,
 	j.launch = func(server layout.ServerID) {
 		ctx, j.cancel = c.rt.WithTimeout(ctx, jobTimeout)
 		j.running, j.server, j.input, j.dueSince = true, server, input, time.Time{}
+		j.level = c.levelOf(server)
 		running.Go(func() error {
 			c.finish(key, j, run(ctx, server))
 			return nil
 		})
 	}
+}
+
+// levelOf returns the newest format level that a chunk server supports, or 0 before release 0.5.0.
+func (c *Controller) levelOf(server layout.ServerID) formatlevel.Level {
+	levels, _ := c.leader.Alive.Levels(server)
+	return levels.Newest
 }
 
 func (c *Controller) finish(key jobKey, j *job, err error) {
