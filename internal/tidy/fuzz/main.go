@@ -139,8 +139,11 @@ func (w *tee) Write(p []byte) (int, error) {
 	return os.Stdout.Write(p)
 }
 
+// cellLog matches the log that a cell in the test's process prints after any failure.
+const cellLog = `    \S+: what the servers said last:\n(        .*\n)*`
+
 var (
-	deadlineAlone = regexp.MustCompile(`(?m)^--- FAIL: Fuzz\w+ \([^)]*\)\n    context deadline exceeded\nFAIL$`)
+	deadlineAlone = regexp.MustCompile(`(?m)^--- FAIL: Fuzz\w+ \([^)]*\)\n    context deadline exceeded\n(` + cellLog + `)?FAIL$`)
 	found         = regexp.MustCompile(`(?m)Failing input written to|failure while testing seed corpus|^panic: |^fatal error: |WARNING: DATA RACE`)
 )
 

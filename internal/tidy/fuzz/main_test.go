@@ -19,8 +19,10 @@ FAIL	strake/internal/discovery	2.065s
 func TestOnlyATimeThatWasUpIsForgiven(t *testing.T) {
 	for output, want := range map[string]bool{
 		up: true,
-		"Failing input written to testdata/fuzz/FuzzX/1\n" + up:   false,
-		"failure while testing seed corpus entry: FuzzX/1\n" + up: false,
+		"--- FAIL: FuzzX (2.02s)\n    context deadline exceeded\n    cell.go:5: what the servers said last:\n        a\n        \nFAIL":   true,
+		"--- FAIL: FuzzX (2.02s)\n    context deadline exceeded\n    cell.go:5: what the servers said last:\n    x_test.go:5: more\nFAIL": false,
+		"Failing input written to testdata/fuzz/FuzzX/1\n" + up:                                                                           false,
+		"failure while testing seed corpus entry: FuzzX/1\n" + up:                                                                         false,
 		"panic: x\n" + up: false,
 		"--- FAIL: FuzzX (0.02s)\n    --- FAIL: FuzzX (0.00s)\n        x_test.go:5: context deadline exceeded\nFAIL": false,
 		"--- FAIL: FuzzX (2.02s)\n    context deadline exceeded\n    x_test.go:5: and more\nFAIL":                    false,
