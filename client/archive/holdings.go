@@ -161,7 +161,8 @@ func (s *Store) resolve(ctx context.Context, h *holding) error {
 		h.archives[i].version = v
 	}
 	versions.Sort(h.archives, func(a Info) versions.Archive { return a.version.Archive })
-	if list = slices.DeleteFunc(list, func(v versions.Version) bool { return v.Kind != format.KindCheckpoint }); len(list) > 0 {
+	list = slices.DeleteFunc(list, func(v versions.Version) bool { return v.Kind != format.KindCheckpoint })
+	if len(list) > 0 {
 		versions.Sort(list, func(v versions.Version) versions.Archive { return v.Archive })
 		h.mostRecent = versions.MostRecent(list)
 	}

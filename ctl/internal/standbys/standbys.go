@@ -69,7 +69,7 @@ func (r Replica) Remark() string {
 	return strings.TrimPrefix(r.Note+"; lacks "+r.Backlog(), "; ")
 }
 
-// Notice is something that users should know about a name, and that is no failure.
+// Notice is a message about a name that does not indicate a failure.
 type Notice struct {
 	Name string `json:"name"`
 	Text string `json:"text"`

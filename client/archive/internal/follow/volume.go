@@ -100,10 +100,12 @@ func planRenames(misplaced []Snapshot, copyOf map[uint64]versions.Version, claim
 		i := slices.IndexFunc(misplaced, canGoHome)
 		if i >= 0 {
 			to = copyOf[misplaced[i].ID].Name
-		} else if i = slices.IndexFunc(misplaced, isInTheWay); i >= 0 {
-			to = versions.Free(misplaced[i].Name, "replaced", taken)
 		} else {
-			return list
+			i = slices.IndexFunc(misplaced, isInTheWay)
+			if i < 0 {
+				return list
+			}
+			to = versions.Free(misplaced[i].Name, "replaced", taken)
 		}
 		s := &misplaced[i]
 		list = append(list, Rename{s.ID, to})
