@@ -40,7 +40,7 @@ install_tools() { # install_tools PART
     rdma) need_verbs ;;
     packages) need "${common_tools[@]}" && need_verbs ;;
     archive | compat) need "${common_tools[@]}" && go -C e2e/archive/versitygw mod download ;;
-    slurm) install_tools archive && need slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge lua5.1:lua5.1 ;;
+    slurm) install_tools archive && need slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge lua5.1:lua5.1 strace:strace ps:procps ;;
     links) need "${common_tools[@]}" nft:nftables ;;
     console) need "${common_tools[@]}" chromium:chromium ;;
     e2e) need "${common_tools[@]}" docker:docker.io docker-compose:docker-compose && go -C deploy/etcd mod download ;;

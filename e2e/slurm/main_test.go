@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -68,9 +69,9 @@ func TestMain(m *testing.M) {
 var foreign = regexp.MustCompile(`^(STRAKE|SLURM|SBATCH|SQUEUE|AWS)_`)
 
 func requirements() error {
-	for _, program := range []string{"slurmctld", "slurmd", "sbatch", "munged", "mkfs.ext4", "ip", "useradd", "lua5.1"} {
+	for _, program := range []string{"slurmctld", "slurmd", "sbatch", "munged", "mkfs.ext4", "ip", "useradd", "lua5.1", "strace"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("%w: install slurmctld, slurmd, slurm-client, munge, lua5.1, e2fsprogs and iproute2", err)
+			return fmt.Errorf("%w: install slurmctld, slurmd, slurm-client, munge, lua5.1, strace, e2fsprogs and iproute2", err)
 		}
 	}
 	_, err := attach.Local(nil).Driver("loop")
@@ -98,13 +99,24 @@ func await(t testing.TB, what string, look func() (state string, ok bool)) {
 
 var patience = flag.Duration("patience", 4*time.Minute, "how long to wait for any one condition")
 
+// showSite prints the unfinished jobs, and what each process waits for.
+const showSite = `squeue --Format=JobID:8,State,Reason:100,BurstBufferState,Admin_Comment:100; ps -e --forest -o pid,stat,wchan:20,args`
+
 // try runs a program, and returns its output without the last line feed.
+// If the program hangs, the error shows the state of the site.
 func try(args ...string) (string, error) {
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Dir = outDir
+	ctx, cancel := context.WithTimeout(context.Background(), *patience)
+	defer cancel()
+	var state []byte
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir, cmd.WaitDelay = outDir, *patience
+	cmd.Cancel = func() error {
+		state, _ = exec.Command("sh", "-c", showSite).CombinedOutput()
+		return cmd.Process.Kill()
+	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		err = fmt.Errorf("%q: %w\n%s", args, err, out)
+		err = fmt.Errorf("%q: %w\n%s%s", args, err, out, state)
 	}
 	return strings.TrimSpace(string(out)), err
 }
