@@ -55,25 +55,34 @@ function slurm_bb_paths(job_id, _, path_file)
   return slurm.SUCCESS
 end
 
-function slurm_bb_data_in(job_id)
+-- The other hooks run in the background. slurmctld starts such a hook before it begins to wait for it.
+-- On a busy machine it can therefore miss the end of a short one, and the job then never continues.
+local function delayed(hook)
+  return function(...)
+    os.execute("PATH=" .. quote(path) .. " sleep 0.5")
+    return hook(...)
+  end
+end
+
+slurm_bb_data_in = delayed(function(job_id)
   return run("stage-in", job_id)
-end
+end)
 
-function slurm_bb_pre_run(job_id)
+slurm_bb_pre_run = delayed(function(job_id)
   return run("pre-run", job_id)
-end
+end)
 
-function slurm_bb_job_teardown(job_id, _, hurry)
+slurm_bb_job_teardown = delayed(function(job_id, _, hurry)
   return run(hurry == "true" and "teardown --yes --hurry" or "teardown --yes", job_id)
-end
+end)
 
-function slurm_bb_get_status()
+slurm_bb_get_status = delayed(function()
   return slurm.SUCCESS, "See `squeue -O JobID,Reason,Admin_Comment:100` and `strake reserve ls`.\n"
-end
+end)
 
-local function nothing()
+local nothing = delayed(function()
   return slurm.SUCCESS
-end
+end)
 
 slurm_bb_setup = nothing
 slurm_bb_test_data_in = nothing

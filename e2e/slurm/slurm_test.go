@@ -41,6 +41,7 @@ func TestSlurm(t *testing.T) {
 	if t.Failed() {
 		return
 	}
+	t.Run("SlurmctldIsSlow", s.slowController)
 	s.awaitIdle(t)
 	if t.Run("StrakeIsBrokenOnANode", s.brokenNode) && t.Run("ANodeFails", s.nodeFailure) && t.Run("SlurmctldIsKilled", s.controllerRestart) && t.Run("TheCellIsDown", s.cellDown) {
 		s.awaitIdle(t)
@@ -258,6 +259,18 @@ func (s *site) nodeFailure(t *testing.T) {
 
 // startNow skips the minutes for which Slurm defers a job that it has requeued.
 func (j job) startNow() { run(j.t, "scontrol", "update", "JobId="+j.id, "StartTime=now") }
+
+// slowController stops slurmctld's threads for 100 ms after each write, as a busy machine can.
+// One of those writes starts a hook, which must not end before the thread waits for it.
+func (s *site) slowController(t *testing.T) {
+	pid := fmt.Sprint(s.controller.Pid())
+	tracer := s.spawn(t, "strace", "strace", "--follow-forks", "--output=/dev/null", "--trace=write", "--inject=write:delay_exit=100ms", "--attach", pid)
+	await(t, "strace has attached", func() (string, bool) {
+		log := tracer.Tail(100)
+		return log, strings.Contains(log, "attached")
+	})
+	s.submit(t, "bob", "#STRAKE dataset=voices@v1 prefetch=no\ntrue\n").await("COMPLETED")
+}
 
 func (s *site) controllerRestart(t *testing.T) {
 	first := s.submit(t, "alice", s.large()+" scratch=64MiB"+pause+"touch $STRAKE_SCRATCH/x; sync $STRAKE_SCRATCH/x", "--nodelist=n1")
