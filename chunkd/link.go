@@ -6,22 +6,25 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"strake/internal/linkprobe"
 	"strake/internal/network/link"
+	"strake/internal/pb/linkpb"
 	"strake/proto/pb"
 )
 
 // linkCheckEvery is how soon a heartbeat tells that the link has changed its speed, as a bond does that loses a port.
 const linkCheckEvery = 10 * time.Second
 
-// dataLink is the network link of the server's data address. After startup only the heartbeat loop uses it.
+// dataLink is the network link of the server's data address. After startup only the heartbeat loop changes it.
 type dataLink struct {
 	address   netip.Addr
 	setSpeed  int64 // Tuning.LinkSpeed
 	found     link.Link
 	checkedAt time.Time
+	port      atomic.Pointer[linkpb.Port] // as of the last heartbeat, for replies to probes
 }
 
 // localAddress returns the address at which clients reach the data plane, or the zero one if its name does not resolve.
@@ -47,6 +50,7 @@ func (l *dataLink) report(r *pb.HeartbeatRequest, rdma *rdmaState, now time.Time
 	if rdma.why == nil {
 		used = rdma.link
 	}
+	l.port.Store(&linkpb.Port{Speed: used.Speed, Configured: l.setSpeed})
 	for _, c := range r.Capacities {
 		c.Link, c.LinkSpeed = used.ID, cmp.Or(l.setSpeed, used.Speed)
 	}
@@ -58,5 +62,6 @@ func (s *Server) witness() linkprobe.Witness {
 		address, _ := s.meta.Heard()
 		return address
 	}
-	return linkprobe.Witness{Responder: &linkprobe.Responder{Policy: s.cfg.Policy, Address: s.link.address}, Cell: s.identity.cell, Leader: leader}
+	responder := &linkprobe.Responder{Policy: s.cfg.Policy, Address: s.link.address}
+	return linkprobe.Witness{Responder: responder, Cell: s.identity.cell, Leader: leader, Port: s.link.port.Load}
 }

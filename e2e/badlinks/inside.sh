@@ -28,7 +28,11 @@ serve() { # serve ADDRESS ARGUMENTS...
   ip -n "$1" link set lo up
   mkdir "$work/$1"
   mount -t tmpfs -o size=64G device "$work/$1"
-  ip netns exec "$1" "$STRAKE_BIN" "${@:2}" 2>>"$work/log" &
+  # A veth negotiates no speed, so the server sees a stand-in for the files of a physical port.
+  mkdir -p "/run/ports/$1/uplink/device"
+  echo 25000 >"/run/ports/$1/uplink/speed"
+  # shellcheck disable=SC2016
+  ip netns exec "$1" sh -c 'mount --bind "$0" /sys/class/net && exec "$@"' "/run/ports/$1" "$STRAKE_BIN" "${@:2}" 2>>"$work/log" &
 }
 for host in 10.1.0.{11..13}; do
   serve "$host" meta serve --dir "$work/$host" --listen "$host:7400" --peers "$STRAKE_CELL"

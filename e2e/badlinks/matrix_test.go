@@ -149,12 +149,9 @@ func TestAMetadataServerWithABadLinkDoesNotLeadAndCondemnsNoChunkServer(t *testi
 				inWorld(t, func(w *world) {
 					i := (slices.Index(w.members(), w.leader()) + offset) % len(w.members())
 					w.damage(w.metas[i], fault)
-					switch {
-					case fault == "outbound": // A follower calls no chunk server, so it has no problem.
+					switch fault {
+					case "outbound": // A follower calls no chunk server, so it has no problem.
 						w.outlives(promised, "another server leads", func() bool { return w.leader() != w.members()[i] })
-					case role == "leader" && fault == "loss": // It causes elections, and each new term collects its own evidence.
-						w.outlives(promised, "a server leads", func() bool { return w.leader() != "" })
-						w.outlivesMember(4*promised, w.members()[i])
 					default:
 						w.outlivesMember(promised, w.members()[i])
 					}
@@ -239,6 +236,30 @@ func TestABusyCellCondemnsNoServer(t *testing.T) {
 		}
 		w.neverSaw("link-faulty", "name-server-moved")
 	}, oneMeta)
+}
+
+func TestProbesTakeLittleOfALink(t *testing.T) {
+	for rate, share := range map[hardware.Rate]float64{50 * hardware.Mbit: 0.005, linkRate: 0.0001} {
+		t.Run(fmt.Sprint(rate/hardware.Mbit), func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				const period = 2 * time.Minute
+				var sent int64
+				for _, h := range w.chunks {
+					h.SetRate(rate)
+					sent -= h.Sent()
+				}
+				time.Sleep(period)
+				for _, h := range w.chunks {
+					sent += h.Sent()
+				}
+				got, limit := float64(sent)/chunkServers/period.Seconds(), share*float64(rate)
+				w.t.Logf("an idle chunk server sends %.0f bytes a second", got)
+				if got > limit {
+					w.t.Errorf("want at most %.0f", limit)
+				}
+			}, oneMeta)
+		})
+	}
 }
 
 func TestAServerThatDiesHasNoFaultyLink(t *testing.T) {

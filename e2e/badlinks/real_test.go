@@ -56,7 +56,8 @@ func TestRealLinks(t *testing.T) {
 		fault.during(u, leader, func() { u.outlivesMember(hangsAfter, leader) })
 	}
 	u.neverSaw("link-faulty: chunk")
-	for _, fault := range []realFault{mtu, dropping("numgen random mod 100 < 25")} {
+	slowPort := realFault{"echo 1000 >/run/ports/$0/uplink/speed", "echo 25000 >/run/ports/$0/uplink/speed"}
+	for _, fault := range []realFault{slowPort, mtu, dropping("numgen random mod 100 < 25")} {
 		id := u.nameServer()
 		data, _ := u.addresses(id)
 		fault.during(u, data, func() { u.outlivesChunkServer(hangsAfter, id, data) })

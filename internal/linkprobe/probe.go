@@ -28,15 +28,15 @@ type port interface {
 	echo(ctx context.Context, n int) (time.Duration, error)
 }
 
-// Probe tests the path to a server, and times at most so many transfers. The outcome is unknown if this process was starved.
-func Probe(ctx context.Context, policy network.Policy, cell layout.CellID, target *linkpb.Target, transfers int) (result *linkpb.Result) {
-	if Starved(func() { result = probe(ctx, policy, cell, target, transfers) }) {
+// Probe tests the path to a server. The outcome is unknown if this process was starved.
+func Probe(ctx context.Context, policy network.Policy, cell layout.CellID, target *linkpb.Target) (result *linkpb.Result) {
+	if Starved(func() { result = probe(ctx, policy, cell, target) }) {
 		return &linkpb.Result{Outcome: linkpb.Outcome_UNKNOWN}
 	}
 	return result
 }
 
-func probe(ctx context.Context, policy network.Policy, cell layout.CellID, target *linkpb.Target, transfers int) *linkpb.Result {
+func probe(ctx context.Context, policy network.Policy, cell layout.CellID, target *linkpb.Target) *linkpb.Result {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	control := newControlPort(policy, cell, target.GetControlAddress())
@@ -51,8 +51,8 @@ func probe(ctx context.Context, policy network.Policy, cell layout.CellID, targe
 		result.Outcome = reachBoth(ctx, control, data)
 		timed = data
 	}
-	if result.Outcome == linkpb.Outcome_REACHED && transfers > 0 {
-		roundTrip, transfer := measure(ctx, timed, transfers)
+	if result.Outcome == linkpb.Outcome_REACHED && target.GetTransfers() > 0 {
+		roundTrip, transfer := measure(ctx, timed, int(target.GetTransfers()))
 		result.RoundTripNs, result.TransferNs = int64(roundTrip), int64(transfer)
 	}
 	result.Traffic = control.traffic

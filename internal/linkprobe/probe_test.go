@@ -20,7 +20,7 @@ func probeUnresponsive(t *testing.T, connected func()) linkpb.Outcome {
 	defer l.Close()
 	result := make(chan *linkpb.Result, 1)
 	go func() {
-		result <- Probe(t.Context(), network.Policy{Network: net}, 1, &linkpb.Target{ControlAddress: l.Addr().String()}, 0)
+		result <- Probe(t.Context(), network.Policy{Network: net}, 1, &linkpb.Target{ControlAddress: l.Addr().String()})
 	}()
 	conn, err := l.Accept()
 	if err != nil {

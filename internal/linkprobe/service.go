@@ -82,6 +82,8 @@ type Witness struct {
 	Cell layout.CellID
 	// Leader returns the address at which this server reaches the metadata leader.
 	Leader func() string
+	// Port describes this server's network port. It may return nil.
+	Port func() *linkpb.Port
 }
 
 // Probe implements linkpb.LinksServer.
@@ -89,13 +91,13 @@ func (w Witness) Probe(ctx context.Context, r *linkpb.ProbeRequest) (*linkpb.Pro
 	if n := len(r.GetTargets()); n > maxTargets {
 		return nil, errs.New(errs.InvalidArgument, "probe", "%d targets, at most %d are allowed", n, maxTargets)
 	}
-	reply := &linkpb.ProbeReply{Results: make([]*linkpb.Result, len(r.GetTargets()))}
+	reply := &linkpb.ProbeReply{Results: make([]*linkpb.Result, len(r.GetTargets())), Port: w.Port()}
 	var probes sync.WaitGroup
 	for i, target := range r.GetTargets() {
 		if target.GetControlAddress() == "" {
-			target = &linkpb.Target{ControlAddress: w.Leader()}
+			target = &linkpb.Target{ControlAddress: w.Leader(), Transfers: target.GetTransfers()}
 		}
-		probes.Go(func() { reply.Results[i] = Probe(ctx, w.Policy, w.Cell, target, int(r.GetTransfers())) })
+		probes.Go(func() { reply.Results[i] = Probe(ctx, w.Policy, w.Cell, target) })
 	}
 	probes.Wait()
 	return reply, nil

@@ -180,7 +180,6 @@ func (x *EchoReply) GetTraffic() uint64 {
 type ProbeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Targets       []*Target              `protobuf:"bytes,1,rep,name=targets,proto3" json:"targets,omitempty"`
-	Transfers     uint32                 `protobuf:"varint,2,opt,name=transfers,proto3" json:"transfers,omitempty"` // how many large transfers may be timed on each path
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -222,17 +221,11 @@ func (x *ProbeRequest) GetTargets() []*Target {
 	return nil
 }
 
-func (x *ProbeRequest) GetTransfers() uint32 {
-	if x != nil {
-		return x.Transfers
-	}
-	return 0
-}
-
 type Target struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	ControlAddress string                 `protobuf:"bytes,1,opt,name=control_address,json=controlAddress,proto3" json:"control_address,omitempty"` // empty: the metadata server that answered the chunk server last
 	DataAddress    string                 `protobuf:"bytes,2,opt,name=data_address,json=dataAddress,proto3" json:"data_address,omitempty"`          // empty for a metadata server
+	Transfers      uint32                 `protobuf:"varint,3,opt,name=transfers,proto3" json:"transfers,omitempty"`                                // how many large transfers may be timed
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -281,9 +274,17 @@ func (x *Target) GetDataAddress() string {
 	return ""
 }
 
+func (x *Target) GetTransfers() uint32 {
+	if x != nil {
+		return x.Transfers
+	}
+	return 0
+}
+
 type ProbeReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Results       []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	Results       []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"` // one for each target
+	Port          *Port                  `protobuf:"bytes,2,opt,name=port,proto3" json:"port,omitempty"`       // of the chunk server that replies
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -325,6 +326,66 @@ func (x *ProbeReply) GetResults() []*Result {
 	return nil
 }
 
+func (x *ProbeReply) GetPort() *Port {
+	if x != nil {
+		return x.Port
+	}
+	return nil
+}
+
+// Port is the network port, or the bond, that carries a chunk server's data. Its speeds are in bytes a second.
+type Port struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Speed         int64                  `protobuf:"varint,1,opt,name=speed,proto3" json:"speed,omitempty"`           // as the kernel reports it; 0: unknown
+	Configured    int64                  `protobuf:"varint,2,opt,name=configured,proto3" json:"configured,omitempty"` // the server's --link-speed; 0: not set
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Port) Reset() {
+	*x = Port{}
+	mi := &file_links_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Port) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Port) ProtoMessage() {}
+
+func (x *Port) ProtoReflect() protoreflect.Message {
+	mi := &file_links_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Port.ProtoReflect.Descriptor instead.
+func (*Port) Descriptor() ([]byte, []int) {
+	return file_links_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Port) GetSpeed() int64 {
+	if x != nil {
+		return x.Speed
+	}
+	return 0
+}
+
+func (x *Port) GetConfigured() int64 {
+	if x != nil {
+		return x.Configured
+	}
+	return 0
+}
+
 type Result struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Outcome       Outcome                `protobuf:"varint,1,opt,name=outcome,proto3,enum=strake.links.v1.Outcome" json:"outcome,omitempty"`
@@ -337,7 +398,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_links_proto_msgTypes[5]
+	mi := &file_links_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +410,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_links_proto_msgTypes[5]
+	mi := &file_links_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +423,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_links_proto_rawDescGZIP(), []int{5}
+	return file_links_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Result) GetOutcome() Outcome {
@@ -402,16 +463,22 @@ const file_links_proto_rawDesc = "" +
 	"\apadding\x18\x01 \x01(\fR\apadding\"?\n" +
 	"\tEchoReply\x12\x18\n" +
 	"\apadding\x18\x01 \x01(\fR\apadding\x12\x18\n" +
-	"\atraffic\x18\x02 \x01(\x04R\atraffic\"_\n" +
+	"\atraffic\x18\x02 \x01(\x04R\atraffic\"A\n" +
 	"\fProbeRequest\x121\n" +
-	"\atargets\x18\x01 \x03(\v2\x17.strake.links.v1.TargetR\atargets\x12\x1c\n" +
-	"\ttransfers\x18\x02 \x01(\rR\ttransfers\"T\n" +
+	"\atargets\x18\x01 \x03(\v2\x17.strake.links.v1.TargetR\atargets\"r\n" +
 	"\x06Target\x12'\n" +
 	"\x0fcontrol_address\x18\x01 \x01(\tR\x0econtrolAddress\x12!\n" +
-	"\fdata_address\x18\x02 \x01(\tR\vdataAddress\"?\n" +
+	"\fdata_address\x18\x02 \x01(\tR\vdataAddress\x12\x1c\n" +
+	"\ttransfers\x18\x03 \x01(\rR\ttransfers\"j\n" +
 	"\n" +
 	"ProbeReply\x121\n" +
-	"\aresults\x18\x01 \x03(\v2\x17.strake.links.v1.ResultR\aresults\"\x9b\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x17.strake.links.v1.ResultR\aresults\x12)\n" +
+	"\x04port\x18\x02 \x01(\v2\x15.strake.links.v1.PortR\x04port\"<\n" +
+	"\x04Port\x12\x14\n" +
+	"\x05speed\x18\x01 \x01(\x03R\x05speed\x12\x1e\n" +
+	"\n" +
+	"configured\x18\x02 \x01(\x03R\n" +
+	"configured\"\x9b\x01\n" +
 	"\x06Result\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.strake.links.v1.OutcomeR\aoutcome\x12\"\n" +
 	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\x12\x1f\n" +
@@ -443,7 +510,7 @@ func file_links_proto_rawDescGZIP() []byte {
 }
 
 var file_links_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_links_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_links_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_links_proto_goTypes = []any{
 	(Outcome)(0),         // 0: strake.links.v1.Outcome
 	(*EchoRequest)(nil),  // 1: strake.links.v1.EchoRequest
@@ -451,21 +518,23 @@ var file_links_proto_goTypes = []any{
 	(*ProbeRequest)(nil), // 3: strake.links.v1.ProbeRequest
 	(*Target)(nil),       // 4: strake.links.v1.Target
 	(*ProbeReply)(nil),   // 5: strake.links.v1.ProbeReply
-	(*Result)(nil),       // 6: strake.links.v1.Result
+	(*Port)(nil),         // 6: strake.links.v1.Port
+	(*Result)(nil),       // 7: strake.links.v1.Result
 }
 var file_links_proto_depIdxs = []int32{
 	4, // 0: strake.links.v1.ProbeRequest.targets:type_name -> strake.links.v1.Target
-	6, // 1: strake.links.v1.ProbeReply.results:type_name -> strake.links.v1.Result
-	0, // 2: strake.links.v1.Result.outcome:type_name -> strake.links.v1.Outcome
-	1, // 3: strake.links.v1.Links.Echo:input_type -> strake.links.v1.EchoRequest
-	3, // 4: strake.links.v1.Links.Probe:input_type -> strake.links.v1.ProbeRequest
-	2, // 5: strake.links.v1.Links.Echo:output_type -> strake.links.v1.EchoReply
-	5, // 6: strake.links.v1.Links.Probe:output_type -> strake.links.v1.ProbeReply
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	7, // 1: strake.links.v1.ProbeReply.results:type_name -> strake.links.v1.Result
+	6, // 2: strake.links.v1.ProbeReply.port:type_name -> strake.links.v1.Port
+	0, // 3: strake.links.v1.Result.outcome:type_name -> strake.links.v1.Outcome
+	1, // 4: strake.links.v1.Links.Echo:input_type -> strake.links.v1.EchoRequest
+	3, // 5: strake.links.v1.Links.Probe:input_type -> strake.links.v1.ProbeRequest
+	2, // 6: strake.links.v1.Links.Echo:output_type -> strake.links.v1.EchoReply
+	5, // 7: strake.links.v1.Links.Probe:output_type -> strake.links.v1.ProbeReply
+	6, // [6:8] is the sub-list for method output_type
+	4, // [4:6] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_links_proto_init() }
@@ -479,7 +548,7 @@ func file_links_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_links_proto_rawDesc), len(file_links_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

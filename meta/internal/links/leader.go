@@ -44,7 +44,7 @@ func (m *Monitor) watchHeartbeats(ctx context.Context) {
 		// Servers need a moment to find a new leader, or one that was paused.
 		lasting := time.Since(lastOK) > m.cfg.Silence*3/2 && m.silentMajority(view) != nil
 		m.setIsolated(view, lasting)
-		if lasting {
+		if lasting || m.unsteady() {
 			m.resign()
 		}
 	}
@@ -88,7 +88,7 @@ func (m *Monitor) checkSelf(ctx context.Context, view *state.View, silent []stri
 	}
 	for _, n := range followers {
 		checks.Go(func() {
-			result := linkprobe.Probe(ctx, m.cfg.Policy, view.Cell().ID, target(view, n, leader), 0)
+			result := linkprobe.Probe(ctx, m.cfg.Policy, view.Cell().ID, target(view, n, leader))
 			if symptoms[result.GetOutcome()] != verdict.None {
 				failed.Add(1)
 			}
@@ -133,8 +133,9 @@ func (m *Monitor) resign() {
 	if m.resignations > 0 && time.Since(m.resignedAt) < resignDelay.Delay(m.resignations) {
 		return
 	}
+	m.setbacks = setbacks{}
 	m.resignations++
 	m.resignedAt = time.Now()
-	m.cfg.Store.Log.Warn("giving up the leadership because of this server's network link")
+	m.cfg.Store.Log.Warn("giving up the leadership because other servers cannot reach this one reliably")
 	m.cfg.Resign()
 }

@@ -45,6 +45,8 @@ type Monitor struct {
 	isolated bool                       // the leader's own link keeps heartbeats from it
 
 	// These outlast a term.
+	setbacks     setbacks
+	ledUntil     time.Time // the end of this server's last term
 	resignations int
 	resignedAt   time.Time
 }
@@ -59,13 +61,16 @@ func New(cfg Config) *Monitor {
 func (m *Monitor) reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.judge = verdict.New(verdict.Limits{TransferBytes: linkprobe.TransferBytes, FastTransfer: linkprobe.FastTransfer, Hold: m.cfg.Hold})
+	m.judge = verdict.New(verdict.Limits{TransferBytes: linkprobe.TransferBytes, FastTransfer: linkprobe.FastTransfer,
+		StalledTransfer: linkprobe.Timeout / 4, Hold: m.cfg.Hold})
 	m.faulty, m.isolated = nil, false
 	m.served = map[layout.ServerID]uint64{}
 }
 
 // Run works for one term, until ctx ends. It commits nothing, because a leader with a faulty link may be unable to.
 func (m *Monitor) Run(ctx context.Context) {
+	m.beginTerm()
+	defer m.endTerm()
 	defer m.reset()
 	var loops sync.WaitGroup
 	loops.Go(func() { m.runRounds(ctx) })

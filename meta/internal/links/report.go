@@ -73,6 +73,9 @@ func describe(view *state.View, n verdict.Node, f verdict.Fault) Problem {
 	case verdict.SlowTransfers:
 		why = fmt.Sprintf("probes from or to %d chunk servers get %s, and those of others %s", f.Witnesses, speed(f.Rate), speed(f.Usual))
 		hint = "check the cable, and the speed and the error counters of its interface and its switch port"
+	case verdict.SlowPort:
+		why = fmt.Sprintf("its port runs at %s, and most others at %s or more", speed(f.Rate), speed(f.Usual))
+		hint = "check the cable and the switch port; if that speed is intended, give it as the server's --link-speed"
 	}
 	effect := ""
 	if isChunk {

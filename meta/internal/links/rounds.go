@@ -18,8 +18,8 @@ const (
 	// server must move well within the 20 s after which it ends the sessions of nodes that cannot reach it.
 	routineInterval = 5 * time.Second
 	urgentInterval  = 2 * time.Second
-	// callTimeout limits the call that asks a witness for its probes.
-	callTimeout = linkprobe.Timeout + 500*time.Millisecond
+	// callTimeout limits the call that asks a witness for its probes. It leaves time to resend lost packets.
+	callTimeout = linkprobe.Timeout + time.Second
 )
 
 func (m *Monitor) runRounds(ctx context.Context) {
@@ -62,6 +62,9 @@ func (m *Monitor) decide(round verdict.Round, now time.Duration) []verdict.Chang
 	for _, change := range changes {
 		m.updateFaulty(change.Server)
 	}
+	if m.judge.LeaderBroken() {
+		m.setbacks.add(time.Now())
+	}
 	return changes
 }
 
@@ -94,7 +97,7 @@ func (m *Monitor) probe(ctx context.Context, view *state.View) verdict.Round {
 	servers := m.participants(view)
 	members, leader := m.members()
 	m.mu.Lock()
-	plan := m.judge.Plan(servers, members)
+	plan := m.judge.Plan(servers, members, leader)
 	m.mu.Unlock()
 	found := m.askAll(ctx, view, plan, leader)
 
@@ -115,28 +118,31 @@ func (m *Monitor) probe(ctx context.Context, view *state.View) verdict.Round {
 func (m *Monitor) host(n verdict.Node, found *findings) verdict.Host {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return verdict.Host{Node: n, Traffic: max(found.traffic[n], m.served[n.Server]), Unanswered: found.unanswered[n]}
+	return verdict.Host{Node: n, Traffic: max(found.traffic[n], m.served[n.Server]), Unanswered: found.unanswered[n], Port: found.ports[n]}
 }
 
 // askAll asks all witnesses at once, so that their results are comparable.
-func (m *Monitor) askAll(ctx context.Context, view *state.View, plan verdict.Plan, leader verdict.Node) *findings {
+func (m *Monitor) askAll(ctx context.Context, view *state.View, plan []verdict.Path, leader verdict.Node) *findings {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	byWitness := map[verdict.Node][]verdict.Path{}
-	for _, p := range plan.Paths {
+	for _, p := range plan {
 		byWitness[p.From] = append(byWitness[p.From], p)
 	}
-	found := &findings{traffic: map[verdict.Node]uint64{}, unanswered: map[verdict.Node]bool{}, abstained: map[verdict.Node]bool{}}
+	found := &findings{traffic: map[verdict.Node]uint64{}, ports: map[verdict.Node]verdict.Port{},
+		unanswered: map[verdict.Node]bool{}, abstained: map[verdict.Node]bool{}}
 	var asking sync.WaitGroup
 	for witness, paths := range byWitness {
-		request := &linkpb.ProbeRequest{Transfers: uint32(plan.Transfers)}
+		request := &linkpb.ProbeRequest{}
 		for _, p := range paths {
-			request.Targets = append(request.Targets, target(view, p.To, leader))
+			to := target(view, p.To, leader)
+			to.Transfers = uint32(p.Attempts)
+			request.Targets = append(request.Targets, to)
 		}
 		srv, _ := view.Server(witness.Server)
 		asking.Go(func() {
-			results, err := m.ask(ctx, srv.ControlAddress, request)
-			found.add(paths, results, err)
+			reply, err := m.ask(ctx, srv.ControlAddress, request)
+			found.add(paths, reply, err)
 		})
 	}
 	asking.Wait()
@@ -153,13 +159,13 @@ func target(view *state.View, n, leader verdict.Node) *linkpb.Target {
 	return &linkpb.Target{ControlAddress: n.Member}
 }
 
-func (m *Monitor) ask(ctx context.Context, address string, request *linkpb.ProbeRequest) ([]*linkpb.Result, error) {
+func (m *Monitor) ask(ctx context.Context, address string, request *linkpb.ProbeRequest) (*linkpb.ProbeReply, error) {
 	conn, err := m.cfg.Store.Dial(address)
 	if err != nil {
 		return nil, err
 	}
 	reply, err := linkpb.NewLinksClient(conn).Probe(ctx, request)
-	return reply.GetResults(), linkprobe.CallError(err)
+	return reply, linkprobe.CallError(err)
 }
 
 // findings collects the replies of a round.
@@ -167,16 +173,19 @@ type findings struct {
 	mu         sync.Mutex // guards all below while witnesses are asked
 	paths      []verdict.Path
 	traffic    map[verdict.Node]uint64
+	ports      map[verdict.Node]verdict.Port
 	unanswered map[verdict.Node]bool
 	abstained  map[verdict.Node]bool // witnesses without any known outcome, such as starved ones, which are not judged either
 }
 
 // add takes the reply of the witness of some paths.
-func (f *findings) add(paths []verdict.Path, results []*linkpb.Result, err error) {
+func (f *findings) add(paths []verdict.Path, reply *linkpb.ProbeReply, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	kind := errs.KindOf(err)
 	f.unanswered[paths[0].From] = kind == errs.Unavailable || kind == errs.Deadline
+	f.ports[paths[0].From] = verdict.Port{Speed: reply.GetPort().GetSpeed(), Configured: reply.GetPort().GetConfigured()}
+	results := reply.GetResults()
 	if len(results) != len(paths) {
 		return
 	}

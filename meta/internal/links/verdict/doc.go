@@ -9,14 +9,16 @@
 // majority, and there were at least two. Without a majority, no chunk server is blamed.
 //
 // The same rule is applied again with slow paths counted as failed. It then spares a server whose link
-// carries so much that it must be busy rather than slow. The speed that a port reports is no evidence,
-// because a cell may mix speeds on purpose.
+// carries so much that it must be busy rather than slow.
+//
+// Timing cannot tell a link of 1 Gbit/s from a busy processor. So a chunk server is also slow if its port
+// has negotiated a far lower speed than those of the majority, which no load affects.
 //
 // The leader is also blamed if most of the servers whose heartbeats it gets do not answer its calls.
 //
 // # Invariants
 //
-//	I1  A chunk server is blamed only by other chunk servers, never by a client or the leader.
-//	I2  No single round and no single witness makes a link faulty.
+//	I1  A chunk server is blamed only by chunk servers, never by a client or the leader.
+//	I2  No single round and no single probe makes a link faulty.
 //	I3  A round blames at most a quarter of the chunk servers, or one, for being slow.
 package verdict

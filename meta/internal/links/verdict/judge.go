@@ -1,19 +1,8 @@
 package verdict
 
-import (
-	"math/rand/v2"
-	"slices"
-	"time"
-)
+import "time"
 
 const (
-	// MinServers is the fewest chunk servers among which a majority can outvote one.
-	MinServers = minWitnesses + 1
-	// fullWitnesses is how many servers probe each node in a full round. In a routine round, one does.
-	fullWitnesses = 3
-	// fullTransfers is how many transfers a full round may time on a path.
-	fullTransfers = 3
-
 	// A link gains points in a round that blames it, and loses one in any other. It is faulty once
 	// it has faultyPoints, and until it has none and its hold is over.
 	slowPoints   = 1
@@ -26,15 +15,10 @@ const (
 
 // Limits are the figures that the rule takes from its caller.
 type Limits struct {
-	TransferBytes int64         // the size of a timed transfer
-	FastTransfer  time.Duration // no transfer is slow that takes less
-	Hold          time.Duration // how long a faulty link must go without blame
-}
-
-// Plan lists the probes of a round.
-type Plan struct {
-	Paths     []Path
-	Transfers int // how many may be timed on each path
+	TransferBytes   int64         // the size of a timed transfer
+	FastTransfer    time.Duration // no transfer is slow that takes less
+	StalledTransfer time.Duration // a transfer that takes so long has all but failed
+	Hold            time.Duration // how long a faulty link must go without blame
 }
 
 // Change is a new verdict. Its symptom is None if the link has recovered.
@@ -50,6 +34,12 @@ type Judge struct {
 	full    bool // the next round has several witnesses for each node
 	urgent  bool
 	records map[Node]*record
+
+	usual        time.Duration // of a transfer, when that was last measured
+	nextTimed    uint64        // the first routine round that times transfers again
+	hosts        int           // in the last round that was not repeated
+	repeats      int           // since that round
+	leaderBroken bool
 }
 
 // record is the history of a link that has been blamed.
@@ -69,48 +59,16 @@ func New(limits Limits) *Judge {
 // Urgent reports whether a verdict is pending, so that the next round should follow soon.
 func (j *Judge) Urgent() bool { return j.urgent }
 
-// Plan chooses the next round's paths. They differ from round to round, and their number grows linearly with the cell.
-func (j *Judge) Plan(servers, members []Node) (plan Plan) {
-	n := len(servers)
-	if n < MinServers {
-		return plan
-	}
-	witnesses := 1
-	plan.Transfers = int(j.rounds % 2)
-	if j.full {
-		witnesses = fullWitnesses
-		if j.rounds > 0 || len(members) > 1 { // Transfers are costly, and at first only a former leader is suspected.
-			plan.Transfers = fullTransfers
-		}
-	}
-	random := rand.New(rand.NewPCG(j.rounds, 0))
-	ring := slices.Clone(servers)
-	random.Shuffle(n, func(a, b int) { ring[a], ring[b] = ring[b], ring[a] })
-	steps := []int{1} // which connects all servers
-	for _, step := range random.Perm(n - 2)[:min(witnesses-1, n-2)] {
-		steps = append(steps, step+2)
-	}
-	for i, from := range ring {
-		for _, step := range steps {
-			plan.Paths = append(plan.Paths, Path{From: from, To: ring[(i+step)%n]})
-		}
-	}
-	for i, member := range members {
-		for w := range witnesses {
-			plan.Paths = append(plan.Paths, Path{From: ring[(i*witnesses+w)%n], To: member})
-		}
-	}
-	return plan
-}
+// LeaderBroken reports whether the last round blamed the leader's link for more than being slow.
+func (j *Judge) LeaderBroken() bool { return j.leaderBroken }
 
 // Decide takes the results of the planned round, and returns the verdicts that changed, in the order
 // of its hosts. A node that is not among those keeps its record.
 func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
-	a := analyze(round, j.limits)
+	a := analyze(round, j.limits, j.usual)
 	blamed, needed := a.blame(), j.tooFewLeft(a.servers)
-	j.rounds++
-	j.urgent = !j.full && a.suspicious()
-	j.full = j.urgent
+	j.schedule(a)
+	j.leaderBroken = a.points(round.Leader, blamed[round.Leader]) == brokenPoints
 	for _, h := range round.Hosts {
 		fault, isBlamed := blamed[h.Node]
 		if isBlamed && j.records[h.Node] == nil {
@@ -122,7 +80,7 @@ func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
 		}
 		wasFaulty := r.faulty
 		if isBlamed {
-			r.blame(fault, j.limits.Hold, now)
+			r.blame(fault, a.points(h.Node, fault), j.limits.Hold, now)
 		} else {
 			r.excuse(needed, now)
 		}
@@ -146,13 +104,23 @@ func (j *Judge) tooFewLeft(servers []Node) bool {
 	return 2*faulty >= len(servers)
 }
 
-func (r *record) blame(fault Fault, firstHold, now time.Duration) {
+// points weighs the blame of one round. Heavy packet loss stalls transfers. At a metadata server that counts
+// as broken, because two leaders in turn may have to find it, and because the verdict moves no data.
+func (a *analysis) points(n Node, fault Fault) int {
+	switch {
+	case fault.Symptom == None:
+		return 0
+	case fault.Symptom == SlowTransfers && n.Member != "" && fault.Rate <= a.rate(a.limits.StalledTransfer):
+		return brokenPoints
+	case fault.Symptom == SlowTransfers || fault.Symptom == SlowPort:
+		return slowPoints
+	}
+	return brokenPoints
+}
+
+func (r *record) blame(fault Fault, points int, firstHold, now time.Duration) {
 	if now-r.blamedAt > forgetAfter && !r.faulty {
 		r.hold = 0
-	}
-	points := brokenPoints
-	if fault.Symptom == SlowTransfers {
-		points = slowPoints
 	}
 	r.points = min(r.points+points, faultyPoints)
 	r.fault, r.blamedAt = fault, now

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	limits           = Limits{TransferBytes: 256 << 10, FastTransfer: 16 * time.Millisecond, Hold: 30 * time.Second}
+	limits           = Limits{TransferBytes: 256 << 10, FastTransfer: 16 * time.Millisecond, StalledTransfer: time.Second / 2, Hold: 30 * time.Second}
 	leader, follower = Node{Member: "a"}, Node{Member: "b"}
 	one, two         = Node{Server: 1}, Node{Server: 2}
 )
@@ -60,13 +60,12 @@ func (c *cell) observe(w world) Round {
 		unanswered[n] = h.Unanswered
 		round.Hosts = append(round.Hosts, h)
 	}
-	plan := c.Plan(c.servers, members)
-	for _, p := range plan.Paths {
+	for _, p := range c.Plan(c.servers, members, leader) {
 		p.RoundTrip, p.Transfer = 100*time.Microsecond, time.Millisecond
 		if w.path != nil {
 			w.path(&p)
 		}
-		if plan.Transfers == 0 || failed(p) {
+		if p.Attempts == 0 || failed(p) {
 			p.Transfer = 0
 		}
 		if !unanswered[p.From] {
@@ -115,6 +114,9 @@ func TestVerdicts(t *testing.T) {
 	const ms, gbit = time.Millisecond, 125e6
 	type want = map[Node]Symptom
 	unanswered, crawl := first(Host{Unanswered: true}, Host{}), delay(either(one), ms, 100*ms)
+	ports := func(own, others Port) world {
+		return world{host: first(Host{Port: own, Traffic: gbit}, Host{Port: others})}
+	}
 	for name, test := range map[string]struct {
 		world
 		want want
@@ -129,7 +131,13 @@ func TestVerdicts(t *testing.T) {
 		"leader's MTU":             {world{path: fail(to(leader), NoLargePackets)}, want{leader: NoLargePackets}},
 		"leader reaches no server": {world{host: func(h *Host) { h.Unanswered = true }}, want{leader: NoWayOut}},
 		"slow follower":            {world{path: delay(to(follower), ms, 100*ms)}, want{follower: SlowTransfers}},
+		"1 Gbit/s among 25":        {ports(Port{Speed: gbit}, Port{Speed: 25 * gbit}), want{one: SlowPort}},
+		"less than configured":     {ports(Port{gbit, 100 * gbit}, Port{100 * gbit, 100 * gbit}), want{one: SlowPort}},
 
+		"10 Gbit/s among 100":      {world: ports(Port{Speed: 10 * gbit}, Port{Speed: 100 * gbit})},
+		"slow as configured":       {world: ports(Port{gbit, gbit}, Port{Speed: 100 * gbit})},
+		"one unknown port":         {world: ports(Port{}, Port{Speed: 100 * gbit})},
+		"one fast port":            {world: ports(Port{Speed: 100 * gbit}, Port{Speed: gbit})},
 		"healthy":                  {},
 		"leader misses one server": {world: world{host: unanswered}},
 		"one broken pair":          {world: world{path: fail(func(p *Path) bool { return either(one)(p) && either(two)(p) }, NoAnswer)}},
@@ -137,7 +145,7 @@ func TestVerdicts(t *testing.T) {
 		"all paths slow":           {world: world{path: delay(every, ms, 500*ms)}},
 		"one busy link":            {world: world{crawl, first(Host{Traffic: gbit}, Host{})}},
 		"one busy processor":       {world: world{path: delay(either(one), 30*ms, 100*ms)}},
-		"a port of 1 Gbit/s among 100": {world: world{path: func(p *Path) {
+		"a delay of 2 ms": {world: world{path: func(p *Path) {
 			p.Transfer = 20 * time.Microsecond
 			delay(either(one), p.RoundTrip, 2*ms)(p)
 		}}},
@@ -194,6 +202,42 @@ func TestManySlowLinksAreNoFault(t *testing.T) {
 	c.run(200, world{path: delay(slow, time.Millisecond, 100*time.Millisecond)})
 	if len(c.faulty) > 0 {
 		t.Errorf("got %v", c.faulty)
+	}
+}
+
+func TestManySlowPortsAreNoFault(t *testing.T) {
+	c := newCell(8)
+	c.run(20, world{host: func(h *Host) {
+		h.Port.Speed = 100
+		if h.Server > 5 {
+			h.Port.Speed = 1
+		}
+	}})
+	if len(c.faulty) > 0 {
+		t.Errorf("got %v", c.faulty)
+	}
+}
+
+func TestACongestedWitnessCausesNoFullRound(t *testing.T) {
+	c := newCell(6)
+	for range 20 {
+		c.run(1, world{delay(either(one), time.Millisecond, 100*time.Millisecond), first(Host{Traffic: 1 << 30}, Host{})})
+		if c.full {
+			t.Fatalf("a full round follows at %v", c.now)
+		}
+	}
+}
+
+// Packet loss can hold up the heartbeats of the suspect, which takes it out of a round.
+func TestARoundThatLacksAServerIsRepeatedAFewTimes(t *testing.T) {
+	c := newCell(6)
+	c.run(1, world{path: delay(either(one), time.Millisecond, time.Second)})
+	c.servers = c.servers[1:]
+	for i, want := range []bool{true, true, true, false} {
+		c.run(1, world{})
+		if c.Urgent() != want || c.full != want {
+			t.Errorf("after round %d: urgent is %v and full %v, want %v", i, c.Urgent(), c.full, want)
+		}
 	}
 }
 

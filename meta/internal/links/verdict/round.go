@@ -38,11 +38,13 @@ const (
 	NoWayOut               // the server does not reach the others
 	NoHeartbeats           // the leader does not hear servers that are running
 	SlowTransfers
+	SlowPort // the port has negotiated a far lower speed than the others
 )
 
 // Path is a probe from a chunk server to another node, and its result.
 type Path struct {
 	From, To  Node
+	Attempts  int // how many transfers may be timed
 	Symptom   Symptom
 	RoundTrip time.Duration
 	Transfer  time.Duration // 0: none was timed
@@ -53,6 +55,7 @@ type Host struct {
 	Node
 	Traffic    uint64 // bytes a second that its link carried
 	Unanswered bool   // the leader's call to it failed
+	Port       Port
 }
 
 // Round is the evidence of one round. Paths whose ends are not both in Hosts are ignored.
@@ -77,10 +80,12 @@ type analysis struct {
 	hosts   map[Node]Host
 	servers []Node        // the chunk servers
 	usual   time.Duration // the lower quartile of the transfers, because one link is in many paths
+	timed   bool          // usual was measured in this round
 }
 
-func analyze(r Round, limits Limits) *analysis {
-	a := &analysis{Round: r, limits: limits, hosts: map[Node]Host{}}
+// analyze takes the usual time of a transfer from an earlier round, in case this one has timed none between chunk servers.
+func analyze(r Round, limits Limits, usual time.Duration) *analysis {
+	a := &analysis{Round: r, limits: limits, usual: usual, hosts: map[Node]Host{}}
 	for _, h := range r.Hosts {
 		a.hosts[h.Node] = h
 		if h.Server != 0 {
@@ -96,7 +101,7 @@ func analyze(r Round, limits Limits) *analysis {
 	}
 	if len(transfers) > 0 {
 		slices.Sort(transfers)
-		a.usual = transfers[(len(transfers)-1)/4]
+		a.usual, a.timed = transfers[(len(transfers)-1)/4], true
 	}
 	return a
 }
@@ -124,7 +129,24 @@ func (a *analysis) rate(transfer time.Duration) int64 {
 
 // suspicious reports whether anything calls for more witnesses.
 func (a *analysis) suspicious() bool {
-	return slices.ContainsFunc(a.Paths, func(p Path) bool { return failed(p) || a.slow(p) && !a.busy(p.To) })
+	hasFastPath, leaderProbed := map[Node]bool{}, false
+	for _, p := range a.Paths {
+		if p.Transfer > 0 && !a.slow(p) {
+			hasFastPath[p.From], hasFastPath[p.To] = true, true
+		}
+		leaderProbed = leaderProbed || p.To == a.Leader
+	}
+	// A leader that loses packets may lose the very reply that says so.
+	if !leaderProbed && slices.ContainsFunc(a.Hosts, func(h Host) bool { return h.Unanswered }) {
+		return true
+	}
+	return slices.ContainsFunc(a.Paths, func(p Path) bool {
+		if p.To == a.Leader && p.Transfer >= a.limits.StalledTransfer && !a.busy(p.To) {
+			return true // The witness may have timed no other path to compare this one with.
+		}
+		witnessCongested := a.busy(p.From) && !hasFastPath[p.From]
+		return failed(p) || a.slow(p) && !a.busy(p.To) && !witnessCongested
+	})
 }
 
 // blame applies the package's rule.
@@ -168,6 +190,7 @@ func (a *analysis) slowLinks(broken map[Node]Fault) map[Node]Fault {
 		}
 		faults[n] = fault
 	}
+	maps.Copy(faults, a.slowPorts())
 	servers := 0
 	for n := range faults {
 		if _, isBroken := broken[n]; isBroken {

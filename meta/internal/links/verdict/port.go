@@ -1,0 +1,33 @@
+package verdict
+
+import "slices"
+
+// A port is slow if most others are more than slowPortTimes as fast. That finds 1 Gbit/s among 25,
+// and lets a cell mix 10 Gbit/s with 100, or 25 with 400.
+const slowPortTimes = 16
+
+// Port is the network port of a chunk server. Its speeds are in bytes a second, and 0 if unknown.
+type Port struct {
+	Speed      int64 // as negotiated
+	Configured int64 // what the operator expects
+}
+
+// intended reports whether the operator expects no more of the port.
+func (p Port) intended() bool { return p.Configured > 0 && p.Speed >= p.Configured }
+
+// slowPorts returns the chunk servers whose ports came up at a far lower speed than those of the majority.
+func (a *analysis) slowPorts() map[Node]Fault {
+	var speeds []int64
+	for _, n := range a.servers {
+		speeds = append(speeds, a.hosts[n].Port.Speed)
+	}
+	slices.Sort(speeds)
+	faults := map[Node]Fault{}
+	for _, n := range a.servers {
+		port, usual := a.hosts[n].Port, speeds[(len(speeds)-1)/2]
+		if port.Speed > 0 && usual > slowPortTimes*port.Speed && !port.intended() {
+			faults[n] = Fault{Symptom: SlowPort, Rate: port.Speed, Usual: usual}
+		}
+	}
+	return faults
+}
