@@ -5,6 +5,10 @@ import (
 	"os"
 
 	"strake/ctl"
+	"strake/internal/membudget"
 )
 
-func main() { os.Exit(ctl.Main(os.Args[1:], os.Stdout, os.Stderr)) }
+func main() {
+	go membudget.ReleaseWhenIdle()
+	os.Exit(ctl.Main(os.Args[1:], os.Stdout, os.Stderr))
+}
