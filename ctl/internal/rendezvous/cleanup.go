@@ -28,6 +28,9 @@ func Clean(ctx context.Context, cell *client.Cell, name string, logf func(string
 		removed, err = g.removeOrphans(ctx)
 		return err
 	})
+	if errs.KindOf(err) == errs.Busy {
+		err = errs.New(errs.Busy, "", "%v", err).WithHint("stop its nodes first, or let it finish")
+	}
 	return removed, err
 }
 

@@ -68,7 +68,8 @@ type Group struct {
 	gateID  uint64
 	gate    *client.Volume // nil unless this rank holds the lease
 	mailbox *client.Volume
-	step    int // the number of barriers that this rank has reached
+	step    int  // the number of barriers that this rank has reached
+	started bool // all ranks have come
 }
 
 // Run joins a group, calls work once all ranks are there, and removes the group's volumes. If any
@@ -78,9 +79,27 @@ func Run(ctx context.Context, cell *client.Cell, c Config, work func(context.Con
 		return err
 	}
 	g := &Group{Config: c, cell: cell}
+	err := g.run(ctx, work)
+	if c.Rank == 0 || g.started || errs.KindOf(err) != errs.Unavailable {
+		return err
+	}
+	// A killed rank 0 seems alive until its lease ends. This rank may have joined that of an earlier job.
+	c.Wait = min(c.Wait, busyTimeout)
+	again := &Group{Config: c, cell: cell}
+	againErr := again.run(ctx, work)
+	if again.mailbox == nil { // No other rank 0 has come.
+		return err
+	}
+	return againErr
+}
+
+func (g *Group) run(ctx context.Context, work func(context.Context, *Group) error) error {
 	err := g.join(ctx)
 	if err == nil {
 		err = g.watched(ctx, work)
+	}
+	if err != nil && ctx.Err() != nil {
+		err = errs.As(ctx.Err(), errs.Canceled, "rank %d on %s was interrupted", g.Rank, g.Host)
 	}
 	leaveErr := g.leave(context.WithoutCancel(ctx), err)
 	if err != nil && leaveErr != nil {
@@ -99,6 +118,7 @@ func (g *Group) watched(parent context.Context, work func(context.Context, *Grou
 
 	_, err := g.Barrier(ctx)
 	if err == nil {
+		g.started = true
 		err = work(ctx, g)
 	}
 	if err == nil {

@@ -171,7 +171,7 @@ func TestARankThatLeavesBeforeAllHaveComeEndsTheGroup(t *testing.T) {
 		time.AfterFunc(3*time.Second, cancel)
 		var other sync.WaitGroup
 		other.Go(func() { s.run(ctx, members[1:2], store) })
-		s.want(s.run(s.Context(), members[:1], store), errs.Canceled, "rank 1 on host1")
+		s.want(s.run(s.Context(), members[:1], store), errs.Canceled, "rank 1 on host1 was interrupted")
 		other.Wait()
 	})
 }
@@ -188,6 +188,24 @@ func TestARerunOrCleanRemovesWhatAKilledJobLeft(t *testing.T) {
 		if n, err := Clean(s.Context(), s.cell.Dial(), "a", s.Logf); n != 7 || err != nil {
 			s.Errorf("removed %d volumes (%v), want 7", n, err)
 		}
+	})
+}
+
+func TestARerunDoesNotStayWithAKilledRankZeroThatWasWaiting(t *testing.T) {
+	onSite(t, func(s site) {
+		members, cell := s.members("a", "", 3), s.cell.Dial()
+		time.AfterFunc(3*time.Second, cell.Abandon)
+		_ = Run(s.Context(), cell, members[0], store) // A killed process reports nothing.
+		s.want(s.run(s.Context(), members, store), errs.OK, "")
+	})
+}
+
+func TestARankZeroThatDiesWhileItWaitsIsNamed(t *testing.T) {
+	onSite(t, func(s site) {
+		members, cell := s.members("a", "", 3), s.cell.Dial()
+		time.AfterFunc(3*time.Second, cell.Abandon)
+		go Run(s.Context(), cell, members[0], store)
+		s.want(s.run(s.Context(), members[1:2], store), errs.Unavailable, "on host0 has died")
 	})
 }
 

@@ -46,7 +46,7 @@ func (g *Group) whileBusy(ctx context.Context, attempt func(context.Context) err
 			since = time.Now()
 		case time.Since(since) > busyTimeout:
 			return true, errs.New(errs.Busy, "", "the benchmark %q is already running: %v", g.Name, err).
-				WithHint("wait for it, or give this one another --name; no two nodes may have the same rank")
+				WithHint("the nodes of one job need the same --nodes and --run-id, and different ranks; another job must wait, or use another --name")
 		}
 		return false, nil
 	})
@@ -131,7 +131,7 @@ func (g *Group) awaitRanks(ctx context.Context, missing func() ([]int, error)) e
 			return true, err
 		case time.Since(began) > g.Wait:
 			return true, errs.New(errs.Deadline, "wait for the other nodes", "after %v, the job of %d nodes still lacks %s", g.Wait, g.Size, ranksText(ranks)).
-				WithHint("see the output of those nodes; all must run at once, with the same cell, tenant and --name; --wait allows more time")
+				WithHint("see the output of those nodes; all must run at once, with the same cell, tenant, --name, --nodes and --run-id; --wait allows more time")
 		case time.Since(reported) > reportEvery && g.Rank <= 1: // Rank 1 speaks for all that wait for rank 0.
 			reported = time.Now()
 			g.Logf("waiting for %s", ranksText(ranks))
