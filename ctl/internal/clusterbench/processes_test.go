@@ -8,9 +8,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/ctl/bench/cluster"
+	"strake/ctl/internal/rendezvous"
 	"strake/internal/skiptest"
 )
 
@@ -98,6 +100,26 @@ func TestNodesAsProcesses(t *testing.T) {
 		}
 		s.finish(t, s.start(t, "--case hotstart", "--case hotstart"), 0, "")
 	})
+	t.Run("ReportAServerThatDiesMeanwhile", s.serverDies)
+}
+
+func (s site) serverDies(t *testing.T) {
+	t.Setenv("STRAKE_CONFIG", os.DevNull)
+	t.Setenv("STRAKE_CREDENTIALS", "none")
+	t.Setenv("STRAKE_CELL", s.cluster.Cell)
+	killAfterTheRun := func(progress string, _ ...any) {
+		if strings.HasSuffix(progress, "MiB/s") {
+			must(t, s.cluster.Chunkds[0].Kill())
+			must(t, s.cluster.WaitStatus(t.Context(), "without a server", func(c client.CellStatus) bool { return c.ServersDown == 1 }))
+		}
+	}
+	r, err := Run(t.Context(), s.cell, Options{Binary: s.binary,
+		Settings: Settings{Cases: "seqread-4m", Seconds: 0.1, Repeat: 1, Clients: 1, Size: minSize},
+		Member:   rendezvous.Config{Place: rendezvous.Place{Size: 1}, Name: "a", Wait: time.Hour, Logf: killAfterTheRun}})
+	must(t, err)
+	if r.Cell.Health == "healthy" || r.Cell.ServersDown == 0 {
+		t.Errorf("the report has %+v", r.Cell)
+	}
 }
 
 func (p *process) kill(t *testing.T) {

@@ -48,6 +48,9 @@ func Run(ctx context.Context, cell *client.Cell, o Options) (report *Report, err
 		}
 		return err
 	})
+	if errs.KindOf(err) == errs.NoSpace && errs.HintOf(err) == "" {
+		err = errs.New(errs.NoSpace, "", "%v", err).WithHint("use a smaller --size or fewer nodes; `strake status` shows how much more fits")
+	}
 	return report, err
 }
 
@@ -110,6 +113,9 @@ func (r *runner) measure(ctx context.Context, c cases.Case) error {
 		}
 		r.progress("%-26s %d/%d  %.1f MiB/s", c.Name, i+1, r.Repeat, f.MiBPerS)
 		runs = append(runs, f)
+		if err := r.report.Cell.recordProblems(ctx, r.cell); err != nil {
+			return err
+		}
 	}
 	if r.group.Rank == 0 {
 		r.report.add(c, runs)

@@ -76,8 +76,16 @@ func (s Settings) chosenCases() (chosen []cases.Case, _ error) {
 // words returns each setting as a user would name it.
 func (s Settings) words() []string {
 	return []string{"version " + s.Version, "--case " + s.Cases, fmt.Sprint("--seconds ", s.Seconds), fmt.Sprint("--repeat ", s.Repeat),
-		fmt.Sprint("--clients ", s.Clients), fmt.Sprint("--depth ", s.Depth), fmt.Sprintf("--size %dMiB", s.Size/cases.MiB),
-		fmt.Sprint("--seed ", s.Seed), fmt.Sprint("--k ", s.K), fmt.Sprint("--m ", s.M), fmt.Sprintf("--class %q", s.Class)}
+		fmt.Sprint("--clients ", s.Clients), optional("--depth", s.Depth), fmt.Sprintf("--size %dMiB", s.Size/cases.MiB),
+		fmt.Sprint("--seed ", s.Seed), optional("--k", s.K), optional("--m", s.M), fmt.Sprintf("--class %q", s.Class)}
+}
+
+// optional describes a flag for which 0 means that it was left out.
+func optional(flag string, value int) string {
+	if value == 0 {
+		return "no " + flag
+	}
+	return fmt.Sprint(flag, " ", value)
 }
 
 // introduction is a node's first message.

@@ -16,7 +16,7 @@ type Node struct {
 	Cores int    `json:"cores"` // that it may use
 }
 
-// Cell describes the cell when the benchmark began.
+// Cell describes the cell when the benchmark began. Health and ServersDown also cover the end of each run.
 type Cell struct {
 	Address      string `json:"address"`
 	Health       string `json:"health"`
@@ -50,4 +50,17 @@ func describeCell(ctx context.Context, cell *client.Cell, address string) (Cell,
 	}
 	c.Domains, c.TopDomains = len(domains), len(tops)
 	return c, err
+}
+
+// recordProblems adds what has gone wrong in the cell since it was described.
+func (c *Cell) recordProblems(ctx context.Context, cell *client.Cell) error {
+	status, err := cell.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if status.Health != "healthy" {
+		c.Health = status.Health
+	}
+	c.ServersDown = max(c.ServersDown, int(status.ServersDown))
+	return nil
 }
