@@ -3,6 +3,7 @@ package ctl
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"strake/client"
@@ -19,7 +20,7 @@ func TestACellWithoutChunkServersIsNotCalledHealthy(t *testing.T) {
 func TestStatusCountsTheRoomOfASharedDiskOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startWatchedCell(t, "a", "b", "c")
-		c.comesToSay("status", 0, "1, 2, 3 share one file system", "0 B stored, room for", "more at 2+1", "if one server stops", "!server down")
+		c.comesToSay("status", 0, "1, 2, 3 share one file system", "0 B stored, room for", "more at 2+1", "if one server stops", "!server down", "!% full")
 		var s client.CellStatus
 		asked(t, c.address, &s, "status")
 		if free := s.TotalBytes - s.OtherBytes; s.RoomBytes == 0 || s.RoomBytes > free/3*2 || s.OverwriteLimitBytes > free/2 {
@@ -53,6 +54,13 @@ func TestACommandThatCreatesATenantInPassingSaysSo(t *testing.T) {
 		c.says("tenant create known", 0, "!"+created)
 		c.says("volume create known/v --size 4MiB", 0, "!"+created)
 		c.says("volume create refused/v --size 4MiB --k 8 --m 3", 1, "!"+created)
+		for _, command := range []string{"volume create j/v --size 4MiB", "fs create k/v --size 4MiB", "dataset import l/d@v1 " + dir} {
+			var result struct{ Warnings []string }
+			asked(t, c.address, &result, strings.Fields(command)...)
+			if strings.Count(strings.Join(result.Warnings, "\n"), created) != 1 {
+				t.Errorf("%s has the warnings %q", command, result.Warnings)
+			}
+		}
 		for tenant, command := range map[string]string{
 			"a": "volume create a/v --size 4MiB",
 			"b": "volume create v --size 4MiB --tenant b",
@@ -63,5 +71,12 @@ func TestACommandThatCreatesATenantInPassingSaysSo(t *testing.T) {
 			c.says(command, 0, created+tenant+",")
 			c.says("volume create "+tenant+"/second --size 4MiB", 0, "!"+created)
 		}
+	})
+}
+
+func TestStatusSaysWhyOneDeviceGivesNoRoom(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := startWatchedCell(t, "a")
+		c.comesToSay("status", 0, "1 up", "room for 0 B more until the cell has a second chunk server or device")
 	})
 }

@@ -27,5 +27,20 @@ func Room(s client.CellStatus) string {
 	if s.RoomBytes > 0 && len(s.Tiers) == 0 { // Tiers can differ in their geometry.
 		text += " at " + s.RoomGeometry
 	}
-	return text
+	return text + lackOfServers(s)
+}
+
+// lackOfServers completes "room for 0 B more" if the cause is too few servers. The health already says so if there are none.
+func lackOfServers(s client.CellStatus) string {
+	g, err := layout.ParseGeometry(s.RoomGeometry)
+	isFilled := s.UsedBytes+s.ReservedBytes+s.OtherBytes+s.GuaranteedBytes > s.TotalBytes/100*94 // Writes fail at 95%.
+	switch {
+	case err != nil || s.RoomBytes > 0 || s.ServersUp == 0 || s.ServersUp > uint32(g.M):
+		return ""
+	case s.ServersUp+s.ServersDown > 1:
+		return fmt.Sprintf(" until %d chunk servers are up", g.M+1)
+	case isFilled || s.Segments > 0: // A single server works if it has several devices.
+		return ""
+	}
+	return " until the cell has a second chunk server or device"
 }

@@ -84,9 +84,12 @@ func (o outage) beside() string {
 // text completes "with a server down, ".
 func (o outage) text() string {
 	var parts []string
-	if o.limited {
+	if o.past() {
 		parts = append(parts, fmt.Sprintf("overwrites continue up to %d %% full (%s of live data with parity%s; now %d %%)",
 			percent(o.limit, o.total), layout.SizeText(o.limit), o.beside(), percent(o.live, o.total)))
+	} else if o.limited { // A share of the raw size would look alarming on a shared disk or uneven drives.
+		parts = append(parts, fmt.Sprintf("overwrites continue (for up to %s of live data with parity%s; now %s)",
+			layout.SizeText(o.limit), o.beside(), layout.SizeText(o.live)))
 	}
 	for _, g := range o.stopped {
 		parts = append(parts, fmt.Sprintf("writes to %v volumes wait for it", g))

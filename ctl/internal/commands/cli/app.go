@@ -17,6 +17,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
+	"strake/internal/notice"
 )
 
 // Exit codes of the command.
@@ -51,6 +52,8 @@ type App struct {
 	WaitForServers bool // set by a verb whose reads wait out an outage
 
 	checks map[*cobra.Command]func(*slog.Logger) error // of the daemons' settings
+
+	notices atomic.Pointer[notice.List] // from the cell that was dialled last
 
 	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0: no limit
 }

@@ -91,6 +91,7 @@ func (a *App) withTracedCell(ctx context.Context, trace *client.Trace, f func(co
 		return err
 	}
 	ctx, notices := notice.Collect(ctx)
+	a.notices.Store(notices)
 	err = f(ctx, cell)
 	for _, text := range notices.Texts() {
 		a.Warnf("%s", text)

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -24,9 +25,28 @@ func (a *App) Print(v any, text func(w io.Writer)) error {
 		text(a.Out)
 		return a.OutputErr()
 	}
+	if notices := a.notices.Load(); notices != nil {
+		v = withWarnings(v, notices.Texts())
+	}
 	e := json.NewEncoder(a.Out)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
+}
+
+// withWarnings adds texts to the list "warnings" of a result. A result that cannot have such a list stays as it is.
+func withWarnings(result any, texts []string) any {
+	if len(texts) == 0 {
+		return result
+	}
+	var fields map[string]json.RawMessage
+	var own struct{ Warnings []string }
+	encoded, err := json.Marshal(result)
+	err = errors.Join(err, json.Unmarshal(encoded, &fields), json.Unmarshal(encoded, &own))
+	if err != nil || fields == nil {
+		return result
+	}
+	fields["warnings"], _ = json.Marshal(append(own.Warnings, texts...)) // Strings can be encoded.
+	return fields
 }
 
 // Logger is the daemons' log on stderr: text, or JSON with -o json.
