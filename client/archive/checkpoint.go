@@ -75,7 +75,9 @@ func (j *restorer) restoreCheckpoint(ctx context.Context, result *Result) error 
 	before := latestStep(ctx, cell, run)
 	meter := &meter{report: o.Progress, phase: "restoring", total: contentOf(m.Images[1:])}
 	err = transfer.SaveCheckpoint(ctx, r, m, metadata, cell, run, j.caller, o.Class, meter.add)
-	if err == nil && before > about.Step && latestStep(ctx, cell, run) != before {
+	call, isPlaced := j.placed[before]
+	isOrderOfSource := isPlaced && call <= j.caller.Call
+	if err == nil && before > about.Step && !isOrderOfSource && latestStep(ctx, cell, run) != before {
 		result.Warning = fmt.Sprintf("step %d is now the most recent checkpoint of %s, in place of step %d, and a job resumes from it; "+
 			"to undo that, remove it and restore it into another run with --as", about.Step, run, before)
 	}

@@ -24,6 +24,7 @@ type holding struct {
 	archives   []Info
 	faults     []fault
 	mostRecent versions.Version // of the checkpoints; set by resolve
+	placed     map[int64]uint64 // the calls of the checkpoints that RestoreAll has restored or found, by step
 }
 
 // fault is a part of the store that a restore needs and cannot get.

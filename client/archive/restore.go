@@ -140,6 +140,7 @@ type restorer struct {
 	o        RestoreOptions
 	warning  string            // about the archive's name
 	caller   checkpoint.Caller // gives a checkpoint its place in the run; zero: the most recent
+	placed   map[int64]uint64  // as in holding
 
 	staging bool     // the target is an evicted tag
 	shares  bool     // the scratch volume is a clone of a base

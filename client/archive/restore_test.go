@@ -1,6 +1,8 @@
 package archive_test
 
 import (
+	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,6 +35,49 @@ func TestCheckpointsRestoreInTheirOrderOrWarn(t *testing.T) {
 		w.wantError(second(w.store.Restore(w.Context(), w.cell, "run@step-10", as)), errs.AlreadyExists, "other data")
 		if r, err := w.store.Restore(w.Context(), w.cell, "run@step-9", as); err != nil || !strings.Contains(r.Warning, "in place of step 10") {
 			w.Errorf("got %+v, %v", r, err)
+		}
+	})
+}
+
+// archiveSteps saves and archives checkpoints in the given order.
+func (w *world) archiveSteps(run string, steps ...int64) {
+	for _, step := range steps {
+		w.saveCheckpoint(run, step, byte(step))
+		w.must(second(w.store.CreateCheckpoint(w.Context(), w.cell, run, step, archive.CreateOptions{})))
+	}
+}
+
+func TestRestoreAllWarnsOnlyIfItDepartsFromTheOrderOfTheSource(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.archiveSteps("run", 100, 300, 200, 250)
+		if got, err := w.restoreAll(w.store, w.neighbor().cell); err != nil || strings.Contains(got, "?") {
+			w.Errorf("in an empty cell: got %s, %v", got, err)
+		}
+		w.must(second(checkpoint.RemoveWith(w.Context(), w.cell, "run", 200, checkpoint.RemoveOptions{Now: true})))
+		if got, err := w.restoreAll(w.store, w.cell); err != nil || !strings.Contains(got, "step-200?") {
+			w.Errorf("in a cell with a later checkpoint: got %s, %v", got, err)
+		}
+	})
+}
+
+func TestRestoreAllMarksTheVersionsThatTheSourceHasRemoved(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.publish("d@v1", "removed")
+		w.must(w.cell.RemoveSnapshot(w.Context(), "d@v1"))
+		w.publish("d@v2", "evicted")
+		w.must(w.evict("d@v2"))
+		w.publish("d@v3", "live")
+		w.archiveSteps("run", 1)
+		w.must(second(checkpoint.RemoveWith(w.Context(), w.cell, "run", 1, checkpoint.RemoveOptions{Now: true})))
+		w.archiveSteps("run", 2)
+		var marked []string
+		w.must(w.store.RestoreAll(w.Context(), w.neighbor().cell, "", archive.RestoreOptions{}, func(r archive.Result, _ error) {
+			if text, _ := json.Marshal(r); strings.Contains(string(text), `"version_removed":true`) {
+				marked = append(marked, r.Name)
+			}
+		}))
+		if !slices.Equal(marked, []string{"d@v1", "run@step-1"}) {
+			w.Errorf("marked as removed: %v", marked)
 		}
 	})
 }

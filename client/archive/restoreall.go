@@ -9,6 +9,7 @@ import (
 
 	"strake/client"
 	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/versions"
 	"strake/client/checkpoint"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -75,6 +76,7 @@ type recovery struct {
 func (r *recovery) run(ctx context.Context, all []*holding) {
 	var live, dead []*holding
 	for _, h := range all {
+		h.placed = map[int64]uint64{}
 		if err := r.store.resolve(ctx, h); err != nil {
 			r.finish(Result{Info: Info{Name: h.name.String(), State: StateUnreadable}}, errs.Wrap(err, "restore %s", h.name))
 		} else if len(h.archives) == 0 || slices.ContainsFunc(h.archives, h.isLive) {
@@ -126,6 +128,7 @@ func (r *recovery) restore(ctx context.Context, a Info, h *holding, head client.
 		warning = cmp.Or(warning, replacedWarning(to, v))
 	}
 	result.Removed = a.Removed
+	result.VersionRemoved = v.State == versions.Removed || a.Removed && a.Kind == format.KindTag
 	if err != nil {
 		result = Result{Info: a}
 	} else if !result.Existed {
@@ -141,11 +144,17 @@ func (r *recovery) copy(ctx context.Context, a Info, h *holding, to layout.Volum
 		return Result{}, err
 	}
 	job := r.store.restorerOf(match{Record: record, name: a.stored}, r.cell, to, r.o)
-	if last := h.mostRecent; a.Kind == format.KindCheckpoint {
-		job.o.K, job.o.M, job.o.Tier = 0, 0, ""
-		job.caller = checkpoint.Caller{Job: r.cell.Job(), Process: "restore from " + last.Origin.Cell, Call: a.version.Call(last.Origin.Cell, last.Rank())}
+	if a.Kind != format.KindCheckpoint {
+		return job.restore(ctx)
 	}
-	return job.restore(ctx)
+	last := h.mostRecent
+	job.o.K, job.o.M, job.o.Tier, job.placed = 0, 0, "", h.placed
+	job.caller = checkpoint.Caller{Job: r.cell.Job(), Process: "restore from " + last.Origin.Cell, Call: a.version.Call(last.Origin.Cell, last.Rank())}
+	result, err := job.restore(ctx)
+	if err == nil {
+		h.placed[a.version.Step] = job.caller.Call
+	}
+	return result, err
 }
 
 // checkHead fails unless a snapshot was taken of a volume's current branch, or is its origin.

@@ -143,6 +143,8 @@ type Result struct {
 	Transferred int64 `json:"transferred_bytes"`
 	// Existed reports that there was nothing to do, because the same data was already there.
 	Existed bool `json:"existed,omitempty"`
+	// VersionRemoved says that the source cell had removed the tag or checkpoint. Only RestoreAll sets it.
+	VersionRemoved bool `json:"version_removed,omitempty"`
 	// Warning describes an effect that the caller may not expect.
 	Warning string `json:"warning,omitempty"`
 }

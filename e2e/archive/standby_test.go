@@ -298,3 +298,30 @@ func TestAPromotionCatchesUpOrChangesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestAPromotionWarnsOfWithdrawnDataAndSkipsAnEvictedDataset(t *testing.T) {
+	first := start(t)
+	second := first.newNeighbor(cluster.Options{Chunkds: 3})
+	publish := func(name string, seed byte) {
+		dir := t.TempDir()
+		first.must(os.WriteFile(filepath.Join(dir, "file"), random(seed, blockBytes), 0o644))
+		first.run("dataset import " + name + " " + dir)
+	}
+	publish("lab/cold@v1", 1)
+	first.run("archive create lab/cold@v1 " + store + " --evict")
+	first.run("policy set lab/ --tags --to " + store + " --s3-credentials " + first.credentials)
+	publish("lab/d@v1", 2)
+	second.run("standby create lab/ --every 2s --from " + store + " --s3-credentials " + second.credentials)
+	second.awaitStep("lab/d", contains("v1"))
+	first.run("volume rm lab/d --now --yes")
+	publish("lab/d@v1", 3)
+	second.eventually("standby ls", contains("failing"))
+	second.refused("standby promote lab/ --catch-up", "conflict", "another volume")
+	out := second.run("standby promote lab/")
+	t.Log(out)
+	for _, want := range []string{"it was failing", "another volume", "the newer archive lab/d@v1.", "lab/cold@v1, is evicted"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the promotion does not say %q", want)
+		}
+	}
+}

@@ -12,7 +12,7 @@ import (
 const (
 	// maxCachedBytes bounds the caches of all names. A job that gets no cache reads all manifests of its name.
 	maxCachedBytes = 256 << 20
-	maxNotices     = 4 // for each name
+	maxNotices     = 8 // for each name
 )
 
 // ReportBacklog implements standbypb.StandbysServer.
@@ -24,6 +24,9 @@ func (s *Service) ReportBacklog(ctx context.Context, report *standbypb.BacklogRe
 		kept := &standbypb.BacklogReport{Volume: report.Volume, Run: report.Run}
 		for _, text := range report.Notices[:min(len(report.Notices), maxNotices)] {
 			kept.Notices = append(kept.Notices, bounded(text))
+		}
+		if more := len(report.Notices) - maxNotices; more > 0 {
+			kept.Notices = append(kept.Notices, "it has "+layout.CountText(more, "more notice", "more notices"))
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

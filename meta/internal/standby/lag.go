@@ -90,7 +90,7 @@ func (s *Service) addLag(view *state.View, r replica, out *standbypb.Replica, li
 	o := s.outcomeOf(r.name())
 	out.Problem, out.Checked = problemText(o.err), o.input != "" && o.setting == sb.Setting
 	out.Backlog = backlogOf(view, r, o, s.scans[sb.key()].offers[r.name()])
-	if r.Gone == "" {
+	if r.Gone == "" || out.Backlog.NewerTakenUnixNs != 0 {
 		out.LagNs = max(s.now().UnixNano()-behindSince(r.Newest, out.Backlog, o.upToDate), 0)
 		out.IntervalNs = int64(sb.Every + r.Newest.SourceEvery)
 	}

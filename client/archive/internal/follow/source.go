@@ -46,6 +46,12 @@ func NewStore(directories []string, archives []versions.Archive, lists map[strin
 // FormerNames returns the earlier names of the volume that the job follows.
 func (s Store) FormerNames() []string { return s.directories[1:] }
 
+// Newest returns the newest archive of the volume that has a name now. There must be one.
+func (s Store) Newest(name string) versions.Version {
+	list := s.volumes[name]
+	return list[len(list)-1]
+}
+
 // RenamedTo returns the name that a replica's source has now, or "" if that is still the replica's.
 func (s Store) RenamedTo(r Replica) string {
 	isVacated := len(s.volumes[r.Name]) == 0

@@ -122,7 +122,12 @@ func (j *job) backlogOf(newest follow.Step, missing []versions.Version) *standby
 	if len(missing) == 0 || !newest.Precedes(missing[0]) {
 		return &standbypb.Backlog{Older: uint32(len(missing))}
 	}
-	return &standbypb.Backlog{Newer: j.nameOf(missing[0].Archive), NewerTakenUnixNs: missing[0].TakenAt.UnixNano(), Older: uint32(len(missing) - 1)}
+	return j.backlogFrom(missing[0], len(missing)-1)
+}
+
+// backlogFrom describes a replica that lacks a newer archive, and some older ones.
+func (j *job) backlogFrom(newer versions.Version, older int) *standbypb.Backlog {
+	return &standbypb.Backlog{Newer: j.nameOf(newer.Archive), NewerTakenUnixNs: newer.TakenAt.UnixNano(), Older: uint32(older)}
 }
 
 // stepOut returns the step that gives a replica an archive under a name.

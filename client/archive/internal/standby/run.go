@@ -41,10 +41,13 @@ func (j *job) followRun(ctx context.Context, list []versions.Version) error {
 	}
 	plan := follow.PlanRun(r.Run, list, j.keep)
 	if plan.Source == follow.OtherCell {
+		j.report.Run = j.backlogFrom(versions.MostRecent(list), 0)
 		return errs.New(errs.Conflict, "", "the checkpoints in %s now come from another cell; the replica keeps those that it has", j.url()).
 			WithHint("check the standby's --from; if it is right, run `strake standby promote %s`, remove the checkpoints, and create the standby again", j.name)
 	}
 	j.report.Run = j.backlogOf(r.Newest, slices.Concat(plan.Latest[:min(len(plan.Latest), 1)], plan.Older))
+	ofVolume := j.report.Notices
+	j.report.Notices = append(leftoverNotices("checkpoints", r.Leftovers(list)), ofVolume...) // A promotion may come during a copy.
 	err := j.copyLatest(ctx, r, plan.Latest)
 	if r.Newest.Snapshot == "" {
 		return err
@@ -52,7 +55,12 @@ func (j *job) followRun(ctx context.Context, list []versions.Version) error {
 	if err == nil {
 		err = j.copyOlder(ctx, r, plan.Older)
 	}
-	return errors.Join(err, j.cleanRun(ctx, r, list))
+	err = errors.Join(err, j.cleanRun(ctx, r, list))
+	if failure := j.readRun(ctx, r); failure != nil {
+		return cmp.Or(err, failure)
+	}
+	j.report.Notices = append(leftoverNotices("checkpoints", r.Leftovers(list)), ofVolume...)
+	return err
 }
 
 func (j *job) readRun(ctx context.Context, r *run) error {

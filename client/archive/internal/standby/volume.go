@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -40,9 +39,9 @@ func (j *job) followVolume(ctx context.Context, store follow.Store) error {
 		return errs.New(errs.NotFound, "", "%s no longer has archives of it; the replica keeps its steps", j.url()).
 			WithHint("check the store and the source's policy, or end that with `strake standby promote %s`", j.name)
 	case follow.OtherCell:
-		return j.refuse(ctx, "another cell")
+		return j.refuse(ctx, store.Newest(r.Name), "another cell")
 	case follow.OtherVolume:
-		return j.refuse(ctx, "another volume")
+		return j.refuse(ctx, store.Newest(r.Name), "another volume")
 	case follow.Renamed:
 		return j.setNote(ctx, "renamed to "+newName.String()+" in the source cell")
 	case follow.Removed:
@@ -95,7 +94,8 @@ func (j *job) setNote(ctx context.Context, note string) error {
 	return err
 }
 
-func (j *job) refuse(ctx context.Context, owner string) error {
+func (j *job) refuse(ctx context.Context, newest versions.Version, owner string) error {
+	j.report.Volume = j.backlogFrom(newest, 0)
 	note := "its name now has archives of " + owner
 	refusal := errs.New(errs.Conflict, "", "%s in %s; the replica keeps its steps", note, j.url()).
 		WithHint("check the standby's --from; if it is right, copy what you still need and remove the replica, and the standby follows the new source")
@@ -142,30 +142,13 @@ func (j *job) catchUp(ctx context.Context, list []versions.Version) error {
 			return errs.Wrap(err, "rename a step to %s", rename.To)
 		}
 	}
+	renamed, err := j.replica(ctx)
+	if err != nil {
+		return err
+	}
+	j.report.Notices = append(leftoverNotices("tags", renamed.Leftovers(list)), j.report.Notices...) // The leader keeps only the first few.
 	err = j.copyAll(ctx, r.Newest, plan.Copies)
 	return errors.Join(err, misnamed, j.freeSpace(ctx, list, errors.Is(err, errs.NoSpace)))
-}
-
-// describe adds the notices for a plan. It returns an error if the name of a tag will mean other data than in the source.
-func (j *job) describe(r follow.Replica, list []versions.Version, plan follow.Plan) (misnamed error) {
-	if v, ok := follow.LeftOut(r, list); ok {
-		j.notice(fmt.Sprintf("its newest archive, %s@%s, is evicted or removed in the source cell, and is not copied; `strake archive restore --as` gets it",
-			j.sibling(v.Dir), v.Listed))
-	}
-	for _, v := range list {
-		if v.MayReplace != "" {
-			j.notice(v.Doubt())
-		}
-	}
-	for _, v := range plan.Misnamed {
-		text := fmt.Sprintf("the source has given the name @%s to other data, and it still means the earlier data here", v.Name)
-		if v.Kind == format.KindTag {
-			misnamed = errs.New(errs.Conflict, "", "%s", text).WithHint("finish this cell's upgrade with `strake cell finalize`, which lets the standby rename tags")
-		} else {
-			j.notice(text)
-		}
-	}
-	return misnamed
 }
 
 // copyAll takes the steps of a plan, and keeps the leader informed of those that remain.

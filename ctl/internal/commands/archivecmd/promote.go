@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,7 +24,8 @@ const promotionTimeout = 2 * time.Minute
 const promoteHelp = `Make the replicas that match a pattern writable, each with the content of its newest step, and end the
 standbys within that pattern. A step that has not fully arrived is dropped. The command needs neither
 the store nor the other cell, and prints the moment to which each replica returns. It names
-any newer archive that it knows of, which the replica then never gets.
+any newer archive that it knows of, which the replica then never gets. It also reports why a replica was
+failing, and which of its tags and checkpoints the source has removed. Neither changes the exit code.
 
 --catch-up first checks the store, and waits until everything there has arrived. If that fails for any
 name, or you interrupt the wait, nothing is promoted. Use it whenever the store can be reached.
@@ -62,16 +64,17 @@ func isPromoting(r standbys.Replica) bool { return r.State == standbypb.ReplicaP
 
 func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
 	op := "promote " + p.String()
+	before, _ := standbys.Read(ctx, cell) // It only adds to the report, so it must not prevent the promotion.
 	reply, err := standbys.Client(cell).PromoteStandby(ctx, patternRequest(p))
 	if err != nil {
 		return a.adminHint(errs.Wrap(err, "%s", op))
 	}
 	promoted, notes := standbys.ListOf(reply).Matching(p), a.NewNotes()
-	for _, text := range noticeTexts(promoted) {
-		notes.Add(text)
-	}
 	replicas := promoted.Replicas
 	if len(replicas) == 0 {
+		for _, text := range noticeTexts(promoted) {
+			notes.Add(text)
+		}
 		return errs.New(errs.NotFound, op, "no replica matches, so nothing was changed").WithHint("list them with `strake standby ls`")
 	}
 	notes.Add(notFenced)
@@ -88,36 +91,49 @@ func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) 
 			}
 		}
 	}
-	err = a.Print(map[string]any{"replicas": replicas, "fenced": false}, func(w io.Writer) { printPromotion(w, replicas) })
-	if err != nil {
+	return a.reportPromotion(op, before, promoted)
+}
+
+// reportPromotion prints the outcome. before is the list from just before the promotion.
+func (a *app) reportPromotion(op string, before, promoted standbys.List) error {
+	promoted = promoted.WithProblemsOf(before)
+	result := map[string]any{"replicas": promoted.Replicas, "notices": cli.OrEmpty(promoted.Notices), "fenced": false}
+	if err := a.Print(result, func(w io.Writer) { printPromotion(w, promoted) }); err != nil {
 		return err
 	}
+	replicas := slices.DeleteFunc(slices.Clone(promoted.Replicas), promoted.HasNothingToCopy)
 	left := slices.DeleteFunc(slices.Clone(replicas), func(r standbys.Replica) bool { return r.State == standbypb.ReplicaPromoted })
 	if len(left) > 0 {
 		return errs.New(errs.Conflict, op, "%d of %s could not be promoted, such as %s", len(left), layout.CountText(len(replicas), "replica", "replicas"), left[0].Name).
-			WithHint("the cell finishes those that are promoting by itself; for one without a step, run `strake standby create` again, and promote it when it has one")
+			WithHint("the cell finishes those that are promoting by itself; get one without a step from the store with `strake archive restore --as`")
 	}
 	return nil
 }
 
-func printPromotion(w io.Writer, replicas []standbys.Replica) {
-	for _, r := range replicas {
+func printPromotion(w io.Writer, list standbys.List) {
+	for _, r := range list.Replicas {
 		switch {
 		case r.State == standbypb.ReplicaPromoted:
 			age := max(time.Since(r.Moment), 0).Truncate(time.Second)
 			fmt.Fprintf(w, "promoted the %s %s: it is as of %s UTC, %s ago (%s)\n", kindText(r.Kind), r.Name, timeText(r.Moment), age, r.Step)
 		case isPromoting(r):
 			fmt.Fprintf(w, "%s is still returning to %s; see `strake status`\n", r.Name, r.Step)
+		case list.HasNothingToCopy(r):
+			fmt.Fprintf(w, "%s has nothing to promote\n", r.Name)
 		default:
 			fmt.Fprintf(w, "%s is not promoted, because no step of it has arrived\n", r.Name)
 		}
 		if r.Backlog() != "" {
-			cli.Hanging(w, "  ", "it lacks "+r.Backlog()+", which `strake archive restore` can still get")
+			cli.Hanging(w, "  ", "it lacks "+r.Backlog()+", which `strake archive restore --as` can still get")
+		}
+		if r.Note != "" && !strings.Contains(r.Problem, r.Note) {
+			cli.Hanging(w, "  note: ", r.Note)
 		}
 		if r.Problem != "" {
-			cli.Hanging(w, "  ", r.Problem)
+			cli.Hanging(w, "  warning: ", r.Problem)
 		}
 	}
+	printNotices(w, list)
 }
 
 func kindText(kind string) string {

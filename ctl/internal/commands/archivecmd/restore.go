@@ -111,6 +111,9 @@ func printRestored(w io.Writer, r archive.Result) {
 	default:
 		fmt.Fprintf(w, "restored %s: %s of data\n", r.Name, sizeText(r.Content))
 	}
+	if r.VersionRemoved {
+		fmt.Fprintf(w, "  the source cell had removed this %s\n", r.Kind)
+	}
 	printWarning(w, r)
 }
 

@@ -198,7 +198,15 @@ func printStandbys(w io.Writer, list standbys.List) {
 	if len(rows) > 0 && len(list.Replicas) > 0 {
 		fmt.Fprintln(w)
 	}
-	cli.PrintWarnings(w, slices.Concat(problems, printReplicas(w, list.Replicas), noticeTexts(list)))
+	cli.PrintWarnings(w, slices.Concat(problems, printReplicas(w, list.Replicas)))
+	printNotices(w, list)
+}
+
+func printNotices(w io.Writer, list standbys.List) {
+	for _, text := range noticeTexts(list) {
+		fmt.Fprintln(w)
+		cli.Hanging(w, "note: ", text)
+	}
 }
 
 // printReplicas returns their problems.

@@ -1,0 +1,42 @@
+package standbys
+
+import (
+	"slices"
+	"strings"
+
+	"strake/internal/layout"
+)
+
+// WithProblemsOf completes the result of a promotion from the list before it, because the cell forgets the problems of
+// what it no longer follows.
+func (l List) WithProblemsOf(before List) List {
+	type key struct{ name, kind string }
+	problems := map[key]string{}
+	for _, r := range before.Replicas {
+		problems[key{r.Name, r.Kind}] = r.Problem
+	}
+	l.Replicas, l.Notices = slices.Clone(l.Replicas), slices.Clone(l.Notices)
+	for i, r := range l.Replicas {
+		if was := problems[key{r.Name, r.Kind}]; was != "" && was != r.Problem {
+			l.Replicas[i].Problem = strings.TrimSpace("it was failing, so it may differ from its source: " + withoutHint(was) + "\n" + r.Problem)
+		}
+	}
+	for _, s := range before.Standbys {
+		p, _ := layout.ParsePattern(s.Pattern) // It is the cell's.
+		if s.Problem != "" && len(l.Matching(p).Replicas) > 0 {
+			l.Notices = append(l.Notices, Notice{s.URL, "the cell could not list this store, which may have newer archives: " + withoutHint(s.Problem)})
+		}
+	}
+	return l
+}
+
+// withoutHint drops a problem's advice, which is for a standby that goes on.
+func withoutHint(problem string) string {
+	cause, _, _ := strings.Cut(problem, "; try: ")
+	return cause
+}
+
+// HasNothingToCopy reports whether a replica has no step only because its source has no version on flash, as a notice then explains.
+func (l List) HasNothingToCopy(r Replica) bool {
+	return r.Step == "" && r.Problem == "" && r.Backlog() == "" && slices.ContainsFunc(l.Notices, func(n Notice) bool { return n.Name == r.Name })
+}
