@@ -62,7 +62,7 @@ var mayImport = map[string][]string{
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
-	"cmd":          {"ctl"},
+	"cmd":          {"ctl", "internal/membudget"}, // Only main may manage the heap: other programs embed ctl.
 	"ctl/generate": {"ctl", "ctl/internal/plot"},
 	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "ctl/bench/", "e2e/"},
 }
