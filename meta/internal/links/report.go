@@ -3,6 +3,7 @@ package links
 import (
 	"fmt"
 
+	"strake/internal/layout"
 	"strake/meta/internal/links/verdict"
 	"strake/meta/state"
 )
@@ -28,6 +29,16 @@ func (m *Monitor) Problems(view *state.View) (list []Problem) {
 		}
 	}
 	return list
+}
+
+// Note describes the faulty link of a chunk server that is up, or returns "".
+func (m *Monitor) Note(view *state.View, id layout.ServerID) string {
+	n := verdict.Node{Server: id}
+	fault := m.fault(n)
+	if fault.Symptom == verdict.None || !m.cfg.Alive.Up(id) {
+		return ""
+	}
+	return describe(view, n, fault).Text
 }
 
 // announce logs a new verdict, and records it as an event.

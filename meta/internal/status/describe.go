@@ -83,6 +83,7 @@ func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 	if silent := rp.Alive.Silence(srv.ID); silent < fleet.Forever {
 		out.SilentMs = uint64(silent.Milliseconds())
 	}
+	linkNote := rp.Links.Note(view, srv.ID) // The first device without a note of its own carries it.
 	for _, id := range srv.Devices {
 		d, ok := view.Device(id)
 		if !ok {
@@ -102,6 +103,9 @@ func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 		}
 		if d.State == state.DeviceDraining {
 			rp.drainOut(view, id, dev)
+		}
+		if dev.Note == "" {
+			dev.Note, linkNote = linkNote, ""
 		}
 		if out.State == "down" && (d.State == state.DeviceUp || d.State == state.DeviceLimping) {
 			dev.State = "down" // the record has its server's last report
