@@ -47,6 +47,7 @@ type Controller struct {
 	jobs   map[jobKey]*job            // guarded by mu
 	opened map[layout.SnapshotID]bool // guarded by mu: tags that were opened and may not be recorded yet
 	scan   scan                       // guarded by mu
+	routes map[route]routeState       // guarded by mu
 	// encrypted has the stores in which jobs have found encrypted archives, by storeID. It is guarded by mu.
 	encrypted map[string]bool
 	// aliases has the policies that older chunk servers are applying without retention. It is guarded by mu.
@@ -86,14 +87,21 @@ type job struct {
 	// launch starts it on a server. It is set in each round in which the job is due, as it has been since dueSince.
 	launch   func(layout.ServerID)
 	dueSince time.Time
+
+	access     access // of the last run
+	nextAccess access // for launch
+	startedAt  time.Time
+	unanswered bool // the last run may have failed to reach the store, and startChecks has yet to see that
 }
+
+func (j *job) route() route { return route{j.server, j.access} }
 
 // New returns a Controller. It is idle until Run.
 func New(l *leader.Leader) *Controller {
 	standbys := standby.New(l)
 	standbys.PolicyStores, standbys.DisownSnapshots, standbys.Overlap = policyStores, disownSnapshots, overlap
 	return &Controller{Standbys: standbys, leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{},
-		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}, aliases: map[string]state.VolumeRef{}}
+		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}, aliases: map[string]state.VolumeRef{}, routes: map[route]routeState{}}
 }
 
 func (c *Controller) nowUnix() uint64 { return uint64(c.rt.Now().Unix()) }
@@ -129,6 +137,7 @@ func (c *Controller) Run(ctx context.Context) {
 		}
 		c.startStoreJobs(ctx, running, view)
 		c.startStandbys(ctx, running, view)
+		c.startChecks(ctx, running)
 		c.dispatch(view)
 		c.dropUnwanted(view)
 	}
@@ -137,6 +146,7 @@ func (c *Controller) Run(ctx context.Context) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.jobs)
+	clear(c.routes)
 	clear(c.encrypted)
 	c.scan = scan{}
 }
@@ -165,7 +175,7 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 	}
 	if now := c.rt.Now(); h.isDue(p, now) {
 		input := fmt.Sprint(now.Truncate(p.Every).Unix(), h.Checked, p.SetUnix)
-		c.start(ctx, running, jobKey{snapshotJob, p.key()}, input, func(ctx context.Context, _ layout.ServerID) error { return c.takeSnapshot(ctx, p) })
+		c.start(ctx, running, jobKey{snapshotJob, p.key()}, access{}, input, func(ctx context.Context, _ layout.ServerID) error { return c.takeSnapshot(ctx, p) })
 	}
 	newest := h.newest(view)
 	c.startJobs(ctx, running, p, work{input: fmt.Sprint(newest.ID, h.KeptUpTo, h.NewlyPlain, tags.Sum64(), c.idleTags(view, p)), newestUnix: newest.AtUnix,
@@ -211,7 +221,7 @@ func (c *Controller) startJobs(ctx context.Context, running *task.Group, p polic
 	if p.writes() { // A job also finds what the store has lost.
 		w.input += fmt.Sprint(" ", c.rt.Now().Truncate(reviewInterval).Unix())
 	}
-	c.start(ctx, running, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), p.Damage, w.input), func(ctx context.Context, server layout.ServerID) error {
+	c.start(ctx, running, jobKey{policyJob, p.key()}, p.access(), fmt.Sprint(p.settings(), p.Damage, w.input), func(ctx context.Context, server layout.ServerID) error {
 		reply, err := c.applyPolicy(ctx, server, p, w.selective)
 		if reply.GetEncrypted() {
 			c.noteEncrypted(p, true)
@@ -268,7 +278,7 @@ func (c *Controller) problemOf(p policy) string {
 }
 
 // start queues a job for this round's dispatch, unless it is running, has succeeded with this input, or waits after a failure.
-func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey, input string, run func(context.Context, layout.ServerID) error) {
+func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey, to access, input string, run func(context.Context, layout.ServerID) error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	j := cmp.Or(c.jobs[key], &job{})
@@ -279,11 +289,11 @@ func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey,
 		j.dueSince = time.Time{}
 		return
 	}
-	j.dueSince = cmp.Or(j.dueSince, c.rt.Now())
+	j.dueSince, j.nextAccess = cmp.Or(j.dueSince, c.rt.Now()), to
 	j.launch = func(server layout.ServerID) {
 		ctx, j.cancel = c.rt.WithTimeout(ctx, jobTimeout)
 		j.running, j.server, j.input, j.dueSince = true, server, input, time.Time{}
-		j.level = c.levelOf(server)
+		j.level, j.access, j.startedAt = c.levelOf(server), to, c.rt.Now()
 		running.Go(func() error {
 			c.finish(key, j, run(ctx, server))
 			return nil
@@ -306,6 +316,7 @@ func (c *Controller) finish(key jobKey, j *job, err error) {
 	j.cancel()
 	c.announce(key, j, err)
 	j.running, j.err, j.failures = false, err, j.failures+1
+	j.unanswered = errs.KindOf(err) == errs.Unavailable
 	if err == nil {
 		j.failures = 0
 	}

@@ -57,10 +57,11 @@ func (c *Controller) chooseServer(view *state.View, kind jobKind, j *job, load m
 	if (kind == policyJob || kind == listingJob || kind == stepJob) && c.rt.Now().Sub(j.dueSince) >= longWait {
 		room = maxSharing
 	}
+	servers := c.serversFor(view, j.nextAccess)
 	for others := 0; others < room && best == 0; others++ {
-		for _, s := range view.Servers() {
-			if c.leader.TakesWork(&s) && load[slot{kind, s.ID}] == others && (best == 0 || best <= j.server && s.ID > j.server) {
-				best = s.ID
+		for _, id := range servers {
+			if load[slot{kind, id}] == others && (best == 0 || best <= j.server && id > j.server) {
+				best = id
 			}
 		}
 	}

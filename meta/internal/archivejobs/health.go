@@ -18,7 +18,7 @@ const (
 	inVerification = "verification: "
 	// A backup is overdue after overduePeriods, and not before minOverdue.
 	overduePeriods = 3
-	minOverdue     = 10 * time.Minute
+	minOverdue     = time.Minute
 )
 
 // Health reports the policies that make no backups, and describes those that have a lesser problem.

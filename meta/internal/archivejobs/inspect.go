@@ -55,14 +55,15 @@ func (c *Controller) GetPolicyStore(ctx context.Context, r *pb.SetPolicyRequest)
 func (c *Controller) inspect(ctx context.Context, view *state.View, p *pb.Policy) (*pb.RunArchiveJobReply, error) {
 	ctx, cancel := c.rt.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	for _, s := range view.Servers() {
-		if c.leader.TakesWork(&s) {
-			reply, err := c.call(ctx, s.ID, &pb.RunArchiveJobRequest{Inspect: p})
-			if err != nil && ctx.Err() != nil {
-				err = errs.New(errs.Deadline, "", "chunk server %d has not listed it within %v", s.ID, inspectTimeout)
-			}
-			return reply, err
-		}
+	c.mu.Lock()
+	servers := c.serversFor(view, c.policyIn(p).access())
+	c.mu.Unlock()
+	if len(servers) == 0 {
+		return nil, errs.New(errs.Unavailable, "", "no chunk server is up")
 	}
-	return nil, errs.New(errs.Unavailable, "", "no chunk server is up")
+	reply, err := c.call(ctx, servers[0], &pb.RunArchiveJobRequest{Inspect: p})
+	if err != nil && ctx.Err() != nil {
+		err = errs.New(errs.Deadline, "", "chunk server %d has not listed it within %v", servers[0], inspectTimeout)
+	}
+	return reply, err
 }

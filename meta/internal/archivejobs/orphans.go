@@ -56,7 +56,7 @@ func (c *Controller) retireOrphan(ctx context.Context, running *task.Group, view
 		c.dropOrphan(ctx, p)
 		return
 	}
-	c.start(ctx, running, key, fmt.Sprint(p.settings()), func(ctx context.Context, server layout.ServerID) error { return c.listVolumes(ctx, server, p) })
+	c.start(ctx, running, key, p.access(), fmt.Sprint(p.settings()), func(ctx context.Context, server layout.ServerID) error { return c.listVolumes(ctx, server, p) })
 }
 
 // forgetPurged deletes some of the histories and parked policies whose volumes are gone for good. inUse has the familyKey

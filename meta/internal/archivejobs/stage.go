@@ -150,7 +150,7 @@ func (c *Controller) startStagings(ctx context.Context, running *task.Group, vie
 			_ = c.changeStaging(ctx, s, func(tx *consensus.Tx) { stagings.Delete(tx, key) }) // the next round tries again
 		case !s.failed():
 			v, _ := view.Volume(f.Volume)
-			c.start(ctx, running, jobKey{stagingJob, key}, fmt.Sprint(s.Epoch, s.Request), func(ctx context.Context, server layout.ServerID) error {
+			c.start(ctx, running, jobKey{stagingJob, key}, p.access(), fmt.Sprint(s.Epoch, s.Request), func(ctx context.Context, server layout.ServerID) error {
 				_, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name(), Stage: v.FullName() + "@" + f.Name})
 				if err != nil {
 					outcome := s

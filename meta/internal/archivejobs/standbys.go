@@ -20,7 +20,8 @@ func (c *Controller) startStandbys(ctx context.Context, running *task.Group, vie
 		if job.Lists {
 			key.kind = listingJob
 		}
-		c.start(ctx, running, key, job.Input, func(ctx context.Context, server layout.ServerID) error {
+		sb := job.Standby()
+		c.start(ctx, running, key, access{sb.Url, sb.Endpoint, sb.Region, sb.Profile, sb.CredentialsFile}, job.Input, func(ctx context.Context, server layout.ServerID) error {
 			return c.Standbys.Run(job, func(token uint64) error {
 				_, err := c.call(ctx, server, &pb.RunArchiveJobRequest{StandbyJob: token})
 				return err

@@ -26,20 +26,20 @@ func (c *Controller) startStoreJobs(ctx context.Context, running *task.Group, vi
 	users := map[string][]policy{}
 	for _, p := range policies.All(view, "") {
 		if p.writes() && p.From == "" && !p.isOrphan(view) {
-			access := fmt.Sprintln(p.URL, p.Endpoint, p.Region, p.Profile, p.Credentials, p.KeyFile)
-			users[access] = append(users[access], p)
+			way := fmt.Sprintln(p.access(), p.KeyFile)
+			users[way] = append(users[way], p)
 		}
 	}
 	for _, list := range users {
 		first := list[0]
-		c.start(ctx, running, jobKey{storeJob, "list of volumes in the store of " + first.key()}, fmt.Sprint(first.settings(), scan.names),
+		c.start(ctx, running, jobKey{storeJob, "list of volumes in the store of " + first.key()}, first.access(), fmt.Sprint(first.settings(), scan.names),
 			func(ctx context.Context, server layout.ServerID) error { return c.listVolumes(ctx, server, first) })
 		var lastSet uint64
 		for _, p := range list {
 			lastSet = max(lastSet, p.SetUnix)
 		}
 		input := fmt.Sprint(first.settings(), len(list), lastSet, c.rt.Now().Truncate(reviewInterval).Unix())
-		c.start(ctx, running, jobKey{storeJob, "review of the store of " + first.key()}, input,
+		c.start(ctx, running, jobKey{storeJob, "review of the store of " + first.key()}, first.access(), input,
 			func(ctx context.Context, server layout.ServerID) error { return c.review(ctx, server, view, first) })
 	}
 }

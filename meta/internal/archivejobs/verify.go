@@ -20,7 +20,7 @@ func (c *Controller) startVerification(ctx context.Context, running *task.Group,
 	if p.VerifyEvery == 0 || c.rt.Now().Sub(time.Unix(int64(last), 0)) < p.VerifyEvery {
 		return
 	}
-	c.start(ctx, running, jobKey{verifyJob, p.key()}, fmt.Sprint(p.settings(), last), func(ctx context.Context, server layout.ServerID) error {
+	c.start(ctx, running, jobKey{verifyJob, p.key()}, p.access(), fmt.Sprint(p.settings(), last), func(ctx context.Context, server layout.ServerID) error {
 		_, found := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name(), Verify: true})
 		if found != nil && errs.KindOf(found) != errs.Corrupt {
 			return found

@@ -30,6 +30,9 @@ type Job struct {
 	listedAt time.Time
 }
 
+// Standby returns the settings of the job's standby.
+func (j Job) Standby() *standbypb.Standby { return j.standby.message() }
+
 // offer is what a listing has shown of a name.
 type offer struct {
 	fingerprint uint64

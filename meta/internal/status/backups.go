@@ -6,6 +6,8 @@ import "strake/meta/state"
 type Policies interface {
 	// Health reports the policies that make no backups, and describes those that have a lesser problem.
 	Health(view *state.View, failing func(tenant, volume, cause string)) (warnings []string)
+	// BlockedRoutes describes the chunk servers that cannot reach a store which others reach.
+	BlockedRoutes(view *state.View) []string
 }
 
 // Standbys is the service of the standbys.
@@ -22,6 +24,9 @@ func (rp *Reporter) checkBackups(view *state.View, c *conditions) {
 	}
 	if rp.Policies == nil {
 		return
+	}
+	for _, text := range rp.Policies.BlockedRoutes(view) {
+		c.warning(kindStoreUnreachable, "%s\ncheck that server's firewall, DNS and network route to the store", text)
 	}
 	const hint = "\nsee the policies and their newest archives: strake policy ls"
 	warnings := rp.Policies.Health(view, func(tenant, volume, cause string) {

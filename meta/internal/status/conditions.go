@@ -39,6 +39,7 @@ const (
 	kindFilesNearlyFull    = "files_nearly_full"
 	kindFilesUnchecked     = "files_unchecked"
 	kindLocksNotShared     = "locks_not_shared"
+	kindStoreUnreachable   = "store_unreachable"
 	kindUpgradeUnfinished  = "upgrade_unfinished"
 	kindNoServers          = "no_servers"
 	kindNoRDMA             = "no_rdma"
@@ -54,7 +55,8 @@ var (
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable, kindLinkFaulty,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished}
+		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished,
+		kindStoreUnreachable}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

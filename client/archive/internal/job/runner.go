@@ -66,6 +66,10 @@ func (j Runner) inspect(ctx context.Context, cell *client.Cell, p *pb.Policy, re
 		return err
 	}
 	defer store.Close()
+	if p.Tenant == "" { // The leader only asks whether this server reaches the store, which one request shows.
+		_, err := store.HasEncrypted(ctx, false)
+		return err
+	}
 	found := store.InspectPolicy(ctx, cell, policy)
 	reply.Archives, reply.ArchivedUnix = uint64(found.Archives), uint64(max(found.ArchivedAt.Unix(), 0))
 	reply.Expired, reply.Encrypted = uint64(found.Expired), found.Encrypted
