@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"strake/client/internal/salvage"
 	"strake/internal/errs"
@@ -95,6 +96,9 @@ func (b fileBackend) Call(ctx context.Context, address string, r *filespb.Reques
 		return nil, err
 	}
 	reply, err := filespb.NewNameServersClient(conn).Call(ctx, r)
+	if err != nil && conn.GetState() != connectivity.Ready {
+		return nil, fmt.Errorf("%w: %w", files.ErrNoConnection, pb.FromStatus(err))
+	}
 	return reply, pb.FromStatus(err)
 }
 

@@ -35,6 +35,9 @@ func NewSwitch(network *memnet.Network, connectionRate Rate) *Switch {
 
 // Host is a machine's view of the network. It implements network.Network, and is safe for concurrent use.
 type Host struct {
+	// Source, if it is set before the first Dial, is the address that peers see.
+	Source net.Addr
+
 	sw             *Switch
 	rate           atomic.Int64
 	in, out        timeline
@@ -166,4 +169,11 @@ func (h *Host) piece() int {
 		return largestPiece
 	}
 	return min(max(int(float64(rate)*pieceTime.Seconds()), smallestPiece), largestPiece)
+}
+
+func (c *conn) RemoteAddr() net.Addr {
+	if c.remote.Source != nil {
+		return c.remote.Source
+	}
+	return c.Conn.RemoteAddr()
 }

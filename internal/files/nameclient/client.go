@@ -70,7 +70,8 @@ func (c *Client) Send(ctx context.Context, r *filespb.Request, awaitNewer bool) 
 		if timeouts >= quickAttempts {
 			timeout = longAttempt
 		}
-		reply, err = c.attempt(ctx, r, timeout)
+		server := c.server.Load()
+		reply, err = c.attempt(ctx, server, r, timeout)
 		if err == nil {
 			return reply, try > 1, nil
 		}
@@ -93,18 +94,21 @@ func (c *Client) Send(ctx context.Context, r *filespb.Request, awaitNewer bool) 
 		if rt.Sleep(ctx, retryDelay.Delay(try)) != nil {
 			return nil, false, errs.New(errs.KindOf(ctx.Err()), "wait for the name server", "%v", err)
 		}
-		if err := c.locate(ctx); err != nil {
+		asking := ctx
+		if errors.Is(err, files.ErrNoConnection) {
+			asking = files.WithUnreached(ctx, layout.ServerID(server.GetServer()))
+		}
+		if err := c.locate(asking); err != nil {
 			return nil, false, err
 		}
 	}
 }
 
-// attempt sends a request once, to the name server that the node knows.
-func (c *Client) attempt(ctx context.Context, r *filespb.Request, timeout time.Duration) (*filespb.Reply, error) {
+// attempt sends a request once, to a name server, which may be nil.
+func (c *Client) attempt(ctx context.Context, server *filespb.NameServer, r *filespb.Request, timeout time.Duration) (*filespb.Reply, error) {
 	ctx, cancel := c.cfg.RT.WithTimeout(ctx, timeout)
 	defer cancel()
-	server, gone := c.server.Load(), c.gone.Load()
-	if gone != nil {
+	if gone := c.gone.Load(); gone != nil {
 		return nil, *gone
 	}
 	if server == nil {

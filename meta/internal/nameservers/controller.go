@@ -58,6 +58,7 @@ type fileSystem struct {
 
 	flowedAt     time.Time // when its log was last seen not to be stalled
 	stallMovedAt time.Time // when a stalled log last moved its name server
+	witnesses    witnesses
 
 	squeeze  squeeze          // of a cache
 	sealUpTo layout.SegmentID // the last segment that a backup wants sealed
@@ -136,10 +137,13 @@ func (c *Controller) nextServer(id layout.VolumeID, candidates []layout.ServerID
 		for _, other := range c.known {
 			load[other.server]++
 		}
-		if fs.report.GetProblem() == files.LogStalled { // That counts as a failure.
+		if fs.report.GetProblem() == files.LogStalled || fs.server != 0 && fs.server == fs.witnesses.left { // That counts as a failure.
 			fs.starts = max(fs.starts, 1)
 		}
 		for _, server := range candidates {
+			if server == fs.witnesses.left && len(candidates) > 1 {
+				continue
+			}
 			better := load[server] < load[best]
 			if fs.starts > 0 {
 				better = best <= fs.server && server > fs.server

@@ -2,6 +2,7 @@ package nameservers
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -27,12 +28,17 @@ func (c *Controller) evictIfUnfit(ctx context.Context, view *state.View, index *
 	stalled := c.Server(index).GetProblem() == files.LogStalled && c.canWriteElsewhere(view, index)
 	var host layout.ServerID
 	var reason string
+	var unreached bool
 	c.with(index.ID, func(fs *fileSystem) {
 		host = fs.server
+		unreached = fs.witnesses.demandMove(host, c.rt.Now())
 		if fs.stallIsDue(stalled, c.rt.Now()) {
 			reason = files.LogStalled
 		}
 	})
+	if unreached && len(c.candidates(view, index)) > 1 && c.canWriteElsewhere(view, index) {
+		reason = fmt.Sprintf("several client hosts cannot connect to chunk server %d", host)
+	}
 	if c.leader.Links.Faulty(host) && len(c.candidates(view, index)) > 0 {
 		reason = "its chunk server's network link is faulty"
 	}
@@ -42,6 +48,9 @@ func (c *Controller) evictIfUnfit(ctx context.Context, view *state.View, index *
 	if err := c.store.Do(ctx, state.ExpireSession{Session: index.Holder}); err != nil {
 		c.store.Log.Warn("cannot end a name server's session", "file_system", index.FullName(), "server", host, "err", err)
 		return
+	}
+	if unreached {
+		c.with(index.ID, func(fs *fileSystem) { fs.witnesses.noteMove(host, c.rt.Now()) })
 	}
 	c.store.Log.Warn("moving a name server", "file_system", index.FullName(), "server", host, "reason", reason)
 	c.leader.Journal.Add("name-server-moved", "file system "+index.FullName()+": "+reason)

@@ -24,6 +24,7 @@ const (
 func (c *Controller) noteHealth(v *state.Volume) {
 	serving := c.Server(v).GetReady()
 	c.with(v.ID, func(fs *fileSystem) {
+		fs.witnesses.expire(c.rt.Now())
 		if serving || v.Removed || fs.servedAt.IsZero() {
 			fs.servedAt, fs.damagedAt = c.rt.Now(), time.Time{}
 		}
@@ -62,6 +63,8 @@ func (c *Controller) Health(view *state.View) (list []status.FileSystemHealth) {
 		case float64(report.GetNames()) >= nearlyFull*files.MaxNames || float64(report.GetIndexBytes()) >= nearlyFull*float64(files.MaxIndexBytes):
 			h.Warning = fmt.Sprintf("the index of file system %s is nearly full, with %d names\nremove files, or use a second file system", v.FullName(), report.GetNames())
 		}
+		problem, warning := c.describeUnreached(view, v)
+		h.Problem, h.Unreached = cmp.Or(h.Problem, problem), warning
 		list = append(list, h)
 	}
 	return list

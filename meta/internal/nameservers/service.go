@@ -67,6 +67,7 @@ func (c *Controller) GetFileSystem(ctx context.Context, r *filespb.GetFileSystem
 	if err != nil {
 		return nil, err
 	}
+	c.noteUnreached(ctx, view, v)
 	return c.describe(view, v), nil
 }
 

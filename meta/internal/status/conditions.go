@@ -39,6 +39,7 @@ const (
 	kindFilesNearlyFull    = "files_nearly_full"
 	kindFilesUnchecked     = "files_unchecked"
 	kindLocksNotShared     = "locks_not_shared"
+	kindNamesUnreachable   = "name_server_unreachable"
 	kindStoreUnreachable   = "store_unreachable"
 	kindUpgradeUnfinished  = "upgrade_unfinished"
 	kindNoServers          = "no_servers"
@@ -56,7 +57,7 @@ var (
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
 		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished,
-		kindStoreUnreachable}
+		kindNamesUnreachable, kindStoreUnreachable}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -21,7 +21,7 @@ type NameServers interface {
 }
 
 // FileSystemHealth says what is wrong with a file system. Any text may be empty.
-type FileSystemHealth struct{ Tenant, Name, Problem, Warning, Unchecked, UnsharedLocks string }
+type FileSystemHealth struct{ Tenant, Name, Problem, Warning, Unchecked, UnsharedLocks, Unreached string }
 
 func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 	if rp.NameServers == nil {
@@ -34,6 +34,9 @@ func (rp *Reporter) checkNameServers(view *state.View, c *conditions) {
 			}
 			if h.Warning != "" {
 				c.warning(kindFilesNearlyFull, "%s", h.Warning)
+			}
+			if h.Unreached != "" {
+				c.warning(kindNamesUnreachable, "%s", h.Unreached)
 			}
 			if h.Unchecked != "" {
 				c.warning(kindFilesUnchecked, "%s", h.Unchecked)
