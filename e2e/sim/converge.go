@@ -203,7 +203,8 @@ func (s *Sim) unsettled() (what string) {
 		what += fmt.Sprintf(" volume %d is behind its origin", id)
 	}
 	if id := s.offTier(); id != 0 {
-		what += fmt.Sprintf(" volume %d has data outside its tier", id)
+		what += fmt.Sprintf(" volume %d has data outside its tier:", id)
+		name("misplaced", s.offTierSegments(id))
 	}
 	if id := s.reshaping(); id != 0 {
 		what += fmt.Sprintf(" volume %d has data in a former geometry", id)

@@ -56,6 +56,7 @@ var found = []struct {
 	{15002512, "compactions that freed nothing were repeated, and their open segments took the room of a write"},
 	{15007842, "a drain moved a shard to the device that had corrupted another of its segment, and that device died before the repair"},
 	{15015602, "a shard that was moving when its volume returned to its first tier stayed in the other for ten minutes"},
+	{1000107290, "so did a segment that was placed just before its volume changed its tier, and recorded just after"},
 	{15018059, "so did one that was rebuilt in the other tier while its own had no place"},
 	{330, "a flatten that fitted failed at once, on a report of the room that was about to rise"},
 	{54006062, "after one compaction had found no room, all later ones took a single segment, and each wrote new maps"},

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/state"
 	"strake/proto/pb"
 )
 
@@ -48,4 +49,16 @@ func (s *Sim) offTier() layout.VolumeID {
 		}
 	}
 	return 0
+}
+
+// offTierSegments lists a volume's segments that have shards outside its tier.
+func (s *Sim) offTierSegments(id layout.VolumeID) (list []state.Segment) {
+	view := s.meta.view()
+	v, _ := view.Volume(id)
+	for g := range view.AllOfVolume(id) {
+		if view.OffTier(g, v.Tier) != 0 {
+			list = append(list, *g)
+		}
+	}
+	return list
 }

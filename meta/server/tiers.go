@@ -2,12 +2,10 @@ package server
 
 import (
 	"context"
-	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/wire"
-	"strake/meta/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -31,7 +29,7 @@ func (t tiers) MoveVolume(ctx context.Context, r *pb.MoveVolumeRequest) (*pb.Mov
 		return nil, err
 	}
 	t.s.leader.Space.Foresee()
-	t.s.leader.Planner.With(func(p *reconcile.Planner, _ time.Duration) { p.TierChanged() })
+	t.s.leader.Planner.TierChanged()
 	view := t.s.store.View()
 	v, err := view.Resolve(state.VolumeRef{ID: result.Volume})
 	if err != nil {

@@ -29,6 +29,8 @@ const MaxAttempts = 8
 type Allocator struct {
 	// Avoid, if set before the first call, lists the servers that get a shard only if too few others are left.
 	Avoid func() []layout.ServerID
+	// Misplaced, if set likewise, is called when a volume has changed its tier while its new segments were being placed.
+	Misplaced func()
 
 	store  *consensus.Store
 	alive  *fleet.Liveness
@@ -215,6 +217,9 @@ func (a *allocation) record(ctx context.Context) ([]layout.SegmentID, error) {
 	}
 	cmd.ShardLength = min(cmd.ShardLength, a.leastLength(v.Geometry, v.Geometry.K))
 	result, err := a.store.Propose(ctx, cmd)
+	if now, _ := a.store.View().Volume(v.ID); now.Tier != v.Tier && a.Misplaced != nil {
+		a.Misplaced()
+	}
 	return result.Segments, err
 }
 

@@ -108,6 +108,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.OldReaders = oldreaders.New(store)
 	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober, l.Space)
 	l.Allocator.Avoid = l.Links.FaultyServers
+	l.Allocator.Misplaced = l.Planner.TierChanged
 	l.Shards = repair.NewShards(store, l.Chunks, &l.Reports)
 	l.Orphans = repair.NewOrphans(store, l.Alive, l.Planner)
 	l.Rebuilder = &repair.Rebuilder{Store: store, Alive: l.Alive, Chunks: l.Chunks, Planner: l.Planner, Orphans: l.Orphans, Timeout: t.RebuildCall, Poll: t.Control}

@@ -77,6 +77,11 @@ func (c *Planner) Renewed(id layout.SessionID) {
 	c.With(func(p *reconcile.Planner, now time.Duration) { p.Kept(id, now) })
 }
 
+// TierChanged has the planner look for shards that are outside their volume's tier.
+func (c *Planner) TierChanged() {
+	c.With(func(p *reconcile.Planner, _ time.Duration) { p.TierChanged() })
+}
+
 // SnapshotRemoved records that a snapshot was removed.
 func (c *Planner) SnapshotRemoved(view *state.View, f *state.Frozen) {
 	c.With(func(p *reconcile.Planner, _ time.Duration) { p.SnapshotRemoved(view, f) })
