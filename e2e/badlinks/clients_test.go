@@ -119,3 +119,23 @@ func TestTheListOfServersNotesAFaultyLink(t *testing.T) {
 		}
 	}, oneMeta)
 }
+
+// A node can see another's stripes before their writer gives up on the blocked server and moves them.
+func TestNodesReadEachOthersFilesAroundABlockedDataPort(t *testing.T) {
+	for _, pause := range []time.Duration{0, 13 * time.Second} {
+		t.Run(pause.String(), func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				hosts := w.moveToHosts(3)
+				for id := range uint64(3) {
+					data, _ := w.addresses(id + 1)
+					block(hosts, data)
+					time.Sleep(pause)
+					must(w.t, w.work(w.t.Context()))
+					must(w.t, w.work(w.t.Context()))
+					block(hosts)
+					time.Sleep(promised)
+				}
+			}, oneMeta)
+		})
+	}
+}

@@ -29,6 +29,8 @@ type fetcher struct {
 	flat    *buffer.Buffer     // for decoding when dest is in several buffers; nil until needed
 	ids     []layout.SegmentID // scratch space
 	crowded bool               // many reads of its class were in progress when it began
+	// mapUnchecked says that the pieces come from the map of a follower, which this read has not reloaded.
+	mapUnchecked bool
 
 	// The current attempt.
 	op       read.Op

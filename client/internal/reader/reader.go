@@ -175,7 +175,7 @@ func (rd *Reader) fill(ctx context.Context, r *request) error {
 // freed, so a read that finds one gone refreshes the map and starts over.
 func (rd *Reader) fillCurrent(ctx context.Context, r *request) error {
 	for try := 0; ; try++ {
-		err := rd.fillOnce(ctx, r)
+		err := rd.fillOnce(ctx, r, try == 0)
 		if !Freed(err) || try == mapRefreshes {
 			return err
 		}
@@ -185,7 +185,7 @@ func (rd *Reader) fillCurrent(ctx context.Context, r *request) error {
 	}
 }
 
-func (rd *Reader) fillOnce(ctx context.Context, r *request) error {
+func (rd *Reader) fillOnce(ctx context.Context, r *request, firstTry bool) error {
 	if len(r.runs) > 1 {
 		rd.Map.Preload(ctx, r.runs)
 	}
@@ -218,5 +218,5 @@ func (rd *Reader) fillOnce(ctx context.Context, r *request) error {
 	if err != nil {
 		return err
 	}
-	return rd.fetch(ctx, r.class, &r.dest, pieces)
+	return rd.fetch(ctx, r, pieces, firstTry)
 }

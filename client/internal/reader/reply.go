@@ -34,6 +34,9 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	}
 	verdict := c.req.Check(read.Reply{Meta: c.ReplyMeta, Sums: c.Reply.Sums, Bufs: c.Into}, c.Err)
 	c.revision = verdict.Revision
+	if f.mapUnchecked && verdict.ContradictsMap() {
+		f.seen |= read.Contradicted
+	}
 	f.act(ctx, f.op.Replied(c.id, verdict))
 }
 

@@ -26,15 +26,20 @@ func (rd *Reader) Fetch(ctx context.Context, class layout.Class, bufs buffer.Vec
 	for _, p := range bufs {
 		r.dest.add(p)
 	}
-	return rd.fetch(ctx, class, &r.dest, pieces)
+	return rd.fetch(ctx, r, pieces, false)
 }
 
-func (rd *Reader) fetch(ctx context.Context, class layout.Class, into *dest, pieces []Piece) error {
+// isFollower reports whether the handle reads a volume that another client may be writing.
+func (rd *Reader) isFollower() bool { return rd.Epoch == 0 && !rd.Immutable }
+
+// fetch reads a request's pieces. With firstTry, the caller reloads the map if that may be stale.
+func (rd *Reader) fetch(ctx context.Context, r *request, pieces []Piece, firstTry bool) error {
 	if len(pieces) == 0 {
 		return nil
 	}
 	f := rd.Shared.fetchers.Get().(*fetcher)
-	f.reader, f.class, f.dest, f.end = rd, class, into, ctx.Done()
+	f.reader, f.class, f.dest, f.end = rd, r.class, &r.dest, ctx.Done()
+	f.mapUnchecked = firstTry && rd.isFollower()
 	f.crowded = f.watch.add(f) >= crowd
 	err := f.run(ctx, pieces, true)
 	if err != nil && read.WrongOnce(err) {
@@ -115,7 +120,7 @@ func (f *fetcher) explain(ctx context.Context, err error) error {
 			f.session.Recheck(s.ID)
 		}
 	}
-	if read.MapMayBeStale(f.seen, kind, f.reader.Epoch == 0 && !f.reader.Immutable) {
+	if read.MapMayBeStale(f.seen, kind, f.reader.isFollower()) {
 		if f.reader.Files && read.Gone(f.seen, kind) {
 			err = errs.As(err, errs.Corrupt, "")
 		}

@@ -27,6 +27,9 @@ type Verdict struct {
 	headers   []*stripe.Header // of a request for headers: one for each run
 }
 
+// ContradictsMap reports whether the shard does not have a block that the map names.
+func (v *Verdict) ContradictsMap() bool { return v.dispute != nil }
+
 // Check judges a reply, or the error that came in its place. It does not change the Op, so the
 // replies to different requests can be checked at once.
 func (r *Request) Check(reply Reply, err error) (v Verdict) {

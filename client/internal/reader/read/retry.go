@@ -26,6 +26,9 @@ const (
 	Unavailable
 	// Moved means that a segment's placement changed during the attempt.
 	Moved
+	// Contradicted means that a shard lacks a stripe which the map of a follower names, and that this read has
+	// not reloaded that map yet. The writer has probably moved the stripe, so waiting for servers would not help.
+	Contradicted
 )
 
 // Has reports whether s contains any of the given symptoms.
@@ -58,6 +61,8 @@ type Retry struct {
 // Next returns the next step.
 func (r *Retry) Next(seen Symptoms) Step {
 	switch {
+	case seen.Has(Contradicted):
+		return GiveUp
 	case seen.Has(Moved), seen.Has(Avoided|Disconnected) && r.attempts < immediateRetries:
 		r.attempts++
 		return RetryNow
@@ -77,9 +82,10 @@ func (r *Retry) Next(seen Symptoms) Step {
 // The metadata service still lists a segment for a moment after its shards were freed, and
 // even a writer's own read can be in flight that long. A handle that follows another
 // client's writes may also have seen unflushed stripes, which that writer then appended
-// elsewhere: the segment was sealed without them, and they read as corrupt.
+// elsewhere: the segment was sealed without them, and they read as corrupt, or as unavailable
+// if one of their servers is away.
 func MapMayBeStale(seen Symptoms, failure errs.Kind, follower bool) bool {
-	return failure == errs.Unavailable && seen.Has(NotHere) || failure == errs.Corrupt && follower
+	return failure == errs.Unavailable && seen.Has(NotHere|Contradicted) || failure == errs.Corrupt && follower
 }
 
 // Gone reports whether a read failed although every server that it could have asked has answered. If the extent map

@@ -18,6 +18,7 @@ func TestRetrySteps(t *testing.T) {
 		"unreachable":        {Retry{}, away, []Step{LookUp, RetryLater, RetryLater}},
 		"in the background":  {Retry{NoWait: true}, away, []Step{LookUp, GiveUp}},
 		"partly freed":       {Retry{}, away | NotHere, []Step{LookUp, GiveUp}},
+		"a moved stripe":     {Retry{}, away | Contradicted, []Step{GiveUp}},
 		"failed device":      {Retry{}, Unavailable, []Step{LookUp, GiveUp}},
 		"broken connections": {Retry{}, Disconnected, []Step{RetryNow, RetryNow, RetryNow, RetryNow, GiveUp}},
 		"avoided servers":    {Retry{}, Avoided | away, []Step{RetryNow, RetryNow, RetryNow, RetryNow, LookUp, RetryLater}},
@@ -44,6 +45,7 @@ func TestWhenTheMapMayBeStale(t *testing.T) {
 		{"a writer, corruption", NotHere, errs.Corrupt, false, false},
 		{"a follower, shards gone", NotHere, errs.Unavailable, true, true},
 		{"a follower, corruption", 0, errs.Corrupt, true, true},
+		{"a follower, a moved stripe and a server gone", Unreachable | Contradicted, errs.Unavailable, true, true},
 		{"no failure", NotHere, errs.OK, false, false},
 	} {
 		if got := MapMayBeStale(test.seen, test.failure, test.follower); got != test.want {
