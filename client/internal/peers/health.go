@@ -35,11 +35,6 @@ const (
 	largeRead = 64 << 10
 	hugeRead  = 512 << 10
 	sizes     = 3
-	// The budget gains one extra request for every hedgeEvery normal ones. It starts at
-	// newExtra and holds at most maxExtra. Replacing one unit takes k extra requests.
-	hedgeEvery = 20
-	newExtra   = 16
-	maxExtra   = 32
 	// busyQueue is the mean queueing delay above which the servers are too busy for hedging.
 	busyQueue = 2 * time.Millisecond
 	// A reply is slow if it takes at least minSlow, and more than both the other servers' p99
@@ -69,8 +64,8 @@ type Health struct {
 
 	mu      sync.Mutex
 	servers map[layout.ServerID]*serverHealth // guarded by mu, as is all below
-	budget  int                               // extra requests times hedgeEvery; negative after a large hedge
-	slow    [sizes]baseline                   // by size class
+	budget  hedgeBudget
+	slow    [sizes]baseline // by size class
 }
 
 // baseline is the typical latency of the healthy servers in one size class.
@@ -113,7 +108,7 @@ func (s *serverHealth) answersSlowly(size int) {
 
 // NewHealth returns a Health without samples.
 func NewHealth() *Health {
-	return &Health{servers: map[layout.ServerID]*serverHealth{}, budget: newExtra * hedgeEvery}
+	return &Health{servers: map[layout.ServerID]*serverHealth{}, budget: hedgeBudget{requests: newExtra * hedgeEvery}}
 }
 
 // of returns a server's record, and creates it if necessary. mu is held.
@@ -168,7 +163,7 @@ func (p *Health) Sent(id layout.ServerID, bytes int, extra bool) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !extra {
-		p.budget = min(p.budget+1, maxExtra*hedgeEvery)
+		p.budget.earn(bytes)
 	}
 	size := sizeClass(bytes)
 	late := lateTimes * p.of(id).sizes[size].P99()

@@ -44,7 +44,7 @@ func hedges(p *Health, requests, each int, answers bool) (extra, granted int) {
 			for range each {
 				p.Sent(2, 4096, true)
 			}
-			p.Spend(each)
+			p.Spend(each, 4096)
 			extra, granted = extra+each, granted+1
 		}
 		if answers {
@@ -83,7 +83,7 @@ func TestALateAnswerIsNoSilence(t *testing.T) {
 
 func TestAnUnresponsiveServerNeedsNoBudget(t *testing.T) {
 	p, now := NewHealth(), time.Now()
-	p.Spend(newExtra)
+	p.budget.spend(newExtra, 4096)
 	for range latency.MinSamples {
 		p.Answered(1, 4096, Latency{Took: time.Millisecond}, now)
 	}

@@ -21,7 +21,7 @@ func (p *Health) MayHedge(id layout.ServerID, bytes int, sentAt, now time.Time) 
 	if unresponsive >= most {
 		return true, p.markUnresponsive(s, since), 0
 	}
-	return p.canHedge(s), false, max(most-unresponsive, Tick)
+	return p.grant(s, bytes), false, max(most-unresponsive, Tick)
 }
 
 // TimedOut records that a read reached its deadline while it waited for a request. Reads
@@ -57,23 +57,24 @@ func (p *Health) markUnresponsive(s *serverHealth, since time.Time) (fresh bool)
 }
 
 // MayRetry reports whether other shards may replace a request that its server refused for
-// its deadline. The caller passes the requests that it sends to Spend.
-func (p *Health) MayRetry(id layout.ServerID) bool {
+// its deadline, or has queued. The caller passes the requests that it sends to Spend.
+func (p *Health) MayRetry(id layout.ServerID, bytes int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.canHedge(p.of(id))
+	return p.grant(p.of(id), bytes)
 }
 
-// Spend charges extra requests to the budget.
-func (p *Health) Spend(requests int) {
+// Spend charges extra requests of one size to the budget. The grant has paid for the first.
+func (p *Health) Spend(requests, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.budget -= requests * hedgeEvery
+	p.budget.spend(requests-1, bytes)
 }
 
-// canHedge reports whether the other servers may take over one server's request. mu is
-// held.
-func (p *Health) canHedge(but *serverHealth) bool { return p.budget >= hedgeEvery && !p.busy(but) }
+// grant lets the other servers take over one server's request, if they and the budget allow it. mu is held.
+func (p *Health) grant(but *serverHealth, bytes int) bool {
+	return !p.busy(but) && p.budget.reserve(bytes)
+}
 
 // busy reports whether the other servers are too busy for hedging. mu is held.
 func (p *Health) busy(but *serverHealth) bool {

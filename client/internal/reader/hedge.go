@@ -56,10 +56,10 @@ func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 		f.reader.Stats.HedgedReads.Add(1)
 		f.reader.Stats.Tally(f.class).Hedged()
 	}
-	before := f.extra
+	before, bytes := f.extra, c.req.Bytes()
 	f.act(ctx, f.op.Late(c.id))
 	if !health.Suspect(c.to.Server) { // otherwise the requests replace that server's share
-		health.Spend(f.extra - before)
+		health.Spend(f.extra-before, bytes)
 	}
 }
 
@@ -68,7 +68,7 @@ func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 func (f *fetcher) mayHedge(c *shardCall, now time.Time) (granted, suspect bool, again time.Duration) {
 	health := f.peers.Health
 	if left := health.Queues.Usual(f.class, now) - now.Sub(c.sentAt); left > 0 {
-		return health.MayRetry(c.to.Server), false, left
+		return health.MayRetry(c.to.Server, c.req.Bytes()), false, left
 	}
 	return health.MayHedge(c.to.Server, c.req.Bytes(), c.countsFrom(now), now)
 }

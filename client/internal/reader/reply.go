@@ -95,10 +95,10 @@ func (f *fetcher) missedDeadline(ctx context.Context, c *shardCall) (handled boo
 	case c.Reply.Status != errs.Deadline || c.Request.Deadline == 0:
 		c.Err = errs.As(c.Err, errs.Unavailable, "")
 	case c.req.Degraded() || c.late: // other shards have been asked already
-	case health.MayRetry(c.to.Server):
+	case health.MayRetry(c.to.Server, 0): // The read would otherwise fail, so its bytes are free.
 		before := f.extra
 		f.act(ctx, f.op.Replied(c.id, c.req.Check(read.Reply{}, c.Err)))
-		health.Spend(f.extra - before)
+		health.Spend(f.extra-before, 0)
 		return true
 	default:
 		f.act(ctx, f.op.Abort(c.Err))

@@ -1,0 +1,43 @@
+package peers
+
+const (
+	// The budget gains one extra request for every hedgeEvery normal ones. It starts at
+	// newExtra and holds at most maxExtra. Replacing one unit takes k extra requests.
+	hedgeEvery = 20
+	newExtra   = 16
+	maxExtra   = 32
+	// It also gains one byte for every hedgeBytesEvery that are read, and holds at most maxExtraBytes.
+	hedgeBytesEvery = 32
+	maxExtraBytes   = 32 << 20
+)
+
+// hedgeBudget limits the load that hedges add. Every hedge costs requests. That of a large read also costs
+// bytes, or a stream's small requests would pay for its large ones. One hedge may overdraw either balance.
+type hedgeBudget struct {
+	requests int // times hedgeEvery
+	bytes    int
+}
+
+// earn counts a normal request.
+func (b *hedgeBudget) earn(bytes int) {
+	b.requests = min(b.requests+1, maxExtra*hedgeEvery)
+	b.bytes = min(b.bytes+bytes/hedgeBytesEvery, maxExtraBytes)
+}
+
+// reserve pays for the first request of a hedge, if the budget allows one. Reads that become late together
+// therefore cannot all spend the same balance.
+func (b *hedgeBudget) reserve(bytes int) bool {
+	if b.requests < hedgeEvery || bytes >= largeRead && b.bytes < 0 {
+		return false
+	}
+	b.spend(1, bytes)
+	return true
+}
+
+// spend pays for some requests of one size.
+func (b *hedgeBudget) spend(requests, bytes int) {
+	b.requests -= requests * hedgeEvery
+	if bytes >= largeRead {
+		b.bytes -= requests * bytes
+	}
+}
