@@ -112,3 +112,27 @@ func TestReadersWaitOutPausesThatAllServersHave(t *testing.T) {
 		}
 	})
 }
+
+// The read takes the last block of one unit, and the rest from the next. On this link that takes about 170 ms.
+func TestTheEdgeOfALargeReadMayTakeAsLongAsTheRest(t *testing.T) {
+	const block = 4096
+	onRig(t, "6 servers", slowLinks(6, 0), 8*mib, func(t *testing.T, r *rig) {
+		v := r.open("v")
+		read := func(at int64, bytes int) error {
+			_, err := v.ReadAt(make([]byte, bytes), at)
+			return err
+		}
+		r.must(read(5*mib, block))
+		edgeServer := r.busiest(func() error { return read(mib/2, mib/4) })
+		r.setLinks(50 * hardware.Mbit)
+		for range 20 {
+			r.must(read(mib-block, mib))
+		}
+		before := v.Stats().HedgedReads
+		r.hosts[edgeServer].Pause(80 * time.Millisecond)
+		r.must(read(mib-block, mib))
+		if v.Stats().HedgedReads != before {
+			t.Error("the read was hedged before its large request had finished")
+		}
+	})
+}

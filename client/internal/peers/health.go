@@ -121,6 +121,15 @@ func (p *Health) of(id layout.ServerID) *serverHealth {
 	return s
 }
 
+// JudgedSize returns the size by which a request's lateness is judged. A small request that is a part of a large
+// read shares the links with the large ones, and its reader gains nothing if it finishes before them.
+func JudgedSize(request, largestOfRead int) int {
+	if request < largeRead && largestOfRead >= largeRead {
+		return largestOfRead
+	}
+	return request
+}
+
 func sizeClass(bytes int) int {
 	switch {
 	case bytes >= hugeRead:
@@ -165,6 +174,18 @@ func (p *Health) Sent(id layout.ServerID, bytes int, extra bool) time.Duration {
 	if !extra {
 		p.budget.earn(bytes)
 	}
+	return p.lateAfter(id, bytes)
+}
+
+// LateAfter returns after how long a request is late.
+func (p *Health) LateAfter(id layout.ServerID, bytes int) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lateAfter(id, bytes)
+}
+
+// lateAfter is LateAfter while mu is held.
+func (p *Health) lateAfter(id layout.ServerID, bytes int) time.Duration {
 	size := sizeClass(bytes)
 	late := lateTimes * p.of(id).sizes[size].P99()
 	if others := slowTimesP99 * p.baseline(size).p99; others > 0 && (late == 0 || others < late) {

@@ -110,6 +110,9 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 		}
 	}
 	c.allowed = f.peers.Health.Sent(c.to.Server, r.Bytes(), r.Degraded())
+	if size := c.judgedSize(); size != r.Bytes() {
+		c.allowed = f.peers.Health.LateAfter(c.to.Server, size)
+	}
 	c.lateAt = c.sentAt.Add(c.allowed)
 	f.submit(ctx, c, n)
 }
@@ -247,9 +250,9 @@ func (f *fetcher) cancel(ctx context.Context, id int) {
 	switch health, now := f.peers.Health, f.rt.Now(); {
 	case now.Sub(c.sentAt) < health.Queues.Usual(f.class, now): // it may have been queued
 	case c.late:
-		suspect = health.Overtaken(c.to.Server, c.req.Bytes(), now.Sub(c.countsFrom(now)), now)
+		suspect = health.Overtaken(c.to.Server, c.judgedSize(), now.Sub(c.countsFrom(now)), now)
 	case ctx.Err() == context.DeadlineExceeded && !f.peers.RecentlyThrottled(f.class, now):
-		suspect = health.TimedOut(c.to.Server, c.req.Bytes(), c.sentAt, now)
+		suspect = health.TimedOut(c.to.Server, c.judgedSize(), c.sentAt, now)
 	}
 	if suspect {
 		f.probe(c)

@@ -39,6 +39,7 @@ type fetcher struct {
 	sent     []*shardCall       // by request ID
 	inFlight int                // calls that have not been taken back
 	extra    int                // hedged and degraded requests sent
+	largest  int                // the size of the largest of its first requests
 	seen     read.Symptoms
 	suspects []suspect
 	gone     error // set if the metadata service no longer knows a segment
@@ -75,8 +76,9 @@ func (f *fetcher) run(ctx context.Context, pieces []Piece, avoid bool) error {
 		return err
 	}
 	first := f.op.Start(f.session.Cell(), f.pieces)
+	f.largest = largest(first)
 	if _, ok := ctx.Deadline(); ok {
-		if err := f.peers.Health.CheckDeadline(ctx, largest(first), f.rt.Now()); err != nil {
+		if err := f.peers.Health.CheckDeadline(ctx, f.largest, f.rt.Now()); err != nil {
 			f.op.Abort(err) // nothing was sent, so there is nothing to cancel
 			return err
 		}

@@ -12,6 +12,8 @@ import (
 // pending reports whether the read is still waiting for this call, which may be nil.
 func (c *shardCall) pending() bool { return c != nil && !c.answered && !c.canceled }
 
+func (c *shardCall) judgedSize() int { return peers.JudgedSize(c.req.Bytes(), c.f.largest) }
+
 // hedgeLateCalls handles the calls that are late, and schedules the next check.
 func (f *fetcher) hedgeLateCalls(ctx context.Context) {
 	now := f.rt.Now()
@@ -30,7 +32,7 @@ func (f *fetcher) hedgeLateCalls(ctx context.Context) {
 // hedge asks other shards for a late call's bytes. It postpones that while the call waits
 // for its link or its class's rate limit, while other servers pause as long, or while the hedge budget is used up.
 func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
-	allowed := max(c.allowed, f.peers.Health.Pauses.Usual(c.to.Server, c.req.Bytes(), now))
+	allowed := max(c.allowed, f.peers.Health.Pauses.Usual(c.to.Server, c.judgedSize(), now))
 	from := c.countsFrom(now)
 	c.silent = max(c.silent, now.Sub(from))
 	if due := from.Add(allowed); now.Before(due) {
@@ -56,7 +58,7 @@ func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 		f.reader.Stats.HedgedReads.Add(1)
 		f.reader.Stats.Tally(f.class).Hedged()
 	}
-	before, bytes := f.extra, c.req.Bytes()
+	before, bytes := f.extra, c.judgedSize()
 	f.act(ctx, f.op.Late(c.id))
 	if !health.Suspect(c.to.Server) { // otherwise the requests replace that server's share
 		health.Spend(f.extra-before, bytes)
@@ -68,9 +70,9 @@ func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 func (f *fetcher) mayHedge(c *shardCall, now time.Time) (granted, suspect bool, again time.Duration) {
 	health := f.peers.Health
 	if left := health.Queues.Usual(f.class, now) - now.Sub(c.sentAt); left > 0 {
-		return health.MayRetry(c.to.Server, c.req.Bytes()), false, left
+		return health.MayRetry(c.to.Server, c.judgedSize()), false, left
 	}
-	return health.MayHedge(c.to.Server, c.req.Bytes(), c.countsFrom(now), now)
+	return health.MayHedge(c.to.Server, c.judgedSize(), c.countsFrom(now), now)
 }
 
 // stillLate handles a call that hedging could not replace. If its shard has moved, the
