@@ -228,6 +228,17 @@ func TestACongestedWitnessCausesNoFullRound(t *testing.T) {
 	}
 }
 
+func TestAFullRoundOnSlowLinksTimesEachPathOnce(t *testing.T) {
+	c := newCell(6)
+	c.run(3, world{path: func(p *Path) {
+		p.Transfer = 40 * time.Millisecond
+		delay(either(one), p.RoundTrip, time.Second)(p)
+	}})
+	if witnesses, transfers := c.effort(true); witnesses != fullWitnesses || transfers != 1 {
+		t.Errorf("%d witnesses time %d transfers each", witnesses, transfers)
+	}
+}
+
 // Packet loss can hold up the heartbeats of the suspect, which takes it out of a round.
 func TestARoundThatLacksAServerIsRepeatedAFewTimes(t *testing.T) {
 	c := newCell(6)

@@ -60,6 +60,8 @@ func (j *Judge) effort(replicated bool) (witnesses, transfers int) {
 	switch {
 	case j.rounds == 0 && !replicated: // At first only a former leader is suspected, and there is none.
 		return fullWitnesses, 0
+	case j.full && j.usual >= j.limits.FastTransfer: // Every path would use all its attempts, on links with little to spare.
+		return fullWitnesses, 1
 	case j.full:
 		return fullWitnesses, fullTransfers
 	case j.rounds >= j.nextTimed:
