@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"strake/client/agent/internal/cached"
+	"strake/internal/agentwire"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
 )
@@ -98,6 +100,34 @@ func TestAPinnedTagIsServedFromDiskAfterARestart(t *testing.T) {
 	a.must(a.call("cache.unpin", params{"name": "default/v@v1"}, nil))
 	a.must(a.call("cache.prefetch", other, nil))
 	a.refused("a volume", a.call("cache.prefetch", wire.Prefetch{Handle: a.open(wire.Open{Name: "v"}).Handle}, nil), errs.InvalidArgument)
+}
+
+func TestShuffledPrefetchesBeginAtDifferentPlacesAndMissNothing(t *testing.T) {
+	t.Parallel()
+	a, data := startNode(t, 16<<20).connect(""), randomBytes(cached.RunBytes+1<<20)
+	a.tag("v", "v1", 1<<20, data)
+	// The two runs differ in length, which shows where a prefetch began.
+	firstRuns := map[int64]bool{}
+	for range 64 {
+		h := a.open(wire.Open{Name: "v@v1"})
+		var lengths []int64
+		for step := (wire.Prefetched{}); step.Next < h.Size; {
+			request := wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: 1}
+			a.must(a.call("cache.prefetch", agentwire.Prefetch{Prefetch: request, Shuffled: true}, &step))
+			lengths = append(lengths, step.CachedBytes+step.FetchedBytes)
+		}
+		if len(lengths) != 2 || lengths[0]+lengths[1] != int64(len(data)) {
+			t.Fatalf("the steps covered %v bytes, want %d in two", lengths, len(data))
+		}
+		firstRuns[lengths[0]] = true
+	}
+	h := a.open(wire.Open{Name: "v@v1"})
+	for off := 0; off < len(data); off += 1 << 20 {
+		a.expect(h, 1<<20+off, data[off:][:1<<20])
+	}
+	if missed := a.cacheStatus().MissBytes; missed != 0 || len(firstRuns) != 2 {
+		t.Errorf("%d bytes were not cached, and the prefetches began at %d places; want 0 and 2", missed, len(firstRuns))
+	}
 }
 
 func TestADamagedOrUnusableCacheOnlyCostsHits(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"strake/client/agent/internal/cache"
 	"strake/client/agent/internal/cached"
 	"strake/client/agent/internal/filesystems"
+	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -158,7 +159,7 @@ func showCache(_ context.Context, c *session, _ none) (wire.CacheStatus, error) 
 	return status, nil
 }
 
-func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched, error) {
+func prefetch(ctx context.Context, c *session, p agentwire.Prefetch) (wire.Prefetched, error) {
 	v, err := held[*volume](c, p.Handle)
 	if err != nil {
 		return wire.Prefetched{}, err
@@ -178,7 +179,11 @@ func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched
 	if err != nil {
 		return wire.Prefetched{}, errs.Wrap(err, "%s", op)
 	}
-	done, err := snapshot.Prefetch(ctx, v.class, p.Offset, p.Length)
+	fetch := snapshot.Prefetch
+	if p.Shuffled {
+		fetch = snapshot.PrefetchShuffled
+	}
+	done, err := fetch(ctx, v.class, p.Offset, p.Length)
 	return done, errs.Wrap(err, "%s", op)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,17 +17,17 @@ import (
 )
 
 const (
-	// A prefetch reads prefetchDepth windows of prefetchWindow bytes at a time.
-	prefetchWindow = 8 << 20
-	prefetchDepth  = 4
 	// scanLength bounds one listing of extents, which reads the map to the end of an extent.
 	scanLength = 1 << 30
 	// prefetchBackoff is the wait while the cache disk is busy with other fills.
 	prefetchBackoff = 20 * time.Millisecond
 )
 
-// Window is a range of bytes that are stored.
-type Window struct{ Offset, End int64 }
+// prefetchPlan is all the stored data of a snapshot. It does not change.
+type prefetchPlan struct {
+	runs  []Run // shuffled
+	bytes int64
+}
 
 // storedWindows returns up to limit stored bytes from off, and the offset of the next stored byte, or the size if there is none.
 func (s *Volume) storedWindows(ctx context.Context, off, limit int64) (list []Window, next int64, _ error) {
@@ -50,8 +51,8 @@ func (s *Volume) storedWindows(ctx context.Context, off, limit int64) (list []Wi
 
 // AppendKeys appends the keys of the slots that a window needs.
 func (s *Volume) AppendKeys(ctx context.Context, keys []cache.Key, w Window) (_ []cache.Key, err error) {
-	for off := w.Offset; off < w.End && err == nil; off += prefetchWindow {
-		err = s.spans(ctx, off, min(off+prefetchWindow, w.End), func(_ int64, span cache.Span) {
+	for off := w.Offset; off < w.End && err == nil; off += RunBytes {
+		err = s.spans(ctx, off, min(off+RunBytes, w.End), func(_ int64, span cache.Span) {
 			if len(keys) == 0 || keys[len(keys)-1] != span.Key {
 				keys = append(keys, span.Key)
 			}
@@ -61,7 +62,7 @@ func (s *Volume) AppendKeys(ctx context.Context, keys []cache.Key, w Window) (_ 
 }
 
 // Reserved reports whether Reserve has succeeded.
-func (s *Volume) Reserved() bool { return s.stored.Load() > 0 }
+func (s *Volume) Reserved() bool { return s.plan.Load() != nil }
 
 // Reserve has reserve check that a whole snapshot fits in the cache. A prefetch of more would evict what it had just fetched.
 func (s *Volume) Reserve(ctx context.Context, reserve func([]cache.Key) error) error {
@@ -76,31 +77,50 @@ func (s *Volume) Reserve(ctx context.Context, reserve func([]cache.Key) error) e
 		err = reserve(keys)
 	}
 	if err == nil {
-		s.stored.Store(stored)
+		// An earlier plan stays, because a caller may hold a position in it.
+		s.plan.CompareAndSwap(nil, &prefetchPlan{Shuffled(Runs(windows)), stored})
 	}
 	return err
 }
 
-// Prefetch stores up to limit bytes of a snapshot's data from off in the cache.
+// Prefetch stores up to limit bytes of a snapshot's data from off in the cache. Reserve must have succeeded.
 func (s *Volume) Prefetch(ctx context.Context, class string, off, limit int64) (wire.Prefetched, error) {
 	windows, next, err := s.storedWindows(ctx, off, limit)
 	if err != nil {
 		return wire.Prefetched{}, err
 	}
+	done, err := s.Fill(ctx, class, slices.Concat(Shuffled(Runs(windows))...))
+	done.Next, done.TotalBytes = next, s.plan.Load().bytes
+	return done, err
+}
+
+// PrefetchShuffled is Prefetch in a random order of the whole snapshot. It rounds limit up to whole runs. position and the
+// result's Next count runs, except that Next is the snapshot's size at the end.
+func (s *Volume) PrefetchShuffled(ctx context.Context, class string, position, limit int64) (wire.Prefetched, error) {
+	plan := s.plan.Load()
+	end := int64(len(plan.runs))
+	var windows []Window
+	for ; position < end && limit > 0; position++ {
+		windows = append(windows, plan.runs[position]...)
+		limit -= RunBytes
+	}
 	done, err := s.Fill(ctx, class, windows)
-	done.Next, done.TotalBytes = next, s.stored.Load()
+	done.Next, done.TotalBytes = position, plan.bytes
+	if position >= end {
+		done.Next = s.Size()
+	}
 	return done, err
 }
 
 // Fill stores some windows in the cache. Its result counts the bytes that were there, and those that it has fetched.
 func (s *Volume) Fill(ctx context.Context, class string, windows []Window) (done wire.Prefetched, err error) {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(prefetchDepth)
+	group.SetLimit(RunsInFlight)
 	for _, w := range windows {
-		for off := w.Offset; off < w.End && err == nil; off += prefetchWindow {
+		for off := w.Offset; off < w.End && err == nil; off += RunBytes {
 			var missing []piece
 			var cached int64
-			missing, cached, err = s.awaitFills(ctx, off, min(off+prefetchWindow, w.End))
+			missing, cached, err = s.awaitFills(ctx, off, min(off+RunBytes, w.End))
 			done.CachedBytes += cached
 			for _, p := range missing {
 				done.FetchedBytes += int64(p.span.Len())

@@ -26,7 +26,7 @@ type Volume struct {
 	class     string // in which the snapshot was opened
 	isData    bool
 
-	stored atomic.Int64 // a snapshot's bytes of data, once Reserve has found room for them
+	plan atomic.Pointer[prefetchPlan] // nil until Reserve has found room for the snapshot
 }
 
 // Snapshot returns a snapshot behind a partition of the cache. Its extent map translates offsets to the addresses in segments, so

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"strake/client/agent/internal/cache"
 	"strake/client/agent/internal/cached"
 	"strake/internal/agentwire"
@@ -19,12 +21,13 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
+	wire "strake/proto/agent"
 )
 
 const (
-	// A step of a prefetch looks for files for scanTime, or fetches stepBytes. Its caller shows the progress in between.
-	scanTime  = 500 * time.Millisecond
-	stepBytes = 128 << 20
+	// A step of a prefetch looks for files for scanTime, or fetches stepRuns runs. Its caller shows the progress in between.
+	scanTime = 500 * time.Millisecond
+	stepRuns = 16
 	// maxPieces bounds the memory of a prefetch. It counts the extents of its files.
 	maxPieces = 1 << 20
 )
@@ -32,8 +35,8 @@ const (
 // Reserve checks that some slots fit into the node cache, and may pin them under a name.
 type Reserve func(name string, keys []cache.Key) error
 
-// Prefetch copies the files below a path into the node cache. It first finds all their blocks, and then fetches those in the order
-// in which they are stored. It is safe for concurrent use.
+// Prefetch copies the files below a path into the node cache. It first finds all their blocks, and then fetches those in a random
+// order. It is safe for concurrent use.
 type Prefetch struct {
 	walker  paths.Walker
 	data    *Data
@@ -43,7 +46,15 @@ type Prefetch struct {
 	mu       sync.Mutex // guards all below
 	progress agentwire.Prefetching
 	pending  []pendingPath // the paths that have yet to be scanned
-	pieces   []node.Stored // found so far; after the scan, those that have yet to be fetched
+	pieces   []node.Stored // found so far by the scan
+	runs     []dataRun     // after the scan, those that have yet to be fetched
+}
+
+// dataRun is a run in one of the data volumes.
+type dataRun struct {
+	windows cached.Run
+	volume  files.VolumeNumber
+	flushed files.Position // past the writes of the windows
 }
 
 // pendingPath is a file, a link, or what follows a name in a directory.
@@ -179,6 +190,7 @@ func (j *Prefetch) plan(ctx context.Context) error {
 		return err
 	}
 	j.progress.TotalBytes, j.progress.Scanning = total, false
+	j.runs, j.pieces = cached.Shuffled(runsOf(j.pieces)), nil
 	return nil
 }
 
@@ -201,52 +213,56 @@ func joined(pieces []node.Stored) (list []node.Stored) {
 	return list
 }
 
-// fetch fetches the next stepBytes, or fewer if the rest is in other volumes.
-func (j *Prefetch) fetch(ctx context.Context) error {
-	if len(j.pieces) == 0 {
-		j.progress.Done = true
-		return nil
+// runsOf cuts sorted pieces into runs.
+func runsOf(pieces []node.Stored) (runs []dataRun) {
+	for len(pieces) > 0 {
+		volume := pieces[0].Volume
+		var windows []cached.Window
+		var flushed files.Position
+		for ; len(pieces) > 0 && pieces[0].Volume == volume; pieces = pieces[1:] {
+			piece := pieces[0]
+			windows = append(windows, cached.Window{Offset: piece.Offset, End: piece.Offset + piece.Length})
+			if flushed.Before(piece.Flushed) {
+				flushed = piece.Flushed
+			}
+		}
+		for _, run := range cached.Runs(windows) {
+			runs = append(runs, dataRun{run, volume, flushed})
+		}
 	}
-	windows, flushed := j.nextWindows()
-	return j.data.with(ctx, j.pieces[0].Volume, func(v *cached.Volume) error {
-		if err := catchUp(ctx, v, flushed); err != nil {
+	return runs
+}
+
+// fetch fetches the next stepRuns runs. If one fails, the next step repeats them all.
+func (j *Prefetch) fetch(ctx context.Context) error {
+	results := make([]wire.Prefetched, min(stepRuns, len(j.runs)))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(cached.RunsInFlight)
+	for i := range results {
+		group.Go(func() (err error) {
+			results[i], err = j.fetchRun(ctx, j.runs[i])
 			return err
-		}
-		done, err := v.Fill(ctx, "", windows)
-		if err != nil {
-			return err
-		}
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for _, done := range results {
 		j.progress.CachedBytes += done.CachedBytes
 		j.progress.FetchedBytes += done.FetchedBytes
-		j.dropThrough(windows)
-		return nil
+	}
+	j.runs = j.runs[len(results):]
+	j.progress.Done = len(j.runs) == 0
+	return nil
+}
+
+func (j *Prefetch) fetchRun(ctx context.Context, run dataRun) (done wire.Prefetched, err error) {
+	err = j.data.with(ctx, run.volume, func(v *cached.Volume) error {
+		err := catchUp(ctx, v, run.flushed)
+		if err == nil {
+			done, err = v.Fill(ctx, "", run.windows)
+		}
+		return err
 	})
-}
-
-// nextWindows returns the start of the pieces, one window for each, and a position that is past their writes.
-func (j *Prefetch) nextWindows() (windows []cached.Window, flushed files.Position) {
-	left := int64(stepBytes)
-	for _, piece := range j.pieces {
-		if left == 0 || piece.Volume != j.pieces[0].Volume {
-			break
-		}
-		n := min(left, piece.Length)
-		windows = append(windows, cached.Window{Offset: piece.Offset, End: piece.Offset + n})
-		left -= n
-		if flushed.Before(piece.Flushed) {
-			flushed = piece.Flushed
-		}
-	}
-	return windows, flushed
-}
-
-// dropThrough removes what nextWindows has returned from the pieces.
-func (j *Prefetch) dropThrough(windows []cached.Window) {
-	j.pieces = j.pieces[len(windows)-1:]
-	last, end := &j.pieces[0], windows[len(windows)-1].End
-	last.Length -= end - last.Offset
-	last.Offset = end
-	if last.Length == 0 {
-		j.pieces = j.pieces[1:]
-	}
+	return done, err
 }

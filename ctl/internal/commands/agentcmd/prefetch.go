@@ -95,14 +95,20 @@ func (a *app) prefetch(ctx context.Context, conn *agent.Conn, t target, pin bool
 		return result, err
 	}
 	var step wire.Prefetched
-	if err := conn.Call(ctx, "cache.prefetch", wire.Prefetch{Handle: h.Handle, Pin: pin}, &step); err != nil {
+	request := agentwire.Prefetch{Prefetch: wire.Prefetch{Handle: h.Handle, Pin: pin}, Shuffled: true}
+	err = conn.Call(ctx, "cache.prefetch", request, &step)
+	if errs.KindOf(err) == errs.InvalidArgument { // An older agent can only fetch in order.
+		request.Shuffled = false
+		err = conn.Call(ctx, "cache.prefetch", request, &step)
+	}
+	if err != nil {
 		return result, err
 	}
 	result = prefetchResult{Name: h.Name, Pinned: pin}
 	progress := a.NewProgress("prefetch "+h.Name, step.TotalBytes)
 	defer progress.Finish()
 	for step.Next < h.Size {
-		request := wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: prefetchStep}
+		request.Prefetch = wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: prefetchStep}
 		if err := conn.Call(ctx, "cache.prefetch", request, &step); err != nil {
 			return result, err
 		}

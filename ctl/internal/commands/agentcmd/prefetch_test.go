@@ -61,3 +61,10 @@ func TestPrefetchPinAndUnpinAPathOfAFileSystem(t *testing.T) {
 	expect(t, "prefetch data@v1/train", 1, "name a whole dataset")
 	expect(t, "prefetch /mnt/runs/model", 1, "without the directory that it is mounted on")
 }
+
+func TestAPrefetchOfSeveralRunsFetchesEachByteOnce(t *testing.T) {
+	startCell(t, &agent.Config{CacheDir: t.TempDir(), CacheBytes: 16 << 20})
+	createHub(t)
+	expect(t, "prefetch runs -o json", 0, `"fetched_bytes": 12582912`)
+	expect(t, "prefetch runs -o json", 0, `"cached_bytes": 12582912`)
+}
