@@ -1,31 +1,39 @@
 """Moves tensors between files and any device by large requests.
 
-Data passes through two buffers in turn, so that the I/O of one overlaps the copy of the other.
+Data passes through several buffers in turn, so that the copy of one overlaps the I/O of the others.
 """
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import itertools
 import math
 import os
+import random
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
+from typing import TypeVar
 
 import torch
 
-from . import errors
+from . import _wait, errors
 from ._buffer import Buffer
 from ._file import File
 from ._handle import Placed
 from ._signals import Task
 
+# A Reader keeps up to IN_FLIGHT requests of REQUEST_BYTES in flight. A Writer has two buffers of STAGE_BYTES.
+IN_FLIGHT = 8
+REQUEST_BYTES = 8 << 20
 STAGE_BYTES = 32 << 20
 # Reading this many unwanted bytes between two rows costs less than another range.
 MAX_GAP = 8 << 10
 ALIGNMENT = 64
 
 Shape = tuple[int, ...]
+T = TypeVar("T")
+R = TypeVar("R")
 
 
 @dataclass(frozen=True)
@@ -73,22 +81,27 @@ class _Piece:
 
 
 @dataclass
-class _Batch:
+class Batch:
     """Pieces of one file that fit a buffer together, each with its position there."""
 
     pieces: list[tuple[_Piece, int]] = field(default_factory=list)
     done: list[Callable[[], None]] = field(default_factory=list)
     nbytes: int = 0
 
-    def read(self, buffer: Buffer) -> None:
-        if self.pieces:
-            file = self.pieces[0][0].source.file
-            ranges = itertools.chain.from_iterable(piece.ranges(at) for piece, at in self.pieces)
-            file._handle.read_into(buffer.view(), ((*file._translate(offset, n), at) for offset, n, at in ranges))
+    def ranges(self) -> Iterator[Placed]:
+        """Yield the ranges of the file's volume, each with its position in the buffer."""
+        for piece, start in self.pieces:
+            for offset, length, at in piece.ranges(start):
+                yield *piece.source.file._translate(offset, length), at
 
-    def deliver(self, buffer: Buffer) -> None:
+    def read(self, into: memoryview) -> None:
+        if self.pieces:
+            self.pieces[0][0].source.file._handle.read_into(into, self.ranges())
+
+    def deliver(self, data: torch.Tensor) -> None:
+        """Copy the bytes that were read, which may be on any device, to the targets."""
         for piece, at in self.pieces:
-            target, source = piece.target, _staged(buffer, piece.source.dtype, piece.box, at, piece.target)
+            target, source = piece.target, data[at:at + piece.nbytes].view(piece.source.dtype).view(piece.box)
             if target.dtype == source.dtype:
                 target, source = _as_integers(target), _as_integers(source)
             target.copy_(source[piece.wanted])
@@ -96,11 +109,12 @@ class _Batch:
             done()
 
 
-def _staged(buffer: Buffer, dtype: torch.dtype, shape: Shape, at: int, other: torch.Tensor) -> torch.Tensor:
-    """Return a part of a buffer, for a copy to or from other."""
-    if other.is_cuda:
-        buffer.pin(other.device)
-    return buffer.tensor(dtype, shape, at, pin=False)
+def _staged(buffer: Buffer, at: int, length: int, others: Iterable[torch.Tensor]) -> torch.Tensor:
+    """Return some bytes of a buffer, for copies to or from other tensors."""
+    for other in others:
+        if other.is_cuda:
+            buffer.pin(other.device)
+    return buffer.tensor(torch.uint8, (length,), at, pin=False)
 
 
 def _as_integers(tensor: torch.Tensor) -> torch.Tensor:
@@ -117,7 +131,7 @@ def _strides(source: Stored) -> list[int]:
     return [math.prod(source.shape[d + 1:]) * source.dtype.itemsize for d in range(len(source.shape))]
 
 
-def _pieces(source: Stored, starts: Shape, target: torch.Tensor) -> Iterator[_Piece]:
+def _pieces(source: Stored, starts: Shape, target: torch.Tensor, limit: int) -> Iterator[_Piece]:
     box_starts, box, strides = list(starts), list(target.shape), _strides(source)
     for d in range(len(box) - 1, 0, -1):
         if (source.shape[d] - box[d]) * strides[d] > MAX_GAP:
@@ -125,55 +139,110 @@ def _pieces(source: Stored, starts: Shape, target: torch.Tensor) -> Iterator[_Pi
         box_starts[d], box[d] = 0, source.shape[d]
     wanted = tuple(slice(s - b, s - b + n) for s, b, n in zip(starts, box_starts, target.shape))
     piece = _Piece(source, tuple(box_starts), tuple(box), wanted, target)
-    if piece.nbytes <= STAGE_BYTES:
+    if piece.nbytes <= limit:
         yield piece
         return
     d = next(d for d, n in enumerate(target.shape) if n > 1)
-    step = max(min(box[d] * STAGE_BYTES // piece.nbytes, target.shape[d] - 1), 1)
+    step = max(min(box[d] * limit // piece.nbytes, target.shape[d] - 1), 1)
     for first in range(0, target.shape[d], step):
         part = target.narrow(d, first, min(step, target.shape[d] - first))
-        yield from _pieces(source, (*starts[:d], starts[d] + first, *starts[d + 1:]), part)
+        yield from _pieces(source, (*starts[:d], starts[d] + first, *starts[d + 1:]), part, limit)
 
 
-def _batches(loads: Iterable[Load]) -> Iterator[_Batch]:
-    batch = _Batch()
+def batches(loads: Iterable[Load], limit: int) -> Iterator[Batch]:
+    """Cut loads into batches of at most limit bytes, which is a multiple of ALIGNMENT."""
+    batch = Batch()
     for load in loads:
         shape, lengths = load.source.shape, tuple(load.target.shape)
         if len(shape) != len(lengths) or any(s + n > size for s, n, size in zip(load.starts, lengths, shape)):
             raise errors.InvalidArgumentError(f"a tensor of shape {shape} has no part {lengths} at {load.starts}")
-        for piece in _pieces(load.source, load.starts, load.target) if load.target.numel() else ():
+        for piece in _pieces(load.source, load.starts, load.target, limit) if load.target.numel() else ():
             other_file = batch.pieces and batch.pieces[0][0].source.file is not load.source.file
-            if other_file or batch.nbytes + piece.nbytes > STAGE_BYTES:
+            if other_file or batch.nbytes + piece.nbytes > limit:
                 yield batch
-                batch = _Batch()
+                batch = Batch()
             batch.pieces.append((piece, batch.nbytes))
             batch.nbytes = align(batch.nbytes + piece.nbytes)
         batch.done.append(load.done)
     yield batch
 
 
+def in_flight(function: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
+    """Yield function(item) for each item in order, with up to IN_FLIGHT calls running.
+
+    A call starts only when the caller is done with the result that is IN_FLIGHT places before it. After an
+    error the other calls end by themselves. Waiting for them could take as long as an outage of the cell.
+    """
+    def run(item: T, result: list[R]) -> None:
+        with _request_wait():
+            result.append(function(item))
+
+    def start(item: T) -> tuple[Task, list[R]]:
+        result: list[R] = []
+        return Task(run, item, result), result
+
+    rest = iter(items)
+    first = list(itertools.islice(rest, IN_FLIGHT))
+    if len(first) == 1:  # a thread would only add latency
+        yield function(first[0])
+        return
+    running = collections.deque(map(start, first))
+    del first  # the items may hold large temporary tensors
+    while running:
+        task, result = running.popleft()
+        task.wait()
+        yield result[0]
+        running.extend(map(start, itertools.islice(rest, 1)))
+
+
+def _request_wait() -> _wait.Wait:
+    """Return a Wait with the current deadline, whose notices count from now: a long load is not a stalled one."""
+    call = _wait.current()
+    request = _wait.Independent(call.timeout, call.what, call._owner)
+    request.deadline = call.deadline
+    return request
+
+
 class Reader:
-    """Loads tensors, and keeps its buffers between calls."""
+    """Loads tensors, and keeps its buffer between calls."""
 
     def __init__(self) -> None:
-        # The buffers that no call is using, by process: a forked child shares their memory with its parent.
-        self._idle: dict[int, tuple[Buffer, Buffer]] = {}
+        # The buffer that no call is using, by process: a forked child shares its memory with the parent.
+        self._idle: dict[int, Buffer] = {}
 
     def load(self, loads: Iterable[Load]) -> None:
-        previous: tuple[_Batch, Buffer] | None = None
-        buffers = self._idle.pop(os.getpid(), None) or (Buffer(STAGE_BYTES), Buffer(STAGE_BYTES))
+        """Complete loads in their order. They are taken from the iterable only as they are needed."""
+        self._deliver(batches(loads, REQUEST_BYTES))
+
+    def load_shuffled(self, loads: Iterable[Load]) -> None:
+        """Complete loads that have no done function, in a random order.
+
+        Neighbouring data lies on the same few servers, so nodes that all read it in the same order would
+        leave the other servers idle.
+        """
+        order = list(batches(loads, REQUEST_BYTES))
+        if len(order) > IN_FLIGHT:  # fewer start together anyway, and in order the agent can read ahead of them
+            random.SystemRandom().shuffle(order)  # a job seeds the global generator alike on all nodes
+        self._deliver(order)
+
+    def _deliver(self, order: Iterable[Batch]) -> None:
         with torch.no_grad():
-            for batch, buffer in zip(_batches(loads), itertools.cycle(buffers)):
-                if previous:
-                    reading = Task(batch.read, buffer)
-                    previous[0].deliver(previous[1])
-                    reading.wait()
-                else:
-                    batch.read(buffer)
-                previous = batch, buffer
-            if previous:
-                previous[0].deliver(previous[1])
-        self._idle[os.getpid()] = buffers
+            for batch, data in self.read(order):
+                batch.deliver(data)
+
+    def read(self, order: Iterable[Batch]) -> Iterator[tuple[Batch, torch.Tensor]]:
+        """Yield each batch with its bytes, which are valid until the next batch is asked for."""
+        buffer = self._idle.pop(os.getpid(), None) or Buffer(IN_FLIGHT * REQUEST_BYTES)
+
+        def fill(placed: tuple[Batch, int]) -> tuple[Batch, int]:
+            batch, at = placed
+            batch.read(buffer.view(at, batch.nbytes))
+            return placed
+
+        slots = itertools.cycle(range(0, IN_FLIGHT * REQUEST_BYTES, REQUEST_BYTES))
+        for batch, at in in_flight(fill, zip(order, slots)):
+            yield batch, _staged(buffer, at, batch.nbytes, (piece.target for piece, _ in batch.pieces))
+        self._idle[os.getpid()] = buffer  # not after an error, when reads may still be filling it
 
 
 class Writer:
@@ -209,7 +278,7 @@ class Writer:
             if self._used == STAGE_BYTES:
                 self._send()
             n = min(len(rest), STAGE_BYTES - self._used)
-            _staged(self._filling, torch.uint8, (n,), self._used, rest).copy_(rest[:n])
+            _staged(self._filling, self._used, n, [rest]).copy_(rest[:n])
             rest, self._used = rest[n:], self._used + n
         return offset
 

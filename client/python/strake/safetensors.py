@@ -2,10 +2,12 @@
 
     weights = strake.safetensors.load("strake://llama@v1/model.safetensors")
     mine = strake.safetensors.load(url, {"embed.weight": slice(rank * rows, (rank + 1) * rows)})
+    weights = strake.safetensors.load(url, group=torch.distributed.group.WORLD)  # each rank reads a part
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import math
 import operator
@@ -16,12 +18,15 @@ from typing import Any, NamedTuple
 
 import torch
 
-from . import _file, errors
+from . import _exchange, _file, errors
 from ._cell import Cell, resolve, whole_call
 from ._dataset import Dataset
-from ._tensors import Load, Reader, Shape, Stored
+from ._group import Device, Group
+from ._model_files import ModelFiles
+from ._tensors import Load, Reader, Shape, Stored, in_flight
 from ._tree import basename
 from ._values import StrPath
+from ._wait import Wait
 
 Selection = Iterable[str] | Mapping[str, Any] | None
 
@@ -44,45 +49,112 @@ class _Entry(NamedTuple):
     stored: Stored | None
 
 
+class _Plan(NamedTuple):
+    """Tensors that are allocated, but not yet read."""
+
+    results: dict[str, torch.Tensor]  # in the order that the caller asked for
+    loads: dict[str, Load]  # in the order that they are stored in, which is the same for all ranks
+
+
 def load(
     name: StrPath, tensors: Selection = None, *, device: str | int | torch.device = "cpu", qos: str | None = None,
-    cell: Cell | str | None = None,
+    cell: Cell | str | None = None, group: torch.distributed.ProcessGroup | None = None,
 ) -> dict[str, torch.Tensor]:
     """Load tensors from a safetensors file, the shards that an `.index.json` file lists, or a model's directory.
 
     tensors is None for all, a list of names, or a dict from names to indexes. An index is what
     goes in brackets: integers, slices with step 1, and `...`. Only the selected parts are read.
+
+    With group, all ranks of that process group must make the same call. Each reads a share of the
+    bytes and gets the rest from the others. If one rank fails, all raise its error.
     """
-    name = os.fspath(name)
-    with whole_call(f"load {name}", cell):
-        if not name.endswith((_INDEX, ".safetensors")):
-            name = _model_in(name, cell)
-        if not name.endswith(_INDEX):
-            with safe_open(name, device=device, qos=qos, cell=cell) as file:
-                return file.load(tensors)
-        shard_of = _read_index(name, qos, cell)
-        wanted = _select(name, tensors, shard_of)
-        loaded = {}
-        for shard in sorted({shard_of[key] for key in wanted}):
-            part = {key: index for key, index in wanted.items() if shard_of[key] == shard}
-            loaded.update(load(f"{name.rpartition('/')[0]}/{shard}", part, device=device, qos=qos, cell=cell))
-    return {key: loaded[key] for key in wanted}
+    ranks = None if group is None else Group(group, f"load {name}", device)
+    with whole_call(f"load {name}", cell), ModelFiles(qos, cell) as files:
+        with _step(ranks):
+            plan = _plan(_find(files, os.fspath(name), tensors), device)
+        _agree_on_version(ranks, files)
+        return _run(plan, Reader(), ranks)
 
 
-def _read_index(name: str, qos: str | None, cell: Cell | str | None) -> dict[str, str]:
-    with _file.open(name, qos=qos, cell=cell) as index:
+def _step(ranks: Group | None) -> contextlib.AbstractContextManager[None]:
+    return contextlib.nullcontext() if ranks is None else ranks.step()
+
+
+def _agree_on_version(ranks: Group | None, files: ModelFiles) -> None:
+    if ranks is not None:
+        ranks.agree(
+            "the version of the model", files.version(),
+            "name the same tag of the same cell on all ranks, and do not replace it while they start",
+        )
+
+
+def _run(plan: _Plan, reader: Reader, ranks: Group | None) -> dict[str, torch.Tensor]:
+    if ranks is None:
+        reader.load_shuffled(plan.loads.values())
+    else:
+        _exchange.load(ranks, reader, plan.loads)
+    return plan.results
+
+
+def _find(files: ModelFiles, name: str, tensors: Selection) -> dict[str, tuple[Stored, Any]]:
+    """Return the selected tensors of a file, an index or a directory, each with the caller's index into it."""
+    if not name.endswith((_INDEX, ".safetensors")):
+        name = _model_in(files, name)
+    if not name.endswith(_INDEX):
+        file = files.open(name)
+        return _find_in_file(file, _header_of(file)[0], tensors)
+    shard_of = _read_index(files, name)
+    wanted = _select(name, tensors, shard_of)
+    parts: dict[str, dict[str, Any]] = {}
+    for key, index in wanted.items():
+        parts.setdefault(f"{name.rpartition('/')[0]}/{shard_of[key]}", {})[key] = index
+    # An index that lists another may be part of a cycle, which only the recursion limit of this thread ends.
+    each = in_flight if all(shard.endswith(".safetensors") for shard in parts) else map
+    found = {}
+    for part in each(lambda shard: _find(files, shard, parts[shard]), sorted(parts)):
+        found.update(part)
+    return {key: found[key] for key in wanted}
+
+
+def _find_in_file(file: _file.File, entries: Mapping[str, _Entry], tensors: Selection) -> dict[str, tuple[Stored, Any]]:
+    found = {}
+    for key, index in _select(file.name, tensors, entries).items():
+        entry = entries[key]
+        if entry.stored is None:
+            raise errors.VersionError(
+                f"{file.name}: tensor {key!r} has type {entry.code} and shape {entry.shape}, "
+                f"which strake cannot load into torch {torch.__version__}",
+                "upgrade torch and strake, or load the other tensors by name",
+            )
+        found[key] = entry.stored, index
+    return found
+
+
+def _plan(found: Mapping[str, tuple[Stored, Any]], device: Device) -> _Plan:
+    """Allocate the tensors. That happens in the caller's thread, whose current GPU and modes apply."""
+    results, loads = {}, {}
+    for key, (source, index) in found.items():
+        starts, lengths, shape = _box(key, source.shape, index)
+        target = torch.empty(lengths, dtype=source.dtype, device=device)
+        results[key], loads[key] = target.view(shape), Load(source, starts, target)
+    order = sorted(loads, key=lambda key: (loads[key].source.file.name, loads[key].source.offset, key))
+    return _Plan(results, {key: loads[key] for key in order})
+
+
+def _read_index(files: ModelFiles, name: str) -> dict[str, str]:
+    with files.open(name) as index:
         try:
             return dict(json.loads(index.read())["weight_map"])
         except (ValueError, KeyError, TypeError):
             raise errors.CorruptError(f"{name} is not a safetensors index: it has no weight_map") from None
 
 
-def _model_in(name: str, cell: Cell | str | None) -> str:
+def _model_in(files: ModelFiles, name: str) -> str:
     """Return the file or the index with the model in a directory. Return any other name as it is."""
-    at, tag, path = resolve(name, cell)
+    at, tag, path = resolve(name, files.cell)
     try:
-        with Dataset(tag, cell=at) as files:
-            names = {basename(entry.path) for entry in files.scandir(path) if entry.type != "directory"}
+        with Dataset(tag, cell=at) as dataset:
+            names = {basename(entry.path) for entry in dataset.scandir(path) if entry.type != "directory"}
     except errors.InvalidArgumentError:
         return name
     directory = name.rstrip("/")
@@ -90,7 +162,7 @@ def _model_in(name: str, cell: Cell | str | None) -> str:
     singles = sorted(n for n in names if n.endswith(".safetensors") and not n.startswith("."))
     found = [n for n in ("model.safetensors", f"model.safetensors{_INDEX}") if n in names] or indexes or singles
     if found[1:] == [f"model.safetensors{_INDEX}"]:
-        if set(_read_index(f"{directory}/{found[1]}", None, cell).values()) == {found[0]}:
+        if set(_read_index(files, f"{directory}/{found[1]}").values()) == {found[0]}:
             del found[1]
     if len(found) != 1 or not indexes and re.search(r"-\d+-of-(?!0*1\.)\d+\.", found[0]):
         raise errors.InvalidArgumentError(
@@ -102,28 +174,33 @@ def _model_in(name: str, cell: Cell | str | None) -> str:
 
 
 class safe_open:
-    """An open file, like safetensors.safe_open, for torch tensors and slices of step 1. For one thread."""
+    """An open file, like safetensors.safe_open, for torch tensors and slices of step 1. For one thread.
+
+    With group, all ranks of that process group must open the file, and then read the same tensors in the
+    same order. They share each read, as in load.
+    """
 
     def __init__(
         self, name: StrPath, framework: str = "pt", device: str | int | torch.device = "cpu", *,
-        qos: str | None = None, cell: Cell | str | None = None,
+        qos: str | None = None, cell: Cell | str | None = None, group: torch.distributed.ProcessGroup | None = None,
     ) -> None:
-        if framework not in ("pt", "torch", "pytorch"):
-            raise errors.InvalidArgumentError(f"framework {framework!r} is not supported", 'use "pt"')
-        with whole_call(f"open {name}", cell):
-            self._file, self._device, self._reader = _file.open(name, qos=qos, cell=cell), device, Reader()
-            try:
-                self._tensors, self._metadata = _read_header(self._file)
-            except errors.Error:
-                with self._file:
-                    _refuse_dataset(self._file)
-                raise
+        self._device, self._reader = device, Reader()
+        self._ranks = None if group is None else Group(group, f"load {name}", device)
+        with whole_call(f"open {name}", cell), contextlib.ExitStack() as on_failure:
+            self._files = on_failure.enter_context(ModelFiles(qos, cell))
+            with _step(self._ranks):
+                if framework not in ("pt", "torch", "pytorch"):
+                    raise errors.InvalidArgumentError(f"framework {framework!r} is not supported", 'use "pt"')
+                self._file = self._files.open(name)
+                self._tensors, self._metadata = _header_of(self._file)
+            _agree_on_version(self._ranks, self._files)
+            on_failure.pop_all()
 
     def __enter__(self) -> safe_open:
         return self
 
     def __exit__(self, *exception: object) -> None:
-        self._file.close()
+        self._files.__exit__(*exception)
 
     def keys(self) -> list[str]:
         return sorted(self._tensors)
@@ -146,22 +223,12 @@ class safe_open:
 
     def load(self, tensors: Selection = None) -> dict[str, torch.Tensor]:
         """Load many tensors or parts of them at once, which is faster than one by one."""
-        loaded, loads = {}, []
-        for key, index in _select(self._file.name, tensors, self._tensors).items():
-            entry = self._tensors[key]
-            if (source := entry.stored) is None:
-                raise errors.VersionError(
-                    f"{self._file.name}: tensor {key!r} has type {entry.code} and shape {entry.shape}, "
-                    f"which strake cannot load into torch {torch.__version__}",
-                    "upgrade torch and strake, or load the other tensors by name",
-                )
-            starts, lengths, shape = _box(key, source.shape, index)
-            target = torch.empty(lengths, dtype=source.dtype, device=self._device)
-            loads.append(Load(source, starts, target))
-            loaded[key] = target.view(shape)
-        with self._file._handle.bounded("read"):
-            self._reader.load(sorted(loads, key=lambda load: load.source.offset))
-        return loaded
+        handle = self._file._handle
+        # Only a Wait without an owner bounds the steps of a group.
+        with handle.bounded("read") if self._ranks is None else Wait(handle.timeout, f"read {handle.name}"):
+            with _step(self._ranks):
+                plan = _plan(_find_in_file(self._file, self._tensors, tensors), self._device)
+            return _run(plan, self._reader, self._ranks)
 
 
 class Slice:
@@ -178,6 +245,14 @@ class Slice:
 
     def __getitem__(self, index: Any) -> torch.Tensor:
         return self._file.load({self._key: index})[self._key]
+
+
+def _header_of(file: _file.File) -> tuple[dict[str, _Entry], dict[str, str] | None]:
+    try:
+        return _read_header(file)
+    except errors.Error:
+        _refuse_dataset(file)
+        raise
 
 
 def _refuse_dataset(file: _file.File) -> None:

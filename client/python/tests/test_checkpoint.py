@@ -69,6 +69,7 @@ def make_state(seed):
 @pytest.mark.parametrize("stage", [1 << 20, 1024])
 def test_a_training_state_comes_back(cell, name, monkeypatch, stage):
     monkeypatch.setattr("strake._tensors.STAGE_BYTES", stage)
+    monkeypatch.setattr("strake._tensors.REQUEST_BYTES", stage)
     saved, loaded = make_state(1), make_state(2)
     dcp.save(saved, storage_writer=strake.torch.CheckpointWriter(name, step=1000))
     reader = CheckpointReader(name)

@@ -85,7 +85,7 @@ def test_a_rank_reads_only_its_slice(model, data_requests, index):
 
 @pytest.mark.parametrize("stage, gap", [(1 << 20, 8192), (1 << 20, 0), (64, 0), (128, 16)])
 def test_indexes_work_as_in_torch(model, monkeypatch, stage, gap):
-    monkeypatch.setattr("strake._tensors.STAGE_BYTES", stage)
+    monkeypatch.setattr("strake._tensors.REQUEST_BYTES", stage)
     monkeypatch.setattr("strake._tensors.MAX_GAP", gap)
     s = slice
     with strake.safetensors.safe_open(f"{model}/model.safetensors") as f:
@@ -170,7 +170,7 @@ def test_every_type_of_torch_survives_the_tensor_writer_and_reader(name):
 
 
 def test_a_forked_worker_does_not_read_into_its_parents_memory(model, monkeypatch):
-    deliver = _tensors._Batch.deliver
+    deliver = _tensors.Batch.deliver
 
     def after_a_worker(*args):
         monkeypatch.undo()
@@ -178,5 +178,5 @@ def test_a_forked_worker_does_not_read_into_its_parents_memory(model, monkeypatc
         deliver(*args)
 
     with strake.safetensors.safe_open(f"{model}/model.safetensors") as f:
-        monkeypatch.setattr(_tensors._Batch, "deliver", after_a_worker)
+        monkeypatch.setattr(_tensors.Batch, "deliver", after_a_worker)
         assert_equal(f.get_tensor("cube"), TENSORS["cube"])

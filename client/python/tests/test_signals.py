@@ -29,6 +29,7 @@ def interrupt(monkeypatch):
         monkeypatch.setattr(Connection, "_receive", interrupted)
 
     monkeypatch.setattr("strake._tensors.STAGE_BYTES", 256)
+    monkeypatch.setattr("strake._tensors.REQUEST_BYTES", 256)
     yield arm
     assert Connection._receive is receive
     signal.signal(signal.SIGUSR1, previous)

@@ -114,7 +114,7 @@ def test_all_requests_of_a_call_have_one_deadline(name, pets, blob, tmp_path, mo
     cell, deadlines = strake.Cell(timeout=1000), set()
     fs, records = strake.fsspec.StrakeFileSystem(cell), strake.torch.RecordDataset([blob, blob], 1, cell=cell)
     weights = strake.safetensors.safe_open(f"{model}/model.safetensors", cell=cell)
-    monkeypatch.setattr("strake._tensors.STAGE_BYTES", 256)
+    monkeypatch.setattr("strake._tensors.REQUEST_BYTES", 256)
     monkeypatch.setattr("strake._wait.Wait.milliseconds", lambda wait: deadlines.add(wait.deadline) or 0)
     counts = []
     for call in (

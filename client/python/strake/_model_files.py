@@ -1,0 +1,51 @@
+"""The files of one model, open together."""
+
+from __future__ import annotations
+
+import contextlib
+
+from . import _file
+from ._cell import Cell, resolve
+from ._handle import Handle
+from ._values import StrPath
+from ._wait import Wait
+
+# How long closing may take after a failure, in seconds. The failure may be that the agent does not answer.
+_CLOSE_TIMEOUT = 1.0
+
+
+class ModelFiles:
+    """Opens files for reading until its with block ends.
+
+    The files of a dataset share a handle. They are therefore of one version even if the tag is replaced,
+    and their number is not limited. Once the first is open, any thread may open others.
+    """
+
+    def __init__(self, qos: str | None, cell: Cell | str | None) -> None:
+        self._qos, self.cell = qos, cell
+        self._datasets: dict[str, Handle] = {}
+        self._handles: list[Handle] = []
+
+    def __enter__(self) -> ModelFiles:
+        return self
+
+    def __exit__(self, failure: object = None, *rest: object) -> None:
+        with contextlib.nullcontext() if failure is None else Wait(_CLOSE_TIMEOUT, "close"):
+            for handle in self._handles:
+                handle.close()
+
+    def open(self, name: StrPath) -> _file.File:
+        cell, volume, path = resolve(name, self.cell)
+        if not path:
+            file = _file.open(name, qos=self._qos, cell=self.cell)
+            self._handles.append(file._handle)
+            return file
+        if volume not in self._datasets:
+            self._datasets[volume] = Handle(cell, {"name": volume, "dataset": True, "class": self._qos})
+            self._handles.append(self._datasets[volume])
+        handle = self._datasets[volume]
+        return _file.File(handle, f"{volume}/{path}", *_file.find_file(handle, path), owns_handle=False)
+
+    def version(self) -> str:
+        """Identify the snapshot or the volume of the first file, whatever name it was opened by."""
+        return str(self._handles[0].info["id"])
