@@ -1,5 +1,6 @@
 """The sampler, against that of torch and inside real DataLoaders."""
 
+import base64
 import copy
 import itertools
 import pickle
@@ -64,6 +65,22 @@ def test_it_loads_what_an_earlier_release_pickled_during_a_pass():
         _size=10, _start=0, _yielded=4, _resuming=False, _pass=object(),
     ))
     assert sampler.state_dict()["position"] == 4 and len(list(sampler)) == 10
+
+
+def test_it_resumes_what_release_0_4_0_saved():
+    # Rank 1 of 2 saved both after two batches of 2, with that release. The last line has what it went on to yield.
+    state = {"size": 20, "seed": 7, "epoch": 3, "position": 8}
+    unpickled = pickle.loads(base64.b64decode(
+        "gASVKQEAAAAAAACMFXN0cmFrZS50b3JjaC5fc2FtcGxlcpSMEkRpc3RyaWJ1dGVkU2FtcGxlcpSTlCmBlH2UKIwNX2F3YWl0c19ncm91"
+        "cJSJjAdkYXRhc2V0lIwIYnVpbHRpbnOUjAVyYW5nZZSTlEsASxRLAYeUUpSMDG51bV9yZXBsaWNhc5RLAowEcmFua5RLAYwFZXBvY2iU"
+        "SwOMCWRyb3BfbGFzdJSJjAtudW1fc2FtcGxlc5RLCowKdG90YWxfc2l6ZZRLFIwHc2h1ZmZsZZSIjARzZWVklEsHjAVfc2l6ZZRLFIwG"
+        "X3N0YXJ0lEsAjAhfeWllbGRlZJRLBIwJX3Jlc3VtaW5nlImMBV9wYXNzlE6MBl9vcmRlcpRLB0sDhpSMCF9lYXJsaWVylE51Yi4="
+    ))
+    assert unpickled.state_dict() == state
+    for sampler in unpickled, DistributedSampler(range(20), 2, 1):
+        sampler.load_state_dict(state)
+        sampler.set_epoch(3)
+        assert list(sampler) == [3, 2, 6, 18, 19, 12]
 
 
 def test_it_adopts_a_process_group_that_begins_later(two_ranks):

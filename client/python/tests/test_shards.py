@@ -123,3 +123,24 @@ def test_mistakes_are_named(laion):
         ShardDataset(f"{laion}/damaged")
     with pytest.warns(UserWarning, match="ShardDataset"):
         Dataset(f"{laion}/train", group=True)
+
+
+@pytest.mark.filterwarnings("error:.*samples_per_rank")
+@pytest.mark.parametrize("ranks, workers, shuffle", [(1, 3, 0), (2, 2, 4)])
+def test_the_exact_samples_per_rank_gives_each_sample_once(laion, ranks, workers, shuffle):
+    seen = []
+    for rank in range(ranks):
+        ds = ShardDataset(
+            f"{laion}/train", shuffle=shuffle, samples_per_rank=30 // ranks, num_replicas=ranks, rank=rank)
+        first, again = (keys(DataLoader(ds, None, num_workers=workers)) for _ in range(2))
+        assert first == again  # although the second pass knows the counts
+        seen += first
+    assert sorted(seen) == KEYS
+
+
+def test_short_shuffled_epochs_reach_the_end_of_a_shard_and_count_it_once(laion, data_requests):
+    ds, seen = ShardDataset(f"{laion}/train/0.tar", shuffle=4, samples_per_rank=1), set()
+    for epoch in range(80):
+        ds.set_epoch(epoch)
+        seen.update(keys(ds))
+    assert sorted(seen) == KEYS[:10] and sum(data_requests) == 81 * len(GOOD)

@@ -6,6 +6,7 @@ import bisect
 import contextvars
 import functools
 import itertools
+import sys
 import time
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
@@ -18,6 +19,7 @@ from .._cell import Cell, resolve, whole_call
 from .._diagnostics import warn
 from .._tree import Tree, is_hidden, join
 from .._values import StrPath
+from ._accelerate import LOADERS, is_prepared
 from ._batched import BatchedDataset, check_index, transformed
 from ._groups import Groups, endings_of
 from ._job import called_by_lightning, process_group
@@ -27,6 +29,7 @@ Found = tuple[str, int, bool]  # a file's path, its index, and whether the path 
 _Groups = Groups  # its name in the pickles of earlier releases
 
 _IMAGES = (".jpg", ".jpeg", ".png", ".ppm", ".bmp", ".pgm", ".tif", ".tiff", ".webp")  # what ImageFolder accepts
+_READ_BY_ACCELERATE = ("_drop_last", "_non_blocking", "_is_accelerate_prepared")  # private attributes of its loaders
 _REPORT_INTERVAL = 1.0  # seconds
 # True while report_stalls times a batch, so that the batch's reads are not counted again.
 _being_timed = contextvars.ContextVar("strake_being_timed", default=False)
@@ -258,23 +261,50 @@ class report_stalls(Generic[T]):
         return len(cast(Sized, self._batches))
 
     def __getattr__(self, name: str) -> Any:
-        if name.startswith("_"):
+        if name.startswith("_") and name not in _READ_BY_ACCELERATE:
             raise AttributeError(name)
         return getattr(self._batches, name)
 
-    def __iter__(self) -> Iterator[T]:
-        loader = self._batches
-        if isinstance(loader, DataLoader) and type(loader.sampler) in (RandomSampler, SequentialSampler):
-            if (process_group() or (1, 0))[0] > 1 and called_by_lightning():
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """Show Accelerate's isinstance the loader's class, where it would otherwise deliver the wrong samples."""
+        caller = sys._getframe(1)
+        module = caller.f_globals.get("__name__")
+        if module == LOADERS:  # skip_first_batches builds another loader of the same class
+            return type(self._batches)
+        if (module, caller.f_code.co_name) == ("accelerate.accelerator", "_prepare_one"):
+            if isinstance(self._batches, DataLoader) and not is_prepared(self._batches):
                 warn(
-                    "Lightning cannot add a sampler to a loader inside report_stalls, so every rank reads all "
-                    "samples; give the loader a DistributedSampler",
+                    "Accelerate cannot both prepare a loader and keep it inside report_stalls; "
+                    "write report_stalls(accelerator.prepare(loader))",
                 )
-        return _timed(loader, self._cell)
+                if _same_on_all_ranks(self._batches) and self._batches.batch_size is not None:
+                    return type(self._batches)
+        return type(self)
+
+    def __iter__(self) -> Iterator[T]:
+        if _same_on_all_ranks(self._batches) and called_by_lightning():
+            warn(
+                "Lightning cannot add a sampler to a loader inside report_stalls, so every rank reads all "
+                "samples; give the loader a DistributedSampler",
+            )
+        return _timed(self._batches, self._cell)
+
+
+def _same_on_all_ranks(loader: object) -> bool:
+    """Return whether there are several ranks, and a loader has a sampler that gives each of them all samples."""
+    several = (process_group() or (1, 0))[0] > 1
+    return several and isinstance(loader, DataLoader) and type(loader.sampler) in (RandomSampler, SequentialSampler)
+
+
+def _cell_of(loader: object) -> Cell | None:
+    """Return the cell of a loader's dataset, which may be inside a Subset or a wrapper of Accelerate."""
+    dataset = getattr(loader, "dataset", None)
+    return getattr(dataset, "_strake_cell", None) or getattr(getattr(dataset, "dataset", None), "_strake_cell", None)
 
 
 def _timed(batches: Iterable[T], cell: Cell | str | None) -> Iterator[T]:
-    cell = resolve("", cell or getattr(getattr(batches, "dataset", None), "_strake_cell", None))[0]
+    cell = resolve("", cell or _cell_of(batches))[0]
     waited = 0.0
     reported = began = time.monotonic()
     iterator = iter(batches)

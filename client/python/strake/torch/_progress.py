@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import collections
 import weakref
-from collections.abc import Sized
+from collections.abc import Collection, Sized
 from typing import Any
 
 import torch
@@ -16,6 +16,7 @@ from torch.utils.data import IterableDataset
 from torch.utils.data.dataloader import _BaseDataLoaderIter
 
 from .._diagnostics import callers
+from ._accelerate import Prepared
 
 _FOLLOWERS = "_strake_progress"  # the attribute of an iterator that holds the passes that feed it
 # Passes that ended outside a loader, as in list(sampler), each with its dataset's length. The
@@ -109,7 +110,9 @@ class Progress:
         self._starts.append((self.fetched_batches(), self._batched))
         while self._starts[0][0] < self.delivered_batches():
             self._starts.popleft()
-        batch = batch.tolist() if hasattr(batch, "tolist") else batch
+        self._advance(iterator, batch.tolist() if hasattr(batch, "tolist") else batch)
+
+    def _advance(self, iterator: _BaseDataLoaderIter, batch: Any) -> None:
         if not iterator._auto_collation and not isinstance(batch, list):
             batch = [batch]
         elif self._ranks > 1 and not getattr(iterator._index_sampler, "batch_size", None):
@@ -123,6 +126,32 @@ class Progress:
         if end >= self.drawn:  # nothing is held back, even if a wrapper translates the indices
             return True
         return all(isinstance(i, int) for i in batch) and set(batch) == set(self._indices[self._batched:end].tolist())
+
+
+class PreparedProgress(Progress):
+    """A pass through a loader that Accelerate has prepared. The indices are those of all the ranks that it serves."""
+
+    def __init__(self, indices: torch.Tensor, iterator: _BaseDataLoaderIter, prepared: Prepared) -> None:
+        super().__init__(indices, prepared.ranks, iterator)
+        self._prepared = prepared
+
+    def delivered_batches(self) -> int:
+        return self._prepared.passed_on(super().delivered_batches())
+
+    def _advance(self, iterator: _BaseDataLoaderIter, batch: Any) -> None:
+        if not isinstance(batch, Collection) or self._ranks > 1 and not self._prepared.has_batch_size:
+            self._in_order = False
+        if not self._in_order:
+            return
+        batches = 1 if self._batched else 1 + self._prepared.skipped_batches
+        end = self._batched + batches * len(batch) * self._prepared.spread
+        self._in_order = end >= self.drawn or set(batch) <= set(self._indices[self._batched:end].tolist())
+        if self._in_order:
+            self._batched = min(end, self.drawn)
+
+    def delivered(self) -> int:
+        # The ranks' last batches may differ in size, so this rank's does not tell where the pass ended.
+        return self.drawn if self.finished else super().delivered()
 
 
 def _count(counters: dict[str, Any], with_workers: str) -> int:

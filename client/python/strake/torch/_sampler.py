@@ -10,8 +10,9 @@ import torch.utils.data
 
 from .. import errors
 from .._diagnostics import warn
+from ._accelerate import calling_prepared, resolve_epoch
 from ._job import called_by_lightning, process_group
-from ._progress import Progress, calling_loader, smallest_batch
+from ._progress import PreparedProgress, Progress, calling_loader, smallest_batch
 
 _CHUNK = 4096
 
@@ -22,9 +23,13 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     All ranks take turns in one order that depends only on the seed and the epoch. The state is
     a position in that order, so it is the same on every rank, and a job can resume with another
     number of ranks. Without a process group, the sampler is that of a single rank until there is one.
+    In a loader that Accelerate has prepared, it yields the whole order, and Accelerate divides that.
     """
 
     _awaits_group = False
+    _chosen_epoch: int | None = None  # see resolve_epoch
+    _served = 1  # the number of ranks among which Accelerate divides the current pass
+    _bypassed = False  # Accelerate takes this rank's batches from the sampler of rank 0
     _pass: Progress | None = None  # the one that the state describes
     _order: tuple[int, int] | None = None  # the seed and the epoch of that pass, or of the loaded state
     # If a loader has fetched past the end of a pass: that pass, its number of batches, and its state at the time.
@@ -78,22 +83,39 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
 
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. Setting the epoch that was just loaded keeps its position."""
+        epoch, self._chosen_epoch = resolve_epoch(epoch, self._chosen_epoch)
         if epoch != self.epoch:
             self.epoch = epoch
             self._reset(0, resuming=False)
+        prepared = calling_prepared()  # This may be the only call that a bypassed sampler gets.
+        self._bypassed = prepared is not None and not prepared.reads
 
     def __len__(self) -> int:
         """The length of a resumed pass until it is over, and otherwise that of a whole one."""
         self._join_group()
         over = self._pass and self._pass.exhausted and not self._pass.running
         # Lightning counts the batches before the checkpoint itself, and keeps the first length for all epochs.
-        return self._pass_length(0 if over or self._start and called_by_lightning() else self._start)
+        start = 0 if over or self._start and called_by_lightning() else self._start
+        return self._undivided_length(start) if self._ranks_served() > 1 else self._pass_length(start)
+
+    def _ranks_served(self) -> int:
+        """Return among how many ranks the calling loader divides the indices, in place of the sampler."""
+        prepared = calling_prepared()
+        return prepared.ranks if prepared and prepared.division.replaces(self.num_replicas) else 1
+
+    def _undivided_length(self, start: int) -> int:
+        """Return the length of all ranks' passes without their padding. Accelerate adds its own."""
+        total, rest = self._pass_length(start) * self.num_replicas, self._size - start
+        return rest if 0 <= total - rest < self.num_replicas else total
 
     def _pass_length(self, start: int) -> int:
         return self._share(self._size - start) if start else self.num_samples
 
     def __iter__(self) -> Iterator[int]:
         self._join_group()
+        prepared = calling_prepared()
+        if prepared and prepared.withheld_epoch and self._chosen_epoch is None:
+            self.epoch = prepared.withheld_epoch
         return self._indices(self.seed, self.epoch)
 
     def _indices(self, seed: int, epoch: int) -> Iterator[int]:
@@ -109,8 +131,12 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             self.epoch, epoch, start = self.epoch + 1, epoch + 1, 0
         self._reset(start, resuming=False)
         mine = self._share_of_order(seed + epoch, start)
-        progress = Progress(mine, self.num_replicas, loader)
-        self._pass, self._order = progress, (seed, epoch)
+        prepared = calling_prepared()
+        if loader is not None and prepared:
+            progress: Progress = PreparedProgress(mine, loader, prepared)
+        else:
+            progress = Progress(mine, self.num_replicas, loader)
+        self._pass, self._order, self._served = progress, (seed, epoch), self._ranks_served()
         del loader, last  # the loader's workers end with the last reference to it
         for chunk in mine.split(_CHUNK):
             for index in chunk.tolist():
@@ -119,8 +145,12 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         progress.exhaust(self._size)
 
     def _share_of_order(self, seed: int, start: int) -> torch.Tensor:
+        if self._ranks_served() > 1:
+            offsets = torch.arange(self._undivided_length(start))
+        else:
+            offsets = self.rank + self.num_replicas * torch.arange(self._pass_length(start))
         # Positions past the end wrap around, so that all ranks get the same number of samples.
-        mine = (start + self.rank + self.num_replicas * torch.arange(self._pass_length(start))) % max(self._size, 1)
+        mine = (start + offsets) % max(self._size, 1)
         return torch.randperm(self._size, generator=torch.Generator().manual_seed(seed))[mine] if self.shuffle else mine
 
     def _delivered(self) -> int:
@@ -134,25 +164,33 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         after a resume the samples before it.
         """
         self._join_group()
+        if self._bypassed:
+            warn(
+                "a resume from this rank's state will repeat samples of this epoch, because Accelerate uses only "
+                "the sampler of rank 0; save the state of rank 0, or set dispatch_batches=False",
+            )
+            return self._state(0)
         if self._pass and self._pass.lost:
             warn(
                 "a resume will repeat samples of this epoch: the DataLoader's batches do not follow the sampler's "
                 "order, or there are several ranks and the batch sampler has no batch_size",
             )
-            consumed = min(self._consumed(consumed), self._delivered())
+            return self._state(min(self._consumed(consumed), self._delivered()))
         return self._state(self._consumed(consumed))
 
     def _state(self, consumed: int) -> dict[str, int]:
         if self._earlier and not self._earlier[0].finished and self._earlier[0].delivered_batches() <= self._earlier[1]:
             return dict(self._earlier[2])
         seed, epoch = self._order or (self.seed, self.epoch)
-        position = min(self._start + consumed * self.num_replicas, self._size)
+        position = min(self._start + consumed * (1 if self._served > 1 else self.num_replicas), self._size)
         return {"size": self._size, "seed": seed, "epoch": epoch, "position": position}
 
     def _consumed(self, given: int | None) -> int:
         delivered, drawn = self._delivered(), self._pass.drawn if self._pass else self._yielded
         if given is None:
             return delivered
+        if self._served > 1 and given >= 0:
+            return min(given * self._served, delivered)
         if given > delivered and self._start and (self._pass and self._pass.has_loader or not drawn):
             return delivered
         if given > drawn == self._pass_length(self._start):
@@ -171,3 +209,4 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             )
         self._reset(state["position"], resuming=True)
         self.seed, self.epoch = self._order = state["seed"], state["epoch"]
+        self._chosen_epoch, self._bypassed = self.epoch, False

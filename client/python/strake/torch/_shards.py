@@ -6,30 +6,28 @@ import itertools
 import operator
 import os
 import random
+import sys
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
 import torch
 from torch.utils.data import IterableDataset, get_worker_info
 
 from .. import _tar, errors
 from .._cell import Cell, whole_call
+from .._diagnostics import warn
 from .._file import File
 from .._handle import integer
 from .._selection import Names, select_files
+from ._accelerate import Division, calling_prepared, resolve_epoch
 from ._batched import transformed
+from ._epoch import Epoch
 from ._groups import endings_of, split_key
 from ._job import process_group
 
 Sample = dict[str, Any]
 
-
-class _Part(NamedTuple):
-    """Every step-th sample of a shard, beginning with sample first."""
-
-    shard: File
-    first: int = 0
-    step: int = 1
+_UNKNOWN = -1  # the count of a shard that no worker has read to its end
 
 
 class ShardDataset(IterableDataset[Any]):
@@ -41,9 +39,13 @@ class ShardDataset(IterableDataset[Any]):
 
     shuffle is the number of samples that each worker mixes in a buffer; any but 0 also shuffles the
     shards. The order depends on seed and set_epoch. With samples_per_rank, every rank yields exactly
-    that many in a pass, and repeats its share if it has fewer. num_replicas and rank default to those
-    of the process group, else to WORLD_SIZE and RANK.
+    that many in a pass, and samples are left out or repeated to fit. num_replicas and rank default to
+    those of the process group, else to WORLD_SIZE and RANK. In a loader that Accelerate has prepared,
+    the dataset yields the samples of all ranks, and Accelerate divides them.
     """
+
+    _inherited_division: Division | None = None  # that of the prepared loader which pickled it for a worker
+    _chosen_epoch: int | None = None  # see resolve_epoch
 
     def __init__(
         self, name: Names, transform: Callable[[Any], Any] | None = None, *, extensions: Iterable[str] | None = None,
@@ -65,13 +67,24 @@ class ShardDataset(IterableDataset[Any]):
         self._strake_cell = self._shards[0]._handle.cell
         # It is in shared memory, so that set_epoch reaches persistent workers.
         self._epoch = torch.zeros((), dtype=torch.int64, device="cpu").share_memory_()
+        self._counts = self._unknown_counts()
+
+    def _unknown_counts(self) -> torch.Tensor:
+        """Return a cache of each shard's number of samples, which all workers and epochs share."""
+        counts = torch.full((len(self._shards),), _UNKNOWN, dtype=torch.int64, device="cpu")
+        counts.share_memory_()
+        return counts
 
     def __getstate__(self) -> dict[str, Any]:
-        return {**vars(self), "_inherited": process_group() or self._inherited}  # a spawned worker has no group
+        # A spawned worker has neither the process group nor the loader.
+        return {**vars(self), "_inherited": process_group() or self._inherited, "_inherited_division": self._division()}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
+        if "_counts" not in state:  # pickled by an earlier release
+            self._counts = self._unknown_counts()
         self._epoch.share_memory_()
+        self._counts.share_memory_()
 
     @property
     def shards(self) -> list[str]:
@@ -84,44 +97,78 @@ class ShardDataset(IterableDataset[Any]):
 
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. All ranks must set the same epoch, and not during a pass."""
-        self._epoch.fill_(operator.index(epoch))
+        epoch, self._chosen_epoch = resolve_epoch(operator.index(epoch), self._chosen_epoch)
+        self._epoch.fill_(epoch)
 
     def __len__(self) -> int:
         if self.samples_per_rank is None:
             raise TypeError("a ShardDataset has a length only if samples_per_rank is given")
-        return self.samples_per_rank
+        return self._length(self.samples_per_rank, self._division())
 
     def __bool__(self) -> bool:
         return True
 
     def __iter__(self) -> Iterator[Any]:
-        ranks, rank = self._given or process_group() or self._inherited or _launcher_ranks()
+        division = self._division()
+        ranks, rank = (1, 0) if division else self._given or process_group() or self._inherited or _launcher_ranks()
         info = get_worker_info()
         workers, worker = (1, 0) if info is None else (info.num_workers, info.id)
-        parts, order = [_Part(shard) for shard in self._shards], f"{self.seed} {self.epoch}"
-        if self.shuffle:
-            random.Random(order).shuffle(parts)
-        of_rank = _divide(parts, ranks, rank)
-        mine = _divide(of_rank, workers, worker)
-        samples = self._samples(mine)
-        if self.samples_per_rank is not None:
-            quota = len(range(worker, self.samples_per_rank, workers))
-            samples = itertools.islice(self._repeat(mine, of_rank, parts), quota)
+        order = f"{self.seed} {self.epoch}"
+        length = None if self.samples_per_rank is None else self._length(self.samples_per_rank, division)
+        epoch = Epoch(
+            name=f"{self._shards[0].name} and the other shards", sizes=[shard.size for shard in self._shards],
+            read=self._read_and_count, count=self._count, warn=warn, ranks=ranks, workers=workers,
+            seed=order if self.shuffle else None, samples_per_rank=length, batch=self._batch(division),
+        )
+        samples = epoch.samples(rank, worker)
+        if division and division.resumes_after and length is None:
+            samples = self._check_resume(samples, division.resumes_after)
         if self.shuffle:
             samples = _mix(samples, self.shuffle, random.Random(f"{order} {rank} {worker}"))
         return (transformed(self.transform, s, lambda: f"{s.get('__key__')} of {s.get('__url__')}") for s in samples)
 
-    def _repeat(self, *choices: list[_Part]) -> Iterator[Sample]:
-        """Yield the samples of the first choice that has any, without end."""
-        for parts in choices:
-            while (first := next(samples := self._samples(parts), None)) is not None:
-                yield first
-                yield from samples
-        raise errors.InvalidArgumentError(f"{self.shards[0]} and the other shards have no samples")
+    def _division(self) -> Division | None:
+        """Return how Accelerate divides the samples, if it does so in place of the dataset."""
+        prepared = calling_prepared()
+        if prepared is None:
+            return self._inherited_division
+        replicas = (self._given or process_group() or _launcher_ranks())[0]
+        return prepared.division if prepared.division.replaces(replicas) else None
 
-    def _samples(self, parts: list[_Part]) -> Iterator[Sample]:
-        for shard, first, step in parts:
-            yield from itertools.islice(self._read(shard), first, None, step)
+    def _length(self, per_rank: int, division: Division | None) -> int:
+        """Return the length of a pass, which under Accelerate has the samples of all ranks."""
+        if division is None:
+            return per_rank
+        return min(per_rank * (self._given[0] if self._given else division.ranks), sys.maxsize)
+
+    def _batch(self, division: Division | None) -> int:
+        """Return the size of the batches that workers must fill.
+
+        On one rank, Accelerate delivers partial batches as they are. But Trainer ends an epoch at the
+        loader's length, if it has one, and that allows for only one partial batch.
+        """
+        return division.batch if division and (division.ranks > 1 or self.samples_per_rank is not None) else 1
+
+    def _check_resume(self, samples: Iterator[Sample], resumes_after: int) -> Iterator[Sample]:
+        """Warn if a resume skips past the end. Without a length, Trainer takes all its steps for those of epoch 0."""
+        yield from samples
+        counts = self._counts.tolist()
+        if _UNKNOWN not in counts and sum(counts) <= resumes_after:
+            warn(
+                f"the resume skips more than {resumes_after} samples of an epoch of {sum(counts)}, so it loses its "
+                "place and repeats samples; give the ShardDataset samples_per_rank, so that Trainer can count epochs",
+            )
+
+    def _count(self, shard: int) -> int:
+        known = int(self._counts[shard])
+        return sum(1 for _ in self._read_and_count(shard)) if known == _UNKNOWN else known
+
+    def _read_and_count(self, shard: int) -> Iterator[Sample]:
+        count = 0
+        for count, sample in enumerate(self._read(self._shards[shard]), 1):
+            yield sample
+        with torch.inference_mode():  # which allows the write whichever mode the dataset was made in
+            self._counts[shard] = count
 
     def _read(self, shard: File) -> Iterator[Sample]:
         members = _tar.members(shard, lambda path: bool(split_key(path)[1]) and path.lower().endswith(self._endings))
@@ -146,15 +193,6 @@ def _launcher_ranks() -> tuple[int, int]:
     """Return the number of ranks and the rank that torchrun has put into the environment, or a single rank."""
     ranks, rank = os.environ.get("WORLD_SIZE", ""), os.environ.get("RANK", "")
     return (int(ranks), int(rank)) if ranks.isdigit() and rank.isdigit() and int(rank) < int(ranks) else (1, 0)
-
-
-def _divide(parts: list[_Part], readers: int, reader: int) -> list[_Part]:
-    """Return one reader's share. If there are more readers than parts, several take turns at the samples of one."""
-    if len(parts) >= readers:
-        return parts[reader::readers]
-    turn, n = divmod(reader, len(parts))
-    shard, first, step = parts[n]
-    return [_Part(shard, first + turn * step, step * len(range(n, readers, len(parts))))]
 
 
 def _mix(samples: Iterator[Sample], size: int, generator: random.Random) -> Iterator[Sample]:
