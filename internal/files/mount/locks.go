@@ -15,6 +15,9 @@ import (
 // The kernel passes flock and fcntl locks on to a mount whose node shares its locks, and keeps no
 // record of them. So the mount also ends them: a process's fcntl locks when it closes any
 // descriptor of the file, and all others with their open file.
+//
+// A new lock enters the ledger as the last step before its reply. After a crash before that, the
+// program has lost nothing, and the next process takes the lock anew.
 
 // mayHaveInherited reports whether a thread has a file with a handle's name open, which no other
 // open of the file explains.
@@ -53,6 +56,7 @@ func (f *fileSystem) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
 		if in.Lk.Typ == syscall.F_UNLCK {
 			return f.unlock(ctx, h, l)
 		}
+		defer f.recordLocks(h)
 		held := h.Holds(l)
 		if err := f.lock(ctx, h, l, node.NoWait); err != nil {
 			return err
@@ -67,6 +71,7 @@ func (f *fileSystem) SetLkw(interrupt <-chan struct{}, in *fuse.LkIn) fuse.Statu
 		return f.SetLk(interrupt, in)
 	}
 	h, l := f.handle(in.Fh), decode.Lock(in)
+	defer f.recordLocks(h)
 	held := h.Holds(l)
 	status := f.requests.RunUntil(interrupt, &in.InHeader, func(ctx context.Context) error { return f.lock(ctx, h, l, node.WaitInQueue) })
 	if status != fuse.OK {
@@ -93,7 +98,6 @@ func (f *fileSystem) lock(ctx context.Context, h *handle, l locks.Lock, wait nod
 			return err
 		}
 	}
-	defer f.recordLocks(h)
 	return h.Lock(ctx, l, f.holderOf(h, l), wait)
 }
 

@@ -48,7 +48,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func mountWithSlowWrites(t *testing.T) (dir string, s slowWrites) {
+func mountWithSlowWrites(t *testing.T, adjustments ...func(*fileSystem)) (dir string, s slowWrites) {
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
 		skiptest.Missing(t, "it needs /dev/fuse and root")
 	}
@@ -58,6 +58,9 @@ func mountWithSlowWrites(t *testing.T) (dir string, s slowWrites) {
 	must(t, err)
 	options := Options{Options: fusemount.Options{Name: "fs", Logger: quiet, Mutable: true, Writable: true, Locks: true}}
 	s = slowWrites{newFileSystem(fs, options, realHost(options)), make(chan func(*fuse.WriteIn), 1), make(chan func(), 1)}
+	for _, adjust := range adjustments {
+		adjust(s.fileSystem)
+	}
 	m, err := fusemount.Start(s, t.TempDir(), options.Options, s.ended)
 	must(t, err)
 	t.Cleanup(func() {
