@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import hashlib
 import heapq
+import itertools
 import json
+import math
 import random
 from collections.abc import Mapping, Sequence
 
@@ -20,6 +22,8 @@ from ._group import Group
 from ._tensors import Batch, Load, Reader
 
 ROUND_BATCHES = 8
+# The ranks together read this far ahead. Further reads would only compete with those that the next round needs.
+_BATCHES_AHEAD = 2 * ROUND_BATCHES
 # A small load has smaller batches, so that each rank gets several and the shares are even.
 _BATCHES_PER_RANK = 8
 _MIN_BATCH_BYTES = 256 << 10
@@ -39,7 +43,10 @@ def load(group: Group, reader: Reader, loads: Mapping[str, Load]) -> None:
         slots = torch.empty(min(len(dealt), ROUND_BATCHES), limit, dtype=torch.uint8, device=group.data_device)
     _agree(group, loads, dealt)
 
-    mine = reader.read(batch for rank, batch in dealt if rank == group.rank)
+    depth = min(1 + math.ceil(_BATCHES_AHEAD / group.size), _tensors.IN_FLIGHT)
+    mine = reader.read((batch for rank, batch in dealt if rank == group.rank), depth)
+    with group.step():  # all ranks begin to read now, even those whose first turn is many rounds away
+        mine = itertools.chain(list(itertools.islice(mine, 1)), mine)
     for first in range(0, len(dealt), ROUND_BATCHES):
         parts = [
             (rank, batch, slot[:batch.nbytes]) for (rank, batch), slot in zip(dealt[first:first + ROUND_BATCHES], slots)

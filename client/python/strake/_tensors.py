@@ -167,10 +167,10 @@ def batches(loads: Iterable[Load], limit: int) -> Iterator[Batch]:
     yield batch
 
 
-def in_flight(function: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
-    """Yield function(item) for each item in order, with up to IN_FLIGHT calls running.
+def in_flight(function: Callable[[T], R], items: Iterable[T], depth: int = IN_FLIGHT) -> Iterator[R]:
+    """Yield function(item) for each item in order, with up to depth calls running. depth is at least 2.
 
-    A call starts only when the caller is done with the result that is IN_FLIGHT places before it. After an
+    A call starts only when the caller is done with the result that is depth places before it. After an
     error the other calls end by themselves. Waiting for them could take as long as an outage of the cell.
     """
     def run(item: T, result: list[R]) -> None:
@@ -182,7 +182,7 @@ def in_flight(function: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
         return Task(run, item, result), result
 
     rest = iter(items)
-    first = list(itertools.islice(rest, IN_FLIGHT))
+    first = list(itertools.islice(rest, depth))
     if len(first) == 1:  # a thread would only add latency
         yield function(first[0])
         return
@@ -230,8 +230,8 @@ class Reader:
             for batch, data in self.read(order):
                 batch.deliver(data)
 
-    def read(self, order: Iterable[Batch]) -> Iterator[tuple[Batch, torch.Tensor]]:
-        """Yield each batch with its bytes, which are valid until the next batch is asked for."""
+    def read(self, order: Iterable[Batch], depth: int = IN_FLIGHT) -> Iterator[tuple[Batch, torch.Tensor]]:
+        """Yield each batch with its bytes, which are valid until the next is asked for. depth is at most IN_FLIGHT."""
         buffer = self._idle.pop(os.getpid(), None) or Buffer(IN_FLIGHT * REQUEST_BYTES)
 
         def fill(placed: tuple[Batch, int]) -> tuple[Batch, int]:
@@ -239,8 +239,8 @@ class Reader:
             batch.read(buffer.view(at, batch.nbytes))
             return placed
 
-        slots = itertools.cycle(range(0, IN_FLIGHT * REQUEST_BYTES, REQUEST_BYTES))
-        for batch, at in in_flight(fill, zip(order, slots)):
+        slots = itertools.cycle(range(0, depth * REQUEST_BYTES, REQUEST_BYTES))
+        for batch, at in in_flight(fill, zip(order, slots), depth):
             yield batch, _staged(buffer, at, batch.nbytes, (piece.target for piece, _ in batch.pieces))
         self._idle[os.getpid()] = buffer  # not after an error, when reads may still be filling it
 
