@@ -14,15 +14,34 @@ from ._file import File
 
 ENDINGS = (".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.xz", ".tar.zst")
 
-_READ_BYTES = 4 << 20
+READ_BYTES = 4 << 20
+_HEAD_FILES = 200  # enough for their mean size to stand for that of all
 # The modules that decompress, by a pattern for the first bytes of a file. An interpreter may lack any of them.
 _MODULES = {b"\x1f\x8b\x08": "gzip", b"BZh[1-9]1AY": "bz2", b"\xfd7zXZ": "lzma", b".\xb5/\xfd": "compression.zstd"}
 
 
 def members(file: File, wanted: Callable[[str], bool]) -> Iterator[tuple[str, bytes]]:
     """Yield the path and the content of each wanted file."""
+    return _members(_buffered(file), file.name, wanted)
+
+
+def head(file: File, wanted: Callable[[str], bool]) -> tuple[list[str], float]:
+    """Return the paths of the first wanted files, and the fraction of the archive that holds them."""
+    source, paths = _buffered(file), []
+    for path, _ in _members(source, file.name, wanted):
+        paths.append(path)
+        if len(paths) >= _HEAD_FILES and source.tell() >= READ_BYTES:
+            return paths, source.tell() / file.size
+    return paths, 1.0
+
+
+def _buffered(file: File) -> io.BufferedReader:
     view = File(file._handle, file.name, file._base, file.size, owns_handle=False)  # with a position of its own
-    with _decompress(io.BufferedReader(view, _READ_BYTES), file.name) as stream:
+    return io.BufferedReader(view, READ_BYTES)
+
+
+def _members(source: io.BufferedReader, name: str, wanted: Callable[[str], bool]) -> Iterator[tuple[str, bytes]]:
+    with _decompress(source, name) as stream:
         try:
             with tarfile.open(fileobj=stream, mode="r:", ignore_zeros=True, tarinfo=_strict_header()) as archive:
                 for member in archive:
@@ -33,9 +52,7 @@ def members(file: File, wanted: Callable[[str], bool]) -> Iterator[tuple[str, by
         except (errors.Error, MemoryError):
             raise
         except Exception as error:  # each decompressor has errors of its own
-            raise errors.CorruptError(
-                f"{file.name} is not a valid tar file: {error}", "import an intact copy",
-            ) from None
+            raise errors.CorruptError(f"{name} is not a valid tar file: {error}", "import an intact copy") from None
 
 
 def _decompress(stream: io.BufferedReader, name: str) -> IO[bytes]:

@@ -19,19 +19,21 @@ def epoch_of(counts, sample_bytes=1000, **options):
     """Return an epoch over shards with these numbers of samples. Unless warn is given, a warning fails the test."""
     return Epoch(**{
         "name": f"shards of {counts}", "sizes": [count * sample_bytes + 1 for count in counts], "warn": pytest.fail,
-        "read": lambda shard: ((shard, i) for i in range(counts[shard])), "count": counts.__getitem__, **options,
+        "read": lambda shard: ((shard, i) for i in range(counts[shard])), "count": counts.__getitem__,
+        "estimate": counts.__getitem__, **options,
     })
 
 
 def random_jobs(number):
-    """Yield a generator, the shards' counts and an epoch. The shards' sizes say nothing about their counts."""
+    """Yield a generator, the shards' counts and an epoch. Sizes and estimates say nothing about the counts."""
     for seed in range(number):
         pick = random.Random(seed)
         counts = [pick.choice([0, 1, 12, pick.randrange(40)]) for _ in range(pick.randint(1, 12))]
         counts[pick.randrange(len(counts))] += 1
         yield pick, counts, epoch_of(
             counts, sizes=[pick.randrange(10_000) for _ in counts], ranks=pick.randint(1, 6),
-            workers=pick.randint(1, 5), seed=pick.choice([None, str(seed)]), batch=pick.choice([1, 1, 3, 8]))
+            workers=pick.randint(1, 5), seed=pick.choice([None, str(seed)]), batch=pick.choice([1, 1, 3, 8]),
+            estimate=[pick.randrange(40) for _ in counts].__getitem__)
 
 
 def delivered(epoch, rank):
@@ -98,8 +100,8 @@ def test_all_samples_have_about_the_same_chance_over_shuffled_epochs(counts, ran
     assert [total / epochs for total in totals] == pytest.approx([ranks * length / sum(counts)] * sum(counts), abs=0.1)
 
 
-@pytest.mark.parametrize("seed, length, most", [(None, None, 0), ("0", None, 0), (None, 500, 0), ("0", 500, 1)])
-def test_a_worker_that_does_not_run_short_counts_at_most_one_shard(seed, length, most):
+@pytest.mark.parametrize("seed, length", [(None, None), ("0", None), (None, 500), ("0", 500)])
+def test_a_worker_that_does_not_run_short_counts_no_shard(seed, length):
     counted = set()
 
     def count(shard):
@@ -107,7 +109,7 @@ def test_a_worker_that_does_not_run_short_counts_at_most_one_shard(seed, length,
         return 10
 
     epoch = epoch_of([10] * 100, count=count, ranks=2, workers=5, seed=seed, samples_per_rank=length)
-    assert len(list(epoch.samples(1, 3))) == 100 and len(counted) <= most
+    assert len(list(epoch.samples(1, 3))) == 100 and not counted
 
 
 def test_shards_without_samples_cannot_fill_an_epoch():

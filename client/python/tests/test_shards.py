@@ -144,3 +144,18 @@ def test_short_shuffled_epochs_reach_the_end_of_a_shard_and_count_it_once(laion,
         ds.set_epoch(epoch)
         seen.update(keys(ds))
     assert sorted(seen) == KEYS[:10] and sum(data_requests) == 81 * len(GOOD)
+
+
+def test_a_shuffled_epoch_begins_anywhere_in_a_large_shard_without_counting_it(cell, data_requests):
+    with tarfile.open(fileobj=(file := io.BytesIO()), mode="w") as archive:
+        for n in range(1000):
+            member = tarfile.TarInfo(f"{n}.jpg")
+            member.size = 24_000
+            archive.addfile(member, io.BytesIO(bytes(member.size)))
+    name, starts, bytes_read = import_files("large-shard@v1", {"0.tar": file.getvalue()}), [], []
+    for seed in range(8):
+        ds = ShardDataset(name, shuffle=1, seed=seed, samples_per_rank=1)
+        data_requests.clear()
+        starts += map(int, keys(ds))
+        bytes_read.append(sum(data_requests))
+    assert min(bytes_read) < file.tell() and min(starts) < 300 and max(starts) > 700

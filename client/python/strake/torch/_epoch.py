@@ -35,6 +35,7 @@ class Epoch(Generic[T]):
     sizes: Sequence[int]  # in bytes
     read: Callable[[int], Iterator[T]]
     count: Callable[[int], int]  # may have to read the shard
+    estimate: Callable[[int], int]  # of the count; reads only the start, and is the same in all workers
     warn: Callable[[str], None]
     ranks: int = 1
     workers: int = 1
@@ -95,7 +96,8 @@ class Epoch(Generic[T]):
             yield from itertools.islice(self._endless(parts), missing)
             return
         for owner, positions in top_up(counts, quotas, reader):
-            yield from self._at(self._rotated(shares[owner], weights), positions)
+            if positions:
+                yield from self._at(self._rotated(shares[owner], weights), positions)
 
     def _cut(self, parts: Share, weights: Sequence[int], readers: int, level: str) -> list[Share]:
         """Cut equal shares. The first readers have larger quotas and are repeated first, so any share may be first."""
@@ -110,7 +112,7 @@ class Epoch(Generic[T]):
             return share
         generator = random.Random(f"{self.seed} start {share[0].shard}")
         at, = generator.choices(range(len(share)), [part.weight(weights) for part in share])
-        first = int(generator.random() * self._length(share[at]))
+        first = int(generator.random() * share[at].length(self.estimate(share[at].shard)))
         return [share[at]._replace(start=first), *share[at + 1:], *share[:at], share[at]._replace(stop=first)]
 
     def _counts(self, shares: list[Share], reader: int) -> list[int]:

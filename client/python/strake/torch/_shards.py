@@ -117,8 +117,8 @@ class ShardDataset(IterableDataset[Any]):
         length = None if self.samples_per_rank is None else self._length(self.samples_per_rank, division)
         epoch = Epoch(
             name=f"{self._shards[0].name} and the other shards", sizes=[shard.size for shard in self._shards],
-            read=self._read_and_count, count=self._count, warn=warn, ranks=ranks, workers=workers,
-            seed=order if self.shuffle else None, samples_per_rank=length, batch=self._batch(division),
+            read=self._read_and_count, count=self._count, estimate=self._estimate, warn=warn, ranks=ranks,
+            workers=workers, seed=order if self.shuffle else None, samples_per_rank=length, batch=self._batch(division),
         )
         samples = epoch.samples(rank, worker)
         if division and division.resumes_after and length is None:
@@ -163,6 +163,16 @@ class ShardDataset(IterableDataset[Any]):
         known = int(self._counts[shard])
         return sum(1 for _ in self._read_and_count(shard)) if known == _UNKNOWN else known
 
+    def _estimate(self, shard: int) -> int:
+        """Extrapolate from the start of a large shard, even if its count is known, because all workers must agree."""
+        if self._shards[shard].size < _tar.READ_BYTES:
+            return self._count(shard)
+        paths, fraction = _tar.head(self._shards[shard], self._wanted)
+        return round(sum(1 for _ in itertools.groupby(split_key(path)[0] for path in paths)) / fraction)
+
+    def _wanted(self, path: str) -> bool:
+        return bool(split_key(path)[1]) and path.lower().endswith(self._endings)
+
     def _read_and_count(self, shard: int) -> Iterator[Sample]:
         count = 0
         for count, sample in enumerate(self._read(self._shards[shard]), 1):
@@ -171,7 +181,7 @@ class ShardDataset(IterableDataset[Any]):
             self._counts[shard] = count
 
     def _read(self, shard: File) -> Iterator[Sample]:
-        members = _tar.members(shard, lambda path: bool(split_key(path)[1]) and path.lower().endswith(self._endings))
+        members = _tar.members(shard, self._wanted)
         keys: dict[str, set[str]] = {}  # concatenated archives may use a key again, with the same fields
         for key, files in itertools.groupby(members, lambda member: split_key(member[0])[0]):
             sample: Sample = {"__key__": key, "__url__": f"strake://{shard.name}"}
