@@ -29,6 +29,8 @@ type Connection struct {
 	dir       string
 	// entry is the mount's in the mount table. It is zero if the table could not be read.
 	entry tableEntry
+	// releasing has the handles for WasReleasing.
+	releasing map[uint64]bool
 }
 
 // The connection's own keys in the ledger.

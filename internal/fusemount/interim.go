@@ -51,6 +51,7 @@ type interim struct {
 // ServeInterim serves an inherited mount until Start, which it must precede. The channel is closed if the mount ends before then,
 // and has left no data to write.
 func (c *Connection) ServeInterim(o InterimOptions) (abandoned <-chan struct{}) {
+	c.releasing = c.slots.releasing()
 	s := newServer(c, o.Logger)
 	s.interim = &interim{
 		InterimOptions: o,

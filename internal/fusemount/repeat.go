@@ -33,6 +33,21 @@ func (s slot) mayRepeat() bool {
 	}
 }
 
+// releasing returns the handles whose release is in a slot. No server may be running.
+func (s *slots) releasing() map[uint64]bool {
+	handles := map[uint64]bool{}
+	for index := initSlot + 1; index < slotCount; index++ {
+		if request := s.at(index).request(); len(request) > 0 && copyOf[fuse.InHeader](request).Opcode == opRelease {
+			handles[copyOf[fuse.ReleaseIn](request).Fh] = true
+		}
+	}
+	return handles
+}
+
+// WasReleasing reports whether the last process ended while it released a handle, which no program has any more.
+// It must follow ServeInterim.
+func (c *Connection) WasReleasing(handle uint64) bool { return c.releasing[handle] }
+
 // answerAgain is answer for a request that an earlier process, or this one before a pause, may have
 // begun to serve.
 func (s *server) answerAgain(from slot) (answered bool) {

@@ -123,6 +123,7 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 // release closes a handle that the kernel does not have.
 func (f *fileSystem) release(h *handle, killed bool) {
 	ctx := context.Background()
+	h.disownLocks()
 	_ = h.MayClose(ctx, true) // these fail only with their context
 	_ = f.ready(ctx, h)
 	if h.sharedMemory.Load() {

@@ -111,6 +111,12 @@ func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
 	return holder
 }
 
+// disownLocks follows the last close of a handle. The program does not wait for the release, and goes on to other work,
+// which must not fail if the locks are lost before the release is complete.
+func (h *handle) disownLocks() {
+	h.SetPrograms(func(locks.Lock) node.Program { return nil })
+}
+
 // finishLock shows the file as it is now to a program that has got a lock. If that fails, it takes
 // the lock back, unless the program had one in its range before.
 func (f *fileSystem) finishLock(ctx context.Context, h *handle, l locks.Lock, held bool) error {

@@ -2,6 +2,7 @@ package mount
 
 import (
 	"context"
+	"log/slog"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -9,7 +10,16 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/caller"
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filestest"
+	"strake/internal/files/locks"
+	"strake/internal/files/node"
+	"strake/internal/fusemount"
 	"strake/internal/fusemount/ledger"
+	"strake/internal/layout"
+	"strake/internal/task"
 )
 
 // afterWaits runs a function when a request has waited for a lock, and before it shows the file.
@@ -57,5 +67,29 @@ func TestALockIsRecordedOnlyWhenItsReplyIsReady(t *testing.T) {
 	}
 	if !isRecorded() {
 		t.Error("the program has a lock that a crash would forget")
+	}
+}
+
+// close returns before the mount has released the file's lock.
+func TestACrashStopsAProgramOnlyIfItHadNotClosedItsLockedFile(t *testing.T) {
+	for _, closed := range []bool{false, true} {
+		cell, quiet := filestest.New(t, 1<<20), slog.New(slog.DiscardHandler)
+		cfg := node.Config{RT: task.Real, Log: quiet, Cell: cell, Name: layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}}
+		cfg.Predecessor = &node.Predecessor{SharedLocks: true}
+		fs, err := node.Open(t.Context(), cfg)
+		must(t, err)
+		o := Options{Options: fusemount.Options{Logger: quiet}}
+		f := newFileSystem(fs, o, realHost(o))
+		f.records = &records{Ledger: emptyLedger(t)}
+		lock, self := locks.Whole(locks.Flock, 1, true), uint32(os.Getpid())
+		lock.PID = self
+		f.records.put(keyOf(handleKeys, 1), handleRecord{Number: 1, Inode: files.RootInode + 1, Opener: self, Owners: []locks.Lock{lock}})
+
+		must(t, f.adoptOrphans(func(uint64) bool { return closed }))
+		err = fs.Remove(caller.With(t.Context(), caller.ID{Thread: self}), files.RootInode, "missing", false)
+		if stopped := errs.KindOf(err) == errs.LeaseLost; stopped == closed {
+			t.Errorf("closed is %v, and a change returns: %v", closed, err)
+		}
+		must(t, fs.Close(t.Context()))
 	}
 }

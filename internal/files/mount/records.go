@@ -260,7 +260,7 @@ func InterimOptions(l *ledger.Ledger) (fusemount.InterimOptions, error) {
 }
 
 // adoptOrphans opens the files again that a process had open when it crashed.
-func (f *fileSystem) adoptOrphans() error {
+func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 	f.inodes.afterCrash = true
 	f.inodes.inheritUnknownNames()
 	keys := f.records.Keys(handleKeys)
@@ -280,6 +280,9 @@ func (f *fileSystem) adoptOrphans() error {
 		in := f.inodes.held(list[i].Inode)
 		h := f.restoreHandle(&list[i], opened[i], in)
 		f.inodes.setName(in, h.name)
+		if wasReleasing(h.number) {
+			h.disownLocks()
+		}
 	}
 	f.fs.FinishAdoption()
 	f.recordWrittenFiles()

@@ -235,7 +235,7 @@ func (f *fileSystem) inherit(o Options) error {
 	case o.Inheritance == nil:
 		return f.records.PutJSON(sharedLocksKey, f.fs.SharesLocks())
 	case o.Inheritance.state == nil:
-		return f.adoptOrphans()
+		return f.adoptOrphans(o.Connection.WasReleasing)
 	}
 	f.resume(o.Inheritance.state)
 	o.Inheritance.state = nil // It may be large.

@@ -103,7 +103,7 @@ func (h *Handle) failAlone(why error) {
 	h.f.failedWriters++
 }
 
-// SetPrograms names the holders of the locks that a handle has from an earlier process.
+// SetPrograms names the holders of the locks that a handle has, such as those from an earlier process. A holder may be nil.
 func (h *Handle) SetPrograms(of ProgramOf) {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
