@@ -129,7 +129,7 @@ spec:
 	}
 }
 
-// reportFailure prints the pods and the warnings, and keeps the logs.
+// reportFailure prints the pods, the warnings and the mounts' logs, and keeps the other logs.
 func (c *cluster) reportFailure(t *testing.T) {
 	if !t.Failed() {
 		return
@@ -137,6 +137,11 @@ func (c *cluster) reportFailure(t *testing.T) {
 	for _, query := range []string{"get pods,pvc,nodes --output=wide", "get events --field-selector=type=Warning"} {
 		out, err := tryKubectl(append(strings.Fields(query), "--all-namespaces")...)
 		t.Log("\n"+out, err)
+	}
+	launchers, _ := tryKubectl("get", "pods", "-n", "strake", "--selector=app.kubernetes.io/component=csi-launcher", "--output=name")
+	for _, launcher := range strings.Fields(launchers) {
+		out, err := tryKubectl("exec", "--request-timeout=20s", "-n", "strake", launcher, "--", "tail", "-50", "/run/strake/mount.log")
+		t.Log(launcher+"\n"+out, err)
 	}
 	if *keepLogs == "" {
 		return
