@@ -369,6 +369,14 @@ bench-network: build ## inference beside a checkpoint on a shaped link, with mar
 	STRAKE_BIN=$(abspath bin/strake) $(GO) test ./e2e/network -exec $(abspath e2e/network/inside.sh) -run '^$$' -bench . -benchtime 1x \
 	  -count $(or $(COUNT),1) -timeout 0
 
+bin/strake-0.4.0:
+	source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive 135497e6 | tar -x -C "$$source" && \
+	  CGO_ENABLED=0 $(GO) -C "$$source" build -trimpath -o $(abspath $@) ./cmd/strake
+
+bench-models: build bin/strake-0.4.0 ## nodes load one model over 18 shaped links; needs root: [MIB=4096] [MBIT=100] [CASES="group load prefetch get_tensor"]
+	STRAKE_BIN=$(abspath bin/strake) STRAKE_OLD_BIN=$(abspath bin/strake-0.4.0) MBIT=$(MBIT) \
+	  e2e/python/models.sh $(if $(MIB),--mib $(MIB)) $(if $(CASES),--cases $(CASES))
+
 bench-scale: build ## streams and crowds in simulated cells of 6 to 96 servers, then on 18 shaped links, which needs root: [MIB=8192]
 	cd e2e/scaleout && $(GO) test -run 'Report$$' -timeout 0 -args -report -report.mib=$(or $(MIB),8192)
 	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=18 \
