@@ -15,6 +15,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filestest"
 	"strake/internal/files/locks"
+	"strake/internal/files/mount/record"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 	"strake/internal/fusemount/ledger"
@@ -49,8 +50,8 @@ func emptyLedger(t *testing.T) *ledger.Ledger {
 func TestALockIsRecordedOnlyWhenItsReplyIsReady(t *testing.T) {
 	l := emptyLedger(t)
 	isRecorded := func() bool {
-		return slices.ContainsFunc(l.Keys(handleKeys), func(key string) bool {
-			var r handleRecord
+		return slices.ContainsFunc(l.Keys(record.HandleKeys), func(key string) bool {
+			var r record.Handle
 			_, err := l.GetJSON(key, &r)
 			return err == nil && len(r.Owners) > 0
 		})
@@ -83,7 +84,7 @@ func TestACrashStopsAProgramOnlyIfItHadNotClosedItsLockedFile(t *testing.T) {
 		f.records = &records{Ledger: emptyLedger(t)}
 		lock, self := locks.Whole(locks.Flock, 1, true), uint32(os.Getpid())
 		lock.PID = self
-		f.records.put(keyOf(handleKeys, 1), handleRecord{Number: 1, Inode: files.RootInode + 1, Opener: self, Owners: []locks.Lock{lock}})
+		f.records.put(record.KeyOf(record.HandleKeys, 1), record.Handle{Number: 1, Inode: files.RootInode + 1, Opener: self, Owners: []locks.Lock{lock}})
 
 		must(t, f.adoptOrphans(func(uint64) bool { return closed }))
 		err = fs.Remove(caller.With(t.Context(), caller.ID{Thread: self}), files.RootInode, "missing", false)

@@ -10,6 +10,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/coherence"
 	"strake/internal/files/mount/nodeid"
+	"strake/internal/files/mount/record"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
@@ -36,7 +37,7 @@ type handle struct {
 	lossNoted bool // the inode has counted the loss of the handle's writes as a change
 	// recorded is its record in the ledger. It is nil until the open has succeeded, and after the
 	// close.
-	recorded *handleRecord
+	recorded *record.Handle
 }
 
 // accessOf returns the part of an open's flags that says what the descriptor can do.

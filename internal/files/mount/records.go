@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -13,9 +12,9 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/locks"
+	"strake/internal/files/mount/record"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
-	"strake/internal/fusemount"
 	"strake/internal/fusemount/ledger"
 	"strake/internal/task"
 )
@@ -24,17 +23,6 @@ import (
 // has lost something. A change or a lock is recorded before its request is answered. That it is gone
 // may be recorded later, which at worst fails a descriptor that has lost nothing.
 
-// The keys in the ledger. Those that end in a slash are followed by a number.
-const (
-	sharedLocksKey = "shares-locks"
-	sessionKey     = "session"
-	suspendedKey   = "suspended"
-	handleKeys     = "handle/"
-	fileKeys       = "file/"
-	redoKeys       = "redo/"
-	restartKeys    = "restart/"
-)
-
 const (
 	// recordInterval is how soon the ledger learns of a commit that no program has waited for.
 	recordInterval = time.Second
@@ -42,21 +30,8 @@ const (
 	adoptionsAtOnce = 16
 )
 
-func keyOf(prefix string, number uint64) string { return prefix + strconv.FormatUint(number, 10) }
-
-// handleRecord describes an open file. It is a format: later releases must read what this one has written.
-type handleRecord struct {
-	Number        uint64
-	Inode, Dir    files.Inode
-	Name          []byte // It need not be UTF-8.
-	Opener, Flags uint32
-	Direct        bool         `json:",omitempty"`
-	SharedMemory  bool         `json:",omitempty"`
-	Owners        []locks.Lock `json:",omitempty"`
-}
-
-func recordOf(h *handle) *handleRecord {
-	return &handleRecord{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
+func recordOf(h *handle) *record.Handle {
+	return &record.Handle{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
 		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners()}
 }
 
@@ -106,21 +81,10 @@ func mustRecord(err error) {
 	}
 }
 
-// redoLogs returns those that a ledger has.
-func redoLogs(l *ledger.Ledger) map[files.Inode][]byte {
-	logs := map[files.Inode][]byte{}
-	for _, key := range l.Keys(redoKeys) {
-		if number, err := strconv.ParseUint(key[len(redoKeys):], 10, 64); err == nil {
-			logs[files.Inode(number)] = l.Get(key)
-		}
-	}
-	return logs
-}
-
 // recordRestarts has the ledger keep the opens that are between their two attempts, and takes over
 // those that it has.
 func (f *fileSystem) recordRestarts() error {
-	keys := f.records.Keys(restartKeys)
+	keys := f.records.Keys(record.RestartKeys)
 	inherited := make([]reopen.Saved, len(keys))
 	for i, key := range keys {
 		if _, err := f.records.GetJSON(key, &inherited[i]); err != nil {
@@ -128,7 +92,7 @@ func (f *fileSystem) recordRestarts() error {
 		}
 	}
 	f.restarts.SaveWith(func(thread uint32, s *reopen.Saved) {
-		if key := keyOf(restartKeys, uint64(thread)); s == nil {
+		if key := record.KeyOf(record.RestartKeys, uint64(thread)); s == nil {
 			f.records.put(key, nil)
 		} else {
 			f.records.put(key, s)
@@ -145,7 +109,7 @@ func (f *fileSystem) recordOpen(h *handle) {
 	defer f.inodes.mu.Unlock()
 	f.recordExposure(h.inode)
 	h.recorded = recordOf(h)
-	f.records.put(keyOf(handleKeys, h.number), h.recorded)
+	f.records.put(record.KeyOf(record.HandleKeys, h.number), h.recorded)
 }
 
 func (f *fileSystem) recordClose(h *handle) {
@@ -155,7 +119,7 @@ func (f *fileSystem) recordClose(h *handle) {
 	f.inodes.mu.Lock()
 	defer f.inodes.mu.Unlock()
 	h.recorded = nil
-	f.records.put(keyOf(handleKeys, h.number), nil)
+	f.records.put(record.KeyOf(record.HandleKeys, h.number), nil)
 	f.recordExposure(h.inode)
 }
 
@@ -174,7 +138,7 @@ func (f *fileSystem) recordLocks(h *handle) {
 		mayDiffer := other == h || other.recorded != nil && len(other.recorded.Owners) > 0
 		if mayDiffer && !slices.Equal(other.Owners(), other.recorded.Owners) {
 			other.recorded = recordOf(other)
-			f.records.put(keyOf(handleKeys, other.number), other.recorded)
+			f.records.put(record.KeyOf(record.HandleKeys, other.number), other.recorded)
 		}
 	}
 	f.recordExposure(h.inode) // An unlock commits the file.
@@ -216,7 +180,7 @@ func (f *fileSystem) recordExposure(in *inode) {
 	if len(in.writers) == 0 {
 		if in.recorded != nil {
 			in.recorded = nil
-			f.records.put(keyOf(fileKeys, uint64(in.attr.Inode)), nil)
+			f.records.put(record.KeyOf(record.FileKeys, uint64(in.attr.Inode)), nil)
 		}
 		return
 	}
@@ -226,7 +190,7 @@ func (f *fileSystem) recordExposure(in *inode) {
 	}
 	if in.recorded == nil || *in.recorded != exposure {
 		in.recorded = new(exposure)
-		f.records.put(keyOf(fileKeys, uint64(in.attr.Inode)), in.recorded)
+		f.records.put(record.KeyOf(record.FileKeys, uint64(in.attr.Inode)), in.recorded)
 	}
 }
 
@@ -240,31 +204,12 @@ func isOver(done <-chan struct{}) bool {
 	}
 }
 
-// InterimOptions returns what the ledger of an inherited mount says about its files. That of a dataset or a snapshot has no records.
-func InterimOptions(l *ledger.Ledger) (fusemount.InterimOptions, error) {
-	o := fusemount.InterimOptions{Mutable: l.Get(sharedLocksKey) != nil, Idle: map[uint64]bool{}}
-	keys := l.Keys(handleKeys)
-	list, locked := make([]handleRecord, len(keys)), map[files.Inode]bool{}
-	for i, key := range keys {
-		if _, err := l.GetJSON(key, &list[i]); err != nil {
-			return o, err
-		}
-		if len(list[i].Owners) > 0 {
-			locked[list[i].Inode] = true
-		}
-	}
-	for _, r := range list {
-		o.Idle[r.Number] = accessOf(r.Flags) == syscall.O_RDONLY && !locked[r.Inode]
-	}
-	return o, nil
-}
-
 // adoptOrphans opens the files again that a process had open when it crashed.
 func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 	f.inodes.afterCrash = true
 	f.inodes.inheritUnknownNames()
-	keys := f.records.Keys(handleKeys)
-	list, opened := make([]handleRecord, len(keys)), make([]*node.Handle, len(keys))
+	keys := f.records.Keys(record.HandleKeys)
+	list, opened := make([]record.Handle, len(keys)), make([]*node.Handle, len(keys))
 	var group errgroup.Group
 	group.SetLimit(adoptionsAtOnce)
 	for i, key := range keys {
@@ -298,7 +243,7 @@ func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 	return nil
 }
 
-func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, error) {
+func (f *fileSystem) adoptOrphan(key string, r *record.Handle) (*node.Handle, error) {
 	if _, err := f.records.GetJSON(key, r); err != nil {
 		return nil, err
 	}
@@ -306,7 +251,7 @@ func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, err
 	o := node.Orphan{Inode: r.Inode, Write: access != syscall.O_RDONLY, Tracks: f.tracksPages(r.Flags), Owners: r.Owners,
 		Exposure: node.Exposure{Uncommitted: true}}
 	var recorded node.Exposure
-	found, err := f.records.GetJSON(keyOf(fileKeys, uint64(r.Inode)), &recorded)
+	found, err := f.records.GetJSON(record.KeyOf(record.FileKeys, uint64(r.Inode)), &recorded)
 	if err != nil {
 		return nil, err
 	}
@@ -323,7 +268,7 @@ func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, err
 }
 
 // restoreHandle registers a handle of an earlier process, before the first request.
-func (f *fileSystem) restoreHandle(r *handleRecord, opened *node.Handle, in *inode) *handle {
+func (f *fileSystem) restoreHandle(r *record.Handle, opened *node.Handle, in *inode) *handle {
 	h := &handle{Handle: opened, number: r.Number, opener: r.Opener, name: entryName{r.Dir, string(r.Name)}, flags: r.Flags, inode: in,
 		direct: r.Direct, recorded: r}
 	h.sharedMemory.Store(r.SharedMemory)

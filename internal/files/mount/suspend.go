@@ -10,6 +10,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/coherence"
 	"strake/internal/files/mount/nodeid"
+	"strake/internal/files/mount/record"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
@@ -55,7 +56,7 @@ type suspendedName struct {
 }
 
 type suspendedHandle struct {
-	Record                     handleRecord
+	Record                     record.Handle
 	PagesAt                    coherence.Revision
 	Opening, LossNoted, Killed bool
 }
@@ -102,7 +103,7 @@ func (f *fileSystem) Suspend(ctx context.Context) error {
 	// after a crash.
 	var encoded bytes.Buffer
 	if gob.NewEncoder(&encoded).Encode(s) == nil {
-		_ = f.records.Put(suspendedKey, encoded.Bytes())
+		_ = f.records.Put(record.SuspendedKey, encoded.Bytes())
 	}
 	return nil
 }
@@ -191,27 +192,27 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 		return nil, nil
 	}
 	cfg.RecordSession = func(session files.Session) {
-		_ = c.Ledger.PutJSON(sessionKey, session) // Without it, the session expires instead.
+		_ = c.Ledger.PutJSON(record.SessionKey, session) // Without it, the session expires instead.
 	}
 	cfg.SaveLog = func(inode files.Inode, log []byte, saved int) {
-		mustRecord(c.Ledger.Extend(keyOf(redoKeys, uint64(inode)), log, saved))
+		mustRecord(c.Ledger.Extend(record.KeyOf(record.RedoKeys, uint64(inode)), log, saved))
 	}
 	if c.Takeovers() == 0 {
 		return nil, nil
 	}
 	cfg.Predecessor = &node.Predecessor{}
-	if _, err := c.Ledger.GetJSON(sessionKey, &cfg.Predecessor.Session); err != nil {
+	if _, err := c.Ledger.GetJSON(record.SessionKey, &cfg.Predecessor.Session); err != nil {
 		return nil, err
 	}
-	if _, err := c.Ledger.GetJSON(sharedLocksKey, &cfg.Predecessor.SharedLocks); err != nil {
+	if _, err := c.Ledger.GetJSON(record.SharedLocksKey, &cfg.Predecessor.SharedLocks); err != nil {
 		return nil, err
 	}
-	encoded := c.Ledger.Get(suspendedKey)
+	encoded := c.Ledger.Get(record.SuspendedKey)
 	if encoded == nil {
-		cfg.Predecessor.Logs = redoLogs(c.Ledger)
+		cfg.Predecessor.Logs = record.RedoLogs(c.Ledger)
 		return &Inheritance{}, nil
 	}
-	for inode := range redoLogs(c.Ledger) { // The state has those that are still needed.
+	for inode := range record.RedoLogs(c.Ledger) { // The state has those that are still needed.
 		cfg.SaveLog(inode, nil, 0)
 	}
 	var s suspended
@@ -219,7 +220,7 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 		return nil, errs.As(err, errs.Version, "read the state of the mount's last process")
 	}
 	cfg.Predecessor.Suspended = s.Node
-	return &Inheritance{&s}, c.Ledger.Put(suspendedKey, nil)
+	return &Inheritance{&s}, c.Ledger.Put(record.SuspendedKey, nil)
 }
 
 // inherit begins the ledger, or continues from it. It runs before the first request.
@@ -233,7 +234,7 @@ func (f *fileSystem) inherit(o Options) error {
 	}
 	switch {
 	case o.Inheritance == nil:
-		return f.records.PutJSON(sharedLocksKey, f.fs.SharesLocks())
+		return f.records.PutJSON(record.SharedLocksKey, f.fs.SharesLocks())
 	case o.Inheritance.state == nil:
 		return f.adoptOrphans(o.Connection.WasReleasing)
 	}

@@ -14,7 +14,7 @@ import (
 	"strake/ctl/internal/doctor"
 	"strake/ctl/internal/remount"
 	"strake/internal/errs"
-	filesmount "strake/internal/files/mount"
+	"strake/internal/files/mount/record"
 	"strake/internal/fusemount"
 	"strake/internal/task"
 )
@@ -92,7 +92,7 @@ func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
 
 // serveInterim answers the kernel until the process has opened what is mounted. It calls giveUp if the mount ends before then.
 func (a *app) serveInterim(ctx context.Context, o mountOptions, giveUp func()) error {
-	options, err := filesmount.InterimOptions(o.connection().Ledger)
+	options, err := record.InterimOptions(o.connection().Ledger)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,66 @@
+package record
+
+import (
+	"strconv"
+	"syscall"
+
+	"strake/internal/files"
+	"strake/internal/files/locks"
+	"strake/internal/fusemount"
+	"strake/internal/fusemount/ledger"
+)
+
+// The keys in the ledger. Those that end in a slash are followed by a number.
+const (
+	SharedLocksKey = "shares-locks"
+	SessionKey     = "session"
+	SuspendedKey   = "suspended"
+	HandleKeys     = "handle/"
+	FileKeys       = "file/"
+	RedoKeys       = "redo/"
+	RestartKeys    = "restart/"
+)
+
+// KeyOf returns the key of a numbered record.
+func KeyOf(prefix string, number uint64) string { return prefix + strconv.FormatUint(number, 10) }
+
+// Handle describes an open file. It is a format: later releases must read what this one has written.
+type Handle struct {
+	Number        uint64
+	Inode, Dir    files.Inode
+	Name          []byte // It need not be UTF-8.
+	Opener, Flags uint32
+	Direct        bool         `json:",omitempty"`
+	SharedMemory  bool         `json:",omitempty"`
+	Owners        []locks.Lock `json:",omitempty"`
+}
+
+// RedoLogs returns those that a ledger has.
+func RedoLogs(l *ledger.Ledger) map[files.Inode][]byte {
+	logs := map[files.Inode][]byte{}
+	for _, key := range l.Keys(RedoKeys) {
+		if number, err := strconv.ParseUint(key[len(RedoKeys):], 10, 64); err == nil {
+			logs[files.Inode(number)] = l.Get(key)
+		}
+	}
+	return logs
+}
+
+// InterimOptions returns what the ledger of an inherited mount says about its files. That of a dataset or a snapshot has no records.
+func InterimOptions(l *ledger.Ledger) (fusemount.InterimOptions, error) {
+	o := fusemount.InterimOptions{Mutable: l.Get(SharedLocksKey) != nil, Idle: map[uint64]bool{}}
+	keys := l.Keys(HandleKeys)
+	list, locked := make([]Handle, len(keys)), map[files.Inode]bool{}
+	for i, key := range keys {
+		if _, err := l.GetJSON(key, &list[i]); err != nil {
+			return o, err
+		}
+		if len(list[i].Owners) > 0 {
+			locked[list[i].Inode] = true
+		}
+	}
+	for _, r := range list {
+		o.Idle[r.Number] = r.Flags&syscall.O_ACCMODE == syscall.O_RDONLY && !locked[r.Inode]
+	}
+	return o, nil
+}
