@@ -30,6 +30,8 @@ var mayImport = map[string][]string{
 	"internal":           {"internal/"},
 	// The probes of the network, which both kinds of server run.
 	"internal/linkprobe": {"internal/", "proto/frame", "proto/pb", "proto/rpc"},
+	// The additions to the agent's protocol, which extend its released types.
+	"internal/agentwire": {"internal/", "proto/agent"},
 	// The contract.
 	"proto/stripe":       {"internal/errs", "internal/layout"},
 	"proto/stripe/build": {"internal/blocksum", "internal/errs", "internal/layout", "internal/erasure", "internal/bufpool", "internal/cpuyield", "proto/stripe"},
