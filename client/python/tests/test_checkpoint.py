@@ -180,3 +180,22 @@ def test_a_buffered_save_becomes_durable(cell, name, tmp_path):
     assert writer.state() == "gone"
     with pytest.raises(strake.NotFoundError):
         writer.wait()
+
+
+def test_large_loads_begin_at_different_places(cell, name, monkeypatch):
+    monkeypatch.setattr("strake._tensors.REQUEST_BYTES", 256)
+    saved = {str(n): torch.full((32,), n) for n in range(32)}
+    dcp.save(saved, storage_writer=CheckpointWriter(name, step=1))
+
+    class Planner(dcp.DefaultLoadPlanner):
+        first = None
+
+        def commit_tensor(self, item, tensor):
+            self.first = self.first or item.dest_index.fqn
+
+    planners = [Planner() for _ in range(8)]
+    for planner in planners:
+        loaded = {key: torch.full((32,), -1) for key in saved}
+        dcp.load(loaded, storage_reader=CheckpointReader(name), planner=planner)
+        torch.testing.assert_close(loaded, saved)
+    assert len({planner.first for planner in planners}) > 1

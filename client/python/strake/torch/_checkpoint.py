@@ -336,9 +336,10 @@ class CheckpointReader(Storage, StorageReader):
         return self._handle
 
     def _loads(self, items: Sequence[ReadItem], planner: LoadPlanner) -> Iterator[Load]:
-        """Yield what to read in the order in which it is stored. A rank's file closes after its last use."""
+        """Yield what to read in stored order, from any start. A rank's file closes after its last use."""
         rank = None
-        for item in sorted(items, key=lambda item: self._locations[item.storage_index][:2]):
+        stored = sorted(items, key=lambda item: self._locations[item.storage_index][:2])
+        for item in from_random_start(stored, [self._size(item) for item in stored]):
             at = Location(*self._locations[item.storage_index])
             if not math.prod(at.shape):
                 continue
