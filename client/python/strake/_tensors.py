@@ -167,6 +167,14 @@ def batches(loads: Iterable[Load], limit: int) -> Iterator[Batch]:
     yield batch
 
 
+def from_random_start(items: list[T], sizes: list[int]) -> list[T]:
+    """Rotate a load whose requests cannot all be in flight at once, so that nodes begin at different servers."""
+    if sum(sizes) <= IN_FLIGHT * REQUEST_BYTES:
+        return items
+    start, = random.SystemRandom().choices(range(len(items)), sizes)
+    return items[start:] + items[:start]
+
+
 def in_flight(function: Callable[[T], R], items: Iterable[T], depth: int = IN_FLIGHT) -> Iterator[R]:
     """Yield function(item) for each item in order, with up to depth calls running. depth is at least 2.
 

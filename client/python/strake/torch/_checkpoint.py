@@ -32,7 +32,7 @@ from .._buffer import Buffer
 from .._cell import Cell
 from .._file import File
 from .._handle import integer
-from .._tensors import Load, Reader, Stored, Writer, align
+from .._tensors import Load, Reader, Stored, Writer, align, from_random_start
 from .._values import StrPath
 from ._assignment import Assignment, assignment_of
 from ._layout import Location, find_missing
@@ -360,6 +360,10 @@ class CheckpointReader(Storage, StorageReader):
                 )
             commit = functools.partial(planner.commit_tensor, item, target)
             yield Load(source, tuple(item.storage_offsets), target, commit)
+
+    def _size(self, item: ReadItem) -> int:
+        dtype: torch.dtype = getattr(torch, Location(*self._locations[item.storage_index]).dtype)
+        return math.prod(item.lengths) * dtype.itemsize
 
     def _open_rank(self, rank: int) -> File:
         handle = self._opened()
