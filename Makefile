@@ -357,7 +357,7 @@ bench-python: build ## Python against the Go client, and a DataLoader against th
 	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples python3 client/python/bench.py \
 	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
 
-bench-trainer: build ## small files, a stream, a mapped model, listing, unpacking and saving, on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=12000] [CASES=pattern]
+bench-trainer: build ## a DataLoader, small files, a stream, a mapped model, listing, unpacking and saving, on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=12000] [CASES=pattern]
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_trainer.py \
 	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES)) $(if $(CASES),--cases '$(CASES)')
 

@@ -34,6 +34,7 @@ from local_cell import wait_until
 
 SERVERS = 6
 WORKERS = 8
+LOADER_WORKERS = (2, 4, 8, 16, 32)
 BATCH = 256
 SAMPLE_BYTES = 110_000
 MIB = 1 << 20
@@ -138,16 +139,21 @@ def unpack(archive: Path, top: Path) -> int:
     return 0
 
 
+def no_directory() -> contextlib.AbstractContextManager[Path]:
+    return contextlib.nullcontext(Path())
+
+
 @contextlib.contextmanager
 def empty_directory(source: Source) -> Iterator[Path]:
     with source() as top, tempfile.TemporaryDirectory(dir=top) as directory:
         yield Path(directory)
 
 
-def copy_tree(source: Path, target: Path) -> None:
+def copy_tree(source: Path, target: Path, directories: tuple[str, ...] = ("small",)) -> None:
     with concurrent.futures.ThreadPoolExecutor(WORKERS) as pool:
         copy = functools.partial(shutil.copytree, copy_function=shutil.copyfile)
-        list(pool.map(lambda part: copy(part, target / "small" / part.name), (source / "small").iterdir()))
+        parts = [part for directory in directories for part in (source / directory).iterdir()]
+        list(pool.map(lambda part: copy(part, target / part.relative_to(source)), parts))
     shutil.copyfile(source / "weights", target / "weights")
     shutil.copytree(source / "tree", target / "tree", copy_function=shutil.copyfile)
 
@@ -286,7 +292,7 @@ def prepare(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace
     command("snapshot", "create", SNAPSHOT)
     if options.other:
         other = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.other)))
-        copy_tree(local, other)
+        copy_tree(local, other, ("small", "more"))
         sources["other"] = lambda: evicted(other)
     os.sync()
     wait_until(lambda: command("dataset", "show", DATASET).get("digest"), "the cell has computed the digest")
@@ -310,6 +316,62 @@ def measure(load: Load, source: Source) -> dict[str, float]:
     return {"mib_per_s": mib / seconds, "cpu_s_per_gib": cpu * 1024 / mib}
 
 
+def epoch(source: Source, flags: list[str], workers: int) -> tuple[Load, Source]:
+    """Return the case of a DataLoader epoch. Importing PyTorch and listing the files are not a part of its load."""
+    here = Path(__file__).resolve().parent
+    program = [here / "../../e2e/python/root.sh", "python3", here / "bench_loader.py", f"--workers={workers}", *flags]
+    loader: Any = None
+
+    @contextlib.contextmanager
+    def with_loader() -> Iterator[Path]:
+        nonlocal loader
+        with source() as top:
+            fd = os.open(top, os.O_DIRECTORY)
+            with subprocess.Popen(
+                [*map(str, program), f"--directory={fd}"], pass_fds=[fd], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                bufsize=0, start_new_session=True,
+            ) as loader:
+                os.close(fd)
+                if not loader.stdout.readline():
+                    sys.exit("the DataLoader did not start")
+                yield top
+
+    def load(_: Path) -> int:
+        loader.stdin.write(b"\n")
+        return int(loader.stdout.readline())
+
+    return load, with_loader
+
+
+def best_workers(name: str, source: Source, flags: list[str]) -> int:
+    """Double a DataLoader's workers until its rate has clearly fallen, and return the fastest number."""
+    rates: dict[int, float] = {}
+    for workers in LOADER_WORKERS:
+        rates[workers] = measure(*epoch(source, flags, workers))["mib_per_s"]
+        print(f"{name}: {rates[workers]:.0f} MiB/s with {workers} workers", file=sys.stderr)
+        if rates[workers] < 0.9 * max(rates.values()):
+            break
+    return max(rates, key=rates.__getitem__)
+
+
+def loader_cases(sources: dict[str, Source], options: argparse.Namespace) -> dict[str, tuple[Load, Source]]:
+    dataset = f"--dataset={DATASET}"
+    kinds: dict[str, tuple[Source, list[str]]] = {
+        **{path: (sources[path], []) for path in ("local", "mount", "other") if path in sources},
+        "Dataset": (no_directory, [dataset]),
+        "Dataset with views": (no_directory, [dataset, "--views"]),
+        "Dataset, passing bytes on": (no_directory, [dataset, "--pass-bytes"]),
+        "local, passing bytes on": (sources["local"], ["--pass-bytes"]),
+    }
+    cases = {}
+    for kind, (source, flags) in kinds.items():
+        name = f"DataLoader, {kind}"
+        if re.search(options.cases, name):
+            workers = best_workers(name, source, flags)
+            cases[f"{name}, {workers} workers"] = epoch(source, flags, workers)
+    return cases
+
+
 def run_cases(sources: dict[str, Source], work: Path, options: argparse.Namespace) -> dict[str, dict[str, float]]:
     loads: dict[str, Load] = {"small files": small_files, "stream": stream, "mapped": mapped, "ls -lR": list_tree}
     cases = {f"{name}, {path}": (load, source) for name, load in loads.items() for path, source in sources.items()}
@@ -322,13 +384,15 @@ def run_cases(sources: dict[str, Source], work: Path, options: argparse.Namespac
         cases[f"{name}, local in batches"] = (functools.partial(files_in, directories, hold_files), sources["local"])
         for method in ("read_batch", "read_views"):
             load = functools.partial(samples, method, range(long_run(options))[-count:])
-            cases[f"{name}, {method}"] = (load, lambda: contextlib.nullcontext(Path()))
+            cases[f"{name}, {method}"] = (load, no_directory)
     for path in sources.keys() & {"file system", "other"}:
         empty = functools.partial(empty_directory, sources[path])
         cases[f"write one file, {path}"] = (functools.partial(save, options.tensors), empty)
         cases[f"write small files, {path}"] = (new_files, empty)
         cases[f"tar x, {path}"] = (functools.partial(unpack, work / "source.tar"), empty)
-    runs: dict[str, list[dict[str, float]]] = {name: [] for name in sorted(cases) if re.search(options.cases, name)}
+    cases = {name: case for name, case in cases.items() if re.search(options.cases, name)}
+    cases |= loader_cases(sources, options)
+    runs: dict[str, list[dict[str, float]]] = {name: [] for name in sorted(cases)}
     for _ in range(options.rounds):
         for name, results in runs.items():
             results.append(measure(*cases[name]))
