@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
-
 from . import _file
 from ._cell import Cell, resolve
 from ._handle import Handle
 from ._values import StrPath
 from ._wait import Wait
 
-# How long closing may take after a failure, in seconds. The failure may be that the agent does not answer.
+# How long closing waits for the agent, in seconds. Nothing depends on its answer, and the other ranks of a group go on.
 _CLOSE_TIMEOUT = 1.0
 
 
@@ -29,8 +27,8 @@ class ModelFiles:
     def __enter__(self) -> ModelFiles:
         return self
 
-    def __exit__(self, failure: object = None, *rest: object) -> None:
-        with contextlib.nullcontext() if failure is None else Wait(_CLOSE_TIMEOUT, "close"):
+    def __exit__(self, *exception: object) -> None:
+        with Wait(_CLOSE_TIMEOUT, "close"):
             for handle in self._handles:
                 handle.close()
 

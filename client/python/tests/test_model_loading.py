@@ -268,6 +268,19 @@ def test_all_ranks_raise_when_the_agent_of_one_stops_answering(model, job, agent
         agent.process.kill()
 
 
+def test_closing_a_model_does_not_wait_for_an_agent_that_has_stopped(model, agent, monkeypatch):
+    """The other ranks of a group would go on, and then wait for this one."""
+    monkeypatch.setattr(_wait, "_last_notice", -1000)
+    try:
+        with safe_open(f"{model}/whole", cell=agent.cell) as file:
+            os.kill(agent.process.pid, signal.SIGSTOP)
+            monkeypatch.setattr(_wait, "_say", pytest.fail)
+        with pytest.raises(strake.ClosedError):
+            file.get_tensor("scalar")
+    finally:
+        agent.process.kill()
+
+
 @pytest.mark.parametrize("config, target, control, data", [
     ("cpu:gloo,meta:gloo", "meta", "cpu", "cpu"),
     ("cpu:gloo,meta:nccl", "meta", "cpu", "meta"),
