@@ -8,8 +8,12 @@ those callers, and a spawned worker's dataset is pickled under them.
 
 from __future__ import annotations
 
+import sys
+import threading
 from collections.abc import Iterator
 from typing import Any, NamedTuple
+
+from torch.utils.data import Dataset, DistributedSampler
 
 from .._diagnostics import callers, warn
 from ._job import process_group
@@ -23,6 +27,8 @@ class Division(NamedTuple):
     ranks: int
     batch: int  # it drops or repeats samples wherever a worker yields less than a multiple of this
     resumes_after: int  # a pass that skips its first batches must have more samples than this; 0 if it skips none
+    epoch: int  # the one that the loader has counted to
+    persistent_workers: bool  # they keep the Division of their first pass
 
     def replaces(self, num_replicas: int) -> bool:
         """Return whether this does the job of a division into num_replicas shares. Warn if both will apply."""
@@ -51,13 +57,44 @@ class Prepared:
         self.spread = 1 if self.dispatches else self.ranks
         self._batches_per_step = self.ranks if self.dispatches and not loader.split_batches else 1
         batch = (loader.batch_size or 1) * self.spread
-        self.division = Division(self.ranks, batch, max(loader.skip_batches - 1, 0) * self._batches_per_step * batch)
+        resumes_after = max(loader.skip_batches - 1, 0) * self._batches_per_step * batch
+        self.division = Division(self.ranks, batch, resumes_after, loader.iteration, loader.persistent_workers)
 
         # For a map-style dataset, skip_first_batches adds a layer, through which set_epoch does not reach the sampler.
         skips: list[int] = [layer.skip_batches for layer in layers if _is_a(layer, "SkipBatchSampler")]
         self.skipped_batches = sum(skips)
-        self.withheld_epoch: int = loader.iteration if skips else 0
+        self.resumes = bool(skips or loader.skip_batches)
         self.has_batch_size = any(getattr(layer, "batch_size", None) for layer in layers[1:])
+        self._samplers = [getattr(layer, "sampler", None) for layer in layers[1:]]
+
+    @property
+    def identity(self) -> object:
+        """Stands for the loader without keeping it, or its workers, alive."""
+        return vars(self._loader).setdefault("_strake_identity", object())
+
+    def count_from(self, epoch: int) -> None:
+        self._loader.iteration = epoch
+
+    def count_empty_pass(self) -> None:
+        """Accelerate counts only passes with a batch, so a rank without one would fall an epoch behind."""
+        if not self.dispatches:
+            self.count_from(self.division.epoch + 1)
+
+    def check(self) -> None:
+        """Warn if the loader will deliver the wrong samples of a map-style dataset."""
+        if self.ranks == 1:
+            return
+        for sampler in self._samplers:
+            if isinstance(sampler, DistributedSampler) and not _is_ours(sampler) and sampler.num_replicas > 1:
+                warn(
+                    f"PyTorch's DistributedSampler selects 1/{sampler.num_replicas} of the samples, which Accelerate "
+                    f"divides again among {self.ranks} ranks; use strake.torch.DistributedSampler, or no sampler",
+                )
+        if self.skipped_batches and self._batches_per_step > 1:
+            warn(
+                f"with dispatch_batches=True, Accelerate skips {self.skipped_batches} batches in all instead of on "
+                f"each of {self.ranks} ranks, so the resume repeats samples; set dispatch_batches=False",
+            )
 
     def passed_on(self, batches: int) -> int:
         """Return how many of the DataLoader's batches have reached the loop. Accelerate stays a step ahead of it."""
@@ -75,19 +112,28 @@ def calling_prepared() -> Prepared | None:
     return next((Prepared(loader) for loader, _ in _calls()), None)
 
 
-def resolve_epoch(epoch: int, chosen: int | None) -> tuple[int, int | None]:
-    """Return the epoch that a call of set_epoch selects, and the value of chosen for the next call.
+def check_calling_loader() -> None:
+    """Check the prepared loader that begins a pass, if it has a dataset of this package."""
+    loader = next((loader for loader, _ in _calls()), None)
+    if loader is not None and any(map(_is_ours, _datasets(loader.dataset))):
+        Prepared(loader).check()
 
-    As a pass begins, a prepared loader sets the epoch to the number of its own passes. That would undo
-    the epoch that the program has just chosen or loaded, so the loader counts on from that one instead.
-    """
+
+def beginning_pass() -> Prepared | None:
+    """Find the prepared loader that calls set_epoch because it begins a pass, and not on behalf of the program."""
     calls = list(_calls())
-    if not calls or calls[0][1] != "set_epoch" or calls[-1][1] != "__iter__":
-        return epoch, epoch
-    if chosen is None:
-        return epoch, None
-    calls[0][0].iteration = chosen
-    return chosen, None
+    return Prepared(calls[0][0]) if calls and calls[0][1] == "set_epoch" and calls[-1][1] == "__iter__" else None
+
+
+def hidden_by_thread(dataset: object) -> bool:
+    """Return whether a wrapper in a prepared loader seems to read a dataset in a thread, which has other callers."""
+    state = sys.modules.get("accelerate.state")
+    if state is None or threading.current_thread() is threading.main_thread():
+        return False
+    loader = state.GradientState().active_dataloader
+    if not is_prepared(loader) or calling_prepared() or Prepared(loader).ranks == 1:
+        return False
+    return any(layer is dataset for layer in _datasets(loader.dataset))
 
 
 def _calls() -> Iterator[tuple[Any, str]]:
@@ -101,6 +147,25 @@ def _nested(batch_sampler: Any) -> Iterator[Any]:
     while batch_sampler is not None:
         yield batch_sampler
         batch_sampler = getattr(batch_sampler, "batch_sampler", None)
+
+
+def _datasets(outermost: object) -> Iterator[object]:
+    """Yield a dataset, and those that it wraps in attributes or in lists."""
+    pending, seen = [outermost], set()
+    while pending:
+        value = pending.pop()
+        if id(value) in seen:
+            continue
+        seen.add(id(value))
+        if value is outermost or isinstance(value, Dataset):
+            yield value
+            pending.extend(getattr(value, "__dict__", {}).values())
+        elif isinstance(value, (list, tuple)) and value and isinstance(value[0], Dataset):
+            pending.extend(value)
+
+
+def _is_ours(value: object) -> bool:
+    return any(cls.__module__.startswith("strake.") for cls in type(value).__mro__)
 
 
 def _is_a(value: object, *names: str) -> bool:

@@ -16,7 +16,7 @@ from torch.utils.data import IterableDataset
 from torch.utils.data.dataloader import _BaseDataLoaderIter
 
 from .._diagnostics import callers
-from ._accelerate import Prepared
+from ._accelerate import Prepared, check_calling_loader
 
 _FOLLOWERS = "_strake_progress"  # the attribute of an iterator that holds the passes that feed it
 # Passes that ended outside a loader, as in list(sampler), each with its dataset's length. The
@@ -106,6 +106,9 @@ class Progress:
         batches = self.delivered_batches()
         return next((start for batch, start in list(self._starts) if batch >= batches), self._batched)
 
+    def _end(self) -> None:
+        self._ended = True
+
     def _add(self, iterator: _BaseDataLoaderIter, batch: Any) -> None:
         self._starts.append((self.fetched_batches(), self._batched))
         while self._starts[0][0] < self.delivered_batches():
@@ -138,6 +141,11 @@ class PreparedProgress(Progress):
     def delivered_batches(self) -> int:
         return self._prepared.passed_on(super().delivered_batches())
 
+    def _end(self) -> None:
+        if not self._ended and not self._starts:
+            self._prepared.count_empty_pass()
+        super()._end()
+
     def _advance(self, iterator: _BaseDataLoaderIter, batch: Any) -> None:
         if not isinstance(batch, Collection) or self._ranks > 1 and not self._prepared.has_batch_size:
             self._in_order = False
@@ -168,6 +176,8 @@ def _adopt_listed(iterator: _BaseDataLoaderIter) -> None:
 def _next_index(iterator: _BaseDataLoaderIter, original: Any = _BaseDataLoaderIter._next_index) -> Any:
     attributes = vars(iterator)
     first = not _count(attributes, "_send_idx")
+    if first and not isinstance(iterator._dataset, IterableDataset):
+        check_calling_loader()
     if first and _listed and _can_follow(iterator):
         _adopt_listed(iterator)
     for progress in attributes.get(_FOLLOWERS, ()):
@@ -176,7 +186,7 @@ def _next_index(iterator: _BaseDataLoaderIter, original: Any = _BaseDataLoaderIt
         batch = original(iterator)
     except StopIteration:
         for progress in attributes.get(_FOLLOWERS, ()):
-            progress._ended = True
+            progress._end()
         raise
     finally:
         for progress in attributes.get(_FOLLOWERS, ()):

@@ -10,7 +10,8 @@ import torch.utils.data
 
 from .. import errors
 from .._diagnostics import warn
-from ._accelerate import calling_prepared, resolve_epoch
+from ._accelerate import calling_prepared
+from ._counter import EpochCounter
 from ._job import called_by_lightning, process_group
 from ._progress import PreparedProgress, Progress, calling_loader, smallest_batch
 
@@ -27,7 +28,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     """
 
     _awaits_group = False
-    _chosen_epoch: int | None = None  # see resolve_epoch
+    _epoch_counter = EpochCounter()
     _served = 1  # the number of ranks among which Accelerate divides the current pass
     _bypassed = False  # Accelerate takes this rank's batches from the sampler of rank 0
     _pass: Progress | None = None  # the one that the state describes
@@ -83,9 +84,9 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
 
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. Setting the epoch that was just loaded keeps its position."""
-        epoch, self._chosen_epoch = resolve_epoch(epoch, self._chosen_epoch)
-        if epoch != self.epoch:
-            self.epoch = epoch
+        self._epoch_counter = self._epoch_counter.after_set_epoch(epoch)
+        if self._epoch_counter.epoch != self.epoch:
+            self.epoch = self._epoch_counter.epoch
             self._reset(0, resuming=False)
         prepared = calling_prepared()  # This may be the only call that a bypassed sampler gets.
         self._bypassed = prepared is not None and not prepared.reads
@@ -114,8 +115,12 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     def __iter__(self) -> Iterator[int]:
         self._join_group()
         prepared = calling_prepared()
-        if prepared and prepared.withheld_epoch and self._chosen_epoch is None:
-            self.epoch = prepared.withheld_epoch
+        if prepared and self.epoch == self._epoch_counter.epoch:  # otherwise the program assigns the attribute itself
+            if prepared.resumes:
+                self._epoch_counter = self._epoch_counter.after_iter(prepared)
+                self.epoch = self._epoch_counter.epoch
+            elif self.shuffle and prepared.division.epoch:
+                self._epoch_counter.warn_if_never_set("DistributedSampler")
         return self._indices(self.seed, self.epoch)
 
     def _indices(self, seed: int, epoch: int) -> Iterator[int]:
@@ -209,4 +214,4 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             )
         self._reset(state["position"], resuming=True)
         self.seed, self.epoch = self._order = state["seed"], state["epoch"]
-        self._chosen_epoch, self._bypassed = self.epoch, False
+        self._epoch_counter, self._bypassed = EpochCounter(self.epoch, chosen=True), False

@@ -19,8 +19,9 @@ from .._diagnostics import warn
 from .._file import File
 from .._handle import integer
 from .._selection import Names, select_files
-from ._accelerate import Division, calling_prepared, resolve_epoch
+from ._accelerate import Division, calling_prepared, hidden_by_thread
 from ._batched import transformed
+from ._counter import EpochCounter
 from ._epoch import Epoch
 from ._groups import endings_of, split_key
 from ._job import process_group
@@ -45,7 +46,8 @@ class ShardDataset(IterableDataset[Any]):
     """
 
     _inherited_division: Division | None = None  # that of the prepared loader which pickled it for a worker
-    _chosen_epoch: int | None = None  # see resolve_epoch
+    _epoch_counter = EpochCounter()
+    _worker_has_read = False  # this copy belongs to a persistent worker, which has begun a pass
 
     def __init__(
         self, name: Names, transform: Callable[[Any], Any] | None = None, *, extensions: Iterable[str] | None = None,
@@ -97,8 +99,8 @@ class ShardDataset(IterableDataset[Any]):
 
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. All ranks must set the same epoch, and not during a pass."""
-        epoch, self._chosen_epoch = resolve_epoch(operator.index(epoch), self._chosen_epoch)
-        self._epoch.fill_(epoch)
+        self._epoch_counter = self._epoch_counter.after_set_epoch(operator.index(epoch))
+        self._epoch.fill_(self._epoch_counter.epoch)
 
     def __len__(self) -> int:
         if self.samples_per_rank is None:
@@ -111,6 +113,13 @@ class ShardDataset(IterableDataset[Any]):
     def __iter__(self) -> Iterator[Any]:
         division = self._division()
         ranks, rank = (1, 0) if division else self._given or process_group() or self._inherited or _launcher_ranks()
+        if division:
+            self._check_epoch(division)
+        if ranks > 1 and hidden_by_thread(self):
+            warn(
+                f"a wrapper reads the ShardDataset in a thread, where it selects 1/{ranks} of the samples, which "
+                "Accelerate divides again; pass num_replicas=1, rank=0",
+            )
         info = get_worker_info()
         workers, worker = (1, 0) if info is None else (info.num_workers, info.id)
         order = f"{self.seed} {self.epoch}"
@@ -126,6 +135,12 @@ class ShardDataset(IterableDataset[Any]):
         if self.shuffle:
             samples = _mix(samples, self.shuffle, random.Random(f"{order} {rank} {worker}"))
         return (transformed(self.transform, s, lambda: f"{s.get('__key__')} of {s.get('__url__')}") for s in samples)
+
+    def _check_epoch(self, division: Division) -> None:
+        """Warn if Accelerate has begun another epoch, and a wrapper such as ChainDataset has not passed that on."""
+        if self.shuffle and not self.epoch and (division.epoch or self._worker_has_read):
+            self._epoch_counter.warn_if_never_set("ShardDataset")
+        self._worker_has_read = division.persistent_workers and get_worker_info() is not None
 
     def _division(self) -> Division | None:
         """Return how Accelerate divides the samples, if it does so in place of the dataset."""

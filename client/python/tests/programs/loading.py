@@ -3,12 +3,13 @@
 import os
 import traceback
 import warnings
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import torch
 from accelerate import Accelerator, DataLoaderConfiguration
 from torch.nn.parallel import DistributedDataParallel
-from torch.utils.data import ChainDataset, DataLoader
+from torch.utils.data import BatchSampler, ChainDataset, ConcatDataset, DataLoader, IterableDataset
 from transformers import Trainer, TrainingArguments
 
 import strake.torch
@@ -68,6 +69,19 @@ def own_rank():
     return {"num_replicas": RANKS, "rank": torch.distributed.get_rank()}
 
 
+def sampled_by_torch(dataset, **options):
+    return dataset, torch.utils.data.DistributedSampler(dataset, **options)
+
+
+class Threaded(IterableDataset):
+    def __init__(self, dataset):
+        self.dataset = dataset
+
+    def __iter__(self):
+        with ThreadPoolExecutor(1) as pool:
+            yield from pool.submit(list, self.dataset).result()
+
+
 SOURCES = {  # Each returns a dataset and its sampler.
     "files": lambda: (files(), None),
     "records": lambda: (records(), None),
@@ -75,6 +89,11 @@ SOURCES = {  # Each returns a dataset and its sampler.
     "sampled records": lambda: sampled(records(), **own_rank()),
     "sampled for one rank": lambda: sampled(files(), num_replicas=1, rank=0),
     "sampled for three ranks": lambda: sampled(files(), num_replicas=3, rank=0),
+    "sampled by torch": lambda: sampled_by_torch(files()),
+    "sampled by torch, wrapped": lambda: sampled_by_torch(ConcatDataset([records()])),
+    "sampled by torch for one rank": lambda: sampled_by_torch(files(), num_replicas=1, rank=0),
+    "threaded shards": lambda: (Threaded(shards()), None),
+    "threaded shards for one rank": lambda: (Threaded(shards(num_replicas=1, rank=0)), None),
     "shards": lambda: (shards(), None),
     "wrapped shards": lambda: (ChainDataset([shards()]), None),
     "sized shards": lambda: (shards(samples_per_rank=SAMPLES // RANKS), None),
@@ -132,6 +151,10 @@ def accelerate(source, mode, **options):
     return [numbers(epoch) for epoch in epochs]
 
 
+def one_pass(source, mode, **options):
+    return numbers(accelerator_with(mode).prepare(loader_of(source, **options)[0]))
+
+
 def prepare_the_wrapper(source):
     return numbers(accelerator_with({}).prepare(report_stalls(loader_of(source)[0])))
 
@@ -154,6 +177,48 @@ def from_epoch(source, mode, first, passes, skip=0):
     ordered.set_epoch(first)
     loader = accelerator.skip_first_batches(loader, skip) if skip else loader
     return [numbers(loader) for _ in range(passes)][-1]
+
+
+def after_skipping(source, mode, first, skip):
+    """Resume as Accelerate's examples do, and return the pass after the resumed one."""
+    accelerator, (loader, ordered) = accelerator_with(mode), loader_of(source)
+    loader = accelerator.prepare(loader)
+    if first:
+        ordered.set_epoch(first)
+    list(accelerator.skip_first_batches(loader, skip))
+    return numbers(loader)
+
+
+def after_loading(mode, state, **options):
+    """Resume from a state, and return the pass after the resumed one."""
+    loader, sampler = loader_of("sampled files", **options)
+    loader = accelerator_with(mode).prepare(loader)
+    sampler.load_state_dict(state)
+    list(loader)
+    return numbers(loader)
+
+
+def batches_as_indices():
+    """Return two epochs of a loader whose sampler Accelerate's set_epoch does not reach."""
+    dataset = torch.arange(SAMPLES)
+    batches = BatchSampler(DistributedSampler(dataset), BATCH, drop_last=False)
+    loader = accelerator_with({}).prepare(DataLoader(dataset, None, sampler=batches))
+    return [torch.cat(list(loader)).tolist() for _ in range(2)]
+
+
+def wrapped_in_epochs(epochs, **options):
+    """Set the epoch of a wrapped dataset before each pass, and return the passes."""
+    dataset = shards()
+    loader, passes = accelerator_with({}).prepare(DataLoader(ChainDataset([dataset]), BATCH, **options)), []
+    for epoch in epochs:
+        dataset.set_epoch(epoch)
+        passes.append(numbers(loader))
+    return passes
+
+
+def prepared_for_each_pass(source):
+    loader, _ = loader_of(source)
+    return [numbers(accelerator_with({}).prepare(loader)) for _ in range(2)]
 
 
 def with_states(source, mode, state, skip=0, **options):

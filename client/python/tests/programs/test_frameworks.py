@@ -15,6 +15,7 @@ SHARDS = ALL[:19], ALL[19:22], ALL[22:37], ALL[37:]
 MODES = [{"dispatch_batches": on, "split_batches": split} for on in (False, True) for split in (False, True)]
 DIVIDED = ["sampled files", "sampled records", "shards", "wrapped shards", "sized shards", "sized shards with ranks"]
 UNDIVIDED = ["files", "records", "sampled for one rank", "sized shards for one rank"]
+SAME_ORDER = "set_epoch does not reach it"
 EPOCH_3 = {"size": SAMPLES, "seed": 0, "epoch": 3, "position": 0}
 
 every_mode = pytest.mark.parametrize("mode", MODES, ids=["pick", "pick-split", "dispatch", "dispatch-split"])
@@ -95,7 +96,8 @@ def test_a_workers_warning_of_repeats_reaches_the_user(run):
 @every_mode
 @pytest.mark.parametrize("source", DIVIDED + UNDIVIDED)
 def test_accelerate_delivers_each_sample_once(run, source, mode):
-    first, second = zip(*run(loading.accelerate, source, mode))
+    warns = SAME_ORDER if source == "wrapped shards" else None
+    first, second = zip(*run(loading.accelerate, source, mode, warns=warns))
     assert together(first) == together(second) == ALL
     assert (first == second) == (source in ("files", "records", "wrapped shards"))  # which have no set_epoch
 
@@ -141,9 +143,65 @@ def test_accelerate_counts_on_from_a_chosen_epoch_and_skips_within_it(run, sourc
     third = run(loading.from_epoch, source, mode, first=0, passes=3)
     assert run(loading.from_epoch, source, mode, first=1, passes=2) == third
     skipped = 2 * BATCH // (RANKS if mode["split_batches"] else 1)
+    warns = None
     if source == "sampled files" and mode == MODES[2]:
         skipped //= RANKS  # Here Accelerate skips batches of the sampler instead of steps, with any sampler.
-    assert run(loading.from_epoch, source, mode, first=2, passes=1, skip=2) == tuple(got[skipped:] for got in third)
+        warns = "skips 2 batches in all"
+    rest = run(loading.from_epoch, source, mode, first=2, passes=1, skip=2, warns=warns)
+    assert rest == tuple(got[skipped:] for got in third)
+
+
+@pytest.mark.parametrize("first, skip", [(0, 2), (2, 0), (2, 2), (2, SAMPLES // RANKS // BATCH)])
+@pytest.mark.parametrize("source, mode", [("sized shards", {}), ("shards", MODES[0]), ("sampled files", {})])
+def test_the_next_epoch_follows_a_pass_that_skipped_batches(run, source, mode, first, skip):
+    want = run(loading.from_epoch, source, mode, first + 1, passes=1)
+    assert run(loading.after_skipping, source, mode, first, skip) == want
+
+
+@pytest.mark.parametrize("mode, left, options", [
+    ({}, 0, {}), ({}, 0, {"num_workers": 2}), ({}, BATCH, {"drop_last": True}), ({"even_batches": False}, BATCH, {}),
+])
+def test_the_next_epoch_follows_a_resumed_pass_that_is_empty_on_some_rank(run, mode, left, options):
+    got = run(loading.after_loading, mode, {**EPOCH_3, "position": SAMPLES - left}, **options)
+    assert together(got) == ALL
+    assert got == run(loading.from_epoch, "sampled files", mode, first=4, passes=1)
+
+
+def test_a_sampler_that_set_epoch_does_not_reach_warns(run):
+    first, second = zip(*run(loading.batches_as_indices, warns=SAME_ORDER))
+    assert together(first) == ALL and first == second
+
+
+@pytest.mark.parametrize("persistent", [False, True])
+def test_workers_that_set_epoch_does_not_reach_warn(run, persistent):
+    options = {"num_workers": 1, "persistent_workers": persistent}
+    first, second = zip(*run(loading.accelerate, "wrapped shards", {}, warns=SAME_ORDER, **options))
+    assert together(first) == ALL and first == second
+
+
+@pytest.mark.parametrize("options", [{}, {"num_workers": 1, "persistent_workers": True}])
+def test_a_wrapped_dataset_keeps_the_epochs_that_the_program_sets(run, options):
+    first, second, third = zip(*run(loading.wrapped_in_epochs, [0, 5, 0], **options))
+    assert first == third != second
+
+
+@pytest.mark.parametrize("source", ["sized shards", "sampled files"])
+def test_each_new_loader_for_an_evaluation_has_the_same_epoch(run, source):
+    first, second = zip(*run(loading.prepared_for_each_pass, source))
+    assert first == second
+
+
+@pytest.mark.parametrize("mode, workers", [(MODES[0], 0), (MODES[2], 1)])
+@pytest.mark.parametrize("source, warns", [
+    ("sampled by torch", "use strake.torch.DistributedSampler"),
+    ("sampled by torch, wrapped", "use strake.torch.DistributedSampler"),
+    ("sampled by torch for one rank", None),
+    ("threaded shards", "pass num_replicas=1, rank=0"),
+    ("threaded shards for one rank", None),
+])
+def test_samples_that_are_divided_twice_get_a_warning(run, source, warns, mode, workers):
+    got = run(loading.one_pass, source, mode, num_workers=workers, warns=warns)
+    assert (together(got) == ALL) == (warns is None)
 
 
 @every_mode
