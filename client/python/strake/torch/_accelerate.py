@@ -58,7 +58,8 @@ class Prepared:
         self._batches_per_step = self.ranks if self.dispatches and not loader.split_batches else 1
         batch = (loader.batch_size or 1) * self.spread
         resumes_after = max(loader.skip_batches - 1, 0) * self._batches_per_step * batch
-        self.division = Division(self.ranks, batch, resumes_after, loader.iteration, loader.persistent_workers)
+        epoch = getattr(loader, "iteration", 0)  # early versions of Accelerate do not count their passes
+        self.division = Division(self.ranks, batch, resumes_after, epoch, loader.persistent_workers)
 
         # For a map-style dataset, skip_first_batches adds a layer, through which set_epoch does not reach the sampler.
         skips: list[int] = [layer.skip_batches for layer in layers if _is_a(layer, "SkipBatchSampler")]
