@@ -133,6 +133,9 @@ func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte
 	case err != nil:
 		_ = c.socket.Close()
 		kind := cmp.Or(errs.KindOf(ctx.Err()), errs.Unavailable)
+		if kind == errs.Canceled {
+			return 0, nil, &errs.Error{Kind: kind, Cause: fmt.Errorf("the call was interrupted, and so %w", errDisconnected)}
+		}
 		return 0, nil, &errs.Error{Kind: kind, Cause: fmt.Errorf("%w: %v", errDisconnected, cmp.Or(ctx.Err(), err)), Hint: "check that the agent is running"}
 	case reply.Status != errs.OK:
 		return reply.Value, nil, wire.DecodeError(reply.Status, body)
