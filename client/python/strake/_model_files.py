@@ -27,10 +27,20 @@ class ModelFiles:
     def __enter__(self) -> ModelFiles:
         return self
 
-    def __exit__(self, *exception: object) -> None:
+    def __exit__(self, failure: object = None, *rest: object) -> None:
+        if failure is None:  # the agent has just answered, and the deadline of the whole call applies
+            self._close_handles()
+        else:
+            self.close()
+
+    def close(self) -> None:
+        """Close the files, even if the agent does not answer."""
         with Wait(_CLOSE_TIMEOUT, "close"):
-            for handle in self._handles:
-                handle.close()
+            self._close_handles()
+
+    def _close_handles(self) -> None:
+        for handle in self._handles:
+            handle.close()
 
     def open(self, name: StrPath) -> _file.File:
         cell, volume, path = resolve(name, self.cell)

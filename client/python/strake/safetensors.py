@@ -200,7 +200,7 @@ class safe_open:
         return self
 
     def __exit__(self, *exception: object) -> None:
-        self._files.__exit__(*exception)
+        self._files.close()
 
     def keys(self) -> list[str]:
         return sorted(self._tensors)
