@@ -259,8 +259,13 @@ const awaitPoll = 25 * time.Millisecond
 func (l *Liveness) Await(ctx context.Context, newest func() *state.View, lacks func(*state.View) bool) {
 	awaited := func(srv state.Server) bool { return srv.Up && l.awaited(srv.ID) }
 	for {
+		arrivals := l.Arrivals()
 		view := newest()
-		if !lacks(view) || !slices.ContainsFunc(view.Servers(), awaited) || l.rt.Sleep(ctx, awaitPoll) != nil {
+		done := !lacks(view) || !slices.ContainsFunc(view.Servers(), awaited)
+		if l.Arrivals() != arrivals { // The view may have the old address of a server that now counts as up.
+			continue
+		}
+		if done || l.rt.Sleep(ctx, awaitPoll) != nil {
 			return
 		}
 	}

@@ -38,3 +38,30 @@ func TestWhatADrainedDeviceSaysIsRecorded(t *testing.T) {
 		}
 	}
 }
+
+// A server can register between the reading of the state and that of its liveness. It then seems to be up at its old address.
+func TestAwaitEndsWithAStateThatHasEveryServerThatWasHeard(t *testing.T) {
+	for _, lacks := range []bool{false, true} {
+		s, l := state.New(), NewLiveness(task.Real, time.Hour)
+		s.Apply(1, state.FormCell{Cell: 1})
+		register := func(index uint64, address string) {
+			devices := []state.DeviceReport{{UUID: layout.UUID{2}, Total: 1 << 30, Incarnation: layout.Incarnation(index)}}
+			if r := s.Apply(index, state.RegisterServer{UUID: layout.UUID{1}, DataAddress: address, Devices: devices}); r.Err != nil {
+				t.Fatal(r.Err)
+			}
+		}
+		register(2, "old")
+		var last state.Server
+		l.Await(t.Context(), s.View, func(view *state.View) bool {
+			if !l.Up(1) {
+				register(3, "new")
+				l.Report(1, nil)
+			}
+			last, _ = view.Server(1)
+			return lacks
+		})
+		if last.DataAddress != "new" {
+			t.Errorf("with the answer %v, the wait ended with the address %q", lacks, last.DataAddress)
+		}
+	}
+}
