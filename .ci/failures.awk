@@ -12,6 +12,7 @@ function keep(who, line) { said[who, count[who]++] = substr(line, 1, limit) }
 /^ *--- FAIL: / { now = $3; failed[tests++] = now; next }
 /^(ok|\?)[ \t]/ { now = ""; leave(); next }
 /^(FAIL|PASS)$/ { next }
+/time=[^ ]+ level=(DEBUG|INFO|WARN) / { next } # The servers' logs would displace the test's own message.
 /^FAIL[ \t]/ { if ($0 ~ /\[/ || tests + panics == before) { bare[bares] = $0; wrote[bares++] = outside }; now = ""; leave(); next }
 /^(panic: |fatal error: |WARNING: DATA RACE)/ && !now_panics[now] { panics++; now_panics[now] = 1; now = "#" panics; keep(now, $0); next }
 now == "" && lines++ < most { outside = outside "        " substr($0, 1, limit) "\n" }

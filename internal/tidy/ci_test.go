@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"strake/internal/skiptest"
@@ -35,5 +36,12 @@ func TestCITellsAtItsEndWhatFailed(t *testing.T) {
 	}
 	if got := tell(bare); got != "    one\n    make: *** [Makefile:34: lint] Error 1\n" {
 		t.Errorf("without a test that failed: got\n%s", got)
+	}
+	serverLog := strings.Repeat("  time=2027-01-01T00:00:00Z level=WARN msg=noise\n", 20)
+	if err := os.WriteFile(bare, []byte("--- FAIL: TestCell (1s)\n"+serverLog+"the cause\n"+serverLog), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got := tell(bare); got != "    TestCell\n        the cause\n" {
+		t.Errorf("among the servers' logs: got\n%s", got)
 	}
 }
