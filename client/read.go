@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/reader"
+	"strake/internal/layout"
 )
 
 // ReadAtContext reads len(p) bytes at off, with any alignment. As with io.ReaderAt, a
@@ -14,7 +16,7 @@ import (
 // Errors: ErrCorrupt if more than m units of a stripe are corrupt, ErrUnavailable if
 // their servers stay unreachable for 10 s, ErrDeadline, ErrOutOfRange, ErrClosed.
 func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, error) {
-	return v.h.Reader.Read(ctx, v.h.Class(), off, p)
+	return v.read(ctx, v.h.Class(), off, p)
 }
 
 // ReadIn is like ReadAtContext, but uses the named QoS class for this read. Extent map
@@ -25,12 +27,19 @@ func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) 
 	if err != nil {
 		return 0, err
 	}
-	return v.h.Reader.Read(ctx, number, off, p)
+	return v.read(ctx, number, off, p)
 }
 
 // Readv reads into several buffers, one after another, from off.
 func (v *Volume) Readv(ctx context.Context, bufs [][]byte, off int64) (int, error) {
-	return v.h.Reader.Read(ctx, v.h.Class(), off, bufs...)
+	return v.read(ctx, v.h.Class(), off, bufs...)
+}
+
+func (v *Volume) read(ctx context.Context, class layout.Class, off int64, bufs ...[]byte) (int, error) {
+	timer := v.h.TimeCall(ctx, class)
+	n, err := v.h.Reader.Read(ctx, class, off, bufs...)
+	timer.Stop(buffer.Vec(bufs).Size(), err)
+	return n, err
 }
 
 // MaxBatchRanges is the most ranges that one call of ReadBatch takes.
@@ -51,7 +60,7 @@ type Range struct {
 // Errors: ErrOutOfRange if a range is not entirely within the volume, ErrTooLarge for more
 // than MaxBatchRanges ranges, and those of ReadAtContext.
 func (v *Volume) ReadBatch(ctx context.Context, ranges []Range) error {
-	return reader.ReadBatch(ctx, &v.h.Reader, v.h.Class(), ranges)
+	return v.readBatch(ctx, v.h.Class(), ranges)
 }
 
 // ReadBatchIn is like ReadBatch, but uses the named QoS class; "" is the handle's class.
@@ -63,5 +72,18 @@ func (v *Volume) ReadBatchIn(ctx context.Context, class string, ranges []Range) 
 	if err != nil {
 		return err
 	}
-	return reader.ReadBatch(ctx, &v.h.Reader, number, ranges)
+	return v.readBatch(ctx, number, ranges)
+}
+
+func (v *Volume) readBatch(ctx context.Context, class layout.Class, ranges []Range) error {
+	timer := v.h.TimeCall(ctx, class)
+	err := reader.ReadBatch(ctx, &v.h.Reader, class, ranges)
+	total := 0
+	for _, r := range ranges {
+		total += len(r.Buf)
+	}
+	if total > 0 {
+		timer.Stop(total, err)
+	}
+	return err
 }

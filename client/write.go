@@ -32,11 +32,13 @@ func (v *Volume) WriteDurable(ctx context.Context, p []byte, off int64) (int, er
 }
 
 func (v *Volume) writeAt(ctx context.Context, p []byte, off int64, durable bool) (n int, err error) {
+	timer := v.h.TimeCall(ctx, v.h.Class())
 	began := v.h.Stats.Begin()
 	if err = v.writable("write "+v.h.Name, off, int64(len(p))); err == nil {
 		n, err = v.h.Writer.WriteAt(ctx, p, off, durable)
 	}
 	v.h.Stats.End(v.h.Class(), TraceWrite, off, n, began, err)
+	timer.Stop(len(p), err)
 	return n, err
 }
 
@@ -123,9 +125,11 @@ func (v *Volume) Flush(ctx context.Context) error {
 		return err
 	}
 	v.h.Stats.Flushes.Add(1)
+	timer := v.h.TimeCall(ctx, v.h.Class())
 	began := v.h.Stats.Begin()
 	err := errs.Wrap(v.h.Writer.Flush(ctx), "%s", op)
 	v.h.Stats.End(v.h.Class(), TraceFlush, 0, 0, began, err)
+	timer.Stop(0, err)
 	return err
 }
 

@@ -6,10 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"strake/client/agent/internal/cached"
 	"strake/internal/agentwire"
 	"strake/internal/errs"
+	"strake/internal/leaderlink"
+	"strake/internal/pb/objectivepb"
 	wire "strake/proto/agent"
 )
 
@@ -157,5 +160,31 @@ func TestADamagedOrUnusableCacheOnlyCostsHits(t *testing.T) {
 	a.expect(a.open(wire.Open{Name: "v@v1"}), 0, data)
 	if s := a.cacheStatus(); s.Problem == "" || n.metric("strake_cache_failing", "") != 1 {
 		t.Errorf("with an unusable directory: %+v", s)
+	}
+}
+
+func TestHitsAndMissesCountOnceTowardsAnObjective(t *testing.T) {
+	t.Parallel()
+	n, data := startNode(t, 16<<20), randomBytes(1<<20)
+	n.tag("v", "v1", 0, data)
+	class, err := n.admin.Class(t.Context(), "training")
+	n.must(err)
+	class.SLO, class.SLOBytes = time.Second, 8192
+	_, err = n.admin.SetClass(t.Context(), class)
+	n.must(err)
+	n.restart() // a new session knows the objective at once
+	a := n.connect("")
+	h := a.open(wire.Open{Name: "v@v1"})
+	for range 3 {
+		a.expect(h, 0, data[:4096])
+		a.cacheStatus()
+	}
+	a.expect(h, 0, data[:12288]) // the objective covers its miss, but not the whole call
+	hits := a.cacheStatus().HitBytes
+	n.restart() // the session reports as it closes
+	reply, err := objectivepb.NewClientLatencyClient(leaderlink.Of(n.admin)).GetClientLatency(t.Context(), &objectivepb.GetClientLatencyRequest{})
+	n.must(err)
+	if hits == 0 || len(reply.Calls) != 1 || reply.Calls[0].Hour.Timely+reply.Calls[0].Hour.Late != 3 {
+		t.Errorf("got %v with %d bytes of hits, want 3 calls and some hits", reply, hits)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"strake/client"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
 )
@@ -100,6 +101,24 @@ func (c *session) flush(ctx context.Context, r *request) error {
 		return err
 	}
 	return v.Flush(ctx)
+}
+
+// countForObjective counts a finished request against its class's latency objective, if it is a read, or a write or
+// a flush of a volume. Writes to files are buffered, so only the few that fill a buffer would be seen.
+func (c *session) countForObjective(ctx context.Context, r *request, err error) {
+	if calltime.CounterOf(ctx) == nil {
+		return
+	}
+	reads := r.Op == wire.OpRead || r.Op == wire.OpReadSamples
+	writesVolume := (r.Op == wire.OpWrite || r.Op == wire.OpFlush) && c.file(r.Handle) == nil
+	if !reads && !writesVolume {
+		return
+	}
+	total := 0
+	for _, x := range r.batch {
+		total += len(x.Buf)
+	}
+	calltime.End(ctx, total, err)
 }
 
 func (v *volume) checkWriteClass(class string) error {

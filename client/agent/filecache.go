@@ -6,6 +6,7 @@ import (
 	"strake/client/agent/internal/cache"
 	"strake/client/agent/internal/filesystems"
 	"strake/internal/agentwire"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/files"
 	filenode "strake/internal/files/node"
@@ -62,7 +63,9 @@ func readData(ctx context.Context, c *session, p agentwire.ReadData) (none, erro
 		return none{}, err
 	}
 	at := filenode.Stored{Volume: files.VolumeNumber(p.Volume), Flushed: files.Position{Epoch: p.Epoch, Seq: p.Seq}, Offset: p.Offset}
-	return none{}, data.ReadAt(ctx, at, into)
+	err = data.ReadAt(ctx, at, into)
+	calltime.End(ctx, len(into), err)
+	return none{}, err
 }
 
 type filePrefetchParams struct {

@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/client/agent/internal/socket"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	wire "strake/proto/agent"
@@ -63,14 +64,15 @@ type session struct {
 // request is a request in progress. Its slices are reused by the next one.
 type request struct {
 	wire.Request
-	body    []byte
-	charged int64 // against the quota of messageBytes, until the reply is sent
-	file    int   // the descriptor of a REGISTER
-	ranges  []wire.Range
-	batch   []client.Range
-	value   uint64 // for the reply's header
-	result  []byte // the reply's body
-	out     []byte
+	received time.Time
+	body     []byte
+	charged  int64 // against the quota of messageBytes, until the reply is sent
+	file     int   // the descriptor of a REGISTER
+	ranges   []wire.Range
+	batch    []client.Range
+	value    uint64 // for the reply's header
+	result   []byte // the reply's body
+	out      []byte
 }
 
 func newSession(s *Server, conn *net.UnixConn, gone <-chan struct{}, cancel context.CancelFunc) *session {
@@ -198,7 +200,8 @@ func (c *session) receiveHeader(r *request) bool {
 	if err != nil {
 		return false
 	}
-	r.value, r.result = 0, nil
+	r.received = time.Now()
+	r.value, r.result, r.batch = 0, nil, r.batch[:0]
 	if r.Request, err = wire.DecodeRequest(header); err != nil {
 		c.reply(r, err)
 		return false
@@ -218,6 +221,7 @@ func (c *session) execute(ctx context.Context, r *request) error {
 		ctx, cancel = withTimeout(ctx, time.Duration(r.TimeoutMS)*time.Millisecond)
 		defer cancel()
 	}
+	ctx = calltime.Begin(ctx, r.received)
 	began := time.Now()
 	err := c.dispatch(ctx, r)
 	took := time.Since(began)
@@ -225,6 +229,7 @@ func (c *session) execute(ctx context.Context, r *request) error {
 		err = asTimeout(ctx, err)
 	}
 	c.job.count(r, took, err)
+	c.countForObjective(ctx, r, err)
 	if r.Flags&wire.Stall != 0 {
 		c.stalled(took)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/calltime"
 	"strake/internal/stall"
 )
 
@@ -104,7 +105,7 @@ func (v *Volume) Size() int64 { return v.handle.Load().Size() }
 func (v *Volume) ReadOnly() bool { return v.opts.ReadOnly }
 
 // Read implements Disk.
-func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
+func (v *Volume) Read(ctx context.Context, p []byte, off int64) (err error) {
 	if size := v.Size(); off < 0 || off > size || int64(len(p)) > size-off {
 		return client.NewError(client.ErrOutOfRange, "read "+v.name, "%d bytes at %d are outside the volume's %d bytes", len(p), off, size)
 	}
@@ -112,6 +113,8 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
 		return v.Err()
 	}
 	defer v.stalls.Begin().End()
+	ctx = calltime.Begin(ctx, time.Now())
+	defer func() { calltime.End(ctx, len(p), err) }()
 	return v.do(ctx, func(ctx context.Context, h *client.Volume) error {
 		if err := v.admitRead(ctx, h); err != nil {
 			return err
@@ -122,7 +125,9 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
 }
 
 // Write implements Disk.
-func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) error {
+func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) (err error) {
+	ctx = calltime.Begin(ctx, time.Now())
+	defer func() { calltime.End(ctx, len(p), err) }()
 	if fua {
 		defer v.stalls.Begin().End()
 	}
@@ -142,11 +147,13 @@ func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) error
 }
 
 // Flush implements Disk.
-func (v *Volume) Flush(ctx context.Context) error {
+func (v *Volume) Flush(ctx context.Context) (err error) {
 	if v.opts.ReadOnly {
 		return nil
 	}
 	defer v.stalls.Begin().End()
+	ctx = calltime.Begin(ctx, time.Now())
+	defer func() { calltime.End(ctx, 0, err) }()
 	return v.change(ctx, false, func(ctx context.Context, h *client.Volume) error { return h.Flush(ctx) })
 }
 

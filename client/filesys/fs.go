@@ -12,10 +12,12 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"strake/client"
 	"strake/client/agent"
 	"strake/client/filesys/internal/nodecache"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/mount"
@@ -209,8 +211,10 @@ func (f *File) Size() int64 {
 
 // ReadAt is like io.ReaderAt. If the file is open only for reading, it fetches ahead of sequential reads.
 func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
+	ctx = calltime.Begin(ctx, time.Now())
 	err = f.do("read", os.O_WRONLY, off, func() (err error) {
 		n, err = f.reader.ReadAt(ctx, f.h, p, off)
+		calltime.End(ctx, len(p), err)
 		return err
 	})
 	if err == nil && n < len(p) {

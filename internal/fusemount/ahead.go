@@ -7,6 +7,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/calltime"
 	"strake/internal/iotimeout"
 )
 
@@ -101,7 +102,9 @@ func (a *readAhead) start(file File, at span) {
 	a.running.Go(func() {
 		ctx, cancel := a.begin()
 		defer cancel()
+		ctx = calltime.Begin(ctx, time.Now())             // it is never ended: the reads that it serves count instead
 		c.err = file.Prefetch(ctx, (*c.buf)[:size], from) // a reader fetches what has failed, and reports it
+		c.counter = calltime.CounterOf(ctx)
 		close(c.done)
 		if c.err != nil {
 			a.release(c, size)
@@ -139,6 +142,7 @@ func (a *readAhead) take(ctx context.Context, key chunkKey) *prefetch {
 	select {
 	case <-c.done:
 		resume(c.err != nil)
+		c.counter.Claim(ctx)
 		if c.err == nil {
 			return c
 		}

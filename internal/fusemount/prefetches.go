@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"strake/internal/calltime"
 	"strake/internal/membudget"
 	"strake/internal/readahead"
 )
@@ -32,8 +33,9 @@ type prefetch struct {
 	borrowed bool // from the process's budget
 	began    time.Time
 	traffic  int64         // the mount's, when it began
-	done     chan struct{} // closed when err is set
+	done     chan struct{} // closed when err and counter are set
 	err      error
+	counter  *calltime.Counter // counts the reads that it serves; may be nil
 
 	unread int // bytes; guarded by readAhead.mu
 	users  int // the fetch, and reads that have not been answered; guarded by readAhead.mu

@@ -12,6 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/caller"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	"strake/internal/stall"
@@ -66,7 +67,7 @@ func (r *Requests) Close() {
 
 // Run serves one request. The request waits until the cell can serve it, the timeout passes or
 // its process is killed. Other signals do not interrupt it, as on a disk. A bare syscall.Errno is the answer,
-// and any other error is logged.
+// and any other error is logged. To count the request against its latency objective, serve calls calltime.End.
 func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fuse.Status {
 	if r.timeout > 0 && r.timedOut.recently(in.NodeId) {
 		return fuse.EIO
@@ -83,7 +84,7 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 		cancel()
 	})
 	defer watcher.Stop()
-	return r.status(ctx, in, serve(ctx))
+	return r.status(ctx, in, serve(calltime.Begin(ctx, time.Now())))
 }
 
 // RunUntil is Run for a request that waits for other programs, and not for the cell. It has no timeout, and ends when a

@@ -38,6 +38,8 @@ var methods = map[string]Policy{
 	"Chunk/Scrub":         {chunk, admins | meta, Refused, reading},
 	"Chunk/StatShards":    {chunk, admins | meta, Refused, reading},
 
+	"ClientLatency/GetClientLatency": {meta, users, Allowed, reading}, // the handler selects the tenant's part
+
 	"FileSystems/GetFileSystem":    {meta, users, OwnVolume, reading},
 	"FileSystems/ListFileSystems":  {meta, users, OwnVolume, reading},
 	"FileSystems/RemoveFileSystem": {meta, users, OwnVolume, lasting},

@@ -60,7 +60,7 @@ var mayImport = map[string][]string{
 	"client/internal/reader/read":       {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/export":                     {"client", "client/export/", "internal/iotimeout", "internal/membudget", "internal/predecessor", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
+	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/predecessor", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},

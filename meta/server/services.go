@@ -6,6 +6,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/linkprobe"
 	"strake/internal/pb/linkpb"
+	"strake/internal/pb/objectivepb"
 	"strake/internal/pb/opspb"
 	"strake/internal/pb/standbypb"
 	"strake/internal/pb/witnesspb"
@@ -26,6 +27,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	tenants.FilesHeld = s.names.HeldOfTenant
 	pb.RegisterTenantsServer(to, tenants)
 	pb.RegisterObjectivesServer(to, s.leader.Objectives)
+	objectivepb.RegisterClientLatencyServer(to, clientLatency{s: s})
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)
 	opspb.RegisterAccessServer(to, s.issuer)

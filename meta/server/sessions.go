@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/identity"
 	"strake/internal/layout"
+	"strake/meta/internal/objective/clients"
 	"strake/meta/internal/session"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/wire"
@@ -24,7 +25,7 @@ func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb
 	s.leader.OldReaders.Saw(result.Session, r.GetFollowsCompaction())
 	return &pb.OpenSessionReply{
 		Session: uint64(result.Session), TtlMs: uint32(s.leader.Timing.SessionTTL.Milliseconds()),
-		Cell: uint64(s.store.View().Cell().ID), Tenant: tenancy.Of(ctx),
+		Cell: uint64(s.store.View().Cell().ID), Tenant: tenancy.Of(ctx), Objectives: clients.Objectives(s.store.View()),
 	}, nil
 }
 
@@ -33,6 +34,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	wait := time.Duration(r.GetWaitMs()) * time.Millisecond
 	id := layout.SessionID(r.GetSession())
 	s.leader.Shares.Stalled(r.GetStalls())
+	s.leader.Objectives.Clients.Report(s.store.Runtime.Now(), s.store.View(), id, !r.GetTimesCalls(), r.GetCalls())
 	s.issuer.NoteSession(ctx, id)
 	s.leader.OldReaders.Saw(id, r.GetFollowsCompaction())
 	s.recordOldReader(ctx, id)
@@ -53,12 +55,13 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	}
 	vacate := append(s.leader.Reports.ToVacate(view, id), s.names.ToSeal(view, id)...)
 	return &pb.KeepSessionReply{RemovedPins: removed, Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(vacate),
-		QosChanges: view.VolumeQoSChanges()}, nil
+		QosChanges: view.VolumeQoSChanges(), Objectives: clients.Objectives(view)}, nil
 }
 
 // CloseSession implements pb.MetaServer.
 func (s *Server) CloseSession(ctx context.Context, r *pb.CloseSessionRequest) (*pb.CloseSessionReply, error) {
 	s.leader.Shares.Stalled(r.GetStalls())
+	s.leader.Objectives.Clients.Report(s.store.Runtime.Now(), s.store.View(), layout.SessionID(r.GetSession()), false, r.GetCalls())
 	was, _ := s.store.View().Session(layout.SessionID(r.GetSession()))
 	_, err := s.store.Propose(ctx, state.CloseSession{Session: layout.SessionID(r.GetSession())})
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
+	objectivepb "strake/internal/pb/objectivepb"
 	sync "sync"
 	unsafe "unsafe"
 )
@@ -3500,11 +3501,12 @@ func (x *OpenSessionRequest) GetFollowsCompaction() bool {
 }
 
 type OpenSessionReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	TtlMs         uint32                 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	Cell          uint64                 `protobuf:"varint,3,opt,name=cell,proto3" json:"cell,omitempty"`
-	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"` // that the caller is confined to; empty: none
+	state         protoimpl.MessageState   `protogen:"open.v1"`
+	Session       uint64                   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	TtlMs         uint32                   `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	Cell          uint64                   `protobuf:"varint,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	Tenant        string                   `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`         // that the caller is confined to; empty: none
+	Objectives    []*objectivepb.Objective `protobuf:"bytes,5,rep,name=objectives,proto3" json:"objectives,omitempty"` // that the client measures its calls against
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3567,13 +3569,22 @@ func (x *OpenSessionReply) GetTenant() string {
 	return ""
 }
 
+func (x *OpenSessionReply) GetObjectives() []*objectivepb.Objective {
+	if x != nil {
+		return x.Objectives
+	}
+	return nil
+}
+
 type KeepSessionRequest struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Session           uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	WaitMs            uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	SeenEvent         uint64                 `protobuf:"varint,3,opt,name=seen_event,json=seenEvent,proto3" json:"seen_event,omitempty"` // the last event that the client has dealt with
-	Stalls            []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
-	FollowsCompaction bool                   `protobuf:"varint,90,opt,name=follows_compaction,json=followsCompaction,proto3" json:"follows_compaction,omitempty"` // as in OpenSessionRequest, for a new leader
+	state             protoimpl.MessageState   `protogen:"open.v1"`
+	Session           uint64                   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	WaitMs            uint32                   `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	SeenEvent         uint64                   `protobuf:"varint,3,opt,name=seen_event,json=seenEvent,proto3" json:"seen_event,omitempty"` // the last event that the client has dealt with
+	Stalls            []*JobStall              `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
+	Calls             []*objectivepb.CallCount `protobuf:"bytes,31,rep,name=calls,proto3" json:"calls,omitempty"`
+	TimesCalls        bool                     `protobuf:"varint,32,opt,name=times_calls,json=timesCalls,proto3" json:"times_calls,omitempty"`                      // false from releases before 0.5.0
+	FollowsCompaction bool                     `protobuf:"varint,90,opt,name=follows_compaction,json=followsCompaction,proto3" json:"follows_compaction,omitempty"` // as in OpenSessionRequest, for a new leader
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -3634,6 +3645,20 @@ func (x *KeepSessionRequest) GetStalls() []*JobStall {
 		return x.Stalls
 	}
 	return nil
+}
+
+func (x *KeepSessionRequest) GetCalls() []*objectivepb.CallCount {
+	if x != nil {
+		return x.Calls
+	}
+	return nil
+}
+
+func (x *KeepSessionRequest) GetTimesCalls() bool {
+	if x != nil {
+		return x.TimesCalls
+	}
+	return false
 }
 
 func (x *KeepSessionRequest) GetFollowsCompaction() bool {
@@ -3781,12 +3806,13 @@ func (x *SessionEvent) GetRoot() bool {
 }
 
 type KeepSessionReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Events        []*SessionEvent        `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"`                              // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
-	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`                                    // as in HeartbeatReply
-	QosChanges    uint64                 `protobuf:"varint,4,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`           // counts the changes of any volume's class or limit
-	RemovedPins   []uint64               `protobuf:"varint,5,rep,packed,name=removed_pins,json=removedPins,proto3" json:"removed_pins,omitempty"` // removed snapshots that it has open; it closes those that it has no handle of
+	state         protoimpl.MessageState   `protogen:"open.v1"`
+	Events        []*SessionEvent          `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	Vacate        []uint64                 `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"`                              // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
+	Members       []string                 `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`                                    // as in HeartbeatReply
+	QosChanges    uint64                   `protobuf:"varint,4,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`           // counts the changes of any volume's class or limit
+	RemovedPins   []uint64                 `protobuf:"varint,5,rep,packed,name=removed_pins,json=removedPins,proto3" json:"removed_pins,omitempty"` // removed snapshots that it has open; it closes those that it has no handle of
+	Objectives    []*objectivepb.Objective `protobuf:"bytes,6,rep,name=objectives,proto3" json:"objectives,omitempty"`                              // as in OpenSessionReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3856,10 +3882,18 @@ func (x *KeepSessionReply) GetRemovedPins() []uint64 {
 	return nil
 }
 
+func (x *KeepSessionReply) GetObjectives() []*objectivepb.Objective {
+	if x != nil {
+		return x.Objectives
+	}
+	return nil
+}
+
 type CloseSessionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Stalls        []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
+	state         protoimpl.MessageState   `protogen:"open.v1"`
+	Session       uint64                   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Stalls        []*JobStall              `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
+	Calls         []*objectivepb.CallCount `protobuf:"bytes,31,rep,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3904,6 +3938,13 @@ func (x *CloseSessionRequest) GetSession() uint64 {
 func (x *CloseSessionRequest) GetStalls() []*JobStall {
 	if x != nil {
 		return x.Stalls
+	}
+	return nil
+}
+
+func (x *CloseSessionRequest) GetCalls() []*objectivepb.CallCount {
+	if x != nil {
+		return x.Calls
 	}
 	return nil
 }
@@ -11818,7 +11859,7 @@ var File_meta_proto protoreflect.FileDescriptor
 const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"meta.proto\x12\tstrake.v1\x1a\fcommon.proto\"%\n" +
+	"meta.proto\x12\tstrake.v1\x1a\vcalls.proto\x1a\fcommon.proto\"%\n" +
 	"\vPeekRequest\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\"\xac\x03\n" +
 	"\tPeekReply\x12\x0e\n" +
@@ -12135,18 +12176,24 @@ const file_meta_proto_rawDesc = "" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x18\n" +
 	"\ajanitor\x18\x03 \x01(\bR\ajanitor\x12-\n" +
-	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\"o\n" +
+	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\"\xaf\x01\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rR\x05ttlMs\x12\x12\n" +
 	"\x04cell\x18\x03 \x01(\x04R\x04cell\x12\x16\n" +
-	"\x06tenant\x18\x04 \x01(\tR\x06tenant\"\xc2\x01\n" +
+	"\x06tenant\x18\x04 \x01(\tR\x06tenant\x12>\n" +
+	"\n" +
+	"objectives\x18\x05 \x03(\v2\x1e.strake.objective.v1.ObjectiveR\n" +
+	"objectives\"\x99\x02\n" +
 	"\x12KeepSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x17\n" +
 	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x1d\n" +
 	"\n" +
 	"seen_event\x18\x03 \x01(\x04R\tseenEvent\x12+\n" +
-	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\x12-\n" +
+	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\x124\n" +
+	"\x05calls\x18\x1f \x03(\v2\x1e.strake.objective.v1.CallCountR\x05calls\x12\x1f\n" +
+	"\vtimes_calls\x18  \x01(\bR\n" +
+	"timesCalls\x12-\n" +
 	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\"7\n" +
 	"\bJobStall\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
@@ -12165,17 +12212,21 @@ const file_meta_proto_rawDesc = "" +
 	"LEASE_LOST\x10\x02\x12\v\n" +
 	"\aBARRIER\x10\x03\x12\v\n" +
 	"\aCOLLECT\x10\x04\x12\b\n" +
-	"\x04WAKE\x10\x05\"\xb9\x01\n" +
+	"\x04WAKE\x10\x05\"\xf9\x01\n" +
 	"\x10KeepSessionReply\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\x12\x16\n" +
 	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\x12\x18\n" +
 	"\amembers\x18\x03 \x03(\tR\amembers\x12\x1f\n" +
 	"\vqos_changes\x18\x04 \x01(\x04R\n" +
 	"qosChanges\x12!\n" +
-	"\fremoved_pins\x18\x05 \x03(\x04R\vremovedPins\"\\\n" +
+	"\fremoved_pins\x18\x05 \x03(\x04R\vremovedPins\x12>\n" +
+	"\n" +
+	"objectives\x18\x06 \x03(\v2\x1e.strake.objective.v1.ObjectiveR\n" +
+	"objectives\"\x92\x01\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
-	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
+	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\x124\n" +
+	"\x05calls\x18\x1f \x03(\v2\x1e.strake.objective.v1.CallCountR\x05calls\"\x13\n" +
 	"\x11CloseSessionReply\"\x8e\x0e\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -13084,10 +13135,12 @@ var file_meta_proto_goTypes = []any{
 	(*FlattenVolumeReply)(nil),          // 160: strake.v1.FlattenVolumeReply
 	(*CreateSnapshotsRequest_Item)(nil), // 161: strake.v1.CreateSnapshotsRequest.Item
 	(*ErrorDetail)(nil),                 // 162: strake.v1.ErrorDetail
-	(*Geometry)(nil),                    // 163: strake.v1.Geometry
-	(*Seal)(nil),                        // 164: strake.v1.Seal
-	(*ShardRef)(nil),                    // 165: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 166: strake.v1.ShardSeal
+	(*objectivepb.Objective)(nil),       // 163: strake.objective.v1.Objective
+	(*objectivepb.CallCount)(nil),       // 164: strake.objective.v1.CallCount
+	(*Geometry)(nil),                    // 165: strake.v1.Geometry
+	(*Seal)(nil),                        // 166: strake.v1.Seal
+	(*ShardRef)(nil),                    // 167: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 168: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	8,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
@@ -13133,217 +13186,221 @@ var file_meta_proto_depIdxs = []int32{
 	31,  // 40: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
 	31,  // 41: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
 	16,  // 42: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
-	45,  // 43: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
-	0,   // 44: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
-	46,  // 45: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	45,  // 46: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
-	163, // 47: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
-	51,  // 48: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	31,  // 49: strake.v1.Volume.limit:type_name -> strake.v1.Rate
-	163, // 50: strake.v1.Volume.weakest:type_name -> strake.v1.Geometry
-	163, // 51: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	50,  // 52: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 53: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 54: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	50,  // 55: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 56: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	161, // 57: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	64,  // 58: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	64,  // 59: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	64,  // 60: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	64,  // 61: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
-	93,  // 62: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	64,  // 63: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	50,  // 64: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 65: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	64,  // 66: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	64,  // 67: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	163, // 68: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	87,  // 69: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	164, // 70: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	50,  // 71: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	90,  // 72: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	91,  // 73: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	88,  // 74: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	89,  // 75: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	94,  // 76: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	88,  // 77: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	93,  // 78: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	88,  // 79: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 80: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	164, // 81: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	164, // 82: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	90,  // 83: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	164, // 84: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	106, // 85: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
-	164, // 86: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
-	164, // 87: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
-	164, // 88: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
-	107, // 89: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
-	88,  // 90: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 91: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	88,  // 92: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 93: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	165, // 94: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	115, // 95: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	116, // 96: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	165, // 97: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	165, // 98: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	165, // 99: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	165, // 100: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	121, // 101: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	165, // 102: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	166, // 103: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	121, // 104: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	50,  // 105: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	126, // 106: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	127, // 107: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 108: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	136, // 109: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 110: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	143, // 111: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	39,  // 112: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	39,  // 113: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	39,  // 114: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	31,  // 115: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	31,  // 116: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	31,  // 117: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
-	31,  // 118: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
-	150, // 119: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	150, // 120: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	31,  // 121: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	31,  // 122: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	31,  // 123: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	38,  // 124: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	150, // 125: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	150, // 126: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	31,  // 127: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	38,  // 128: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	31,  // 129: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	50,  // 130: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 131: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 132: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 133: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 134: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 135: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 136: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 137: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	40,  // 138: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	42,  // 139: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	44,  // 140: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	48,  // 141: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	52,  // 142: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	54,  // 143: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	56,  // 144: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	58,  // 145: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	60,  // 146: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	62,  // 147: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	65,  // 148: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	67,  // 149: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	69,  // 150: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	71,  // 151: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	73,  // 152: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	75,  // 153: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	77,  // 154: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	79,  // 155: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	81,  // 156: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	159, // 157: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	83,  // 158: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	85,  // 159: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	92,  // 160: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	95,  // 161: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	97,  // 162: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	99,  // 163: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	101, // 164: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	103, // 165: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	105, // 166: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	109, // 167: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	111, // 168: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	113, // 169: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	117, // 170: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	119, // 171: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	122, // 172: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	132, // 173: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	134, // 174: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	137, // 175: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	139, // 176: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	137, // 177: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	139, // 178: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	141, // 179: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	144, // 180: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	146, // 181: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	148, // 182: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	151, // 183: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	153, // 184: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	155, // 185: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	157, // 186: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	124, // 187: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	128, // 188: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	130, // 189: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 190: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 191: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 192: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 193: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 194: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 195: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	29,  // 196: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	41,  // 197: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	43,  // 198: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	47,  // 199: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	49,  // 200: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	53,  // 201: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	55,  // 202: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	57,  // 203: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	59,  // 204: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	61,  // 205: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	63,  // 206: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	66,  // 207: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	68,  // 208: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	70,  // 209: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	72,  // 210: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	74,  // 211: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	76,  // 212: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	78,  // 213: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	80,  // 214: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	82,  // 215: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	160, // 216: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	84,  // 217: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	86,  // 218: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	93,  // 219: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	96,  // 220: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	98,  // 221: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	100, // 222: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	102, // 223: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	104, // 224: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	108, // 225: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	110, // 226: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	112, // 227: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	114, // 228: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	118, // 229: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	120, // 230: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	123, // 231: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	133, // 232: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	135, // 233: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	138, // 234: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	140, // 235: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	138, // 236: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	140, // 237: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	142, // 238: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	145, // 239: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	147, // 240: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	149, // 241: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	152, // 242: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	154, // 243: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	156, // 244: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	158, // 245: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	125, // 246: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	129, // 247: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	131, // 248: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	190, // [190:249] is the sub-list for method output_type
-	131, // [131:190] is the sub-list for method input_type
-	131, // [131:131] is the sub-list for extension type_name
-	131, // [131:131] is the sub-list for extension extendee
-	0,   // [0:131] is the sub-list for field type_name
+	163, // 43: strake.v1.OpenSessionReply.objectives:type_name -> strake.objective.v1.Objective
+	45,  // 44: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
+	164, // 45: strake.v1.KeepSessionRequest.calls:type_name -> strake.objective.v1.CallCount
+	0,   // 46: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
+	46,  // 47: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
+	163, // 48: strake.v1.KeepSessionReply.objectives:type_name -> strake.objective.v1.Objective
+	45,  // 49: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
+	164, // 50: strake.v1.CloseSessionRequest.calls:type_name -> strake.objective.v1.CallCount
+	165, // 51: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	51,  // 52: strake.v1.Volume.losses:type_name -> strake.v1.Loss
+	31,  // 53: strake.v1.Volume.limit:type_name -> strake.v1.Rate
+	165, // 54: strake.v1.Volume.weakest:type_name -> strake.v1.Geometry
+	165, // 55: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	50,  // 56: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 57: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 58: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	50,  // 59: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 60: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	161, // 61: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	64,  // 62: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	64,  // 63: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	64,  // 64: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	64,  // 65: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	93,  // 66: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	64,  // 67: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	50,  // 68: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 69: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	64,  // 70: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	64,  // 71: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	165, // 72: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	87,  // 73: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	166, // 74: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	50,  // 75: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	90,  // 76: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	91,  // 77: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	88,  // 78: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	89,  // 79: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	94,  // 80: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	88,  // 81: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	93,  // 82: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	88,  // 83: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 84: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	166, // 85: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	166, // 86: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	90,  // 87: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	166, // 88: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	106, // 89: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
+	166, // 90: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
+	166, // 91: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
+	166, // 92: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
+	107, // 93: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
+	88,  // 94: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 95: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	88,  // 96: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 97: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	167, // 98: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	115, // 99: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	116, // 100: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	167, // 101: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	167, // 102: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	167, // 103: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	167, // 104: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	121, // 105: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	167, // 106: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	168, // 107: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	121, // 108: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	50,  // 109: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	126, // 110: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	127, // 111: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 112: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	136, // 113: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 114: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	143, // 115: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	39,  // 116: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	39,  // 117: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	39,  // 118: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	31,  // 119: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	31,  // 120: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	31,  // 121: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	31,  // 122: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
+	150, // 123: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	150, // 124: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	31,  // 125: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	31,  // 126: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	31,  // 127: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	38,  // 128: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	150, // 129: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	150, // 130: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	31,  // 131: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	38,  // 132: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	31,  // 133: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	50,  // 134: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 135: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 136: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 137: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 138: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 139: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 140: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 141: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	40,  // 142: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	42,  // 143: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	44,  // 144: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	48,  // 145: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	52,  // 146: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	54,  // 147: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	56,  // 148: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	58,  // 149: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	60,  // 150: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	62,  // 151: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	65,  // 152: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	67,  // 153: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	69,  // 154: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	71,  // 155: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	73,  // 156: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	75,  // 157: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	77,  // 158: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	79,  // 159: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	81,  // 160: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	159, // 161: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	83,  // 162: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	85,  // 163: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	92,  // 164: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	95,  // 165: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	97,  // 166: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	99,  // 167: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	101, // 168: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	103, // 169: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	105, // 170: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	109, // 171: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	111, // 172: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	113, // 173: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	117, // 174: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	119, // 175: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	122, // 176: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	132, // 177: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	134, // 178: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	137, // 179: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 180: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	137, // 181: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 182: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	141, // 183: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	144, // 184: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	146, // 185: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	148, // 186: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	151, // 187: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	153, // 188: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	155, // 189: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	157, // 190: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	124, // 191: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	128, // 192: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	130, // 193: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 194: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 195: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 196: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 197: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 198: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 199: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	29,  // 200: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	41,  // 201: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	43,  // 202: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	47,  // 203: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	49,  // 204: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	53,  // 205: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	55,  // 206: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	57,  // 207: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	59,  // 208: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	61,  // 209: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	63,  // 210: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	66,  // 211: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	68,  // 212: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	70,  // 213: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	72,  // 214: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	74,  // 215: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	76,  // 216: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	78,  // 217: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	80,  // 218: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	82,  // 219: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	160, // 220: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	84,  // 221: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	86,  // 222: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	93,  // 223: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	96,  // 224: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	98,  // 225: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	100, // 226: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	102, // 227: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	104, // 228: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	108, // 229: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	110, // 230: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	112, // 231: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	114, // 232: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	118, // 233: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	120, // 234: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	123, // 235: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	133, // 236: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	135, // 237: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	138, // 238: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 239: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	138, // 240: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 241: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	142, // 242: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	145, // 243: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	147, // 244: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	149, // 245: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	152, // 246: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	154, // 247: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	156, // 248: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	158, // 249: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	125, // 250: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	129, // 251: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	131, // 252: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	194, // [194:253] is the sub-list for method output_type
+	135, // [135:194] is the sub-list for method input_type
+	135, // [135:135] is the sub-list for extension type_name
+	135, // [135:135] is the sub-list for extension extendee
+	0,   // [0:135] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }

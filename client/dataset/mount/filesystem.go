@@ -12,6 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/client/dataset"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/fusemount"
 )
@@ -139,6 +140,7 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 			read = f.requests.ReadThrough
 		}
 		result, err = read(ctx, fusemount.File{ID: e.ID, Size: e.Size, Source: &content{f.data, e}}, buf[:in.Size], int64(in.Offset))
+		calltime.End(ctx, int(in.Size), err)
 		return err
 	})
 	if status != fuse.OK {

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -65,7 +66,8 @@ type Session struct {
 	Conn   *rpc.Meta                // the connections behind Meta; nil unless the Session came from Dial
 	Leader grpc.ClientConnInterface // reaches the leader's other services, as Meta does; may be nil
 	Places *Placements
-	Tokens *Tokens // nil if the client needs none
+	Tokens *Tokens         // nil if the client needs none
+	Calls  calltime.Counts // of the application; each renewal reports them, and so does Close
 
 	cell   layout.CellID
 	id     atomic.Uint64
@@ -80,6 +82,7 @@ type Session struct {
 	waits        waits
 	pins         pins
 	stalls       stalls
+	callReport   callReport
 	classNumbers sync.Map // layout.Class by name
 	classNames   sync.Map // name by layout.Class
 }
@@ -114,6 +117,7 @@ func (s *Session) open(ctx context.Context) (*pb.OpenSessionReply, error) {
 	request := &pb.OpenSessionRequest{Command: s.NewCommand(), Owner: s.Owner, Janitor: s.Janitor, FollowsCompaction: true}
 	r, err := Call(ctx, s, "open a session", pb.MetaClient.OpenSession, request)
 	if err == nil {
+		s.learnObjectives(r.Objectives)
 		s.id.Store(r.Session)
 		s.ttl.Store(int64(time.Duration(r.TtlMs) * time.Millisecond))
 	}
@@ -175,6 +179,8 @@ func (s *Session) keepAlive() error {
 		s.noteAnswer(err)
 		switch errs.KindOf(err) {
 		case errs.OK:
+			s.callReport.acknowledged()
+			s.learnObjectives(r.Objectives)
 			if s.Conn != nil {
 				s.Conn.Learn(r.Members)
 			}
@@ -205,7 +211,8 @@ func (s *Session) renew(seen uint64) (*pb.KeepSessionReply, error) {
 	wait := s.ttlPart(3)
 	ctx, cancel := s.RT.WithTimeout(s.ctx, wait+s.ttlPart(3))
 	defer cancel()
-	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen, Stalls: s.stalls.take(), FollowsCompaction: true}
+	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen, Stalls: s.stalls.take(), FollowsCompaction: true,
+		Calls: s.callReport.next(&s.Calls), TimesCalls: true}
 	return DoWithin(ctx, s.Meta, wait+s.ttlPart(4), pb.MetaClient.KeepSession, request)
 }
 
@@ -249,7 +256,12 @@ func (s *Session) Close() {
 	s.tasks.Close()
 	ctx, cancel := s.RT.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_, _ = Do(ctx, s.Meta, pb.MetaClient.CloseSession, &pb.CloseSessionRequest{Session: s.id.Load(), Stalls: s.stalls.take()})
+	request := &pb.CloseSessionRequest{Session: s.id.Load(), Stalls: s.stalls.take(), Calls: s.callReport.final(&s.Calls)}
+	_, err := Do(ctx, s.Meta, pb.MetaClient.CloseSession, request)
+	if errs.KindOf(err) == errs.Version && len(request.Calls) > 0 { // a leader of an earlier release has just taken over
+		request.Calls = nil
+		_, _ = Do(ctx, s.Meta, pb.MetaClient.CloseSession, request)
+	}
 	s.Abandon()
 }
 

@@ -17,6 +17,7 @@ import (
 	"strake/client/internal/writer"
 	"strake/client/internal/writer/write"
 	"strake/client/stats"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
@@ -37,6 +38,7 @@ type Handle struct {
 	Writer *writer.Writer // nil when read-only
 	GC     *gc.Collector  // nil when read-only
 
+	calls  *calltime.Tenant
 	doubts doubts
 	plain  bool // see Flow.Plain
 	set    *Set
@@ -69,6 +71,7 @@ func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, flow Flow) *Handle 
 	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage, Reopen: h.reopenSnapshot,
 		WriteOnce: flow.Dense, Salvage: flow.Salvage}, v)
 	tenant := cmp.Or(s.Session.Tenant, v.Tenant)
+	h.calls = s.Session.Calls.Of(tenant)
 	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class, Limit: h.qos,
 		Tenant: layout.TenantOf(tenant), Job: qos.JobOf(tenant, flow.Job), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil,
 		Dense: flow.Dense, Files: flow.Dense || h.Index, Salvage: flow.Salvage}
@@ -80,6 +83,17 @@ func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, flow Flow) *Handle 
 
 // Class returns the class of the handle's I/O. It can change while the handle is open.
 func (h *Handle) Class() layout.Class { return cmp.Or(h.asked, h.qos.Class()) }
+
+// TimeCall begins to time an operation against a class's objective. On the volumes of a file system, an operation
+// counts only as part of an application's call, because the rest is the file system's own work.
+func (h *Handle) TimeCall(ctx context.Context, class layout.Class) calltime.Timer {
+	counter := h.calls.In(class)
+	if h.Reader.Files {
+		counter.Claim(ctx)
+		return calltime.Timer{}
+	}
+	return counter.Start(ctx)
+}
 
 // load gets the handle's block tokens, checks the class that the caller asked for, and calls
 // loadMap. If all succeeds, the tokens are renewed until unload.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/calltime"
 	"strake/internal/files/coherence"
 	"strake/internal/files/prefetch"
 	"strake/internal/fusemount"
@@ -68,6 +69,7 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (resul
 			read = f.requests.ReadThrough
 		}
 		result, err = read(ctx, fusemount.File{ID: generation, Size: int64(a.Size), Source: source}, buf[:in.Size], int64(in.Offset))
+		calltime.End(ctx, int(in.Size), err)
 		return err
 	})
 	if status != fuse.OK {

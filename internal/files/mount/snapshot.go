@@ -9,6 +9,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/calltime"
 	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
@@ -93,6 +94,7 @@ func (s *snapshot) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result 
 		}
 		a, _ := h.Attr()
 		result, err = read(ctx, fusemount.File{ID: in.NodeId, Size: int64(a.Size), Source: file}, buf[:in.Size], int64(in.Offset))
+		calltime.End(ctx, int(in.Size), err)
 		return err
 	})
 	if status != fuse.OK {

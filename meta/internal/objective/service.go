@@ -16,6 +16,7 @@ import (
 	"strake/internal/qos"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/journal"
+	"strake/meta/internal/objective/clients"
 	"strake/meta/internal/objective/feedback"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -27,6 +28,9 @@ const announceEvery = 10 * time.Minute
 // Service implements pb.ObjectivesServer. It is safe for concurrent use.
 type Service struct {
 	pb.UnimplementedObjectivesServer
+	// Clients holds what applications saw of all objectives, whether they are enforced or not.
+	Clients clients.Ledger
+
 	store   *consensus.Store
 	journal *journal.Journal
 	// began is the origin of the times that the controllers get.
@@ -52,11 +56,14 @@ type protected struct {
 
 // New returns a Service that adds its events to a journal.
 func New(store *consensus.Store, events *journal.Journal) *Service {
-	return &Service{store: store, journal: events, began: store.Runtime.Now()}
+	s := &Service{store: store, journal: events, began: store.Runtime.Now()}
+	s.Clients.Begin(s.began)
+	return s
 }
 
 // Begin starts a term as leader. It drops the controllers of an earlier term, whose ceilings are outdated.
 func (s *Service) Begin() {
+	s.Clients.Begin(s.store.Runtime.Now())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.version = 0

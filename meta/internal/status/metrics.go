@@ -19,7 +19,7 @@ type metrics struct {
 	tenants                                              tenantMetrics
 	applied, leading, volumes, segments, servers         *prometheus.Desc
 	reserved, served, capacity, reservations, reservable *prometheus.Desc
-	slowed, outOfReach                                   *prometheus.Desc
+	slowed, outOfReach, clientCalls                      *prometheus.Desc
 	delivered, stalled                                   *prometheus.Desc
 	space, cleaned, blocked                              *prometheus.Desc
 }
@@ -40,6 +40,7 @@ func (rp *Reporter) Metrics() prometheus.Collector {
 		stalled:      desc("reservation_stall_seconds_total", "Time that a reservation's job has reported waiting for data.", "reservation", "class", "tenant"),
 		slowed:       desc("class_slowed_ratio", "Part of its earlier rate that a class gives up for the latency objective of another.", "class", "protected"),
 		outOfReach:   desc("slo_out_of_reach", "1 if slowing other classes does not meet an enforced objective, else 0.", "class"),
+		clientCalls:  desc("slo_client_calls_total", "Applications' calls covered by a class's latency objective, by whether they met it on their clients' clocks.", "class", "met"),
 		served:       desc("reservation_class_served_per_second", "Cell-wide rate served to a tenant in a class in which it has a reservation.", "class", "tenant", "unit"),
 		capacity:     desc("capacity_per_second", "Measured capacity of the cell without its largest server.", "unit"),
 		reservations: desc("reserved_per_second", "Sum of all reservations, including those of classes.", "unit"),
@@ -53,7 +54,7 @@ func (rp *Reporter) Metrics() prometheus.Collector {
 
 // Describe implements prometheus.Collector.
 func (f *metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{f.applied, f.leading, f.volumes, f.segments, f.servers, f.reserved, f.served, f.delivered, f.stalled, f.capacity, f.reservations, f.reservable, f.space, f.cleaned, f.blocked, f.slowed, f.outOfReach} {
+	for _, d := range []*prometheus.Desc{f.applied, f.leading, f.volumes, f.segments, f.servers, f.reserved, f.served, f.delivered, f.stalled, f.capacity, f.reservations, f.reservable, f.space, f.cleaned, f.blocked, f.slowed, f.outOfReach, f.clientCalls} {
 		ch <- d
 	}
 	for _, d := range append(f.tenants.all(), f.cell.all...) {
@@ -73,6 +74,7 @@ func (f *metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge(f.segments, float64(counts.Segments))
 	gauge(f.servers, float64(counts.ServersUp), "up")
 	gauge(f.servers, float64(counts.Servers-counts.ServersUp), "down")
+	f.calls(ch, view)
 	leading := f.s.Leading()
 	f.cell.collect(ch, view, leading)
 	if !leading {
@@ -144,5 +146,18 @@ func (f *metrics) objectives(view *state.View, gauge func(d *prometheus.Desc, v 
 		for _, s := range e.Slowed {
 			gauge(f.slowed, 1-float64(s.Work)/float64(max(1, s.Before)), s.Class, e.Class)
 		}
+	}
+}
+
+// calls exports what clients have reported to this server. A follower does so too, so that the series
+// exist before it leads, and a rate over them misses no call.
+func (f *metrics) calls(ch chan<- prometheus.Metric, view *state.View) {
+	for _, class := range view.Classes() {
+		if class.Class().SLO.P99 == 0 {
+			continue
+		}
+		total := f.s.Objectives.Clients.Total(class.Number)
+		ch <- prometheus.MustNewConstMetric(f.clientCalls, prometheus.CounterValue, float64(total.Timely), class.Name, "yes")
+		ch <- prometheus.MustNewConstMetric(f.clientCalls, prometheus.CounterValue, float64(total.Late), class.Name, "no")
 	}
 }

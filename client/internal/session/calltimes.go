@@ -1,0 +1,62 @@
+package session
+
+import (
+	"sync"
+	"time"
+
+	"strake/internal/calltime"
+	"strake/internal/layout"
+	"strake/internal/pb/objectivepb"
+	"strake/internal/qos"
+)
+
+// callReport holds the counts from Session.Calls that the leader has not acknowledged. They are sent again, because
+// calls are often late just when the leader is hard to reach.
+type callReport struct {
+	mu     sync.Mutex
+	counts []*objectivepb.CallCount // guarded by mu
+	last   uint64                   // guarded by mu: the number of the newest count
+}
+
+// next returns the report for a renewal. New calls wait for the acknowledgement of earlier ones, so
+// that the report does not grow throughout an outage.
+func (r *callReport) next(calls *calltime.Counts) []*objectivepb.CallCount {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.counts) == 0 {
+		r.collect(calls)
+	}
+	return r.counts
+}
+
+// final returns all that the leader may not have.
+func (r *callReport) final(calls *calltime.Counts) []*objectivepb.CallCount {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.collect(calls)
+	return r.counts
+}
+
+func (r *callReport) acknowledged() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.counts = nil
+}
+
+// collect adds the calls since the last report. The caller holds r.mu.
+func (r *callReport) collect(calls *calltime.Counts) {
+	for _, c := range calls.Take() {
+		r.last++
+		objective := &objectivepb.Objective{Class: uint32(c.Class), P99Ns: int64(c.Objective.P99), Bytes: c.Objective.Bytes}
+		r.counts = append(r.counts, &objectivepb.CallCount{Number: r.last, Tenant: c.Tenant, Objective: objective, Timely: c.Timely, Late: c.Late})
+	}
+}
+
+// learnObjectives sets what calls are measured against. A leader of an earlier release names nothing.
+func (s *Session) learnObjectives(list []*objectivepb.Objective) {
+	objectives := map[layout.Class]qos.SLO{}
+	for _, o := range list {
+		objectives[layout.Class(o.Class)] = qos.SLO{P99: time.Duration(o.P99Ns), Bytes: o.Bytes}
+	}
+	s.Calls.SetObjectives(objectives)
+}

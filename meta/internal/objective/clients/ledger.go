@@ -1,0 +1,156 @@
+package clients
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"strake/internal/layout"
+	"strake/internal/pb/objectivepb"
+	"strake/meta/state"
+)
+
+// maxFlows bounds the windows of a Ledger. The calls of further flows count only in the totals.
+const maxFlows = 16 << 10
+
+// Ledger holds the clients' reports. Call Begin before the first one. It is safe for concurrent use.
+type Ledger struct {
+	// mu guards all fields.
+	mu       sync.Mutex
+	began    time.Time
+	swept    uint64 // the minute of the last sweep
+	windows  map[flow]*window
+	sessions map[layout.SessionID]reporter
+	totals   [256]Calls // by class; they outlast a term, because they are exported as counters
+}
+
+// flow is a tenant's calls under one objective. A changed objective thus starts with empty windows.
+type flow struct {
+	tenant       string
+	class        layout.Class
+	p99Ns, bytes int64
+}
+
+// isCurrent reports whether the flow's class still has that objective.
+func (f flow) isCurrent(view *state.View) bool {
+	class, exists := view.ClassByNumber(f.class)
+	slo := class.Class().SLO
+	return exists && slo.P99 > 0 && int64(slo.P99) == f.p99Ns && slo.Bytes == f.bytes
+}
+
+// reporter is what the Ledger knows of a session.
+type reporter struct {
+	last uint64 // the number of its newest count
+	old  bool   // its release does not time calls
+}
+
+// Objectives returns what clients measure their calls against.
+func Objectives(view *state.View) (list []*objectivepb.Objective) {
+	for _, c := range view.Classes() {
+		if slo := c.Class().SLO; slo.P99 > 0 {
+			list = append(list, &objectivepb.Objective{Class: uint32(c.Number), P99Ns: int64(slo.P99), Bytes: slo.Bytes})
+		}
+	}
+	return list
+}
+
+// Begin starts a term as leader, with empty windows.
+func (l *Ledger) Begin(now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.began = now
+	l.windows = map[flow]*window{}
+	l.sessions = map[layout.SessionID]reporter{}
+}
+
+// Report adds the counts that a session has not reported before. old says that its release does not time calls.
+func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, old bool, counts []*objectivepb.CallCount) {
+	session, open := view.Session(id)
+	if !open {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	minute := minuteOf(now)
+	l.sweep(minute, view)
+	last := l.sessions[id].last
+	for _, c := range counts {
+		if c.GetNumber() <= last {
+			continue
+		}
+		last = c.Number
+		o := c.GetObjective()
+		f := flow{cmp.Or(session.Tenant, c.Tenant, layout.DefaultTenant), layout.Class(o.GetClass()), o.GetP99Ns(), o.GetBytes()}
+		if f.isCurrent(view) && layout.CheckName("tenant", f.tenant) == nil {
+			l.add(minute, f, Calls{c.Timely, c.Late})
+		}
+	}
+	l.sessions[id] = reporter{last, old}
+}
+
+func minuteOf(t time.Time) uint64 { return uint64(t.Unix() / 60) }
+
+func (l *Ledger) add(minute uint64, f flow, calls Calls) {
+	l.totals[f.class] = l.totals[f.class].plus(calls)
+	if l.windows[f] == nil {
+		if len(l.windows) >= maxFlows {
+			return
+		}
+		l.windows[f] = &window{}
+	}
+	l.windows[f].add(minute, calls)
+}
+
+// sweep drops, once a minute, the sessions that have ended and the windows that are empty or outdated.
+func (l *Ledger) sweep(minute uint64, view *state.View) {
+	if minute == l.swept {
+		return
+	}
+	l.swept = minute
+	maps.DeleteFunc(l.windows, func(f flow, w *window) bool {
+		return !f.isCurrent(view) || w.sum(minute, longMinutes) == Calls{}
+	})
+	maps.DeleteFunc(l.sessions, func(id layout.SessionID, _ reporter) bool {
+		_, open := view.Session(id)
+		return !open
+	})
+}
+
+// Summary returns the figures of one tenant, or of all if tenant is empty.
+func (l *Ledger) Summary(now time.Time, view *state.View, tenant string) *objectivepb.GetClientLatencyReply {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	visible := func(owner string) bool { return tenant == "" || owner == tenant }
+	reply := &objectivepb.GetClientLatencyReply{CountedNs: int64(min(now.Sub(l.began), longMinutes*time.Minute))}
+	for f, w := range l.windows {
+		if visible(f.tenant) && f.isCurrent(view) {
+			reply.Calls = append(reply.Calls, &objectivepb.TenantCalls{
+				Class:       uint32(f.class),
+				Tenant:      f.tenant,
+				FiveMinutes: w.sum(minuteOf(now), shortMinutes).message(),
+				Hour:        w.sum(minuteOf(now), longMinutes).message(),
+			})
+		}
+	}
+	slices.SortFunc(reply.Calls, func(a, b *objectivepb.TenantCalls) int {
+		return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(a.Tenant, b.Tenant))
+	})
+	for id, r := range l.sessions {
+		if !r.old {
+			continue
+		}
+		if session, open := view.Session(id); open && visible(session.Tenant) {
+			reply.OldClients++
+		}
+	}
+	return reply
+}
+
+// Total returns all the calls of a class that were reported to this process.
+func (l *Ledger) Total(class layout.Class) Calls {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.totals[class]
+}
