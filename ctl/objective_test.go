@@ -71,3 +71,13 @@ func TestAVolumesClassAndLimitsOutlastARollback(t *testing.T) {
 		{"volume set w --limit 0", "not-found", "no volume"},
 	})
 }
+
+func TestSLOShowsATenantItsOwnClients(t *testing.T) {
+	t.Parallel()
+	cell := devTest(t, 1)
+	runOK(t, "tenant create speech --cell "+cell)
+	out := runOK(t, "slo --tenant speech --cell "+cell)
+	if !strings.Contains(out, "the calls of tenant speech") || !strings.Contains(out, "no figure") || strings.Contains(out, "no requests") {
+		t.Errorf("want only the row of the tenant's clients:\n%s", out)
+	}
+}

@@ -262,3 +262,66 @@ tests:
               summary: "a read got a wrong block although the stored one is right, which means a bug or bad hardware"
               action: "search the log of m1 for 'block mismatch'"
               runbook_url: "docs/runbook.md#strakewrongread"
+  # Each class is named for the side that finds it late. The clients of "old" report nothing, and "cached" reaches no server.
+  - interval: 1m
+    input_series:
+      - {series: 'strake_slo_requests_total{class="neither", met="yes"}', values: '0+100x40'}
+      - {series: 'strake_slo_requests_total{class="neither", met="no"}', values: '0+0x40'}
+      - {series: 'strake_slo_client_calls_total{class="neither", met="yes"}', values: '0+995x40'}
+      - {series: 'strake_slo_client_calls_total{class="neither", met="no"}', values: '0+5x40'}
+      - {series: 'strake_slo_requests_total{class="clients", met="yes"}', values: '0+995x40'}
+      - {series: 'strake_slo_requests_total{class="clients", met="no"}', values: '0+5x40'}
+      - {series: 'strake_slo_client_calls_total{class="clients", met="yes"}', values: '0+95x40'}
+      - {series: 'strake_slo_client_calls_total{class="clients", met="no"}', values: '0+5x40'}
+      - {series: 'strake_slo_requests_total{class="both", met="yes"}', values: '0+80x40'}
+      - {series: 'strake_slo_requests_total{class="both", met="no"}', values: '0+20x40'}
+      - {series: 'strake_slo_client_calls_total{class="both", met="yes"}', values: '0+70x40'}
+      - {series: 'strake_slo_client_calls_total{class="both", met="no"}', values: '0+30x40'}
+      - {series: 'strake_slo_requests_total{class="old", met="yes"}', values: '0+98x40'}
+      - {series: 'strake_slo_requests_total{class="old", met="no"}', values: '0+2x40'}
+      - {series: 'strake_slo_client_calls_total{class="old", met="yes"}', values: '0+0x40'}
+      - {series: 'strake_slo_client_calls_total{class="old", met="no"}', values: '0+0x40'}
+      - {series: 'strake_slo_requests_total{class="cached", met="yes"}', values: '0+0x40'}
+      - {series: 'strake_slo_requests_total{class="cached", met="no"}', values: '0+0x40'}
+      - {series: 'strake_slo_client_calls_total{class="cached", met="yes"}', values: '0+90x40'}
+      - {series: 'strake_slo_client_calls_total{class="cached", met="no"}', values: '0+10x40'}
+    alert_rule_test:
+      - alertname: StrakeObjectiveMissedAtClients
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: ticket, class: clients}
+            exp_annotations:
+              summary: "applications miss the latency objective of class clients, although the servers do not"
+              description: "Late in the last hour: 5% at the clients, and 0.5% at the servers."
+              action: "strake slo"
+              runbook_url: "docs/runbook.md#strakeobjectivemissedatclients"
+          - exp_labels: {severity: ticket, class: cached}
+            exp_annotations:
+              summary: "applications miss the latency objective of class cached, although the servers do not"
+              description: "Late in the last hour: 10% at the clients, and no figure from the servers."
+              action: "strake slo"
+              runbook_url: "docs/runbook.md#strakeobjectivemissedatclients"
+      - alertname: StrakeObjectiveMissed
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: ticket, class: both}
+            exp_annotations:
+              summary: "class both missed its latency objective over the last hour"
+              description: "Late in the last hour: 20% at the servers, and 30% at the clients."
+              action: "strake slo; strake explain class both"
+              runbook_url: "docs/runbook.md#strakeobjectivemissed"
+          - exp_labels: {severity: ticket, class: old}
+            exp_annotations:
+              summary: "class old missed its latency objective over the last hour"
+              description: "Late in the last hour: 2% at the servers, and no figure from the clients."
+              action: "strake slo; strake explain class old"
+              runbook_url: "docs/runbook.md#strakeobjectivemissed"
+      - alertname: StrakeObjectiveBurnsFast
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: page, class: both}
+            exp_annotations:
+              summary: "class both misses its latency objective 14 times faster than allowed"
+              description: "Late in the last 5 minutes: 20% at the servers, and 30% at the clients."
+              action: "strake explain class both"
+              runbook_url: "docs/runbook.md#strakeobjectiveburnsfast"

@@ -96,6 +96,10 @@ groups:
         expr: sum by (class) (rate(strake_slo_requests_total{met="no"}[5m])) / sum by (class) (rate(strake_slo_requests_total[5m]))
       - record: strake:slo_late:ratio1h
         expr: sum by (class) (rate(strake_slo_requests_total{met="no"}[1h])) / sum by (class) (rate(strake_slo_requests_total[1h]))
+      - record: strake:slo_client_late:ratio5m
+        expr: sum by (class) (rate(strake_slo_client_calls_total{met="no"}[5m])) / (sum by (class) (rate(strake_slo_client_calls_total[5m])) > 0)
+      - record: strake:slo_client_late:ratio1h
+        expr: sum by (class) (rate(strake_slo_client_calls_total{met="no"}[1h])) / (sum by (class) (rate(strake_slo_client_calls_total[1h])) > 0)
       - alert: StrakeObjectiveBurnsFast
         # A burn rate of 14 uses up a month's error budget in two days.
         expr: strake:slo_late:ratio5m > 0.14 and strake:slo_late:ratio1h > 0.14
@@ -103,6 +107,9 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "class {{ $labels.class }} misses its latency objective 14 times faster than allowed"
+          description: >-
+            Late in the last 5 minutes: {{ $value | humanizePercentage }} at the servers, and
+            {{ with printf "strake:slo_client_late:ratio5m{class=%q}" $labels.class | query }}{{ . | first | value | humanizePercentage }} at{{ else }}no figure from{{ end }} the clients.
           action: "strake explain class {{ $labels.class }}"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakeobjectiveburnsfast'
       - alert: StrakeObjectiveMissed
@@ -111,8 +118,23 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "class {{ $labels.class }} missed its latency objective over the last hour"
+          description: >-
+            Late in the last hour: {{ $value | humanizePercentage }} at the servers, and
+            {{ with printf "strake:slo_client_late:ratio1h{class=%q}" $labels.class | query }}{{ . | first | value | humanizePercentage }} at{{ else }}no figure from{{ end }} the clients.
           action: "strake slo; strake explain class {{ $labels.class }}"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakeobjectivemissed'
+      - alert: StrakeObjectiveMissedAtClients
+        # It does not page, because one tenant's overloaded node can cause it.
+        expr: strake:slo_client_late:ratio1h > 0.01 unless strake:slo_late:ratio1h > 0.01
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "applications miss the latency objective of class {{ $labels.class }}, although the servers do not"
+          description: >-
+            Late in the last hour: {{ $value | humanizePercentage }} at the clients, and
+            {{ with printf "strake:slo_late:ratio1h{class=%q} >= 0" $labels.class | query }}{{ . | first | value | humanizePercentage }} at{{ else }}no figure from{{ end }} the servers.
+          action: "strake slo"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakeobjectivemissedatclients'
   - name: strake-reservations
     rules:
       - alert: StrakeReservationNotMet

@@ -20,12 +20,13 @@ func Enforced(list []Attainment, enforcements []client.Enforcement) []Attainment
 	return list
 }
 
-// Notes says what enforcing the objective costs now, and whether it fails.
+// Notes says where the clients disagree with the servers, what enforcing the objective costs now, and whether that fails.
 func (a Attainment) Notes() []string {
-	if a.Enforcement == nil {
-		return nil
+	notes := a.clientNotes()
+	if a.Enforcement != nil {
+		notes = append(notes, EnforcementNotes(*a.Enforcement)...)
 	}
-	return EnforcementNotes(*a.Enforcement)
+	return notes
 }
 
 // EnforcementNotes is Attainment.Notes for an enforcement.

@@ -1,29 +1,47 @@
 package activity
 
 import (
+	"context"
 	"maps"
 	"slices"
 
 	"strake/client"
+	"strake/internal/pb/objectivepb"
 )
-
-// Objectives returns what `strake slo` would have shown at the time of the sample.
-func (l *Sample) Objectives() []Attainment {
-	var classes []client.Class
-	for _, number := range slices.Sorted(maps.Keys(l.Classes)) {
-		classes = append(classes, l.Classes[number].Class)
-	}
-	return Enforced(Attainments(classes, l.Servers), l.Enforcements)
-}
 
 // sloMissed is the part of requests that an objective lets take longer.
 const sloMissed = 0.01
 
+// The values of Attainment.Verdict. Scripts read them.
+const (
+	VerdictNoRequests     = "no-requests"
+	VerdictMet            = "met"
+	VerdictMissed         = "missed"
+	VerdictServersOnly    = "met-at-servers-only"
+	VerdictClientsUnknown = "clients-unknown"
+)
+
 // Attainment is how a class's objective was kept.
 type Attainment struct {
-	Class    string  `json:"class"`
-	P99Ns    int64   `json:"p99_ns"`
-	Bytes    int64   `json:"bytes"`
+	Class string `json:"class"`
+	P99Ns int64  `json:"p99_ns"`
+	Bytes int64  `json:"bytes"`
+
+	Compliance          // at the chunk servers
+	Silent     []uint64 `json:"silent_servers,omitempty"` // their requests are not counted
+
+	// Clients is nil if the leader's release does not collect the clients' figures.
+	Clients *ClientAttainment `json:"clients,omitempty"`
+	// Verdict combines the servers' and the clients' last hour.
+	Verdict string `json:"verdict"`
+	// Tenant is set if the caller is confined to it. Clients then has only its calls, and no server was asked.
+	Tenant string `json:"tenant,omitempty"`
+
+	Enforcement *client.Enforcement `json:"enforcement,omitempty"`
+}
+
+// Compliance is the share of requests that met an objective, as one side measured them.
+type Compliance struct {
 	Judged5m uint64  `json:"judged_5m"`
 	Kept5m   float64 `json:"kept_5m"` // part of the requests; 1 when there were none
 	Burn5m   float64 `json:"burn_5m"` // 1: exactly as many late ones as the objective allows
@@ -31,42 +49,97 @@ type Attainment struct {
 	Kept1h   float64 `json:"kept_1h"`
 	Burn1h   float64 `json:"burn_1h"`
 	Met      bool    `json:"met"` // over the hour
-
-	Silent []uint64 `json:"silent_servers,omitempty"` // their requests are not counted
-
-	Enforcement *client.Enforcement `json:"enforcement,omitempty"`
 }
 
-// Attainments sums the servers' counts up.
-func Attainments(classes []client.Class, servers []client.ServerFigures) (list []Attainment) {
+// Objectives asks a cell how well its objectives are kept. A tenant gets only the figures of its own clients.
+func Objectives(ctx context.Context, cell *client.Cell) ([]Attainment, error) {
+	classes, err := cell.Classes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	reported, err := clientLatency(ctx, cell)
+	if err != nil {
+		return nil, err
+	}
+	if tenant := cell.Tenant(); tenant != "" {
+		list := Attainments(classes, nil, reported)
+		for i := range list {
+			list[i].Tenant = tenant
+		}
+		return list, nil
+	}
+	servers, err := cell.Figures(ctx)
+	if err != nil {
+		return nil, err
+	}
+	enforcements, err := cell.Enforcements(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return Enforced(Attainments(classes, servers, reported), enforcements), nil
+}
+
+// Objectives returns what `strake slo` would have shown at the time of the sample.
+func (l *Sample) Objectives() []Attainment {
+	var classes []client.Class
+	for _, number := range slices.Sorted(maps.Keys(l.Classes)) {
+		classes = append(classes, l.Classes[number].Class)
+	}
+	return Enforced(Attainments(classes, l.Servers, l.reported), l.Enforcements)
+}
+
+// Attainments sums up the servers' counts, and those that clients have reported.
+func Attainments(classes []client.Class, servers []client.ServerFigures, reported *objectivepb.GetClientLatencyReply) (list []Attainment) {
 	var silent []uint64
+	byClass := map[uint32][]client.SLOFigures{}
 	for _, s := range servers {
 		if s.Err != nil {
 			silent = append(silent, s.Server.ID)
+		}
+		for _, o := range s.SLOs {
+			byClass[o.Class] = append(byClass[o.Class], o)
 		}
 	}
 	for _, c := range classes {
 		if c.SLO == 0 {
 			continue
 		}
-		sum := client.SLOFigures{}
-		for _, s := range servers {
-			for _, o := range s.SLOs {
-				if o.Class == c.Number {
-					sum.Judged5m, sum.Late5m = sum.Judged5m+o.Judged5m, sum.Late5m+o.Late5m
-					sum.Judged1h, sum.Late1h = sum.Judged1h+o.Judged1h, sum.Late1h+o.Late1h
-				}
-			}
-		}
-		late := func(late, judged uint64) float64 {
-			if judged == 0 {
-				return 0
-			}
-			return float64(late) / float64(judged)
-		}
-		short, hour := late(sum.Late5m, sum.Judged5m), late(sum.Late1h, sum.Judged1h)
-		list = append(list, Attainment{Class: c.Name, P99Ns: int64(c.SLO), Bytes: c.SLOBytes, Judged5m: sum.Judged5m, Kept5m: 1 - short, Burn5m: short / sloMissed,
-			Judged1h: sum.Judged1h, Kept1h: 1 - hour, Burn1h: hour / sloMissed, Met: hour <= sloMissed, Silent: silent})
+		a := Attainment{Class: c.Name, P99Ns: int64(c.SLO), Bytes: c.SLOBytes, Silent: silent,
+			Compliance: complianceOf(byClass[c.Number]...), Clients: clientAttainment(c.Number, reported)}
+		a.Verdict = a.verdict()
+		list = append(list, a)
 	}
 	return list
 }
+
+func complianceOf(counts ...client.SLOFigures) Compliance {
+	var sum client.SLOFigures
+	for _, o := range counts {
+		sum.Judged5m, sum.Late5m = sum.Judged5m+o.Judged5m, sum.Late5m+o.Late5m
+		sum.Judged1h, sum.Late1h = sum.Judged1h+o.Judged1h, sum.Late1h+o.Late1h
+	}
+	short := float64(sum.Late5m) / float64(max(1, sum.Judged5m))
+	hour := float64(sum.Late1h) / float64(max(1, sum.Judged1h))
+	return Compliance{Judged5m: sum.Judged5m, Kept5m: 1 - short, Burn5m: short / sloMissed,
+		Judged1h: sum.Judged1h, Kept1h: 1 - hour, Burn1h: hour / sloMissed, Met: hour <= sloMissed}
+}
+
+func (a Attainment) verdict() string {
+	atServers, atClients := a.Judged1h > 0, a.HasClientFigure()
+	switch {
+	case !a.Met:
+		return VerdictMissed
+	case !atClients && (atServers || a.Clients == nil):
+		return VerdictClientsUnknown
+	case !atClients:
+		return VerdictNoRequests
+	case a.Clients.Met:
+		return VerdictMet
+	case atServers:
+		return VerdictServersOnly
+	}
+	return VerdictMissed
+}
+
+// HasClientFigure reports whether clients have reported any call in the last hour.
+func (a Attainment) HasClientFigure() bool { return a.Clients != nil && a.Clients.Judged1h > 0 }

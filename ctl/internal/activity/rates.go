@@ -11,6 +11,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/layout"
+	"strake/internal/pb/objectivepb"
 )
 
 // ClassRate is what a class got between two samples, on every device or on one.
@@ -94,6 +95,7 @@ type Sample struct {
 	heirs   map[uint64]uint64 // a volume's id, by those that it had before rollbacks; a file system's, by those of its data volumes
 
 	Enforcements []client.Enforcement
+	reported     *objectivepb.GetClientLatencyReply // nil from a leader of an earlier release
 }
 
 // addDataVolumes makes the requests to a file system's data volumes count as its own.
@@ -140,6 +142,10 @@ func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
 		if l.Enforcements, err = cell.Enforcements(ctx); err != nil {
 			return nil, err
 		}
+	}
+	l.reported, err = clientLatency(ctx, cell)
+	if err != nil {
+		return nil, err
 	}
 	l.Servers, err = cell.Figures(ctx)
 	l.At = time.Now()

@@ -20,6 +20,7 @@ import (
 	"strake/client"
 	"strake/client/dataset"
 	"strake/e2e/inprocess"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
@@ -128,7 +129,7 @@ func TestPagesShowWhatTheCellHoldsAndDoes(t *testing.T) {
 		time.Sleep(5 * time.Second) // of fake time, for heartbeats to spread the objective
 
 		writeVolume(t, admin, "scratch")
-		v.sees("/performance", `training: 2(\.\d)? MiB/s`, `training 1 s 0\.00× 0\.00× met`) // 2+2 doubles the bytes
+		v.sees("/performance", `training: 2(\.\d)? MiB/s`, `training 1 s servers 0\.00× 0\.00× met clients 0\.00× 0\.00× met`) // 2+2 doubles the bytes
 		_, err = admin.CreateTags(t.Context(), "scratch@plain")
 		must(t, err)
 		importDataset(t, admin, "images@v1", 2)
@@ -232,4 +233,23 @@ func TestBeyondLoopbackNeedsBothTLSAndAPassword(t *testing.T) {
 			t.Errorf("TLS %t, password %q: %v", cfg.TLS != nil, cfg.Password, err)
 		}
 	}
+}
+
+func TestTheOverviewSaysWhenOnlyTheServersMeetAnObjective(t *testing.T) {
+	withCell(t, inprocess.Options{}, func(t *testing.T, cell *inprocess.Cell, admin *client.Cell) {
+		class, err := admin.Class(t.Context(), "training")
+		must(t, err)
+		class.SLO, class.SLOBytes = time.Second, 4096
+		_, err = admin.SetClass(t.Context(), class)
+		must(t, err)
+		writeVolume(t, admin, "v")
+		time.Sleep(5 * time.Second) // of fake time, for heartbeats to spread the objective
+		volume, err := admin.Open(t.Context(), "v", client.OpenOptions{})
+		must(t, err)
+		defer volume.Close()
+		ctx := calltime.Begin(t.Context(), time.Now().Add(-time.Minute))
+		n, err := volume.ReadAtContext(ctx, make([]byte, 4096), 0)
+		calltime.End(ctx, n, err)
+		visit(t, cell, network.Policy{}).sees("/", `met only here clients \S+ \S+ missed`, "only the servers meet the objective of training")
+	})
 }

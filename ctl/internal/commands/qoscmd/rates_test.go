@@ -158,7 +158,7 @@ func TestAnExplanationNamesLeasesAndWhomWritersWaitFor(t *testing.T) {
 
 func TestBurnIsLateOverAllowed(t *testing.T) {
 	_, now := twoLooks()
-	list := activity.Attainments([]client.Class{{Name: "inference", Number: 1, SLO: time.Millisecond}, {Name: "training", Number: 2}, {Name: "checkpoint", Number: 3, SLO: time.Second}}, now.Servers)
+	list := activity.Attainments([]client.Class{{Name: "inference", Number: 1, SLO: time.Millisecond}, {Name: "training", Number: 2}, {Name: "checkpoint", Number: 3, SLO: time.Second}}, now.Servers, nil)
 	if len(list) != 2 || list[0].Judged5m != 300 || list[0].Burn5m < 4.99 || list[0].Burn5m > 5.01 || !list[0].Met || list[1].Kept1h != 1 {
 		t.Errorf("%+v", list)
 	}
@@ -181,7 +181,7 @@ func TestAServerThatAnswersAgainDidNotDoItsLifesWorkInOneLook(t *testing.T) {
 func TestAnAttainmentNamesTheServersThatItLacks(t *testing.T) {
 	_, now := twoLooks()
 	var text bytes.Buffer
-	sloTable(&text, activity.Attainments([]client.Class{{Number: 1, SLO: time.Second}}, now.Servers))
+	sloTable(&text, activity.Attainments([]client.Class{{Number: 1, SLO: time.Second}}, now.Servers, nil))
 	if !strings.Contains(text.String(), "servers [4] did not answer") {
 		t.Error(&text)
 	}
@@ -204,7 +204,7 @@ func TestClassesHaveNoMoreThanThereIs(t *testing.T) {
 
 func TestATimeWithoutRequestsShowsNoAttainment(t *testing.T) {
 	var text bytes.Buffer
-	sloTable(&text, []activity.Attainment{{Kept5m: 1, Kept1h: 1}, {Kept5m: 1, Judged1h: 2, Kept1h: 0.5}})
+	sloTable(&text, []activity.Attainment{{Compliance: activity.Compliance{Kept5m: 1, Kept1h: 1}}, {Compliance: activity.Compliance{Kept5m: 1, Judged1h: 2, Kept1h: 0.5}}})
 	if got := text.String(); strings.Count(got, "%") != 1 || !strings.Contains(got, "50.000%") {
 		t.Errorf("want one figure, the second class's hour:\n%s", got)
 	}

@@ -19,26 +19,21 @@ func (a *app) sloCommand() *cobra.Command {
 		Use: "slo", Short: "show whether classes meet their latency objectives", Args: cli.ExactArgs(0),
 		Long: `For each class with a latency objective (strake class set NAME --slo 2ms), show the share of
 requests that met it over 5 minutes and over an hour, and the burn rate: how many times faster
-than allowed the error budget (1 %) is spent. Latency is measured at the chunk servers, from
-receipt to reply. Requests that fail, or are rejected for a deadline or a full queue, count as late.
-For an enforced objective, it also shows which classes are being slowed, and by how much. Those
-lines also count the requests that only their clients found late.`,
+than allowed the error budget (1 %) is spent.
+
+Each class has two rows. The servers measure a request from receipt to reply. The clients measure
+the application's whole call, with the network and the waits inside the client, but not the time
+before the call reaches strake. Requests that fail, or are rejected for a deadline or a full queue,
+count as late. A tenant sees only the row of its own clients.
+
+For an enforced objective, it also shows which classes are being slowed, and by how much.`,
 		Example: "  strake slo\n  strake slo -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				classes, err := cell.Classes(ctx)
+				list, err := activity.Objectives(ctx, cell)
 				if err != nil {
 					return err
 				}
-				servers, err := cell.Figures(ctx)
-				if err != nil {
-					return err
-				}
-				enforcements, err := cell.Enforcements(ctx)
-				if err != nil {
-					return err
-				}
-				list := activity.Enforced(activity.Attainments(classes, servers), enforcements)
 				return a.Print(cli.OrEmpty(list), func(w io.Writer) { sloTable(w, list) })
 			})
 		},
@@ -52,28 +47,52 @@ func sloTable(w io.Writer, list []activity.Attainment) {
 	}
 	var rows [][]string
 	for _, o := range list {
-		met := "met"
-		switch {
-		case o.Judged1h == 0:
-			met = "no requests"
-		case !o.Met:
-			met = "MISSED"
-		case o.Enforcement != nil && o.Enforcement.State == qos.OutOfReach:
-			met = "met at the servers, out of reach now"
+		if o.Tenant == "" {
+			rows = append(rows, sloRow(o, o.Compliance, "servers", serversText(o)))
 		}
-		kept5m, burn5m := windowText(o.Judged5m, o.Kept5m, o.Burn5m)
-		kept1h, burn1h := windowText(o.Judged1h, o.Kept1h, o.Burn1h)
-		rows = append(rows, []string{o.Class, sloText(client.Class{SLO: time.Duration(o.P99Ns), SLOBytes: o.Bytes, Enforce: o.Enforcement != nil}), kept5m, burn5m, kept1h, burn1h, fmt.Sprint(o.Judged1h), met})
+		switch {
+		case !o.HasClientFigure():
+			rows = append(rows, sloRow(o, activity.Compliance{}, "clients", "no figure"))
+		case o.Clients.Met:
+			rows = append(rows, sloRow(o, o.Clients.Compliance, "clients", "met"))
+		default:
+			rows = append(rows, sloRow(o, o.Clients.Compliance, "clients", "MISSED"))
+		}
 	}
-	cli.Table(w, []string{"CLASS", "OBJECTIVE", "KEPT 5m", "BURN 5m", "KEPT 1h", "BURN 1h", "REQUESTS 1h", ""}, rows)
+	cli.Table(w, []string{"CLASS", "OBJECTIVE", "KEPT 5m", "BURN 5m", "KEPT 1h", "BURN 1h", "REQUESTS 1h", "SEEN BY", ""}, rows)
 	for _, o := range list {
 		for _, note := range o.Notes() {
 			fmt.Fprintf(w, "\n%s\n", note)
 		}
 	}
+	for _, note := range list[0].Caveats() {
+		fmt.Fprintf(w, "\n%s\n", note)
+	}
 	if silent := list[0].Silent; len(silent) > 0 {
 		fmt.Fprintf(w, "\n! chunk servers %v did not answer: their requests are not counted\n", silent)
 	}
+}
+
+// sloRow returns the row for what one side has measured.
+func sloRow(o activity.Attainment, c activity.Compliance, side, result string) []string {
+	objective := sloText(client.Class{SLO: time.Duration(o.P99Ns), SLOBytes: o.Bytes, Enforce: o.Enforcement != nil})
+	kept5m, burn5m := windowText(c.Judged5m, c.Kept5m, c.Burn5m)
+	kept1h, burn1h := windowText(c.Judged1h, c.Kept1h, c.Burn1h)
+	return []string{o.Class, objective, kept5m, burn5m, kept1h, burn1h, fmt.Sprint(c.Judged1h), side, result}
+}
+
+func serversText(o activity.Attainment) string {
+	switch {
+	case o.Judged1h == 0:
+		return "no requests"
+	case !o.Met:
+		return "MISSED"
+	case o.Enforcement != nil && o.Enforcement.State == qos.OutOfReach:
+		return "met at the servers, out of reach now"
+	case o.Verdict == activity.VerdictServersOnly:
+		return "met at the servers only"
+	}
+	return "met"
 }
 
 // windowText writes the part kept and the burn; a time without requests has neither.

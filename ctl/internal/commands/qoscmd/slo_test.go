@@ -1,11 +1,14 @@
 package qoscmd
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/ctl/internal/activity"
+	"strake/internal/pb/objectivepb"
 )
 
 func TestSLOAndExplainSayWhoIsSlowedForWhom(t *testing.T) {
@@ -20,5 +23,45 @@ func TestSLOAndExplainSayWhoIsSlowedForWhom(t *testing.T) {
 	}
 	if strings.Count(out.String(), want) != 3 {
 		t.Errorf("want %q from slo and for the two classes concerned:\n%s", want, &out)
+	}
+}
+
+func TestSLOShowsTheClientsBesideTheServers(t *testing.T) {
+	type reply = objectivepb.GetClientLatencyReply
+	reported := func(late5m, late1h uint64) *reply {
+		return &reply{CountedNs: int64(time.Hour), Calls: []*objectivepb.TenantCalls{
+			{Class: 1, Tenant: "speech", FiveMinutes: &objectivepb.Calls{Timely: 100 - late5m, Late: late5m}, Hour: &objectivepb.Calls{Timely: 1000 - late1h, Late: late1h}},
+			{Class: 2, Tenant: "vision", Hour: &objectivepb.Calls{Late: 1000}},
+		}}
+	}
+	timely := client.SLOFigures{Class: 1, Judged5m: 100, Judged1h: 1000}
+	for _, c := range []struct {
+		servers       client.SLOFigures
+		clients       *reply
+		verdict, text string
+	}{
+		{timely, reported(1, 10), "met", "99.000% 1.00 1000 clients met"},
+		{timely, reported(0, 50), "met-at-servers-only", "only the servers meet the objective of inference: 5.0%"},
+		{timely, reported(0, 11), "met-at-servers-only", "miss the objective of inference: speech"},
+		{timely, reported(8, 8), "met", "8.0% of the applications' calls were late in the last 5 minutes"},
+		{client.SLOFigures{Class: 1, Judged1h: 10, Late1h: 1}, reported(0, 0), "missed", "servers MISSED"},
+		{client.SLOFigures{}, reported(0, 50), "missed", "clients MISSED"},
+		{client.SLOFigures{}, &reply{CountedNs: int64(time.Minute)}, "no-requests", "cover only the 1m0s"},
+		{timely, &reply{}, "clients-unknown", "what applications see is unknown"},
+		{timely, &reply{OldClients: 2}, "clients-unknown", "leave out 2 connected clients"},
+		{timely, nil, "clients-unknown", "the metadata leader runs a release before"},
+	} {
+		classes := []client.Class{{Name: "inference", Number: 1, SLO: time.Millisecond}}
+		list := activity.Attainments(classes, []client.ServerFigures{{SLOs: []client.SLOFigures{c.servers}}}, c.clients)
+		var out strings.Builder
+		sloTable(&out, list)
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), c.text) {
+			t.Errorf("want %q in:\n%s", c.text, &out)
+		}
+		var fields map[string]any
+		encoded, _ := json.Marshal(list[0])
+		if err := json.Unmarshal(encoded, &fields); err != nil || fields["verdict"] != c.verdict || fields["met"] != (c.servers.Late1h == 0) {
+			t.Errorf("want the verdict %s, and met to be the servers': %s (%v)", c.verdict, encoded, err)
+		}
 	}
 }

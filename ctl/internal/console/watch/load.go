@@ -93,14 +93,18 @@ func (s *sampler) add(point Point) []Point {
 	return s.history
 }
 
-// nextOfTenant is next for a tenant, which sees only the sum of its own traffic.
+// nextOfTenant is next for a tenant, which sees only the sum of its own traffic, and what its own clients measure.
 func (s *sampler) nextOfTenant(ctx context.Context) (Load, error) {
 	t, err := s.cell.LookUpTenant(ctx, s.cell.Tenant())
 	if err != nil {
 		return Load{}, err
 	}
+	objectives, err := activity.Objectives(ctx, s.cell)
+	if err != nil {
+		return Load{}, err
+	}
 	own := ClassLoad{Name: t.Name, Number: 2, Traffic: Traffic{Read: float64(t.Served.Bytes), Ops: float64(t.Served.Ops)}}
-	return Load{History: s.add(Point{At: time.Now(), Classes: []ClassLoad{own}})}, nil
+	return Load{History: s.add(Point{At: time.Now(), Classes: []ClassLoad{own}}), Objectives: objectives}, nil
 }
 
 // countSilent counts the servers that did not answer. It is an error if all did not, or if

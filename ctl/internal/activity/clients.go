@@ -1,0 +1,107 @@
+package activity
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/leaderlink"
+	"strake/internal/pb/objectivepb"
+)
+
+// maxNamedTenants bounds the tenants that a note names.
+const maxNamedTenants = 5
+
+// ClientAttainment is how an objective was kept in the applications' calls, by their clients' clocks.
+type ClientAttainment struct {
+	Compliance
+	// MissedBy names the tenants whose own calls missed the objective over the hour.
+	MissedBy []string `json:"missed_by_tenants,omitempty"`
+	// Counted is how long the metadata leader has been counting, up to an hour.
+	Counted time.Duration `json:"counted_ns"`
+	// OldClients counts the connected clients, of any class, whose release does not time calls.
+	OldClients int `json:"old_clients"`
+}
+
+// clientLatency returns what clients have reported, or nil if the leader's release does not collect that.
+func clientLatency(ctx context.Context, cell *client.Cell) (*objectivepb.GetClientLatencyReply, error) {
+	reply, err := objectivepb.NewClientLatencyClient(leaderlink.Of(cell)).GetClientLatency(ctx, &objectivepb.GetClientLatencyRequest{})
+	if errs.KindOf(err) == errs.Version {
+		return nil, nil
+	}
+	return reply, errs.Wrap(err, "get the clients' latency")
+}
+
+// clientAttainment sums the tenants' calls in a class. It returns nil if reported is nil.
+func clientAttainment(class uint32, reported *objectivepb.GetClientLatencyReply) *ClientAttainment {
+	if reported == nil {
+		return nil
+	}
+	a := &ClientAttainment{Counted: time.Duration(reported.CountedNs), OldClients: int(reported.OldClients)}
+	var all []client.SLOFigures
+	for _, t := range reported.Calls {
+		if t.Class != class {
+			continue
+		}
+		own := client.SLOFigures{
+			Judged5m: t.FiveMinutes.GetTimely() + t.FiveMinutes.GetLate(),
+			Late5m:   t.FiveMinutes.GetLate(),
+			Judged1h: t.Hour.GetTimely() + t.Hour.GetLate(),
+			Late1h:   t.Hour.GetLate(),
+		}
+		all = append(all, own)
+		if !complianceOf(own).Met {
+			a.MissedBy = append(a.MissedBy, t.Tenant)
+		}
+	}
+	a.Compliance = complianceOf(all...)
+	return a
+}
+
+// clientNotes says where the clients' figure disagrees with the servers', or is missing.
+func (a Attainment) clientNotes() (notes []string) {
+	const onlyServers = "only the servers meet the objective of %s: %.1f%% of the applications' calls were late in the last %s; " +
+		"check the clients' CPUs, their network and their volumes' limits"
+	c := a.Clients
+	switch {
+	case c == nil:
+		return nil
+	case a.Verdict == VerdictServersOnly:
+		notes = append(notes, fmt.Sprintf(onlyServers, a.Class, 100*(1-c.Kept1h), "hour"))
+	case a.Judged5m > 0 && a.Burn5m <= 1 && c.Burn5m > 1:
+		notes = append(notes, fmt.Sprintf(onlyServers, a.Class, 100*(1-c.Kept5m), "5 minutes"))
+	case a.Judged1h > 0 && c.Judged1h == 0:
+		notes = append(notes, fmt.Sprintf("no client has reported a call that the objective of %s covers, so what applications see is unknown", a.Class))
+	}
+	if a.Tenant == "" && len(c.MissedBy) > 0 {
+		names := strings.Join(c.MissedBy[:min(len(c.MissedBy), maxNamedTenants)], ", ")
+		if more := len(c.MissedBy) - maxNamedTenants; more > 0 {
+			names += fmt.Sprintf(" and %d more", more)
+		}
+		notes = append(notes, fmt.Sprintf("the clients of these tenants miss the objective of %s: %s", a.Class, names))
+	}
+	return notes
+}
+
+// Caveats says what the clients' figures leave out. It is the same for all objectives of a cell.
+func (a Attainment) Caveats() (notes []string) {
+	c := a.Clients
+	if c == nil {
+		return []string{"there is no figure from clients, because the metadata leader runs a release before 0.5.0"}
+	}
+	if a.Tenant != "" {
+		notes = append(notes, fmt.Sprintf("these are the calls of tenant %s; only an administrator sees the servers' figures", a.Tenant))
+	}
+	if c.OldClients > 0 {
+		notes = append(notes, fmt.Sprintf("the clients' figures leave out %s of a release before 0.5.0",
+			layout.CountText(c.OldClients, "connected client", "connected clients")))
+	}
+	if c.Counted < time.Hour {
+		notes = append(notes, fmt.Sprintf("the clients' figures cover only the %v since the metadata leader took over", c.Counted.Round(time.Second)))
+	}
+	return notes
+}
