@@ -175,11 +175,15 @@ func (s *Store) checkOrphans() error {
 			return err
 		}
 	}
+	deleted := s.deleted.Paths()
 	names, err := s.data.List(device.ShardDir)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
+		if slices.Contains(deleted, device.ShardDir+"/"+name) {
+			continue
+		}
 		k, g, ok := format.ParseShardFileName(name)
 		if i, known := s.table.Lookup(k); !ok || !known || s.table.Row(i).Generation != g {
 			return errs.New(errs.Internal, "check files", "I6: the file %s belongs to no shard", name)

@@ -3,18 +3,18 @@ package store
 import (
 	"errors"
 	"io/fs"
-	"time"
 
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/proto/frame"
 )
 
-// Delete removes a shard permanently. It replaces the shard's records with a synced tombstone, then unlinks
-// the file and syncs the directory. It works when there is no space for client data. A retry succeeds.
+// Delete removes a shard permanently. It replaces the shard's records with a synced tombstone, then frees
+// the file, which it does gradually beside latency-sensitive requests. It works when there is no space for client data. A retry succeeds.
 //
 // If the shard was never created here, Delete returns NotHere but still writes the tombstone: a Create may be
 // in flight, and would leave an orphan. If another generation is here, it returns StaleGeneration.
@@ -57,8 +57,17 @@ func (s *Store) remove(ref frame.ShardRef, tombstone bool) error {
 	if err := s.deleteRecords(ref, tombstone); err != nil {
 		return err
 	}
+	stored := int64(s.table.Row(sh.Slot).Stored) * layout.BlockSize
 	s.forget(sh)
-	return s.unlink(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation})
+	name := datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}
+	readers := s.files.Forget(name)
+	// Only a tombstone keeps the name from being used again while the file waits.
+	if tombstone && readers == 0 {
+		if queued := s.deleted.Add(name.Path(), stored); queued {
+			return nil
+		}
+	}
+	return s.unlink(name)
 }
 
 // deleteAbsent writes a tombstone for a shard that was not found, so that it cannot be created later. It
@@ -117,66 +126,21 @@ func (s *Store) forget(sh *shardtable.Shard) {
 
 // unlink removes a data file whose records were deleted. If that fails, the next Open removes it.
 func (s *Store) unlink(name datafile.Name) error {
-	var last *datafile.File
-	if s.opts.Yield.Asked() {
-		last, _ = s.files.Acquire(name) // without a handle, Remove frees the whole file at once
-	}
-	if last != nil {
-		defer s.files.Release(last)
-	}
-	users := s.files.Forget(name)
 	if err := s.data.Remove(name.Path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
-	}
-	if last != nil && users == 1 {
-		s.shrinkLater(last)
 	}
 	return s.data.SyncDir(device.ShardDir)
 }
 
-// The shrinker frees shrinkStep bytes of a removed file every shrinkPause, about 400 MiB/s. Up to
-// maxShrinking files queue for it; any more are freed at once.
-const (
-	shrinkStep   = 512 << 10
-	shrinkPause  = time.Millisecond
-	maxShrinking = 16
-)
+// With less than 1/scarceDivisor of a device free, space matters more than latency.
+const scarceDivisor = 8
 
-// shrinkLater queues a removed file for the shrinker. The file must have no other users.
-func (s *Store) shrinkLater(file *datafile.File) {
-	s.files.Retain(file)
-	select {
-	case s.removed <- file:
-	default:
-		s.files.Release(file)
+// pacesDeletion reports whether latency-sensitive requests are being served, and the device can wait for its space.
+func (s *Store) pacesDeletion() bool {
+	if !s.opts.Yield.Asked() {
+		return false
 	}
-}
-
-// shrinker frees removed files in steps while latency-sensitive requests are being served. The
-// kernel occupies a CPU for a millisecond per few MiB of pages that it frees, and many shards are
-// deleted together. Closing a file frees the rest of it.
-func (s *Store) shrinker() {
-	for {
-		select {
-		case file := <-s.removed:
-			s.shrink(file)
-			s.files.Release(file)
-		case <-s.stop:
-			if len(s.removed) == 0 {
-				return
-			}
-		}
-	}
-}
-
-func (s *Store) shrink(file *datafile.File) {
-	for size, err := file.Size(); err == nil && size > shrinkStep && s.opts.Yield.Asked(); {
-		size -= shrinkStep
-		err = file.Truncate(size)
-		select {
-		case <-s.stop:
-			return
-		case <-time.After(shrinkPause):
-		}
-	}
+	before := s.table.Account()
+	disk, err := s.data.Usage()
+	return err == nil && before.Free(disk.Free, s.table.Account()) > int64(disk.Total/scarceDivisor)
 }

@@ -3,12 +3,8 @@ package store
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 
-	"strake/chunkd/format"
-	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
-	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/vfs"
 	"strake/proto/frame"
@@ -28,40 +24,6 @@ func TestCreateAfterItsDeleteIsRefused(t *testing.T) {
 	is(t, s.Delete(testRef(1)), errs.OK)
 	ok(t, s.Check())
 	ok(t, s.Close())
-}
-
-func TestBesideShortReadsAFileGoesInStepsButNeverUnderAReader(t *testing.T) {
-	for _, c := range []struct{ asked, read, steps bool }{{true, false, true}, {false, false, false}, {true, true, false}} {
-		synctest.Test(t, func(t *testing.T) {
-			fsys, opts := vfs.NewFault(formatted(t, newMem())), testOptions
-			opts.Yield = cpuyield.New()
-			s, err := Open(fsys, format.Superblock{}, opts)
-			ok(t, err)
-			ok(t, s.Create(testSpec(1)))
-			ok(t, s.Append(unitOf(1, 5, 1, 0, 1<<20)))
-			if c.asked {
-				opts.Yield.Ask()
-			}
-			if c.read {
-				file, err := s.files.Acquire(datafile.Name{Key: testRef(1).ShardKey, Generation: 1})
-				ok(t, err)
-				defer s.files.Release(file)
-			}
-			n := 0
-			fsys.Hook(func(op vfs.Op) error {
-				if op.Kind == vfs.OpTruncate {
-					n++
-				}
-				return nil
-			})
-			ok(t, s.Delete(testRef(1)))
-			ok(t, s.Check())
-			ok(t, s.Close())
-			if n > 0 != c.steps {
-				t.Errorf("%+v: %d steps", c, n)
-			}
-		})
-	}
 }
 
 func TestAReadThatADeleteOvertakesFindsNoShard(t *testing.T) {

@@ -7,7 +7,7 @@
 // sums with which they verify its blocks (see internal/blocksum), and does not start repairs.
 //
 // This package holds the operations. Its parts are under internal: device (access to the disk),
-// index, applog (the log of small appends), datafile, crccache, shardtable and shardread.
+// index, applog (the log of small appends), datafile, crccache, shardtable, shardread and reclaim.
 //
 // # Where a unit is
 //
@@ -40,7 +40,7 @@
 //	I5  Every stripe that is in the log but not in the index has an entry in memory. A log file is
 //	    reused only when none of its records is needed, and the log never exceeds its size limit.
 //	    A damaged durable record leaves a doubt; a missing one makes every open shard doubtful.
-//	I6  A deleted shard leaves only a tombstone, and a deleted generation is never recreated.
+//	I6  A deleted shard leaves only a tombstone once its file is freed, and a deleted generation is never recreated.
 //	I7  The space charged is the sum over all shards: the full length while a shard can grow, and
 //	    the bytes stored once it is finalized.
 //	I8  A finalized shard's file has the length in its seal. Bytes outside stripes read as zeros.
@@ -57,7 +57,7 @@
 // Locks are taken in this order: moveMu, Shard.SyncMu (by key), Shard.Mu, then the lock of the table, the log
 // or the file cache, which are leaves. Appends and reads of one shard run concurrently. Shard.Mu is held
 // across I/O only in admit.go. A fence, finalize or delete has exclusive access to its shard, which excludes
-// everything but reads. The goroutines are the mover and the shrinker; Close waits for them.
+// everything but reads. One goroutine is the mover, and one frees deleted files; Close waits for them.
 //
 // The store's own writes (log, index, moves and their syncs) wait for the device's scheduler
 // (Queue), in pieces, while they hold shards. An append that the scheduler has dispatched may wait

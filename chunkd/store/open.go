@@ -11,6 +11,7 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/reclaim"
 	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/bufpool"
@@ -100,13 +101,14 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 		opts: opts, logger: opts.Logger.With("device", sb.UUID.String()), dev: dev, lock: lock,
 		data:  dev.Guard(fsys, device.DataTraffic, nil),
 		table: shardtable.New(opts.Cache.Versions()), runBufs: new(bufpool.List[[]byte]),
-		wake: make(chan struct{}, 1), removed: make(chan *datafile.File, maxShrinking), stop: make(chan struct{}),
+		wake: make(chan struct{}, 1), stop: make(chan struct{}),
 	}
 	_, dataFiles := divideFiles(opts.OpenFiles)
 	s.files = datafile.NewCache(s.data, dataFiles)
 	s.reader = &shardread.Reader{Device: dev, Table: s.table, Files: s.files, Checksums: crccache.New(opts.HeaderCacheBytes), Cache: opts.Cache}
 	dev.CloseIdle = s.files.CloseIdle
 	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.wakeMover)
+	s.deleted = reclaim.NewQueue(s.data, s.logger, s.pacesDeletion)
 	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID, opts.ReserveBytes)
 	if sb, err = Inspect(fsys); err != nil { // reread, now that the lock is held
 		s.abandon()
@@ -169,7 +171,7 @@ func (s *Store) start() error {
 	}
 	s.done.Add(1)
 	go s.mover()
-	s.done.Go(s.shrinker)
+	s.done.Go(func() { s.deleted.Run(s.stop) })
 	return nil
 }
 

@@ -61,6 +61,7 @@ func (s *Store) stat(i shardtable.Slot, r *shardtable.Row) Stat {
 
 // Usage returns the device's space usage. Free is the file system's free space, less the unwritten part
 // of shard reservations and the reserve. It is therefore correct even if other files fill the disk.
+// The files of deleted shards count as free, because a new shard gets their space when it needs it.
 func (s *Store) Usage() Usage {
 	before := s.table.Account()
 	disk, err := s.data.Usage()
@@ -69,6 +70,7 @@ func (s *Store) Usage() Usage {
 	if err != nil {
 		return u
 	}
+	disk.Free += uint64(s.deleted.Bytes())
 	u.Total = disk.Total
 	u.Other = uint64(max(0, int64(disk.Total-min(disk.Free, disk.Total))-after.Stored-(after.Removed-before.Removed)))
 	u.Free = uint64(max(0, before.Free(disk.Free, after)-int64(layout.ForData.Kept(disk.Total))))
@@ -76,7 +78,20 @@ func (s *Store) Usage() Usage {
 }
 
 // reserve charges n bytes, or returns NoSpace. purpose determines how much of the device must stay free.
+// It frees as many files of deleted shards as that takes.
 func (s *Store) reserve(n int64, purpose layout.Purpose) error {
+	for {
+		allFreed := s.deleted.Empty()
+		err := s.reserveFree(n, purpose)
+		if allFreed || errs.KindOf(err) != errs.NoSpace {
+			return err
+		}
+		s.deleted.FreeOldest()
+	}
+}
+
+// reserveFree is reserve for the space that is free now.
+func (s *Store) reserveFree(n int64, purpose layout.Purpose) error {
 	before := s.table.Account()
 	disk, err := s.data.Usage()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/reclaim"
 	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/bufpool"
@@ -36,6 +37,7 @@ type Store struct {
 	pool    applog.Pool
 	runBufs *bufpool.List[[]byte] // a pointer, or its timer would keep a closed store alive
 	ballast *device.Ballast
+	deleted *reclaim.Queue // the files of deleted shards
 
 	creating [64]shardtable.SyncLock // by key; see Create
 	quiet    lastAppends             // see byclock.go
@@ -45,11 +47,10 @@ type Store struct {
 	super   atomic.Pointer[format.Superblock]
 	pending atomic.Int64 // bytes of records that wait for a sync
 
-	wake    chan struct{}       // asks the mover for a move; capacity 1
-	removed chan *datafile.File // to the shrinker
-	stop    chan struct{}
-	done    sync.WaitGroup // the mover and the shrinker
-	moveMu  sync.Mutex     // one move at a time
+	wake   chan struct{} // asks the mover for a move; capacity 1
+	stop   chan struct{}
+	done   sync.WaitGroup // the mover and deleted.Run
+	moveMu sync.Mutex     // one move at a time
 }
 
 // Superblock is the device's identity.

@@ -1,0 +1,183 @@
+package reclaim
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"sync"
+	"time"
+
+	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/task"
+	"strake/internal/vfs"
+)
+
+const (
+	// A paced queue frees stepBytes and then pauses, which makes at most 250 MiB/s.
+	stepBytes = 1 << 20
+	pause     = 4 * time.Millisecond
+	// maxFiles bounds the queue, and with it the work that a restart finds.
+	maxFiles = 4096
+)
+
+// Queue holds the files that wait to be freed. It is safe for concurrent use.
+type Queue struct {
+	fs     vfs.FS
+	logger *slog.Logger
+	paced  func() bool
+	added  chan struct{} // wakes Run; capacity 1
+
+	// freeing is held across the I/O on the oldest file. It is taken before mu.
+	freeing shardtable.SyncLock
+
+	mu    sync.Mutex
+	files []file // guarded by mu; oldest first
+	bytes int64  // guarded by mu; the sum over files
+}
+
+type file struct {
+	path  string
+	bytes int64 // the space that it still takes
+}
+
+// NewQueue returns an empty queue. paced reports whether files should be freed slowly at the moment.
+func NewQueue(fsys vfs.FS, logger *slog.Logger, paced func() bool) *Queue {
+	return &Queue{fs: fsys, logger: logger, paced: paced, added: make(chan struct{}, 1)}
+}
+
+// Add queues a file that takes some bytes. The file must have no readers, and its name must never be used again.
+// Add returns false if the queue is full or not paced. The caller must then remove the file.
+func (q *Queue) Add(path string, bytes int64) bool {
+	if !q.paced() {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.files) == maxFiles {
+		return false
+	}
+	q.files = append(q.files, file{path, bytes})
+	q.bytes += bytes
+	task.Notify(q.added)
+	return true
+}
+
+// Bytes returns the space that the queued files take. It falls before the file system's free space rises.
+func (q *Queue) Bytes() int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.bytes
+}
+
+// Paths returns the files that have not been removed yet.
+func (q *Queue) Paths() (paths []string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, f := range q.files {
+		paths = append(paths, f.path)
+	}
+	return paths
+}
+
+// Run frees files until stop is closed.
+func (q *Queue) Run(stop <-chan struct{}) {
+	for {
+		select {
+		case <-stop:
+			return
+		case <-q.added:
+		}
+		for !q.Empty() {
+			var wait time.Duration
+			if q.paced() {
+				q.step()
+				wait = pause
+			} else {
+				q.FreeOldest()
+			}
+			select {
+			case <-stop:
+				return
+			case <-time.After(wait):
+			}
+		}
+	}
+}
+
+// Empty reports whether all files have been removed.
+func (q *Queue) Empty() bool {
+	_, found := q.oldest()
+	return !found
+}
+
+// FreeOldest removes the oldest file at once, if there is one.
+func (q *Queue) FreeOldest() {
+	q.freeing.Lock()
+	defer q.freeing.Unlock()
+	if f, found := q.oldest(); found {
+		q.remove(f)
+	}
+}
+
+// step shortens the oldest file. It removes a file that is short already, or cannot be shortened.
+func (q *Queue) step() {
+	q.freeing.Lock()
+	defer q.freeing.Unlock()
+	f, found := q.oldest()
+	if !found {
+		return
+	}
+	if f.bytes > stepBytes {
+		if err := q.shorten(f); err == nil {
+			return
+		}
+	}
+	q.remove(f)
+}
+
+// shorten frees the last stepBytes of the oldest file. freeing is held.
+func (q *Queue) shorten(f file) error {
+	handle, err := q.fs.Open(f.path)
+	if err != nil {
+		return err
+	}
+	defer handle.Close()
+	size, err := handle.Size()
+	if err != nil {
+		return err
+	}
+	size = max(0, size-stepBytes)
+	q.setOldestBytes(min(f.bytes, size))
+	if err := handle.Truncate(size); err != nil {
+		return err
+	}
+	// A journaling file system discards blocks when it commits. Without a sync, it would gather seconds of steps.
+	return handle.Sync()
+}
+
+// remove removes the oldest file. freeing is held.
+func (q *Queue) remove(f file) {
+	q.setOldestBytes(0)
+	if err := q.fs.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		q.logger.Warn("cannot remove the file of a deleted shard", "path", f.path, "err", err)
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.files = q.files[1:]
+}
+
+func (q *Queue) oldest() (f file, found bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.files) == 0 {
+		return file{}, false
+	}
+	return q.files[0], true
+}
+
+func (q *Queue) setOldestBytes(bytes int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.bytes += bytes - q.files[0].bytes
+	q.files[0].bytes = bytes
+}
