@@ -33,7 +33,7 @@ func (c *conn) dispatch(r *request) error {
 }
 
 // allowed refuses a request that its token does not allow, that is late, or that has an unknown
-// flag. It sets the request's tenant and job, so it comes before any use of the scheduler.
+// flag. It sets the request's tenant and job, and the connection's window, so it comes before any use of the scheduler.
 func (c *conn) allowed(r *request) error {
 	if more := r.Flags &^ frame.KnownFlags; more != 0 {
 		return errs.New(errs.Version, r.Kind.String(), "flags %#x are not known here", more).
@@ -44,6 +44,7 @@ func (c *conn) allowed(r *request) error {
 		return errs.Wrap(err, "%v", r.Kind)
 	}
 	r.Job = c.srv.reservedJob(r, c.job)
+	c.limitWindow(r)
 	return r.late()
 }
 

@@ -32,29 +32,36 @@ func must(b *testing.B, err error) {
 	}
 }
 
-// BenchmarkShapedLink measures inference reads of 4 KiB while a checkpoint from the same node fills the link.
+// BenchmarkShapedLink measures inference reads of 4 KiB while a checkpoint or training on the same node fills the link.
 func BenchmarkShapedLink(b *testing.B) {
 	if os.Getenv("STRAKE_SHAPED_LINK") == "" {
 		skiptest.Missing(b, "run `make bench-network`")
 	}
 	cell := dial(b)
-	model, checkpoint := create(b, cell, "inference", modelSize), create(b, cell, "checkpoint", 16<<30)
+	model, dataset := create(b, cell, "inference", modelSize), create(b, cell, "training", modelSize)
+	checkpoint := create(b, cell, "checkpoint", 1<<40)
 	content := make([]byte, modelSize)
 	rand.Read(content)
-	_, err := model.WriteAt(content, 0)
-	must(b, err)
-	must(b, model.Flush(b.Context()))
-	var written atomic.Int64
+	for _, v := range []*client.Volume{model, dataset} {
+		_, err := v.WriteAt(content, 0)
+		must(b, err)
+		must(b, v.Flush(b.Context()))
+	}
+	saving := &load{name: "checkpoint", volume: checkpoint, transfer: checkpoint.WriteAt}
+	training := &load{name: "training", volume: dataset, transfer: func(p []byte, at int64) (int, error) { return dataset.ReadAt(p, at%modelSize) }}
 	for _, c := range []struct {
-		name           string
-		saves, enforce bool
-		dscp           uint32
+		name    string
+		beside  *load
+		enforce bool
+		dscp    uint32
 	}{
 		{name: "alone"},
-		{name: "both", saves: true, dscp: af41, enforce: true},
-		{name: "marks", saves: true, dscp: af41}, // The cell forgets what it has learned while it does not enforce.
-		{name: "unprotected", saves: true},
-		{name: "enforcement", saves: true, enforce: true},
+		{name: "both", beside: saving, dscp: af41, enforce: true},
+		{name: "marks", beside: saving, dscp: af41}, // The cell forgets what it has learned while it does not enforce.
+		{name: "unprotected", beside: saving},
+		{name: "enforcement", beside: saving, enforce: true},
+		{name: "training-unprotected", beside: training},
+		{name: "training-enforcement", beside: training, enforce: true},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			class, err := cell.Class(b.Context(), "inference")
@@ -62,13 +69,14 @@ func BenchmarkShapedLink(b *testing.B) {
 			class.DSCP, class.Enforce = c.dscp, c.enforce
 			_, err = cell.SetClass(b.Context(), class)
 			must(b, err)
-			if c.saves {
-				defer save(b, checkpoint, content, &written)()
+			if c.beside != nil {
+				defer c.beside.start(b)()
 			}
 			readOnSchedule(b, model, settling)
-			before, began := written.Load(), time.Now()
+			if c.beside != nil {
+				defer c.beside.measure(b)()
+			}
 			latencies := readOnSchedule(b, model, window)
-			b.ReportMetric(float64(written.Load()-before)/mib/time.Since(began).Seconds(), "checkpoint-MiB/s")
 			b.ReportMetric(latencies[len(latencies)/2].Seconds()*1000, "p50-ms")
 			b.ReportMetric(latencies[len(latencies)*99/100].Seconds()*1000, "p99-ms")
 			b.ReportMetric(0, "ns/op")
@@ -106,28 +114,48 @@ func create(b *testing.B, cell *client.Cell, class string, size int64) *client.V
 	return v
 }
 
-// save appends to a volume as fast as it can, until stop is called.
-func save(b *testing.B, v *client.Volume, content []byte, written *atomic.Int64) (stop func()) {
+// load is a bulk workload, which reads or writes a volume in order.
+type load struct {
+	name     string
+	volume   *client.Volume
+	transfer func(p []byte, at int64) (int, error)
+	// begun and done count the bytes of its transfers.
+	begun, done atomic.Int64
+}
+
+// start runs the load as fast as it can, until stop is called.
+func (l *load) start(b *testing.B) (stop func()) {
 	const piece, depth = 4 * mib, 4
 	ctx, cancel := context.WithCancel(b.Context())
-	var writers sync.WaitGroup
-	var end atomic.Int64
-	end.Store(written.Load())
+	var workers sync.WaitGroup
 	for range depth {
-		writers.Go(func() {
+		workers.Go(func() {
+			buffer := make([]byte, piece)
+			rand.Read(buffer)
 			for ctx.Err() == nil {
-				if _, err := v.WriteAt(content[:piece], end.Add(piece)-piece); err != nil {
+				if _, err := l.transfer(buffer, l.begun.Add(piece)-piece); err != nil {
 					b.Error(err)
 					return
 				}
-				written.Add(piece)
+				l.done.Add(piece)
 			}
 		})
 	}
 	return func() {
 		cancel()
-		writers.Wait()
-		must(b, v.Flush(b.Context()))
+		workers.Wait()
+		must(b, l.volume.Flush(b.Context()))
+	}
+}
+
+// measure returns a function that reports the load's rate since now, and how often it took a server for slow.
+func (l *load) measure(b *testing.B) (report func()) {
+	done, before, began := l.done.Load(), l.volume.Stats(), time.Now()
+	return func() {
+		after := l.volume.Stats()
+		b.ReportMetric(float64(l.done.Load()-done)/mib/time.Since(began).Seconds(), l.name+"-MiB/s")
+		b.ReportMetric(float64(after.HedgedReads-before.HedgedReads), "hedges")
+		b.ReportMetric(float64(after.Moves-before.Moves), "moved-stripes")
 	}
 }
 

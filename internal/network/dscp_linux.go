@@ -18,13 +18,7 @@ type Marker struct {
 
 // NewMarker returns a marker for a connection that is not marked yet. The marker does nothing
 // if the connection is not a socket.
-func NewMarker(c net.Conn) Marker {
-	var m Marker
-	if s, ok := Raw(c).(syscall.Conn); ok {
-		m.socket, _ = s.SyscallConn()
-	}
-	return m
-}
+func NewMarker(c net.Conn) Marker { return Marker{socket: rawSocket(c)} }
 
 // Mark marks all further packets. It makes system calls only if the value has changed.
 func (m *Marker) Mark(dscp uint8) {

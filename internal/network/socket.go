@@ -53,3 +53,11 @@ func prepare(timeout time.Duration) func(network, address string, c syscall.RawC
 		return failed
 	}
 }
+
+// rawSocket returns the socket beneath a connection, or nil if it has none.
+func rawSocket(c net.Conn) (socket syscall.RawConn) {
+	if s, ok := Raw(c).(syscall.Conn); ok {
+		socket, _ = s.SyscallConn()
+	}
+	return socket
+}

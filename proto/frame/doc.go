@@ -18,8 +18,8 @@
 //	24  8  epoch of the writer, else 0       incarnation of the device
 //	32  8  acked: the writer's acked seq     queue µs (4), service µs (4)
 //	40  8  flushed: its flushed seq          generation of the shard (4), load (4)
-//	48  4  tenant                            zero
-//	52  4  token handle                      zero
+//	48  4  tenant                            objective, µs
+//	52  4  token handle                      window, bytes
 //	56  4  deadline, µs from receipt; 0: none   zero
 //	60  4  CRC32C of the 60 bytes before and of meta
 //

@@ -128,6 +128,9 @@ type Reply struct {
 	Objective time.Duration
 	Meta      int
 	Payload   int
+	// Window is the TCP receive window, in bytes, that suits the rate to which the request's class is slowed; 0: any.
+	// Only replies to reads and appends have one.
+	Window uint32
 }
 
 // Encode writes the header for a frame with the given meta into b[:HeaderLen].
@@ -179,7 +182,8 @@ func (r *Reply) Encode(b, meta []byte) {
 	le.PutUint32(b[40:], uint32(r.Generation))
 	le.PutUint32(b[44:], r.Load)
 	le.PutUint32(b[48:], micros(r.Objective))
-	clear(b[52:60])
+	le.PutUint32(b[52:], r.Window)
+	clear(b[56:60])
 	putCRC(b, meta)
 }
 
@@ -225,7 +229,7 @@ func DecodeReply(b []byte) (Reply, error) {
 		Queue:       time.Duration(le.Uint32(b[32:])) * time.Microsecond,
 		Service:     time.Duration(le.Uint32(b[36:])) * time.Microsecond,
 		Objective:   time.Duration(le.Uint32(b[48:])) * time.Microsecond,
-		Generation:  layout.Generation(le.Uint32(b[40:])), Load: le.Uint32(b[44:]),
+		Generation:  layout.Generation(le.Uint32(b[40:])), Load: le.Uint32(b[44:]), Window: le.Uint32(b[52:]),
 		Reading: b[13]&readingFlag != 0, Limited: b[13]&limitedFlag != 0, Throttled: b[13]&throttledFlag != 0, Quick: b[13]&quickFlag != 0,
 		Sums: b[13]&sumsFlag != 0, Meta: int(le.Uint32(b[4:])), Payload: int(le.Uint32(b[8:])),
 	}, nil

@@ -32,6 +32,7 @@ type receiver struct {
 	lo, hi int
 	pieces [][]byte // scratch
 	marker network.Marker
+	window network.ReceiveWindow
 
 	// The payload being read; flight is nil between frames. left counts its bytes not
 	// yet read, piece and at where the next one goes. A canceled call's bytes are
@@ -101,6 +102,9 @@ func (c *conn) readHead() error {
 		return err
 	}
 	r.marker.Mark(reply.DSCP)
+	if reply.Kind == frame.Read {
+		r.window.Limit(reply.Window, reply.Payload)
+	}
 	if reply.Quick {
 		c.yield.Ask()
 	}

@@ -86,6 +86,7 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	r.closed = rdma.Dialed.Add(addr, r.why)
 	c := newConn(t.link(raw), addr, r, t.settings, &t.counters)
 	c.recv.marker, c.peer = network.NewMarker(raw), peer
+	c.recv.window = network.NewReceiveWindow(raw)
 	if greeted {
 		return c, nil
 	}
