@@ -14,26 +14,14 @@ fi
 
 work=$1
 shift
-hosts=$(seq 18)
+count=18
+hosts=$(seq $count)
 mbit=${MBIT:-100}
 without_tls=--insecure-anyone-can-read-and-destroy-data
 export STRAKE_CELL=10.1.0.250:7400 STRAKE_CREDENTIALS=none
 
-connect_hosts() {
-  mount -t tmpfs run /run
-  ip link set lo up
-  ip link add switch mtu 9000 address 02:00:00:00:00:fa type bridge
-  ip address add 10.1.0.250/24 dev switch
-  ip link set switch up
-  for i in $hosts; do
-    ip netns add "host$i"
-    ip link add "port$i" mtu 9000 type veth peer uplink mtu 9000 netns "host$i"
-    ip link set "port$i" master switch up
-    ip -n "host$i" address add "10.1.0.$i/24" dev uplink
-    ip -n "host$i" link set uplink up
-    ip -n "host$i" link set lo up
-  done
-}
+# shellcheck source=e2e/scaleout/switch.sh
+. "$here/../scaleout/switch.sh"
 
 # with_cell BINARY ARGUMENT... starts the servers, runs the benchmark, and stops them.
 with_cell() {
@@ -53,7 +41,7 @@ with_cell() {
   wait
 }
 
-connect_hosts
+connect_hosts $count
 with_cell "$STRAKE_OLD_BIN" --store "$@"
 for i in $hosts; do
   tc -n "host$i" qdisc add dev uplink root tbf rate "${mbit}mbit" burst 128k latency 100ms

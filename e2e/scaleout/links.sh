@@ -8,13 +8,11 @@ if [ $$ != 1 ]; then
   exec unshare --net --mount --pid --mount-proc --kill-child "$0" "$@"
 fi
 
+# shellcheck source=e2e/scaleout/switch.sh
+. "$(dirname "$0")/switch.sh"
+connect_hosts "$STRAKE_SHAPED_SERVERS"
 work=/run/cell
-mount -t tmpfs run /run
 mkdir "$work"
-ip link set lo up
-ip link add switch mtu 9000 address 02:00:00:00:00:fa type bridge
-ip address add 10.1.0.250/24 dev switch
-ip link set switch up
 
 export STRAKE_CELL=10.1.0.250:7400 STRAKE_CREDENTIALS=none HOME=$work XDG_CACHE_HOME=$work
 without_tls=--insecure-anyone-can-read-and-destroy-data
@@ -22,12 +20,6 @@ shaping=(root tbf rate 100mbit burst 128k latency 100ms)
 "$STRAKE_BIN" meta serve --dir "$work/meta" --listen "$STRAKE_CELL" $without_tls 2>>"$work/log" &
 
 for i in $(seq "$STRAKE_SHAPED_SERVERS"); do
-  ip netns add "host$i"
-  ip link add "port$i" mtu 9000 type veth peer uplink mtu 9000 netns "host$i"
-  ip link set "port$i" master switch up
-  ip -n "host$i" address add "10.1.0.$i/24" dev uplink
-  ip -n "host$i" link set uplink up
-  ip -n "host$i" link set lo up
   tc qdisc add dev "port$i" "${shaping[@]}"
   tc -n "host$i" qdisc add dev uplink "${shaping[@]}"
   mkdir "$work/device$i"
