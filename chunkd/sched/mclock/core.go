@@ -208,7 +208,9 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 	}
 	c.running++
 	c.width.began(r, c.running)
-	f.root().stat.queue.add(r.Queued())
+	if r.transfers() {
+		f.root().stat.queue.add(r.Queued())
+	}
 }
 
 // place puts a flow into the heaps that it belongs to.

@@ -178,3 +178,12 @@ func TestAStallIsNotTakenForWhatARequestTakesAlone(t *testing.T) {
 		t.Errorf("%v on a device that takes %v by now", got, 5*ms)
 	}
 }
+
+func TestProbesAndListsAreNotOperationsOfTheirClass(t *testing.T) {
+	s := newSingle(t)
+	s.serve(Request{Class: layout.ClassInference, Service: true, Bytes: 4096}, 25*ms)
+	s.infer(ms)
+	if f := s.Stats().Flows[0]; f.Reads != 1 || f.Queue.Count() != 1 || f.Service.Sum != ms {
+		t.Errorf("got %d reads, %d waits and %v of service, want only the application's read", f.Reads, f.Queue.Count(), f.Service.Sum)
+	}
+}

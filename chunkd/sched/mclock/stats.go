@@ -105,17 +105,20 @@ type flowStat struct {
 	hitAt                                time.Duration
 }
 
+// done counts a finished request. A probe or a list of headers only borrows its class in order to be served
+// quickly, so it is not one of the class's operations. Its device time counts, because the flow was charged for it.
 func (s *flowStat) done(r *Request, took time.Duration) {
+	s.deviceTime += r.cost
+	if !r.transfers() {
+		return
+	}
 	if r.Write {
 		s.writes += uint64(r.ops())
 		s.wroteBytes += uint64(r.Bytes)
 	} else {
 		s.reads += uint64(r.ops())
-		if r.transfers() {
-			s.readBytes += uint64(r.Bytes)
-		}
+		s.readBytes += uint64(r.Bytes)
 	}
-	s.deviceTime += r.cost
 	s.service.add(took)
 }
 
