@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"syscall"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/files/filespb"
@@ -23,6 +24,10 @@ const (
 	WaitInQueue
 )
 
+// grantTime is how long an interrupted wait still awaits a lock that is being stored. If it gave the lock back at once, others
+// would see a lock that nobody has held, and a program that gets frequent signals would lose its turn again and again.
+const grantTime = time.Second
+
 // Lock asks the name server until that has no objection, and then stores the lock there. Another node can come in between.
 func (t *Locks[H]) Lock(ctx context.Context, wanted locktable.Grant[H], wait Wait) error {
 	mode := filespb.AwaitLock_TRY
@@ -37,7 +42,7 @@ func (t *Locks[H]) Lock(ctx context.Context, wanted locktable.Grant[H], wait Wai
 		}
 		reply, err := t.await(ctx, wanted.Lock, mode)
 		if err == nil {
-			err = t.acquire(ctx, wanted)
+			err = t.acquire(ctx, wanted, wait)
 			if err == syscall.EAGAIN || errs.KindOf(err) == errs.LeaseLost {
 				continue
 			}
@@ -91,8 +96,8 @@ func (t *Locks[H]) await(ctx context.Context, l locks.Lock, mode filespb.AwaitLo
 	return t.cfg.Conn.Call(ctx, &filespb.Request{Op: &filespb.Request_AwaitLock{AwaitLock: r}}, nil)
 }
 
-// acquire stores a lock at the name server, and then grants it unless ctx has ended. It fails with EAGAIN if the lock conflicts.
-func (t *Locks[H]) acquire(ctx context.Context, wanted locktable.Grant[H]) error {
+// acquire stores a lock at the name server, and then grants it unless the caller has given up. It fails with EAGAIN if the lock conflicts.
+func (t *Locks[H]) acquire(ctx context.Context, wanted locktable.Grant[H], wait Wait) error {
 	var granted, abandoned bool // guarded by mu
 	install := func(reply *filespb.Reply) {
 		if reply.Attr != nil {
@@ -100,10 +105,17 @@ func (t *Locks[H]) acquire(ctx context.Context, wanted locktable.Grant[H]) error
 		}
 		granted = !abandoned && t.Add(wanted) == nil
 	}
+	done := make(chan struct{})
 	err := t.whileStoring(ctx, func() error {
+		defer close(done)
 		defer t.store()
 		return t.storeWith(wanted.Lock, install)
 	})
+	if wait == WaitInQueue && ctx.Err() != nil {
+		grace, cancel := t.cfg.Tasks.RT.WithTimeout(t.cfg.Tasks.Context(), grantTime)
+		_ = t.cfg.Tasks.RT.Wait(grace, done) // granted has the outcome.
+		cancel()
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	abandoned = true

@@ -132,17 +132,32 @@ func TestAReaderThatTheHolderWaitsForPassesAWaitingWriter(t *testing.T) {
 	})
 }
 
+// interruptedWhileStoring returns a context that ends when a node begins to store its locks, which then takes some time.
+func interruptedWhileStoring(t *testing.T, cell *filestest.Cell, storing time.Duration) context.Context {
+	ctx, interrupt := context.WithCancel(t.Context())
+	t.Cleanup(interrupt)
+	cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+		if r.GetSetLocks() != nil && ctx.Err() == nil {
+			interrupt()
+			time.Sleep(storing)
+		}
+		return deliver()
+	}})
+	return ctx
+}
+
+func TestASignalDoesNotUndoALockThatIsBeingGranted(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		a, b := twoWriters(t, cell)
+		must(t, a.Lock(interruptedWhileStoring(t, cell, 20*time.Millisecond), exclusiveBy(1), nil, node.WaitInQueue))
+		tryLock(t, b, exclusiveBy(1), syscall.EAGAIN)
+	})
+}
+
 func TestALockThatIsGrantedAfterItsCallerHasGivenUpIsReleased(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		a, b := twoWriters(t, cell)
-		ctx, interrupt := context.WithCancel(t.Context())
-		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
-			if r.GetSetLocks() != nil {
-				interrupt()
-				time.Sleep(time.Millisecond)
-			}
-			return deliver()
-		}})
+		ctx := interruptedWhileStoring(t, cell, 1500*time.Millisecond)
 		if err := a.Lock(ctx, exclusiveBy(1), nil, node.WaitInQueue); err == nil || a.Holds(exclusiveBy(1)) {
 			t.Fatalf("the interrupted call returned %v", err)
 		}
