@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"maps"
 	"os"
 	"os/exec"
@@ -42,7 +43,8 @@ func mountsCaching(t *testing.T, o client.FileSystemOptions, names time.Duration
 	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", o)
 	must(t, err)
 	for _, name := range []string{"a", "b"} {
-		fs, err := filesys.Open(t.Context(), c.Dial(), "fs", filesys.Options{})
+		problems := slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}) // They explain an EIO.
+		fs, err := filesys.Open(t.Context(), c.Dial(), "fs", filesys.Options{Logger: slog.New(problems).With("test", t.Name(), "mount", name)})
 		must(t, err)
 		m, err := fs.Mount(filepath.Join(dir, name), filesys.MountOptions{AllowOther: os.Getuid() == 0, CacheNames: names})
 		must(t, err)
