@@ -35,7 +35,7 @@
 //     rename between directories, and with ELOOP if it would make a cycle.
 //   - early-unlock: It unlocks the pages of a write before the reply, except a last page of which
 //     it has only a part. It can drop them and read them again meanwhile, and keeps what that read
-//     returns.
+//     returns. It can also write a dirty one back, with the new bytes, before it sends the write.
 //   - store-raises-size: When the mount stores bytes in its pages, it first raises the file's size
 //     to their end, even during a write. Only then does it lock the page and copy them.
 //   - late-size-check: A read takes its pages first, and looks at the size then. If the file grows

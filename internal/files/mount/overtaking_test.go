@@ -3,7 +3,6 @@ package mount
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"fmt"
 	"log/slog"
 	"math"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/files"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
@@ -28,6 +28,7 @@ type slowWrites struct {
 	*fileSystem
 	before          chan func(*fuse.WriteIn) // for a program's write
 	beforeWriteBack chan func()
+	openNode        func() *node.FS // returns another node of the file system
 }
 
 func (s slowWrites) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
@@ -54,10 +55,15 @@ func mountWithSlowWrites(t *testing.T, adjustments ...func(*fileSystem)) (dir st
 	}
 	quiet := slog.New(slog.DiscardHandler)
 	name := layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}
-	fs, err := node.Open(t.Context(), node.Config{RT: task.Real, Log: quiet, Cell: filestest.New(t, 1<<20), Name: name})
-	must(t, err)
+	cell := filestest.New(t, 1<<20)
+	openNode := func() *node.FS {
+		fs, err := node.Open(t.Context(), node.Config{RT: task.Real, Log: quiet, Cell: cell, Name: name})
+		must(t, err)
+		t.Cleanup(func() { _ = fs.Close(t.Context()) }) // That context and the name server have ended with the test.
+		return fs
+	}
 	options := Options{Options: fusemount.Options{Name: "fs", Logger: quiet, Mutable: true, Writable: true, Locks: true}}
-	s = slowWrites{newFileSystem(fs, options, realHost(options)), make(chan func(*fuse.WriteIn), 1), make(chan func(), 1)}
+	s = slowWrites{newFileSystem(openNode(), options, realHost(options)), make(chan func(*fuse.WriteIn), 1), make(chan func(), 1), openNode}
 	for _, adjust := range adjustments {
 		adjust(s.fileSystem)
 	}
@@ -66,9 +72,6 @@ func mountWithSlowWrites(t *testing.T, adjustments ...func(*fileSystem)) (dir st
 	t.Cleanup(func() {
 		must(t, m.Unmount())
 		<-m.Done()
-		ended, cancel := context.WithCancel(context.Background()) // The name server has stopped with the test.
-		cancel()
-		_ = fs.Close(ended)
 	})
 	return m.Dir(), s
 }
@@ -152,6 +155,9 @@ func TestAPageThatIsReadAgainDuringAWriteDoesNotHideOrUndoIt(t *testing.T) {
 // time. It does not wait.
 const startWriteBack = "ctypes.CDLL(None).sync_file_range(f.fileno(), ctypes.c_int64(0), ctypes.c_int64(0), 2)"
 
+// completeWriteBack is startWriteBack that waits. Unlike msync, it does not need the inode's lock.
+const completeWriteBack = "ctypes.CDLL(None).sync_file_range(f.fileno(), ctypes.c_int64(0), ctypes.c_int64(0), 7)"
+
 // holdWriteBack delays the next write-back until release is called. A correct mount waits for that
 // write-back first, so it also ends by itself. handled is closed just before the mount gets it.
 func (s slowWrites) holdWriteBack(t *testing.T) (release func(), handled <-chan struct{}) {
@@ -170,6 +176,37 @@ func mappedFile(t *testing.T, dir string) (path string, run func(statement strin
 	run = mapper(t, path)
 	run("m[:]")
 	return path, run
+}
+
+func TestAWriteBackThatOvertakesAWriteDoesNotConflictWithAnotherNode(t *testing.T) {
+	dir, mount := mountWithSlowWrites(t)
+	path, run := mappedFile(t, dir)
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(t, err)
+	defer f.Close()
+	run("m[0] = ord('m')")
+
+	other := mount.openNode()
+	a, err := other.Lookup(t.Context(), files.RootInode, "f")
+	must(t, err)
+	h, err := other.OpenFound(t.Context(), a, true)
+	must(t, err)
+	_, err = h.WriteAt(t.Context(), []byte("xxxx"), 8)
+	must(t, err)
+	must(t, h.Close(t.Context()))
+
+	mount.before <- func(in *fuse.WriteIn) {
+		run(completeWriteBack)
+		mount.drainQueue(in.NodeId)
+	}
+	_, err = f.WriteAt([]byte("wo"), 8) // Only its first byte changes the page.
+	must(t, err)
+	must(t, f.Sync())
+	got, err := os.ReadFile(path)
+	must(t, err)
+	if !bytes.HasPrefix(got, []byte("mooooooowoxxo")) {
+		t.Errorf("the file begins with %.13q", got)
+	}
 }
 
 // The next two tests could fail only before Linux 6.16 (late-write-back).

@@ -66,6 +66,9 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 func (w write) serveCached(ctx context.Context, route coherence.Route) (int, error) {
 	if route == coherence.CachedAppend {
 		w.h.ExpectAppend(w.data, w.From)
+	} else {
+		done := w.h.ExpectWrite(w.From, len(w.data))
+		defer done()
 	}
 	w.f.inodes.with(w.h.inode, func(c *coherence.Inode) { c.Copied(w.Range) })
 	if err := w.f.ready(ctx, w.h); err != nil {

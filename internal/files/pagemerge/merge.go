@@ -58,6 +58,18 @@ func (b Base) Patch(base, cached []byte, off uint64) {
 	}
 }
 
+// TakeWritten precedes Merge if a write is in progress from one index to another. Unlike a store, a write has a known
+// extent, so each word that it has changed gets all of its bytes. It may not have reached the other words yet.
+func TakeWritten(stored, base, cached []byte, from, to int) {
+	for at := from; at < to; {
+		end := min(at-at%wordBytes+wordBytes, to)
+		if !bytes.Equal(base[at:end], cached[at:end]) {
+			copy(stored[at:end], cached[at:end])
+		}
+		at = end
+	}
+}
+
 // Merge puts into the file's bytes those in which the cached ones differ from their base. If it
 // fails, it returns the index of the word in conflict.
 func Merge(stored, base, cached []byte) (conflict int, ok bool) {

@@ -10,6 +10,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/pagemerge"
+	"strake/internal/task"
 )
 
 // This file connects a file to the pagemerge.Tracker of its cached pages.
@@ -17,6 +18,9 @@ import (
 // A page is cached without asking the name server for a tenth of the time that the file has been
 // seen unchanged, within these bounds. That makes a store over another node's unseen bytes rare.
 const minTrust, maxTrust = 2 * time.Millisecond, time.Second
+
+// writeLag is how long a write-back that conflicts waits for a write that explains its bytes.
+const writeLag = 2 * time.Second
 
 // cachedPages is what a file knows of the kernel's pages. It is guarded by Table.mu.
 type cachedPages struct {
@@ -26,6 +30,10 @@ type cachedPages struct {
 	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that
 	// there was no newer one.
 	loadedAt, confirmedAt time.Time
+	// writingFrom and writingTo are the range of the write in progress, if there is one.
+	writingFrom, writingTo uint64
+	// writeArrived gets a signal when that range is set. It may be nil.
+	writeArrived chan struct{}
 }
 
 // TrackPages must be called before WriteBack is used with the handle. From then on, all cached
@@ -82,6 +90,30 @@ func (h *Handle) ExpectAppend(p []byte, off uint64) {
 	}
 }
 
+// ExpectWrite says that the caller has put a write of n bytes into its cached pages, so that a write-back can
+// bring them first. There is one such write at a time, and the caller must call done after it.
+func (h *Handle) ExpectWrite(off uint64, n int) (done func()) {
+	h.f.setWriting(off, off+uint64(n))
+	return func() { h.f.setWriting(0, 0) }
+}
+
+func (f *file) setWriting(from, to uint64) {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.pages.writingFrom, f.pages.writingTo = from, to
+	if from < to {
+		task.Notify(f.pages.writeArrived)
+	}
+}
+
+// watchWrites returns a channel that gets a signal at the next ExpectWrite.
+func (f *file) watchWrites() <-chan struct{} {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.pages.writeArrived = make(chan struct{}, 1)
+	return f.pages.writeArrived
+}
+
 // replaced records that the file is about to change from a version with some extents to one with
 // others.
 func (c *cachedPages) replaced(version files.Clock, old, next blockmap.Map) {
@@ -107,7 +139,19 @@ func (f *file) mayBeCut(end uint64) {
 
 // WriteBack writes the bytes that a mapping has changed in the cached pages of some blocks. It
 // never extends the file. If p ends within a page, the caller may have zeroed the rest of that.
+//
+// What looks like a conflicting store may be a write that the kernel has yet to send. So a conflict
+// waits for ExpectWrite, and the caller must already have answered the kernel.
 func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
+	arrived := h.f.watchWrites()
+	err := h.tryWriteBack(ctx, p, off)
+	if errs.KindOf(err) == errs.Conflict && h.Err() == nil && task.WaitFor(ctx, h.f.table.RT, arrived, writeLag) {
+		return h.tryWriteBack(ctx, p, off)
+	}
+	return err
+}
+
+func (h *Handle) tryWriteBack(ctx context.Context, p []byte, off uint64) error {
 	f := h.f
 	return h.change(ctx, 0, func() error {
 		defer f.mayBeCut(off + uint64(len(p)))
@@ -134,6 +178,8 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	if err := f.readBase(ctx, before, p, off); err != nil {
 		return err
 	}
+	from, to := f.writingWithin(off, len(p))
+	pagemerge.TakeWritten(merged, before, p, from, to)
 	at, ok := pagemerge.Merge(merged, before, p)
 	if !ok {
 		return errs.New(errs.Conflict, "", "a shared mapping has stored at offset %d of inode %d, over another node's value that it had not seen", off+uint64(at), f.inode).
@@ -146,6 +192,14 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	defer f.table.mu.Unlock()
 	f.pages.Merged(p, off)
 	return nil
+}
+
+// writingWithin returns the indexes that the write in progress covers of n bytes at an offset.
+func (f *file) writingWithin(off uint64, n int) (from, to int) {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	index := func(at uint64) int { return int(min(max(at, off)-off, uint64(n))) }
+	return index(f.pages.writingFrom), index(f.pages.writingTo)
 }
 
 // readBase turns p, the file's bytes at an offset, into those that their cached pages were given.

@@ -131,6 +131,23 @@ func TestANewPageHasWhatAnotherNodeHasJustWritten(t *testing.T) {
 	})
 }
 
+func TestAWriteThatArrivesAfterItsWriteBackExplainsOnlyItsOwnBytes(t *testing.T) {
+	for writtenAt, want := range map[uint64]errs.Kind{0: errs.OK, 1: errs.Conflict, 8: errs.Conflict} {
+		t.Run(fmt.Sprint(writtenAt), func(t *testing.T) {
+			inCell(t, func(t *testing.T, cell *filestest.Cell) {
+				c, fill := filledElsewhere(t, cell)
+				page := c.page(0)
+				fill()
+				page[0] = 5
+				time.AfterFunc(time.Second, func() { c.h.ExpectWrite(writtenAt, 2) })
+				if err := c.h.WriteBack(t.Context(), page, 0); errs.KindOf(err) != want {
+					t.Errorf("with a write at %d, the write-back returned %v", writtenAt, err)
+				}
+			})
+		})
+	}
+}
+
 func TestAMergeInventsNoValue(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		c, fill := filledElsewhere(t, cell)
