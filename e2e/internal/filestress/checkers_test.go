@@ -222,3 +222,24 @@ func TestASlowSaveExcusesOnlyAMixtureOfTheVersions(t *testing.T) {
 		}
 	}
 }
+
+// A mount on Linux 6.18 has produced this history. The kernel sends a write from its page, so the request probably
+// carried the first store, and the mount applied it after the second.
+func TestAStoreThatReturnsThroughAConcurrentWriteIsFound(t *testing.T) {
+	const first, second, written = 0x85, 0x8b, 2
+	for seen, valid := range map[uint64]bool{first: false, second: true, written: true} {
+		sessions := []session{
+			{Accesses: []access{
+				{Kind: writeCells, Count: 1, Stamp: 1, Time: during(1, 2)},
+				{Kind: storeMapped, Count: 1, Stamp: first, Time: during(3, 7)},
+				{Kind: storeMapped, Count: 1, Stamp: second, Time: during(8, 13)},
+				{Kind: closeFile, Time: during(14, 26)},
+			}},
+			{Worker: 1, Accesses: []access{{Kind: writeCells, Count: 1, Stamp: written, Time: during(6, 37)}}},
+			{Worker: 2, Accesses: []access{{Kind: readCells, Count: 1, Seen: [][2]uint64{{seen, seen}}, Time: during(40, 42)}}},
+		}
+		if faults := checkContent(sessions, excuses{}); (len(faults) == 0) != valid {
+			t.Errorf("a read of %#x has the faults %v", seen, faults)
+		}
+	}
+}
