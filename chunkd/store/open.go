@@ -141,7 +141,7 @@ func (s *Store) start() error {
 		return err
 	}
 	var err error
-	g := s.dev.Guard(s.data.Below, device.IndexTraffic, s.opts.Queue)
+	g := s.dev.Guard(s.data.Below, device.IndexTraffic, device.IndexQueue(s.data.Below, s.opts.Queue))
 	if err := index.CheckLogs(g); err != nil {
 		return err
 	}

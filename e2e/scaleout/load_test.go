@@ -23,7 +23,7 @@ func onRig(t *testing.T, name string, m machines, size int64, test func(*testing
 }
 
 func (r *rig) setLinks(rate hardware.Rate) {
-	for _, h := range r.hosts {
+	for _, h := range r.Hosts {
 		h.SetRate(rate)
 	}
 }
@@ -46,13 +46,13 @@ func TestReadersOnFullLinksFetchEachByteOnce(t *testing.T) {
 
 // busiest runs a job, and returns the server that has sent the most meanwhile.
 func (r *rig) busiest(job func() error) (server int) {
-	before := make([]int64, len(r.hosts))
-	for i, h := range r.hosts {
+	before := make([]int64, len(r.Hosts))
+	for i, h := range r.Hosts {
 		before[i] = h.Sent()
 	}
 	r.must(job())
-	for i, h := range r.hosts {
-		if h.Sent()-before[i] > r.hosts[server].Sent()-before[server] {
+	for i, h := range r.Hosts {
+		if h.Sent()-before[i] > r.Hosts[server].Sent()-before[server] {
 			server = i
 		}
 	}
@@ -63,9 +63,9 @@ func (r *rig) busiest(job func() error) (server int) {
 func TestAStreamLeavesALimpingServerWithinHalfASecond(t *testing.T) {
 	const size = 128 * mib
 	for name, limp := range map[string]func(r *rig, server int){
-		"slow link":  func(r *rig, server int) { r.hosts[server].SetRate(10 * hardware.Mbit) },
-		"slow drive": func(r *rig, server int) { r.drives[server].SetModel(hardware.DriveModel{Read: 10 * hardware.Mbit}) },
-		"hung drive": func(r *rig, server int) { r.drives[server].SetModel(hardware.DriveModel{Latency: 10 * time.Second}) },
+		"slow link":  func(r *rig, server int) { r.Hosts[server].SetRate(10 * hardware.Mbit) },
+		"slow drive": func(r *rig, server int) { r.Drives[server].SetModel(hardware.DriveModel{Read: 10 * hardware.Mbit}) },
+		"hung drive": func(r *rig, server int) { r.Drives[server].SetModel(hardware.DriveModel{Latency: 10 * time.Second}) },
 	} {
 		for _, a := range []access{plain, deep} {
 			onRig(t, fmt.Sprint(name, a), datacenter(6), size, func(t *testing.T, r *rig) {
@@ -80,7 +80,7 @@ func TestAStreamLeavesALimpingServerWithinHalfASecond(t *testing.T) {
 					t.Error("want at most 500ms")
 				}
 				r.setLinks(r.serverLink)
-				r.drives[server].SetModel(r.drive)
+				r.Drives[server].SetModel(r.drive)
 				time.Sleep(15 * time.Second) // The server cannot stop before its drive has answered.
 			})
 		}
@@ -92,7 +92,7 @@ func (r *rig) pauseAtRandom() {
 	random := rand.New(rand.NewPCG(1, 2))
 	for ; r.t.Context().Err() == nil; time.Sleep(1500 * time.Millisecond) {
 		for _, i := range random.Perm(r.servers)[:r.servers/2] {
-			r.hosts[i].Pause(1200 * time.Millisecond)
+			r.Hosts[i].Pause(1200 * time.Millisecond)
 		}
 	}
 }
@@ -129,7 +129,7 @@ func TestTheEdgeOfALargeReadMayTakeAsLongAsTheRest(t *testing.T) {
 			r.must(read(mib-block, mib))
 		}
 		before := v.Stats().HedgedReads
-		r.hosts[edgeServer].Pause(80 * time.Millisecond)
+		r.Hosts[edgeServer].Pause(80 * time.Millisecond)
 		r.must(read(mib-block, mib))
 		if v.Stats().HedgedReads != before {
 			t.Error("the read was hedged before its large request had finished")

@@ -86,7 +86,7 @@ func (c rebuildCase) run(t *testing.T) (got rebuildResult) {
 func (c rebuildCase) start(t *testing.T) (cell *inprocess.Cell, drives []*hardware.Drive) {
 	wires := memnet.New()
 	sw := hardware.NewSwitch(wires, datacenter(c.servers).connection/shrink)
-	t.Cleanup(func() { time.Sleep(time.Minute) }) // See startRig.
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // See rig.Start.
 	cell = inprocess.Start(t, inprocess.Options{Network: wires, Direct: true, Chunkds: c.servers + 1, ShardLength: shardLength / shrink,
 		NoObjective: true, // The slowed drives could never meet it.
 		Host:        sw.AddHost(0),

@@ -89,18 +89,18 @@ func (r *rig) slowDownADriveInUse() {
 	r.awaitReceived(768 * mib)
 	limping := r.drive
 	limping.Read, limping.Write = limping.Read/100, limping.Write/100
-	r.drives[r.awaitReceived(16*mib)].SetModel(limping)
+	r.Drives[r.awaitReceived(16*mib)].SetModel(limping)
 }
 
 // awaitReceived waits until the servers have got some more bytes, and returns the one that got the most.
 func (r *rig) awaitReceived(bytes int64) (server int) {
-	before, since := make([]int64, len(r.hosts)), make([]int64, len(r.hosts))
-	for i, h := range r.hosts {
+	before, since := make([]int64, len(r.Hosts)), make([]int64, len(r.Hosts))
+	for i, h := range r.Hosts {
 		before[i] = h.Received()
 	}
 	for total := int64(0); total < bytes && r.t.Context().Err() == nil; time.Sleep(100 * time.Microsecond) {
 		total = 0
-		for i, h := range r.hosts {
+		for i, h := range r.Hosts {
 			since[i] = h.Received() - before[i]
 			total += since[i]
 		}

@@ -1,17 +1,13 @@
 package scaleout
 
 import (
-	"runtime"
 	"testing"
 	"time"
 
 	"strake/client"
 	"strake/e2e/inprocess"
 	"strake/e2e/internal/hardware"
-	"strake/internal/network"
-	"strake/internal/network/memnet"
-	"strake/internal/vfs"
-	"strake/internal/vfs/memfs"
+	sharedrig "strake/e2e/internal/rig"
 )
 
 const (
@@ -19,7 +15,6 @@ const (
 	gib = 1 << 30
 
 	shardLength = 64 * mib
-	nodeCores   = 192
 	// Volumes have the default geometry.
 	dataShards, parityShards = 4, 2
 )
@@ -43,54 +38,23 @@ func slowLinks(servers int, link hardware.Rate) machines {
 	return machines{servers: servers, serverLink: link}
 }
 
-// rig is a running cell on modelled hardware.
+// rig runs workloads on a cell with modelled hardware.
 type rig struct {
 	bench
-	cell   *inprocess.Cell
-	sw     *hardware.Switch
-	hosts  []*hardware.Host  // of the chunk servers
-	drives []*hardware.Drive // the first of each
+	*sharedrig.Rig
 }
 
 // startRig starts a cell. It must be called in a bubble.
 func startRig(t *testing.T, m machines) *rig {
-	wires := memnet.New()
-	wires.Latency = 50 * time.Microsecond
-	r := &rig{sw: hardware.NewSwitch(wires, m.connection)}
-	r.bench = bench{machines: m, t: t, node: r.addNode, sentByServers: r.sentByHosts}
-	for range m.servers {
-		r.hosts = append(r.hosts, r.sw.AddHost(m.serverLink))
-		r.drives = append(r.drives, hardware.NewDrive(memfs.New(memfs.Options{}), m.drive))
-	}
-	// A bubble must not end while a piece still crosses a link.
-	t.Cleanup(func() { time.Sleep(time.Minute) })
-	r.cell = inprocess.Start(t, inprocess.Options{Network: wires, Direct: true, TLS: m.tls, Chunkds: m.servers, ShardLength: shardLength,
-		Host:       r.sw.AddHost(0),
-		ChunkdHost: func(server int) network.Network { return r.hosts[server] },
-		Disks:      r.disksOf})
-	r.cell.WaitUp(r.node(), m.servers)
+	modelled := sharedrig.Machines{Servers: m.servers, MoreDrives: m.moreDrives, Drive: m.drive,
+		ServerLink: m.serverLink, NodeLink: m.nodeLink, Connection: m.connection}
+	r := &rig{Rig: sharedrig.Start(t, modelled, inprocess.Options{TLS: m.tls, ShardLength: shardLength})}
+	r.bench = bench{machines: m, t: t, node: func() *client.Cell { return r.Dial(r.AddNode()) }, sentByServers: r.sentByHosts}
 	return r
 }
 
-func (r *rig) disksOf(server int) []vfs.FS {
-	disks := []vfs.FS{r.drives[server]}
-	for range r.moreDrives {
-		disks = append(disks, hardware.NewDrive(memfs.New(memfs.Options{}), r.drive))
-	}
-	return disks
-}
-
-func (r *rig) addNode() *client.Cell {
-	// A client counts its cores when it connects.
-	cores := runtime.GOMAXPROCS(nodeCores)
-	defer runtime.GOMAXPROCS(cores)
-	policy := r.cell.Policy
-	policy.Network = r.sw.AddHost(r.nodeLink)
-	return r.cell.DialAs(policy)
-}
-
 func (r *rig) sentByHosts() (bytes int64) {
-	for _, h := range r.hosts {
+	for _, h := range r.Hosts {
 		bytes += h.Sent()
 	}
 	return bytes

@@ -137,7 +137,7 @@ func startFilledCell(t *testing.T, servers int, data, shardBytes int64, slowdown
 	m, wires := datacenter(servers), memnet.New()
 	wires.Latency = time.Duration(slowdown) * 150 * time.Microsecond
 	sw := hardware.NewSwitch(wires, m.connection/slowdown)
-	t.Cleanup(func() { time.Sleep(time.Minute) }) // See startRig.
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // See rig.Start.
 	cell := inprocess.Start(t, inprocess.Options{Network: wires, Direct: true, Chunkds: servers, ShardLength: shardBytes, NoObjective: true,
 		Host:       sw.AddHost(m.nodeLink / slowdown),
 		ChunkdHost: func(int) network.Network { return sw.AddHost(m.drive.Write / slowdown) },

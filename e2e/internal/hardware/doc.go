@@ -13,6 +13,10 @@
 // A [Drive] transfers one request at a time, and overlaps the latencies of all. Only the files of shards
 // take time. The index and the log of small appends take none, so the model says nothing about small writes.
 //
+// With a [FlashModel], a request also takes its turn on some dies. A write is acknowledged from a buffer, so it looks
+// cheap to its caller, while the reads that follow wait for its pages to be programmed, and now and then for an erase.
+// Deleting data occupies the dies too. There is no garbage collection, and a read does not suspend a program or an erase.
+//
 // # Fake time
 //
 // Fake time stands still while a goroutine waits for a mutex, so nothing may sleep under one that

@@ -2,6 +2,7 @@ package hardware
 
 import (
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,7 @@ type DriveModel struct {
 	Read, Write Rate
 	// Latency is added to each read and write, and SyncTime is the duration of a sync.
 	Latency, SyncTime time.Duration
+	Flash             FlashModel
 }
 
 // Drive is a chunk server's file system with the timing of a model. It is safe for concurrent use.
@@ -20,17 +22,32 @@ type Drive struct {
 	vfs.FS
 	model    atomic.Pointer[DriveModel]
 	transfer timeline
+	flash    flash
+
+	mu     sync.Mutex
+	inodes map[string]*inode // of the shards, by path; guarded by mu
+}
+
+// inode tracks when the space of a shard's file is freed. Drive.mu guards it.
+type inode struct {
+	// users counts the open handles, and the file's name until that is removed.
+	users int
+	// written is the end of the data. A hole beyond it costs nothing to free.
+	written int64
 }
 
 // NewDrive returns a drive that keeps its files in fs.
 func NewDrive(fs vfs.FS, model DriveModel) *Drive {
-	d := &Drive{FS: fs}
+	d := &Drive{FS: fs, inodes: map[string]*inode{}}
 	d.SetModel(model)
 	return d
 }
 
 // SetModel changes the timing of later requests.
 func (d *Drive) SetModel(model DriveModel) { d.model.Store(&model) }
+
+// TakesTime reports whether the model delays the I/O at or below a path. A store asks that about its index.
+func (d *Drive) TakesTime(path string) bool { return strings.HasPrefix(path+"/", "shards/") }
 
 // Create implements vfs.FS.
 func (d *Drive) Create(path string) (vfs.File, error) { return d.open(path, d.FS.Create) }
@@ -43,34 +60,90 @@ func (d *Drive) OpenRead(path string) (vfs.File, error) { return d.open(path, d.
 
 func (d *Drive) open(path string, open func(string) (vfs.File, error)) (vfs.File, error) {
 	f, err := open(path)
-	if err != nil || !strings.HasPrefix(path, "shards/") {
+	if err != nil || !d.TakesTime(path) {
 		return f, err
 	}
-	return shardFile{f, d}, nil
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.inodes[path] == nil {
+		d.inodes[path] = &inode{users: 1}
+	}
+	d.inodes[path].users++
+	return shardFile{f, d, d.inodes[path]}, nil
 }
 
-// shardFile delays the three calls that a store makes on the file of a shard.
+// Remove implements vfs.FS.
+func (d *Drive) Remove(path string) error {
+	if err := d.FS.Remove(path); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if node := d.inodes[path]; node != nil {
+		delete(d.inodes, path)
+		d.release(node)
+	}
+	return nil
+}
+
+// release frees a file when its last user has gone. The caller holds d.mu.
+func (d *Drive) release(node *inode) {
+	node.users--
+	if node.users == 0 {
+		d.shrink(node, 0)
+	}
+}
+
+// shrink discards a file's data beyond a size. The caller holds d.mu.
+func (d *Drive) shrink(node *inode, size int64) {
+	if size < node.written {
+		d.flash.discard(d.model.Load().Flash, node.written-size)
+		node.written = size
+	}
+}
+
+// shardFile models the calls that a store makes on the file of a shard.
 type shardFile struct {
 	vfs.File
 	drive *Drive
+	inode *inode
 }
 
 func (f shardFile) ReadDirect(p []byte, off int64) (int, error) {
 	model := f.drive.model.Load()
-	time.Sleep(f.drive.transfer.reserve(model.Read.timeFor(len(p))) + model.Latency)
+	bus := f.drive.transfer.reserve(model.Read.timeFor(len(p)))
+	time.Sleep(max(bus, f.drive.flash.read(model.Flash, len(p))) + model.Latency)
 	return f.File.ReadDirect(p, off)
 }
 
 func (f shardFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	model := f.drive.model.Load()
-	time.Sleep(f.drive.transfer.reserve(model.Write.timeFor(len(p))) + model.Latency)
+	bus := f.drive.transfer.reserve(model.Write.timeFor(len(p)))
+	time.Sleep(max(bus, f.drive.flash.write(model.Flash, len(p))) + model.Latency)
 	if durable {
 		time.Sleep(model.SyncTime)
 	}
+	f.drive.mu.Lock()
+	f.inode.written = max(f.inode.written, off+int64(len(p)))
+	f.drive.mu.Unlock()
 	return f.File.WriteDirect(p, off, durable)
 }
 
 func (f shardFile) Sync() error {
 	time.Sleep(f.drive.model.Load().SyncTime)
 	return f.File.Sync()
+}
+
+func (f shardFile) Truncate(size int64) error {
+	f.drive.mu.Lock()
+	f.drive.shrink(f.inode, size)
+	f.drive.mu.Unlock()
+	return f.File.Truncate(size)
+}
+
+func (f shardFile) Close() error {
+	f.drive.mu.Lock()
+	f.drive.release(f.inode)
+	f.drive.mu.Unlock()
+	return f.File.Close()
 }

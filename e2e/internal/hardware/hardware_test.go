@@ -77,3 +77,25 @@ func TestADriveQueuesTransfersAndOverlapsLatencies(t *testing.T) {
 		expectDuration(t, "two reads and a write", 9*time.Millisecond, read, read, write)
 	})
 }
+
+func TestFlashMakesReadsWaitForBufferedWritesAndForDiscards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms, size = time.Millisecond, 4 * flashPage
+		d := NewDrive(memfs.New(memfs.Options{}), DriveModel{Flash: FlashModel{Dies: 2, Read: ms, Program: 10 * ms, Buffer: size / 2, Discard: 10 * size}})
+		must(t, d.MkdirAll("shards"))
+		written, err := d.Create("shards/1")
+		must(t, err)
+		other, err := d.Create("shards/2")
+		must(t, err)
+		read := func() { _, _ = other.ReadDirect(make([]byte, flashPage), 0) }
+
+		expectDuration(t, "writing twice the buffer", 10*ms, func() { _, _ = written.WriteDirect(make([]byte, size), 0, false) })
+		expectDuration(t, "a read after that", 11*ms, read)
+		must(t, d.Remove("shards/1"))
+		expectDuration(t, "a read while the removed file is open", ms, read)
+		must(t, written.Truncate(size/4))
+		expectDuration(t, "a read after most of it is cut off", 76*ms, read)
+		must(t, written.Close())
+		expectDuration(t, "a read after it is closed", 26*ms, read)
+	})
+}

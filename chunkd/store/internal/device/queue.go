@@ -24,6 +24,20 @@ type Unqueued struct{}
 func (Unqueued) Piece() int           { return MaxRun }
 func (Unqueued) Turn(_ int, w func()) { w() }
 
+// modelledFS is a file system whose timing comes from a model, as in e2e/internal/hardware.
+type modelledFS interface {
+	TakesTime(path string) bool
+}
+
+// IndexQueue returns the queue for the index's writes. That is q, except on a modelled drive on which they take no time.
+// Pebble holds a mutex while it changes its log, so a wait for a dispatch slot would stop fake time there.
+func IndexQueue(fsys vfs.FS, q Queue) Queue {
+	if model, ok := fsys.(modelledFS); ok && !model.TakesTime(IndexDir) {
+		return Unqueued{}
+	}
+	return q
+}
+
 // WriteInTurns writes p with direct I/O, one piece per dispatch slot.
 func WriteInTurns(q Queue, file vfs.File, p []byte, at int64) (err error) {
 	for len(p) > 0 && err == nil {

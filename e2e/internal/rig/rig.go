@@ -1,0 +1,83 @@
+// Package rig runs the real servers and clients on the links and drives of package hardware, on fake time.
+package rig
+
+import (
+	"runtime"
+	"time"
+
+	"strake/client"
+	"strake/e2e/inprocess"
+	"strake/e2e/internal/hardware"
+	"strake/internal/network"
+	"strake/internal/network/memnet"
+	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
+)
+
+const (
+	nodeCores   = 192
+	wireLatency = 50 * time.Microsecond
+)
+
+// Machines describes the hardware of a cell.
+type Machines struct {
+	// Each server has one drive, and MoreDrives further ones.
+	Servers, MoreDrives int
+	// Connection is the most that one connection moves.
+	ServerLink, NodeLink, Connection hardware.Rate
+	Drive                            hardware.DriveModel
+}
+
+// Rig is a running cell on modelled hardware.
+type Rig struct {
+	Cell   *inprocess.Cell
+	Hosts  []*hardware.Host  // of the chunk servers
+	Drives []*hardware.Drive // the first of each
+
+	machines Machines
+	sw       *hardware.Switch
+}
+
+// Start starts a cell, and must be called in a bubble. It fills in the options that concern hardware.
+func Start(t inprocess.T, m Machines, o inprocess.Options) *Rig {
+	wires := memnet.New()
+	wires.Latency = wireLatency
+	r := &Rig{machines: m, sw: hardware.NewSwitch(wires, m.Connection)}
+	for range m.Servers {
+		r.Hosts = append(r.Hosts, r.sw.AddHost(m.ServerLink))
+		r.Drives = append(r.Drives, r.newDrive())
+	}
+	// A bubble must not end while a piece still crosses a link.
+	t.Cleanup(func() { time.Sleep(time.Minute) })
+	o.Network, o.Direct, o.Host = wires, true, r.sw.AddHost(0)
+	o.Chunkds, o.Disks = m.Servers, r.disksOf
+	o.ChunkdHost = func(server int) network.Network { return r.Hosts[server] }
+	r.Cell = inprocess.Start(t, o)
+	r.Cell.WaitUp(r.Dial(r.AddNode()), m.Servers)
+	return r
+}
+
+func (r *Rig) newDrive() *hardware.Drive {
+	return hardware.NewDrive(memfs.New(memfs.Options{}), r.machines.Drive)
+}
+
+func (r *Rig) disksOf(server int) []vfs.FS {
+	disks := []vfs.FS{r.Drives[server]}
+	for range r.machines.MoreDrives {
+		disks = append(disks, r.newDrive())
+	}
+	return disks
+}
+
+// AddNode attaches a client machine.
+func (r *Rig) AddNode() *hardware.Host { return r.sw.AddHost(r.machines.NodeLink) }
+
+// Dial connects a new program on a node to the cell.
+func (r *Rig) Dial(node *hardware.Host) *client.Cell {
+	// A client counts its cores when it connects.
+	cores := runtime.GOMAXPROCS(nodeCores)
+	defer runtime.GOMAXPROCS(cores)
+	policy := r.Cell.Policy
+	policy.Network = node
+	return r.Cell.DialAs(policy)
+}
