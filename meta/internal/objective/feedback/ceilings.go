@@ -9,13 +9,8 @@ import (
 	"strake/internal/qos"
 )
 
-const (
-	// settleTime is how long a new ceiling takes to reach the servers and show in their reports.
-	settleTime = 3 * qos.ReportInterval / 2
-	// lagTime is how long a class may stay above a new ceiling before the next class is slowed too. A reservation
-	// can keep it there for good.
-	lagTime = 2 * time.Second
-)
+// settleTime is how long a new ceiling takes to reach the servers and show in their reports.
+const settleTime = 3 * qos.ReportInterval / 2
 
 // Ceiling limits the work per second of each tenant of a class, on each device.
 type Ceiling struct {
@@ -31,11 +26,12 @@ type class struct {
 	Ceiling
 	// load is the class's current load on the servers that are involved.
 	load qos.Load
+	// recent is the sum of load and that of the step before. A burst that has just ended can still be the cause of late requests.
+	recent qos.Load
 	// peak and peakWork follow load.Busiest and load.Work up at once and down slowly, so that a short pause does not look like a low rate.
 	peak, peakWork int64
 	// lastThrottled is when its requests last waited for the ceiling, or the ceiling was cut or adopted.
 	lastThrottled time.Duration
-	lastCut       time.Duration
 	descent       descent
 }
 
@@ -56,12 +52,6 @@ func (cl *class) level() int64 {
 	return min(cl.Work, 2*cl.peak)
 }
 
-// lagging reports whether a recent cut has yet to take effect.
-func (cl *class) lagging(now time.Duration) bool {
-	aboveCeiling := cl.slowed() && cl.load.Busiest > cl.Work*3/2
-	return aboveCeiling && now-cl.lastCut < lagTime
-}
-
 // slowing reports whether any class has a ceiling.
 func (c *Controller) slowing() bool { return slices.ContainsFunc(c.lower, (*class).slowed) }
 
@@ -75,7 +65,7 @@ func (c *Controller) floor(cl *class) int64 {
 
 // exhausted reports whether classes are being slowed, here or by the servers themselves, and hardly any further slowing is possible.
 func (c *Controller) exhausted() bool {
-	wellAboveFloor := func(cl *class) bool { return cl.level() > c.floor(cl)*3/2 }
+	wellAboveFloor := func(cl *class) bool { return cl.level() > c.floor(cl)*5/4 }
 	waits := func(cl *class) bool { return cl.load.Throttled }
 	return slices.ContainsFunc(c.lower, waits) && !slices.ContainsFunc(c.lower, wellAboveFloor)
 }
@@ -99,7 +89,8 @@ func (c *Controller) adopt(now time.Duration, ceilings []Ceiling) {
 // measureLoads updates each class from the servers' latest reports.
 func (c *Controller) measureLoads(now time.Duration) {
 	for _, cl := range c.lower {
-		cl.load = c.loadOf(now, cl.Class)
+		load := c.loadOf(now, cl.Class)
+		cl.load, cl.recent = load, load.Plus(cl.load)
 		cl.peak = max(cl.load.Busiest, cl.peak-cl.peak/6)
 		cl.peakWork = max(cl.load.Work, cl.peakWork-cl.peakWork/6)
 		// A class without a ceiling is released in every step, so that Busiest and Before follow its load until it is slowed.
@@ -126,24 +117,21 @@ func (c *Controller) loadOf(now time.Duration, number layout.Class) (total qos.L
 
 // canBeSlowed reports whether a class is in use, and above its floor.
 func (c *Controller) canBeSlowed(cl *class) bool {
-	return cl.load.Work != 0 && cl.level() > c.floor(cl)
+	return cl.recent.Work != 0 && cl.level() > c.floor(cl)
 }
 
 // suspect returns the class to slow: the one of the lowest weight that can still be slowed, and is large enough to be the cause.
-// It returns nil if there is none, or while the last cut of a class before it may still be enough.
-func (c *Controller) suspect(now time.Duration) *class {
+// It returns nil if there is none.
+func (c *Controller) suspect() *class {
 	var largest int64
 	for _, cl := range c.lower {
 		if c.canBeSlowed(cl) {
-			largest = max(largest, cl.load.Burden())
+			largest = max(largest, cl.recent.Burden())
 		}
 	}
 	for _, cl := range c.lower {
-		switch {
-		case c.canBeSlowed(cl) && cl.load.Matters(largest):
+		if c.canBeSlowed(cl) && cl.recent.Matters(largest) {
 			return cl
-		case cl.lagging(now):
-			return nil
 		}
 	}
 	return nil
@@ -152,7 +140,7 @@ func (c *Controller) suspect(now time.Duration) *class {
 // cut multiplies the suspect's ceiling by a factor below 1. large says that the controller must wait for the cut's effect.
 // isSteep says that the miss lasts, and is clearly beyond the objective.
 func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool) {
-	cl := c.suspect(now)
+	cl := c.suspect()
 	// Slowing one more class takes the full debt, so that a few late requests by chance do not cause it.
 	if cl == nil || !cl.slowed() && c.debt < engageAt {
 		return
@@ -176,7 +164,6 @@ func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool)
 	}
 	cl.Work = lowered
 	cl.lastThrottled = now
-	cl.lastCut = now
 }
 
 // raise multiplies a ceiling by a factor above 1. It takes the class of the highest weight that waits

@@ -45,7 +45,7 @@ type Controller struct {
 	// settledAt is when the last large cut will show in the servers' reports.
 	settledAt time.Duration
 
-	// debt counts the late requests beyond those that were tolerated, from 0 to engageAt.
+	// debt counts the late requests beyond those that were harmless, from 0 to engageAt.
 	// Timely requests pay it off.
 	debt float64
 	// serverDebt is the same for requests that were late by the servers' clocks, from 0 to confirmAt.
@@ -54,8 +54,10 @@ type Controller struct {
 	confirmed bool
 	// timelyRun counts the requests since the last step that had a late one, in the steps in which a class waited for its ceiling.
 	timelyRun float64
-	// previous has the outcomes of the last steps that were not skipped, the older one first.
-	previous [stallSteps]stepOutcome
+	// previous has the excess of the last steps that were not skipped, the older one first.
+	previous [stallSteps]float64
+	// clientLate counts the requests that only clients found late in each of the last steps, the oldest first.
+	clientLate [clientSteps]float64
 	// recent counts the requests of all tenants, and decays with time. Only Status uses it.
 	recent tally
 }

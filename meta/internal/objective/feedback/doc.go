@@ -26,6 +26,7 @@
 //   - A class that is too small to be the cause is not slowed.
 //   - No ceiling is below its floor. The floor is high unless the servers themselves have measured a miss.
 //   - A mild miss does not keep lowering a ceiling if the lower ceiling has as many late requests as the higher one.
+//   - A miss that only clients see counts in full only once it has lasted for a second.
 //   - A tenant that still misses the objective with every class at its floor stops holding them there.
 //   - Ceilings apply only on servers at which the objective was missed.
 //   - A ceiling does not change while its class pauses, so the next burst starts at it.

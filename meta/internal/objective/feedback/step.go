@@ -20,6 +20,8 @@ const (
 	// stallSteps is the number of steps in which one stall can show, because the servers report at different times.
 	// A miss counts as lasting only if it is longer.
 	stallSteps = 2
+	// clientSteps is for how many steps a miss that only clients see must last before it counts in full.
+	clientSteps = 5
 	// stepDebt is the most that one step adds to the debt. A stall can make any number of requests late, and must not slow a class.
 	stepDebt = (engageAt - 0.2) / stallSteps
 	// confirmAt is the debt by the servers' own clocks at which a miss counts as confirmed.
@@ -29,6 +31,8 @@ const (
 	// minStepRun is the least that a step without a late request adds to a run. A trickle of requests therefore
 	// holds a ceiling down for only half a minute.
 	minStepRun = 5
+	// maxStepRun is the most that it adds. Late requests come in clusters, so a run must also last a few seconds.
+	maxStepRun = 60
 )
 
 // A change of a ceiling is the natural logarithm of the factor by which it moves: -0.1 lowers it by about a tenth.
@@ -37,8 +41,8 @@ const (
 	gain = 0.1
 	// maxRaise is the largest raise, however long the run is.
 	maxRaise = 0.4
-	// firstCut is the largest cut until a miss counts as lasting. It is small because a single stall makes many requests late.
-	firstCut = 0.12
+	// smallCut is the largest cut until a miss counts as lasting. It is small because a single stall makes many requests late.
+	smallCut = 0.12
 	// maxCut is the largest cut for a lasting miss.
 	maxCut = 1.1
 	// steepness is the cut for each factor of e by which a lasting miss exceeds the objective.
@@ -57,20 +61,17 @@ type sample struct {
 // tolerated returns how many requests may be late before the step misses the objective.
 func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests) }
 
-// stepOutcome says whether a step has missed the objective, and how badly.
-type stepOutcome struct {
-	missed bool
-	// excess is the ratio of late to tolerated requests, less one standard deviation of their count.
-	// Two late requests among fifty are often chance, and must not cause a deep cut.
-	excess float64
-}
+// harmless returns how many requests may be late without adding to the debt. It is below what is tolerated, because the
+// guards alone hold the late share near that, and would keep the controller from ever starting.
+func (s sample) harmless() float64 { return (s.budgeted + s.tolerated()) / 2 }
 
-func (s sample) outcome() stepOutcome {
-	outcome := stepOutcome{missed: s.late > s.tolerated()}
-	if s.late > 1 {
-		outcome.excess = (s.late - math.Sqrt(s.late)) / s.tolerated()
+// excess returns the ratio of late to tolerated requests, less one standard deviation of their count.
+// Two late requests among fifty are often chance, and must not cause a deep cut.
+func (s sample) excess() float64 {
+	if s.late <= 1 {
+		return 0
 	}
-	return outcome
+	return (s.late - math.Sqrt(s.late)) / s.tolerated()
 }
 
 // step runs the control loop once, on the requests that were reported since the last step.
@@ -87,9 +88,26 @@ func (c *Controller) step(now time.Duration) {
 	if c.serverDebt == confirmAt {
 		c.confirmed = true
 	}
-	if settled {
-		c.steer(now, requests)
+	if !settled {
+		return
 	}
+	c.steer(now, c.withoutClientStalls(requests))
+	for _, cl := range c.lower {
+		if cl.slowed() && cl.load.Work > 0 {
+			cl.judgeDescent(now, requests.tally)
+		}
+	}
+}
+
+// withoutClientStalls leaves out most of a burst of requests that only clients found late. A queue that a lower
+// class has built shows in every step, whereas a client that stalls is on time in between.
+func (c *Controller) withoutClientStalls(requests sample) sample {
+	clientLate := requests.late - requests.serverLate
+	lasting := slices.Min(c.clientLate[:])
+	copy(c.clientLate[:], c.clientLate[1:])
+	c.clientLate[clientSteps-1] = clientLate
+	requests.late = requests.serverLate + min(clientLate, lasting+max(1, requests.budgeted))
+	return requests
 }
 
 // steer moves the ceilings according to the requests of one step.
@@ -98,9 +116,9 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 	if requests.late > 0 || slices.ContainsFunc(c.lower, (*class).throttled) {
 		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally)
 	}
-	c.debt = clamp(c.debt+min(requests.late-requests.tolerated(), stepDebt), engageAt)
+	c.debt = clamp(c.debt+min(requests.late-requests.harmless(), stepDebt), engageAt)
 	change, isSteep := c.change(requests), c.lastingExcess(requests) > steepExcess
-	c.previous = [stallSteps]stepOutcome{c.previous[1], requests.outcome()}
+	c.previous = [stallSteps]float64{c.previous[1], requests.excess()}
 
 	switch {
 	case c.debt == 0 && !c.slowing():
@@ -109,11 +127,6 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 		c.raise(math.Exp(change))
 	default:
 		c.cut(now, math.Exp(change), change <= -largeCut, isSteep)
-	}
-	for _, cl := range c.lower {
-		if cl.slowed() && cl.load.Work > 0 {
-			cl.judgeDescent(now, requests.tally)
-		}
 	}
 }
 
@@ -127,16 +140,13 @@ func (c *Controller) change(requests sample) float64 {
 	if proportional >= 0 {
 		return proportional
 	}
-	if !c.previous[0].missed || !c.previous[1].missed {
-		return max(proportional, -firstCut)
-	}
 	steep := -steepness * math.Log(max(1, c.lastingExcess(requests)))
-	return max(min(proportional, steep), -maxCut)
+	return min(max(proportional, -smallCut), max(steep, -maxCut))
 }
 
 // lastingExcess returns the excess of the mildest of the last steps, so that one stall cannot cause a deep cut.
 func (c *Controller) lastingExcess(requests sample) float64 {
-	return min(requests.outcome().excess, c.previous[0].excess, c.previous[1].excess)
+	return min(requests.excess(), c.previous[0], c.previous[1])
 }
 
 // standDown forgets where and how the objective was missed, once it is met with no class slowed.
@@ -155,5 +165,5 @@ func extendTimelyRun(run float64, step tally) float64 {
 	if step.late > 0 {
 		return 0
 	}
-	return run + max(step.requests, minStepRun)
+	return run + min(max(step.requests, minStepRun), maxStepRun)
 }

@@ -1,0 +1,55 @@
+package feedback
+
+import (
+	"testing"
+	"time"
+
+	"strake/internal/layout"
+	"strake/internal/qos"
+)
+
+func TestAClientThatStallsNowAndThenSlowsNothing(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		const steps = 300
+		c.clientOnly = true
+		var rate float64
+		for range steps {
+			c.tenants[0] = constant(0)
+			if c.rand.IntN(5) == 0 {
+				c.tenants[0] = constant(0.1)
+			}
+			rate += c.run(qos.ReportInterval).mean[high] / steps
+		}
+		c.want("the rate", rate, 0.95*full, full+1)
+	})
+}
+
+func TestAQueueThatOnlyClientsSeeIsCorrected(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		c.clientOnly = true
+		c.wanted[high] = 1.6 * knee
+		c.run(5 * time.Second)
+		c.want("the late share", c.run(time.Minute).late, 0, allowed)
+	})
+}
+
+func TestTrainingIsNotSlowedForACheckpointThatHasJustEnded(t *testing.T) {
+	c := New(0, []layout.Class{low, high})
+	for step, written := range []int64{50 * mib, 50 * mib, 0} {
+		loads := map[layout.Class]qos.Load{low: {Work: written, Busiest: written, Written: written}, high: {Work: full * mib, Busiest: full * mib}}
+		ceilings := c.Report(time.Duration(step+1)*qos.ReportInterval, Report{Counts: []Count{{Requests: 400, Late: 10}}, Loads: loads})
+		if written == 0 && (len(ceilings) != 1 || ceilings[0].Class != low) {
+			t.Errorf("the ceilings are %+v, want one for checkpoints", ceilings)
+		}
+	}
+}
+
+// The right ceiling is about 1.25 times the floor, so the class passes close to the floor while requests are still late.
+func TestAnObjectiveThatCanBeKeptNearTheFloorIsNotGivenUp(t *testing.T) {
+	eachRate(t, func(c *cell) {
+		c.clientOnly, c.requests = true, frequent
+		c.wanted[high] = 2.2 * knee
+		c.run(5 * time.Second)
+		c.want("the late share", c.run(time.Minute).late, 0, allowed)
+	})
+}
