@@ -377,18 +377,6 @@ func (q *QoS) ResetFlow(k mclock.Key) {
 	q.change(func(now time.Duration) error { q.core.ResetFlow(now, k); return nil })
 }
 
-// SetCeiling is mclock.Core.SetCeiling.
-func (q *QoS) SetCeiling(class layout.Class, work int64) {
-	q.change(func(now time.Duration) error { q.core.SetCeiling(now, class, work); return nil })
-}
-
-// WritesSlowed is mclock.Core.WritesSlowed.
-func (q *QoS) WritesSlowed() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.core.WritesSlowed(q.now())
-}
-
 func (q *QoS) change(do func(now time.Duration) error) error {
 	q.mu.Lock()
 	defer q.unlock()

@@ -50,7 +50,7 @@ func (t *pieceScheduler) end() {
 }
 
 // Piece implements store.Turns.
-func (t *pieceScheduler) Piece() int { return t.r.dev.Sched.Quantum(true) }
+func (t *pieceScheduler) Piece() int { return sched.WriteQuantum(t.r.dev.Sched, t.r.tag(true, 0)) }
 
 // Turn implements store.Turns.
 func (t *pieceScheduler) Turn(n int, work func() error) error {

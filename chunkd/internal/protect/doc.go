@@ -3,7 +3,7 @@
 // The [Counter] counts the requests of protected classes. The [Reporter] sends those counts to the metadata leader, whose
 // reply has a ceiling for each class that must be slowed. The leader sees enough requests to steer to a 99th percentile, but
 // it takes most of a second to react. For that time, each server has a guard. Like TCP's congestion window, the guard's
-// allowance for a class starts low, doubles while the server's own requests are on time, and halves when they are late.
+// allowance for a class starts low, grows while the server's own requests are on time, and halves when they are late.
 // A class runs at the lower of its ceiling and its allowance.
 //
 // # Invariants
@@ -11,5 +11,6 @@
 //   - Nothing is slowed for a class that has been idle on this server for idleAfter.
 //   - Ceilings and allowances outlast pauses of either class, and a change of leader.
 //   - A class that already runs when the protected class starts does not go through a slow start.
+//   - A class's reads do not raise the allowance of its writes, except through the floor.
 //   - The guard trusts only the server's own clock, and ignores the tenants that the leader has excused.
 package protect

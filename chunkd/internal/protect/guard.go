@@ -9,15 +9,8 @@ import (
 	"strake/proto/pb"
 )
 
-const (
-	// firstAllowance is where a class starts that the server has never seen beside the protected one. It is a hundredth of
-	// what a fast drive does, which the class reaches after seven doublings.
-	firstAllowance = 4 * qos.MinCeiling
-	// maxAllowance is beyond any device, and keeps the doubling from overflowing.
-	maxAllowance = 1 << 40
-	// brakeAt is the debt, in late requests, at which an allowance is halved. Fewer are often late by chance.
-	brakeAt = 3
-)
+// brakeAt is the debt, in late requests, at which an allowance is halved. Fewer are often late by chance.
+const brakeAt = 3
 
 // guard protects one class on one server. It is pure: a step is the only passing of time.
 type guard struct {
@@ -32,13 +25,6 @@ type guard struct {
 	debt float64
 	// braked says that the last step has halved an allowance. The next one still sees requests from before that.
 	braked bool
-}
-
-// allowance is the work a second that each tenant of a class may do on each device.
-type allowance struct {
-	work int64
-	// busiest is the highest rate at which the class was seen.
-	busiest int64
 }
 
 // excess returns by how many requests the counts miss the objective. It is negative if they keep it.
@@ -65,13 +51,16 @@ func (g *guard) step(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load,
 	for _, number := range g.orders.Lower {
 		class := layout.Class(number)
 		a, load := g.allowanceOf(class), loads[class]
-		a.busiest = max(a.busiest, load.Busiest)
-		a.work = max(a.work, a.floor(maxSlowdown))
+		a.observe(load, maxSlowdown)
 		switch {
 		case !g.armed:
-			a.work = max(a.work, 2*load.Busiest)
-		case excess <= 0 && !g.braked && load.Throttled && a.work < g.ceilingOf(class):
-			a.work = min(2*a.work, maxAllowance)
+			a.admit(load)
+		case alarmed || g.braked:
+			// The brake answers these late requests.
+		case excess > 0:
+			a.easeWrites(load, maxSlowdown)
+		case load.Throttled:
+			a.grow(load, g.ceilingOf(class))
 		}
 	}
 	if alarmed {
@@ -98,17 +87,15 @@ func (g *guard) brake(loads map[layout.Class]qos.Load, maxSlowdown int64) {
 	}
 	for _, class := range suspects {
 		if a, load := g.allowances[class], loads[class]; load.Matters(largest) {
-			a.work = max(min(a.work, load.Busiest)/2, a.floor(maxSlowdown))
+			a.halve(load, maxSlowdown)
 			return
 		}
 	}
 }
 
-func (a *allowance) floor(maxSlowdown int64) int64 { return max(qos.MinCeiling, a.busiest/maxSlowdown) }
-
 func (g *guard) allowanceOf(class layout.Class) *allowance {
 	if g.allowances[class] == nil {
-		g.allowances[class] = &allowance{work: firstAllowance}
+		g.allowances[class] = &allowance{rate: rate{work: firstAllowance, writes: firstAllowance}}
 	}
 	return g.allowances[class]
 }
@@ -124,18 +111,19 @@ func (g *guard) ceilingOf(class layout.Class) int64 {
 }
 
 // restrict lowers the rates of the classes that the guard or the leader slows. A class without an entry is not slowed.
-func (g *guard) restrict(rates map[layout.Class]int64) {
-	lower := func(class layout.Class, work int64) {
-		if rate, slowed := rates[class]; !slowed || work < rate {
-			rates[class] = work
+func (g *guard) restrict(rates map[layout.Class]rate) {
+	lower := func(class layout.Class, to rate) {
+		if other, slowed := rates[class]; slowed {
+			to = rate{work: min(to.work, other.work), writes: min(to.writes, other.writes)}
 		}
+		rates[class] = to
 	}
 	for _, c := range g.ceilings {
-		lower(layout.Class(c.Class), c.Work)
+		lower(layout.Class(c.Class), rate{work: c.Work, writes: c.Work})
 	}
 	for _, number := range g.orders.GetLower() {
 		if a := g.allowances[layout.Class(number)]; g.armed && a != nil {
-			lower(layout.Class(number), a.work)
+			lower(layout.Class(number), a.rate)
 		}
 	}
 }

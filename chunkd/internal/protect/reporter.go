@@ -36,7 +36,7 @@ type Reporter struct {
 	meter  meter
 	// answered is when the newest report that the leader has answered was made.
 	answered time.Time
-	applied  map[layout.Class]int64
+	applied  map[layout.Class]rate
 }
 
 // Run reports until ctx ends. It makes no calls while no protected class is in use.
@@ -158,7 +158,7 @@ func (r *Reporter) send(ctx context.Context, made time.Time, report *pb.ReportLa
 
 // apply gives the schedulers the rates that have changed. A class that is slowed for several others gets the lowest.
 func (r *Reporter) apply() {
-	rates := map[layout.Class]int64{}
+	rates := map[layout.Class]rate{}
 	for _, class := range r.active {
 		r.guards[class].restrict(rates)
 	}
@@ -169,7 +169,8 @@ func (r *Reporter) apply() {
 			continue
 		}
 		for _, d := range r.Devices {
-			d.SetCeiling(class, rates[class])
+			d.SetWriteCeiling(class, rates[class].writes)
+			d.SetCeiling(class, rates[class].work)
 		}
 	}
 	r.applied = rates

@@ -89,9 +89,13 @@ func (s *server) infer() (stop func()) {
 
 // load starts bulk work that wants so many MiB/s.
 func (s *server) load(class layout.Class, rate time.Duration) (stop func()) {
+	return s.transfer(class, class == checkpoint, rate)
+}
+
+func (s *server) transfer(class layout.Class, write bool, rate time.Duration) (stop func()) {
 	const piece = mib / 4
 	return s.repeat(func(ctx context.Context) {
-		_ = s.device.Do(ctx, sched.Tag{Class: class, Tenant: 1, Bytes: piece, Write: class == checkpoint}, func() {
+		_ = s.device.Do(ctx, sched.Tag{Class: class, Tenant: 1, Bytes: piece, Write: write}, func() {
 			time.Sleep(time.Second / (4 * rate))
 			s.done[class].Add(piece)
 		})
@@ -210,4 +214,30 @@ func TestACeilingOutlastsAPauseOfInferenceButAppliesOnlyWhileThatRuns(t *testing
 			t.Errorf("the new leader is told of the ceilings %v", got)
 		}
 	})
+}
+
+func TestWritesStartSlowlyHoweverFastTheirClassHasRead(t *testing.T) {
+	withServer(t, func(s *server) {
+		s.infer()
+		stop := s.transfer(checkpoint, false, full)
+		time.Sleep(2 * time.Second)
+		s.want("while it loads", checkpoint, time.Second, full, full)
+		stop()
+		s.load(checkpoint, full)
+		s.want("when it starts to save", checkpoint, time.Second, 16, 30)
+		time.Sleep(7 * time.Second)
+		s.want("eight seconds later", checkpoint, time.Second, full, full)
+	})
+}
+
+func TestLateRequestsCutBurstyWritesFromTheirAllowanceAndNotFromTheirMean(t *testing.T) {
+	for late, want := range map[int64]int64{1: 48 * mib, 4: 32 * mib} {
+		a := &allowance{rate: rate{work: 256 * mib, writes: 64 * mib}}
+		g := &guard{orders: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{checkpoint: a}}
+		loads := map[layout.Class]qos.Load{checkpoint: {Work: 20 * mib, Busiest: 20 * mib, Written: 20 * mib, Throttled: true}}
+		g.step([]*pb.LatencyCount{{Class: uint32(inference), Requests: 30, Late: late}}, loads, qos.MaxSlowdown)
+		if a.writes != want {
+			t.Errorf("%d late requests leave %d of 64 MiB/s, want %d", late, a.writes/mib, want/mib)
+		}
+	}
 }

@@ -104,7 +104,7 @@ func (d *Device) slots(ctx context.Context) *fillSlots {
 }
 
 // Piece implements store.Turns.
-func (t *fillSlots) Piece() int { return t.dev.Sched.Quantum(true) }
+func (t *fillSlots) Piece() int { return sched.WriteQuantum(t.dev.Sched, t.dev.background(true, 0)) }
 
 // Turn implements store.Turns.
 func (t *fillSlots) Turn(n int, work func() error) (err error) {

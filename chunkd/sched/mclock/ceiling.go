@@ -1,6 +1,7 @@
 package mclock
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -10,6 +11,16 @@ import (
 
 // unpaced is the tag of a flow without a ceiling. It is not 0, because the core's time may be negative.
 const unpaced = math.MinInt64
+
+// A drive acknowledges writes from its buffer, and the reads that follow wait while it programs them. Ordering cannot prevent
+// that, so slowed writes are spread evenly. A piece has at most what the ceiling allows in writeSpacing, and a flow
+// makes up for no more than writeSlack.
+const (
+	writeSpacing = 2 * time.Millisecond
+	writeSlack   = time.Millisecond
+	// minSlowedWrite is the shortest such piece, in bytes.
+	minSlowedWrite = 32 << 10
+)
 
 // SetCeiling slows each tenant of a class to so much work (see qos.Work) a second, to protect another class's
 // latency; 0 ends that. Unlike a limit, a ceiling allows no burst and does not count reserved work. The
@@ -35,10 +46,35 @@ func (c *Core) ceilingOf(k Key) int64 {
 	return c.classes[k.Class].ceiling
 }
 
+// SetWriteCeiling gives the writes of a class a lower ceiling than SetCeiling has; 0 ends that.
+func (c *Core) SetWriteCeiling(class layout.Class, work int64) { c.classes[class].writeCeiling = work }
+
+// writeCeilingOf returns the ceiling of a tenant's writes, or 0.
+func (c *Core) writeCeilingOf(k Key) int64 {
+	ceiling := c.ceilingOf(k)
+	return min(ceiling, cmp.Or(c.classes[k.Class].writeCeiling, ceiling))
+}
+
+// WriteQuantumOf is Quantum for the writes of one flow. It is shorter under a low ceiling, unless a reservation lets the flow exceed that.
+func (c *Core) WriteQuantumOf(k Key) int {
+	n, ceiling := c.Quantum(true), c.writeCeilingOf(k)
+	if ceiling == 0 || !c.ParamsOf(k).Reservation.IsZero() || !c.ParamsOf(k.tenantKey()).Reservation.IsZero() {
+		return n
+	}
+	for n > minSlowedWrite && perSecond(int64(n), ceiling) > writeSpacing {
+		n /= 2
+	}
+	return n
+}
+
 // pace charges a request that is dispatched by weight to its flow's ceiling.
 func (c *Core) pace(now time.Duration, f *flow, r *Request) {
-	if ceiling := c.ceilingOf(f.key); ceiling > 0 && r.transfers() {
-		f.paced = max(f.paced, now-slack) + perSecond(qos.Work(Rate{Bytes: int64(r.Bytes), Ops: r.ops()}), ceiling)
+	ceiling, lag := c.ceilingOf(f.key), slack
+	if r.Write {
+		ceiling, lag = c.writeCeilingOf(f.key), writeSlack
+	}
+	if ceiling > 0 && r.transfers() {
+		f.paced = max(f.paced, now-lag) + perSecond(qos.Work(Rate{Bytes: int64(r.Bytes), Ops: r.ops()}), ceiling)
 	}
 }
 

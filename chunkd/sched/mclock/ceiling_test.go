@@ -23,3 +23,21 @@ func TestACeilingSparesReservationsAndUrgentRebuilds(t *testing.T) {
 	d.warmed(time.Second, 4*time.Second)
 	within(t, "operations without the ceiling", float64(other.ops)/4, 700.0/3, 0.05)
 }
+
+func TestSlowedWritesAreCutToFitTheirCeiling(t *testing.T) {
+	c, key := New(Options{}), flowOf(one, 1)
+	c.SetCeiling(0, one, 1<<30)
+	for ceiling, want := range map[int64]int{0: MaxWrite, 64 << 20: 128 << 10, 4 << 20: minSlowedWrite} {
+		c.SetWriteCeiling(one, ceiling)
+		if got := c.WriteQuantumOf(key); got != want {
+			t.Errorf("at %d bytes a second, a piece has %d bytes, want %d", ceiling, got, want)
+		}
+	}
+	c.SetWriteCeiling(one, 4<<20)
+	if err := c.SetFlow(0, key, Params{Reservation: Rate{Bytes: 1 << 30}}); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.WriteQuantumOf(key); got != MaxWrite {
+		t.Errorf("with a reservation, a piece has %d bytes, want %d", got, MaxWrite)
+	}
+}

@@ -62,10 +62,11 @@ type Core struct {
 }
 
 type class struct {
-	params   Params
-	ceiling  int64         // see SetCeiling
-	used     bool          // ever
-	lastUsed time.Duration // while used
+	params       Params
+	ceiling      int64         // see SetCeiling
+	writeCeiling int64         // see SetWriteCeiling
+	used         bool          // ever
+	lastUsed     time.Duration // while used
 }
 
 // New makes a core; zero options stand for their defaults.

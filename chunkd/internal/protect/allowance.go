@@ -1,0 +1,71 @@
+package protect
+
+import "strake/internal/qos"
+
+const (
+	// firstAllowance is where a class starts that the server has never seen beside the protected one. It is a hundredth of
+	// what a fast drive does.
+	firstAllowance = 4 * qos.MinCeiling
+	// maxAllowance is beyond any device, and keeps the growth from overflowing.
+	maxAllowance = 1 << 40
+)
+
+// rate is the work a second that each tenant of a class may do on each device.
+type rate struct {
+	work int64
+	// writes is the rate for writing, which is at most work. Loading a checkpoint says nothing about how fast one can be saved.
+	writes int64
+}
+
+// allowance is the rate that a guard grants to a class.
+type allowance struct {
+	rate
+	// busiest is the highest rate at which the class was seen.
+	busiest int64
+}
+
+func (a *allowance) floor(maxSlowdown int64) int64 { return max(qos.MinCeiling, a.busiest/maxSlowdown) }
+
+// observe keeps the allowance at or above the floor that a load implies.
+func (a *allowance) observe(load qos.Load, maxSlowdown int64) {
+	a.busiest = max(a.busiest, load.Busiest)
+	a.work = max(a.work, a.floor(maxSlowdown))
+	a.writes = max(a.writes, a.floor(maxSlowdown))
+}
+
+// admit makes room for a load that is already running.
+func (a *allowance) admit(load qos.Load) {
+	a.work = max(a.work, 2*load.Busiest)
+	a.writes = max(a.writes, 2*min(load.Busiest, load.Written))
+}
+
+// grow raises the rates that a load uses, as far as the leader's ceiling. Reads double. Writes grow by only an eighth,
+// because the scheduler cannot put a read before the writes that a drive has buffered.
+func (a *allowance) grow(load qos.Load, ceiling int64) {
+	if load.Work > load.Written && a.work < ceiling {
+		a.work = min(2*a.work, maxAllowance)
+	}
+	if load.Written > 0 {
+		a.writes = min(a.writes+a.writes/8, ceiling)
+		a.work = max(a.work, a.writes)
+	}
+}
+
+// easeWrites takes a quarter off the rate of writes that wait for it. The first late request is the only warning
+// before a drive's buffer is full.
+func (a *allowance) easeWrites(load qos.Load, maxSlowdown int64) {
+	if load.Throttled && load.Written > 0 {
+		a.writes = max(a.writes-a.writes/4, a.floor(maxSlowdown))
+	}
+}
+
+// halve slows a load to half of its rate.
+func (a *allowance) halve(load qos.Load, maxSlowdown int64) {
+	level := load.Busiest
+	if load.Throttled && 2*load.Written > load.Work {
+		// Writes reach a device in bursts, which run at the allowance however low their mean is.
+		level = min(a.writes, 4*load.Busiest)
+	}
+	a.work = max(min(a.work, level)/2, a.floor(maxSlowdown))
+	a.writes = min(a.writes, a.work)
+}
