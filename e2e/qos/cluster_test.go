@@ -1,6 +1,7 @@
 package qos
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"sync"
@@ -55,7 +56,10 @@ func startCluster(t *testing.T, s scene) *cluster {
 
 	c.must(c.write(c.admin, "dataset", "training", int64(s.servers)*datasetBytes))
 	c.changeClass("inference", func(class *client.Class) { class.SLO, class.Enforce = s.objective, !s.unenforced })
-	c.changeClass("checkpoint", func(class *client.Class) { class.Limit.Bytes = int64(s.servers) * s.checkpointLimit })
+	c.changeClass("checkpoint", func(class *client.Class) {
+		class.Limit.Bytes = int64(s.servers) * s.checkpointLimit
+		class.Weight = cmp.Or(s.checkpointWeight, class.Weight)
+	})
 	time.Sleep(15 * time.Second)
 	return c
 }
@@ -108,7 +112,7 @@ func (c *cluster) whileBusy(phases func()) {
 
 // measure runs a phase. Its work returns the bytes that it has moved.
 func (c *cluster) measure(name string, work func() int64) {
-	p := &phase{name: name, began: time.Now()}
+	p := &phase{name: name, began: time.Now(), bySecond: map[time.Duration][]time.Duration{}}
 	c.phases = append(c.phases, p)
 	c.current.Store(p)
 	p.bytes = work()

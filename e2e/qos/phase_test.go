@@ -17,6 +17,8 @@ type phase struct {
 	mu sync.Mutex
 	// all has each inference client's latencies, and firstSecond those of the reads that were due in the first second.
 	all, firstSecond [inferenceClients][]time.Duration
+	// bySecond has the latencies of both clients, by the second in which the reads were due.
+	bySecond map[time.Duration][]time.Duration
 	// The accelerators have computed, and waited for data, for so long.
 	computed, waited time.Duration
 }
@@ -29,7 +31,9 @@ func (p *phase) addRead(client int, due time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.all[client] = append(p.all[client], time.Since(due))
-	if due.Sub(p.began) < time.Second {
+	second := due.Sub(p.began).Truncate(time.Second)
+	p.bySecond[second] = append(p.bySecond[second], time.Since(due))
+	if second == 0 {
 		p.firstSecond[client] = append(p.firstSecond[client], time.Since(due))
 	}
 }
@@ -46,6 +50,16 @@ func (p *phase) addStep(computed, waited time.Duration) {
 
 // rate returns the MiB a second that the phase's own work has moved.
 func (p *phase) rate() float64 { return float64(p.bytes) / mib / p.took.Seconds() }
+
+// worstSecond returns the highest p99 of a whole second.
+func (p *phase) worstSecond() (worst float64) {
+	for second, latencies := range p.bySecond {
+		if second+time.Second <= p.took {
+			worst = max(worst, p99(latencies))
+		}
+	}
+	return worst
+}
 
 // p99 returns the 99th percentile in milliseconds.
 func p99(latencies []time.Duration) float64 {

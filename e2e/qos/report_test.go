@@ -37,18 +37,19 @@ func (s scene) reportCases(t *testing.T) {
 	for _, objective := range []time.Duration{5 * time.Millisecond, 2 * time.Millisecond} {
 		run(objective.String(), wholeDay, func(s *scene) { s.objective = objective })
 	}
+	run("weight-12", wholeDay, func(s *scene) { s.checkpointWeight = 12 })
 	run("stalls", wholeDay, func(s *scene) { s.stalls = true })
-	for _, limit := range []int64{4, 8, 12, 16, 24, 32, 48} {
+	for _, limit := range []int64{6, 8, 12, 16, 24, 32, 48} {
 		run(fmt.Sprintf("limit-%02d", limit), oneCheckpoint, func(s *scene) { s.unenforced, s.checkpointLimit = true, limit*mib })
 	}
 }
 
 func printPhases(name string, phases []*phase) {
 	fmt.Printf("\nSimulated: %s; p99 in ms, on the inference node and on a training node\n", name)
-	fmt.Printf("%-18s %7s %13s %13s %7s %7s\n", "phase", "seconds", "first second", "whole phase", "busy, %", "MiB/s")
+	fmt.Printf("%-18s %7s %13s %13s %13s %7s %7s\n", "phase", "seconds", "first second", "whole phase", "worst second", "busy, %", "MiB/s")
 	for _, p := range phases {
-		fmt.Printf("%-18s %7.1f %6.1f %6.1f %6.1f %6.1f %7.1f %7.0f\n", p.name, p.took.Seconds(),
-			p99(p.firstSecond[0]), p99(p.firstSecond[1]), p99(p.all[0]), p99(p.all[1]), percentBusy(p), p.rate())
+		fmt.Printf("%-18s %7.1f %6.1f %6.1f %6.1f %6.1f %13.1f %7.1f %7.0f\n", p.name, p.took.Seconds(),
+			p99(p.firstSecond[0]), p99(p.firstSecond[1]), p99(p.all[0]), p99(p.all[1]), p.worstSecond(), percentBusy(p), p.rate())
 	}
-	fmt.Printf("%-54s %7.1f\n", "all", percentBusy(phases...))
+	fmt.Printf("%-68s %7.1f\n", "all", percentBusy(phases...))
 }

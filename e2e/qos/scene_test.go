@@ -42,6 +42,8 @@ type scene struct {
 	// unenforced only monitors the objective. checkpointLimit is then a fixed limit on that class, in bytes a second for each drive.
 	unenforced      bool
 	checkpointLimit int64
+	// checkpointWeight replaces that class's default weight, unless it is 0.
+	checkpointWeight int64
 	// stalls makes the inference node stall now and then.
 	stalls bool
 	// pause is how long the cell idles between two checkpoints.
