@@ -51,11 +51,12 @@ func (a *allowance) grow(load qos.Load, ceiling int64) {
 	}
 }
 
-// easeWrites takes a quarter off the rate of writes that wait for it. The first late request is the only warning
-// before a drive's buffer is full.
-func (a *allowance) easeWrites(load qos.Load, maxSlowdown int64) {
+// easeWrites takes up to a quarter off the rate of writes that wait for it. The first late request is the only warning
+// before a drive's buffer is full. The cut follows the excess of late requests, so that those which the objective allows cost little.
+func (a *allowance) easeWrites(load qos.Load, excess float64, maxSlowdown int64) {
 	if load.Throttled && load.Written > 0 {
-		a.writes = max(a.writes-a.writes/4, a.floor(maxSlowdown))
+		cut := int64(float64(a.writes) * min(excess/3, 0.25))
+		a.writes = max(a.writes-cut, a.floor(maxSlowdown))
 	}
 }
 

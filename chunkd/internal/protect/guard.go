@@ -58,7 +58,7 @@ func (g *guard) step(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load,
 		case alarmed || g.braked:
 			// The brake answers these late requests.
 		case excess > 0:
-			a.easeWrites(load, maxSlowdown)
+			a.easeWrites(load, excess, maxSlowdown)
 		case load.Throttled:
 			a.grow(load, g.ceilingOf(class))
 		}

@@ -2,6 +2,7 @@ package protect
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -235,9 +236,33 @@ func TestLateRequestsCutBurstyWritesFromTheirAllowanceAndNotFromTheirMean(t *tes
 		a := &allowance{rate: rate{work: 256 * mib, writes: 64 * mib}}
 		g := &guard{orders: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{checkpoint: a}}
 		loads := map[layout.Class]qos.Load{checkpoint: {Work: 20 * mib, Busiest: 20 * mib, Written: 20 * mib, Throttled: true}}
-		g.step([]*pb.LatencyCount{{Class: uint32(inference), Requests: 30, Late: late}}, loads, qos.MaxSlowdown)
+		g.step([]*pb.LatencyCount{{Class: uint32(inference), Requests: 20, Late: late}}, loads, qos.MaxSlowdown)
 		if a.writes != want {
 			t.Errorf("%d late requests leave %d of 64 MiB/s, want %d", late, a.writes/mib, want/mib)
+		}
+	}
+}
+
+func TestLateRequestsWellWithinTheObjectiveDoNotHoldWritesDown(t *testing.T) {
+	const steps, lateShare = 3000, 0.005
+	for _, requests := range []int64{10, 50, 90, 190, 1000} {
+		g := &guard{orders: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{}}
+		a, random := g.allowanceOf(checkpoint), rand.New(rand.NewPCG(1, 0))
+		var mean int64
+		for range steps {
+			count := &pb.LatencyCount{Class: uint32(inference), Requests: requests}
+			for range requests {
+				if random.Float64() < lateShare {
+					count.Late++
+				}
+			}
+			rate := min(a.writes, full*mib)
+			load := qos.Load{Work: rate, Busiest: rate, Written: rate, Throttled: rate < full*mib}
+			g.step([]*pb.LatencyCount{count}, map[layout.Class]qos.Load{checkpoint: load}, qos.MaxSlowdown)
+			mean += rate / steps
+		}
+		if mean < 0.75*full*mib {
+			t.Errorf("with %d requests in a step, writes get %d of %d MiB/s", requests, mean/mib, full)
 		}
 	}
 }
