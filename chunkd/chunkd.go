@@ -194,6 +194,7 @@ func (s *Server) serve() {
 	s.plane = server.New(cfg)
 	s.calibrations = newCalibrations(s.measurables)
 	s.classes = newClasses(s.plane, s.calibrations.of)
+	s.classes.reporter = reporter
 	for i, d := range cfg.Devices {
 		s.classes.disks[d.ID] = s.devices[i].disk
 		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs, Logger: s.log})

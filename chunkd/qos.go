@@ -21,6 +21,8 @@ import (
 // device is divided among the tenants that use it there. A tenant may use what its jobs leave of their
 // reservations. Only the heartbeat goroutine uses classes, except for the name method.
 type classes struct {
+	reporter *protect.Reporter // may be nil
+
 	plane      *server.Server
 	found      func(layout.DeviceID) (calibrated, bool)
 	version    uint64                     // version of known
@@ -322,6 +324,9 @@ func (c *classes) publish() {
 	for n := range 256 {
 		class, known := c.known[layout.Class(n)]
 		c.plane.SetSLO(layout.Class(n), class.SLO)
+		if !class.SLO.Enforce && c.reporter != nil {
+			c.reporter.Forget(layout.Class(n))
+		}
 		c.plane.SetDSCP(layout.Class(n), uint8(class.DSCP))
 		if known {
 			names[layout.Class(n)] = class.Name

@@ -44,7 +44,9 @@ type Reporter struct {
 func (r *Reporter) Run(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
+	r.mu.Lock()
 	r.guards = map[uint32]*guard{}
+	r.mu.Unlock()
 	for pause := qos.ReportInterval; task.Real.Sleep(ctx, pause) == nil; {
 		now := time.Now()
 		report, active := r.tick(now)
@@ -55,6 +57,16 @@ func (r *Reporter) Run(ctx context.Context) {
 		if active {
 			pause = alarmInterval
 		}
+	}
+}
+
+// Forget drops the ceilings and allowances for a class whose objective is not enforced. The leader cannot
+// withdraw them while that class is idle, and would take them over when the objective is enforced again.
+func (r *Reporter) Forget(class layout.Class) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if g := r.guards[uint32(class)]; g != nil {
+		*g = guard{allowances: map[layout.Class]*allowance{}}
 	}
 }
 

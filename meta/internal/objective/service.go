@@ -46,6 +46,8 @@ type Service struct {
 // protected is a class with an enforced objective.
 type protected struct {
 	class qos.Class
+	// changed is the class's ClassRecord.Changed. It also shows a change that was undone between two reports.
+	changed uint64
 	// lower lists the classes that may be slowed for it, that of the lowest weight first.
 	lower []layout.Class
 	// controller is nil until the first report, because only a new controller adopts the previous leader's ceilings.
@@ -73,7 +75,7 @@ func (s *Service) Begin() {
 func (s *Service) now() time.Duration { return s.store.Runtime.Now().Sub(s.began) }
 
 // refresh rebuilds s.protected if the classes have changed. A class keeps its controller unless
-// its objective or its lower classes have changed. The caller holds s.mu.
+// its settings or its lower classes have changed. The caller holds s.mu.
 func (s *Service) refresh(view *state.View) {
 	if view.QoSChanged() <= s.version {
 		return
@@ -88,9 +90,9 @@ func (s *Service) refresh(view *state.View) {
 		if !c.Enforce {
 			continue
 		}
-		p := &protected{class: c.Class(), lower: lowerThan(c, classes)}
+		p := &protected{class: c.Class(), changed: c.Changed, lower: lowerThan(c, classes)}
 		old := previous[c.Number]
-		unchanged := old != nil && old.class.SLO == p.class.SLO && slices.Equal(old.lower, p.lower)
+		unchanged := old != nil && old.changed == p.changed && slices.Equal(old.lower, p.lower)
 		if unchanged {
 			p = old
 		}
