@@ -4,5 +4,5 @@ package sched
 func (q *QoS) SlowedRate(tag Tag) int64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.core.SlowedRate(tag.key())
+	return q.core.SlowedRate(tag.key(), tag.Write)
 }

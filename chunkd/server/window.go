@@ -22,11 +22,11 @@ const (
 // window is the limit on what a connection has in the network, in each direction.
 type window struct {
 	tcp network.ReceiveWindow
-	// bytes is the limit, or 0. It was computed for class and tenant, and holds until expires.
-	bytes   uint32
-	class   layout.Class
-	tenant  layout.TenantID
-	expires time.Time
+	// reads and writes are the limits in bytes, or 0. They were computed for class and tenant, and hold until expires.
+	reads, writes uint32
+	class         layout.Class
+	tenant        layout.TenantID
+	expires       time.Time
 }
 
 // limitWindow limits what the client can send. The reply carries the limit, so that the client can do the same for reads.
@@ -37,18 +37,18 @@ func (c *conn) limitWindow(r *request) {
 	w := &c.window
 	if r.Class != w.class || r.Tenant != w.tenant || r.received.After(w.expires) {
 		w.class, w.tenant, w.expires = r.Class, r.Tenant, r.received.Add(windowValid)
-		w.bytes = c.windowFor(r)
+		w.reads, w.writes = c.windowFor(r.tag(false, 0)), c.windowFor(r.tag(true, 0))
 	}
-	w.tcp.Limit(w.bytes, r.Payload)
-	r.reply.Window = w.bytes
+	w.tcp.Limit(w.writes, r.Payload)
+	r.reply.Window = w.reads
 }
 
-// windowFor returns the window that carries all that the server's devices allow a request's flow, or 0 if that has no ceiling.
-func (c *conn) windowFor(r *request) uint32 {
+// windowFor returns the window that carries all that the server's devices allow a tag's flow, or 0 if that has no ceiling.
+func (c *conn) windowFor(tag sched.Tag) uint32 {
 	var rate int64
 	for _, d := range c.srv.devices.all {
 		if q, ok := d.Sched.(*sched.QoS); ok {
-			rate += q.SlowedRate(r.tag(false, 0))
+			rate += q.SlowedRate(tag)
 		}
 	}
 	if rate == 0 {

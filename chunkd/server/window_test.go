@@ -43,6 +43,13 @@ func TestTheWindowFollowsTheCeilingTheReservationsAndTheObjective(t *testing.T) 
 	want("without a ceiling", job, 0)
 	c.setCeiling(job.Class, 10e6)
 	want("with 10 MB/s on two devices", job, 40e3)
+	for _, d := range c.devices.all {
+		d.Sched.(*sched.QoS).SetWriteCeiling(job.Class, 5e6)
+	}
+	want("with a lower ceiling on writes", job, 40e3)
+	if got := connection.window.writes; got != 20e3 {
+		t.Errorf("writes at 5 MB/s on two devices have a window of %d bytes", got)
+	}
 	want("in another class", mclock.Key{Class: layout.ClassInference}, 0)
 	want("for an urgent rebuild", mclock.Key{Class: job.Class, Tenant: layout.UrgentTenantID}, 0)
 	if err := c.SetFlow(testDevice, job, mclock.Params{Reservation: mclock.Rate{Bytes: 30e6}}); err != nil {

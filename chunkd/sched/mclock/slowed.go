@@ -2,10 +2,13 @@ package mclock
 
 import "strake/internal/qos"
 
-// SlowedRate returns the work a second that a flow may do under its ceiling, or 0 if it has none.
+// SlowedRate returns the work a second that a flow may read or write under its ceiling, or 0 if it has none.
 // That includes its reservations, because a ceiling does not count reserved work.
-func (c *Core) SlowedRate(k Key) int64 {
+func (c *Core) SlowedRate(k Key, write bool) int64 {
 	ceiling := c.ceilingOf(k)
+	if write {
+		ceiling = c.writeCeilingOf(k)
+	}
 	if ceiling == 0 {
 		return 0
 	}
