@@ -25,8 +25,10 @@ func TestHashesProtectAReleasesShardsAndClients(t *testing.T) {
 		c.importSelfSummed("whole")
 		c.awaitComparedParity(c.old, volumeSize)
 		c.misdirect("damaged")
-		if c.readsRight("damaged") {
-			t.Fatal("the release has noticed the misdirected write, so this test proves nothing")
+		for try := 1; c.readsRight("damaged"); try++ { // A single read may hedge, and decode the right block.
+			if try == 10 {
+				t.Fatal("the release has noticed the misdirected write, so this test proves nothing")
+			}
 		}
 
 		c.replace(c.current, c.Servers()...)
