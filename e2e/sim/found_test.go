@@ -82,6 +82,14 @@ func TestAMapThatWasBuiltFromHeadersFollowsGarbageCollection(t *testing.T) {
 	}
 }
 
+func TestACacheDoesNotOpenAnIncompleteFileThatEndedWithItsSession(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 733000399, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

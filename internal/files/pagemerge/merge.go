@@ -58,6 +58,15 @@ func (b Base) Patch(base, cached []byte, off uint64) {
 	}
 }
 
+// SetWriting records the range of the write in progress. It is empty if there is none.
+func (t *Tracker) SetWriting(from, to uint64) { t.writingFrom, t.writingTo = from, to }
+
+// WritingWithin returns the indexes that the write in progress covers of n bytes at an offset.
+func (t *Tracker) WritingWithin(off uint64, n int) (from, to int) {
+	index := func(at uint64) int { return int(min(max(at, off)-off, uint64(n))) }
+	return index(t.writingFrom), index(t.writingTo)
+}
+
 // TakeWritten precedes Merge if a write is in progress from one index to another. Unlike a store, a write has a known
 // extent, so each word that it has changed gets all of its bytes. It may not have reached the other words yet.
 func TakeWritten(stored, base, cached []byte, from, to int) {

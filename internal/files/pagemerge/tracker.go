@@ -31,6 +31,8 @@ type Tracker struct {
 	// forgotten has the blocks whose records have expired, and that the kernel has not cached
 	// again.
 	forgotten Extents
+	// writingFrom and writingTo are the range of the write in progress.
+	writingFrom, writingTo uint64
 }
 
 // Layer is the part of a version that the next one has replaced.

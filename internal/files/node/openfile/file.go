@@ -211,8 +211,14 @@ func (f *file) heardOf(version files.Clock) {
 
 // fetch loads the committed extents. A file that has been removed keeps what it has.
 func (f *file) fetch(ctx context.Context) error {
+	_, err := f.fetchOrKeep(ctx)
+	return err
+}
+
+// fetchOrKeep is fetch that also reports whether the file has been removed.
+func (f *file) fetchOrKeep(ctx context.Context) (gone bool, _ error) {
 	if err := f.awaitRelease(ctx); err != nil { // Until then, the file has changes and loads nothing.
-		return err
+		return false, err
 	}
 	f.table.mu.Lock()
 	since := f.knownVersion()
@@ -225,9 +231,9 @@ func (f *file) fetch(ctx context.Context) error {
 	defer f.table.mu.Unlock()
 	if err == syscall.ESTALE && f.loaded() {
 		f.stale = false
-		return nil
+		return true, nil
 	}
-	return err
+	return false, err
 }
 
 func (f *file) lacksExtents() bool {

@@ -88,8 +88,10 @@ func (t *Table) open(ctx context.Context, o opening) (h *Handle, err error) {
 	if locks {
 		return f.openLocked(ctx, o)
 	}
+	gone := false
 	if !current {
-		if err := f.fetch(ctx); err != nil {
+		gone, err = f.fetchOrKeep(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -98,10 +100,17 @@ func (t *Table) open(ctx context.Context, o opening) (h *Handle, err error) {
 	switch {
 	case f.attr.Version < o.least && !f.locked: // it was removed before the node could fetch that version
 		return nil, syscall.ESTALE
+	case gone && !o.reopen && f.isIncomplete():
+		return nil, syscall.ESTALE
 	case o.write:
 		return t.hold(f.inode).addWriter(), nil
 	}
 	return &Handle{f: t.hold(f.inode)}, nil
+}
+
+// isIncomplete reports whether the node has begun to write a file of a cache, and has not published it. The caller holds mu.
+func (f *file) isIncomplete() bool {
+	return f.table.IsCache && f.owned != 0 && f.stage == filespb.Commit_WRITING
 }
 
 // settleForOpen settles a loss, so that a new handle does not count as one that was open when it happened.

@@ -30,9 +30,7 @@ type cachedPages struct {
 	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that
 	// there was no newer one.
 	loadedAt, confirmedAt time.Time
-	// writingFrom and writingTo are the range of the write in progress, if there is one.
-	writingFrom, writingTo uint64
-	// writeArrived gets a signal when that range is set. It may be nil.
+	// writeArrived gets a signal at an ExpectWrite. It may be nil.
 	writeArrived chan struct{}
 }
 
@@ -100,18 +98,10 @@ func (h *Handle) ExpectWrite(off uint64, n int) (done func()) {
 func (f *file) setWriting(from, to uint64) {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	f.pages.writingFrom, f.pages.writingTo = from, to
+	f.pages.SetWriting(from, to)
 	if from < to {
 		task.Notify(f.pages.writeArrived)
 	}
-}
-
-// watchWrites returns a channel that gets a signal at the next ExpectWrite.
-func (f *file) watchWrites() <-chan struct{} {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	f.pages.writeArrived = make(chan struct{}, 1)
-	return f.pages.writeArrived
 }
 
 // replaced records that the file is about to change from a version with some extents to one with
@@ -143,7 +133,10 @@ func (f *file) mayBeCut(end uint64) {
 // What looks like a conflicting store may be a write that the kernel has yet to send. So a conflict
 // waits for ExpectWrite, and the caller must already have answered the kernel.
 func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
-	arrived := h.f.watchWrites()
+	arrived := make(chan struct{}, 1)
+	h.f.table.mu.Lock()
+	h.f.pages.writeArrived = arrived
+	h.f.table.mu.Unlock()
 	err := h.tryWriteBack(ctx, p, off)
 	if errs.KindOf(err) == errs.Conflict && h.Err() == nil && task.WaitFor(ctx, h.f.table.RT, arrived, writeLag) {
 		return h.tryWriteBack(ctx, p, off)
@@ -178,7 +171,9 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	if err := f.readBase(ctx, before, p, off); err != nil {
 		return err
 	}
-	from, to := f.writingWithin(off, len(p))
+	f.table.mu.Lock()
+	from, to := f.pages.WritingWithin(off, len(p))
+	f.table.mu.Unlock()
 	pagemerge.TakeWritten(merged, before, p, from, to)
 	at, ok := pagemerge.Merge(merged, before, p)
 	if !ok {
@@ -192,14 +187,6 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	defer f.table.mu.Unlock()
 	f.pages.Merged(p, off)
 	return nil
-}
-
-// writingWithin returns the indexes that the write in progress covers of n bytes at an offset.
-func (f *file) writingWithin(off uint64, n int) (from, to int) {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	index := func(at uint64) int { return int(min(max(at, off)-off, uint64(n))) }
-	return index(f.pages.writingFrom), index(f.pages.writingTo)
 }
 
 // readBase turns p, the file's bytes at an offset, into those that their cached pages were given.
