@@ -77,7 +77,8 @@ func mountWithSlowWrites(t *testing.T, adjustments ...func(*fileSystem)) (dir st
 }
 
 // mapper runs statements on the shared mapping m of a file, in another process. It returns what
-// each prints on one line.
+// each prints on one line. The test must not have a file of the mount open yet: the child would close
+// that while this process may be unable to answer.
 func mapper(t *testing.T, path string) (run func(statement string) string) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		skiptest.Missing(t, "%v", err)
@@ -125,10 +126,10 @@ func TestAPageThatIsReadAgainDuringAWriteDoesNotHideOrUndoIt(t *testing.T) {
 			dir, mount := mountWithSlowWrites(t)
 			path, want := dir+"/f", bytes.Repeat([]byte("o"), 3*page)
 			must(t, os.WriteFile(path, want, 0o644))
+			run := mapper(t, path)
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)
 			must(t, err)
 			defer f.Close()
-			run := mapper(t, path)
 			run("m[:]") // The kernel now has the pages, so the write leaves none of them locked.
 
 			mount.before <- func(in *fuse.WriteIn) {
