@@ -45,11 +45,11 @@ func TestMounts(t *testing.T) {
 		seq 800 | mdb_load -T /mnt/a/db
 		for node in a b; do expect "entries on $node" "$(mdb_stat /mnt/$node/db | sed -n 's/ *Entries: //p')" 400; done`))
 	t.Run("maps, appends and restarted opens", m.script(`
-		filesystems.test -test.run 'TestAMapOf|AsynchronousAppend|AWriterThatWaited|RewrittenFile|MountedCache|AnotherNodeHasMoved|EarlierReader'
-		mount.test`))
-	t.Run("locks and turns", m.script(`filesystems.test -test.v -test.timeout 10m -test.run 'AcrossMounts|TwoMountsTakeTurns'`))
+		go_test filesystems.test -test.run 'TestAMapOf|AsynchronousAppend|AWriterThatWaited|RewrittenFile|MountedCache|AnotherNodeHasMoved|EarlierReader'
+		go_test mount.test`))
+	t.Run("locks and turns", m.script(`go_test filesystems.test -test.run 'AcrossMounts|TwoMountsTakeTurns'`))
 	t.Run("signals and outages", m.script(`
-		filesystems.test -test.run 'CanBeTerminated|ThreadedProgram|NestedMount'`))
-	t.Run("the mount of a dataset", m.script(`dataset.test`))
+		go_test filesystems.test -test.run 'CanBeTerminated|ThreadedProgram|NestedMount'`))
+	t.Run("the mount of a dataset", m.script(`go_test dataset.test`))
 	t.Run("takeovers", m.takeovers)
 }

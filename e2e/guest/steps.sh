@@ -20,6 +20,24 @@ refused() {
   [[ $output == *"$1"* ]] || fail "${*:2}: got '$output', want '$1' in it"
 }
 
+# go_test PROGRAM ARGUMENT... runs a test binary. If that hangs, it prints where each thread of the
+# machine waits, because Go's own timeout does not fire once its runtime is stuck.
+go_test() {
+  local deadline=$((SECONDS + 660)) thread
+  "$@" -test.v -test.timeout 10m &
+  while kill -0 $! 2>/dev/null; do
+    if ((SECONDS > deadline)); then
+      for thread in /proc/[0-9]*/task/*; do
+        [[ -e $thread/exe ]] || continue
+        echo "$thread $(<"$thread/comm"): $(cut -d' ' -f2 "$thread/stack" | xargs)"
+      done
+      fail "$1 hangs"
+    fi
+    sleep 1
+  done
+  wait $!
+}
+
 # await COMMAND... waits until a command succeeds. The test's timeout is the only limit.
 await() { until "$@" >/dev/null 2>&1; do sleep 0.2; done; }
 
