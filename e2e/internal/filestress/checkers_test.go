@@ -223,23 +223,35 @@ func TestASlowSaveExcusesOnlyAMixtureOfTheVersions(t *testing.T) {
 	}
 }
 
-// A mount on Linux 6.18 has produced this history. The kernel sends a write from its page, so the request probably
-// carried the first store, and the mount applied it after the second.
-func TestAStoreThatReturnsThroughAConcurrentWriteIsFound(t *testing.T) {
-	const first, second, written = 0x85, 0x8b, 2
-	for seen, valid := range map[uint64]bool{first: false, second: true, written: true} {
+// A mount on Linux 6.18 has produced the history that is excused here.
+func TestAnOverwrittenStoreIsExcusedOnlyIfAWriteCanHaveCarriedIt(t *testing.T) {
+	const old, written, first, second = 1, 2, 0x85, 0x8b
+	for name, test := range map[string]struct {
+		seen       uint64
+		node, cell int // of the write
+		time       span
+		want       excuses
+	}{
+		"the second store":                   {second, 0, 0, during(6, 37), excuses{}},
+		"the write":                          {written, 0, 0, during(6, 37), excuses{}},
+		"a store during the write":           {first, 0, 0, during(6, 37), excuses{carriedStore: 1}},
+		"a store before the write":           {first, 0, 0, during(9, 37), nil},
+		"the second store follows the write": {first, 0, 0, during(4, 6), nil},
+		"another node writes":                {first, 1, 0, during(6, 37), nil},
+		"another cell is written":            {first, 0, 1, during(6, 37), nil},
+		"the value before them all":          {old, 0, 0, during(6, 37), nil},
+	} {
 		sessions := []session{
 			{Accesses: []access{
-				{Kind: writeCells, Count: 1, Stamp: 1, Time: during(1, 2)},
+				{Kind: writeCells, Count: 1, Stamp: old, Time: during(1, 2)},
 				{Kind: storeMapped, Count: 1, Stamp: first, Time: during(3, 7)},
 				{Kind: storeMapped, Count: 1, Stamp: second, Time: during(8, 13)},
 				{Kind: closeFile, Time: during(14, 26)},
 			}},
-			{Worker: 1, Accesses: []access{{Kind: writeCells, Count: 1, Stamp: written, Time: during(6, 37)}}},
-			{Worker: 2, Accesses: []access{{Kind: readCells, Count: 1, Seen: [][2]uint64{{seen, seen}}, Time: during(40, 42)}}},
+			{Worker: 1, Node: test.node, Accesses: []access{{Kind: writeCells, Cell: test.cell, Count: 1, Stamp: written, Time: test.time}}},
+			{Worker: 2, Accesses: []access{{Kind: readCells, Count: 1, Seen: [][2]uint64{{test.seen, test.seen}}, Time: during(40, 42)}}},
 		}
-		if faults := checkContent(sessions, excuses{}); (len(faults) == 0) != valid {
-			t.Errorf("a read of %#x has the faults %v", seen, faults)
-		}
+		got := excuses{}
+		judged(t, name, len(checkContent(sessions, got)) == 0, got, test.want)
 	}
 }

@@ -61,6 +61,8 @@ type file struct {
 	changes  []change
 	// zeroesWrites allows for the fault that kernelZeroesWrites describes.
 	zeroesWrites bool
+	// carriesStores allows for the effect that mayCarry describes.
+	carriesStores bool
 }
 
 // checkContent returns the first access of each file that breaks a guarantee.
@@ -100,7 +102,7 @@ func publication(changed access, later []access) int64 {
 	return never
 }
 
-// checkAndExcuse allows for the kernel's fault only if the history needs that.
+// checkAndExcuse allows for each effect of the kernel only if the history needs that.
 func (f *file) checkAndExcuse(excused excuses) string {
 	fault := f.check()
 	for _, c := range f.changes {
@@ -108,15 +110,24 @@ func (f *file) checkAndExcuse(excused excuses) string {
 			excused[unknownPlace]++
 		}
 	}
-	if fault == "" || !kernelZeroesWrites() {
+	if fault == "" {
+		return ""
+	}
+	if fault := f.checkAllowing(true, true); fault != "" {
 		return fault
 	}
-	f.zeroesWrites = true
-	fault = f.check()
-	if fault == "" {
+	if f.checkAllowing(false, true) != "" {
 		excused[zeroedWrite]++
 	}
-	return fault
+	if f.checkAllowing(true, false) != "" {
+		excused[carriedStore]++
+	}
+	return ""
+}
+
+func (f *file) checkAllowing(zeroedWrites, carriedStores bool) string {
+	f.zeroesWrites, f.carriesStores = zeroedWrites && kernelZeroesWrites(), carriedStores
+	return f.check()
 }
 
 func (f *file) check() string {
@@ -260,6 +271,9 @@ func (v view) checkCells() string {
 				written, touches := c.stampOf(cell)
 				if touches && stamp == 0 && v.mayBeZeroed(c, cell) {
 					return 0, true
+				}
+				if touches && v.mayCarry(c, cell, stamp) {
+					return stamp, true
 				}
 				return written, touches
 			}

@@ -44,3 +44,17 @@ func (f *file) mayBeZeroed(write *change, cell int) bool {
 	})
 	return dirty && view{f, write.by, write.access}.checkPresence(cell, absent) == ""
 }
+
+// mayCarry reports whether a write can have reached the mount with a store's stamp in place of its
+// own. The kernel copies a write into its page, and later sends it from there. A mapping on the same
+// node must have stored into that very cell in between, which the mount cannot see.
+func (f *file) mayCarry(write *change, cell int, stamp uint64) bool {
+	if !f.carriesStores || write.Kind != writeCells {
+		return false
+	}
+	return slices.ContainsFunc(f.changes, func(store change) bool {
+		stored, touches := store.stampOf(cell)
+		concurrent := store.by.Node == write.by.Node && store.Time.overlaps(write.Time)
+		return store.Kind == storeMapped && touches && stored == stamp && concurrent
+	})
+}
