@@ -33,6 +33,10 @@ type Mount struct{ m *fusemount.Mount }
 
 // Mount mounts the file system on dir, which it creates if necessary, and returns when the mount works. Without
 // root it needs fusermount3. The FS must stay open until Done.
+//
+// The mount is for other processes, and this one should use the methods of FS. A Go program can
+// deadlock if it maps a file of its own mount, or starts a child process while it has one open.
+// Without root, Mount and Unmount start a child too.
 func (f *FS) Mount(dir string, o MountOptions) (*Mount, error) {
 	options := fusemount.Options{Name: f.name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: f.log, Writable: !o.ReadOnly,
 		Connection: f.connection}

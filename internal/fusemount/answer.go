@@ -67,6 +67,12 @@ func (s *server) answer(request []byte) (answered bool) {
 		s.interrupt(copyOf[fuse.InterruptIn](request).Unique)
 	case opNotifyReply:
 		s.kernel.arrivals.deliver(header.Unique, retrievedData(request))
+	case opFlush:
+		if s.immutable { // go-fuse would accept that of declineRequests.
+			s.kernel.reply(header.Unique, fuse.ENOSYS)
+		} else {
+			s.answerByProtocol(header, request)
+		}
 	case opIoctl: // No file system has any, and the reply could have any size.
 		s.kernel.reply(header.Unique, fuse.ENOSYS)
 	default:

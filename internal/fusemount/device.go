@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -137,9 +138,15 @@ func unmount(dir string) error {
 	return err
 }
 
-// declinePolling has the kernel learn that the mount does not support poll, through a file that go-fuse makes up for that. Go's
-// runtime polls each file that it opens, at a point where a program that also serves the mount could deadlock.
-func declinePolling(dir string) error {
+// declineRequests has the kernel learn that the mount does not support poll, nor flush if its files
+// cannot change. It uses a file that go-fuse makes up for that.
+//
+// Both requests can deadlock a program that also serves the mount, because Go's runtime cannot stop
+// the thread that waits for them. The runtime polls each file that it opens. And on some kernels, a
+// child closes its parent's files before the parent returns from vfork.
+func declineRequests(dir string) error {
+	syscall.ForkLock.RLock() // No child may inherit this file either.
+	defer syscall.ForkLock.RUnlock()
 	fd, err := unix.Open(filepath.Join(dir, ".go-fuse-epoll-hack"), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

@@ -82,6 +82,7 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 		c.server = newServer(c, o.Logger)
 	}
 	c.server.fs, c.server.protocol = fs, fuse.NewProtocolServer(fs, protocolOptions(o))
+	c.server.immutable = !o.Mutable
 	if err := c.server.shakeHands(); err != nil {
 		if !inherited { // Otherwise the interim uses its files.
 			c.close()
@@ -109,7 +110,7 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 	if inherited {
 		return m, nil
 	}
-	if err := declinePolling(c.dir); err != nil {
+	if err := declineRequests(c.dir); err != nil {
 		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "mount on %s", dir)
 	}
 	if c.Ledger != nil {

@@ -21,15 +21,17 @@ const leastReaders, mostReaders = 3, 16
 // A worker reads a request and answers it itself, which saves a switch of threads. Before it answers, it starts another
 // worker unless one is reading.
 type server struct {
-	// fs and protocol are nil until the interim is ready.
-	fs       fuse.RawFileSystem
-	protocol *fuse.ProtocolServer
-	interim  *interim       // nil in a mount's first process
-	ledger   *ledger.Ledger // nil if no other process can take over
-	kernel   *Kernel
-	device   int // stays open until done is closed
-	slots    *slots
-	log      *slog.Logger
+	// These three are not set until the interim is ready.
+	fs        fuse.RawFileSystem
+	protocol  *fuse.ProtocolServer
+	immutable bool
+
+	interim *interim       // nil in a mount's first process
+	ledger  *ledger.Ledger // nil if no other process can take over
+	kernel  *Kernel
+	device  int // stays open until done is closed
+	slots   *slots
+	log     *slog.Logger
 	// done is closed when the mount has ended, and all workers with it.
 	done       chan struct{}
 	maxReaders int

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -208,6 +209,35 @@ func TestABlockedRequestEndsWithItsTimeoutOrItsProcess(t *testing.T) {
 	if _, err := os.ReadFile(impatient); !errors.Is(err, syscall.EIO) {
 		t.Errorf("got %v, want EIO", err)
 	}
+}
+
+// On some kernels, a child closes its parent's files while the parent's thread is still suspended.
+// That thread keeps its processor, so with only one of those no request can be answered.
+func TestAProgramCanStartChildrenBesideItsOwnMounts(t *testing.T) {
+	d, _ := importTar(t, 2, func(w *tar.Writer) { addFile(w, "f", []byte("data")) })
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	must(t, exec.Command("true").Run()) // Before its first child, Go probes the kernel with another one.
+
+	t.Run("with an open file", func(t *testing.T) {
+		f, err := os.Open(start(t, d).Dir() + "/f")
+		must(t, err)
+		defer f.Close()
+		must(t, exec.Command("true").Run())
+	})
+	t.Run("while it mounts", func(t *testing.T) {
+		ended := make(chan error)
+		go func() {
+			var err error
+			for err == nil && t.Context().Err() == nil {
+				err = exec.Command("true").Run()
+			}
+			ended <- err
+		}()
+		t.Cleanup(func() { must(t, <-ended) })
+		for range 5 {
+			start(t, d)
+		}
+	})
 }
 
 func TestADirectoryShowsTheTargetsOfLinksThatLeaveIt(t *testing.T) {

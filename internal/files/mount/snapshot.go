@@ -75,10 +75,8 @@ func (s *snapshot) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.Dir
 	return s.live.listWithAttributes(in, out, forever, func(e node.Entry, _ time.Duration, out *fuse.EntryOut) { s.describe(e.Attr, out) })
 }
 
-// Open tells the kernel to do without it, which saves two requests for each file. Flush does the
-// same.
+// Open tells the kernel to do without it, which saves two requests for each file.
 func (s *snapshot) Open(<-chan struct{}, *fuse.OpenIn, *fuse.OpenOut) fuse.Status { return fuse.ENOSYS }
-func (s *snapshot) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status              { return fuse.ENOSYS }
 
 func (s *snapshot) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result fuse.ReadResult, _ fuse.Status) {
 	status := s.live.requests.Run(&in.InHeader, func(ctx context.Context) error {
