@@ -21,6 +21,7 @@ type MountOptions struct {
 	ReadAhead int64
 	// CacheNames lets the kernel use names and attributes for that long, up to an hour, without asking the name server. Other
 	// nodes' changes may then show that much later, except to an open. 0 caches no name. A snapshot's are cached for good.
+	// The name of a directory is used for a second at most.
 	CacheNames time.Duration
 	// AllowOther lets other users use the files whose modes permit it.
 	AllowOther bool

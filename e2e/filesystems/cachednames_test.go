@@ -113,10 +113,12 @@ func TestAListingWithCachedNamesLooksItsEntriesUp(t *testing.T) {
 	r := rigWith(t, mount.Options{CacheNames: time.Hour}, true)
 	const names = 300
 	for i := range names {
-		must(t, r.other.Mkdir(t.Context(), fmt.Sprint(i), 0o755))
+		h, err := r.other.Open(t.Context(), fmt.Sprint(i), os.O_WRONLY|os.O_CREATE, 0o644)
+		must(t, err)
+		must(t, h.Close(t.Context()))
 	}
 	calls := r.count(func(request *filespb.Request) bool { return request.GetLookup() != nil || request.GetGetAttr() != nil })
-	shell(t, r.dir, fmt.Sprintf(`test $(ls -l | grep -c ^drwxr-xr-x) = %d`, names))
+	shell(t, r.dir, fmt.Sprintf(`test $(ls -l | grep -c ^-rw-r--r--) = %d`, names))
 	if calls.Load() > names/10 {
 		t.Errorf("listing %d names took %d lookups", names, calls.Load())
 	}

@@ -23,6 +23,10 @@ import (
 // open.
 const maxCachedNames = 4
 
+// maxDirectoryLifetime bounds the lifetime of a directory's name. A stale one misleads every call
+// below it, and only an open that reaches the mount corrects that. Renewing it takes one lookup.
+const maxDirectoryLifetime = time.Second
+
 // lifetimes say for how long the kernel may use the name and the attributes in a reply.
 type lifetimes struct{ name, attributes time.Duration }
 
@@ -33,25 +37,27 @@ func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
 	if isLink(a) || isRegular(a) && c.rt.Now().Sub(in.describedAt) >= c.cacheNames {
 		return 0
 	}
-	return c.cacheName(in)
+	return c.cacheName(in, a)
 }
 
 // cacheName records that the kernel may cache the name that an inode has just been given, and
 // returns for how long. The caller holds mu.
-func (c *inodes) cacheName(in *inode) time.Duration {
-	if slices.Contains(in.cached, in.name) {
-		return c.cacheNames
+func (c *inodes) cacheName(in *inode, a node.Attr) time.Duration {
+	if !slices.Contains(in.cached, in.name) {
+		if c.cacheNames == 0 || len(in.cached) >= maxCachedNames {
+			return 0
+		}
+		in.cached = append(in.cached, in.name)
 	}
-	if c.cacheNames == 0 || len(in.cached) >= maxCachedNames {
-		return 0
+	if a.Mode&syscall.S_IFMT == syscall.S_IFDIR {
+		return min(c.cacheNames, maxDirectoryLifetime)
 	}
-	in.cached = append(in.cached, in.name)
 	return c.cacheNames
 }
 
 // isLink reports whether an inode is a symbolic link. The name of one is never cached: programs
-// publish a new version by replacing a link, and an open cannot tell which links its path has
-// followed.
+// publish a new version by replacing a link, and only its lookup shows that the path of an open has
+// followed it.
 func isLink(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFLNK }
 
 // listed records an entry of a listing, as the method found does for a lookup. left is how much
@@ -68,7 +74,8 @@ func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ life
 	}
 	in := c.give(name, a)
 	in.cache.Resized(a.Size)
-	return lifetimes{name: min(left, c.cacheName(in)), attributes: min(left, c.reportFound(in, a))}, true
+	age := c.cacheNames - left
+	return lifetimes{name: max(0, c.cacheName(in, a)-age), attributes: min(left, c.reportFound(in, a))}, true
 }
 
 // inheritUnknownNames records that an earlier process has let the kernel cache names which this one
@@ -82,13 +89,13 @@ type lookup struct {
 }
 
 // skippedLookups returns the lookups that the kernel may have left out on its way to an inode,
-// beginning with those of the inode itself. dir is the directory in which the thread has last found
-// the inode, or 0.
-func (c *inodes) skippedLookups(number, dir files.Inode) (skipped []lookup) {
+// beginning with those of the inode itself. dirs are the directories in which the thread has last
+// found the inode or a symbolic link, and may include 0.
+func (c *inodes) skippedLookups(number files.Inode, dirs ...files.Inode) (skipped []lookup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	visited := map[files.Inode]bool{}
-	for next := []files.Inode{number, dir}; len(next) > 0; next = next[1:] {
+	for next := append([]files.Inode{number}, dirs...); len(next) > 0; next = next[1:] {
 		in := c.byNumber[next[0]]
 		if in == nil || visited[next[0]] {
 			continue
@@ -112,18 +119,18 @@ func (c *inodes) settled(number files.Inode) bool {
 
 // verifyCached makes the lookups that the kernel may have left out before a thread's open. It
 // reports whether every cached path to an inode still leads there, and to a file with the
-// attributes that the kernel has seen. dir is as for skippedLookups.
+// attributes that the kernel has seen. dirs are as for skippedLookups.
 //
 // The threads that the mount cannot see can take each other's restarts, and an open that is
 // restarted twice fails. So their opens restart only for the file's own names.
-func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.Attr, dir files.Inode) (current bool, err error) {
+func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.Attr, dirs ...files.Inode) (current bool, err error) {
 	if f.inodes.cacheNames == 0 || !f.policy.Follows(coherence.VerifiedPath) {
 		return true, nil
 	}
 	if thread != 0 && f.inodes.unknownNames {
 		return false, nil
 	}
-	for _, skipped := range f.inodes.skippedLookups(seen.Inode, dir) {
+	for _, skipped := range f.inodes.skippedLookups(seen.Inode, dirs...) {
 		ofFile := skipped.inode == seen.Inode && isRegular(seen)
 		if !ofFile && thread == 0 {
 			break

@@ -61,6 +61,21 @@ os.rename("a/out", "a/prev"); os.makedirs("a/out/d")
 write("b/out/d/f", "new")
 check((read("a/out/d/f"), read("a/prev/d/f")), ("new", "old"))`,
 
+		"a link leads out of a directory that is replaced": `
+write("a/1", "old"); write("a/2", "next")
+for d, target in ("run", "../1"), ("next", "../2"): os.mkdir("a/" + d); os.symlink(target, f"a/{d}/ckpt")
+cache("b/run/ckpt"); os.rename("a/run", "a/prev"); os.rename("a/next", "a/run")
+write("b/run/ckpt", "new")
+check((read("a/run/ckpt"), read("a/prev/ckpt")), ("new", "old"))`,
+
+		"such a link leads through another to the directory of a new file": `
+for d, target in ("run", "1"), ("next", "2"):
+    os.mkdir("a/" + target); os.symlink(target, "a/to" + target)
+    os.makedirs(f"a/{d}/d"); os.symlink("../../to" + target, f"a/{d}/d/latest")
+os.stat("b/run/d/latest"); os.rename("a/run", "a/prev"); os.rename("a/next", "a/run")
+write("b/run/d/latest/f", "new")
+check((read("a/1/f"), read("a/2/f")), (None, "new"))`,
+
 		"the directory of a new file is replaced": `
 os.mkdir("a/out"); os.stat("b/out")
 os.rename("a/out", "a/prev"); os.mkdir("a/out")
@@ -72,6 +87,19 @@ os.mkdir("a/out"); write("a/out/f", "old"); a = os.path.abspath("a")
 os.chdir("b/out"); cache("f"); os.rename(a + "/out", a + "/prev")
 for name in "fgfg": write(name, "new"); check((read(name), read(f"{a}/prev/{name}")), ("new", "new"))`,
 	})
+}
+
+func TestTheNameOfADirectoryIsCachedForASecondAtMost(t *testing.T) {
+	c := newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)
+	name, dir := entryName{files.RootInode, "d"}, node.Attr{Inode: 2, Mode: syscall.S_IFDIR}
+	if got := c.found(name, dir).name; got != time.Second {
+		t.Errorf("a lookup gives the lifetime %v", got)
+	}
+	for age, want := range map[time.Duration]time.Duration{0: time.Second, time.Second / 2: time.Second / 2, time.Minute: 0} {
+		if got, _ := c.listed(name, dir, time.Hour-age); got.name != want {
+			t.Errorf("a listing that is %v old gives the lifetime %v, want %v", age, got.name, want)
+		}
+	}
 }
 
 func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {

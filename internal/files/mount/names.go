@@ -49,7 +49,11 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 	r, ahead := f.restarts.BeginLookup(in.Pid, in.NodeId, name)
 	defer f.restarts.End(in.Pid, r)
 	defer func() {
-		f.restarts.LookedUp(in.Pid, in.NodeId, name, node.Attr{Inode: files.Inode(out.Ino), Mode: out.Mode})
+		found := node.Attr{Inode: files.Inode(out.Ino), Mode: out.Mode}
+		f.restarts.LookedUp(in.Pid, in.NodeId, name, found)
+		if isLink(found) {
+			f.lastLookups.RecordLink(in.Pid, f.ids.Inode(in.NodeId))
+		}
 	}()
 	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
 		if r == nil || !f.policy.Follows(coherence.OpenAhead) {

@@ -86,7 +86,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 }
 
 // open returns the file, or fails with ESTALE to restart the open if this is its first attempt. dir is
-// as for skippedLookups.
+// the directory in which the thread has last found the file.
 func (f *fileSystem) open(ctx context.Context, a attempt, dir files.Inode, seen node.Attr) (*node.Handle, error) {
 	if r := a.restart; r != nil {
 		if f.maySkipChecks(ctx, r) {

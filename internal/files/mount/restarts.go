@@ -19,11 +19,13 @@ import (
 type attempt struct {
 	reopen.Attempt
 	restart *reopen.Restart // nil if it is certainly the first
+	// linkDirs has the directories that its path may have left through a symbolic link.
+	linkDirs []files.Inode
 }
 
 func (f *fileSystem) beginAttempt(in *fuse.InHeader, inode files.Inode, name string, flags int) attempt {
 	a := reopen.Attempt{Thread: in.Pid, Request: in.Unique, Inode: inode, Name: name, Flags: flags}
-	return attempt{a, f.restarts.Take(a)}
+	return attempt{a, f.restarts.Take(a), f.lastLookups.TakeLinkDirs(in.Pid)}
 }
 
 // isLate reports whether an attempt on a mount with cached names looks like a second one that a stall
@@ -55,10 +57,11 @@ func (f *fileSystem) maySkipChecks(ctx context.Context, r *reopen.Restart) bool 
 // precaution, which would fail a second attempt. So a late one restarts only if a name has changed by
 // which the kernel may have reached the inode.
 func (f *fileSystem) verifyPath(ctx context.Context, a attempt, seen node.Attr, dir files.Inode) (current bool, err error) {
+	dirs := append([]files.Inode{dir}, a.linkDirs...)
 	if !a.isLate() {
-		return f.verifyCached(ctx, a.Thread, seen, dir)
+		return f.verifyCached(ctx, a.Thread, seen, dirs...)
 	}
-	return f.repeatLookups(ctx, append(f.lookupsOf(a.restart.Walk), f.inodes.skippedLookups(seen.Inode, dir)...))
+	return f.repeatLookups(ctx, append(f.lookupsOf(a.restart.Walk), f.inodes.skippedLookups(seen.Inode, dirs...)...))
 }
 
 // lookupsOf returns those that have found their names.
