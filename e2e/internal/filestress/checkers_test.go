@@ -255,3 +255,34 @@ func TestAnOverwrittenStoreIsExcusedOnlyIfAWriteCanHaveCarriedIt(t *testing.T) {
 		judged(t, name, len(checkContent(sessions, got)) == 0, got, test.want)
 	}
 }
+
+// A mount on Linux 6.18 has produced a history like the one that is excused here.
+func TestZerosAreExcusedOnlyPastAnEndThatTheKernelWasLearning(t *testing.T) {
+	for name, test := range map[string]struct {
+		node, size int // of the truncation
+		opened     int64
+		stat       span
+		want       excuses
+	}{
+		"a stat during the write":          {1, 2, 0, during(7, 10), excuses{cutWrite: 1}},
+		"a stat before the write":          {1, 2, 0, during(7, 8), nil},
+		"the node's own truncation":        {0, 2, 0, during(7, 10), nil},
+		"a truncation before the open":     {1, 2, 6, during(7, 10), nil},
+		"a truncation that keeps the cell": {1, 3, 0, during(7, 10), nil},
+	} {
+		sessions := []session{
+			{Accesses: []access{{Kind: writeCells, Count: 4, Stamp: 1, Time: during(1, 2)}}},
+			{Worker: 1, Node: test.node, Accesses: []access{
+				{Kind: truncate, Cell: test.size, Time: during(3, 4)},
+				{Kind: closeFile, Time: during(4, 5)},
+			}},
+			{Worker: 2, Accesses: []access{{Kind: fstatSize, Cell: test.size, Time: test.stat}}},
+			{Open: during(test.opened, test.opened), Accesses: []access{
+				{Kind: writeCells, Cell: 2, Count: 1, Stamp: 2, Time: during(9, 12)},
+				{Kind: readCells, Cell: 2, Count: 1, Seen: [][2]uint64{{0, 0}}, Time: during(13, 14)},
+			}},
+		}
+		got := excuses{}
+		judged(t, name, len(checkContent(sessions, got)) == 0, got, test.want)
+	}
+}

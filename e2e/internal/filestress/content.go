@@ -59,10 +59,8 @@ func (c *change) presenceOf(cell int) (presence uint64, decides bool) {
 type file struct {
 	sessions []*session
 	changes  []change
-	// zeroesWrites allows for the fault that kernelZeroesWrites describes.
-	zeroesWrites bool
-	// carriesStores allows for the effect that mayCarry describes.
-	carriesStores bool
+	// allowed has the effects of the kernel that the check accepts.
+	allowed []excuse
 }
 
 // checkContent returns the first access of each file that breaks a guarantee.
@@ -113,20 +111,23 @@ func (f *file) checkAndExcuse(excused excuses) string {
 	if fault == "" {
 		return ""
 	}
-	if fault := f.checkAllowing(true, true); fault != "" {
+	needed := kernelEffects()
+	if fault := f.checkAllowing(needed); fault != "" {
 		return fault
 	}
-	if f.checkAllowing(false, true) != "" {
-		excused[zeroedWrite]++
-	}
-	if f.checkAllowing(true, false) != "" {
-		excused[carriedStore]++
+	for _, effect := range kernelEffects() {
+		others := slices.DeleteFunc(slices.Clone(needed), func(e excuse) bool { return e == effect })
+		if f.checkAllowing(others) == "" {
+			needed = others
+		} else {
+			excused[effect]++
+		}
 	}
 	return ""
 }
 
-func (f *file) checkAllowing(zeroedWrites, carriedStores bool) string {
-	f.zeroesWrites, f.carriesStores = zeroedWrites && kernelZeroesWrites(), carriedStores
+func (f *file) checkAllowing(effects []excuse) string {
+	f.allowed = effects
 	return f.check()
 }
 
@@ -269,7 +270,7 @@ func (v view) checkCells() string {
 		for _, stamp := range stamps {
 			effect := func(c *change) (uint64, bool) {
 				written, touches := c.stampOf(cell)
-				if touches && stamp == 0 && v.mayBeZeroed(c, cell) {
+				if touches && stamp == 0 && (v.mayBeZeroed(c, cell) || v.mayBeCut(c, cell)) {
 					return 0, true
 				}
 				if touches && v.mayCarry(c, cell, stamp) {

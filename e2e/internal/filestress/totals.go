@@ -21,6 +21,7 @@ const (
 	doubleRename   excuse = "pairs of names on which one rename succeeded twice"
 	zeroedWrite    excuse = "files in which the kernel zeroed a write beside a map"
 	carriedStore   excuse = "files in which the kernel sent a concurrent store as the data of a write"
+	cutWrite       excuse = "files in which the kernel zeroed a write past the end, after another node's truncation"
 	unknownPlace   excuse = "appends whose position was not checked, after another node's change"
 	cachedStat     excuse = "stats whose result was not checked, on a mount that caches names"
 	cachedRename   excuse = "pairs of names on which a rename did nothing, through a cached name of its target"
