@@ -21,6 +21,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/mount"
+	"strake/internal/files/mount/subdir"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/files/prefetch"
@@ -108,7 +109,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	}
 	if command.Subdir != "" {
 		f.name += ":" + path.Join("/", command.Subdir)
-		f.top, err = mount.FindTop(ctx, f.walker, command.Subdir, f.connection)
+		f.top, err = subdir.Find(ctx, f.walker, command.Subdir, f.connection)
 		if err != nil {
 			_ = f.walker.FS.Close(ctx) // It has no open files.
 			return nil, errs.Wrap(err, "mount %s", name)

@@ -42,7 +42,7 @@ type Options struct {
 	CacheNames time.Duration
 	// OnlyUser, if not nil, closes the top directory to all but root and that user.
 	OnlyUser *uint32
-	// Top is the directory that the mount shows, from FindTop. The zero value shows the whole file
+	// Top is the directory that the mount shows, from subdir.Find. The zero value shows the whole file
 	// system.
 	Top node.Attr
 	// Inheritance is what Inherit has returned for the Connection.

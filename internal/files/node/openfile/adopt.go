@@ -160,7 +160,7 @@ func (f *file) adoptLog(encoded []byte) {
 	case f.attr.Version == log.Base.Version:
 		f.restoreChanges(errCrashed())
 		f.maintaining = true // It must not be committed before all lost locks are known.
-	case log.Changes > 0 && !f.table.keptLockFor(log.InDoubt) && !showsCommit(log, f.attr, f.extents):
+	case log.Changes > 0 && !f.table.keptLockFor(log.InDoubt) && !log.CommittedIn(f.attr, f.extents):
 		log.Drop()
 	case log.InDoubt != nil && log.InDoubt.Mtime == f.attr.Mtime: // No other node has written since.
 		f.restartLog(log.Base.Since)

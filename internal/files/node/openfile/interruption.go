@@ -147,7 +147,7 @@ func (f *file) reconcile(reply *filespb.Reply) {
 	case now.Version == f.log.Base.Version || planted.Is(planted.ReplayOverConflict):
 		f.log.Rebase(f.log.Base)
 		f.stale = false
-	case showsCommit(f.log, now, next):
+	case f.log.CommittedIn(now, next):
 		f.unmapDirty()
 		f.extents = f.attempted // The kernel's pages differ only in what other nodes have written since.
 		f.clearChanges()
@@ -156,35 +156,11 @@ func (f *file) reconcile(reply *filespb.Reply) {
 			f.owned = now.Version
 		}
 		f.restartLog(now.Version)
-	case f.table.UsesLeases() && leavesAlone(f.log, now.Size, f.committed.extents.ChangedIn(next)):
+	case f.table.UsesLeases() && f.log.CommutesWith(now.Size, f.committed.extents.ChangedIn(next)):
 		f.rebase(reply)
 	default:
 		f.fail(errConflict())
 	}
-}
-
-// showsCommit reports whether a later version of a file proves that the log's commit has succeeded.
-// No other commit can have mapped one of its blocks (F1).
-func showsCommit(log *redo.Log, now attrs.Attr, mapped blockmap.Map) bool {
-	c := log.InDoubt
-	if c == nil {
-		return false
-	}
-	if c.Volume == 0 {
-		return now.Size == log.Size && now.Mtime == c.Mtime
-	}
-	return slices.ContainsFunc(mapped, func(e blockmap.Extent) bool {
-		return e.Volume == c.Volume && e.Address <= c.Address && c.Address < e.Address.Plus(e.Count)
-	})
-}
-
-// leavesAlone reports whether other nodes' changes, which have left a size and replaced some blocks,
-// commute with those in a log.
-func leavesAlone(log *redo.Log, size uint64, replaced blockmap.Map) bool {
-	if log.Resized || size < log.Size {
-		return false
-	}
-	return !slices.ContainsFunc(log.Dirty(), func(r redo.Run) bool { return len(replaced.Within(r.First, r.End)) > 0 })
 }
 
 // rebase puts another node's version under the log. The caller holds busy and mu.

@@ -413,6 +413,46 @@ def jobs_outlive_crashes():
             assert [int(number) for author, number in lines if int(author) == job.pid] == list(range(count)), (top, kind)
 
 
+def logs_that_can_be_read_outlive_a_crash():
+    pid = mount("runs", "a")
+    standby_of(pid)  # Starting a program later would commit the open files.
+    logs = {}
+    for name in ("plain", "synced", "cached", "beside a reader", "beside a writer"):
+        path = "a/" + name
+        write(path, b"old ")
+        if name == "cached":
+            read(path)
+        if name.startswith("beside"):
+            os.read(os.open(path, os.O_RDONLY if "reader" in name else os.O_RDWR), 4)
+        logs[path] = os.open(path, os.O_APPEND | (os.O_WRONLY if "writer" in name else os.O_RDWR))
+    for log in logs.values():
+        os.write(log, b"one ")
+        os.write(log, b"two ")
+    os.fsync(logs["a/synced"])
+    kill(pid)
+    failed = [path for path, log in logs.items() if error_of(os.write, log, b"three")]
+    assert not failed, failed
+    for path, log in logs.items():
+        os.close(log)
+        assert read(path) == b"old one two three", path
+
+
+def exited_threads_belong_to_their_process():
+    pid = mount("runs", "a")
+    standby_of(pid)  # Starting a program later would commit the open files.
+    holder = subprocess.Popen(["flock", "a/lock", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    holder.stdout.readline()
+    log = os.open("a/log", os.O_WRONLY | os.O_CREAT)
+    thread = threading.Thread(target=os.write, args=(log, b"one "))
+    thread.start()
+    until(lambda: not os.path.exists(f"/proc/{thread.native_id}"))
+    kill(pid)
+    os.write(log, b"two")
+    os.close(log)
+    assert read("a/log") == b"one two"
+    holder.communicate()
+
+
 def crashes_without_end():
     pid = mount("ds@v1", "a")
     first = standby_of(pid)
