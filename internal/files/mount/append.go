@@ -68,13 +68,31 @@ func (w write) appendUncached(ctx context.Context) (int, error) {
 		return n, err
 	}
 	f.inodes.with(w.h.inode, func(c *coherence.Inode) { c.Appended(w.To) })
-	if f.inodes.mayHavePages(w.h) {
-		err = f.dropPages(ctx, w.id, coherence.Range{From: min(offset, w.From), To: math.MaxInt64})
-	}
+	err = w.dropBypassed(ctx, offset)
 	if err == nil && offset > w.From { // The reply raises the kernel's size too little.
 		err = f.await(ctx, f.refresh(w.h))
 	}
 	return n, err
+}
+
+// dropBypassed has the kernel drop the pages that lack an append at some offset. After that, a crash
+// leaves no page whose write-back would undo the append.
+func (w write) dropBypassed(ctx context.Context, offset uint64) (err error) {
+	f := w.f
+	_, outdated, mark := w.h.CachedPages()
+	if f.inodes.mayHavePages(w.h) {
+		id, pages := w.id, coherence.Range{From: min(offset, w.From), To: math.MaxInt64}
+		err = f.notify(ctx, kernelwait.DroppingPages, id, func() {
+			f.invalidate(id, pages)
+			if outdated {
+				f.drainQueue(id)
+			}
+		})
+	}
+	if err == nil && outdated {
+		w.h.TailDropped(mark, offset)
+	}
+	return err
 }
 
 func (w write) awaitEarlierPieces(ctx context.Context) error {

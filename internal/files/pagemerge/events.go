@@ -1,6 +1,7 @@
 package pagemerge
 
 import (
+	"bytes"
 	"slices"
 
 	"strake/internal/files"
@@ -42,9 +43,19 @@ func (t *Tracker) Wrote(p []byte, off uint64) {
 		if len(part) == files.BlockSize {
 			t.Renewed(block, block+1)
 		} else if t.heldDiffers(block) {
-			t.patch(block, at, part)
+			t.confirm(block, at, part)
+			t.add(Patch{Block: block, At: at, Data: slices.Clone(part), Harmless: true}, t.patches[block])
 		}
 	})
+}
+
+// confirm marks a block's last patch as harmless if the file has just got its bytes. That is so when
+// an append lands where the kernel has copied it.
+func (t *Tracker) confirm(block uint64, at int, written []byte) {
+	if list := t.patches[block]; len(list) > 0 {
+		last := &list[len(list)-1]
+		last.Harmless = last.Harmless || last.At == at && bytes.Equal(last.Data, written)
+	}
 }
 
 // Merged records that the data of a write-back has become its pages' base.
@@ -66,6 +77,16 @@ func (t *Tracker) MissedAppend(size uint64) {
 		if !t.hasLayer(block, block+1) && !t.hasPatchFrom(block, at) {
 			t.add(Patch{Block: block, At: at, Data: zeros}, nil)
 			t.patches[block] = append(t.patches[block], onTop...)
+		}
+	})
+}
+
+// TailDropped records that the kernel no longer has the page in which the file ended at some size, as
+// that page was at a mark. Its records stay, for a write-back that is late.
+func (t *Tracker) TailDropped(mark, size uint64) {
+	forEachBlock(t.tail(size), size, func(block uint64, _ int, _ []byte) {
+		for i, p := range t.patches[block] {
+			t.patches[block][i].Harmless = p.Harmless || p.Number <= mark
 		}
 	})
 }
@@ -100,7 +121,10 @@ func (t *Tracker) patch(block uint64, at int, data []byte) {
 // add numbers a patch, and makes it the last of its block.
 func (t *Tracker) add(p Patch, below []Patch) {
 	if t.patches == nil {
-		t.patches = map[uint64][]Patch{}
+		t.patches, t.suspects = map[uint64][]Patch{}, map[uint64]bool{}
+	}
+	if !p.Harmless {
+		t.suspects[p.Block] = true
 	}
 	t.last++
 	p.Number = t.last

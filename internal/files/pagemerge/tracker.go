@@ -28,6 +28,8 @@ type Tracker struct {
 	layers []Layer
 	// patches holds, by block, the bytes that went into a page on top of its layer, or of the file.
 	patches map[uint64][]Patch
+	// suspects has at least the blocks whose patches make NeedsMerge true.
+	suspects map[uint64]bool
 	// forgotten has the blocks whose records have expired, and that the kernel has not cached
 	// again.
 	forgotten Extents
@@ -50,6 +52,8 @@ type Patch struct {
 	// Doubtful marks zeros that the kernel may have put there. They count wherever the page has a
 	// zero.
 	Doubtful bool
+	// Harmless says that the file has got the same bytes, or that their page is gone.
+	Harmless bool
 }
 
 // Track adds a user. The page size is a multiple of the block size.
@@ -62,7 +66,7 @@ func (t *Tracker) Track(pageSize int) {
 func (t *Tracker) Untrack() {
 	t.users--
 	if t.users == 0 {
-		t.layers, t.patches, t.forgotten = nil, nil, nil
+		t.layers, t.patches, t.suspects, t.forgotten = nil, nil, nil, nil
 	}
 }
 
@@ -72,7 +76,7 @@ func (t *Tracker) Tracked() bool { return t.users > 0 }
 // Layers returns the layers, whose versions must stay readable. The caller must not change them.
 func (t *Tracker) Layers() []Layer { return t.layers }
 
-// Outdated reports whether any page that was not dropped may differ from the file.
+// Outdated reports whether any page has a record that only Dropped can end.
 func (t *Tracker) Outdated() bool {
 	if t.last == t.dropped {
 		return false
@@ -82,6 +86,23 @@ func (t *Tracker) Outdated() bool {
 			return true
 		}
 	}
+	return t.holdsLayer()
+}
+
+// NeedsMerge reports whether a page that the kernel holds may differ from the file in more than the
+// stores of mappings. If not, a process without these records can write each page back as it is.
+func (t *Tracker) NeedsMerge() bool {
+	differs := func(p Patch) bool { return p.Number > t.dropped && !p.Harmless }
+	for block := range t.suspects {
+		if slices.ContainsFunc(t.patches[block], differs) {
+			return true
+		}
+		delete(t.suspects, block)
+	}
+	return t.holdsLayer()
+}
+
+func (t *Tracker) holdsLayer() bool {
 	return len(t.layers) > 0 && t.layers[len(t.layers)-1].Number > t.dropped
 }
 
@@ -121,6 +142,7 @@ func (t *Tracker) Expire(now time.Time) {
 		}
 	}
 	maps.DeleteFunc(t.patches, func(_ uint64, list []Patch) bool { return len(list) == 0 })
+	maps.DeleteFunc(t.suspects, func(block uint64, _ bool) bool { return t.patches[block] == nil })
 }
 
 func (t *Tracker) forget(from, to uint64) {
@@ -149,9 +171,10 @@ func (t *Tracker) Save() Saved {
 
 // Resume returns a Tracker that counts none of the saved pages as dropped.
 func Resume(s Saved) Tracker {
-	t := Tracker{last: s.Last, layers: s.Layers, forgotten: s.Forgotten, patches: map[uint64][]Patch{}}
+	t := Tracker{last: s.Last, layers: s.Layers, forgotten: s.Forgotten, patches: map[uint64][]Patch{}, suspects: map[uint64]bool{}}
 	for _, p := range s.Patches {
 		t.patches[p.Block] = append(t.patches[p.Block], p)
+		t.suspects[p.Block] = true
 	}
 	return t
 }

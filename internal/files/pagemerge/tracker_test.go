@@ -6,6 +6,7 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -56,6 +57,50 @@ func TestAnExpiredPageStaysUnknownUntilItIsReadAgain(t *testing.T) {
 	}
 }
 
+func TestOnlyPagesThatDifferNeedAMerge(t *testing.T) {
+	const end = files.BlockSize - 2
+	line := []byte("line")
+	var k Tracker
+	var mark uint64
+	events := map[string]func(){
+		"copied":   func() { k.Copied(line, end) },
+		"landed":   func() { k.Wrote(line, end) },
+		"partly":   func() { k.Wrote(line[:3], end) },
+		"missed":   func() { k.MissedAppend(end) },
+		"replaced": func() { k.Replaced(1, Extents{{0, 1, 1, 100}}) },
+		"read":     func() { k.Renewed(0, 1) },
+		"mark":     func() { mark = k.Mark() },
+		"tail":     func() { k.TailDropped(mark, end) },
+		"dropped":  func() { k.Dropped(mark, true) },
+		"resumed":  func() { k = Resume(k.Save()) },
+	}
+	for history, want := range map[string]bool{
+		"copied":                       true,
+		"copied resumed":               true,
+		"copied partly":                true,
+		"copied missed mark tail":      true,
+		"replaced copied landed":       true,
+		"missed copied landed":         true,
+		"mark missed tail":             true,
+		"missed mark tail read missed": true,
+		"copied landed":                false,
+		"copied landed resumed":        false,
+		"missed mark tail":             false,
+		"replaced mark landed dropped": false,
+	} {
+		k = Tracker{}
+		k.Track(files.BlockSize)
+		var got bool
+		for event := range strings.FieldsSeq(history) {
+			events[event]()
+			got = k.NeedsMerge()
+		}
+		if got != want {
+			t.Errorf("%s: got %v, want %v", history, got, want)
+		}
+	}
+}
+
 func TestTheRecordsOfRelease040AreRead(t *testing.T) {
 	type extent struct {
 		Block, Count, Volume, Address uint64
@@ -75,7 +120,7 @@ func TestTheRecordsOfRelease040AreRead(t *testing.T) {
 		Layers  []layer
 		Patches []patch
 	}{[]layer{{1, 2, []extent{{3, 4, 5, 6, false}}}}, []patch{{7, 8, 9, []byte{10}, true}}}
-	want := Saved{Layers: []Layer{{1, 2, Extents{{3, 4, 5, 6}}}}, Patches: []Patch{{7, 8, 9, []byte{10}, true}}}
+	want := Saved{Layers: []Layer{{1, 2, Extents{{3, 4, 5, 6}}}}, Patches: []Patch{{7, 8, 9, []byte{10}, true, false}}}
 	var encoded bytes.Buffer
 	var got Saved
 	err := errors.Join(gob.NewEncoder(&encoded).Encode(released), gob.NewDecoder(&encoded).Decode(&got))

@@ -60,6 +60,14 @@ func (h *Handle) PagesDropped(mark uint64, mayReturn bool) {
 	h.f.pages.Dropped(mark, mayReturn)
 }
 
+// TailDropped is PagesDropped for only the page in which the file ended at some size. The caller must
+// have received its write-back, if there is one.
+func (h *Handle) TailDropped(mark, size uint64) {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	h.f.pages.TailDropped(mark, size)
+}
+
 // isDoubtful reports whether a new cached page must wait for the name server's version of the file.
 // That is so if a mapping may change the cached page, and another node may have written the file
 // unnoticed: the kernel asks for nothing before a page fault. Programs that take locks get the new
