@@ -1,17 +1,26 @@
 package caller
 
-import "context"
+import (
+	"cmp"
+	"context"
+)
 
 // ID identifies a call.
 type ID struct {
 	// Thread is 0 if the mount cannot see the calling thread.
 	Thread uint32
+	// Process is that of the thread, or 0 if it is not known. It is also the ID of its main thread.
+	Process uint32
 	// Request is the kernel's number for the call, or 0. It stays the same if another process serves
 	// the request again after a crash.
 	Request uint64
 	// Returned says that the call is over, so its thread may have exited.
 	Returned bool
 }
+
+// Author returns the thread to record with a change. That is the main one if possible, which lasts as
+// long as the process.
+func (id ID) Author() uint32 { return cmp.Or(id.Process, id.Thread) }
 
 type key struct{}
 

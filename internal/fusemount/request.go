@@ -39,6 +39,7 @@ type Requests struct {
 	timedOut recentSet
 	// released holds the exiting threads that have just run out of patience.
 	released recentSet
+	callers  callers
 	stalls   *stall.Meter
 	log      *slog.Logger
 	*readAhead
@@ -72,7 +73,7 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 	if r.timeout > 0 && r.timedOut.recently(in.NodeId) {
 		return fuse.EIO
 	}
-	ctx, cancel := WithTimeout(caller.With(r.ctx, caller.ID{Thread: in.Pid, Request: in.Unique}), r.timeout)
+	ctx, cancel := WithTimeout(caller.With(r.ctx, r.callers.identify(in)), r.timeout)
 	defer cancel()
 	defer r.stalls.Begin().End()
 	thread, patience := in.Pid, exitPatience

@@ -105,6 +105,12 @@ func WithThread(ctx context.Context, thread uint32) context.Context {
 // ProcessOf returns the process of a thread, or 0 if that is gone.
 func ProcessOf(thread uint32) uint32 { return numberIn(statusOf(thread), "Tgid") }
 
+// Exited reports whether a thread is gone or a zombie, which shows no open files.
+func Exited(thread uint32) bool {
+	state := statusOf(thread)["State"]
+	return state == "" || state[0] == 'Z' || state[0] == 'X'
+}
+
 func numberIn(status map[string]string, label string) uint32 {
 	n, _ := strconv.ParseUint(status[label], 10, 32)
 	return uint32(n)

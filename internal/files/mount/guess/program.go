@@ -24,7 +24,7 @@ func (p Program) Made(ctx context.Context) bool {
 		return false
 	}
 	thread := id.Thread
-	if id.Returned && fusemount.ProcessOf(thread) == 0 { // It has exited, so it may have been any program's.
+	if id.Returned && fusemount.Exited(thread) { // It may have been any program's.
 		return true
 	}
 	return fusemount.Descends(thread, p.Locker) || fusemount.Descends(thread, p.Opener) || p.Inherited != nil && p.Inherited(thread)

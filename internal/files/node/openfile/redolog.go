@@ -96,7 +96,7 @@ func (f *file) reserveLog(ctx context.Context, bytes int) error {
 // stamp describes the change that has just been made. The caller holds mu.
 func (f *file) stamp(ctx context.Context) redo.Stamp {
 	id, _ := caller.Of(ctx)
-	return redo.Stamp{Thread: id.Thread, Ctime: f.attr.Ctime, Mtime: f.attr.Mtime}
+	return redo.Stamp{Thread: id.Author(), Ctime: f.attr.Ctime, Mtime: f.attr.Mtime}
 }
 
 // logWrite records a write that has been made. The caller holds busy.

@@ -437,20 +437,34 @@ def logs_that_can_be_read_outlive_a_crash():
         assert read(path) == b"old one two three", path
 
 
-def exited_threads_belong_to_their_process():
-    pid = mount("runs", "a")
-    standby_of(pid)  # Starting a program later would commit the open files.
-    holder = subprocess.Popen(["flock", "a/lock", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    holder.stdout.readline()
-    log = os.open("a/log", os.O_WRONLY | os.O_CREAT)
-    thread = threading.Thread(target=os.write, args=(log, b"one "))
+def write_in_a_thread(descriptor, data):
+    thread = threading.Thread(target=os.write, args=(descriptor, data))
     thread.start()
     until(lambda: not os.path.exists(f"/proc/{thread.native_id}"))
+
+
+def exited_threads_belong_to_their_process():
+    pid = mount("runs", "a")
+    mount("runs", "b")
+    standby = standby_of(pid)  # Starting a program later would commit the open files.
+    holder = subprocess.Popen(["flock", "a/unrelated", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    holder.stdout.readline()
+    log = os.open("a/log", os.O_WRONLY | os.O_CREAT)
+    write_in_a_thread(log, b"one ")
     kill(pid)
     os.write(log, b"two")
     os.close(log)
     assert read("a/log") == b"one two"
     holder.communicate()
+
+    second_standby = standby_of(standby)
+    fcntl.flock(os.open("a/own lock", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
+    write_in_a_thread(os.open("a/guarded", os.O_WRONLY | os.O_CREAT), b"lost")
+    os.kill(second_standby, signal.SIGSTOP)
+    kill(standby)
+    committed = read("b/guarded")  # That is nothing, except on a slow machine.
+    os.kill(second_standby, signal.SIGCONT)
+    assert read("a/guarded") == committed
 
 
 def crashes_without_end():
