@@ -35,6 +35,10 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	if err != nil {
 		return fail(stderr, err, exitUsage)
 	}
+	if r.help {
+		fmt.Fprintln(stdout, help)
+		return 0
+	}
 	for _, warning := range r.warnings {
 		fmt.Fprintln(stderr, "mount.strake: warning:", warning)
 	}

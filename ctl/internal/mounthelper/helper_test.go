@@ -27,6 +27,7 @@ func TestOptionsBecomeFlagsOrAreRefused(t *testing.T) {
 		{"-s -o remount,ro", 1, "cannot change"},
 		{"-o mount-timeout=5", 1, "such as 30s"},
 		{"-N 1", 1, synopsis},
+		{"--help", 0, "Usage: " + synopsis},
 		{"third", 1, synopsis},
 	} {
 		var out strings.Builder

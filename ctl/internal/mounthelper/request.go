@@ -13,6 +13,16 @@ import (
 
 const synopsis = "mount.strake NAME[@TAG]:/[PATH] DIR [-fnsv] [-o OPTION,...]"
 
+const help = "Usage: " + synopsis + `
+
+mount(8) runs this program for the type strake. The options are ro, mount-timeout=TIME,
+and flags of "strake mount" without their dashes, such as cache-names=1s.
+
+  -f  check the options, and mount nothing
+  -n  has no effect
+  -s  ignore unknown options
+  -v  print the strake command`
+
 // defaultTimeout ends an attempt before systemd does, after 90 s, so that the journal gets the cause.
 const defaultTimeout = time.Minute
 
@@ -39,6 +49,7 @@ var (
 type request struct {
 	source, dir           string
 	fake, sloppy, verbose bool
+	help                  bool // if it is set, the rest is incomplete
 	timeout               time.Duration
 	flags                 []string // for `strake mount`
 	warnings              []string
@@ -55,11 +66,15 @@ func parse(args []string) (*request, error) {
 	f.BoolVarP(&r.fake, "fake", "f", false, "")
 	f.BoolVarP(&r.sloppy, "sloppy", "s", false, "")
 	f.BoolVarP(&r.verbose, "verbose", "v", false, "")
+	f.BoolVarP(&r.help, "help", "h", false, "")
 	f.BoolP("no-mtab", "n", false, "") // The helper never writes that.
 	f.StringP("types", "t", "", "")
 	lists := f.StringArrayP("options", "o", nil, "")
 	if err := f.Parse(args); err != nil {
 		return nil, invalid("%v", err).WithHint(synopsis)
+	}
+	if r.help {
+		return r, nil
 	}
 	if f.NArg() != 2 {
 		return nil, invalid("expected a name and a directory, got %q", f.Args()).WithHint(synopsis)

@@ -1,6 +1,7 @@
 package datasetcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,10 +38,20 @@ func mountName(arg string) (name, path string, err error) {
 	case isDatasetURL:
 	case invalid == nil:
 		return name, path, nil
+	case lacksSlash(arg):
+		return "", "", cli.Usagef("%q has no slash after its colon: name a directory as %s, and a dataset or a snapshot as NAME@TAG",
+			arg, strings.Replace(arg, ":", ":/", 1))
 	case strings.Contains(arg, "/") && !strings.Contains(arg, "@"):
 		return "", "", cli.Usage(errs.As(invalid, errs.InvalidArgument, "").(*errs.Error).WithHint(mountNameHint))
 	}
 	return splitName(arg)
+}
+
+// lacksSlash reports whether an argument is NAME:PATH instead of NAME:/PATH.
+func lacksSlash(arg string) bool {
+	name, path, found := strings.Cut(arg, ":")
+	_, invalid := layout.ParseVolumeName(name)
+	return found && invalid == nil && !strings.HasPrefix(path, "/")
 }
 
 // mountFileSystem serves a file system or its snapshot, or returns notDataset if the name is neither. session
@@ -58,6 +69,9 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		case kind == errs.NotFound || kind == errs.Version:
 			return notDataset
 		case err != nil:
+			return err
+		}
+		if err := a.checkClass(session, cell, o); err != nil {
 			return err
 		}
 		name, err := resolveFileSystem(session, cell, info, o)
@@ -86,6 +100,19 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		return notDataset
 	}
 	return err
+}
+
+// checkClass refuses a new mount whose class does not exist. A file system would notice that only at
+// its first read or write. A mount that is there already goes on, and so does one that cannot ask.
+func (a *app) checkClass(ctx context.Context, cell *client.Cell, o mountOptions) error {
+	class := cmp.Or(o.class, a.Config.ProcessClass())
+	if class == "" || o.process != nil && !o.process.First() {
+		return nil
+	}
+	if _, err := cell.Class(ctx, class); errs.KindOf(err) == errs.NotFound {
+		return errs.New(errs.InvalidArgument, "mount "+o.name, "no class %q", class).WithHint("%s", errs.HintOf(err))
+	}
+	return nil
 }
 
 // resolveFileSystem returns the name to open. It checks that this still stands for the file system or snapshot that the mount's first

@@ -3,6 +3,7 @@ package datasetcmd
 import (
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"strake/internal/skiptest"
@@ -40,6 +41,27 @@ func TestAFileSystemFromCreationToRemoval(t *testing.T) {
 		for dir in a b old; do fusermount3 -u $dir; done
 		soon "removed runs" strake fs rm runs --yes
 		strake volume undelete runs; strake mount runs a; test -e a/more`)
+}
+
+func TestAMountRefusesAnUnknownClass(t *testing.T) {
+	needFUSE(t)
+	setUp(t, nil)
+	unmountAtEnd(t, "a")
+	shell(t, makeSource+refuses+`
+		strake fs create runs --size 1GiB; strake snapshot create runs@monday
+		for name in ds@v1 runs@monday runs; do
+			refuses 1 "the classes are inference" strake mount $name a --class inferense
+		done
+		STRAKE_CLASS=inferense refuses 1 invalid-argument strake mount runs a -o json
+		STRAKE_CLASS=inferense strake mount runs a --class inference`)
+}
+
+func TestAColonWithoutASlashSuggestsASubdirectory(t *testing.T) {
+	for arg, want := range map[string]string{"runs:x": "runs:/x", "team/runs:x/y": "team/runs:/x/y", "runs@monday:x": "runs@monday:/x", "runs:": "runs:/"} {
+		if _, _, err := mountName(arg); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want an error with %s", arg, err, want)
+		}
+	}
 }
 
 func TestBenchKVLoadsWhatAnotherNodeStored(t *testing.T) {
