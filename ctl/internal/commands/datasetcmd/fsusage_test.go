@@ -41,7 +41,8 @@ func TestUsageCountsAsDuDoes(t *testing.T) {
 		}
 	}
 	shell(t, refuses+`
-		rm -r a/one
+		rm -r a/one; mkdir a/$'bad\xff'
+		refuses 0 '"path": "\"/bad\\xff\""' strake fs usage runs -o json
 		refuses 1 '"one" does not exist' strake fs usage runs/one
 		refuses 1 "leads out" strake fs usage runs/..
 		refuses 1 "file system run/one" strake fs usage run/one

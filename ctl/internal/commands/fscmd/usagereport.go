@@ -7,6 +7,8 @@ import (
 	"os/user"
 	"path"
 	"slices"
+	"strconv"
+	"unicode/utf8"
 
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/files/names"
@@ -15,8 +17,8 @@ import (
 
 // usageReport is the result of strake fs usage.
 type usageReport struct {
-	Name string `json:"name"`
-	Path string `json:"path"`
+	Name string   `json:"name"`
+	Path fullPath `json:"path"`
 	usage
 	Users       []userUsage      `json:"users"`
 	Directories []directoryUsage `json:"directories"`
@@ -37,12 +39,23 @@ type userUsage struct {
 }
 
 type directoryUsage struct {
-	Path string `json:"path"`
+	Path fullPath `json:"path"`
 	usage
 }
 
+// fullPath begins with a slash, so it cannot be mistaken for a quoted one.
+type fullPath string
+
+// MarshalText quotes a path that is not UTF-8, whose bytes JSON would replace.
+func (p fullPath) MarshalText() ([]byte, error) {
+	if utf8.ValidString(string(p)) {
+		return []byte(p), nil
+	}
+	return strconv.AppendQuote(nil, string(p)), nil
+}
+
 func newUsageReport(name, top string, tree names.TreeUsage) *usageReport {
-	r := &usageReport{Name: name, Path: top, usage: usage(tree.Total), Users: []userUsage{}, Directories: []directoryUsage{}}
+	r := &usageReport{Name: name, Path: fullPath(top), usage: usage(tree.Total), Users: []userUsage{}, Directories: []directoryUsage{}}
 	for uid, u := range tree.Users {
 		row := userUsage{UID: uid, usage: usage(*u)}
 		if account, err := user.LookupId(fmt.Sprint(uid)); err == nil {
@@ -51,7 +64,7 @@ func newUsageReport(name, top string, tree names.TreeUsage) *usageReport {
 		r.Users = append(r.Users, row)
 	}
 	for _, dir := range tree.Directories {
-		r.Directories = append(r.Directories, directoryUsage{path.Join(top, dir.Path), usage(dir.Usage)})
+		r.Directories = append(r.Directories, directoryUsage{fullPath(path.Join(top, dir.Path)), usage(dir.Usage)})
 	}
 	slices.SortFunc(r.Users, func(a, b userUsage) int { return cmp.Or(largerFirst(a.usage, b.usage), cmp.Compare(a.UID, b.UID)) })
 	slices.SortFunc(r.Directories, func(a, b directoryUsage) int {
@@ -65,14 +78,14 @@ func largerFirst(a, b usage) int {
 }
 
 func (r *usageReport) print(w io.Writer) {
-	fmt.Fprintf(w, "%s: %s used by %s, %s\n", printable(path.Join(r.Name, r.Path)), sizeText(r.UsedBytes),
+	fmt.Fprintf(w, "%s: %s used by %s, %s\n", printable(path.Join(r.Name, string(r.Path))), sizeText(r.UsedBytes),
 		layout.CountText(r.Files, "file", "files"), layout.CountText(r.Names, "name", "names"))
 	var users, directories [][]string
 	for _, u := range r.Users {
 		users = append(users, u.row(fmt.Sprint(u.UID), cmp.Or(u.User, "-")))
 	}
 	for _, dir := range r.Directories {
-		directories = append(directories, dir.row(printable(dir.Path)))
+		directories = append(directories, dir.row(printable(string(dir.Path))))
 	}
 	printUsageTable(w, users, "UID", "USER")
 	printUsageTable(w, directories, "DIRECTORY")
