@@ -23,11 +23,18 @@ const (
 	pausePolling  = time.Millisecond
 )
 
+// Abilities says what the next process can take over, beyond what release 0.4.0 can. It is a format:
+// either process may be of a later release.
+type Abilities struct {
+	// UncommittedWrites are those that a file system has accepted, and cannot commit at present.
+	UncommittedWrites bool `json:"uncommitted_writes"`
+}
+
 // Suspender is a file system with state that the next process needs.
 type Suspender interface {
 	// Suspend puts that state into the ledger, while no request is in progress. If it fails, the file system works as before.
 	// It returns ErrNotIdle if it needs further requests first.
-	Suspend(ctx context.Context) error
+	Suspend(ctx context.Context, next Abilities) error
 }
 
 // ErrNotIdle is the error of a Suspender that should be asked again.
@@ -35,9 +42,9 @@ var ErrNotIdle = errors.New("the file system is not idle")
 
 // Suspend stops serving the mount for good, so that another process can take it over without any program noticing.
 // If it fails, the mount works as before.
-func (c *Connection) Suspend(ctx context.Context) error {
+func (c *Connection) Suspend(ctx context.Context, next Abilities) error {
 	for patience := firstPatience; ; patience = min(2*patience, mostPatience) {
-		err := c.server.suspend(ctx, patience)
+		err := c.server.suspend(ctx, next, patience)
 		if err == nil {
 			return nil
 		}
@@ -51,7 +58,7 @@ func (c *Connection) Suspend(ctx context.Context) error {
 	}
 }
 
-func (s *server) suspend(ctx context.Context, patience time.Duration) error {
+func (s *server) suspend(ctx context.Context, next Abilities, patience time.Duration) error {
 	s.pause()
 	for deadline := time.Now().Add(patience); ; time.Sleep(pausePolling) {
 		s.mu.Lock()
@@ -71,7 +78,7 @@ func (s *server) suspend(ctx context.Context, patience time.Duration) error {
 		}
 	}
 	if fs, ok := s.fs.(Suspender); ok {
-		return fs.Suspend(ctx)
+		return fs.Suspend(ctx, next)
 	}
 	return nil
 }

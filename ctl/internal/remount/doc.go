@@ -2,7 +2,8 @@
 // command line, and learns its role from a variable.
 //
 // For a planned restart, [Restart] asks the mount through a socket. The mount first runs the new program as a trial, which opens what
-// is mounted and exits. It then suspends its work and executes the program, so its process ID stays.
+// is mounted, prints what it can take over, and exits.
+// The mount then suspends its work and executes the program, so its process ID stays.
 //
 // For a crash, a mount in the background has a standby: a child that holds the connection open and waits. When the mount's process is
 // gone, the standby takes its place and starts a standby of its own. It does so too if a planned restart fails after the point of no

@@ -112,7 +112,7 @@ func (p *Process) First() bool { return p.orders.Role == first }
 func (p *Process) TakesOver() bool { return p.orders.Role == successor || p.orders.Role == standby }
 
 // Verify takes an ID of what the process has opened, before it serves that. The kernel keeps the names and pages that it has, so a
-// mount can never show anything else. A trial that passes gets ErrDone.
+// mount can never show anything else. A trial that passes prints its abilities, and gets ErrDone.
 func (p *Process) Verify(content string) error {
 	switch {
 	case p.First():
@@ -120,6 +120,7 @@ func (p *Process) Verify(content string) error {
 	case content != p.orders.Content:
 		return errs.New(errs.Conflict, "", "the name now stands for something else than what is mounted").WithHint("unmount it, and mount it again")
 	case p.orders.Role == trial:
+		_ = json.NewEncoder(os.Stdout).Encode(fusemount.Abilities{UncommittedWrites: true}) // Without them, the mount assumes none.
 		return ErrDone
 	}
 	return nil

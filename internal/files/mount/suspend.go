@@ -80,7 +80,7 @@ type suspendedDirectory struct {
 }
 
 // Suspend implements fusemount.Suspender.
-func (f *fileSystem) Suspend(ctx context.Context) error {
+func (f *fileSystem) Suspend(ctx context.Context, next fusemount.Abilities) error {
 	for deadline := time.Now().Add(idleWait); !f.background.StopIfIdle(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			return fusemount.ErrNotIdle
@@ -89,7 +89,7 @@ func (f *fileSystem) Suspend(ctx context.Context) error {
 	pending := f.restarts.TakeAll()
 	s, handles := f.describeState(pending)
 	var err error
-	s.Node, err = f.fs.Suspend(ctx, handles)
+	s.Node, err = f.fs.Suspend(ctx, handles, next.UncommittedWrites)
 	if err != nil {
 		f.carryOn(pending)
 		if err == node.ErrMidAppend {

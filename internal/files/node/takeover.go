@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"strake/internal/errs"
 	"strake/internal/files"
 )
 
@@ -22,13 +23,18 @@ type Predecessor struct {
 }
 
 // Suspend commits all files, and ends the FS without ending its session. It takes all handles that should stay open. No other call
-// may be in progress, and none may follow unless Suspend fails. The FS then works as before.
-func (fs *FS) Suspend(ctx context.Context, handles []*Handle) (*Suspended, error) {
+// may be in progress, and none may follow unless Suspend fails. The FS then works as before. It fails if changes
+// cannot be committed, unless takesLogs says that the next process can continue with those.
+func (fs *FS) Suspend(ctx context.Context, handles []*Handle, takesLogs bool) (*Suspended, error) {
 	if err := fs.open.CommitForSuspend(ctx); err != nil {
 		return nil, err
 	}
 	if err := fs.volumes.FlushOwn(ctx); err != nil { // Removed files have had no commit.
 		return nil, err
+	}
+	if cause := fs.open.Interruption(); cause != nil && !takesLogs {
+		return nil, errs.New(errs.Busy, "", "the program is too old to take over uncommitted writes, and their commit has failed: %v", cause).
+			WithHint("the mount goes on as before; free some space or check `strake status`, and run the command again")
 	}
 	if err := fs.conn.EndChanges(ctx); err != nil {
 		return nil, err

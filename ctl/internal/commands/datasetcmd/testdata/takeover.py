@@ -209,18 +209,41 @@ def upgrade():
     assert b"not-found" in strake("remount", "src", check=False).stderr
 
 
+def restart_with_true(directory):
+    """Asks a mount to run the program true, and returns its reply."""
+    with socket.socket(socket.AF_UNIX) as request:
+        device = os.stat(directory).st_dev
+        request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
+        request.sendall(json.dumps({"program": shutil.which("true")}).encode())
+        return request.recv(1000)
+
+
+def rollback_without_space():
+    """Like release 0.4.0, the program true prints nothing in its trial."""
+    strake("fs", "create", "small", "--size", "1MiB")
+    pid = mount("small", "a")
+    kept = os.open("a/kept", os.O_WRONLY | os.O_CREAT)
+    os.ftruncate(kept, 4)
+    write("a/filler", b"x" * (1 << 20))
+    os.write(kept, b"kept")  # It fills a hole, so only its commit is refused.
+    assert error_of(os.fsync, kept) == errno.ENOSPC
+    assert b"uncommitted writes" in restart_with_true("a")
+    assert remount("a") == pid
+    strake("fs", "set", "small", "--size", "1GiB")
+    until(lambda: error_of(os.fsync, kept) != errno.ENOSPC)
+    os.close(kept)
+    assert read("a/kept") == b"kept"
+
+
 def failed_upgrade():
     """The program true passes its trial, and then exits instead of serving the mount."""
     pid = mount("runs", "a")
     mount("runs", "b")
     standby = standby_of(pid)
-    with open("a/file", "wb", buffering=0) as file, socket.socket(socket.AF_UNIX) as request:
+    with open("a/file", "wb", buffering=0) as file:
         file.write(b"before ")
         fcntl.flock(file, fcntl.LOCK_EX)
-        device = os.stat("a").st_dev
-        request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
-        request.sendall(json.dumps({"program": shutil.which("true")}).encode())
-        assert request.recv(100) == b""
+        assert restart_with_true("a") == b""
         file.write(b"after")
         assert is_locked("b/file")
     assert read("b/file") == b"before after"
