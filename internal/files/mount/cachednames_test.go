@@ -54,7 +54,11 @@ check(read("b/f"), "2")`,
 for d in "xy": os.mkdir("a/" + d); write(f"a/{d}/f", "old"); cache(f"b/{d}/f")
 os.remove("a/x/f"); os.rename("a/y/f", "a/y/prev"); write("a/y/f", "new")
 check((read("b/x/f"), read("b/y/f")), (None, "new"))`,
+	})
+}
 
+func TestAnOpenThroughACachedDirectoryReachesTheFileThatItsPathNames(t *testing.T) {
+	runScripts(t, map[string]string{
 		"a directory above the file is replaced": `
 os.makedirs("a/out/d"); write("a/out/d/f", "old"); cache("b/out/d/f")
 os.rename("a/out", "a/prev"); os.makedirs("a/out/d")
