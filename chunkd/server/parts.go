@@ -136,6 +136,8 @@ func (p *part) ready(err error) {
 	r.running++
 	if r.running == 1 {
 		r.since = r.started()
+		// The waits between parts count too, or a client would take a busy device for a slow one.
+		r.reply.Queue = r.since.Sub(r.received) - r.reply.Service
 	}
 	r.mu.Unlock()
 	switch err, file := r.permitted(), r.source.File(); {

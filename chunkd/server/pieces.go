@@ -125,6 +125,7 @@ func (t *pieceScheduler) took(n int, from time.Time, first bool) {
 	defer t.mu.Unlock()
 	if first {
 		t.r.reply.Queue = from.Sub(t.r.received)
+		t.r.firstWait = t.r.reply.Queue
 	}
 	took := time.Since(from)
 	t.r.reply.Service += took

@@ -75,6 +75,20 @@ func TestALimitedClassHoldsUpNobodyOnItsConnection(t *testing.T) {
 	}
 }
 
+// A client takes the time that a reply does not explain for a slow server.
+func TestAReadReportsTheWaitsBetweenItsPartsAsQueueTime(t *testing.T) {
+	c := start(t, Limits{})
+	shard(t, c.store, ref(9, 0), 4<<20)
+	c.setCeiling(layout.ClassTraining, 4<<20)
+	p := c.connect(t)
+	p.send(frame.Request{Kind: frame.Read, Class: layout.ClassTraining}, readMeta(ref(9, 0), frame.ReadRange{Length: 1 << 20}), nil)
+	reply, _, _ := p.receive()
+	// The ceiling holds the last of four parts back for longer than this.
+	if least := 150 * time.Millisecond; reply.Queue+reply.Service < least {
+		t.Errorf("%v: %v in the queue and %v at the device, want at least %v together", reply.Status, reply.Queue, reply.Service, least)
+	}
+}
+
 // TestWhatCantBeInTimeIsRefusedBeforeItRuns: the device takes 50 ms for a read.
 func TestWhatCantBeInTimeIsRefusedBeforeItRuns(t *testing.T) {
 	fsys := newShapedStore(t, "latency=50ms")

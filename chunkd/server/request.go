@@ -37,7 +37,8 @@ type request struct {
 	hashes      []uint32 // and their hashes
 	listed      frame.ListBody
 	reply       frame.Reply
-	began       bool // started has been called, so reply.Queue is set
+	began       bool          // started has been called, so reply.Queue is set
+	firstWait   time.Duration // the part of reply.Queue before the first dispatch
 	pieceSched  pieceScheduler
 	err         error // result of the work passed to schedule
 
@@ -57,7 +58,7 @@ func (r *request) begin(h frame.Request, received time.Time) {
 	r.Request, r.received = h, received
 	r.dev, r.err, r.read.Ranges = nil, nil, r.read.Ranges[:0]
 	r.reply = frame.Reply{Kind: h.Kind, ID: h.ID}
-	r.began, r.admitted = false, false
+	r.began, r.admitted, r.firstWait = false, false, 0
 }
 
 // deadline returns the request's absolute deadline, or the zero time if it has none.
@@ -110,6 +111,7 @@ func (r *request) started() time.Time {
 	now := time.Now()
 	if !r.began {
 		r.began, r.reply.Queue = true, now.Sub(r.received)
+		r.firstWait = r.reply.Queue
 	}
 	return now
 }

@@ -40,7 +40,7 @@ func (c *VolumeCounters) count(r *request, n int, now time.Time) {
 		c.WroteBytes.Add(uint64(n))
 	}
 	c.Whole.add(now.Sub(r.received))
-	c.Queue.add(r.reply.Queue)
+	c.Queue.add(r.firstWait)
 	c.Service.add(r.reply.Service)
 }
 
