@@ -3,6 +3,7 @@ package peers
 import (
 	"time"
 
+	"strake/client/internal/session"
 	"strake/internal/layout"
 )
 
@@ -86,4 +87,20 @@ func (p *Health) busy(but *serverHealth) bool {
 		}
 	}
 	return n > 0 && sum/n > busyQueue
+}
+
+// LeastBusy returns the first of some shards whose server is not busy, or else the one with the shortest queue. Decoding would
+// otherwise put the whole load of a lost device on each of the few that share most of its segments.
+func (p *Health) LeastBusy(s *session.Segment, set layout.Mask) (best layout.ShardIndex) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var shortest time.Duration
+	for ; set != 0; set &= set - 1 {
+		shard, _ := set.Nth(0)
+		queue := max(p.of(s.Shards[shard].Server).queue, busyQueue)
+		if shortest == 0 || queue < shortest {
+			best, shortest = shard, queue
+		}
+	}
+	return best
 }

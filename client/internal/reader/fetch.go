@@ -75,6 +75,7 @@ func (f *fetcher) run(ctx context.Context, pieces []Piece, avoid bool) error {
 	if err := f.place(ctx, pieces, avoid); err != nil {
 		return err
 	}
+	f.op.Load = f
 	first := f.op.Start(f.session.Cell(), f.pieces)
 	f.largest = largest(first)
 	if _, ok := ctx.Deadline(); ok {

@@ -7,6 +7,7 @@ import (
 	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 // pending reports whether the read is still waiting for this call, which may be nil.
@@ -73,6 +74,11 @@ func (f *fetcher) mayHedge(c *shardCall, now time.Time) (granted, suspect bool, 
 		return health.MayRetry(c.to.Server, c.judgedSize()), false, left
 	}
 	return health.MayHedge(c.to.Server, c.judgedSize(), c.countsFrom(now), now)
+}
+
+// LeastBusy implements read.Load.
+func (f *fetcher) LeastBusy(id layout.SegmentID, set layout.Mask) layout.ShardIndex {
+	return f.peers.Health.LeastBusy(f.segment(id), set)
 }
 
 // stillLate handles a call that hedging could not replace. If its shard has moved, the

@@ -175,7 +175,7 @@ func headerLen(p *run) int {
 }
 
 // recruit asks as many participants as are still needed: data shards first, and
-// before these those that the caller's own requests ask.
+// before these those that the caller's own requests ask. Those on busy servers come last.
 func (o *Op) recruit(g *group) {
 	r := &g.runs[0]
 	bad := o.know(r.segment).bad
@@ -186,6 +186,9 @@ func (o *Op) recruit(g *group) {
 		s, ok := free.Nth(0)
 		switch {
 		case ok:
+			if o.Load != nil {
+				s = o.Load.LeastBusy(r.segment, free)
+			}
 			free = free.Without(s)
 		case g.wants() > 0:
 			o.starve(g)

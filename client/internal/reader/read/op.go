@@ -22,6 +22,9 @@ const (
 // gives the actions that follow, valid until the next event. The zero value is
 // ready, and may be started again after Done or Fail.
 type Op struct {
+	// Load chooses the shards to decode from. If it is nil, they are taken in order.
+	Load Load
+
 	cell     layout.CellID
 	runs     []run
 	requests []*Request // direct and degraded, by ID
@@ -32,6 +35,12 @@ type Op struct {
 	left     int // of these, whose bytes are not yet right
 	over     bool
 	actions  []Action
+}
+
+// Load knows how busy the servers are.
+type Load interface {
+	// LeastBusy returns one of some shards of a segment. The set is not empty.
+	LeastBusy(layout.SegmentID, layout.Mask) layout.ShardIndex
 }
 
 // segment is what the read learned of a segment.

@@ -64,8 +64,22 @@ func (m *memory) rot(key layout.ShardKey) {
 	}
 }
 
+// randomLoad finds any shard the least busy.
+type randomLoad struct{ *rand.Rand }
+
+func (l randomLoad) LeastBusy(_ layout.SegmentID, set layout.Mask) layout.ShardIndex {
+	shard, _ := set.Nth(l.Intn(set.Count()))
+	return shard
+}
+
 func TestReadsAreRightOrFail(t *testing.T) {
+	t.Run("decoding from the first shards", func(t *testing.T) { readsAreRightOrFail(t, nil) })
+	t.Run("decoding from any", func(t *testing.T) { readsAreRightOrFail(t, randomLoad{rand.New(rand.NewSource(1))}) })
+}
+
+func readsAreRightOrFail(t *testing.T, load Load) {
 	var s shell // one Op for all: it can be used again
+	s.op.Load = load
 	for seed := range int64(250) {
 		r := rand.New(rand.NewSource(seed))
 		m := randomMemory(t, r)
