@@ -1,6 +1,7 @@
 package feedback
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -52,4 +53,30 @@ func TestAnObjectiveThatCanBeKeptNearTheFloorIsNotGivenUp(t *testing.T) {
 		c.run(5 * time.Second)
 		c.want("the late share", c.run(time.Minute).late, 0, allowed)
 	})
+}
+
+// A verdict rests on two seconds. If those had few stalls, the class stays slow until a second verdict, so this test takes the median.
+func TestAClassUsuallySpeedsUpSoonAfterStallsHavePutTheObjectiveOutOfReach(t *testing.T) {
+	var rates []float64
+	eachRate(t, func(c *cell) {
+		run := func(steps int) (rate float64) {
+			for range steps {
+				c.tenants[0] = constant(0)
+				if c.rand.IntN(3) == 0 {
+					c.tenants[0] = constant(0.12)
+				}
+				rate += c.run(qos.ReportInterval).mean[high] / float64(steps)
+			}
+			return rate
+		}
+		for !c.OutOfReach() && c.now < time.Hour {
+			run(1)
+		}
+		run(50)
+		rates = append(rates, run(50))
+	})
+	slices.Sort(rates)
+	if rates[len(rates)/2] < 0.7*full {
+		t.Errorf("ten seconds after the verdict, the class gets %.0f of %g MiB/s", rates, full)
+	}
 }

@@ -65,6 +65,9 @@ func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests)
 // guards alone hold the late share near that, and would keep the controller from ever starting.
 func (s sample) harmless() float64 { return (s.budgeted + s.tolerated()) / 2 }
 
+// leniency returns by what factor verdicts have raised the budget. A run of timely requests shows room that much sooner.
+func (s sample) leniency() float64 { return max(1, s.budgeted/(budget*max(1, s.requests))) }
+
 // excess returns the ratio of late to tolerated requests, less one standard deviation of their count.
 // Two late requests among fifty are often chance, and must not cause a deep cut.
 func (s sample) excess() float64 {
@@ -114,7 +117,7 @@ func (c *Controller) withoutClientStalls(requests sample) sample {
 func (c *Controller) steer(now time.Duration, requests sample) {
 	// Requests that are on time during a pause say nothing about the next burst.
 	if requests.late > 0 || slices.ContainsFunc(c.lower, (*class).throttled) {
-		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally)
+		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally, requests.leniency())
 	}
 	c.debt = clamp(c.debt+min(requests.late-requests.harmless(), stepDebt), engageAt)
 	change, isSteep := c.change(requests), c.lastingExcess(requests) > steepExcess
@@ -160,10 +163,11 @@ func (c *Controller) standDown() {
 // clamp limits a debt to the range from 0 to most.
 func clamp(debt, most float64) float64 { return min(max(0, debt), most) }
 
-// extendTimelyRun returns the length of a run of timely requests after one more step. A late request ends the run.
-func extendTimelyRun(run float64, step tally) float64 {
+// extendTimelyRun returns the length of a run of timely requests after one more step, which counts weight times.
+// A late request ends the run.
+func extendTimelyRun(run float64, step tally, weight float64) float64 {
 	if step.late > 0 {
 		return 0
 	}
-	return run + min(max(step.requests, minStepRun), maxStepRun)
+	return run + weight*min(max(step.requests, minStepRun), maxStepRun)
 }

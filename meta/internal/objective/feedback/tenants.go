@@ -89,7 +89,7 @@ func (t *tenant) budget() float64 {
 // judge updates the verdict at the end of a step. atFloor says that no class could be slowed further during that step.
 func (t *tenant) judge(now time.Duration, atFloor bool) {
 	if now-t.lastReport <= reportTTL { // An inactive tenant keeps its verdict.
-		t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep)
+		t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep, 1)
 	}
 	t.keptObjective = t.keptObjective || t.timelyRun > calmRun
 	recovered := t.outOfReach() && t.timelyRun > calmRun && !atFloor
