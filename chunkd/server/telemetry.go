@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/chunkd/internal/protect"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
@@ -128,6 +129,7 @@ func (c *conn) recordOutcome(r *request, err error) {
 	case errs.OK:
 		c.srv.slos[r.Class].recordOutcome(n, r.received, now, false)
 		c.countProtected(r, n, now, false)
+		c.window.Carried(n)
 		c.srv.volumes.of(r.volume(), now).count(r, n, now)
 	case errs.Deadline, errs.Overloaded:
 		c.countProtected(r, n, now, true) // slowing others does not help against the failures below
@@ -145,15 +147,13 @@ func (c *conn) countProtected(r *request, n int, now time.Time, refused bool) {
 	if goal == nil || !goal.Enforce || r.reply.Throttled {
 		return
 	}
-	var requests, late int64
-	switch {
-	case goal.Bytes > 0 && int64(n) > goal.Bytes:
-	case refused || now.Sub(r.received) > goal.P99:
-		requests, late = 1, 1
-	default:
-		requests, r.reply.Objective = 1, goal.P99
+	var outcome protect.Outcome
+	if goal.Bytes <= 0 || int64(n) <= goal.Bytes {
+		outcome = protect.Judge(now.Sub(r.received), goal.P99, refused)
 	}
-	if requests > 0 || r.Late > 0 {
-		c.srv.protected.Add(r.Class, cmp.Or(r.Tenant, layout.DefaultTenantID), goal.P99, requests, late, int64(r.Late))
+	if outcome.Requests > outcome.Late {
+		r.reply.Objective = goal.P99
 	}
+	outcome.ClientLate = int64(r.Late)
+	c.srv.protected.Add(r.Class, cmp.Or(r.Tenant, layout.DefaultTenantID), goal.P99, outcome)
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/chunkd/internal/protect"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/internal/layout"
@@ -26,11 +27,11 @@ func (c *cluster) setCeiling(class layout.Class, work int64) {
 
 func TestTheWindowFollowsTheCeilingTheReservationsAndTheObjective(t *testing.T) {
 	c := start(t, Limits{}, newFakeStore(), newFakeStore())
-	connection, now := &conn{srv: c.Server}, time.Now()
+	connection, now := &conn{window: protect.Window{Limits: windowLimits{c.Server}}}, time.Now()
 	job := mclock.Key{Tenant: 4, Class: layout.ClassTraining, Job: qos.JobBit | 1<<8}
 	want := func(when string, flow mclock.Key, bytes uint32) {
 		t.Helper()
-		now = now.Add(2 * windowValid)
+		now = now.Add(2 * protect.WindowValid)
 		r := newRequest()
 		r.begin(frame.Request{Kind: frame.Read, Class: flow.Class, Tenant: flow.Tenant, Job: flow.Job}, now)
 		connection.limitWindow(r)
@@ -47,7 +48,8 @@ func TestTheWindowFollowsTheCeilingTheReservationsAndTheObjective(t *testing.T) 
 		d.Sched.(*sched.QoS).SetWriteCeiling(job.Class, 5e6)
 	}
 	want("with a lower ceiling on writes", job, 40e3)
-	if got := connection.window.writes; got != 20e3 {
+	_, got := connection.window.Limit(now, sched.Tag{Class: job.Class, Tenant: job.Tenant})
+	if got != 20e3 {
 		t.Errorf("writes at 5 MB/s on two devices have a window of %d bytes", got)
 	}
 	want("in another class", mclock.Key{Class: layout.ClassInference}, 0)

@@ -25,24 +25,37 @@ const (
 // One goroutine uses it at a time.
 type ReceiveWindow struct {
 	socket   syscall.RawConn // nil: the connection has none
+	own      WindowLimiter   // nil unless the connection limits its window itself
 	limit    uint32          // 0: none
 	received int             // bytes since the limit was last set
 }
 
-// NewReceiveWindow returns the window of a connection that has no limit yet. A limit has no effect
-// if the connection is not a socket.
-func NewReceiveWindow(c net.Conn) ReceiveWindow { return ReceiveWindow{socket: rawSocket(c)} }
+// WindowLimiter is a connection of another Network than the machine's, which has a receive window but no socket.
+type WindowLimiter interface {
+	LimitWindow(bytes int)
+}
 
-// SizeFor returns the window that carries a rate, in bytes a second, while packets wait up to delay in the network's queues.
-func (w *ReceiveWindow) SizeFor(rate int64, delay time.Duration) uint32 {
+// NewReceiveWindow returns the window of a connection that has no limit yet. A limit has no effect
+// if the connection is neither a socket nor a WindowLimiter.
+func NewReceiveWindow(c net.Conn) ReceiveWindow {
+	beneath := c
+	if conn := ConnOf(c); conn != nil {
+		beneath = conn.socket.current()
+	}
+	own, _ := beneath.(WindowLimiter)
+	return ReceiveWindow{socket: rawSocket(c), own: own}
+}
+
+// SizeFor returns the window that carries a rate, in bytes a second, while up to so many bytes wait in the network's queues.
+func (w *ReceiveWindow) SizeFor(rate, queued int64) uint32 {
 	var path unix.TCPInfo
 	w.control(func(fd int) {
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			path = *info
 		}
 	})
-	roundTrip := time.Duration(path.Min_rtt)*time.Microsecond + delay
-	size := math.Ceil(float64(rate) * roundTrip.Seconds())
+	roundTrip := time.Duration(path.Min_rtt) * time.Microsecond
+	size := math.Ceil(float64(rate)*roundTrip.Seconds()) + float64(queued)
 	return max(uint32(min(size, maxWindow)), minSegments*path.Advmss)
 }
 
@@ -56,6 +69,9 @@ func (w *ReceiveWindow) Limit(limit uint32, n int) {
 	w.limit, w.received = limit, 0
 	if limit == 0 || limit > maxWindow { // The socket's buffer then bounds the window, as it does by default.
 		limit = maxWindow
+	}
+	if w.own != nil {
+		w.own.LimitWindow(int(limit))
 	}
 	w.control(func(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_WINDOW_CLAMP, int(limit)) })
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -73,13 +72,13 @@ func TestTheSenderSeesALimitAndItsEnd(t *testing.T) {
 func TestAWindowCarriesItsRateAndIsNeverTiny(t *testing.T) {
 	conn, _ := loopbackPair(t)
 	window := NewReceiveWindow(conn)
-	if got := window.SizeFor(1e9, time.Millisecond); got <= 1e6 {
+	if got := window.SizeFor(1e9, 1e6); got <= 1e6 {
 		t.Errorf("%d bytes for 1 GB/s do not cover the round trip and a queue of 1 ms", got)
 	}
-	if got := window.SizeFor(1, time.Millisecond); got < 4<<10 {
+	if got := window.SizeFor(1, 1); got < 4<<10 {
 		t.Errorf("%d bytes for a trickle, want several segments", got)
 	}
-	if got := window.SizeFor(1<<50, time.Hour); got != maxWindow {
+	if got := window.SizeFor(1<<50, 1<<50); got != maxWindow {
 		t.Errorf("%d bytes for a huge rate, want %d", got, maxWindow)
 	}
 }

@@ -39,14 +39,19 @@ func (a *allowance) admit(load qos.Load) {
 	a.writes = max(a.writes, 2*min(load.Busiest, load.Written))
 }
 
-// grow raises the rates that a load uses, as far as the leader's ceiling. Reads double. Writes grow by only an eighth,
-// because the scheduler cannot put a read before the writes that a drive has buffered.
-func (a *allowance) grow(load qos.Load, ceiling int64) {
+// grow raises the rates that a load uses, as far as the leader's ceiling. Reads double. Writes need more care, because the
+// scheduler cannot put a read before those that a drive has buffered. They grow by the rate that was used, since few requests
+// have met a short burst, and by only an eighth of that unless the objective has room.
+func (a *allowance) grow(load qos.Load, ceiling int64, hasRoom bool) {
 	if load.Work > load.Written && a.work < ceiling {
 		a.work = min(2*a.work, maxAllowance)
 	}
 	if load.Written > 0 {
-		a.writes = min(a.writes+a.writes/8, ceiling)
+		growth := min(a.writes, load.Busiest, load.Written)
+		if !hasRoom {
+			growth /= 8
+		}
+		a.writes = min(a.writes+growth, ceiling)
 		a.work = max(a.work, a.writes)
 	}
 }

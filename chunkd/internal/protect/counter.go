@@ -3,18 +3,23 @@ package protect
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"strake/internal/layout"
-	"strake/proto/pb"
+	"strake/internal/qos"
 )
 
 const (
 	// idleAfter is the time without a request after which a class counts as idle.
 	idleAfter = 2 * time.Second
+	// fullLinkMemory is how long late requests at clients count as a sign of a full link. Its queue returns briefly after that.
+	fullLinkMemory = time.Minute
 	// maxFlows bounds the pairs of a tenant and a class that are counted.
 	maxFlows = 4096
+	// A request that takes more than 1/tightPart of its objective is tight: it leaves no room for twice the writes.
+	tightPart = 4
 )
 
 type flow struct {
@@ -23,9 +28,34 @@ type flow struct {
 	objective time.Duration
 }
 
+// Outcome counts requests by how they fared against an objective.
+type Outcome struct {
+	Requests int64
+	// Late counts those that missed it at the server. Tight counts those that left it little room, including the late ones.
+	Late, Tight int64
+	// ClientLate counts earlier requests that only a client found late.
+	ClientLate int64
+}
+
+// Judge returns the outcome of one request.
+func Judge(took, objective time.Duration, refused bool) Outcome {
+	switch {
+	case refused || took > objective:
+		return Outcome{Requests: 1, Late: 1, Tight: 1}
+	case took > objective/tightPart:
+		return Outcome{Requests: 1, Tight: 1}
+	}
+	return Outcome{Requests: 1}
+}
+
+func (o Outcome) plus(other Outcome) Outcome {
+	return Outcome{o.Requests + other.Requests, o.Late + other.Late, o.Tight + other.Tight, o.ClientLate + other.ClientLate}
+}
+
 type count struct {
-	requests, late, clientLate int64
-	idleSince                  time.Time // the first take after its last request; zero until then
+	flow
+	Outcome
+	idleSince time.Time // the first take after its last request; zero until then
 }
 
 // Counter counts the requests that enforced objectives cover. The zero value is ready, and a nil Counter
@@ -33,11 +63,13 @@ type count struct {
 type Counter struct {
 	mu     sync.Mutex
 	counts map[flow]count // guarded by mu
+	// clientsLateAt is when clients last found clearly too many requests late. It is guarded by mu.
+	clientsLateAt time.Time
 }
 
-// Add counts requests, those of them that missed an objective at the server, and earlier ones that a client found late.
-func (c *Counter) Add(class layout.Class, tenant layout.TenantID, objective time.Duration, requests, late, clientLate int64) {
-	if c == nil {
+// Add counts requests of a tenant. An empty outcome does not mark their class as in use.
+func (c *Counter) Add(class layout.Class, tenant layout.TenantID, objective time.Duration, o Outcome) {
+	if c == nil || o == (Outcome{}) {
 		return
 	}
 	c.mu.Lock()
@@ -46,34 +78,42 @@ func (c *Counter) Add(class layout.Class, tenant layout.TenantID, objective time
 		c.counts = map[flow]count{}
 	}
 	f := flow{class, tenant, objective}
-	if n, known := c.counts[f]; known || len(c.counts) < maxFlows {
-		c.counts[f] = count{requests: n.requests + requests, late: n.late + late, clientLate: n.clientLate + clientLate}
+	n, known := c.counts[f]
+	if !known && len(c.counts) >= maxFlows {
+		return
 	}
+	sum := n.plus(o)
+	c.counts[f] = count{flow: f, Outcome: sum}
+	if o.ClientLate > 0 && float64(sum.ClientLate) > 1+qos.AllowedLate*float64(sum.Requests) {
+		c.clientsLateAt = time.Now()
+	}
+}
+
+// LinkMayBeFull reports whether clients have lately missed an objective that the server has kept.
+func (c *Counter) LinkMayBeFull(now time.Time) bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return now.Sub(c.clientsLateAt) < fullLinkMemory
 }
 
 // peek returns the counts since the last take.
-func (c *Counter) peek() []*pb.LatencyCount {
+func (c *Counter) peek() []count {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.list()
+	return slices.Collect(maps.Values(c.counts))
 }
 
 // take returns the counts of the flows that are in use, and resets them.
-func (c *Counter) take(now time.Time) []*pb.LatencyCount {
+func (c *Counter) take(now time.Time) []count {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.counts, func(_ flow, n count) bool { return !n.idleSince.IsZero() && now.Sub(n.idleSince) >= idleAfter })
-	list := c.list()
+	list := slices.Collect(maps.Values(c.counts))
 	for f, n := range c.counts {
-		c.counts[f] = count{idleSince: cmp.Or(n.idleSince, now)}
-	}
-	return list
-}
-
-func (c *Counter) list() (list []*pb.LatencyCount) {
-	for f, n := range c.counts {
-		list = append(list, &pb.LatencyCount{Class: uint32(f.class), Tenant: uint32(f.tenant), ObjectiveNs: int64(f.objective),
-			Requests: n.requests, Late: n.late, ClientLate: n.clientLate})
+		c.counts[f] = count{flow: f, idleSince: cmp.Or(n.idleSince, now)}
 	}
 	return list
 }

@@ -27,23 +27,35 @@ type guard struct {
 	braked bool
 }
 
-// excess returns by how many requests the counts miss the objective. It is negative if they keep it.
-func (g *guard) excess(counts []*pb.LatencyCount) (excess float64) {
+// outcome sums the requests of the protected class, without those of excused tenants.
+func (g *guard) outcome(counts []count) (sum Outcome) {
 	for _, n := range counts {
-		if n.Class == g.orders.GetProtected() && !slices.Contains(g.orders.GetExcusedTenants(), n.Tenant) {
-			excess += float64(n.Late) - qos.AllowedLate*float64(n.Requests)
+		if uint32(n.class) == g.orders.GetProtected() && !slices.Contains(g.orders.GetExcusedTenants(), uint32(n.tenant)) {
+			sum = sum.plus(n.Outcome)
 		}
 	}
-	return excess
+	return sum
+}
+
+// excess returns by how many requests the counts miss the objective. It is negative if they keep it.
+func (g *guard) excess(counts []count) float64 {
+	sum := g.outcome(counts)
+	return float64(sum.Late) - qos.AllowedLate*float64(sum.Requests)
+}
+
+// hasRoom reports whether the counts would keep an objective that is tightPart times as strict.
+func (g *guard) hasRoom(counts []count) bool {
+	sum := g.outcome(counts)
+	return float64(sum.Tight) <= qos.AllowedLate*float64(sum.Requests)
 }
 
 // alarmed reports whether a step with these counts would halve an allowance, if any class is the cause.
-func (g *guard) alarmed(counts []*pb.LatencyCount) bool {
+func (g *guard) alarmed(counts []count) bool {
 	return g.armed && !g.braked && g.debt+g.excess(counts) >= brakeAt
 }
 
 // step takes the requests and the loads since the last step. No class is slowed by a larger factor than maxSlowdown.
-func (g *guard) step(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load, maxSlowdown int64) {
+func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdown int64) {
 	if g.orders == nil {
 		return
 	}
@@ -60,7 +72,7 @@ func (g *guard) step(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load,
 		case excess > 0:
 			a.easeWrites(load, excess, maxSlowdown)
 		case load.Throttled:
-			a.grow(load, g.ceilingOf(class))
+			a.grow(load, g.ceilingOf(class), g.hasRoom(counts))
 		}
 	}
 	if alarmed {

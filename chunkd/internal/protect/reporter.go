@@ -101,14 +101,15 @@ func (r *Reporter) alarmed() bool {
 }
 
 // setActive finds the protected classes that are in use, and disarms the guards of the others.
-func (r *Reporter) setActive(counts []*pb.LatencyCount) {
+func (r *Reporter) setActive(counts []count) {
 	r.active = r.active[:0]
 	for _, n := range counts {
-		if !slices.Contains(r.active, n.Class) {
-			r.active = append(r.active, n.Class)
+		class := uint32(n.class)
+		if !slices.Contains(r.active, class) {
+			r.active = append(r.active, class)
 		}
-		if r.guards[n.Class] == nil {
-			r.guards[n.Class] = &guard{allowances: map[layout.Class]*allowance{}}
+		if r.guards[class] == nil {
+			r.guards[class] = &guard{allowances: map[layout.Class]*allowance{}}
 		}
 	}
 	for class, g := range r.guards {
@@ -119,7 +120,7 @@ func (r *Reporter) setActive(counts []*pb.LatencyCount) {
 // leaderless reports whether the leader has been silent for so long that its ceilings have expired.
 func (r *Reporter) leaderless() bool { return r.meter.at.Sub(r.answered) > ceilingTTL }
 
-func (r *Reporter) stepGuards(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load) {
+func (r *Reporter) stepGuards(counts []count, loads map[layout.Class]qos.Load) {
 	for _, class := range r.active {
 		g, maxSlowdown := r.guards[class], int64(qos.MaxSlowdown)
 		if r.leaderless() { // Only a leader can find out that slowing does not help.
@@ -129,8 +130,12 @@ func (r *Reporter) stepGuards(counts []*pb.LatencyCount, loads map[layout.Class]
 	}
 }
 
-func (r *Reporter) newReport(counts []*pb.LatencyCount, loads map[layout.Class]qos.Load) *pb.ReportLatencyRequest {
-	report := &pb.ReportLatencyRequest{Server: uint64(r.Server), Counts: counts}
+func (r *Reporter) newReport(counts []count, loads map[layout.Class]qos.Load) *pb.ReportLatencyRequest {
+	report := &pb.ReportLatencyRequest{Server: uint64(r.Server)}
+	for _, n := range counts {
+		report.Counts = append(report.Counts, &pb.LatencyCount{Class: uint32(n.class), Tenant: uint32(n.tenant), ObjectiveNs: int64(n.objective),
+			Requests: n.Requests, Late: n.Late, ClientLate: n.ClientLate})
+	}
 	for class, l := range loads {
 		report.Loads = append(report.Loads, &pb.ClassLoad{Class: uint32(class), Work: l.Work, Busiest: l.Busiest, Throttled: l.Throttled, Written: l.Written})
 	}

@@ -40,7 +40,9 @@ type server struct {
 	report atomic.Pointer[pb.ReportLatencyRequest]
 	// late and clientLate say that every inference request is late, by the server's clock or only by its client's.
 	late, clientLate atomic.Int64
-	done             [256]atomic.Int64 // bytes by class
+	// tight says that every request leaves the objective little room.
+	tight atomic.Int64
+	done  [256]atomic.Int64 // bytes by class
 }
 
 func guarded(excused ...uint32) *pb.ReportLatencyReply {
@@ -83,7 +85,7 @@ func (s *server) repeat(work func(context.Context)) (stop func()) {
 func (s *server) infer() (stop func()) {
 	defer time.Sleep(3 * qos.ReportInterval)
 	return s.repeat(func(context.Context) {
-		s.counter.Add(inference, 1, time.Millisecond, 1, s.late.Load(), s.clientLate.Load())
+		s.counter.Add(inference, 1, time.Millisecond, Outcome{Requests: 1, Late: s.late.Load(), Tight: s.tight.Load(), ClientLate: s.clientLate.Load()})
 		time.Sleep(10 * time.Millisecond)
 	})
 }
@@ -219,6 +221,7 @@ func TestACeilingOutlastsAPauseOfInferenceButAppliesOnlyWhileThatRuns(t *testing
 
 func TestWritesStartSlowlyHoweverFastTheirClassHasRead(t *testing.T) {
 	withServer(t, func(s *server) {
+		s.tight.Store(1)
 		s.infer()
 		stop := s.transfer(checkpoint, false, full)
 		time.Sleep(2 * time.Second)
@@ -231,12 +234,26 @@ func TestWritesStartSlowlyHoweverFastTheirClassHasRead(t *testing.T) {
 	})
 }
 
+func countsOf(o Outcome) []count { return []count{{flow: flow{class: inference}, Outcome: o}} }
+
+func TestWritesGrowByTheRateThatTheyUseAndByAnEighthOfItNearTheObjective(t *testing.T) {
+	for took, want := range map[time.Duration]int64{time.Millisecond: 80 * mib, 2 * time.Millisecond: 66 * mib} {
+		a := &allowance{rate: rate{work: 64 * mib, writes: 64 * mib}}
+		g := &guard{orders: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{checkpoint: a}}
+		loads := map[layout.Class]qos.Load{checkpoint: {Work: 16 * mib, Busiest: 16 * mib, Written: 16 * mib, Throttled: true}}
+		g.step(countsOf(Judge(took, 5*time.Millisecond, false)), loads, qos.MaxSlowdown)
+		if a.writes != want {
+			t.Errorf("after a request of %v, 64 MiB/s grow to %d, want %d", took, a.writes/mib, want/mib)
+		}
+	}
+}
+
 func TestLateRequestsCutBurstyWritesFromTheirAllowanceAndNotFromTheirMean(t *testing.T) {
 	for late, want := range map[int64]int64{1: 48 * mib, 4: 32 * mib} {
 		a := &allowance{rate: rate{work: 256 * mib, writes: 64 * mib}}
 		g := &guard{orders: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{checkpoint: a}}
 		loads := map[layout.Class]qos.Load{checkpoint: {Work: 20 * mib, Busiest: 20 * mib, Written: 20 * mib, Throttled: true}}
-		g.step([]*pb.LatencyCount{{Class: uint32(inference), Requests: 20, Late: late}}, loads, qos.MaxSlowdown)
+		g.step(countsOf(Outcome{Requests: 20, Late: late}), loads, qos.MaxSlowdown)
 		if a.writes != want {
 			t.Errorf("%d late requests leave %d of 64 MiB/s, want %d", late, a.writes/mib, want/mib)
 		}
@@ -250,7 +267,7 @@ func TestLateRequestsWellWithinTheObjectiveDoNotHoldWritesDown(t *testing.T) {
 		a, random := g.allowanceOf(checkpoint), rand.New(rand.NewPCG(1, 0))
 		var mean int64
 		for range steps {
-			count := &pb.LatencyCount{Class: uint32(inference), Requests: requests}
+			count := Outcome{Requests: requests, Tight: requests}
 			for range requests {
 				if random.Float64() < lateShare {
 					count.Late++
@@ -258,7 +275,7 @@ func TestLateRequestsWellWithinTheObjectiveDoNotHoldWritesDown(t *testing.T) {
 			}
 			rate := min(a.writes, full*mib)
 			load := qos.Load{Work: rate, Busiest: rate, Written: rate, Throttled: rate < full*mib}
-			g.step([]*pb.LatencyCount{count}, map[layout.Class]qos.Load{checkpoint: load}, qos.MaxSlowdown)
+			g.step(countsOf(count), map[layout.Class]qos.Load{checkpoint: load}, qos.MaxSlowdown)
 			mean += rate / steps
 		}
 		if mean < 0.75*full*mib {
