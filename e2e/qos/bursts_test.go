@@ -1,13 +1,17 @@
 package qos
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
+	"strake/e2e/inprocess"
 )
 
 const (
@@ -16,7 +20,7 @@ const (
 	pollInterval = 100 * time.Millisecond
 )
 
-// write creates and fills a volume. The data is mostly zeros, which take no memory in the drives.
+// write creates and fills a volume.
 func (c *cluster) write(program *client.Cell, name, class string, size int64) error {
 	ctx := c.t.Context()
 	if _, err := program.CreateVolume(ctx, name, client.VolumeOptions{Size: size, Class: class}); err != nil {
@@ -26,9 +30,14 @@ func (c *cluster) write(program *client.Cell, name, class string, size int64) er
 	if err != nil {
 		return err
 	}
+	return fill(ctx, v)
+}
+
+// fill writes a volume until it is full or ctx ends, and closes it. The data is mostly zeros, which take no memory in the drives.
+func fill(ctx context.Context, v *client.Volume) error {
 	p := make([]byte, 4*mib)
 	p[0] = 1
-	for at := int64(0); at < size; at += int64(len(p)) {
+	for at := int64(0); at < v.Size() && ctx.Err() == nil; at += int64(len(p)) {
 		if _, err := v.WriteAt(p, at); err != nil {
 			return err
 		}
@@ -92,7 +101,9 @@ func (c *cluster) freeBytes() (free int64) {
 
 // loseServer stops a server and gives its drive up. It returns the bytes that the cell has rebuilt.
 func (c *cluster) loseServer() int64 {
-	lost := c.Cell.Chunkds[c.random.IntN(c.servers)]
+	// Placement goes by ids, which the servers get in any order.
+	byID := func(a, b *inprocess.Chunkd) int { return cmp.Compare(a.ID(), b.ID()) }
+	lost := slices.SortedFunc(slices.Values(c.Cell.Chunkds), byID)[c.random.IntN(c.servers)]
 	id := lost.ID()
 	lost.Kill()
 	_, err := c.admin.ChangeServer(c.t.Context(), uint64(id), client.RemoveDevices)

@@ -47,8 +47,12 @@ func startCluster(t *testing.T, s scene) *cluster {
 	c.Rig = rig.Start(t, machines, inprocess.Options{ShardLength: shardLength, Timing: defaults})
 	c.admin = c.Dial(c.AddNode())
 	var trainingNode *hardware.Host
-	for range trainingNodes {
+	for rank := range trainingNodes {
 		trainingNode = c.AddNode()
+		if s.slowLink && rank == sharedRank {
+			trainingNode.SetRate(hardware.Gbit)
+			trainingNode.Queued = queuedBytes
+		}
 		c.trainers = append(c.trainers, c.Dial(trainingNode))
 	}
 	c.inferenceNode = c.AddNode()
@@ -88,8 +92,8 @@ func (c *cluster) open(program *client.Cell, name, class string) *client.Volume 
 // newRandom returns a source for one goroutine.
 func (c *cluster) newRandom() *rand.Rand { return rand.New(rand.NewPCG(c.random.Uint64(), 0)) }
 
-// whileBusy starts inference and, a second later, training. It stops them once phases has returned.
-func (c *cluster) whileBusy(phases func()) {
+// whileBusy starts inference and, a second later, training on some nodes. It stops them once phases has returned.
+func (c *cluster) whileBusy(trainers []*client.Cell, phases func()) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, stop := context.WithCancel(c.t.Context())
@@ -100,14 +104,24 @@ func (c *cluster) whileBusy(phases func()) {
 	}
 	if c.stalls {
 		random := c.newRandom()
-		running.Go(func() { stall(ctx, c.inferenceNode, random) })
+		running.Go(func() { stall(ctx, c.inferenceNode.Pause, random) })
+	}
+	if c.driveStalls {
+		random := c.newRandom()
+		running.Go(func() { stall(ctx, c.pauseDrives, random) })
 	}
 	time.Sleep(time.Second)
-	for _, program := range c.trainers {
+	for _, program := range trainers {
 		v, random := c.open(program, "dataset", "training"), c.newRandom()
 		running.Go(func() { c.train(ctx, v, random) })
 	}
 	phases()
+}
+
+func (c *cluster) pauseDrives(length time.Duration) {
+	for _, d := range c.Drives {
+		d.Pause(length)
+	}
 }
 
 // measure runs a phase. Its work returns the bytes that it has moved.
@@ -115,7 +129,18 @@ func (c *cluster) measure(name string, work func() int64) {
 	p := &phase{name: name, began: time.Now(), bySecond: map[time.Duration][]time.Duration{}}
 	c.phases = append(c.phases, p)
 	c.current.Store(p)
+	before := c.bytesRead()
 	p.bytes = work()
 	p.took = time.Since(p.began)
 	c.current.Store(nil)
+	for i, read := range c.bytesRead() {
+		p.readLoads = append(p.readLoads, 100*float64(read-before[i])/p.took.Seconds()/float64(c.drive.Read))
+	}
+}
+
+func (c *cluster) bytesRead() (byDrive []int64) {
+	for _, d := range c.Drives {
+		byDrive = append(byDrive, d.BytesRead())
+	}
+	return byDrive
 }

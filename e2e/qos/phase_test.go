@@ -12,6 +12,8 @@ type phase struct {
 	began time.Time
 	took  time.Duration
 	bytes int64
+	// readLoads has the percentage of its read rate that each drive has delivered.
+	readLoads []float64
 
 	// mu guards the fields below while the scene runs.
 	mu sync.Mutex

@@ -3,6 +3,7 @@ package qos
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -25,6 +26,8 @@ func TestReport(t *testing.T) {
 	t.Run("fast", base.reportCases)
 	base.drive = denseFlash
 	t.Run("dense", base.reportCases)
+	t.Run("link", base.reportLink)
+	t.Run("drive-stalls", base.reportDriveStalls)
 }
 
 func (s scene) reportCases(t *testing.T) {
@@ -46,10 +49,11 @@ func (s scene) reportCases(t *testing.T) {
 
 func printPhases(name string, phases []*phase) {
 	fmt.Printf("\nSimulated: %s; p99 in ms, on the inference node and on a training node\n", name)
-	fmt.Printf("%-18s %7s %13s %13s %13s %7s %7s\n", "phase", "seconds", "first second", "whole phase", "worst second", "busy, %", "MiB/s")
+	fmt.Printf("%-18s %7s %13s %13s %13s %7s %7s  %s\n", "phase", "seconds", "first second", "whole phase", "worst second", "busy, %", "MiB/s", "reads of each drive, % of its rate")
 	for _, p := range phases {
-		fmt.Printf("%-18s %7.1f %6.1f %6.1f %6.1f %6.1f %13.1f %7.1f %7.0f\n", p.name, p.took.Seconds(),
-			p99(p.firstSecond[0]), p99(p.firstSecond[1]), p99(p.all[0]), p99(p.all[1]), p.worstSecond(), percentBusy(p), p.rate())
+		fmt.Printf("%-18s %7.1f %6.1f %6.1f %6.1f %6.1f %13.1f %7.1f %7.0f  %2.0f\n", p.name, p.took.Seconds(),
+			p99(p.firstSecond[0]), p99(p.firstSecond[1]), p99(p.all[0]), p99(p.all[1]), p.worstSecond(), percentBusy(p), p.rate(),
+			slices.Sorted(slices.Values(p.readLoads)))
 	}
 	fmt.Printf("%-68s %7.1f\n", "all", percentBusy(phases...))
 }

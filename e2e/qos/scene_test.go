@@ -14,6 +14,8 @@ const (
 	// trainingShare is the part of the drives' read rate that training asks for.
 	trainingShare = 0.6
 	trainingNodes = 4
+	// sharedRank is the trainer whose node also has an inference client.
+	sharedRank    = trainingNodes - 1
 	hotStartNodes = 4
 	shardLength   = 4 * mib
 	// The sizes of the dataset and of a checkpoint, for each server of the cell.
@@ -44,14 +46,19 @@ type scene struct {
 	checkpointLimit int64
 	// checkpointWeight replaces that class's default weight, unless it is 0.
 	checkpointWeight int64
-	// stalls makes the inference node stall now and then.
-	stalls bool
+	// stalls makes the inference node stall now and then, and driveStalls all drives at once.
+	stalls, driveStalls bool
+	// slowLink gives the node that both trains and infers a link of 1 Gbit/s with a deep queue.
+	slowLink bool
+	// hotBytes restricts inference to the start of the dataset, unless it is 0.
+	hotBytes int64
 	// pause is how long the cell idles between two checkpoints.
 	pause time.Duration
 }
 
 // play runs a script in a new cell, and returns the phases that it has measured.
 func (s scene) play(t *testing.T, script func(*cluster)) (phases []*phase) {
+	defer seedRuntime(s.seed)()
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, s)
 		script(c)
@@ -62,12 +69,12 @@ func (s scene) play(t *testing.T, script func(*cluster)) (phases []*phase) {
 
 // wholeDay has every kind of load. Inference and training run through all of its phases.
 func wholeDay(c *cluster) {
-	c.whileBusy(func() {
+	c.whileBusy(c.trainers, func() {
 		c.measure("training starts", func() int64 { return idle(2 * time.Second) })
 		c.measure("first checkpoint", func() int64 { return c.save("first") })
 	})
 	time.Sleep(c.pause)
-	c.whileBusy(func() {
+	c.whileBusy(c.trainers, func() {
 		c.measure("hot start", func() int64 { return c.hotStart("first") })
 		c.measure("second checkpoint", func() int64 { return c.save("second") })
 		c.measure("deletion", func() int64 { return c.remove("first") })
@@ -77,7 +84,7 @@ func wholeDay(c *cluster) {
 
 // oneCheckpoint is enough to judge a fixed limit, with which the cell learns nothing.
 func oneCheckpoint(c *cluster) {
-	c.whileBusy(func() {
+	c.whileBusy(c.trainers, func() {
 		time.Sleep(time.Second)
 		c.measure("checkpoint", func() int64 { return c.save("first") })
 	})

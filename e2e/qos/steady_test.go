@@ -1,13 +1,13 @@
 package qos
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"sync"
 	"time"
 
 	"strake/client"
-	"strake/e2e/internal/hardware"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 	// meanArrival is the mean time between two requests of one inference client.
 	meanArrival = time.Millisecond
 
-	// A stalling node sends nothing for stallTime, on average once in meanStallInterval.
+	// A stalling node or drive moves nothing for stallTime, on average once in meanStallInterval.
 	stallTime, meanStallInterval = 20 * time.Millisecond, 500 * time.Millisecond
 
 	sampleBytes  = mib
@@ -36,7 +36,7 @@ func (c *cluster) infer(ctx context.Context, number int, v *client.Volume, rando
 	defer reads.Wait()
 	for ; ctx.Err() == nil; sleepAbout(meanArrival, random) {
 		due, p := time.Now(), c.current.Load()
-		at := random.Int64N(v.Size()/inferenceBytes) * inferenceBytes
+		at := random.Int64N(cmp.Or(c.hotBytes, v.Size())/inferenceBytes) * inferenceBytes
 		reads.Go(func() {
 			c.read(v, make([]byte, inferenceBytes), at)
 			p.addRead(number, due)
@@ -44,9 +44,9 @@ func (c *cluster) infer(ctx context.Context, number int, v *client.Volume, rando
 	}
 }
 
-func stall(ctx context.Context, node *hardware.Host, random *rand.Rand) {
+func stall(ctx context.Context, pause func(time.Duration), random *rand.Rand) {
 	for ; ctx.Err() == nil; sleepAbout(meanStallInterval, random) {
-		node.Pause(stallTime)
+		pause(stallTime)
 	}
 }
 

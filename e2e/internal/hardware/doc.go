@@ -8,6 +8,9 @@
 // on the receiver's, and on the connection's own limit, which stands for the core that runs TLS.
 // Connections therefore share a link equally, as TCP's would. There is no slow start, and only a [Fault] loses packets.
 //
+// On a link with a deep queue (Host.Queued), a connection has a whole receive window in flight.
+// A small request then waits behind the windows of all busy connections.
+//
 // # Drives
 //
 // A [Drive] transfers one request at a time, and overlaps the latencies of all. Only the files of shards

@@ -24,6 +24,8 @@ type Drive struct {
 	transfer timeline
 	flash    flash
 
+	read, written atomic.Int64 // bytes of shards
+
 	mu     sync.Mutex
 	inodes map[string]*inode // of the shards, by path; guarded by mu
 }
@@ -45,6 +47,15 @@ func NewDrive(fs vfs.FS, model DriveModel) *Drive {
 
 // SetModel changes the timing of later requests.
 func (d *Drive) SetModel(model DriveModel) { d.model.Store(&model) }
+
+// Pause holds up the drive's transfers for some time.
+func (d *Drive) Pause(length time.Duration) { d.transfer.reserve(length) }
+
+// BytesRead returns how much has been read from shards.
+func (d *Drive) BytesRead() int64 { return d.read.Load() }
+
+// BytesWritten returns how much has been written to shards.
+func (d *Drive) BytesWritten() int64 { return d.written.Load() }
 
 // TakesTime reports whether the model delays the I/O at or below a path. A store asks that about its index.
 func (d *Drive) TakesTime(path string) bool { return strings.HasPrefix(path+"/", "shards/") }
@@ -113,6 +124,7 @@ func (f shardFile) ReadDirect(p []byte, off int64) (int, error) {
 	model := f.drive.model.Load()
 	bus := f.drive.transfer.reserve(model.Read.timeFor(len(p)))
 	time.Sleep(max(bus, f.drive.flash.read(model.Flash, len(p))) + model.Latency)
+	f.drive.read.Add(int64(len(p)))
 	return f.File.ReadDirect(p, off)
 }
 
@@ -126,6 +138,7 @@ func (f shardFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	f.drive.mu.Lock()
 	f.inode.written = max(f.inode.written, off+int64(len(p)))
 	f.drive.mu.Unlock()
+	f.drive.written.Add(int64(len(p)))
 	return f.File.WriteDirect(p, off, durable)
 }
 

@@ -37,6 +37,8 @@ func NewSwitch(network *memnet.Network, connectionRate Rate) *Switch {
 type Host struct {
 	// Source, if it is set before the first Dial, is the address that peers see.
 	Source net.Addr
+	// Queued, if it is set before the first Dial, gives the link a deep queue. Each connection keeps up to so many bytes in it.
+	Queued int
 
 	sw             *Switch
 	rate           atomic.Int64
@@ -122,9 +124,13 @@ type conn struct {
 	end   func()
 }
 
-func newConn(inner net.Conn, local, remote *Host, r route) *conn {
+func newConn(inner net.Conn, local, remote *Host, r route) net.Conn {
 	ended := make(chan struct{})
-	return &conn{Conn: inner, local: local, remote: remote, route: r, ended: ended, end: sync.OnceFunc(func() { close(ended) })}
+	c := &conn{Conn: inner, local: local, remote: remote, route: r, ended: ended, end: sync.OnceFunc(func() { close(ended) })}
+	if r.dialer.Queued > 0 {
+		return newQueuedConn(c, r.dialer.Queued)
+	}
+	return c
 }
 
 func (c *conn) Close() error {
@@ -151,15 +157,20 @@ func (c *conn) Read(p []byte) (int, error) {
 		c.Close()
 		return 0, err
 	}
-	sending := c.remote.out.reserve(Rate(c.remote.rate.Load()).timeFor(n))
-	receiving := c.local.in.reserve(Rate(c.local.rate.Load()).timeFor(n))
 	select {
-	case <-time.After(max(sending, receiving, c.local.sw.connectionRate.timeFor(n))):
+	case <-time.After(c.reserve(n)):
 	case <-c.ended:
 	}
 	c.remote.sent.Add(int64(n))
 	c.local.received.Add(int64(n))
 	return n, err
+}
+
+// reserve queues a piece on both links, and returns how long it takes to arrive.
+func (c *conn) reserve(n int) time.Duration {
+	sending := c.remote.out.reserve(Rate(c.remote.rate.Load()).timeFor(n))
+	receiving := c.local.in.reserve(Rate(c.local.rate.Load()).timeFor(n))
+	return max(sending, receiving, c.local.sw.connectionRate.timeFor(n))
 }
 
 // piece returns how many bytes of one connection the host's link moves at a time.
