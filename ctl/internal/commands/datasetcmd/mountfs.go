@@ -71,8 +71,8 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		case err != nil:
 			return err
 		}
-		if err := a.checkClass(session, cell, o); err != nil {
-			return err
+		if snapshot == "" { // Opening a snapshot checks the class.
+			a.warnOfUnknownClass(session, cell, o)
 		}
 		name, err := resolveFileSystem(session, cell, info, o)
 		if err != nil {
@@ -102,17 +102,16 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 	return err
 }
 
-// checkClass refuses a new mount whose class does not exist. A file system would notice that only at
-// its first read or write. A mount that is there already goes on, and so does one that cannot ask.
-func (a *app) checkClass(ctx context.Context, cell *client.Cell, o mountOptions) error {
+// warnOfUnknownClass explains why a new mount will fail its reads and writes. It does not refuse the
+// mount, because names work without the class, and a script may create that afterwards.
+func (a *app) warnOfUnknownClass(ctx context.Context, cell *client.Cell, o mountOptions) {
 	class := cmp.Or(o.class, a.Config.ProcessClass())
 	if class == "" || o.process != nil && !o.process.First() {
-		return nil
+		return
 	}
 	if _, err := cell.Class(ctx, class); errs.KindOf(err) == errs.NotFound {
-		return errs.New(errs.InvalidArgument, "mount "+o.name, "no class %q", class).WithHint("%s", errs.HintOf(err))
+		a.Warnf("there is no class %q, so reads and writes will fail: %s", class, errs.HintOf(err))
 	}
-	return nil
 }
 
 // resolveFileSystem returns the name to open. It checks that this still stands for the file system or snapshot that the mount's first
