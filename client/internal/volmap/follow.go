@@ -109,6 +109,9 @@ func (m *Map) update(ctx context.Context, whole bool) error {
 	if err != nil {
 		return err
 	}
+	if whole && m.role == writing && layout.Epoch(view.Volume.Epoch) > m.epoch {
+		return errs.New(errs.LeaseLost, "", "another writer took the volume over").WithHint("open it again")
+	}
 	m.size.Store(int64(view.Volume.SizeBytes))
 	if m.role != following || !whole && !m.FromHeaders() && m.extend(ctx, view) {
 		return nil

@@ -19,7 +19,7 @@ const LoadTries = 5
 
 // LoadForWriting loads the map for the holder of the volume's lease. The log ends at last.
 func (m *Map) LoadForWriting(ctx context.Context, view *pb.OpenVolumeReply, last layout.Seq) error {
-	m.role = writing
+	m.role, m.epoch = writing, layout.Epoch(view.GetVolume().GetEpoch())
 	m.payloads, m.stripes.places = map[write.WriteID]*Payload{}, map[placeKey]*write.Stripe{}
 	return m.loadAll(ctx, view, last)
 }
@@ -104,7 +104,7 @@ func (m *Map) refresh(ctx context.Context, whole bool) error {
 
 // Reload replaces a map after a read that failed with cause, because its segment is gone. For a
 // snapshot that helps only if it was compacted while the session was expired. Otherwise Reload
-// returns cause.
+// returns cause. A writer's map stays as it is, and Reload fails if the volume has had another writer since.
 func (m *Map) Reload(ctx context.Context, cause error) error {
 	if m.role != immutable {
 		return m.refresh(ctx, true)

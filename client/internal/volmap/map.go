@@ -39,6 +39,7 @@ type Map struct {
 	name   layout.VolumeName
 	size   atomic.Int64 // bytes
 	role   role
+	epoch  layout.Epoch // of a writer's lease
 	closed atomic.Bool
 
 	follower follower

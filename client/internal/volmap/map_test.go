@@ -160,3 +160,21 @@ func TestAFailedWriteKeepsItsCutBlocksUntilTheyAreFlushed(t *testing.T) {
 		t.Error("the bytes are kept though all is flushed")
 	}
 }
+
+func TestAWriterWhoseSegmentsWereMovedByItsSuccessorLearnsWhy(t *testing.T) {
+	inEpoch := func(epoch uint64) *pb.OpenVolumeReply {
+		return &pb.OpenVolumeReply{Volume: &pb.Volume{Id: volume.Id, Name: volume.Name, Epoch: epoch}}
+	}
+	c := &scripted{views: []*pb.OpenVolumeReply{inEpoch(3), inEpoch(4)}}
+	m := c.newMap()
+	if err := m.LoadForWriting(t.Context(), inEpoch(3), 0); err != nil {
+		t.Fatal(err)
+	}
+	gone := errs.New(errs.NotFound, "", "segment 5 no longer exists")
+	if err := m.Reload(t.Context(), gone); err != nil {
+		t.Errorf("while it holds the lease: %v", err)
+	}
+	if err := m.Reload(t.Context(), gone); errs.KindOf(err) != errs.LeaseLost {
+		t.Errorf("after another writer: %v, want a lost lease", err)
+	}
+}
