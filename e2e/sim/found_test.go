@@ -90,6 +90,14 @@ func TestACacheDoesNotOpenAnIncompleteFileThatEndedWithItsSession(t *testing.T) 
 	}
 }
 
+func TestAJobReadsItsOutputAfterAnotherWriterHasMovedIt(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 733001604, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

@@ -333,27 +333,39 @@ func TestADataVolumeThatIsNotOpenYetIsWaitedForDuringAnOutage(t *testing.T) {
 	})
 }
 
-// outdatedWriters is a cell whose writers find their segments gone, and do not know why yet.
-type outdatedWriters struct{ files.Cell }
+// outdatedWriters is a cell whose writers find their segments gone, and have not stopped yet.
+type outdatedWriters struct {
+	files.Cell
+	failure errs.Kind
+}
 
-type outdatedWriter struct{ files.Volume }
+type outdatedWriter struct {
+	files.Volume
+	failure errs.Kind
+}
 
 func (c outdatedWriters) Open(ctx context.Context, name string, o files.OpenOptions) (files.Volume, error) {
 	v, err := c.Cell.Open(ctx, name, o)
 	if err == nil && o.Write {
-		v = outdatedWriter{v}
+		v = outdatedWriter{v, c.failure}
 	}
 	return v, err
 }
 
-func (outdatedWriter) ReadAt(context.Context, []byte, int64) error {
-	return errs.New(errs.Corrupt, "", "the shard is not on this device")
+func (w outdatedWriter) ReadAt(context.Context, []byte, int64) error {
+	return errs.New(w.failure, "", "the segment is gone")
 }
 
 func TestAWritersOutdatedMapIsNotTakenForDamage(t *testing.T) {
+	for _, failure := range []errs.Kind{errs.Corrupt, errs.NotFound, errs.LeaseLost, errs.StaleEpoch} {
+		t.Run(failure.Error(), func(t *testing.T) { appendThroughOutdatedWriter(t, failure) })
+	}
+}
+
+func appendThroughOutdatedWriter(t *testing.T, failure errs.Kind) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		cfg := configFor(cell)
-		cfg.Cell = outdatedWriters{cell}
+		cfg.Cell = outdatedWriters{cell, failure}
 		fs, err := node.Open(t.Context(), cfg)
 		must(t, err)
 		defer fs.Close(t.Context())

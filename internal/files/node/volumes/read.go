@@ -30,17 +30,31 @@ func (p *Pool) With(ctx context.Context, number files.VolumeNumber, read func(fi
 	}
 	defer p.Release(own)
 	err := read(own.handle)
-	// A writer learns late that it has lost its lease. If the cell has moved its data since, its map
-	// leads to segments that are gone, which looks like damage.
-	mayBeDeposed := files.Damaged(err) || err != nil && own.handle.Err() != nil
-	if !mayBeDeposed {
+	if err == nil {
+		return nil
+	}
+	if isDeposed(own.handle, err) {
+		return p.withFollowed(ctx, number, read)
+	}
+	if !files.Damaged(err) {
 		return err
 	}
+	// An outdated map can also look like damage, so only a reader's verdict counts.
 	followErr := p.withFollowed(ctx, number, read)
 	if errors.Is(followErr, files.ErrHole) && own.handle.Err() == nil { // The blocks are not flushed yet.
 		return err
 	}
 	return followErr
+}
+
+// isDeposed reports whether a writer's read has failed because the volume has had another writer since, or was
+// removed. A read can find that out before the writer does.
+func isDeposed(writer files.Volume, err error) bool {
+	switch errs.KindOf(err) {
+	case errs.LeaseLost, errs.StaleEpoch, errs.NotFound:
+		return true
+	}
+	return writer.Err() != nil
 }
 
 // useOwn returns a volume that the node writes, which the caller must release, or nil.
