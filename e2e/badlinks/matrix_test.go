@@ -262,6 +262,30 @@ func TestProbesTakeLittleOfALink(t *testing.T) {
 	}
 }
 
+func TestRoutineProbesDoNotAllStartAtOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const slot, probeBytes = 10 * time.Millisecond, 12 << 10
+		most := 0
+		for range 12 * time.Second / slot {
+			var before [chunkServers]int64
+			for i, h := range w.chunks {
+				before[i] = h.Sent()
+			}
+			time.Sleep(slot)
+			busy := 0
+			for i, h := range w.chunks {
+				if h.Sent()-before[i] >= probeBytes {
+					busy++
+				}
+			}
+			most = max(most, busy)
+		}
+		if most != 2 {
+			w.t.Errorf("%d servers took part in probes within %v, want a witness and its target", most, slot)
+		}
+	}, oneMeta)
+}
+
 func TestAServerThatDiesHasNoFaultyLink(t *testing.T) {
 	for seconds := range 5 {
 		t.Run(fmt.Sprint(seconds), func(t *testing.T) {

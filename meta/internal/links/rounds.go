@@ -18,6 +18,9 @@ const (
 	// server must move well within the 20 s after which it ends the sessions of nodes that cannot reach it.
 	routineInterval = 5 * time.Second
 	urgentInterval  = 2 * time.Second
+	// stagger is the time over which the witnesses of a round start. Servers that share a host would otherwise
+	// take its CPUs all at once, and delay its inference.
+	stagger = 200 * time.Millisecond
 	// callTimeout limits the call that asks a witness for its probes. It leaves time to resend lost packets.
 	callTimeout = linkprobe.Timeout + time.Second
 )
@@ -121,18 +124,23 @@ func (m *Monitor) host(n verdict.Node, found *findings) verdict.Host {
 	return verdict.Host{Node: n, Traffic: max(found.traffic[n], m.served[n.Server]), Unanswered: found.unanswered[n], Port: found.ports[n]}
 }
 
-// askAll asks all witnesses at once, so that their results are comparable.
+// askAll asks all witnesses within a short time, so that their results are comparable.
 func (m *Monitor) askAll(ctx context.Context, view *state.View, plan []verdict.Path, leader verdict.Node) *findings {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	byWitness := map[verdict.Node][]verdict.Path{}
+	var witnesses []verdict.Node
 	for _, p := range plan {
+		if byWitness[p.From] == nil {
+			witnesses = append(witnesses, p.From)
+		}
 		byWitness[p.From] = append(byWitness[p.From], p)
 	}
 	found := &findings{traffic: map[verdict.Node]uint64{}, ports: map[verdict.Node]verdict.Port{},
 		unanswered: map[verdict.Node]bool{}, abstained: map[verdict.Node]bool{}}
 	var asking sync.WaitGroup
-	for witness, paths := range byWitness {
+	for i, witness := range witnesses {
+		paths := byWitness[witness]
 		request := &linkpb.ProbeRequest{}
 		for _, p := range paths {
 			to := target(view, p.To, leader)
@@ -141,6 +149,9 @@ func (m *Monitor) askAll(ctx context.Context, view *state.View, plan []verdict.P
 		}
 		srv, _ := view.Server(witness.Server)
 		asking.Go(func() {
+			if task.Real.Sleep(ctx, stagger*time.Duration(i)/time.Duration(len(witnesses))) != nil {
+				return
+			}
 			reply, err := m.ask(ctx, srv.ControlAddress, request)
 			found.add(paths, reply, err)
 		})
