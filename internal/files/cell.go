@@ -3,6 +3,7 @@ package files
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"strake/internal/errs"
 	"strake/internal/files/filespb"
@@ -91,4 +92,14 @@ func Damaged(err error) bool {
 		return true
 	}
 	return false
+}
+
+// WaitEnded returns the error of a wait whose context has ended. It matches the context's error,
+// and quotes the last failure without taking on its kind.
+func WaitEnded(ctx context.Context, op string, last error) error {
+	e := &errs.Error{Op: op, Kind: errs.KindOf(ctx.Err()), Cause: ctx.Err()}
+	if text := last.Error(); text != fmt.Sprint(ctx.Err()) {
+		e.Message = text
+	}
+	return e
 }

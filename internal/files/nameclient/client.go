@@ -92,7 +92,7 @@ func (c *Client) Send(ctx context.Context, r *filespb.Request, awaitNewer bool) 
 			notice = waited + noticeEvery
 		}
 		if rt.Sleep(ctx, retryDelay.Delay(try)) != nil {
-			return nil, false, errs.New(errs.KindOf(ctx.Err()), "wait for the name server", "%v", err)
+			return nil, false, files.WaitEnded(ctx, "wait for the name server", err)
 		}
 		asking := ctx
 		if errors.Is(err, files.ErrNoConnection) {

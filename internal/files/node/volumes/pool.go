@@ -134,7 +134,7 @@ func (p *Pool) throughOutage(ctx context.Context, step func() error) error {
 			return err
 		}
 		if p.cfg.RT.Sleep(ctx, outageDelay.Delay(try)) != nil {
-			return errs.New(errs.KindOf(ctx.Err()), "wait for the servers of a data volume", "%v", err)
+			return files.WaitEnded(ctx, "wait for the servers of a data volume", err)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (p *Pool) Open(ctx context.Context, name string, options files.OpenOptions)
 			return v, err
 		}
 		if rt.Sleep(ctx, retryDelay.Delay(try)) != nil {
-			return nil, errs.New(errs.KindOf(ctx.Err()), "wait for a new session with the cell", "%v", err)
+			return nil, files.WaitEnded(ctx, "wait for a new session with the cell", err)
 		}
 	}
 }
