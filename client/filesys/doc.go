@@ -2,6 +2,7 @@
 // removes file systems, and docs/reference/files.md has their guarantees.
 //
 //	fsys, err := filesys.Open(ctx, cell, "runs", filesys.Options{})
+//	err = fsys.Mkdir(ctx, "llama", 0o755)
 //	f, err := fsys.OpenFile(ctx, "llama/step-100.pt", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 //	_, err = io.Copy(f.Stream(ctx), source)
 //	err = f.Close(ctx) // durable, and visible on all nodes

@@ -82,6 +82,15 @@ func (b boundFS) ReadLink(name string) (string, error) {
 
 func fileInfo(name string, a node.Attr) fs.FileInfo {
 	mode := fs.FileMode(a.Mode).Perm()
+	if a.Mode&syscall.S_ISUID != 0 {
+		mode |= fs.ModeSetuid
+	}
+	if a.Mode&syscall.S_ISGID != 0 {
+		mode |= fs.ModeSetgid
+	}
+	if a.Mode&syscall.S_ISVTX != 0 {
+		mode |= fs.ModeSticky
+	}
 	switch a.Mode & syscall.S_IFMT {
 	case syscall.S_IFDIR:
 		mode |= fs.ModeDir

@@ -1,6 +1,7 @@
 package filesys
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -115,4 +116,29 @@ func symlink(t *testing.T, fsys *FS, name, target string) {
 	t.Helper()
 	_, err := fsys.walker.FS.Symlink(t.Context(), top(t, fsys), name, target, 0, 0)
 	must(t, err)
+}
+
+func TestTheFSShowsSpecialModeBits(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, _ *client.Cell, fsys *FS) {
+		for bit, want := range map[uint32]fs.FileMode{syscall.S_ISUID: fs.ModeSetuid, syscall.S_ISGID: fs.ModeSetgid, syscall.S_ISVTX: fs.ModeSticky} {
+			name := fmt.Sprint(bit)
+			_, err := fsys.walker.FS.Mknod(t.Context(), top(t, fsys), name, syscall.S_IFIFO|bit|0o755, 0, 0)
+			must(t, err)
+			info, err := fs.Stat(fsys.FS(t.Context()), name)
+			must(t, err)
+			if want |= fs.ModeNamedPipe | 0o755; info.Mode() != want {
+				t.Errorf("got the mode %v, want %v", info.Mode(), want)
+			}
+		}
+	})
+}
+
+func TestACanceledLookupMatchesTheErrorOfItsContext(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, _ *client.Cell, fsys *FS) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := fsys.FS(ctx).Open("unknown"); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v, which does not match context.Canceled", err)
+		}
+	})
 }
