@@ -8,11 +8,11 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/blockmismatch"
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/mismatch"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/stripe"
 )
 
@@ -96,7 +96,7 @@ func (s *Store) checkHeader(a *Append) (*stripe.Header, error) {
 func (s *Store) checkPayload(a *Append, h *stripe.Header) error {
 	refuse := func(block int, err error) error {
 		at := blocksum.Place{ShardKey: a.Ref.ShardKey, Offset: h.Offset}.Plus(block)
-		mismatch.Found.Record(s.logger, mismatch.Event{Cause: mismatch.Transient, At: at, Detail: "refused an append: " + err.Error()})
+		blockmismatch.Found.Record(s.logger, blockmismatch.Event{Cause: blockmismatch.Transient, At: at, Detail: "refused an append: " + err.Error()})
 		return err
 	}
 	for i, want := range h.UnitCRCs(h.Shard) {
@@ -161,7 +161,7 @@ func (s *Store) appendLarge(sh *shardtable.Shard, a *Append, h *stripe.Header) e
 	if err = file.Extend(int64(r.LengthBytes())); err == nil {
 		err = datafile.WriteUnit(file, a.Payload, int64(h.Offset), a.Turns)
 	}
-	if planted.Is(planted.MisdirectedWrite) && err == nil && h.Shard == 0 && h.Shape.UnitBlocks() > 1 {
+	if plantedbug.Is(plantedbug.MisdirectedWrite) && err == nil && h.Shard == 0 && h.Shape.UnitBlocks() > 1 {
 		err = datafile.WriteUnit(file, a.Payload[:layout.BlockSize], int64(h.Offset)+layout.BlockSize, nil)
 	}
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
@@ -23,13 +23,13 @@ const quietLease = 1500 * time.Millisecond
 
 // note records the time of an append.
 func (l *lastAppends) note(clock func() time.Duration, key layout.ShardKey) {
-	if planted.Is(planted.LeaseByWallClock) && clock != nil {
+	if plantedbug.Is(plantedbug.LeaseByWallClock) && clock != nil {
 		l.Store(key, clock())
 	}
 }
 
 func (l *lastAppends) leaseOver(clock func() time.Duration, key layout.ShardKey) bool {
-	if !planted.Is(planted.LeaseByWallClock) || clock == nil {
+	if !plantedbug.Is(plantedbug.LeaseByWallClock) || clock == nil {
 		return false
 	}
 	at, _ := l.Load(key)

@@ -8,11 +8,11 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/blockmismatch"
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/mismatch"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 )
@@ -82,7 +82,7 @@ func (s *Store) raiseFence(sh *shardtable.Shard, epoch layout.Epoch) error {
 }
 
 func (s *Store) putFence(b *pebble.Batch, sh *shardtable.Shard, epoch layout.Epoch) error {
-	if planted.Is(planted.FenceNotPersisted) {
+	if plantedbug.Is(plantedbug.FenceNotPersisted) {
 		return nil
 	}
 	rec, err := s.loadShard(sh.Ref.ShardKey)
@@ -105,9 +105,9 @@ func (s *Store) CheckRecovery(ref frame.ShardRef, epoch layout.Epoch) error {
 	switch {
 	case err != nil:
 		return errs.Wrap(err, op, ref.ShardKey)
-	case epoch < r.Fence && !planted.Is(planted.FenceNotOnRecoveryReads):
+	case epoch < r.Fence && !plantedbug.Is(plantedbug.FenceNotOnRecoveryReads):
 		return errs.Wrap(staleEpoch(&r, epoch), op, ref.ShardKey)
-	case planted.Is(planted.FenceNotOnRecoveryReads):
+	case plantedbug.Is(plantedbug.FenceNotOnRecoveryReads):
 	case r.Fence != epoch || !r.Fenced:
 		return errs.Wrap(errs.New(errs.Conflict, "", "it is fenced at epoch %d, not %d", r.Fence, epoch).
 			WithHint("fence it first"), op, ref.ShardKey)
@@ -147,7 +147,7 @@ func (s *Store) listFenced(sh *shardtable.Shard) (list []Fenced, err error) {
 		if errs.KindOf(err) == errs.Version {
 			return err
 		}
-		if err != nil && planted.Is(planted.NeverForCorrupt) {
+		if err != nil && plantedbug.Is(plantedbug.NeverForCorrupt) {
 			return nil
 		}
 		f.Err = errs.As(err, errs.Corrupt, "stripe %d of shard %v", seq, sh.Ref.ShardKey)
@@ -167,11 +167,11 @@ func (s *Store) readFenced(file *datafile.File, v *index.Record, b []byte) ([]by
 		return b, first
 	}
 	b, err := readVerified(file, v, b)
-	event := mismatch.Event{Cause: mismatch.Stored, At: blocksum.Place{ShardKey: v.Key(), Offset: v.Offset}, Detail: "fence: " + first.Error()}
+	event := blockmismatch.Event{Cause: blockmismatch.Stored, At: blocksum.Place{ShardKey: v.Key(), Offset: v.Offset}, Detail: "fence: " + first.Error()}
 	if err == nil {
-		event.Cause = mismatch.Transient
+		event.Cause = blockmismatch.Transient
 	}
-	mismatch.Found.Record(s.logger, event)
+	blockmismatch.Found.Record(s.logger, event)
 	return b, err
 }
 

@@ -11,7 +11,7 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // mover empties full log files in the background, one at a time.
@@ -176,7 +176,7 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	if planted.Is(planted.LogFreedBeforeSync) {
+	if plantedbug.Is(plantedbug.LogFreedBeforeSync) {
 		return nil
 	}
 	return w.Sync()

@@ -12,7 +12,7 @@ import (
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/frame"
 )
 
@@ -28,7 +28,7 @@ func (s *Store) Sync(epoch layout.Epoch, incarnation layout.Incarnation, refs []
 	if err := s.dev.Err(); err != nil {
 		return errs.Wrap(err, "sync")
 	}
-	if now := s.Incarnation(); incarnation != now && !planted.Is(planted.IncarnationIgnored) {
+	if now := s.Incarnation(); incarnation != now && !plantedbug.Is(plantedbug.IncarnationIgnored) {
 		return errs.New(errs.IncarnationMoved, "sync", "the device is in incarnation %d, not %d", now, incarnation)
 	}
 	shards, err := s.pinSorted(refs)
@@ -149,7 +149,7 @@ func (s *Store) syncOne(w *shardtable.SyncWork) error {
 
 func (s *Store) syncFile(f *datafile.File) error {
 	defer s.files.Release(f)
-	if planted.Is(planted.AckBeforeFsync) {
+	if plantedbug.Is(plantedbug.AckBeforeFsync) {
 		return nil
 	}
 	var err error

@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"strake/internal/mismatch"
+	"strake/internal/blockmismatch"
 )
 
 // Data is what a seed's blocks are like, and what protects them. It follows from the seed's number.
@@ -30,7 +30,7 @@ type mismatchChecker struct{ s *Sim }
 func (s *Sim) mismatchLog() *slog.Logger { return slog.New(mismatchChecker{s}) }
 
 func (c mismatchChecker) Handle(_ context.Context, r slog.Record) error {
-	if r.Message != mismatch.Message {
+	if r.Message != blockmismatch.Message {
 		return nil
 	}
 	fields := map[string]string{}
@@ -38,9 +38,9 @@ func (c mismatchChecker) Handle(_ context.Context, r slog.Record) error {
 		fields[a.Key] = a.Value.String()
 		return true
 	})
-	cause := mismatch.Cause(fields["cause"])
+	cause := blockmismatch.Cause(fields["cause"])
 	damaged := len(c.s.Corrupted) > 0 || len(c.s.incomplete) > 0
-	if cause == mismatch.Transient || cause == mismatch.Map || !damaged {
+	if cause == blockmismatch.Transient || cause == blockmismatch.Map || !damaged {
 		c.s.Fail("%s: %v", UnexplainedMismatch, fields)
 	}
 	return nil

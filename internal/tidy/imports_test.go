@@ -11,23 +11,23 @@ import (
 // Arrows point down only (CONTRIBUTING.md).
 var mayImport = map[string][]string{
 	// The ground: what more than one role needs.
-	"internal/layout":    {"internal/errs"},
-	"internal/planted":   {},
-	"internal/bufpool":   {},
-	"internal/cpuyield":  {},
-	"internal/errs":      {},
-	"internal/erasure":   {"internal/errs", "internal/layout"},
-	"internal/vfs":       {"internal/errs", "internal/layout", "internal/uring", "internal/vfs/"},
-	"internal/identity":  {"internal/errs", "internal/layout", "internal/identity/"},
-	"internal/network":   {"internal/errs", "internal/identity", "internal/layout", "internal/network/"},
-	"internal/discovery": {"internal/errs", "internal/network", "internal/layout", "internal/task"},
-	"internal/tidy":      {},
-	"internal/qos":       {"internal/errs", "internal/layout"},
-	"internal/blocksum":  {"internal/errs", "internal/layout", "proto/stripe"},
-	"internal/mismatch":  {"internal/blocksum", "internal/errs", "internal/layout", "internal/mismatch", "proto/frame", "proto/transport"},
-	"internal/poison":    {},
-	"internal/telemetry": {"internal/errs", "internal/mismatch", "internal/identity", "internal/network/"},
-	"internal":           {"internal/"},
+	"internal/layout":        {"internal/errs"},
+	"internal/plantedbug":    {},
+	"internal/bufpool":       {},
+	"internal/cpuyield":      {},
+	"internal/errs":          {},
+	"internal/erasure":       {"internal/errs", "internal/layout"},
+	"internal/vfs":           {"internal/errs", "internal/layout", "internal/uring", "internal/vfs/"},
+	"internal/identity":      {"internal/errs", "internal/layout", "internal/identity/"},
+	"internal/network":       {"internal/errs", "internal/identity", "internal/layout", "internal/network/"},
+	"internal/discovery":     {"internal/errs", "internal/network", "internal/layout", "internal/task"},
+	"internal/tidy":          {},
+	"internal/qos":           {"internal/errs", "internal/layout"},
+	"internal/blocksum":      {"internal/errs", "internal/layout", "proto/stripe"},
+	"internal/blockmismatch": {"internal/blocksum", "internal/errs", "internal/layout", "internal/blockmismatch", "proto/frame", "proto/transport"},
+	"internal/poison":        {},
+	"internal/telemetry":     {"internal/errs", "internal/blockmismatch", "internal/identity", "internal/network/"},
+	"internal":               {"internal/"},
 	// The probes of the network, which both kinds of server run.
 	"internal/linkprobe": {"internal/", "proto/frame", "proto/pb", "proto/rpc"},
 	// The additions to the agent's protocol, which extend its released types.
@@ -41,7 +41,7 @@ var mayImport = map[string][]string{
 	"proto/frame":        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe"},
 	"proto/pb":           {"internal/errs", "internal/pb/objectivepb"},
 	"proto/agent":        {"internal/errs"},
-	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "internal/notice", "internal/rpcpolicy", "internal/task", "proto/pb"},
+	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "internal/rpcnotice", "internal/rpcpolicy", "internal/task", "proto/pb"},
 	"proto/trust":        {"internal/errs", "internal/identity/", "internal/network", "proto/pb", "proto/rpc"},
 	"proto/generate":     {},
 	"proto":              {},
@@ -60,7 +60,7 @@ var mayImport = map[string][]string{
 	"client/internal/reader/read":       {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/predecessor", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
+	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
@@ -107,7 +107,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		f.imports(func(p string, s *ast.ImportSpec) {
 			to, mine := strings.CutPrefix(p, module)
 			switch {
-			case !mine || to == f.dir || to == "internal/planted" || to == "internal/poison": // another module, or a test of its own package
+			case !mine || to == f.dir || to == "internal/plantedbug" || to == "internal/poison": // another module, or a test of its own package
 			case !ok:
 				bad = append(bad, t.at(s, "%s has no line in the table of imports", f.dir))
 			case strings.HasPrefix(to, commands) && f.dir != "ctl" && !strings.HasPrefix(f.dir, commands):

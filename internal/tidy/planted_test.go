@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// ruleBugsArePlantedOnce: each bug of internal/planted is planted in exactly one package, and
+// ruleBugsArePlantedOnce: each bug of internal/plantedbug is planted in exactly one package, and
 // that package ships. A bug in the simulator's own code would test nothing.
 func ruleBugsArePlantedOnce(t *tree) (bad []string) {
 	var bugs []*ast.Ident
@@ -16,7 +16,7 @@ func ruleBugsArePlantedOnce(t *tree) (bad []string) {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.GenDecl:
-				if n.Tok == token.CONST && f.path == "internal/planted/bugs.go" {
+				if n.Tok == token.CONST && f.path == "internal/plantedbug/bugs.go" {
 					for _, spec := range n.Specs {
 						bugs = append(bugs, spec.(*ast.ValueSpec).Names...)
 					}
@@ -43,10 +43,10 @@ func ruleBugsArePlantedOnce(t *tree) (bad []string) {
 	return bad
 }
 
-// plantedName returns X for the expression planted.X, and "" for any other.
+// plantedName returns X for the expression plantedbug.X, and "" for any other.
 func plantedName(e ast.Expr) string {
 	if s, ok := e.(*ast.SelectorExpr); ok {
-		if pkg, ok := s.X.(*ast.Ident); ok && pkg.Name == "planted" {
+		if pkg, ok := s.X.(*ast.Ident); ok && pkg.Name == "plantedbug" {
 			return s.Sel.Name
 		}
 	}

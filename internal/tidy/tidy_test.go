@@ -68,8 +68,8 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"a private term as a name", "chunkd/errand/x.go", "package errand\n\nvar Patience int\n", ruleCommentsUseStandardTerms, "timeout"},
 		{"a private term as a file name", "chunkd/errand/upkeep.go", "package errand\n", ruleCommentsUseStandardTerms, "maintenance"},
 		{"a library exits", "ctl/x.go", "package ctl\nimport \"os\"\nfunc f() { os.Exit(1) }\n", ruleOnlyMainExits, "only main exits"},
-		{"a bug in the simulator", "e2e/sim/x.go", "package sim\nvar _ = planted.Is(planted.X)\n", ruleBugsArePlantedOnce, "in the simulator"},
-		{"a bug that is not planted", "internal/planted/bugs.go", "package planted\nconst X = 1\n", ruleBugsArePlantedOnce, "in 0 packages"},
+		{"a bug in the simulator", "e2e/sim/x.go", "package sim\nvar _ = plantedbug.Is(plantedbug.X)\n", ruleBugsArePlantedOnce, "in the simulator"},
+		{"a bug that is not planted", "internal/plantedbug/bugs.go", "package plantedbug\nconst X = 1\n", ruleBugsArePlantedOnce, "in 0 packages"},
 		{"a skip", "ctl/x_test.go", "package ctl\nfunc f() { t.SkipNow() }\n", ruleTestsSkipInOneWay, "skiptest"},
 		{"an init", "ctl/x.go", "package ctl\nfunc init() {}\n", ruleNoInit, "no init"},
 	}

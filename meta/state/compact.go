@@ -7,7 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/meta/state/internal/catalog"
 )
 
@@ -102,7 +102,7 @@ func (c CompactSnapshots) keptForClones(t *machine, changed map[layout.SnapshotI
 	kept := map[layout.SegmentID]layout.Seq{}
 	for _, m := range c.Snapshots {
 		f := changed[m.Snapshot]
-		if f == nil || len(m.Page) == 0 || !t.Branches.Owns(uint64(f.ID)) || planted.Is(planted.FreedUnderAClone) {
+		if f == nil || len(m.Page) == 0 || !t.Branches.Owns(uint64(f.ID)) || plantedbug.Is(plantedbug.FreedUnderAClone) {
 			continue
 		}
 		for _, id := range c.Released {

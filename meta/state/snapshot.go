@@ -7,7 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/meta/state/internal/catalog"
 )
 
@@ -159,7 +159,7 @@ func (t *machine) removeSnapshot(f *Frozen, r *Result) {
 
 // dropUnused deletes a removed snapshot's record if no branch or reader depends on it.
 func (t *machine) dropUnused(f *Frozen, r *Result) {
-	if !f.Removed || t.Branches.Owns(uint64(f.ID)) || t.Pinned.Owns(uint64(f.ID)) && !planted.Is(planted.PinForgotten) {
+	if !f.Removed || t.Branches.Owns(uint64(f.ID)) || t.Pinned.Owns(uint64(f.ID)) && !plantedbug.Is(plantedbug.PinForgotten) {
 		return
 	}
 	t.Snapshots.Delete(f.ID)

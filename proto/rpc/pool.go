@@ -11,7 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/network"
-	"strake/internal/notice"
+	"strake/internal/rpcnotice"
 	"strake/proto/pb"
 )
 
@@ -65,7 +65,7 @@ func (p *Pool) get(to target) (*grpc.ClientConn, error) {
 		return c, nil
 	}
 	options := append(append(p.policy.DialOptions(), pb.CallOptions(p.cell.Load)...),
-		grpc.WithChainUnaryInterceptor(notice.Receive),
+		grpc.WithChainUnaryInterceptor(rpcnotice.Receive),
 		grpc.WithConnectParams(connectParams),
 		grpc.WithContextDialer(p.dialer(to)), // resolves the name anew, and gives up on a silent peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))

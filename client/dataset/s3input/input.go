@@ -15,8 +15,8 @@ import (
 	"strake/client/dataset/internal/packed"
 	"strake/client/dataset/internal/tarfmt"
 	"strake/client/s3"
-	"strake/internal/archivename"
 	"strake/internal/errs"
+	"strake/internal/tarzip"
 )
 
 // New returns the input for a key. If an object has that key, it is read as dataset.Path reads
@@ -39,7 +39,7 @@ func New(ctx context.Context, bucket *s3.Bucket, key string) (dataset.Input, err
 }
 
 func isArchive(ctx context.Context, bucket *s3.Bucket, object s3.Object) (bool, error) {
-	if archivename.Match(object.Key) { // one block decides, and a stream would read far ahead in each shard
+	if tarzip.Match(object.Key) { // one block decides, and a stream would read far ahead in each shard
 		block := make([]byte, min(object.Size, tarfmt.Block))
 		if err := bucket.ReadAt(ctx, object, block, 0); err != nil {
 			return false, err

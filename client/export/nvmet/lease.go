@@ -8,7 +8,7 @@ import (
 
 	"strake/client"
 	"strake/client/export"
-	"strake/internal/predecessor"
+	"strake/internal/leasewait"
 	"strake/internal/task"
 )
 
@@ -22,7 +22,7 @@ const (
 
 // start opens the volume, or leaves a multipath gateway as a standby.
 func (p *path) start(ctx context.Context) error {
-	err := predecessor.Outlast(ctx, p.log, func() error {
+	err := leasewait.Outlast(ctx, p.log, func() error {
 		err := p.acquire(ctx, p.cfg.Force)
 		if p.shared() && errors.Is(err, client.ErrLeaseHeld) {
 			return nil

@@ -9,7 +9,7 @@ import (
 	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/space/collect"
 	"strake/proto/pb"
 )
@@ -18,7 +18,7 @@ import (
 // candidates. A failure only postpones that. If the volume has first caught up with its origin, the
 // usage is outdated instead.
 func (c *Collector) survey(ctx context.Context, u *usage, s *collection, info *pb.Volume, target layout.Geometry) (outdated bool) {
-	if info.SnapshotsStamp == 0 || planted.Is(planted.SnapshotsKeepGarbage) {
+	if info.SnapshotsStamp == 0 || plantedbug.Is(plantedbug.SnapshotsKeepGarbage) {
 		c.failedSurveys = 0
 		return false
 	}

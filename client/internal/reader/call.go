@@ -14,7 +14,7 @@ import (
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/poison"
 	"strake/internal/task"
 	"strake/proto/frame"
@@ -76,7 +76,7 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 	c.segment, c.sentAt = s, f.rt.Now()
 	c.to = peers.Target{Server: s.Shards[r.Shard].Server, Segment: r.Segment}
 	c.body = frame.ReadBody{Shard: s.Ref(r.Shard), Ranges: r.Ranges}
-	if planted.Is(planted.ShiftedReply) && r.Ranges[0].Offset > 0 {
+	if plantedbug.Is(plantedbug.ShiftedReply) && r.Ranges[0].Offset > 0 {
 		c.body.Ranges = slices.Clone(r.Ranges)
 		c.body.Ranges[0].Offset -= layout.BlockSize
 	}

@@ -10,9 +10,9 @@ import (
 	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
+	"strake/internal/blockmismatch"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/mismatch"
 	"strake/internal/poison"
 	"strake/internal/task"
 	"strake/proto/transport"
@@ -225,9 +225,9 @@ func (f *fetcher) act(ctx context.Context, actions []read.Action) {
 		case read.Report:
 			f.report(&a)
 		case read.WrongMap:
-			f.recordMismatch(mismatch.Map, &a)
+			f.recordMismatch(blockmismatch.Map, &a)
 		case read.Unexplained:
-			f.recordMismatch(mismatch.Unknown, &a)
+			f.recordMismatch(blockmismatch.Unknown, &a)
 		case read.Decode, read.Refresh:
 			later = append(later, a)
 		case read.Done:

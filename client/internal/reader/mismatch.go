@@ -9,11 +9,11 @@ import (
 	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
+	"strake/internal/blockmismatch"
+	"strake/internal/blockmismatch/recheck"
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/mismatch"
-	"strake/internal/mismatch/recheck"
 	"strake/proto/frame"
 	"strake/proto/transport"
 )
@@ -55,8 +55,8 @@ func (f *fetcher) classifySuspects(ctx context.Context) {
 		}
 		cause, stillWrong, err := shard.Classify(s.Suspect)
 		exposed := a.InPlace && f.SharedBuffers // another process may have changed the block
-		if exposed && cause == mismatch.Transient && !stillWrong {
-			cause = mismatch.Unknown
+		if exposed && cause == blockmismatch.Transient && !stillWrong {
+			cause = blockmismatch.Unknown
 		}
 		f.recordMismatch(cause, a)
 		if stillWrong || err != nil && !exposed {
@@ -67,7 +67,7 @@ func (f *fetcher) classifySuspects(ctx context.Context) {
 }
 
 // recordMismatch names the place and not the volume, which may be a hidden one of a file system.
-func (f *fetcher) recordMismatch(cause mismatch.Cause, a *read.Action) {
+func (f *fetcher) recordMismatch(cause blockmismatch.Cause, a *read.Action) {
 	at := blocksum.Place{ShardKey: layout.ShardKey{Segment: a.Segment, Shard: a.Shard}, Offset: a.Offset}
-	f.session.RecordMismatch(mismatch.Event{Cause: cause, At: at, Detail: fmt.Sprintf("read: %v", a.Err)})
+	f.session.RecordMismatch(blockmismatch.Event{Cause: cause, At: at, Detail: fmt.Sprintf("read: %v", a.Err)})
 }

@@ -7,7 +7,7 @@ import (
 	"strake/client/internal/reader/read"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // replied verifies a finished call and passes the verdict to the Op.
@@ -29,7 +29,7 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	if kind == errs.Deadline && f.missedDeadline(ctx, c) {
 		return
 	}
-	if planted.Is(planted.StaleReadBuffer) && c.Err == nil && len(c.Into[0]) >= 2*layout.BlockSize {
+	if plantedbug.Is(plantedbug.StaleReadBuffer) && c.Err == nil && len(c.Into[0]) >= 2*layout.BlockSize {
 		copy(c.Into[0][layout.BlockSize:], c.Into[0][:layout.BlockSize])
 	}
 	verdict := c.req.Check(read.Reply{Meta: c.ReplyMeta, Sums: c.Reply.Sums, Bufs: c.Into}, c.Err)

@@ -4,7 +4,7 @@ import (
 	"strake/client/internal/extent"
 	"strake/client/internal/writer/write"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/stripe"
 )
 
@@ -120,7 +120,7 @@ func (m *Map) releaseIfDone(p *Payload) {
 // StillLive returns the parts of an extent that the tree still maps to its place, or the pages
 // to load first. Pending writes do not matter, because a relocation gets its seq before them.
 func (g Guarded) StillLive(e extent.Extent) (live []layout.Range, need []extent.PageRef) {
-	if planted.Is(planted.RelocationBlind) {
+	if plantedbug.Is(plantedbug.RelocationBlind) {
 		return []layout.Range{e.Range}, nil
 	}
 	current, need := g.m.tree.Current(e, nil)

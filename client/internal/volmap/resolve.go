@@ -7,7 +7,7 @@ import (
 	"strake/client/internal/extent"
 	"strake/client/internal/reader"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/stripe"
 )
 
@@ -85,7 +85,7 @@ func (m *Map) planExtent(p *reader.Plan, whole layout.Range, e extent.Extent) {
 	at := offsetIn(whole, e.Start)
 	s := m.stripes.places[placeKey{e.Place.Segment, e.Place.Offset}]
 	if s == nil {
-		if planted.Is(planted.WrongExtent) && e.Place.Index > 0 {
+		if plantedbug.Is(plantedbug.WrongExtent) && e.Place.Index > 0 {
 			e.Place.Index--
 		}
 		p.Pieces = append(p.Pieces, reader.Piece{Extent: e, At: at})

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/client/internal/session"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/pb"
 )
 
@@ -39,7 +39,7 @@ func (w *Writer) checkpointForTag(ctx context.Context) {
 
 func (w *Writer) answerBarrier(ctx context.Context, id uint64) error {
 	_, seq, _ := w.Seqs()
-	if !planted.Is(planted.BarrierUnflushed) {
+	if !plantedbug.Is(plantedbug.BarrierUnflushed) {
 		if err := w.FlushAll(ctx); err != nil {
 			return err
 		}

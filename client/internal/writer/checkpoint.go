@@ -10,7 +10,7 @@ import (
 	"strake/client/internal/volmap"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/task"
 	"strake/proto/pb"
 )
@@ -121,7 +121,7 @@ func (w *Writer) tryCheckpoint(ctx context.Context, amend func(*pb.RecordRootReq
 	if err != nil {
 		return err
 	}
-	if !planted.Is(planted.RootBeforeFlush) {
+	if !plantedbug.Is(plantedbug.RootBeforeFlush) {
 		err = w.flushCut(ctx)
 	}
 	if err == nil {

@@ -11,7 +11,7 @@ import (
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/poison"
 	"strake/proto/frame"
 	"strake/proto/stripe"
@@ -113,7 +113,7 @@ func (c *appendCall) send(shard layout.ShardIndex) {
 	c.shard, c.Reply = shard, frame.Reply{}
 	c.Meta, c.Payload, c.Request = c.meta, f.units.Of(shard), w.request(frame.Append)
 	c.Request.Sums, c.Request.Digest = true, blocksum.Digest(f.units.Hashes[shard])
-	if planted.Is(planted.StaleWriteBuffer) && shard == 0 && f.s.Header.Shape.UnitBlocks() > 1 {
+	if plantedbug.Is(plantedbug.StaleWriteBuffer) && shard == 0 && f.s.Header.Shape.UnitBlocks() > 1 {
 		c.Payload = [][]byte{slices.Concat(c.Payload...)}
 		copy(c.Payload[0][layout.BlockSize:], c.Payload[0][:layout.BlockSize])
 	}

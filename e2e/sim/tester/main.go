@@ -1,7 +1,7 @@
 //go:build planted
 
 // Command tester tests the tester: it plants one bug after another (see
-// internal/planted) and runs seeds of the seeded cluster until a checker
+// internal/plantedbug) and runs seeds of the seeded cluster until a checker
 // complains. The checkers know no bug. For each it prints in how many seeds it was
 // caught and by which property; the last line is `caught N of M`.
 package main
@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"strake/e2e/sim"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 func main() {
@@ -28,12 +28,12 @@ func main() {
 	flag.Parse()
 	debug.SetGCPercent(400)
 	caught, all := 0, 0
-	for _, bug := range planted.All() {
+	for _, bug := range plantedbug.All() {
 		if !strings.Contains(bug.String(), *only) {
 			continue
 		}
 		all++
-		planted.Plant(bug)
+		plantedbug.Plant(bug)
 		began := time.Now()
 		if bug.GivesWrongBlock() {
 			ok, text := productCatches(bug, *first)
@@ -61,7 +61,7 @@ func main() {
 
 // unplanted runs a seed without a bug: one that fails anyway has caught nothing.
 func unplanted(o sim.Options) error {
-	planted.Plant(planted.None)
+	plantedbug.Plant(plantedbug.None)
 	bench := sim.NewBench()
 	defer bench.Close()
 	return bench.Run(o).Err

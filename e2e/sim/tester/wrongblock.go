@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"strake/e2e/sim"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // wrongBlockSeeds is the number of seeds that run with each bug that gives a wrong block.
@@ -15,7 +15,7 @@ const wrongBlockSeeds = 60
 
 // productCatches reports whether the product's own checks catch a planted bug, with ordinary and with
 // self-summed data. In no seed may a wrong block get as far as the checker of reads.
-func productCatches(bug planted.Bug, first uint64) (caught bool, text string) {
+func productCatches(bug plantedbug.Bug, first uint64) (caught bool, text string) {
 	bench := sim.NewBench()
 	defer bench.Close()
 	catches := map[sim.Data][]uint64{}

@@ -7,7 +7,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // The flags of a stored lock.
@@ -130,7 +130,7 @@ func (s *State) setLocks(session files.Session, r *filespb.SetLocks, reply *file
 		return 0
 	}
 	_, conflicts := s.foreignConflict(file, locks.Of(r.Added).In(session))
-	if conflicts && !planted.Is(planted.LockGrantedTwice) || s.unsharedWriter(file) != 0 {
+	if conflicts && !plantedbug.Is(plantedbug.LockGrantedTwice) || s.unsharedWriter(file) != 0 {
 		return syscall.EAGAIN
 	}
 	delegation := locks.Whole(locks.Delegation, 0, true).In(session)

@@ -6,7 +6,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 const (
@@ -31,7 +31,7 @@ type Holders struct {
 
 // isOpen reports whether a node has a version of the file open that had the dropped blocks.
 func (h *Holders) isOpen(file files.Inode, d dropped) bool {
-	if planted.Is(planted.OpenFileFreed) {
+	if plantedbug.Is(plantedbug.OpenFileFreed) {
 		return false
 	}
 	return slices.ContainsFunc(h.Open[file], func(version files.Clock) bool { return d.born <= version && version < d.dead })
@@ -40,7 +40,7 @@ func (h *Holders) isOpen(file files.Inode, d dropped) bool {
 // newestSnapshotWith returns the ID of the newest snapshot that has the dropped blocks.
 func (h *Holders) newestSnapshotWith(d dropped) (id uint64, found bool) {
 	earlier := sort.Search(len(h.Snapshots), func(i int) bool { return h.Snapshots[i].Clock >= d.dead })
-	if earlier == 0 || planted.Is(planted.SnapshotFileFreed) {
+	if earlier == 0 || plantedbug.Is(plantedbug.SnapshotFileFreed) {
 		return 0, false
 	}
 	newest := h.Snapshots[earlier-1]

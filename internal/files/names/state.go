@@ -9,7 +9,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // State is the newest state. It is not safe for concurrent use.
@@ -131,7 +131,7 @@ func (s *State) Change(r *filespb.Request, now int64) *filespb.Reply {
 	switch {
 	case !open && r.GetOpenSession() == nil:
 		return &filespb.Reply{Expired: true}
-	case r.Number == 0 || planted.Is(planted.RetryDoneTwice):
+	case r.Number == 0 || plantedbug.Is(plantedbug.RetryDoneTwice):
 		return s.execute(r)
 	case !Numbered(r) || r.Slot >= files.Slots:
 		return refusal(syscall.EINVAL)

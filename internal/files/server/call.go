@@ -10,7 +10,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/identity"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/task"
 )
 
@@ -96,7 +96,7 @@ func (s *Server) answerChange(ctx context.Context, r *filespb.Request) (*filespb
 	if err != nil {
 		return nil, err
 	}
-	if !planted.Is(planted.ReplyBeforeLog) {
+	if !plantedbug.Is(plantedbug.ReplyBeforeLog) {
 		if err := s.waitUntilDurable(ctx, flushed); err != nil {
 			return nil, err
 		}

@@ -8,7 +8,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/task"
 )
 
@@ -35,7 +35,7 @@ func (s *Server) extendLease(from time.Time) {
 func (s *Server) leaseValid() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.cfg.RT.Now().Before(s.validUntil) || planted.Is(planted.ReplacedServerAnswers)
+	return s.cfg.RT.Now().Before(s.validUntil) || plantedbug.Is(plantedbug.ReplacedServerAnswers)
 }
 
 // confirm returns nil if no other name server was serving at some time during the call.

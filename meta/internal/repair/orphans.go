@@ -7,7 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/plan"
@@ -139,7 +139,7 @@ func Classify(view *state.View, p *reconcile.Planner, up func(layout.ServerID) b
 		return Keep
 	case generation > at.Generation && len(view.Cell().Restored) > 0:
 		return Keep // it may have moved after the backup that was restored
-	case view.Needed(&seg) && !redundant(view, up, &seg) && !planted.Is(planted.DeletedBeforeProof):
+	case view.Needed(&seg) && !redundant(view, up, &seg) && !plantedbug.Is(plantedbug.DeletedBeforeProof):
 		return Keep
 	case generation <= at.Generation:
 		return Orphan

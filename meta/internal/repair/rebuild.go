@@ -3,7 +3,7 @@ package repair
 import (
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/meta/internal/wire"
 	"strake/meta/reconcile"
 	"strake/meta/state"
@@ -37,7 +37,7 @@ func (m Rebuild) Run(t reconcile.Rebuild) (*pb.RebuiltShard, error) {
 	}
 	request := RebuildOut(view, &seg, t)
 	request.Partial, request.Copies = m.Incomplete != nil && !t.Move, m.copies(view, t)
-	if planted.Is(planted.MovedBeforeDurable) {
+	if plantedbug.Is(plantedbug.MovedBeforeDurable) {
 		if err := m.commit(t); err != nil {
 			return nil, err
 		}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"strake/internal/blockmismatch"
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/mismatch"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/wire"
@@ -132,10 +132,10 @@ func permanent(err error) bool {
 func (s *Shards) Report(ctx context.Context, r *pb.ReportShardsRequest) error {
 	for _, report := range r.GetReports() {
 		at := wire.ShardAt(report.GetShard())
-		if cause := mismatch.Cause(report.GetMismatch()); cause != "" {
+		if cause := blockmismatch.Cause(report.GetMismatch()); cause != "" {
 			place := blocksum.Place{ShardKey: layout.ShardKey{Segment: at.Segment, Shard: at.Shard}, Offset: layout.ShardOffset(report.GetOffset())}
 			log := s.store.Log.With("session", r.GetSession(), "volume", volumeName(s.store.View(), at.Segment))
-			mismatch.Reported.Record(log, mismatch.Event{Cause: cause, At: place, Detail: report.GetDetail()})
+			blockmismatch.Reported.Record(log, blockmismatch.Event{Cause: cause, At: place, Detail: report.GetDetail()})
 		}
 		if s.reports.Take(s.store.View(), report) {
 			s.store.Log.Warn("bad shard reported", "segment", at.Segment, "shard", at.Shard,

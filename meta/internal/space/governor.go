@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/space/backpressure"
 	"strake/internal/space/govern"
 	"strake/meta/internal/consensus"
@@ -77,7 +77,7 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 		g.wakeWriters(view, 0, func(other *state.Volume) bool { return inScope(other, limits.Refusing().Scope) })
 	}
 	if report.Stuck() {
-		a.Reclaiming = !planted.Is(planted.RefusedWhileReclaiming) && (a.Reclaiming || g.keepsWaiting(view, limits))
+		a.Reclaiming = !plantedbug.Is(plantedbug.RefusedWhileReclaiming) && (a.Reclaiming || g.keepsWaiting(view, limits))
 	}
 	return &pb.ReportSpaceReply{Room: uint64(a.Room), Headroom: uint64(a.Headroom), Collect: a.Collect, Unpaced: a.Unpaced, Shortage: a.Shortage,
 		Reclaiming: a.Reclaiming, DataShards: uint32(a.DataShards), DownPermille: uint32(a.DownPermille)}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/internal/formatlevel"
-	"strake/internal/notice"
+	"strake/internal/rpcnotice"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/journal"
@@ -78,7 +78,7 @@ func (s *Service) AfterCall(ctx context.Context, before *state.View, administrat
 		return
 	}
 	s.protect(ctx)
-	notice.Send(ctx, rollbackText(s.needed(view)))
+	rpcnotice.Send(ctx, rollbackText(s.needed(view)))
 }
 
 // announce records an event for a new level, unless a concurrent call has done so.

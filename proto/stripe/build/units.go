@@ -7,7 +7,7 @@ import (
 	"strake/internal/bufpool"
 	"strake/internal/erasure"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/stripe"
 )
 
@@ -61,7 +61,7 @@ func (u *Units) cut(h *stripe.Header, payload [][]byte) {
 		}
 		for ; left > 0; u.padding++ {
 			pad := zeros[:min(left, len(zeros))]
-			if planted.Is(planted.PaddingNotZeroed) {
+			if plantedbug.Is(plantedbug.PaddingNotZeroed) {
 				pad = bytes.Repeat([]byte{0xa5}, len(pad))
 			}
 			list = append(list, pad)

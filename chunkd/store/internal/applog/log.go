@@ -9,7 +9,7 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 )
@@ -209,7 +209,7 @@ func (l *Log) batch(f *File, pos int64, records []*Record) (int, error) {
 // put writes a batch durably. It splits one that exceeds Queue.Piece, so that other I/O can interleave.
 func (l *Log) put(file vfs.File, batch []byte, pos int64) (err error) {
 	if len(batch) <= l.queue.Piece() {
-		l.queue.Turn(len(batch), func() { _, err = file.WriteDirect(batch, pos, !planted.Is(planted.AckBeforeFsync)) })
+		l.queue.Turn(len(batch), func() { _, err = file.WriteDirect(batch, pos, !plantedbug.Is(plantedbug.AckBeforeFsync)) })
 		return err
 	}
 	if err = device.WriteInTurns(l.queue, file, batch, pos); err == nil {

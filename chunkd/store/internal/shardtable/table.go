@@ -8,7 +8,7 @@ import (
 	"strake/chunkd/readcache"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/frame"
 )
 
@@ -139,7 +139,7 @@ func (t *Table) locate(ref frame.ShardRef) (Slot, error) {
 	if !ok {
 		return 0, errs.New(errs.NotHere, "", "shard %v is not on this device", ref.ShardKey)
 	}
-	if g := t.at(i).Generation; g != ref.Generation && !planted.Is(planted.StaleGenerationAccepted) {
+	if g := t.at(i).Generation; g != ref.Generation && !plantedbug.Is(plantedbug.StaleGenerationAccepted) {
 		return 0, errs.New(errs.StaleGeneration, "", "shard %v has generation %d here, not %d", ref.ShardKey, g, ref.Generation)
 	}
 	return i, nil

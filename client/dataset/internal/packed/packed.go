@@ -16,7 +16,7 @@ import (
 	"github.com/ulikunitz/xz"
 
 	"strake/client/dataset/internal/tarfmt"
-	"strake/internal/archivename"
+	"strake/internal/tarzip"
 )
 
 // maxZstdWindow bounds the decoder's memory. It is also the zstd command's default limit.
@@ -30,7 +30,7 @@ var compressedSuffix = regexp.MustCompile(`(?i)\.(gz|zstd?|bz2|xz)$`)
 func IsArchive(name string, r io.Reader) (bool, error) {
 	source := &watched{r: r}
 	in := bufio.NewReader(source)
-	if archivename.Match(name) {
+	if tarzip.Match(name) {
 		head, _ := in.Peek(tarfmt.Block)
 		return !IsZip(head) || strings.EqualFold(path.Ext(name), ".zip"), source.err
 	}

@@ -3,7 +3,7 @@ package read
 import (
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // state of a request.
@@ -271,7 +271,7 @@ func (o *Op) succeed(r *Request, v *Verdict) {
 // corrupt goes on after a reply with wrong blocks: only these are decoded.
 func (o *Op) corrupt(r *Request, v *Verdict) {
 	bad := r.badRuns(v.Bad)
-	if planted.Is(planted.FirstRotOnly) {
+	if plantedbug.Is(plantedbug.FirstRotOnly) {
 		bad = bad[:1]
 	}
 	err := errs.New(errs.Corrupt, "", "%d blocks from %d on", len(v.Bad), bad[0].offset)

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/stripe"
 )
 
@@ -21,7 +21,7 @@ type log struct {
 // newLog sorts the sealed segments. Those above LastCut are of live seals, which hold
 // nothing that isn't flushed.
 func newLog(in Input) *log {
-	if planted.Is(planted.LastCutTrusted) {
+	if plantedbug.Is(plantedbug.LastCutTrusted) {
 		in.Covers = in.LastCut
 	}
 	l := &log{in: in, decided: in.LastCut, bySeq: map[layout.Seq][]*copyOf{}}
@@ -72,7 +72,7 @@ func (l *log) end() (cut layout.Seq, blocked []Blocker) {
 		}
 		var ok bool
 		ok, blocked = l.seqStands(seq)
-		if !ok && planted.Is(planted.SeqGapNotCut) && l.behind(seq) > seq {
+		if !ok && plantedbug.Is(plantedbug.SeqGapNotCut) && l.behind(seq) > seq {
 			cut = l.behind(seq)
 			continue
 		}
@@ -97,7 +97,7 @@ func (l *log) behind(seq layout.Seq) (next layout.Seq) {
 // shards that can't tell may have the copy that counts (R9). 0: there is none.
 func (l *log) unsure(upTo layout.Seq) (first layout.Seq, blocked []Blocker) {
 	for seq := range l.bySeq { // the least is looked for: the order does not matter
-		if planted.Is(planted.LastCutTrusted) && seq <= l.in.LastCut {
+		if plantedbug.Is(plantedbug.LastCutTrusted) && seq <= l.in.LastCut {
 			continue
 		}
 		if seq > upTo || first != 0 && seq > first || l.in.holds(seq) {

@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/proto/frame"
 )
 
@@ -114,7 +114,7 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 		return
 	}
 	f := faultOf(err)
-	if planted.Is(planted.FlushErrorDropped) && f != fatal {
+	if plantedbug.Is(plantedbug.FlushErrorDropped) && f != fatal {
 		f = none
 	}
 	if f == fatal {
@@ -140,7 +140,7 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 		for _, m := range s.covers {
 			sh := &m.seg.shards[m.shard]
 			sh.synced = max(sh.synced, m.stored)
-			if planted.Is(planted.SyncCoversLater) {
+			if plantedbug.Is(plantedbug.SyncCoversLater) {
 				sh.synced = sh.stored
 			}
 		}

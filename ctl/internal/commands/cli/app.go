@@ -17,7 +17,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
-	"strake/internal/notice"
+	"strake/internal/rpcnotice"
 )
 
 // Exit codes of the command.
@@ -53,7 +53,7 @@ type App struct {
 
 	checks map[*cobra.Command]func(*slog.Logger) error // of the daemons' settings
 
-	notices atomic.Pointer[notice.List] // from the cell that was dialled last
+	notices atomic.Pointer[rpcnotice.List] // from the cell that was dialled last
 
 	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0: no limit
 }

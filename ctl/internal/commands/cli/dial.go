@@ -8,8 +8,8 @@ import (
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/notice"
 	"strake/internal/privatefield"
+	"strake/internal/rpcnotice"
 )
 
 // ChooseCell settles which cell of a fleet is meant when --cell names etcd alone:
@@ -90,7 +90,7 @@ func (a *App) withTracedCell(ctx context.Context, trace *client.Trace, f func(co
 	if err != nil {
 		return err
 	}
-	ctx, notices := notice.Collect(ctx)
+	ctx, notices := rpcnotice.Collect(ctx)
 	a.notices.Store(notices)
 	err = f(ctx, cell)
 	for _, text := range notices.Texts() {

@@ -20,8 +20,8 @@ import (
 	"strake/client/s3"
 	"strake/ctl/hostio"
 	"strake/ctl/internal/commands/cli"
-	"strake/internal/archivename"
 	"strake/internal/errs"
+	"strake/internal/tarzip"
 )
 
 // maxShards bounds the expansion of one range.
@@ -133,7 +133,7 @@ func (s *sources) parse(ctx context.Context, args []string, stdin io.Reader) (in
 				return nil, err
 			}
 			if abs, err := filepath.Abs(path); s.subdirs && err == nil {
-				in = in.Under(archivename.Trim(filepath.Base(abs)))
+				in = in.Under(tarzip.Trim(filepath.Base(abs)))
 			}
 			inputs = append(inputs, in)
 		}
@@ -236,7 +236,7 @@ func holdsOnlyArchives(source string) (found bool) {
 			if e.Name()[0] == '.' {
 				continue
 			}
-			if e.IsDir() || !archivename.Match(e.Name()) {
+			if e.IsDir() || !tarzip.Match(e.Name()) {
 				return false
 			}
 			found = true

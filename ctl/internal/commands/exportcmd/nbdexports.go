@@ -16,7 +16,7 @@ import (
 	"strake/client/export/nbd"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
-	"strake/internal/predecessor"
+	"strake/internal/leasewait"
 )
 
 const (
@@ -63,7 +63,7 @@ func newExports(ctx context.Context, cell *client.Cell, o export.Options) *expor
 // start opens the first exports. It fails only if none can be opened, even once the leases of a
 // predecessor have expired.
 func (e *exports) start(names []string) error {
-	return predecessor.Outlast(e.ctx, e.log, func() error { return e.openFirst(names) })
+	return leasewait.Outlast(e.ctx, e.log, func() error { return e.openFirst(names) })
 }
 
 // openFirst fails if it can open no export: with the error of one that has another writer, or else of the first.

@@ -9,7 +9,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/connection"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // commitTries bounds the attempts of one commit. Each has a new session or a new data volume.
@@ -64,7 +64,7 @@ func (f *file) tryToCommit(stage filespb.Commit_Stage) error {
 	if err := f.replay(ctx); err != nil {
 		return err
 	}
-	if err := f.spillAs(ctx, !planted.Is(planted.CommitBeforeFlush)); err != nil {
+	if err := f.spillAs(ctx, !plantedbug.Is(plantedbug.CommitBeforeFlush)); err != nil {
 		return err
 	}
 	if err := f.drain(ctx); err != nil {
@@ -156,7 +156,7 @@ func (f *file) needsCommit(stage filespb.Commit_Stage) bool {
 func (f *file) flushVolumes() (positions []*filespb.VolumePosition, _ error) {
 	for _, v := range f.wrote {
 		at := v.Handle().Position() // A position from after the flush might cover other files' newer writes.
-		if !planted.Is(planted.CommitBeforeFlush) {
+		if !plantedbug.Is(plantedbug.CommitBeforeFlush) {
 			if err := v.Handle().Flush(f.table.ctx); err != nil {
 				return nil, errs.Wrap(err, "flush inode %d", f.inode)
 			}

@@ -12,7 +12,7 @@ import (
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/tasks"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/internal/task"
 )
 
@@ -107,7 +107,7 @@ func (h *Handle) Err() error {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
 	switch {
-	case h.f.locks != nil && h.f.locks.LostBy(h) && !planted.Is(planted.LostLockIgnored):
+	case h.f.locks != nil && h.f.locks.LostBy(h) && !plantedbug.Is(plantedbug.LostLockIgnored):
 		return errLostLock()
 	case !h.write:
 		return nil

@@ -16,7 +16,7 @@ import (
 	"strake/internal/files/node/connection"
 	"strake/internal/files/node/writebuf"
 	"strake/internal/files/redo"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // A file is interrupted when its uncommitted blocks or its write lock are gone, for whatever reason,
@@ -132,7 +132,7 @@ func (f *file) checkSuspects() {
 		isAuthor := func(thread uint32) bool {
 			return thread == 0 || program.Made(caller.With(f.table.ctx, caller.ID{Thread: thread, Returned: true}))
 		}
-		if slices.ContainsFunc(f.log.Threads, isAuthor) && !planted.Is(planted.LostLockIgnored) {
+		if slices.ContainsFunc(f.log.Threads, isAuthor) && !plantedbug.Is(plantedbug.LostLockIgnored) {
 			f.lose(errLostLock())
 		}
 	}
@@ -144,7 +144,7 @@ func (f *file) reconcile(reply *filespb.Reply) {
 	now := attrs.Of(reply.Attr)
 	next, _ := f.extentsIn(reply) // A changed file asks for all extents.
 	switch {
-	case now.Version == f.log.Base.Version || planted.Is(planted.ReplayOverConflict):
+	case now.Version == f.log.Base.Version || plantedbug.Is(plantedbug.ReplayOverConflict):
 		f.log.Rebase(f.log.Base)
 		f.stale = false
 	case f.log.CommittedIn(now, next):

@@ -11,7 +11,7 @@ import (
 	"strake/internal/files/locks"
 	"strake/internal/files/locktable"
 	"strake/internal/files/node/advisory"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // This file ties advisory locks to the file's content: an unlock commits it, and a lock ends with the
@@ -139,7 +139,7 @@ func (h *Handle) commitBeforeUnlock(ctx context.Context) error {
 	f := h.f
 	f.table.mu.Lock()
 	h.stopKeeping()
-	needed := f.changed && !f.table.IsCache && !planted.Is(planted.UnlockBeforeCommit)
+	needed := f.changed && !f.table.IsCache && !plantedbug.Is(plantedbug.UnlockBeforeCommit)
 	f.table.mu.Unlock()
 	if !needed {
 		return nil

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"strake/internal/errs"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // A program is not told that its lock has ended with the node's session, and another node may have the lock by then. So the
@@ -18,7 +18,7 @@ func errLostLock() error {
 
 // loseLocks records that the session has ended. The caller holds mu.
 func (f *file) loseLocks() {
-	if len(f.locks.Held) > 0 && f.writers > 0 && !planted.Is(planted.LostLockIgnored) {
+	if len(f.locks.Held) > 0 && f.writers > 0 && !plantedbug.Is(plantedbug.LostLockIgnored) {
 		f.fail(errLostLock())
 	}
 	f.locks.Lose()
@@ -40,7 +40,7 @@ func (t *Table) CheckProgram(ctx context.Context) error {
 	losers := t.losers
 	t.mu.Unlock()
 	for _, program := range losers {
-		if program.Made(ctx) && !planted.Is(planted.LostLockIgnored) {
+		if program.Made(ctx) && !plantedbug.Is(plantedbug.LostLockIgnored) {
 			return errLostLock()
 		}
 	}

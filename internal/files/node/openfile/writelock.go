@@ -8,7 +8,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/requests"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 )
 
 // lock takes the file's write lock, unless the node has it. The caller holds busy.
@@ -97,7 +97,7 @@ func (f *file) tookLock(reply *filespb.Reply) {
 	f.locked = true
 	f.owned = version
 	f.stage = filespb.Commit_WRITING
-	if planted.Is(planted.TurnOnOldContent) && f.loaded() && !f.stale {
+	if plantedbug.Is(plantedbug.TurnOnOldContent) && f.loaded() && !f.stale {
 		return
 	}
 	f.load(reply)

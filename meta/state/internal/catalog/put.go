@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/meta/state/internal/index"
 )
 
@@ -169,7 +169,7 @@ func (t *Tables) segmentIndexes(s *Segment, v *Volume) (places [7]struct {
 
 // Replayed reports whether a client that opens the volume reads the segment's headers.
 func (s *Segment) Replayed(v *Volume) bool {
-	if planted.Is(planted.StraddlerNotReplayed) && s.Seal.First <= v.Root.Covers {
+	if plantedbug.Is(plantedbug.StraddlerNotReplayed) && s.Seal.First <= v.Root.Covers {
 		return false
 	}
 	return !s.Map && (s.State == Sealed || s.State == Finalized) && s.Retired == 0 && s.Seal.Last > v.Root.Covers

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"strake/internal/layout"
-	"strake/internal/planted"
+	"strake/internal/plantedbug"
 	"strake/meta/state/internal/index"
 )
 
@@ -180,7 +180,7 @@ func (t *Tables) neededByOther(s *Segment, except layout.SnapshotID) *Frozen {
 		return nil
 	}
 	first := s.Seal.First
-	if planted.Is(planted.FreedWhileReachable) {
+	if plantedbug.Is(plantedbug.FreedWhileReachable) {
 		first = s.Seal.Last
 	}
 	f, _ := t.Snapshots.Get(t.SnapshotTree.BySeq.First(s.Volume, uint64(first), except))

@@ -1,4 +1,4 @@
-package mismatch
+package blockmismatch
 
 import (
 	"context"

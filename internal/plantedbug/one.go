@@ -1,6 +1,6 @@
 //go:build planted
 
-package planted
+package plantedbug
 
 // Possible tells whether this build can have bugs planted.
 const Possible = true

@@ -5,10 +5,10 @@ package recheck
 import (
 	"fmt"
 
+	"strake/internal/blockmismatch"
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/mismatch"
 	"strake/proto/frame"
 	"strake/proto/transport"
 )
@@ -33,7 +33,7 @@ type Suspect struct {
 // Classify reads a suspect block again, into private memory: first from the drive, and then through
 // the server's cache. stillWrong reports whether either read was wrong, so that the shard needs a
 // repair. A repair also drops the shard from the cache. After an error the cause is unknown.
-func (s Shard) Classify(suspect Suspect) (cause mismatch.Cause, stillWrong bool, err error) {
+func (s Shard) Classify(suspect Suspect) (cause blockmismatch.Cause, stillWrong bool, err error) {
 	ranges := []frame.ReadRange{{Offset: suspect.Offset, Length: layout.BlockSize}}
 	onDrive, cached := make([]byte, layout.BlockSize), make([]byte, layout.BlockSize)
 	call, err := s.read(frame.NoCRCs, ranges, onDrive)
@@ -41,14 +41,14 @@ func (s Shard) Classify(suspect Suspect) (cause mismatch.Cause, stillWrong bool,
 		call, err = s.read(0, ranges, cached)
 	}
 	if errs.KindOf(err) == errs.Corrupt {
-		return mismatch.Stored, true, nil
+		return blockmismatch.Stored, true, nil
 	}
 	if err != nil {
-		return mismatch.Unknown, false, err
+		return blockmismatch.Unknown, false, err
 	}
 	sums, _, err := blocksum.DecodeReply(call.ReplyMeta, layout.BlockSize, call.Reply.Sums)
 	if err != nil {
-		return mismatch.Unknown, false, err
+		return blockmismatch.Unknown, false, err
 	}
 	sum, at := sums.At(0), s.place(suspect.Offset)
 	otherBlock := sums.Complete && suspect.Tag != blocksum.NoTag && sum.Tag != suspect.Tag
@@ -56,19 +56,19 @@ func (s Shard) Classify(suspect Suspect) (cause mismatch.Cause, stillWrong bool,
 	stillWrong = !sum.Matches(cached, at)
 	switch {
 	case stillWrong && sum.IsHole(): // the segment was sealed without this stripe
-		return mismatch.None, true, nil
+		return blockmismatch.None, true, nil
 	case otherBlock || !sum.Matches(onDrive, at):
-		return mismatch.Stored, true, nil
+		return blockmismatch.Stored, true, nil
 	case unchanged:
-		return mismatch.Transient, stillWrong, nil
+		return blockmismatch.Transient, stillWrong, nil
 	}
-	return mismatch.Unknown, stillWrong, nil
+	return blockmismatch.Unknown, stillWrong, nil
 }
 
 // ReadUnits reads ranges from the drive into buf, for a caller that has the stripe headers and checks
 // the CRCs itself. It checks the hashes, and makes sure that every wrong block fails its CRC. It passes
 // each mismatch to record, and repeats a read once if the stored block is right.
-func (s Shard) ReadUnits(ranges []frame.ReadRange, buf []byte, record func(mismatch.Event)) error {
+func (s Shard) ReadUnits(ranges []frame.ReadRange, buf []byte, record func(blockmismatch.Event)) error {
 	for range 2 {
 		call, err := s.read(frame.NoCRCs, ranges, buf)
 		if err != nil || !call.Reply.Sums {
@@ -83,8 +83,8 @@ func (s Shard) ReadUnits(ranges []frame.ReadRange, buf []byte, record func(misma
 			break
 		}
 		cause, _, _ := s.Classify(Suspect{Offset: wrong[0].Offset, Incarnation: call.Reply.Incarnation, Revision: sums.Revision})
-		record(mismatch.Event{Cause: cause, At: wrong[0], Detail: fmt.Sprintf("%s in a read of whole units", layout.CountText(len(wrong), "wrong block", "wrong blocks"))})
-		if cause == mismatch.Stored {
+		record(blockmismatch.Event{Cause: cause, At: wrong[0], Detail: fmt.Sprintf("%s in a read of whole units", layout.CountText(len(wrong), "wrong block", "wrong blocks"))})
+		if cause == blockmismatch.Stored {
 			break
 		}
 	}

@@ -1,4 +1,4 @@
-package predecessor
+package leasewait
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package planted
+package plantedbug
 
 // Bug is a planted bug.
 type Bug uint8

@@ -1,4 +1,4 @@
-package archivename
+package tarzip
 
 import "regexp"
 

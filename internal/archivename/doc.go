@@ -1,2 +1,0 @@
-// Package archivename recognizes the file names of tar and zip archives.
-package archivename

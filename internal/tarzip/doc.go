@@ -1,0 +1,2 @@
+// Package tarzip recognizes the file names of tar and zip archives.
+package tarzip
