@@ -28,7 +28,7 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRep
 
 // ListEvents implements pb.MetaServer.
 func (s *Server) ListEvents(ctx context.Context, r *pb.ListEventsRequest) (*pb.ListEventsReply, error) {
-	return &pb.ListEventsReply{Events: s.leader.Journal.OfTenant(tenancy.Of(ctx), r.GetAfter(), pageOf(r.GetMost()))}, nil
+	return &pb.ListEventsReply{Events: s.leader.EventLog.OfTenant(tenancy.Of(ctx), r.GetAfter(), pageOf(r.GetMost()))}, nil
 }
 
 // AddMember implements pb.MetaServer.

@@ -155,7 +155,7 @@ func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceR
 		})
 	}
 	if _, was := maintenance.Of(view, server.ID, now); err == nil && (was || w.UntilUnix != 0) {
-		o.s.leader.Journal.Add("maintenance", fmt.Sprintf("server %d %s", server.ID, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
+		o.s.leader.EventLog.Add("maintenance", fmt.Sprintf("server %d %s", server.ID, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
 	}
 	reply := &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}
 	if err == nil && w.UntilUnix != 0 {

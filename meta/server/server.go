@@ -114,11 +114,11 @@ func New(opts Options) *Server {
 	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded,
 		ProbesLinks: opts.Pool != nil, Policy: opts.Policy, Resign: opts.Resign})
 	s := &Server{opts: opts, store: store, leader: l, status: status.New(l), archiveJobs: archivejobs.New(l), audit: audit.New(store),
-		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1),
+		admission: admission.New(store, l.Alive, l.Chunks, &l.EventLog), changing: task.NewSemaphore(opts.Runtime, 1),
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
 	s.names = nameservers.New(l, s.status)
 	s.status.Policies, s.status.Standbys, s.status.NameServers = s.archiveJobs, s.archiveJobs.Standbys, s.names
-	s.upgrade = &upgrade.Service{Store: store, Alive: l.Alive, Journal: &l.Journal,
+	s.upgrade = &upgrade.Service{Store: store, Alive: l.Alive, EventLog: &l.EventLog,
 		NeedsLastAutomatic: func(view *state.View) bool {
 			return archivejobs.KeepsEarlierArchives(view) || s.names.AllowsLinks(view)
 		}}

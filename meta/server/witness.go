@@ -39,6 +39,6 @@ func (w witness) RemoveArchive(_ context.Context, r *witnesspb.RemovalReport) (*
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "")
 	}
-	w.s.leader.Journal.AddOfVolume(n, "archive-removed", n.String()+": "+wire.Clip(r.GetReason(), maxReason))
+	w.s.leader.EventLog.AddOfVolume(n, "archive-removed", n.String()+": "+wire.Clip(r.GetReason(), maxReason))
 	return &witnesspb.Witnessed{}, nil
 }

@@ -9,8 +9,8 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/eventlog"
 	"strake/meta/internal/fleet"
-	"strake/meta/internal/journal"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -18,14 +18,14 @@ import (
 
 // Checker admits chunk servers.
 type Checker struct {
-	store   *consensus.Store
-	alive   *fleet.Liveness
-	chunks  *fleet.Client
-	journal *journal.Journal
+	store    *consensus.Store
+	alive    *fleet.Liveness
+	chunks   *fleet.Client
+	eventLog *eventlog.Log
 }
 
 // New returns a Checker, which records moved devices in events.
-func New(store *consensus.Store, alive *fleet.Liveness, chunks *fleet.Client, events *journal.Journal) *Checker {
+func New(store *consensus.Store, alive *fleet.Liveness, chunks *fleet.Client, events *eventlog.Log) *Checker {
 	return &Checker{store, alive, chunks, events}
 }
 

@@ -8,8 +8,8 @@ import (
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus/consensustest"
+	"strake/meta/internal/eventlog"
 	"strake/meta/internal/fleet"
-	"strake/meta/internal/journal"
 	"strake/proto/pb"
 )
 
@@ -24,7 +24,7 @@ func TestWhichDirectoriesAServerMayUse(t *testing.T) {
 		"is its drive mounted": {Path: "/mnt/a"},
 	} {
 		store := consensustest.New(t, 1)
-		checker := New(store, fleet.NewLiveness(task.Real, time.Hour), &fleet.Client{Runtime: task.Real, Dial: store.Dial}, &journal.Journal{})
+		checker := New(store, fleet.NewLiveness(task.Real, time.Hour), &fleet.Client{Runtime: task.Real, Dial: store.Dial}, &eventlog.Log{})
 		_, err := checker.CheckDevices(t.Context(), &pb.CheckDevicesRequest{DataAddress: "host1:1", Devices: []*pb.FoundDevice{found}})
 		if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
 			t.Errorf("%v: got %v, want %q", found, err, refusal)

@@ -38,7 +38,7 @@ func (ch *Checker) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 		return nil, err
 	}
 	for _, d := range arrivals {
-		ch.journal.Add("device-moved", fmt.Sprintf("device %d moved from server %d to server %d", d.ID, d.Server, result.Server))
+		ch.eventLog.Add("device-moved", fmt.Sprintf("device %d moved from server %d to server %d", d.ID, d.Server, result.Server))
 	}
 	ch.alive.SetLevels(result.Server, r)
 	view = ch.store.View()

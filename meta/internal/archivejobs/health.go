@@ -52,16 +52,16 @@ func (c *Controller) announce(key jobKey, j *job, err error) {
 	j.announced = err != nil
 	switch {
 	case key.kind == stagingJob && err != nil:
-		c.leader.Journal.Add("staging-failed", fmt.Sprintf("snapshot %s: %s", key.key, oneLine(err)))
+		c.leader.EventLog.Add("staging-failed", fmt.Sprintf("snapshot %s: %s", key.key, oneLine(err)))
 	case key.kind == stagingJob:
 	case key.kind == listingJob || key.kind == stepJob:
 		c.announceStandbyJob(key, err)
 	case key.kind == storeJob:
 		c.announceStoreJob(key, err)
 	case err != nil:
-		c.leader.Journal.Add("policy-failed", fmt.Sprintf("the policy of %s: %s", key.key, oneLine(err)))
+		c.leader.EventLog.Add("policy-failed", fmt.Sprintf("the policy of %s: %s", key.key, oneLine(err)))
 	default:
-		c.leader.Journal.Add("policy-recovered", fmt.Sprintf("the policy of %s works again", key.key))
+		c.leader.EventLog.Add("policy-recovered", fmt.Sprintf("the policy of %s works again", key.key))
 	}
 }
 

@@ -100,7 +100,7 @@ func (c *Controller) dropOrphan(ctx context.Context, p policy) {
 		return nil
 	})
 	if err == nil && dropped && p.From == "" {
-		c.leader.Journal.Add("policy-removed", "the policy of "+p.name()+" was removed with its volume")
+		c.leader.EventLog.Add("policy-removed", "the policy of "+p.name()+" was removed with its volume")
 	}
 }
 

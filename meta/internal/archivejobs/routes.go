@@ -127,7 +127,7 @@ func (c *Controller) recordCheck(r route, blocked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if blocked && !c.routes[r].blocked {
-		c.leader.Journal.Add("store-unreachable", r.describe(c.store.View()))
+		c.leader.EventLog.Add("store-unreachable", r.describe(c.store.View()))
 		for _, j := range c.jobs {
 			if j.running && j.route() == r {
 				j.cancel()

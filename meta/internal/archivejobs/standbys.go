@@ -32,10 +32,10 @@ func (c *Controller) startStandbys(ctx context.Context, running *task.Group, vie
 
 func (c *Controller) announceStandbyJob(key jobKey, err error) {
 	if err != nil {
-		c.leader.Journal.Add("standby-failed", fmt.Sprintf("the standby of %s: %s", key.key, oneLine(err)))
+		c.leader.EventLog.Add("standby-failed", fmt.Sprintf("the standby of %s: %s", key.key, oneLine(err)))
 		return
 	}
-	c.leader.Journal.Add("standby-recovered", fmt.Sprintf("the standby of %s works again", key.key))
+	c.leader.EventLog.Add("standby-recovered", fmt.Sprintf("the standby of %s works again", key.key))
 }
 
 // policyStores returns the URL and the endpoint of each store to which a policy writes.

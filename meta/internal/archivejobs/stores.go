@@ -99,6 +99,6 @@ func (c *Controller) warningOf(p policy) string {
 // announceStoreJob is announce for a storeJob. Chunk servers of earlier releases do not know those, which is no fault.
 func (c *Controller) announceStoreJob(key jobKey, err error) {
 	if err != nil && !errors.Is(err, errs.Version) {
-		c.leader.Journal.Add("store-maintenance-failed", fmt.Sprintf("the %s: %s", key.key, oneLine(err)))
+		c.leader.EventLog.Add("store-maintenance-failed", fmt.Sprintf("the %s: %s", key.key, oneLine(err)))
 	}
 }

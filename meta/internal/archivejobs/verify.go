@@ -26,7 +26,7 @@ func (c *Controller) startVerification(ctx context.Context, running *task.Group,
 			return found
 		}
 		if found != nil {
-			c.leader.Journal.Add("archive-damaged", fmt.Sprintf("the policy of %s: %s", p.key(), oneLine(found)))
+			c.leader.EventLog.Add("archive-damaged", fmt.Sprintf("the policy of %s: %s", p.key(), oneLine(found)))
 		}
 		return c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 			if now, _ := policies.Get(tx, p.key()); now.settings() == p.settings() {

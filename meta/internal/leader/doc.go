@@ -10,7 +10,7 @@
 //	alloc      segment allocation
 //	repair     finalization, deletion, rebuilds and orphans
 //	share      reservations and the devices' shares of them
-//	journal    recent events
+//	eventlog   recent events
 //
 // They block only through a task.Runtime, so the simulator runs this same code.
 //

@@ -124,7 +124,7 @@ func (l *Leader) refuse(srv *state.Server, d *state.Device, reported uint64, add
 		WithHint("one of the two is a copy of the other: keep both unchanged, and run only the one that was written last")
 	if l.Alive.Refuse(d.ID, err.Error()) {
 		l.log.Warn("refused an older incarnation of a device", "server", srv.ID, "device", d.ID, "err", err)
-		l.Journal.Add("device-refused", err.Error())
+		l.EventLog.Add("device-refused", err.Error())
 	}
 	return &pb.RefusedDevice{Device: uint64(d.ID), Kind: uint32(err.Kind), Message: err.Error(), Hint: err.Hint}
 }

@@ -16,8 +16,8 @@ import (
 	"strake/internal/task"
 	"strake/meta/internal/alloc"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/eventlog"
 	"strake/meta/internal/fleet"
-	"strake/meta/internal/journal"
 	"strake/meta/internal/links"
 	"strake/meta/internal/objective"
 	"strake/meta/internal/oldreaders"
@@ -69,7 +69,7 @@ type Leader struct {
 	Rebuilder  *repair.Rebuilder
 	Shares     *share.Controller
 	Objectives *objective.Service
-	Journal    journal.Journal
+	EventLog   eventlog.Log
 	endangered atomic.Bool   // at the last scan, a server was in maintenance and some segment had no redundancy
 	Relocated  atomic.Uint64 // bytes that garbage collection has moved on this server's orders
 
@@ -92,7 +92,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l := &Leader{Timing: t, Store: store, rt: rt, log: store.Log, superseded: cfg.Superseded, wake: make(chan struct{}, 1), down: map[layout.ServerID]bool{}}
 	l.Planner = plan.New(rt, limits, max(t.ServerSilence/2, 2*t.Control))
 	l.Alive = fleet.NewLiveness(rt, t.ServerSilence)
-	l.Links = links.New(links.Config{Store: store, Alive: l.Alive, Journal: &l.Journal, Policy: cfg.Policy, Silence: t.ServerSilence, Hold: t.LimpingHold,
+	l.Links = links.New(links.Config{Store: store, Alive: l.Alive, EventLog: &l.EventLog, Policy: cfg.Policy, Silence: t.ServerSilence, Hold: t.LimpingHold,
 		Failed: l.linkFailed, StopTimeouts: l.Planner.StopClock, Resign: cfg.Resign})
 	l.probesLinks = cfg.ProbesLinks
 	if l.probesLinks {
@@ -113,10 +113,10 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Orphans = repair.NewOrphans(store, l.Alive, l.Planner)
 	l.Rebuilder = &repair.Rebuilder{Store: store, Alive: l.Alive, Chunks: l.Chunks, Planner: l.Planner, Orphans: l.Orphans, Timeout: t.RebuildCall, Poll: t.Control}
 	l.Shares = share.New(store, l.Alive)
-	l.Objectives = objective.New(store, &l.Journal)
+	l.Objectives = objective.New(store, &l.EventLog)
 	store.Caused = func(ctx context.Context, r state.Result) {
 		if caller := identity.FromContext(ctx); caller.Name != "" && caller.Role&identity.Servers == 0 {
-			l.Journal.Attribute(r.Index, len(r.Events), caller.String())
+			l.EventLog.Attribute(r.Index, len(r.Events), caller.String())
 		}
 	}
 	return l
@@ -162,11 +162,11 @@ func (l *Leader) TakesWork(srv *state.Server) bool {
 // Wake makes the control loop run soon.
 func (l *Leader) Wake() { task.Notify(l.wake) }
 
-// Applied takes the events of a command, on every metadata server. All keep the journal, so that
+// Applied takes the events of a command, on every metadata server. All keep the event log, so that
 // the next leader has one; only the leader acts on events. It does not block.
 func (l *Leader) Applied(at time.Time, events []state.Event) {
 	if !at.IsZero() {
-		l.Journal.Record(l.Store.View(), at, events)
+		l.EventLog.Record(l.Store.View(), at, events)
 	}
 	if !l.Leading() {
 		return
@@ -201,7 +201,7 @@ func (l *Leader) Applied(at time.Time, events []state.Event) {
 		if makesWork(e) {
 			l.Wake()
 		}
-		journal.Log(l.log, e)
+		eventlog.Print(l.log, e)
 	}
 }
 

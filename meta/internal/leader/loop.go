@@ -111,7 +111,7 @@ func (l *Leader) findSlowDevices() {
 		}
 		d, _ := view.Device(v.Device)
 		l.log.Warn("device speed verdict changed", "device", v.Device, "server", d.Server, "limps", v.Limps, "err", v.Why)
-		l.Journal.Add(name, fmt.Sprintf("device %d of server %d: %s", v.Device, d.Server, v.Why))
+		l.EventLog.Add(name, fmt.Sprintf("device %d of server %d: %s", v.Device, d.Server, v.Why))
 	}
 }
 

@@ -10,20 +10,20 @@ import (
 	"strake/internal/linkprobe"
 	"strake/internal/network"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/eventlog"
 	"strake/meta/internal/fleet"
-	"strake/meta/internal/journal"
 	"strake/meta/internal/links/verdict"
 	"strake/proto/pb"
 )
 
 // Config holds what a Monitor needs. All fields but Resign are required.
 type Config struct {
-	Store   *consensus.Store
-	Alive   *fleet.Liveness
-	Journal *journal.Journal
-	Policy  network.Policy
-	Silence time.Duration // without a heartbeat, after which a server is down
-	Hold    time.Duration // how long a faulty link must work before it is used again
+	Store    *consensus.Store
+	Alive    *fleet.Liveness
+	EventLog *eventlog.Log
+	Policy   network.Policy
+	Silence  time.Duration // without a heartbeat, after which a server is down
+	Hold     time.Duration // how long a faulty link must work before it is used again
 
 	// Failed is called when a chunk server's link is found faulty.
 	Failed func(layout.ServerID)

@@ -46,12 +46,12 @@ func (m *Monitor) announce(view *state.View, change verdict.Change) {
 	peer := name(view, change.Node)
 	if change.Symptom == verdict.None {
 		m.cfg.Store.Log.Info("network link recovered", "peer", peer)
-		m.cfg.Journal.Add("link-recovered", "the network link of "+peer+" works again")
+		m.cfg.EventLog.Add("link-recovered", "the network link of "+peer+" works again")
 		return
 	}
 	text := describe(view, change.Node, change.Fault).Text
 	m.cfg.Store.Log.Warn("network link is faulty", "peer", peer, "err", text)
-	m.cfg.Journal.Add("link-faulty", text)
+	m.cfg.EventLog.Add("link-faulty", text)
 }
 
 func name(view *state.View, n verdict.Node) string {

@@ -53,7 +53,7 @@ func (c *Controller) evictIfUnfit(ctx context.Context, view *state.View, index *
 		c.with(index.ID, func(fs *fileSystem) { fs.witnesses.noteMove(host, c.rt.Now()) })
 	}
 	c.store.Log.Warn("moving a name server", "file_system", index.FullName(), "server", host, "reason", reason)
-	c.leader.Journal.Add("name-server-moved", "file system "+index.FullName()+": "+reason)
+	c.leader.EventLog.Add("name-server-moved", "file system "+index.FullName()+": "+reason)
 }
 
 // stallIsDue records whether the log is stalled, and reports whether the name server should move now.

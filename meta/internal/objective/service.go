@@ -15,7 +15,7 @@ import (
 	"strake/internal/pb/objectivepb"
 	"strake/internal/qos"
 	"strake/meta/internal/consensus"
-	"strake/meta/internal/journal"
+	"strake/meta/internal/eventlog"
 	"strake/meta/internal/objective/clients"
 	"strake/meta/internal/objective/feedback"
 	"strake/meta/state"
@@ -31,8 +31,8 @@ type Service struct {
 	// Clients holds what applications saw of all objectives, whether they are enforced or not.
 	Clients clients.Ledger
 
-	store   *consensus.Store
-	journal *journal.Journal
+	store    *consensus.Store
+	eventLog *eventlog.Log
 	// began is the origin of the times that the controllers get.
 	began time.Time
 
@@ -56,9 +56,9 @@ type protected struct {
 	nextEvent time.Duration
 }
 
-// New returns a Service that adds its events to a journal.
-func New(store *consensus.Store, events *journal.Journal) *Service {
-	s := &Service{store: store, journal: events, began: store.Runtime.Now()}
+// New returns a Service that adds its events to an event log.
+func New(store *consensus.Store, events *eventlog.Log) *Service {
+	s := &Service{store: store, eventLog: events, began: store.Runtime.Now()}
 	s.Clients.Begin(s.began)
 	return s
 }
@@ -162,7 +162,7 @@ func (s *Service) announceIfOutOfReach(now time.Duration, p *protected) {
 		return
 	}
 	p.nextEvent = now + announceEvery
-	s.journal.Add("objective-out-of-reach",
+	s.eventLog.Add("objective-out-of-reach",
 		"class "+p.class.Name+" misses its objective of "+p.class.SLO.P99.String()+" however far the other classes are slowed")
 }
 

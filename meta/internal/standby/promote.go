@@ -136,7 +136,7 @@ func (s *Service) advancePromotion(ctx context.Context, key string) (more bool, 
 	})
 	if err == nil && done != nil {
 		taken := time.Unix(0, done.Newest.TakenUnixNano).UTC().Format(time.RFC3339)
-		s.leader.Journal.Add("standby-promoted", fmt.Sprintf("%s is promoted, with its content of %s", done.name(), taken))
+		s.leader.EventLog.Add("standby-promoted", fmt.Sprintf("%s is promoted, with its content of %s", done.name(), taken))
 	}
 	return more, errs.Wrap(err, "return to the newest step")
 }

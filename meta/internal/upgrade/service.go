@@ -9,8 +9,8 @@ import (
 	"strake/internal/formatlevel"
 	"strake/internal/rpcnotice"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/eventlog"
 	"strake/meta/internal/fleet"
-	"strake/meta/internal/journal"
 	"strake/meta/state"
 )
 
@@ -25,9 +25,9 @@ const (
 
 // Service runs on the metadata leader. It is safe for concurrent use.
 type Service struct {
-	Store   *consensus.Store
-	Alive   *fleet.Liveness
-	Journal *journal.Journal
+	Store    *consensus.Store
+	Alive    *fleet.Liveness
+	EventLog *eventlog.Log
 	// NeedsLastAutomatic reports whether the state has records that release 0.3.0 would not honor.
 	// They carry no version, because their calls must succeed while a metadata server is old or down.
 	NeedsLastAutomatic func(*state.View) bool
@@ -84,7 +84,7 @@ func (s *Service) AfterCall(ctx context.Context, before *state.View, administrat
 // announce records an event for a new level, unless a concurrent call has done so.
 func (s *Service) announce(level formatlevel.Level) {
 	if s.announced.Swap(uint32(level)) != uint32(level) {
-		s.Journal.Add("format-level-raised", rollbackText(level))
+		s.EventLog.Add("format-level-raised", rollbackText(level))
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 	"strake/internal/layout"
 	"strake/internal/pb/opspb"
 	"strake/meta/internal/consensus/consensustest"
+	"strake/meta/internal/eventlog"
 	"strake/meta/internal/fleet"
-	"strake/meta/internal/journal"
 	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -24,7 +24,7 @@ const silence = 3 * time.Second
 // newService returns the Service of an upgraded cell with two chunk servers that it has not heard.
 func newService(t *testing.T) *Service {
 	store := consensustest.New(t, 2)
-	return &Service{Store: store, Alive: fleet.NewLiveness(store.Runtime, silence), Journal: &journal.Journal{},
+	return &Service{Store: store, Alive: fleet.NewLiveness(store.Runtime, silence), EventLog: &eventlog.Log{},
 		NeedsLastAutomatic: func(*state.View) bool { return false }}
 }
 

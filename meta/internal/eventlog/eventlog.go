@@ -1,4 +1,4 @@
-package journal
+package eventlog
 
 import (
 	"cmp"
@@ -19,11 +19,11 @@ import (
 	"strake/proto/pb"
 )
 
-// keptEvents is how many events a Journal keeps at least.
+// keptEvents is how many events a Log keeps at least.
 const keptEvents = 4096
 
-// Journal holds recent events. The zero value is ready, and safe for concurrent use.
-type Journal struct {
+// Log holds recent events. The zero value is ready, and safe for concurrent use.
+type Log struct {
 	mu     sync.Mutex
 	last   uint64      // guarded by mu
 	events []*pb.Event // guarded by mu; oldest first
@@ -34,13 +34,13 @@ type Journal struct {
 const eventsOfEntry = 1 << 12
 
 // Add appends an event that has no command.
-func (j *Journal) Add(name, text string) { j.addAt(0, time.Now(), eventOf(name, text)) }
+func (l *Log) Add(name, text string) { l.addAt(0, time.Now(), eventOf(name, text)) }
 
 // AddOfVolume is Add for an event that concerns a volume, and that its tenant sees.
-func (j *Journal) AddOfVolume(n layout.VolumeName, name, text string) {
+func (l *Log) AddOfVolume(n layout.VolumeName, name, text string) {
 	e := eventOf(name, text)
 	e.Tenant, e.Volume = n.Tenant, n.Tenant+"/"+n.Volume
-	j.addAt(0, time.Now(), e)
+	l.addAt(0, time.Now(), e)
 }
 
 func eventOf(name, text string) *pb.Event {
@@ -48,38 +48,38 @@ func eventOf(name, text string) *pb.Event {
 }
 
 // addAt appends an event with an id of at least from.
-func (j *Journal) addAt(from uint64, at time.Time, e *pb.Event) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.last = max(j.last+1, from)
-	e.Id, e.AtUnixMs = j.last, uint64(at.UnixMilli())
-	j.events = append(j.events, e)
-	if len(j.events) > 2*keptEvents {
-		j.events = append([]*pb.Event(nil), j.events[len(j.events)-keptEvents:]...)
+func (l *Log) addAt(from uint64, at time.Time, e *pb.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.last = max(l.last+1, from)
+	e.Id, e.AtUnixMs = l.last, uint64(at.UnixMilli())
+	l.events = append(l.events, e)
+	if len(l.events) > 2*keptEvents {
+		l.events = append([]*pb.Event(nil), l.events[len(l.events)-keptEvents:]...)
 	}
 }
 
 // Attribute records which user caused the first n events of a log entry.
-func (j *Journal) Attribute(index uint64, n int, user string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (l *Log) Attribute(index uint64, n int, user string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	first := index * eventsOfEntry
-	for i := len(j.events) - 1; i >= 0 && j.events[i].Id >= first; i-- {
-		if j.events[i].Id < first+uint64(n) {
-			j.events[i] = proto.CloneOf(j.events[i]) // a reader may have it
-			j.events[i].User = user
+	for i := len(l.events) - 1; i >= 0 && l.events[i].Id >= first; i-- {
+		if l.events[i].Id < first+uint64(n) {
+			l.events[i] = proto.CloneOf(l.events[i]) // a reader may have it
+			l.events[i].User = user
 		}
 	}
 }
 
 // After returns up to most events after id. With id 0 it returns the newest.
-func (j *Journal) After(id uint64, most int) []*pb.Event { return j.OfTenant("", id, most) }
+func (l *Log) After(id uint64, most int) []*pb.Event { return l.OfTenant("", id, most) }
 
 // OfTenant is After for the events of one tenant's volumes. An empty tenant means all events.
-func (j *Journal) OfTenant(tenant string, id uint64, most int) []*pb.Event {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	list := j.events
+func (l *Log) OfTenant(tenant string, id uint64, most int) []*pb.Event {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	list := l.events
 	if tenant != "" {
 		list = slices.DeleteFunc(slices.Clone(list), func(e *pb.Event) bool { return e.Tenant != tenant })
 	}
@@ -93,7 +93,7 @@ func (j *Journal) OfTenant(tenant string, id uint64, most int) []*pb.Event {
 }
 
 // Record appends the events of the last command that view has applied.
-func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
+func (l *Log) Record(view *state.View, at time.Time, events []state.Event) {
 	for i, e := range events {
 		switch e.(type) {
 		case state.SegmentAllocated, state.SegmentOpened, state.SegmentDropped, state.SegmentSealed, state.SegmentFinalized,
@@ -117,7 +117,7 @@ func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
 			out.Volume = v.Tenant + "/" + v.Name
 		}
 		out.Sentence = sentence(cmp.Or(sentences{view}.of(e), out.Name+": "+out.Text))
-		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, out)
+		l.addAt(view.Applied()*eventsOfEntry+uint64(i), at, out)
 	}
 }
 

@@ -1,4 +1,4 @@
-package journal
+package eventlog
 
 import (
 	"log/slog"
@@ -6,8 +6,8 @@ import (
 	"strake/meta/state"
 )
 
-// Log logs an event if an operator would act on it or look for it later.
-func Log(log *slog.Logger, e state.Event) {
+// Print logs an event if an operator would act on it or look for it later.
+func Print(log *slog.Logger, e state.Event) {
 	switch e := e.(type) {
 	case state.ServerRegistered:
 		log.Info("chunk server registered", "server", e.Server, "new", e.New)
