@@ -11,6 +11,7 @@ import (
 
 	"strake/client/dataset/internal/index"
 	"strake/client/dataset/internal/packed"
+	"strake/internal/errnos"
 	"strake/internal/errs"
 )
 
@@ -129,7 +130,7 @@ func hostError(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return errs.As(err, errs.NotFound, "")
-	case errors.Is(err, fs.ErrPermission):
+	case errnos.DeniedByOS(err):
 		return errs.As(err, errs.PermissionDenied, "")
 	}
 	return errs.As(err, errs.Unavailable, "")

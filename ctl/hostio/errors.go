@@ -6,6 +6,7 @@ import (
 	"os"
 	"syscall"
 
+	"strake/internal/errnos"
 	"strake/internal/errs"
 )
 
@@ -15,7 +16,7 @@ func readError(err error, path string) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		kind, hint = errs.NotFound, "name an existing file or directory, or - for standard input"
-	case errors.Is(err, fs.ErrPermission):
+	case errnos.DeniedByOS(err):
 		kind, hint = errs.PermissionDenied, "make it readable, or run the command as a user who can read it"
 	case badPath(err):
 		kind, hint = errs.InvalidArgument, "name a file, a directory, a device or a FIFO, or - for standard input"
@@ -31,7 +32,7 @@ func writeError(err error, verb, path string) error {
 		kind, hint = errs.NotFound, "create the directory "+parent(path)
 	case errors.Is(err, syscall.EEXIST):
 		kind, hint = errs.AlreadyExists, "add --force to overwrite it"
-	case errors.Is(err, fs.ErrPermission):
+	case errnos.DeniedByOS(err):
 		kind, hint = errs.PermissionDenied, "choose another target, or run the command as a user who can write there"
 	case errors.Is(err, syscall.EROFS):
 		kind, hint = errs.ReadOnly, "choose another target, or make this one writable"

@@ -93,7 +93,7 @@ func once(op, cause string) (string, string) {
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// Is matches the error's own kind and reason. The kind NotFound also matches fs.ErrNotExist.
+// Is matches the error's own kind and reason, and the error of package io/fs that means the same.
 func (e *Error) Is(target error) bool {
 	switch target := target.(type) {
 	case Kind:
@@ -101,7 +101,19 @@ func (e *Error) Is(target error) bool {
 	case Reason:
 		return target == e.reason
 	}
-	return target == fs.ErrNotExist && e.Kind == NotFound
+	switch target {
+	case fs.ErrNotExist:
+		return e.Kind == NotFound || e.reason == UnknownName
+	case fs.ErrExist:
+		return e.Kind == AlreadyExists
+	case fs.ErrPermission:
+		return e.Kind == PermissionDenied
+	case fs.ErrClosed:
+		return e.Kind == Closed
+	case fs.ErrInvalid:
+		return e.Kind == InvalidArgument
+	}
+	return false
 }
 
 // KindOf gives the kind of the outermost typed error in err's chain; Internal

@@ -81,11 +81,22 @@ func TestEveryKindHasAName(t *testing.T) {
 	}
 }
 
-func TestOnlyNotFoundMatchesErrNotExist(t *testing.T) {
+func TestEachStandardErrorMatchesOneKind(t *testing.T) {
+	kinds := map[error]Kind{fs.ErrNotExist: NotFound, fs.ErrExist: AlreadyExists, fs.ErrPermission: PermissionDenied,
+		fs.ErrClosed: Closed, fs.ErrInvalid: InvalidArgument}
 	for kind := range Kind(len(kindNames)) {
 		err := fmt.Errorf("load: %w", Wrap(New(kind, "", "refused"), "open volume"))
-		if got, want := errors.Is(err, fs.ErrNotExist), kind == NotFound; got != want {
-			t.Errorf("errors.Is(%s, fs.ErrNotExist) = %v, want %v", kind.String(), got, want)
+		for standard, matching := range kinds {
+			if got, want := errors.Is(err, standard), kind == matching; got != want {
+				t.Errorf("errors.Is(%s, %q) = %v, want %v", kind.String(), standard, got, want)
+			}
 		}
+	}
+}
+
+func TestAnUnknownNameKeepsItsKindAndMatchesErrNotExist(t *testing.T) {
+	err := Wrap(UnknownName.Mark(New(InvalidArgument, "", "no class")), "open volume")
+	if !errors.Is(err, fs.ErrNotExist) || KindOf(err) != InvalidArgument || errors.Is(err, NotFound) {
+		t.Errorf("got the kind %v; matches fs.ErrNotExist: %v", KindOf(err), errors.Is(err, fs.ErrNotExist))
 	}
 }

@@ -18,6 +18,8 @@ const (
 	NeedsTLS Reason = "needs-tls"
 	// NotAFile is the InvalidArgument error for a name in a dataset that is not a regular file.
 	NotAFile Reason = "not-a-file"
+	// UnknownName is the InvalidArgument error for an argument that names something missing, such as a class.
+	UnknownName Reason = "unknown-name"
 )
 
 // Error makes a reason usable as a sentinel.

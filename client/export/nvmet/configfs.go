@@ -106,7 +106,7 @@ func exists(path string) bool { return unix.Access(path, unix.F_OK) == nil }
 // failure gives an error of the kernel an operation and a kind. It returns nil for nil.
 func failure(op string, err error) error {
 	switch {
-	case errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS):
+	case errors.Is(err, unix.EACCES) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EROFS):
 		return &client.Error{Op: op, Kind: client.ErrPermissionDenied, Cause: err, Hint: "run it as root, with write access to " + configfs + " and /run"}
 	case client.KindOf(err) == client.ErrInternal:
 		return &client.Error{Op: op, Kind: client.ErrUnavailable, Cause: err, Hint: "the kernel log (dmesg) may have the reason"}

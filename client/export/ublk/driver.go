@@ -248,7 +248,7 @@ func lookUp(path string) (info deviceInfo, err error) {
 // failure gives an error of the kernel an operation and a kind. It returns nil for nil.
 func failure(op string, err error) error {
 	switch {
-	case errors.Is(err, os.ErrPermission):
+	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
 		return &client.Error{Op: op, Kind: client.ErrPermissionDenied, Cause: err, Hint: "run as root; ublk needs CAP_SYS_ADMIN"}
 	case client.KindOf(err) == client.ErrInternal:
 		return &client.Error{Op: op, Kind: client.ErrUnavailable, Cause: err}

@@ -32,7 +32,8 @@ func (s *Session) ClassNumber(ctx context.Context, op, name string) (layout.Clas
 		}
 		names = append(names, c.Name)
 	}
-	return 0, errs.New(errs.InvalidArgument, op, "no class %q", name).WithHint("the classes are %s", strings.Join(names, ", "))
+	unknown := errs.New(errs.InvalidArgument, op, "no class %q", name).WithHint("the classes are %s", strings.Join(names, ", "))
+	return 0, errs.UnknownName.Mark(unknown)
 }
 
 // ReadClass is ClassNumber for a single read of a volume. It caches the answer, and it

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/internal/errnos"
 	"strake/internal/errs"
 )
 
@@ -104,7 +104,7 @@ func fileError(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		return errs.As(err, errs.NoSpace, "write the directory")
-	case errors.Is(err, fs.ErrPermission), errors.Is(err, unix.EROFS):
+	case errnos.DeniedByOS(err), errors.Is(err, unix.EROFS):
 		return errs.As(err, errs.PermissionDenied, "write the directory")
 	case errors.Is(err, unix.ENOTDIR):
 		return errs.As(err, errs.InvalidArgument, "write the directory")

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"strake/internal/errnos"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
@@ -64,7 +65,7 @@ func (e *Exam) checkCertificates(ctx context.Context, f *findings) {
 
 func (e *Exam) checkCredentials(f *findings, dir string) {
 	own, err := identity.Load(dir)
-	if errors.Is(err, fs.ErrPermission) {
+	if errnos.DeniedByOS(err) {
 		f.add(Unchecked, "the credentials in %s are hidden from this user", dir).fix(asRoot)
 		return
 	} else if err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 
+	"strake/internal/errnos"
 	"strake/internal/errs"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
@@ -67,26 +68,16 @@ func typed(err error, op string) error {
 	if !bare {
 		return errs.Wrap(err, "%s", op)
 	}
-	e := errs.New(errs.InvalidArgument, op, "%v", errno)
+	e := errs.New(errnos.Kind(errno), op, "%v", errno)
 	switch errno {
-	case syscall.ENOENT:
-		e.Kind = errs.NotFound
-	case syscall.EEXIST:
-		e.Kind = errs.AlreadyExists
-	case syscall.EACCES, syscall.EPERM:
-		e.Kind = errs.PermissionDenied
 	case syscall.EROFS:
-		e.Kind, e.Hint = errs.ReadOnly, "a snapshot cannot be changed"
-	case syscall.EFBIG:
-		e.Kind = errs.TooLarge
+		e.Hint = "a snapshot cannot be changed"
 	case syscall.ENOSPC:
-		e.Kind, e.Hint = errs.NoSpace, "remove files, or raise the size with `strake fs set`"
+		e.Hint = "remove files, or raise the size with `strake fs set`"
 	case syscall.EBUSY:
-		e.Kind, e.Hint = errs.Busy, "a file is written by one node at a time; the agent's log names the other"
+		e.Hint = "a file is written by one node at a time; the agent's log names the other"
 	case syscall.EXDEV:
 		e.Message, e.Hint = "the path leaves the file system", "only a mount can follow .. above the top directory, or a link with an absolute target"
-	case syscall.ESTALE, syscall.ENOTEMPTY:
-		e.Kind = errs.Conflict
 	}
 	return refusal{e, errno}
 }
