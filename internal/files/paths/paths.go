@@ -34,6 +34,9 @@ type User struct {
 type Walker struct {
 	FS   *node.FS
 	User User
+	// StrictLinks makes a link whose target ends with a slash lead only to a directory, as in Linux.
+	// Released calls ignore that slash.
+	StrictLinks bool
 }
 
 // may checks that the user has some rights to an inode.
@@ -75,6 +78,9 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 		p := place{dir: dirs[len(dirs)-1], name: parts[0]}
 		parts = parts[1:]
 		last := len(parts) == 0
+		if p.name == "." {
+			continue
+		}
 		if p.name == ".." {
 			if len(dirs) == 1 {
 				return place{}, syscall.EXDEV
@@ -130,6 +136,8 @@ func (w Walker) follow(ctx context.Context, link node.Attr, rest []string, links
 		return nil, syscall.ELOOP
 	case strings.HasPrefix(target, "/"):
 		return nil, syscall.EXDEV
+	case w.StrictLinks && (strings.HasSuffix(target, "/") || strings.HasSuffix(target, "/.")):
+		return slices.Concat(split(target), []string{"."}, rest), nil
 	}
 	return append(split(target), rest...), nil
 }
