@@ -177,7 +177,9 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 	r.cost = c.costs.of(r.Write, r.Bytes)
 	c.noteSlowed(now, f.root(), r)
 	if reserved {
-		f.root().stat.reserved++
+		if r.transfers() {
+			f.root().stat.reserved++
+		}
 		if f, _ := c.heaps[byWeight].top(); f != nil {
 			c.owed += r.cost
 		}

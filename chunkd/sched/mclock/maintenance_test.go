@@ -182,6 +182,9 @@ func TestAStallIsNotTakenForWhatARequestTakesAlone(t *testing.T) {
 func TestProbesAndListsAreNotOperationsOfTheirClass(t *testing.T) {
 	s := newSingle(t)
 	s.serve(Request{Class: layout.ClassInference, Service: true, Bytes: 4096}, 25*ms)
+	if used := s.Stats().Flows[0].DeviceTime; used != 0 {
+		t.Errorf("a probe counts as %v of the class's device time", used)
+	}
 	s.infer(ms)
 	if f := s.Stats().Flows[0]; f.Reads != 1 || f.Queue.Count() != 1 || f.Service.Sum != ms {
 		t.Errorf("got %d reads, %d waits and %v of service, want only the application's read", f.Reads, f.Queue.Count(), f.Service.Sum)

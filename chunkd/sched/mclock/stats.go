@@ -106,12 +106,12 @@ type flowStat struct {
 }
 
 // done counts a finished request. A probe or a list of headers only borrows its class in order to be served
-// quickly, so it is not one of the class's operations. Its device time counts, because the flow was charged for it.
+// quickly, so it is in neither the class's operations nor its device time.
 func (s *flowStat) done(r *Request, took time.Duration) {
-	s.deviceTime += r.cost
 	if !r.transfers() {
 		return
 	}
+	s.deviceTime += r.cost
 	if r.Write {
 		s.writes += uint64(r.ops())
 		s.wroteBytes += uint64(r.Bytes)
