@@ -127,3 +127,26 @@ func TestClientLatencyIgnoresRepeatsAndKeepsTenantsApart(t *testing.T) {
 		wantCalls(t, vision, 0)
 	})
 }
+
+func TestClientLatencyStartsAgainOnlyWhenTheObjectiveChanges(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, admin := startMonitored(t)
+		v := open(t, admin, filled(t, admin, "v"), client.OpenOptions{Class: "inference"})
+		for _, interim := range []time.Duration{time.Second, 0} {
+			lateReads(t, v, 10, monitoredObjective)
+			time.Sleep(slow * 5 * time.Second)
+			changeClass(t, admin, "inference", func(c *client.Class) { c.Weight, c.Enforce = c.Weight+1, true })
+			wantCalls(t, admin, 10)
+
+			changeClass(t, admin, "inference", func(c *client.Class) { c.SLO, c.SLOBytes, c.Enforce = interim, 0, false })
+			changed := time.Now()
+			changeClass(t, admin, "inference", func(c *client.Class) { c.SLO, c.SLOBytes = monitoredObjective, 64<<10 })
+			wantCalls(t, admin, 0)
+			time.Sleep(slow * 5 * time.Second)
+			counted := time.Duration(clientLatency(t, admin).CountedNs)
+			if counted < slow*5*time.Second || counted > time.Since(changed) {
+				t.Errorf("the figure claims to cover %v, and the objective is %v old", counted, time.Since(changed))
+			}
+		}
+	})
+}

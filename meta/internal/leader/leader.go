@@ -193,6 +193,8 @@ func (l *Leader) Applied(at time.Time, events []state.Event) {
 			if d, _ := l.Store.View().Device(e.Device); e.New == state.DeviceDown {
 				l.noteDown(d.Server)
 			}
+		case state.ClassChanged, state.ClassRemoved:
+			l.Objectives.Clients.ClassesChanged(l.rt.Now(), l.Store.View())
 		case state.ShardReplaced:
 			l.Reports.Forget(e.Shard)
 		case state.ShardRepaired:

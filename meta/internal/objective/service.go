@@ -59,13 +59,13 @@ type protected struct {
 // New returns a Service that adds its events to an event log.
 func New(store *consensus.Store, events *eventlog.Log) *Service {
 	s := &Service{store: store, eventLog: events, began: store.Runtime.Now()}
-	s.Clients.Begin(s.began)
+	s.Clients.Begin(s.began, store.View())
 	return s
 }
 
 // Begin starts a term as leader. It drops the controllers of an earlier term, whose ceilings are outdated.
 func (s *Service) Begin() {
-	s.Clients.Begin(s.store.Runtime.Now())
+	s.Clients.Begin(s.store.Runtime.Now(), s.store.View())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.version = 0

@@ -19,25 +19,18 @@ const maxFlows = 16 << 10
 type Ledger struct {
 	// mu guards all fields.
 	mu       sync.Mutex
-	began    time.Time
-	swept    uint64 // the minute of the last sweep
+	version  uint64                  // the View.QoSChanged from which periods was built
+	periods  map[layout.Class]period // of the classes that have an objective
+	swept    uint64                  // the minute of the last sweep
 	windows  map[flow]*window
 	sessions map[layout.SessionID]reporter
 	totals   [256]Calls // by class; they outlast a term, because they are exported as counters
 }
 
-// flow is a tenant's calls under one objective. A changed objective thus starts with empty windows.
+// flow is a tenant's calls in one class.
 type flow struct {
-	tenant       string
-	class        layout.Class
-	p99Ns, bytes int64
-}
-
-// isCurrent reports whether the flow's class still has that objective.
-func (f flow) isCurrent(view *state.View) bool {
-	class, exists := view.ClassByNumber(f.class)
-	slo := class.Class().SLO
-	return exists && slo.P99 > 0 && int64(slo.P99) == f.p99Ns && slo.Bytes == f.bytes
+	tenant string
+	class  layout.Class
 }
 
 // reporter is what the Ledger knows of a session.
@@ -57,12 +50,13 @@ func Objectives(view *state.View) (list []*objectivepb.Objective) {
 }
 
 // Begin starts a term as leader, with empty windows.
-func (l *Ledger) Begin(now time.Time) {
+func (l *Ledger) Begin(now time.Time, view *state.View) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.began = now
+	l.periods = nil
 	l.windows = map[flow]*window{}
 	l.sessions = map[layout.SessionID]reporter{}
+	l.follow(now, view)
 }
 
 // Report adds the counts that a session has not reported before. old says that its release does not time calls.
@@ -73,6 +67,7 @@ func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, ol
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.follow(now, view)
 	minute := minuteOf(now)
 	l.sweep(minute, view)
 	last := l.sessions[id].last
@@ -82,8 +77,8 @@ func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, ol
 		}
 		last = c.Number
 		o := c.GetObjective()
-		f := flow{cmp.Or(session.Tenant, c.Tenant, layout.DefaultTenant), layout.Class(o.GetClass()), o.GetP99Ns(), o.GetBytes()}
-		if f.isCurrent(view) && layout.CheckName("tenant", f.tenant) == nil {
+		f := flow{cmp.Or(session.Tenant, c.Tenant, layout.DefaultTenant), layout.Class(o.GetClass())}
+		if l.isCurrent(o) && layout.CheckName("tenant", f.tenant) == nil {
 			l.add(minute, f, Calls{c.Timely, c.Late})
 		}
 	}
@@ -103,15 +98,13 @@ func (l *Ledger) add(minute uint64, f flow, calls Calls) {
 	l.windows[f].add(minute, calls)
 }
 
-// sweep drops, once a minute, the sessions that have ended and the windows that are empty or outdated.
+// sweep drops, once a minute, the sessions that have ended and the windows that are empty.
 func (l *Ledger) sweep(minute uint64, view *state.View) {
 	if minute == l.swept {
 		return
 	}
 	l.swept = minute
-	maps.DeleteFunc(l.windows, func(f flow, w *window) bool {
-		return !f.isCurrent(view) || w.sum(minute, longMinutes) == Calls{}
-	})
+	maps.DeleteFunc(l.windows, func(_ flow, w *window) bool { return w.sum(minute, longMinutes) == Calls{} })
 	maps.DeleteFunc(l.sessions, func(id layout.SessionID, _ reporter) bool {
 		_, open := view.Session(id)
 		return !open
@@ -122,10 +115,11 @@ func (l *Ledger) sweep(minute uint64, view *state.View) {
 func (l *Ledger) Summary(now time.Time, view *state.View, tenant string) *objectivepb.GetClientLatencyReply {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.follow(now, view)
 	visible := func(owner string) bool { return tenant == "" || owner == tenant }
-	reply := &objectivepb.GetClientLatencyReply{CountedNs: int64(min(now.Sub(l.began), longMinutes*time.Minute))}
+	reply := &objectivepb.GetClientLatencyReply{CountedNs: int64(l.shortestPeriod(now))}
 	for f, w := range l.windows {
-		if visible(f.tenant) && f.isCurrent(view) {
+		if visible(f.tenant) {
 			reply.Calls = append(reply.Calls, &objectivepb.TenantCalls{
 				Class:       uint32(f.class),
 				Tenant:      f.tenant,
