@@ -19,6 +19,7 @@ func TestAnObjectiveStaysEnforcedUntilThatIsEnded(t *testing.T) {
 		}
 	}
 	want("slo", true) // in a new cell
+	want("slo --tenant default", true)
 	suggested := func() bool {
 		out, _, _ := run(strings.Fields("doctor --cell " + cell + configFlag(t, ""))...)
 		return strings.Contains(out, "--enforce")

@@ -29,6 +29,14 @@ func TestQoSCommandsWarnOfLikelyMistakes(t *testing.T) {
 			{"class set background --slo 1s --enforce", "no class has a lower weight than background", 0},
 			{"class set background --enforce=false", "", 0},
 			{"class set checkpoint --slo 1s --enforce", "", 0},
+			{"class set inference --slo-size 64", "covers only requests of up to 64 bytes", 0},
+			{"class add tiny --slo 1s --slo-size 64", "covers only requests of up to 64 bytes", 0},
+			{"class set inference --slo-size 4KiB", "", 0},
+			{"class set inference --slo 0", "strake class set inference --slo 5ms --slo-size 4096 --enforce", 0},
+			{"class set checkpoint --slo 0 --enforce=false", "", 0},
+			{"class set background --slo 0", "", 0},
+			{"slo --tenant lba", "tenant lba does not exist or has no volumes", 0},
+			{"slo --tenant default", "", 0},
 			{"class add idle --weight 1 --slo 1s --enforce", "no class has a lower weight than idle", 0},
 		} {
 			args := strings.Fields(c.args + " --cell " + cell)

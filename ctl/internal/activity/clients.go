@@ -8,7 +8,6 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/layout"
 	"strake/internal/leaderlink"
 	"strake/internal/pb/objectivepb"
 )
@@ -21,7 +20,7 @@ type ClientAttainment struct {
 	Compliance
 	// MissedBy names the tenants whose own calls missed the objective over the hour.
 	MissedBy []string `json:"missed_by_tenants,omitempty"`
-	// Counted is how long the metadata leader has been counting, up to an hour.
+	// Counted is how long the metadata leader has been counting all of the current objectives, up to an hour.
 	Counted time.Duration `json:"counted_ns"`
 	// OldClients counts the connected clients, of any class, whose release does not time calls.
 	OldClients int `json:"old_clients"`
@@ -64,16 +63,16 @@ func clientAttainment(class uint32, reported *objectivepb.GetClientLatencyReply)
 
 // clientNotes says where the clients' figure disagrees with the servers', or is missing.
 func (a Attainment) clientNotes() (notes []string) {
-	const onlyServers = "only the servers meet the objective of %s: %.1f%% of the applications' calls were late in the last %s; " +
+	const onlyServers = "only the servers meet the objective of %s: %s of the applications' calls were late in the last %s; " +
 		"check the clients' CPUs, their network and their volumes' limits"
 	c := a.Clients
 	switch {
 	case c == nil:
 		return nil
 	case a.Verdict == VerdictServersOnly:
-		notes = append(notes, fmt.Sprintf(onlyServers, a.Class, 100*(1-c.Kept1h), "hour"))
+		notes = append(notes, fmt.Sprintf(onlyServers, a.Class, lateText(1-c.Kept1h), "hour"))
 	case a.Judged5m > 0 && a.Burn5m <= 1 && c.Burn5m > 1:
-		notes = append(notes, fmt.Sprintf(onlyServers, a.Class, 100*(1-c.Kept5m), "5 minutes"))
+		notes = append(notes, fmt.Sprintf(onlyServers, a.Class, lateText(1-c.Kept5m), "5 minutes"))
 	case a.Judged1h > 0 && c.Judged1h == 0:
 		notes = append(notes, fmt.Sprintf("no client has reported a call that the objective of %s covers, so what applications see is unknown", a.Class))
 	}
@@ -83,25 +82,6 @@ func (a Attainment) clientNotes() (notes []string) {
 			names += fmt.Sprintf(" and %d more", more)
 		}
 		notes = append(notes, fmt.Sprintf("the clients of these tenants miss the objective of %s: %s", a.Class, names))
-	}
-	return notes
-}
-
-// Caveats says what the clients' figures leave out. It is the same for all objectives of a cell.
-func (a Attainment) Caveats() (notes []string) {
-	c := a.Clients
-	if c == nil {
-		return []string{"there is no figure from clients, because the metadata leader runs a release before 0.5.0"}
-	}
-	if a.Tenant != "" {
-		notes = append(notes, fmt.Sprintf("these are the calls of tenant %s; only an administrator sees the servers' figures", a.Tenant))
-	}
-	if c.OldClients > 0 {
-		notes = append(notes, fmt.Sprintf("the clients' figures leave out %s of a release before 0.5.0",
-			layout.CountText(c.OldClients, "connected client", "connected clients")))
-	}
-	if c.Counted < time.Hour {
-		notes = append(notes, fmt.Sprintf("the clients' figures cover only the %v since the metadata leader took over", c.Counted.Round(time.Second)))
 	}
 	return notes
 }

@@ -21,22 +21,19 @@ func Enforced(list []Attainment, enforcements []client.Enforcement) []Attainment
 }
 
 // Notes says where the clients disagree with the servers, what enforcing the objective costs now, and whether that fails.
-func (a Attainment) Notes() []string {
-	notes := a.clientNotes()
-	if a.Enforcement != nil {
-		notes = append(notes, EnforcementNotes(*a.Enforcement)...)
-	}
-	return notes
-}
+func (a Attainment) Notes() []string { return append(a.clientNotes(), a.EnforcementNotes()...) }
 
-// EnforcementNotes is Attainment.Notes for an enforcement.
-func EnforcementNotes(e client.Enforcement) (notes []string) {
+// EnforcementNotes returns the Notes that concern enforcement.
+func (a Attainment) EnforcementNotes() (notes []string) {
+	e := a.Enforcement
 	switch {
+	case e == nil:
+		return nil
 	case e.State == qos.OutOfReach:
-		notes = append(notes, fmt.Sprintf("the objective of %s is out of reach: %.1f%% of its recent requests were late at a server or a client, and other classes are slowed only as far as "+
-			"that helps; check its clients and their network, or raise --slo", e.Class, 100*e.Late))
+		notes = append(notes, fmt.Sprintf("the objective of %s is out of reach: %s of its recent requests were late at a server or a client, "+
+			"and other classes are slowed only as far as that helps; %s, or raise --slo", e.Class, lateText(e.Late), a.advice()))
 	case e.State == qos.Watching && e.Late > sloMissed:
-		notes = append(notes, fmt.Sprintf("%.1f%% of the recent requests of %s were late at a server or a client, and no class is slowed for it now", 100*e.Late, e.Class))
+		notes = append(notes, fmt.Sprintf("%s of the recent requests of %s were late at a server or a client, and no class is slowed for it now", lateText(e.Late), e.Class))
 	}
 	for _, s := range e.Slowed {
 		notes = append(notes, SlowdownText(s, e.Class))
@@ -44,8 +41,23 @@ func EnforcementNotes(e client.Enforcement) (notes []string) {
 	return notes
 }
 
-// SlowdownText says how far a class is slowed for another.
+// advice says where to look for the cause of late requests. A miss that has just begun may not show on either side yet.
+func (a Attainment) advice() string {
+	switch {
+	case a.Burn5m > 1:
+		return fmt.Sprintf("the servers themselves answered %s late in the last 5 minutes, so check their devices and load with `strake top`", lateText(1-a.Kept5m))
+	case a.Judged5m > 0 && len(a.Silent) == 0 && a.Clients != nil && a.Clients.Burn5m > 1:
+		return "the servers meet it, so check its clients and their network"
+	}
+	return "check the servers' devices, the clients and their network"
+}
+
+// SlowdownText says how far a class is slowed for another. A class that was slowed from its start has no
+// clearly higher rate to compare with.
 func SlowdownText(s client.Slowdown, protected string) string {
-	return fmt.Sprintf("%s is slowed for %s, from %s to %s on %s", s.Class, protected, qos.BytesText(s.Before), qos.BytesText(s.Rate),
-		layout.CountText(s.Servers, "server", "servers"))
+	current := qos.BytesText(s.Rate) + " on " + layout.CountText(s.Servers, "server", "servers")
+	if s.Before <= s.Rate+s.Rate/10 {
+		return fmt.Sprintf("%s is slowed for %s, to %s; that is about its highest recent rate, so how fast it would run otherwise is unknown", s.Class, protected, current)
+	}
+	return fmt.Sprintf("%s is slowed for %s, from %s to %s", s.Class, protected, qos.BytesText(s.Before), current)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"strake/client"
 	"strake/internal/pb/objectivepb"
@@ -26,9 +27,13 @@ type Attainment struct {
 	Class string `json:"class"`
 	P99Ns int64  `json:"p99_ns"`
 	Bytes int64  `json:"bytes"`
+	// Enforced is set for a tenant too, which does not see Enforcement.
+	Enforced bool `json:"enforced"`
 
 	Compliance          // at the chunk servers
 	Silent     []uint64 `json:"silent_servers,omitempty"` // their requests are not counted
+	// ServerRestartedAt is the latest restart of a chunk server in the last hour. Its earlier requests are not counted.
+	ServerRestartedAt time.Time `json:"server_restarted_at,omitzero"`
 
 	// Clients is nil if the leader's release does not collect the clients' figures.
 	Clients *ClientAttainment `json:"clients,omitempty"`
@@ -76,10 +81,11 @@ func Objectives(ctx context.Context, cell *client.Cell) ([]Attainment, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Enforced(Attainments(classes, servers, reported), enforcements), nil
+	list := Enforced(Attainments(classes, servers, reported), enforcements)
+	return list, new(Restarts).Mark(ctx, cell, list)
 }
 
-// Objectives returns what `strake slo` would have shown at the time of the sample.
+// Objectives returns what `strake slo` would have shown at the time of the sample, apart from Restarts.
 func (l *Sample) Objectives() []Attainment {
 	var classes []client.Class
 	for _, number := range slices.Sorted(maps.Keys(l.Classes)) {
@@ -104,7 +110,7 @@ func Attainments(classes []client.Class, servers []client.ServerFigures, reporte
 		if c.SLO == 0 {
 			continue
 		}
-		a := Attainment{Class: c.Name, P99Ns: int64(c.SLO), Bytes: c.SLOBytes, Silent: silent,
+		a := Attainment{Class: c.Name, P99Ns: int64(c.SLO), Bytes: c.SLOBytes, Enforced: c.Enforce, Silent: silent,
 			Compliance: complianceOf(byClass[c.Number]...), Clients: clientAttainment(c.Number, reported)}
 		a.Verdict = a.verdict()
 		list = append(list, a)

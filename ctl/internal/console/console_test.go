@@ -253,3 +253,18 @@ func TestTheOverviewSaysWhenOnlyTheServersMeetAnObjective(t *testing.T) {
 		visit(t, cell, network.Policy{}).sees("/", `met only here clients \S+ \S+ missed`, "only the servers meet the objective of training")
 	})
 }
+
+func TestTheOverviewSaysThatARestartedServerLostItsCounts(t *testing.T) {
+	withCell(t, inprocess.Options{}, func(t *testing.T, cell *inprocess.Cell, admin *client.Cell) {
+		_, err := admin.AddClass(t.Context(), client.Class{Name: "urgent", Weight: 500, SLO: time.Second})
+		must(t, err)
+		const note = "a chunk server restarted"
+		v := visit(t, cell, network.Policy{})
+		if page := v.sees("/", "no figure"); strings.Contains(page, note) {
+			t.Errorf("new servers count as restarted: %s", page)
+		}
+		cell.Chunkds[0].Kill()
+		cell.Chunkds[0].Restart()
+		v.sees("/", note)
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"strake/ctl/internal/activity"
 	"strake/ctl/internal/console/chart"
 )
 
@@ -25,6 +26,8 @@ var functions = template.FuncMap{
 	"count":    func(n any) string { return countText(number(n)) },
 	"plural":   func(n any, noun string) string { return plural(number(n), noun) },
 	"percent":  percentText,
+	"burn":     activity.BurnText,
+	"caveats":  activity.Caveats,
 	"ratio":    func(part, whole any) float64 { return ratio(number(part), number(whole)) },
 	"width":    func(fraction float64) string { return fmt.Sprintf("%.1f%%", 100*min(fraction, 1)) },
 	"duration": durationText,

@@ -199,6 +199,7 @@ func (a *app) classSet() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				before := c
 				if !o.into(cmd.Flags(), &c) {
 					return cli.Usagef("nothing to change; %s --help lists the settings", cmd.CommandPath())
 				}
@@ -208,6 +209,10 @@ func (a *app) classSet() *cobra.Command {
 				if o.enforce {
 					a.warnIfLowest(ctx, cell, c)
 				}
+				if before.Enforce && !c.Enforce && !cmd.Flags().Changed("enforce") {
+					a.warnOfEndedEnforcement(before)
+				}
+				a.warnOfTinySLOSize(o.sloSize)
 				return a.Print(c, func(w io.Writer) { classText(w, c) })
 			})
 		},
@@ -221,6 +226,19 @@ func (a *app) warnIfLowest(ctx context.Context, cell *client.Cell, c client.Clas
 	list, err := cell.Classes(ctx) // the change has succeeded, so an error only costs the warning
 	if err == nil && !slices.ContainsFunc(list, func(other client.Class) bool { return other.Weight < c.Weight }) {
 		a.Warnf("no class has a lower weight than %s, so --enforce slows nothing; raise its --weight", c.Name)
+	}
+}
+
+// warnOfEndedEnforcement warns that removing an objective has also cleared settings that a later --slo does not bring back.
+func (a *app) warnOfEndedEnforcement(before client.Class) {
+	a.Warnf("--slo 0 also ends enforcement, so no class is slowed for %s any more; to undo that, run `strake class set %s --slo %v --slo-size %d --enforce`",
+		before.Name, before.Name, before.SLO, before.SLOBytes)
+}
+
+// warnOfTinySLOSize warns of an --slo-size that seems to lack its unit.
+func (a *app) warnOfTinySLOSize(size cli.Size) {
+	if size > 0 && size < layout.BlockSize {
+		a.Warnf("the objective covers only requests of up to %d bytes, which is less than one block; a usual size is --slo-size 64KiB", size)
 	}
 }
 
@@ -242,6 +260,7 @@ func (a *app) classAdd() *cobra.Command {
 				if o.enforce {
 					a.warnIfLowest(ctx, cell, c)
 				}
+				a.warnOfTinySLOSize(o.sloSize)
 				return a.Print(c, func(w io.Writer) { classText(w, c) })
 			})
 		},

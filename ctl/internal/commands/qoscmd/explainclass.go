@@ -63,7 +63,7 @@ func (a *app) explainClass() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				e.enforcements(now.Enforcements)
+				e.enforcements(now.Objectives())
 				e.leases(volumes)
 				return a.Print(e, func(w io.Writer) { e.text(w) })
 			})
@@ -129,10 +129,14 @@ func (e *Explanation) sort() {
 }
 
 // enforcements names the objectives that the class is slowed for, and what its own costs.
-func (e *Explanation) enforcements(list []client.Enforcement) {
-	for _, en := range list {
+func (e *Explanation) enforcements(list []activity.Attainment) {
+	for _, objective := range list {
+		en := objective.Enforcement
+		if en == nil {
+			continue
+		}
 		if en.Class == e.Class.Class {
-			for _, note := range activity.EnforcementNotes(en) {
+			for _, note := range objective.EnforcementNotes() {
 				e.Reasons = append(e.Reasons, reason{What: "objective", Text: note})
 			}
 		}

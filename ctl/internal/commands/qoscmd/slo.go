@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,8 +24,9 @@ than allowed the error budget (1 %) is spent.
 
 Each class has two rows. The servers measure a request from receipt to reply. The clients measure
 the application's whole call, with the network and the waits inside the client, but not the time
-before the call reaches strake. Requests that fail, or are rejected for a deadline or a full queue,
-count as late. A tenant sees only the row of its own clients.
+that it waits in the kernel or a socket until a mount, an export or the agent takes it. Requests
+that fail, or are rejected for a deadline or a full queue, count as late. A tenant sees only the
+row of its own clients.
 
 For an enforced objective, it also shows which classes are being slowed, and by how much.`,
 		Example: "  strake slo\n  strake slo -o json",
@@ -34,9 +36,21 @@ For an enforced objective, it also shows which classes are being slowed, and by 
 				if err != nil {
 					return err
 				}
+				if cell.Tenant() != "" && !slices.ContainsFunc(list, activity.Attainment.HasClientFigure) {
+					a.warnOfEmptyTenant(ctx, cell)
+				}
 				return a.Print(cli.OrEmpty(list), func(w io.Writer) { sloTable(w, list) })
 			})
 		},
+	}
+}
+
+// warnOfEmptyTenant warns of a tenant that may be misspelled. To a caller that acts for it, the cell
+// describes an unknown tenant as an empty one.
+func (a *app) warnOfEmptyTenant(ctx context.Context, cell *client.Cell) {
+	tenant, err := cell.LookUpTenant(ctx, cell.Tenant()) // an error only costs the warning
+	if err == nil && tenant.Volumes == 0 {
+		a.Warnf("tenant %s does not exist or has no volumes; `strake tenant ls` lists the tenants", tenant.Name)
 	}
 }
 
@@ -65,7 +79,7 @@ func sloTable(w io.Writer, list []activity.Attainment) {
 			fmt.Fprintf(w, "\n%s\n", note)
 		}
 	}
-	for _, note := range list[0].Caveats() {
+	for _, note := range activity.Caveats(list) {
 		fmt.Fprintf(w, "\n%s\n", note)
 	}
 	if silent := list[0].Silent; len(silent) > 0 {
@@ -75,7 +89,7 @@ func sloTable(w io.Writer, list []activity.Attainment) {
 
 // sloRow returns the row for what one side has measured.
 func sloRow(o activity.Attainment, c activity.Compliance, side, result string) []string {
-	objective := sloText(client.Class{SLO: time.Duration(o.P99Ns), SLOBytes: o.Bytes, Enforce: o.Enforcement != nil})
+	objective := sloText(client.Class{SLO: time.Duration(o.P99Ns), SLOBytes: o.Bytes, Enforce: o.Enforced})
 	kept5m, burn5m := windowText(c.Judged5m, c.Kept5m, c.Burn5m)
 	kept1h, burn1h := windowText(c.Judged1h, c.Kept1h, c.Burn1h)
 	return []string{o.Class, objective, kept5m, burn5m, kept1h, burn1h, fmt.Sprint(c.Judged1h), side, result}
@@ -100,5 +114,5 @@ func windowText(judged uint64, kept, burn float64) (string, string) {
 	if judged == 0 {
 		return "-", "-"
 	}
-	return fmt.Sprintf("%.3f%%", 100*kept), fmt.Sprintf("%.2f", burn)
+	return activity.KeptText(kept), activity.BurnText(burn)
 }

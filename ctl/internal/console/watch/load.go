@@ -60,9 +60,10 @@ func (p Point) Total() (t Traffic) {
 
 // sampler turns successive samples into loads.
 type sampler struct {
-	cell    *client.Cell
-	before  *activity.Sample // nil at first, and after an error
-	history []Point          // only appended to, because published loads share it
+	cell     *client.Cell
+	before   *activity.Sample // nil at first, and after an error
+	history  []Point          // only appended to, because published loads share it
+	restarts activity.Restarts
 }
 
 func (s *sampler) next(ctx context.Context) (Load, error) {
@@ -77,6 +78,9 @@ func (s *sampler) next(ctx context.Context) (Load, error) {
 		return Load{}, err
 	}
 	load, point := Load{Objectives: now.Objectives(), Silent: silent}, Point{At: time.Now(), Gap: before == nil}
+	if err := s.restarts.Mark(ctx, s.cell, load.Objectives); err != nil {
+		return Load{}, err
+	}
 	if before != nil {
 		rates := now.Since(before)
 		point.Classes = classLoads(rates)
