@@ -250,6 +250,7 @@ python-root: ## build and cache the Debian root with PyTorch that test-python an
 
 test-archive: build ## imports, archives, staging and policies against a real S3 server on loopback
 	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
+	$(GO) test ./client/s3 ./client/archive ./client/dataset/s3input -count=1 -run '^Example$$' -args -archive
 	$(GO) test ./e2e/archive -count=1 -timeout 20m -args -archive -strake=$(abspath bin/strake)
 
 test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root

@@ -4,16 +4,18 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"testing"
 
 	"strake/client/s3"
+	"strake/e2e/examplecell"
 )
 
 // This example stores an object, and lists the objects below a prefix.
-// It needs a store with the bucket "datasets", and takes the endpoint and the keys from the usual
-// AWS variables and files.
 func Example() {
+	config, stopS3 := examplecell.StartS3() // In a program, s3.Config{} uses the AWS variables and files.
+	defer stopS3()
 	ctx := context.Background()
-	bucket, err := s3.Open("datasets", s3.Config{})
+	bucket, err := s3.Open("bucket", config)
 	if err != nil {
 		log.Panic(err)
 	}
@@ -28,6 +30,7 @@ func Example() {
 		}
 		fmt.Println(object.Key, object.Size)
 	}
+	// Output: pets/cats/1.txt 4
 }
 
 func ExampleParseURL() {
@@ -38,3 +41,5 @@ func ExampleParseURL() {
 	fmt.Println(u.Bucket, u.Key)
 	// Output: datasets pets/cats
 }
+
+func TestMain(m *testing.M) { examplecell.MainWithS3(m) }

@@ -2,6 +2,7 @@ package examplecell
 
 import (
 	"log"
+	"os"
 	"slices"
 	"sync"
 
@@ -32,6 +33,16 @@ func (r *exampleRun) Failed() bool                      { return false }
 func (r *exampleRun) Logf(format string, args ...any)   { log.Printf(format, args...) }
 func (r *exampleRun) Errorf(format string, args ...any) { log.Panicf(format, args...) }
 func (r *exampleRun) Fatalf(format string, args ...any) { log.Panicf(format, args...) }
+func (r *exampleRun) Fatal(args ...any)                 { log.Panic(args...) }
+
+func (r *exampleRun) TempDir() string {
+	dir, err := os.MkdirTemp("", "strake-example-")
+	if err != nil {
+		log.Panic(err)
+	}
+	r.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
 
 func (r *exampleRun) Cleanup(f func()) {
 	r.mu.Lock()

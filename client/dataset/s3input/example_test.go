@@ -4,32 +4,29 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"testing"
 
-	"strake/client"
 	"strake/client/dataset"
 	"strake/client/dataset/s3input"
 	"strake/client/s3"
+	"strake/e2e/examplecell"
 )
 
 // This example imports the objects below a prefix as a dataset.
-// It needs a store with the bucket "datasets", and takes the endpoint and the keys from the usual
-// AWS variables and files.
 func Example() {
+	cell, stop := examplecell.Dial() // In a program, use client.LoadConfig and client.Dial.
+	defer stop()
+	config, stopS3 := examplecell.StartS3() // In a program, s3.Config{} uses the AWS variables and files.
+	defer stopS3()
 	ctx := context.Background()
-	cfg, err := client.LoadConfig(ctx)
-	if err != nil {
-		log.Panic(err)
-	}
-	cell, err := client.Dial(ctx, cfg)
-	if err != nil {
-		log.Panic(err)
-	}
-	defer cell.Close()
-	bucket, err := s3.Open("datasets", s3.Config{})
+	bucket, err := s3.Open("bucket", config)
 	if err != nil {
 		log.Panic(err)
 	}
 	defer bucket.Close()
+	if err := bucket.Put(ctx, "pets/cats/1.txt", []byte("meow")); err != nil {
+		log.Panic(err)
+	}
 
 	input, err := s3input.New(ctx, bucket, "pets")
 	if err != nil {
@@ -40,4 +37,7 @@ func Example() {
 		log.Panic(err)
 	}
 	fmt.Println("files imported:", result.Files)
+	// Output: files imported: 1
 }
+
+func TestMain(m *testing.M) { examplecell.MainWithS3(m) }

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"testing"
 	"time"
 
 	"strake/internal/porttest"
@@ -48,8 +47,17 @@ type Server struct {
 	Dir      string // the bucket: each object is a file below it
 }
 
+// T is the part of testing.TB that Start needs, so that an example can call it too.
+type T interface {
+	porttest.T
+	Helper()
+	Fatal(args ...any)
+	Fatalf(format string, args ...any)
+	TempDir() string
+}
+
 // Start starts a server that ends with the test.
-func Start(t testing.TB) *Server {
+func Start(t T) *Server {
 	t.Helper()
 	binary, err := Binary()
 	if err != nil {
