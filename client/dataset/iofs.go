@@ -17,9 +17,10 @@ const dirPageEntries = 1024
 // FS returns the dataset as an [fs.FS], for functions such as [fs.WalkDir], [fs.ReadFile] and
 // [net/http.FileServerFS]. All of its I/O, including that of its open files, uses ctx.
 //
-// It also implements [fs.StatFS] and [fs.ReadLinkFS], and follows symbolic links as
-// [Dataset.Resolve] does. Its regular files implement [io.Seeker], [io.ReaderAt] and [io.WriterTo].
-// Like any fs.FS, it cannot open a name that is not UTF-8.
+// It also implements [fs.StatFS] and [fs.ReadLinkFS], and follows the symbolic links that stay
+// within the dataset. Its regular files implement [io.Seeker], [io.ReaderAt] and [io.WriterTo].
+// Like any fs.FS, it cannot open a name that is not UTF-8. A dataset stores no owners, so the Sys
+// method of an [fs.FileInfo] returns nil.
 //
 // Each file takes at least one request. [Dataset.ReadFiles] is faster for many small files.
 func (d *Dataset) FS(ctx context.Context) fs.FS { return iofs.New(boundDataset{ctx, d}) }
@@ -61,9 +62,9 @@ func (b boundDataset) ReadLink(name string) (string, error) {
 // end of the path.
 func (b boundDataset) find(name string, follow bool) (e Entry, err error) {
 	if follow {
-		e, err = b.dataset.Resolve(b.ctx, name)
+		e, err = b.dataset.resolve(b.ctx, name, true)
 	} else {
-		e, err = b.dataset.Resolve(b.ctx, path.Dir(name))
+		e, err = b.dataset.resolve(b.ctx, path.Dir(name), true)
 		if err == nil {
 			e, err = b.dataset.Lookup(b.ctx, path.Join(e.Name, path.Base(name)))
 		}
@@ -92,7 +93,13 @@ func (b boundDataset) pages(dir Entry) iofs.NextPage {
 }
 
 // fileInfo describes an entry under the name that led to it, which may be that of a link.
-func fileInfo(name string, e Entry) fs.FileInfo { return iofs.Info(name, e.Size, e.Mode, e.ModTime) }
+func fileInfo(name string, e Entry) fs.FileInfo {
+	size := e.Size
+	if e.Mode.Type() == fs.ModeSymlink {
+		size = int64(len(e.Target))
+	}
+	return iofs.Info(name, size, e.Mode, e.ModTime, nil)
+}
 
 // boundFile implements iofs.Content.
 type boundFile struct {

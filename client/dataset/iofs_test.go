@@ -76,6 +76,24 @@ func TestTheFSFollowsLinksOnlyWithinTheDataset(t *testing.T) {
 	}
 }
 
+func TestTheFSTreatsLinksAsLinuxDoes(t *testing.T) {
+	d := importAndOpen(t, tree{"dir/f": "data"},
+		linkTo("good", "dir/"), linkTo("slash", "dir/f/"), linkTo("dot", "dir/f/."), linkTo("back", "dir/f/../f"))
+	fsys := d.FS(t.Context())
+	_, err := fs.ReadFile(fsys, "good/f")
+	must(t, err)
+	if info, err := fs.Lstat(fsys, "good"); err != nil || info.Size() != int64(len("dir/")) {
+		t.Errorf("got %v and %v, want the length of the target as the size", info, err)
+	}
+	for _, name := range []string{"slash", "dot", "back"} {
+		if _, err := fsys.Open(name); !os.IsNotExist(err) {
+			t.Errorf("%s uses a file as a directory: got %v", name, err)
+		}
+		_, err := d.Resolve(t.Context(), name) // as released
+		must(t, err)
+	}
+}
+
 func TestTheFSListsADirectoryOfSeveralPages(t *testing.T) {
 	files := tree{}
 	for i := range 2 * dirPageEntries {

@@ -76,8 +76,13 @@ func (d *Dataset) Lookup(ctx context.Context, name string) (Entry, error) {
 }
 
 // Resolve is like Lookup, but follows symbolic links and "..". A link that leads out of
-// the dataset is ErrNotFound.
+// the dataset is ErrNotFound. Unlike [Dataset.FS], it ignores a slash after the name of a regular file.
 func (d *Dataset) Resolve(ctx context.Context, name string) (Entry, error) {
+	return d.resolve(ctx, name, false)
+}
+
+// resolve is Resolve. If strict, it returns ErrNoEntry for a link that uses a file as a directory.
+func (d *Dataset) resolve(ctx context.Context, name string, strict bool) (Entry, error) {
 	e, err := d.Lookup(ctx, name)
 	if err == nil && e.Target == "" || err != nil && !errors.Is(err, ErrNoEntry) {
 		return e, err
@@ -93,6 +98,8 @@ func (d *Dataset) Resolve(ctx context.Context, name string) (Entry, error) {
 			return Entry{}, err
 		}
 		switch {
+		case strict && e.Mode.IsRegular() && len(rest) > 0:
+			return Entry{}, ErrNoEntry
 		case e.Target == "":
 			at = e.Name
 		case path.IsAbs(e.Target):

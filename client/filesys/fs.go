@@ -3,6 +3,7 @@ package filesys
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -68,6 +70,7 @@ type FS struct {
 	log    *slog.Logger
 	cache  *nodecache.Cache // may be nil
 	top    node.Attr        // the subdirectory that its mount shows, or zero
+	closed atomic.Bool
 	// These are nil unless other processes can take its mount over.
 	connection  *fusemount.Connection
 	inheritance *mount.Inheritance
@@ -125,8 +128,10 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	return f, nil
 }
 
-// Close commits the files that are still open, and ends the node's session.
+// Close commits the files that are still open, and ends the node's session. Afterwards, streams and the
+// results of [FS.FS] fail with [fs.ErrClosed]. Do not use the other methods either, although not all of them fail.
 func (f *FS) Close(ctx context.Context) error {
+	f.closed.Store(true)
 	if f.cache != nil {
 		defer f.cache.Close()
 	}
@@ -137,7 +142,8 @@ func (f *FS) Close(ctx context.Context) error {
 // UsesNodeCache reports whether the FS reads through an agent's cache at present.
 func (f *FS) UsesNodeCache() bool { return f.cache != nil && f.cache.Working() }
 
-// Stat describes a path, and follows symbolic links.
+// Stat describes a path, and follows symbolic links. In this package, the Sys method of an [fs.FileInfo] returns
+// a *[syscall.Stat_t] with the owner, group, inode number, mode, size, link count and times.
 func (f *FS) Stat(ctx context.Context, name string) (fs.FileInfo, error) {
 	a, err := f.walker.Stat(ctx, name, true)
 	if err != nil {
@@ -159,9 +165,33 @@ func (f *FS) ReadDir(ctx context.Context, name string) (names []string, _ error)
 	}
 }
 
-// Mkdir creates a directory. No umask applies to perm.
+// Mkdir creates a directory. No umask applies to perm, which may have the setuid, setgid and sticky bits.
 func (f *FS) Mkdir(ctx context.Context, name string, perm fs.FileMode) error {
-	return iofs.PathError("mkdir", name, f.walker.Mkdir(ctx, name, uint32(perm.Perm())))
+	return iofs.PathError("mkdir", name, f.walker.Mkdir(ctx, name, modeBits(perm)))
+}
+
+// MkdirAll is like Mkdir, but also creates the missing parents, and succeeds if the directory exists.
+// Several nodes may call it for the same path at once.
+func (f *FS) MkdirAll(ctx context.Context, name string, perm fs.FileMode) error {
+	err := f.Mkdir(ctx, name, perm)
+	parent, _ := path.Split(strings.TrimRight(name, "/")) // path.Dir would resolve ".." without regard to links.
+	if errors.Is(err, syscall.ENOENT) && parent != "" {
+		if err := f.MkdirAll(ctx, parent, perm); err != nil {
+			return err
+		}
+		err = f.Mkdir(ctx, name, perm)
+	}
+	if !errors.Is(err, syscall.EEXIST) {
+		return err
+	}
+	info, statErr := f.Stat(ctx, name)
+	switch {
+	case errors.Is(statErr, syscall.ENOENT): // It is a dangling link.
+		return err
+	case statErr == nil && !info.IsDir():
+		return iofs.PathError("mkdir", name, syscall.ENOTDIR)
+	}
+	return statErr
 }
 
 // Remove removes a file, a link or an empty directory.
@@ -169,7 +199,8 @@ func (f *FS) Remove(ctx context.Context, name string) error {
 	return iofs.PathError("remove", name, f.walker.Remove(ctx, name))
 }
 
-// Rename moves a file or a directory atomically, and replaces what has the new name.
+// Rename moves a file or a directory atomically, and replaces what has the new name. Unlike that of os.Rename,
+// its error is an *fs.PathError, which has the old name even if the new one is at fault.
 func (f *FS) Rename(ctx context.Context, name, to string) error {
 	return iofs.PathError("rename", name, f.walker.Rename(ctx, name, to))
 }
@@ -177,17 +208,17 @@ func (f *FS) Rename(ctx context.Context, name, to string) error {
 // OpenFile opens a regular file as os.OpenFile does. Nodes that have it open for writing take turns. In a cache, and
 // with servers or nodes of release 0.3.0, the open or a write instead fails with EBUSY while another node writes the file.
 func (f *FS) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMode) (*File, error) {
-	h, err := f.walker.Open(ctx, name, flag, uint32(perm.Perm()))
+	h, err := f.walker.Open(ctx, name, flag, modeBits(perm))
 	if err != nil {
 		return nil, iofs.PathError("open", name, err)
 	}
-	return &File{h: h, reader: f.reader, name: name, flag: flag}, nil
+	return &File{h: h, fsys: f, name: name, flag: flag}, nil
 }
 
 // File is an open file. It is safe for concurrent use. [File.Stream] adapts it to package io.
 type File struct {
 	h      *node.Handle
-	reader *prefetch.Reader
+	fsys   *FS
 	name   string
 	flag   int
 	closed atomic.Bool
@@ -214,7 +245,7 @@ func (f *File) Size() int64 {
 func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
 	ctx = calltime.Begin(ctx, time.Now())
 	err = f.do("read", os.O_WRONLY, off, func() (err error) {
-		n, err = f.reader.ReadAt(ctx, f.h, p, off)
+		n, err = f.fsys.reader.ReadAt(ctx, f.h, p, off)
 		calltime.End(ctx, len(p), err)
 		return err
 	})
@@ -247,7 +278,8 @@ func (f *File) Sync(ctx context.Context) error {
 	return f.do("sync", -1, 0, func() error { return f.h.Sync(ctx) })
 }
 
-// Close is Sync that also ends the use of the file, even if it fails.
+// Close is Sync that also ends the use of the file, even if it fails. Later calls, including a second Close,
+// fail with EBADF, whereas those of a [Stream] fail with [fs.ErrClosed].
 func (f *File) Close(ctx context.Context) error {
 	if f.closed.Swap(true) {
 		return iofs.PathError("close", f.name, syscall.EBADF)

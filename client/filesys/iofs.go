@@ -6,11 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
-	"time"
 
-	"strake/internal/files/node"
 	"strake/internal/files/paths"
-	"strake/internal/files/prefetch"
 	"strake/internal/iofs"
 )
 
@@ -21,17 +18,24 @@ import (
 // It also implements [fs.StatFS] and [fs.ReadLinkFS]. Its regular files implement [io.Seeker],
 // [io.ReaderAt] and [io.WriterTo]. Following a symbolic link that is absolute, or that leads out of
 // the file system, fails with EXDEV. Like any fs.FS, it takes names in UTF-8 and without a leading
-// slash, and calls the top directory ".".
-func (f *FS) FS(ctx context.Context) fs.FS { return iofs.New(boundFS{ctx, &f.walker, f.reader}) }
+// slash, and calls the top directory ".". After [FS.Close] it fails with [fs.ErrClosed].
+func (f *FS) FS(ctx context.Context) fs.FS {
+	walker := f.walker
+	walker.StrictLinks = true
+	return iofs.New(boundFS{ctx, f, walker})
+}
 
 // boundFS implements iofs.Tree.
 type boundFS struct {
 	ctx    context.Context
-	walker *paths.Walker
-	reader *prefetch.Reader
+	fsys   *FS
+	walker paths.Walker
 }
 
 func (b boundFS) Open(name string) (fs.File, error) {
+	if b.fsys.closed.Load() {
+		return nil, fs.ErrClosed
+	}
 	h, err := b.walker.Open(b.ctx, name, os.O_RDONLY, 0)
 	if errors.Is(err, syscall.EISDIR) {
 		return b.openDir(name)
@@ -39,7 +43,7 @@ func (b boundFS) Open(name string) (fs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return iofs.NewFile(name, boundFile{b.ctx, &File{h: h, reader: b.reader, name: name, flag: os.O_RDONLY}}), nil
+	return iofs.NewFile(name, boundFile{b.ctx, &File{h: h, fsys: b.fsys, name: name, flag: os.O_RDONLY}}), nil
 }
 
 func (b boundFS) openDir(name string) (fs.File, error) {
@@ -49,6 +53,9 @@ func (b boundFS) openDir(name string) (fs.File, error) {
 	}
 	var after string
 	return iofs.NewDir(name, info, func() (page []fs.FileInfo, more bool, _ error) {
+		if b.fsys.closed.Load() {
+			return nil, false, fs.ErrClosed
+		}
 		entries, more, err := b.walker.List(b.ctx, name, after)
 		if err != nil {
 			return nil, false, err
@@ -62,6 +69,9 @@ func (b boundFS) openDir(name string) (fs.File, error) {
 }
 
 func (b boundFS) Stat(name string, follow bool) (fs.FileInfo, error) {
+	if b.fsys.closed.Load() {
+		return nil, fs.ErrClosed
+	}
 	a, err := b.walker.Stat(b.ctx, name, follow)
 	if err != nil {
 		return nil, err
@@ -70,6 +80,9 @@ func (b boundFS) Stat(name string, follow bool) (fs.FileInfo, error) {
 }
 
 func (b boundFS) ReadLink(name string) (string, error) {
+	if b.fsys.closed.Load() {
+		return "", fs.ErrClosed
+	}
 	a, err := b.walker.Stat(b.ctx, name, false)
 	if err != nil {
 		return "", err
@@ -80,35 +93,21 @@ func (b boundFS) ReadLink(name string) (string, error) {
 	return b.walker.FS.Readlink(b.ctx, a.Inode)
 }
 
-func fileInfo(name string, a node.Attr) fs.FileInfo {
-	mode := fs.FileMode(a.Mode).Perm()
-	if a.Mode&syscall.S_ISUID != 0 {
-		mode |= fs.ModeSetuid
-	}
-	if a.Mode&syscall.S_ISGID != 0 {
-		mode |= fs.ModeSetgid
-	}
-	if a.Mode&syscall.S_ISVTX != 0 {
-		mode |= fs.ModeSticky
-	}
-	switch a.Mode & syscall.S_IFMT {
-	case syscall.S_IFDIR:
-		mode |= fs.ModeDir
-	case syscall.S_IFLNK:
-		mode |= fs.ModeSymlink
-	case syscall.S_IFIFO:
-		mode |= fs.ModeNamedPipe
-	case syscall.S_IFSOCK:
-		mode |= fs.ModeSocket
-	}
-	return iofs.Info(name, int64(a.Size), mode, time.Unix(0, a.Mtime))
-}
-
 // boundFile implements iofs.Content. It checks its context before each transfer, because a native
 // call may succeed if it does not have to wait, and a canceled io.Copy would then go on.
 type boundFile struct {
 	ctx  context.Context
 	file *File
+}
+
+func (b boundFile) closed() bool { return b.file.closed.Load() || b.file.fsys.closed.Load() }
+
+// check returns the error of a transfer that must not start.
+func (b boundFile) check(op string) error {
+	if b.closed() {
+		return iofs.PathError(op, b.file.name, fs.ErrClosed)
+	}
+	return iofs.PathError(op, b.file.name, b.ctx.Err())
 }
 
 func (b boundFile) Info() fs.FileInfo {
@@ -117,17 +116,22 @@ func (b boundFile) Info() fs.FileInfo {
 }
 
 func (b boundFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := b.ctx.Err(); err != nil {
-		return 0, iofs.PathError("read", b.file.name, err)
+	if err := b.check("read"); err != nil {
+		return 0, err
 	}
 	return b.file.ReadAt(b.ctx, p, off)
 }
 
 func (b boundFile) WriteAt(p []byte, off int64) (int, error) {
-	if err := b.ctx.Err(); err != nil {
-		return 0, iofs.PathError("write", b.file.name, err)
+	if err := b.check("write"); err != nil {
+		return 0, err
 	}
 	return b.file.WriteAt(b.ctx, p, off)
 }
 
-func (b boundFile) Close() error { return b.file.Close(b.ctx) }
+func (b boundFile) Close() error {
+	if b.file.closed.Load() {
+		return iofs.PathError("close", b.file.name, fs.ErrClosed)
+	}
+	return b.file.Close(b.ctx)
+}

@@ -86,20 +86,19 @@ func TestTheFSListsADirectoryOfSeveralPages(t *testing.T) {
 	})
 }
 
-func TestEverythingThatIsMissingMatchesErrNotExist(t *testing.T) {
-	onFakeTime(t, func(t *testing.T, cell *client.Cell, fsys *FS) {
+func TestALinkThatEndsWithASlashLeadsOnlyToADirectory(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, _ *client.Cell, fsys *FS) {
 		ctx := t.Context()
-		for what, err := range map[string]error{
-			"volume":      errorOf(cell.Open(ctx, "no", client.OpenOptions{})),
-			"tag":         errorOf(cell.OpenSnapshot(ctx, "no@v1")),
-			"file system": errorOf(Open(ctx, cell, "no", Options{})),
-			"snapshot":    errorOf(Open(ctx, cell, "fs@no", Options{})),
-			"file":        errorOf(fsys.OpenFile(ctx, "no", os.O_RDONLY, 0)),
-			"directory":   errorOf(fs.ReadDir(fsys.FS(ctx), "no/dir")),
-		} {
-			if !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("a missing %s: got %v", what, err)
+		must(t, fsys.Mkdir(ctx, "dir", 0o755))
+		writeFile(t, fsys, "dir/f", "data")
+		symlink(t, fsys, "good", "dir/")
+		must(t, errors.Join(errorOf(fs.ReadFile(fsys.FS(ctx), "good/f")), errorOf(fs.ReadDir(fsys.FS(ctx), "good"))))
+		for name, target := range map[string]string{"slash": "dir/f/", "dot": "dir/f/."} {
+			symlink(t, fsys, name, target)
+			if _, err := fsys.FS(ctx).Open(name); !errors.Is(err, syscall.ENOTDIR) {
+				t.Errorf("a link to %s: got %v, want ENOTDIR", target, err)
 			}
+			must(t, errorOf(fsys.Stat(ctx, name))) // as released
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"io/fs"
 	"os"
 	"syscall"
 
@@ -12,6 +13,7 @@ import (
 
 // Stream is an open file with the methods of package io. Read, Write and Seek share an offset, and
 // must not be called concurrently. Close is [File.Close], so a writer must check its error.
+// Once the file is closed, every method fails with [fs.ErrClosed].
 //
 // If the file was opened with O_APPEND, Write appends and WriteAt fails, as with an [os.File].
 type Stream interface {
@@ -37,7 +39,18 @@ type stream struct {
 
 func (s *stream) appends() bool { return s.bound.file.flag&os.O_APPEND != 0 }
 
+// Seek also notices that the file was closed other than through this stream.
+func (s *stream) Seek(offset int64, whence int) (int64, error) {
+	if s.bound.closed() {
+		return 0, iofs.PathError("seek", s.bound.file.name, fs.ErrClosed)
+	}
+	return s.File.Seek(offset, whence)
+}
+
 func (s *stream) Write(p []byte) (int, error) {
+	if err := s.bound.check("write"); err != nil {
+		return 0, err
+	}
 	offset, err := s.Seek(0, io.SeekCurrent)
 	if err != nil {
 		return 0, err
@@ -52,7 +65,7 @@ func (s *stream) Write(p []byte) (int, error) {
 }
 
 func (s *stream) WriteAt(p []byte, offset int64) (int, error) {
-	if s.appends() {
+	if s.appends() && !s.bound.closed() {
 		return 0, iofs.PathError("write", s.bound.file.name, syscall.EINVAL)
 	}
 	return s.bound.WriteAt(p, offset)

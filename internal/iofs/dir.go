@@ -32,7 +32,12 @@ func (d *dir) Stat() (fs.FileInfo, error) {
 	return d.info, nil
 }
 
-func (d *dir) Read([]byte) (int, error) { return 0, PathError("read", d.name, syscall.EISDIR) }
+func (d *dir) Read([]byte) (int, error) {
+	if d.closed {
+		return 0, PathError("read", d.name, fs.ErrClosed)
+	}
+	return 0, PathError("read", d.name, syscall.EISDIR)
+}
 
 func (d *dir) ReadDir(n int) ([]fs.DirEntry, error) {
 	if d.closed {

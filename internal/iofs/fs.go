@@ -51,9 +51,9 @@ func PathError(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: name, Err: err}
 }
 
-// Info returns an fs.FileInfo with the last element of name.
-func Info(name string, size int64, mode fs.FileMode, modTime time.Time) fs.FileInfo {
-	return info{path.Base(name), size, mode, modTime}
+// Info returns an fs.FileInfo with the last element of name. Its method Sys returns sys.
+func Info(name string, size int64, mode fs.FileMode, modTime time.Time, sys any) fs.FileInfo {
+	return info{path.Base(name), size, mode, modTime, sys}
 }
 
 type info struct {
@@ -61,6 +61,7 @@ type info struct {
 	size    int64
 	mode    fs.FileMode
 	modTime time.Time
+	sys     any
 }
 
 func (i info) Name() string       { return i.name }
@@ -68,4 +69,4 @@ func (i info) Size() int64        { return i.size }
 func (i info) Mode() fs.FileMode  { return i.mode }
 func (i info) ModTime() time.Time { return i.modTime }
 func (i info) IsDir() bool        { return i.mode.IsDir() }
-func (i info) Sys() any           { return nil }
+func (i info) Sys() any           { return i.sys }

@@ -17,7 +17,7 @@ type memory struct {
 	reads []int
 }
 
-func (m *memory) Info() fs.FileInfo { return Info("f", int64(len(m.data)), 0, time.Time{}) }
+func (m *memory) Info() fs.FileInfo { return Info("f", int64(len(m.data)), 0, time.Time{}, nil) }
 func (m *memory) Close() error      { return nil }
 
 func (m *memory) ReadAt(p []byte, offset int64) (int, error) {
@@ -76,7 +76,7 @@ func TestAListingContinuesAfterAnErrorAndAnEmptyPage(t *testing.T) {
 			return nil, false, outage
 		}
 		for _, name := range names {
-			page = append(page, Info(string(name), 0, 0, time.Time{}))
+			page = append(page, Info(string(name), 0, 0, time.Time{}, nil))
 		}
 		return page, len(pages) > 0, nil
 	})

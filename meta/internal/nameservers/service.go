@@ -34,7 +34,7 @@ func (c *Controller) find(ctx context.Context, ref state.VolumeRef) (*state.View
 		return nil, nil, errs.New(errs.NotFound, "", "it was removed")
 	case !v.IsIndex():
 		return nil, nil, errs.New(errs.NotFound, "", "%s is a volume, not a file system", v.FullName()).
-			WithHint("attach it with `strake attach`, or name a dataset as NAME@TAG")
+			WithHint("read a dataset with `strake mount NAME@TAG DIR`, or in Go with dataset.Open; attach any other volume with `strake attach`")
 	}
 	return view, &v, nil
 }

@@ -1,0 +1,76 @@
+package filesys
+
+import (
+	"archive/tar"
+	"errors"
+	"io/fs"
+	"os"
+	"syscall"
+	"testing"
+
+	"strake/client"
+)
+
+func TestMkdirAllCreatesWhatIsMissing(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, _ *client.Cell, fsys *FS) {
+		ctx := t.Context()
+		writeFile(t, fsys, "f", "")
+		symlink(t, fsys, "link", "a/b")
+		symlink(t, fsys, "dangling", "no")
+		for _, name := range []string{"a/b/c", "a/b/c", "/a//d/e/", "link", "link/../x/y", "p/../q/.", ".", "/"} {
+			must(t, fsys.MkdirAll(ctx, name, 0o750))
+		}
+		for _, name := range []string{"a", "a/b/c", "a/d/e", "a/x/y", "p", "q"} {
+			if info, err := fsys.Stat(ctx, name); err != nil || info.Mode() != fs.ModeDir|0o750 {
+				t.Errorf("%s: got %v and %v", name, info, err)
+			}
+		}
+		for name, want := range map[string]error{"f": syscall.ENOTDIR, "f/a/b": syscall.ENOTDIR, "dangling/a": syscall.EEXIST, "../a": syscall.EXDEV} {
+			if err := fsys.MkdirAll(ctx, name, 0o755); !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", name, err, want)
+			}
+		}
+	})
+}
+
+func TestSeveralNodesCanCreateTheSameDirectories(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, cell *client.Cell, fsys *FS) {
+		nodes, results := []*FS{fsys, open(t, cell, "fs"), open(t, cell, "fs")}, make(chan error)
+		for _, node := range nodes {
+			go func() { results <- node.MkdirAll(t.Context(), "a/b/c/d", 0o755) }()
+		}
+		must(t, errors.Join(<-results, <-results, <-results))
+	})
+}
+
+func TestNewFilesAndDirectoriesKeepSpecialModeBits(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, _ *client.Cell, fsys *FS) {
+		ctx := t.Context()
+		for _, bit := range []fs.FileMode{fs.ModeSetuid, fs.ModeSetgid, fs.ModeSticky} {
+			file, dir := bit|0o755, fs.ModeDir|bit|0o755
+			f, err := fsys.OpenFile(ctx, file.String(), os.O_WRONLY|os.O_CREATE, file)
+			must(t, err)
+			must(t, errors.Join(f.Close(ctx), fsys.Mkdir(ctx, dir.String(), dir)))
+			for _, want := range []fs.FileMode{file, dir} {
+				if info, err := fsys.Stat(ctx, want.String()); err != nil || info.Mode() != want {
+					t.Errorf("got %v and %v, want the mode %v", info, err, want)
+				}
+			}
+		}
+	})
+}
+
+func TestPackageTarFindsTheOwner(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, cell *client.Cell, fsys *FS) {
+		ctx := t.Context()
+		must(t, errorOf(fsys.walker.FS.Mkdir(ctx, top(t, fsys), "dir", 0o755, 1234, 5678)))
+		must(t, errorOf(cell.CreateSnapshots(ctx, "fs@one")))
+		for _, name := range []string{"fs", "fs@one"} {
+			info, err := fs.Stat(open(t, cell, name).FS(ctx), "dir")
+			must(t, err)
+			if h, err := tar.FileInfoHeader(info, ""); err != nil || h.Uid != 1234 || h.Gid != 5678 {
+				t.Errorf("%s: got %+v and %v", name, h, err)
+			}
+		}
+	})
+}
