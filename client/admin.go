@@ -10,19 +10,15 @@ import (
 )
 
 // These types belong to the methods for operators, which Cell has from [admin.Client]. Package
-// [strake/client/admin] documents their fields, as in `go doc strake/client/admin.CellStatus`.
+// [strake/client/admin] documents their fields, as in `go doc strake/client/admin.ServerInfo`.
 type (
 	Access          = admin.Access
-	Admission       = admin.Admission
 	DrainOptions    = admin.DrainOptions
 	GeometryOptions = admin.GeometryOptions
 	AuditEntry      = admin.AuditEntry
 	AuditQuery      = admin.AuditQuery
 	BlockedOn       = admin.BlockedOn
 	Calibration     = admin.Calibration
-	Capacity        = admin.Capacity
-	CellStatus      = admin.CellStatus
-	Class           = admin.Class
 	ClassFigures    = admin.ClassFigures
 	DeviceCapacity  = admin.DeviceCapacity
 	CellChange      = admin.CellChange
@@ -40,19 +36,14 @@ type (
 	MemberStatus    = admin.MemberStatus
 	MoveOptions     = admin.MoveOptions
 	OpenReport      = admin.OpenReport
-	QoSChange       = admin.QoSChange
-	Rate            = admin.Rate
 	RebalanceChange = admin.RebalanceChange
 	RebalanceInfo   = admin.RebalanceInfo
 	RebuildInfo     = admin.RebuildInfo
-	Reservation     = admin.Reservation
-	ResizeOptions   = admin.ResizeOptions
 	SLOFigures      = admin.SLOFigures
 	ScrubFinding    = admin.ScrubFinding
 	ScrubInfo       = admin.ScrubInfo
 	ServerFigures   = admin.ServerFigures
 	ServerInfo      = admin.ServerInfo
-	SharedTag       = admin.SharedTag
 	TenantCharge    = admin.TenantCharge
 	TenantChange    = admin.TenantChange
 	TenantInfo      = admin.TenantInfo

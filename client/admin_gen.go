@@ -4,6 +4,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"strake/client/admin"
 )
@@ -11,7 +12,7 @@ import (
 // The methods have value receivers, because those that they shadow are in the method set of a Cell
 // value as well as in that of a pointer.
 
-// VolumeOptions describe a new volume. The agent decodes its parameters into them.
+// VolumeOptions describe a new volume.
 //
 //	type VolumeOptions struct {
 //		// Size in bytes: a positive multiple of 4096, at most what the cell holds unless
@@ -132,6 +133,50 @@ func (c Cell) RemoveVolume(ctx context.Context, name string, now bool) error {
 	return c.Client.RemoveVolume(ctx, name, now)
 }
 
+// ResizeOptions describe a change of a volume's size.
+//
+//	type ResizeOptions struct {
+//		Size       int64 // in bytes, a positive multiple of 4096
+//		Shrink     bool  // allow a smaller size
+//		Overcommit bool  // allow a size beyond the cell's capacity
+//	}
+type ResizeOptions = admin.ResizeOptions
+
+// ResizeVolumeWith is ResizeVolume with options.
+func (c Cell) ResizeVolumeWith(ctx context.Context, name string, o ResizeOptions) (VolumeInfo, error) {
+	return c.Client.ResizeVolumeWith(ctx, name, o)
+}
+
+// ReserveSpace guarantees a volume the space for its whole size, or ends that. Errors:
+// ErrNotFound, ErrNoSpace if the tier or the tenant's quota has too little.
+func (c Cell) ReserveSpace(ctx context.Context, name string, reserve bool) (VolumeInfo, error) {
+	return c.Client.ReserveSpace(ctx, name, reserve)
+}
+
+// RenameVolume gives a volume or a file system another name within its tenant. Snapshots, tags, shares and its policy
+// follow, and readers that have it open continue. Archives keep the old name.
+//
+// Errors: ErrNotFound, ErrExists, ErrLeaseHeld (it has a writer), ErrBusy (it is mounted, has an evicted tag, or
+// belongs to Kubernetes).
+func (c Cell) RenameVolume(ctx context.Context, name, newName string) (VolumeInfo, error) {
+	return c.Client.RenameVolume(ctx, name, newName)
+}
+
+// RollbackVolume resets a volume to one of its snapshots without copying data. The previous
+// content is kept as an automatic snapshot, which is returned. If the volume has a writer,
+// the call fails unless force is set, which fences the writer. Errors: ErrNotFound,
+// ErrLeaseHeld (the message names the writer).
+func (c Cell) RollbackVolume(ctx context.Context, snapshot string, force bool) (VolumeInfo, SnapshotInfo, error) {
+	return c.Client.RollbackVolume(ctx, snapshot, force)
+}
+
+// UndeleteVolume restores a removed volume. If several removed volumes had the name, id
+// selects one (see RemovedVolumes); otherwise it may be 0. Errors: ErrNotFound,
+// ErrInvalidArgument if the name is ambiguous, ErrExists if it is in use again.
+func (c Cell) UndeleteVolume(ctx context.Context, name string, id uint64) (VolumeInfo, error) {
+	return c.Client.UndeleteVolume(ctx, name, id)
+}
+
 // SnapshotInfo describes a snapshot or a tag.
 //
 //	type SnapshotInfo struct {
@@ -173,10 +218,13 @@ func (c Cell) RemoveVolume(ctx context.Context, name string, now bool) error {
 //	}
 type SnapshotInfo = admin.SnapshotInfo
 
-// CreateSnapshots takes snapshots of one or more volumes, each named `volume@name`,
-// atomically: all or none. A snapshot holds every write that was acknowledged before the
-// call, and equals a prefix of its volume's write order. A writer on another node is asked
-// to flush first; if it does not within 5 s, the call fails with ErrLeaseHeld and names it.
+// CreateSnapshots creates a snapshot for each name, such as "train@monday" for a snapshot
+// "monday" of the volume or file system "train". It creates either all of them or none.
+//
+// A volume's snapshot has every write that was acknowledged before the call. If it has a later
+// write, it also has all that preceded that one. If another client is writing the volume, the
+// call asks it to flush, and fails with ErrLeaseHeld unless it does so within 5 s.
+//
 // Errors: ErrNotFound, ErrExists, ErrLeaseHeld.
 func (c Cell) CreateSnapshots(ctx context.Context, names ...string) ([]SnapshotInfo, error) {
 	return c.Client.CreateSnapshots(ctx, names...)
@@ -208,6 +256,62 @@ func (c Cell) Snapshots(ctx context.Context, volume string, after uint64, most i
 // Errors: ErrNotFound, ErrBusy (the tag is held; the message names a holder).
 func (c Cell) RemoveSnapshot(ctx context.Context, name string) error {
 	return c.Client.RemoveSnapshot(ctx, name)
+}
+
+// HoldTag keeps a tag from being removed until ReleaseTag is called with the same holder.
+// The holder's name, by, follows the rules for volume names. Errors: ErrNotFound,
+// ErrInvalidArgument.
+func (c Cell) HoldTag(ctx context.Context, name, by string) (SnapshotInfo, error) {
+	return c.Client.HoldTag(ctx, name, by)
+}
+
+// ReleaseTag removes a hold that HoldTag placed. Errors are those of HoldTag.
+func (c Cell) ReleaseTag(ctx context.Context, name, by string) (SnapshotInfo, error) {
+	return c.Client.ReleaseTag(ctx, name, by)
+}
+
+// SharedTag is a tag that other tenants may read and clone.
+//
+//	type SharedTag struct {
+//		Tag  SnapshotInfo
+//		With []string // a recipient sees only itself
+//	}
+type SharedTag = admin.SharedTag
+
+// ShareTag lets tenants read and clone a tag. Errors: ErrNotFound, ErrInvalidArgument, ErrTooLarge.
+func (c Cell) ShareTag(ctx context.Context, name string, tenants ...string) (SharedTag, error) {
+	return c.Client.ShareTag(ctx, name, tenants...)
+}
+
+// UnshareTag takes a tag back from some tenants, or from all if none is given. Their clones and
+// open handles keep working. Errors: ErrNotFound, ErrConflict if it is shared with AllTenants.
+func (c Cell) UnshareTag(ctx context.Context, name string, tenants ...string) (SharedTag, error) {
+	return c.Client.UnshareTag(ctx, name, tenants...)
+}
+
+// SharedTags lists the tags that the caller shares, and those that are shared with it.
+func (c Cell) SharedTags(ctx context.Context) (list []SharedTag, err error) {
+	return c.Client.SharedTags(ctx)
+}
+
+// StagingStatus says how the cell's copy of an evicted tag stands.
+//
+//	type StagingStatus struct {
+//		Ready   bool   // the tag is on flash
+//		Queued  bool   // the cell is copying it, or will
+//		Problem string // why the last attempt failed
+//	}
+type StagingStatus = admin.StagingStatus
+
+// RequestStaging asks the cell to copy an evicted tag back. If the result is neither ready nor
+// queued, no policy names the tag's store. Applications use archive.Stage.
+func (c Cell) RequestStaging(ctx context.Context, name string) (StagingStatus, error) {
+	return c.Client.RequestStaging(ctx, name)
+}
+
+// Staging reports on a request. If the cell has given it up, it returns that error.
+func (c Cell) Staging(ctx context.Context, name string) (StagingStatus, error) {
+	return c.Client.Staging(ctx, name)
 }
 
 // FileSystemOptions describe a new file system. All fields but Cache are as in VolumeOptions.
@@ -277,4 +381,193 @@ func (c Cell) FileSystems(ctx context.Context, tenant string) (list []FileSystem
 // RemoveFileSystem removes a file system with its snapshots. Errors: ErrNotFound, ErrBusy (the message names nodes).
 func (c Cell) RemoveFileSystem(ctx context.Context, name string, o RemoveFileSystemOptions) error {
 	return c.Client.RemoveFileSystem(ctx, name, o)
+}
+
+// Rate is bytes and operations per second. A zero field is unset.
+//
+//	type Rate struct {
+//		Bytes int64
+//		Ops   int64
+//	}
+type Rate = admin.Rate
+
+// Class is a quality-of-service class. Its reservation and limit apply cell-wide, to
+// each tenant separately.
+//
+//	type Class struct {
+//		Number      uint32
+//		Name        string
+//		Builtin     bool
+//		Weight      int64 // relative share of the unreserved capacity
+//		Reservation Rate
+//		Limit       Rate
+//		Target      time.Duration // of one request at a device while the class is in use; 0: none
+//		SLO         time.Duration
+//		SLOBytes    int64  // the objective is for requests of at most that; 0: any
+//		Changed     uint64 // the version of these settings; 0 for the built-in ones
+//		DSCP        uint32 // marks the packets of its data connections, 0 to 63; 0: unmarked
+//		Enforce     bool   // classes of lower weight are slowed to keep the SLO
+//	}
+type Class = admin.Class
+
+// Class finds a class. Error: ErrNotFound.
+func (c Cell) Class(ctx context.Context, name string) (Class, error) {
+	return c.Client.Class(ctx, name)
+}
+
+// Classes lists the cell's classes, ordered by number.
+func (c Cell) Classes(ctx context.Context) ([]Class, error) {
+	return c.Client.Classes(ctx)
+}
+
+// QoSChange sets the settings of a volume that are not empty or nil.
+//
+//	type QoSChange struct {
+//		Class string // for the handles that were opened without one
+//		// The limits are per second, for the reads and writes of all clients together. 0 removes one.
+//		LimitBytes, LimitOps *int64
+//	}
+type QoSChange = admin.QoSChange
+
+// SetVolumeQoS changes the class and the rate limit of a volume and its snapshots. Open handles follow within a
+// second. Errors: ErrNotFound, ErrInvalidArgument, ErrPermissionDenied if the tenant may not use the class.
+func (c Cell) SetVolumeQoS(ctx context.Context, name string, change QoSChange) (VolumeInfo, error) {
+	return c.Client.SetVolumeQoS(ctx, name, change)
+}
+
+// Reservation is bandwidth and IOPS reserved for a job. It applies to the I/O in one tenant and class
+// that names the job. The tenant's other I/O in the class gets what the job leaves unused.
+//
+//	type Reservation struct {
+//		ID     uint64
+//		Job    string
+//		Class  string
+//		Tenant string // "" is the tenant default
+//		Rate   Rate
+//		TTL    time.Duration
+//		Left   time.Duration // until it expires
+//		Served Rate          // the tenant's current cell-wide rate in the class
+//		Tier   string        // whose capacity it is admitted against; "" is hot
+//
+//		// Bound reports whether I/O has named the job in about the last ten seconds, and Delivered
+//		// is the current rate of that I/O at the chunk servers.
+//		Bound     bool
+//		Delivered Rate
+//		// Stall is how long the job's processes have reported waiting for data. It restarts from
+//		// zero when the metadata leader changes.
+//		Stall time.Duration
+//
+//		// CheckpointBytes a second are reserved for the job's I/O in the class checkpoint, in addition to Rate.
+//		CheckpointBytes     int64
+//		CheckpointDelivered Rate
+//	}
+type Reservation = admin.Reservation
+
+// Admission reports whether a reservation fits, and why.
+//
+//	type Admission struct {
+//		Reservation Reservation
+//		Fits        bool
+//		Capacity    Rate // measured, excluding the largest server
+//		Reserved    Rate
+//		Short       Rate
+//		Expected    time.Duration // until enough reservations expire; 0 if waiting will not help
+//		// Devices, set only by a dry run, shows how capacity was measured. Unmeasured
+//		// devices add no capacity.
+//		Devices    []DeviceCapacity
+//		Unmeasured int
+//		// UnknownLinks counts the devices behind network links of unknown speed, which may not carry all of their capacity.
+//		UnknownLinks int
+//	}
+type Admission = admin.Admission
+
+// Capacity is the rate available for reservations, and the measurements behind it.
+//
+//	type Capacity struct {
+//		Total      Rate // of the hot tier, excluding its largest server
+//		Warm       Rate // the same of the warm tier
+//		Devices    []DeviceCapacity
+//		Unmeasured int
+//	}
+type Capacity = admin.Capacity
+
+// Reserve reserves bandwidth for a job until its TTL expires. Repeating an identical
+// request succeeds. If dry is set, it only reports whether the reservation would fit.
+// Errors: ErrInvalidArgument (also above the class's limit), ErrNotFound for the class,
+// ErrConflict if the job has a different reservation, ErrNoSpace if it does not fit.
+func (c Cell) Reserve(ctx context.Context, r Reservation, dry bool) (Admission, error) {
+	return c.Client.Reserve(ctx, r, dry)
+}
+
+// RenewReservation restarts a reservation's TTL. A ttl of 0 keeps the current value.
+// Errors: ErrNotFound, ErrInvalidArgument.
+func (c Cell) RenewReservation(ctx context.Context, job string, ttl time.Duration) (Reservation, error) {
+	return c.Client.RenewReservation(ctx, job, ttl)
+}
+
+// EndReservation releases a job's reservation. Errors: ErrNotFound.
+func (c Cell) EndReservation(ctx context.Context, job string) error {
+	return c.Client.EndReservation(ctx, job)
+}
+
+// Reservations returns a job's reservation, or all if job is "", and the cell's
+// capacity. Errors: ErrNotFound if the job has none.
+func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capacity, error) {
+	return c.Client.Reservations(ctx, job)
+}
+
+// CellStatus summarizes the state of the cell.
+//
+//	type CellStatus struct {
+//		Cell             string
+//		Health           string // healthy, degraded, at-risk
+//		Members          []MemberStatus
+//		ServersUp        uint32
+//		ServersDown      uint32
+//		Volumes          uint64
+//		Segments         uint64
+//		SegmentsDegraded uint64
+//		SegmentsAtRisk   uint64
+//		SegmentsLost     uint64
+//		TotalBytes       uint64
+//		UsedBytes        uint64
+//		ReservedBytes    uint64
+//		OtherBytes       uint64       // logs, indexes, other programs' files
+//		Problems         []string     // each makes the cell unhealthy; advice follows after a newline
+//		Warnings         []string     // the same form; they do not affect Health
+//		Tiers            []TierStatus // empty while all devices are hot
+//		// Tenant is set for a confined caller. Volumes, segments, and used and reserved bytes are then its own.
+//		Tenant string
+//		// RDMA is nil while no chunk server or client wants it.
+//		RDMA *RDMAStatus
+//		// GuaranteedBytes is the space of the volumes that have reserved theirs. ReservedBytes is what open segments may take.
+//		GuaranteedBytes uint64
+//		// LiveBytes is what the volumes of the hot tier store, with parity and without garbage. Up to
+//		// OverwriteLimitBytes of it, overwrites continue with any one server down.
+//		LiveBytes           uint64
+//		OverwriteLimitBytes uint64
+//		// Overwrites says that in words, for all tiers. It is empty for a confined caller, and in a cell of one server.
+//		Overwrites string
+//		// FormatLevel numbers the formats that the cell may store. It and the fields below are zero for a
+//		// confined caller, and while the metadata leader runs a release before 0.5.0.
+//		FormatLevel uint32
+//		// Finalized reports whether that level is the newest that the leader supports.
+//		Finalized bool
+//		// RollbackTo is the oldest release that the servers can return to. It is empty if there is none.
+//		RollbackTo string
+//		// FeaturesOff names the features that begin when the cell is finalized.
+//		FeaturesOff []string
+//		// DataBytes estimates what is stored, and RoomBytes how much more fits. Neither counts parity or garbage.
+//		// For a confined caller, they are its own data, and the room within its quotas.
+//		DataBytes uint64
+//		RoomBytes uint64
+//		// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2. It is empty, and
+//		// the two figures are zero, while the metadata leader runs a release before 0.5.0.
+//		RoomGeometry string
+//	}
+type CellStatus = admin.CellStatus
+
+// Status returns the state of the cell.
+func (c Cell) Status(ctx context.Context) (CellStatus, error) {
+	return c.Client.Status(ctx)
 }

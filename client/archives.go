@@ -14,7 +14,6 @@ type (
 	PolicyHistory = admin.PolicyHistory
 	PolicyLoss    = admin.PolicyLoss
 	PolicyStore   = admin.PolicyStore
-	StagingStatus = admin.StagingStatus
 )
 
 // Dial opens a session for another job of a chunk server.

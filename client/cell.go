@@ -20,7 +20,6 @@ import (
 	"strake/internal/cpuyield"
 	"strake/internal/layout"
 	"strake/internal/membudget"
-	"strake/internal/network"
 	"strake/internal/network/rdma"
 	"strake/internal/privatefield"
 	"strake/proto/transport"
@@ -94,6 +93,7 @@ type Config struct {
 	rdma      *rdma.Host          // likewise
 	cell      layout.CellID       // the only cell that may answer; 0: any
 	janitor   bool                // other clients may take its leases without force
+	loaded    bool                // it came from LoadConfig
 	rdmaPKey  string              // set by LoadConfig; empty: STRAKE_RDMA_PKEY
 	loginErr  error               // why LoadConfig got no certificate from the agent
 
@@ -108,10 +108,13 @@ type mismatchLog = privatefield.Value[*slog.Logger]
 //	Op     string        // the blocked operation: `create volume v`, `write v`
 //	For    time.Duration // how long it has waited
 //	Reason string        // what it is waiting for, and why
-type Waiting = session.Waiting
+type Waiting = blockedCall
 
-// Network can replace TCP. The client calls only its Dial method.
-type Network = network.Network
+// Network can replace TCP. It is an interface with these methods, of which the client calls only Dial:
+//
+//	Dial(ctx context.Context, address string) (net.Conn, error)
+//	Listen(ctx context.Context, address string) (net.Listener, error)
+type Network = dialer
 
 // Tuning changes how often background work runs. Zero fields select the defaults.
 //
@@ -160,10 +163,10 @@ func (c Config) withDefaults() Config {
 
 // Cell is a connection to a cell. It is safe for concurrent use. Call Close when done.
 //
-// Besides the methods listed here, a Cell has all those of [admin.Client], which manage QoS,
+// Besides the methods listed here, a Cell has all those of [admin.Client], which manage classes,
 // tenants, servers and maintenance. `go doc strake/client/admin.Client` lists them.
 type Cell struct {
-	*admin.Client // the methods for operators, such as Status and Reserve
+	*admin.Client // the methods for operators, such as Drain and Scrub
 	backendField
 
 	cfg     Config
@@ -182,7 +185,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		cfg, err = cfg.withDefaults().withCredentials()
 	}
 	if err != nil {
-		return nil, err
+		return nil, cfg.adviseVariables(err)
 	}
 	if cfg.yield == nil {
 		cfg.yield = cpuyield.New()
@@ -193,7 +196,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: *privatefield.In(&cfg.mismatchLog),
 			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {
-		return nil, cfg.explainLogin(err)
+		return nil, cfg.adviseVariables(cfg.explainLogin(err))
 	}
 	c.keepCredentials(ctx)
 	t := cfg.transport

@@ -85,6 +85,7 @@ func configFrom(file configfile.Values) (cfg Config, err error) {
 		Class:      setting("STRAKE_CLASS", nil), // The file's class is only for new volumes.
 		RDMADevice: setting("STRAKE_RDMA_DEVICE", file.RDMADevice),
 		rdmaPKey:   setting("STRAKE_RDMA_PKEY", file.RDMAPKey),
+		loaded:     true,
 	}
 	cfg.CredentialsDir, err = configfile.CredentialsDir(setting(identity.Variable, file.Credentials), getenv("HOME"))
 	if err != nil {

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"strake/client/internal/extent"
 	"strake/internal/cpuyield"
 	"strake/proto/transport"
 )
@@ -28,6 +27,6 @@ func Counted(cfg Config) (Config, func() TransportCounters) {
 //
 // Deprecated: They exist for `strake version`. Applications do not need them.
 const (
-	MapPageVersion = extent.PageVersion
-	MapRootVersion = extent.RootVersion
+	MapPageVersion = mapPageVersion
+	MapRootVersion = mapRootVersion
 )

@@ -28,6 +28,11 @@
 // [Volume.ReadBatch] reads many ranges in one call. [Cell.CreateSnapshots] and [Cell.CloneVolume]
 // make read-only and writable copies that share the volume's data.
 //
+// # Space and bandwidth
+//
+// [Cell.Status] reports the cell's health and free space. [Cell.ReserveSpace] guarantees the space
+// for a volume, and [Cell.Reserve] reserves bandwidth for a job.
+//
 // # Guarantees
 //
 // Flushed data survives the loss of up to m shards of each segment. After a crash,
@@ -43,13 +48,21 @@
 //
 // # Errors
 //
-// Test for a kind of error with errors.Is and a constant such as [ErrNotFound]. An error of that
-// kind also matches fs.ErrNotExist. [HintOf] returns advice for the operator.
+// Test for a kind of error with errors.Is and a constant such as [ErrNotFound]. The kinds that have
+// an equivalent in package io/fs also match it: fs.ErrNotExist, ErrExist, ErrPermission, ErrClosed
+// and ErrInvalid. [HintOf] returns advice for the operator, and [Error] has the details.
 //
 // # Administration and monitoring
 //
 // Most other types in this package are aliases that only tools for operators need.
-// [strake/client/admin] documents them, and the methods of a Cell that manage QoS, tenants and
+// [strake/client/admin] documents them, and the methods of a Cell that manage classes, tenants and
 // servers. [strake/client/stats] measures a client's I/O, and [strake/client/metrics] exports those
 // measurements to Prometheus.
+//
+// # Looking up a field
+//
+// The go doc command cannot select one field of an alias. Ask for the whole type, or ask package admin:
+//
+//	go doc strake/client VolumeOptions
+//	go doc strake/client/admin VolumeOptions.Size
 package client

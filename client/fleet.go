@@ -46,12 +46,12 @@ func Fleet(ctx context.Context, cfg Config) ([]FleetCell, error) {
 func visit(ctx context.Context, cfg Config, f func(context.Context, *Cell, *FleetCell) error) ([]FleetCell, error) {
 	etcd, err := discovery.Parse(cfg.Addresses)
 	if err != nil {
-		return nil, err
+		return nil, cfg.adviseVariables(err)
 	}
 	etcd.Policy = cfg.policy()
 	known, err := discovery.Cells(ctx, etcd)
 	if err != nil {
-		return nil, err
+		return nil, cfg.adviseVariables(err)
 	}
 	list := make([]FleetCell, len(known))
 	var group errgroup.Group
@@ -119,7 +119,8 @@ func FindVolume(ctx context.Context, cfg Config, name string) (address string, e
 	case len(has) == 1:
 		return address, nil
 	case len(has) > 1:
-		return "", errs.New(errs.InvalidArgument, op, "the name exists in several cells: %s", strings.Join(has, ", ")).WithHint("name the cell: --cell etcd://HOST/CELL")
+		err := errs.New(errs.InvalidArgument, op, "the name exists in several cells: %s", strings.Join(has, ", ")).WithHint("name the cell: --cell etcd://HOST/CELL")
+		return "", cfg.adviseVariables(err)
 	case len(unreachable) > 0:
 		return "", errs.As(errors.New(strings.Join(unreachable, "; ")), errs.Unavailable, "%s: not found in the reachable cells", op).(*errs.Error).
 			WithHint("retry when all cells are reachable; `strake cell ls` shows which are")

@@ -1,15 +1,13 @@
 package client
 
-import "strake/internal/layout"
+// VolumeID is a uint64 that identifies a volume. It converts to and from VolumeInfo.ID.
+type VolumeID = volumeID
 
-// VolumeID identifies a volume. It converts to and from VolumeInfo.ID.
-type VolumeID = layout.VolumeID
+// SnapshotID is a uint64 that identifies a snapshot or tag. It converts to and from SnapshotInfo.ID.
+type SnapshotID = snapshotID
 
-// SnapshotID identifies a snapshot or tag. It converts to and from SnapshotInfo.ID.
-type SnapshotID = layout.SnapshotID
+// CellID is a uint64 that identifies a cell.
+type CellID = cellID
 
-// CellID identifies a cell.
-type CellID = layout.CellID
-
-// Seq is a sequence number: a position in a volume's log of writes.
-type Seq = layout.Seq
+// Seq is a sequence number: a uint64 that is a position in a volume's log of writes.
+type Seq = logPosition

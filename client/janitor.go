@@ -27,7 +27,7 @@ func NewJanitor(cfg Config) *Janitor {
 }
 
 // Follow sets the cell's ID and its current metadata server addresses.
-func (j *Janitor) Follow(cell layout.CellID, addresses string) {
+func (j *Janitor) Follow(cell CellID, addresses string) {
 	cfg := j.config()
 	cfg.cell, cfg.Addresses = cell, addresses
 	j.cfg.Store(&cfg)
@@ -52,7 +52,7 @@ func (j *Janitor) Close() error { return nil }
 // RecoverVolume recovers a volume and seals the segments that its writer left open. If
 // recovery is blocked, undecided says why and the error is ErrUndecided or
 // ErrUnavailable. It returns ErrLeaseHeld if the volume has a live writer.
-func (j *Janitor) RecoverVolume(ctx context.Context, id layout.VolumeID, reason string) (cut layout.Seq, sealed int, undecided string, err error) {
+func (j *Janitor) RecoverVolume(ctx context.Context, id VolumeID, reason string) (cut Seq, sealed int, undecided string, err error) {
 	cfg := j.configAs("recovery")
 	if !layout.IsRecovery(cfg.Owner) { // commands wait for a recovery, and writers can resume after it
 		cfg.Owner = layout.RecoveryOwner(cfg.Owner)
@@ -73,7 +73,7 @@ func (j *Janitor) RecoverVolume(ctx context.Context, id layout.VolumeID, reason 
 // CleanVolume cleans or flattens a volume that has no writer, in the background class. A
 // client that opens the volume preempts it. Errors: ErrLeaseHeld (the volume has a
 // writer), ErrLeaseLost or ErrStaleEpoch (preempted), ErrNotFound, ErrNoSpace.
-func (j *Janitor) CleanVolume(ctx context.Context, id layout.VolumeID, reason string) (moved, garbage uint64, err error) {
+func (j *Janitor) CleanVolume(ctx context.Context, id VolumeID, reason string) (moved, garbage uint64, err error) {
 	cfg := j.configAs("cleaning")
 	cfg.janitor = true
 	cell, err := Dial(ctx, cfg)
@@ -87,7 +87,7 @@ func (j *Janitor) CleanVolume(ctx context.Context, id layout.VolumeID, reason st
 }
 
 // recoverApart recovers a volume under a session of its own.
-func (c *Cell) recoverApart(ctx context.Context, id layout.VolumeID) error {
+func (c *Cell) recoverApart(ctx context.Context, id VolumeID) error {
 	cfg := c.config()
 	cfg.Owner = layout.RecoveryOwner(cfg.Owner)
 	_, _, _, err := NewJanitor(cfg).RecoverVolume(ctx, id, "it is opened for reading")

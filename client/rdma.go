@@ -30,7 +30,8 @@ func (c Config) fellBack(server string, why *rdma.Fallback) {
 	case c.Logger != nil:
 		why.Log(c.Logger, server)
 	case c.RDMAFallback != nil:
-		c.RDMAFallback(errs.New(errs.Unavailable, why.Outcome(), "%s: %s", server, why.Detail).WithHint("%s", why.Reason.Hint()))
+		err := errs.New(errs.Unavailable, why.Outcome(), "%s: %s", server, why.Detail).WithHint("%s", why.Reason.Hint())
+		c.RDMAFallback(c.adviseVariables(err))
 	}
 }
 
@@ -40,7 +41,7 @@ func (c *Cell) checkRDMA() error {
 		return nil
 	}
 	if _, why := c.cfg.rdma.Check(netip.Addr{}); why != nil {
-		return why.Refusal("this client")
+		return c.cfg.adviseVariables(why.Refusal("this client"))
 	}
 	c.rdmaWorks.Store(true)
 	return nil

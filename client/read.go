@@ -43,7 +43,7 @@ func (v *Volume) read(ctx context.Context, class layout.Class, off int64, bufs .
 }
 
 // MaxBatchRanges is the most ranges that one call of ReadBatch takes.
-const MaxBatchRanges = reader.MaxBatchRanges
+const MaxBatchRanges = 65536
 
 // Range is one part of a batched read: len(Buf) bytes at Offset.
 type Range struct {

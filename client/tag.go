@@ -71,7 +71,7 @@ type VerifyOptions struct {
 func (c *Cell) DigestTag(ctx context.Context, id uint64) error { return c.tags().Record(ctx, id) }
 
 // DigestTag calls Cell.DigestTag in a session of its own.
-func (j *Janitor) DigestTag(ctx context.Context, id layout.SnapshotID) error {
+func (j *Janitor) DigestTag(ctx context.Context, id SnapshotID) error {
 	cell, err := Dial(ctx, j.config())
 	if err != nil {
 		return err

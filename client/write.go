@@ -67,7 +67,7 @@ func (v *Volume) WriteAsync(p []byte, off int64) *Completion {
 }
 
 // Completion is the result of an asynchronous write.
-type Completion writer.Completion
+type Completion completion
 
 // Done is closed when the write is acknowledged or has failed.
 func (c *Completion) Done() <-chan struct{} { return (*writer.Completion)(c).Done() }

@@ -2,7 +2,7 @@
 // reservations, tenants and the audit log, servers and devices, rebuild, scrub and backup.
 //
 // A client.Cell embeds a [Client], so every method is available on the result of
-// client.Dial, and package client has an alias for every type:
+// client.Dial. Package client has aliases for most of the types:
 //
 //	cell, err := client.Dial(ctx, client.Config{Addresses: "127.0.0.1:7400"})
 //	info, err := cell.CreateVolume(ctx, "train", client.VolumeOptions{Size: 1 << 40})

@@ -74,10 +74,13 @@ func (c *Client) snapshotInfo(s *pb.Snapshot) SnapshotInfo {
 	return info
 }
 
-// CreateSnapshots takes snapshots of one or more volumes, each named `volume@name`,
-// atomically: all or none. A snapshot holds every write that was acknowledged before the
-// call, and equals a prefix of its volume's write order. A writer on another node is asked
-// to flush first; if it does not within 5 s, the call fails with ErrLeaseHeld and names it.
+// CreateSnapshots creates a snapshot for each name, such as "train@monday" for a snapshot
+// "monday" of the volume or file system "train". It creates either all of them or none.
+//
+// A volume's snapshot has every write that was acknowledged before the call. If it has a later
+// write, it also has all that preceded that one. If another client is writing the volume, the
+// call asks it to flush, and fails with ErrLeaseHeld unless it does so within 5 s.
+//
 // Errors: ErrNotFound, ErrExists, ErrLeaseHeld.
 func (c *Client) CreateSnapshots(ctx context.Context, names ...string) ([]SnapshotInfo, error) {
 	return c.createSnapshots(ctx, false, names)

@@ -6,12 +6,11 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/identity"
 	"strake/proto/pb"
 )
 
 // AllTenants in the recipients of a shared tag stands for every tenant.
-const AllTenants = identity.AllTenants
+const AllTenants = "_all"
 
 // TenantInfo has a tenant's settings, in which zero means no limit, and its usage.
 type TenantInfo struct {

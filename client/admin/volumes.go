@@ -11,7 +11,7 @@ import (
 	"strake/proto/pb"
 )
 
-// VolumeOptions describe a new volume. The agent decodes its parameters into them.
+// VolumeOptions describe a new volume.
 type VolumeOptions struct {
 	// Size in bytes: a positive multiple of 4096, at most what the cell holds unless
 	// Overcommit is set.

@@ -19,7 +19,9 @@ import (
 )
 
 // FormatVersion is the newest version of the archives that this package writes.
-const FormatVersion = format.Version
+const FormatVersion = formatVersion
+
+const formatVersion = format.Version
 
 // Store is a prefix of a bucket that holds archives. It is safe for concurrent use.
 type Store struct {

@@ -12,7 +12,9 @@ import (
 )
 
 // FormatVersion is the version of the index that Import writes and Open reads.
-const FormatVersion = index.Version
+const FormatVersion = formatVersion
+
+const formatVersion = index.Version
 
 // Limits of a dataset.
 const (

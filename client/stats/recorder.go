@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
@@ -34,7 +35,14 @@ type Volume struct {
 }
 
 // Class is the number of a QoS class.
-type Class = layout.Class
+type Class = classNumber
+
+// These names keep the packages that users cannot import out of go doc.
+type (
+	classNumber = layout.Class
+	volumeID    = layout.VolumeID
+	errorKind   = errs.Kind
+)
 
 // Recorder counts the work of one open volume, and passes its operations on to a Meter and
 // a Trace. Package client creates one for each handle; applications do not need it. The
@@ -43,7 +51,7 @@ type Recorder struct {
 	// Set these before the first operation.
 	Meter     *Meter // may be nil
 	Trace     *Trace // may be nil
-	ID        layout.VolumeID
+	ID        volumeID
 	Name      string             // of the volume or snapshot
 	ClassName func(Class) string // required with a Meter
 

@@ -61,7 +61,7 @@ type Record struct {
 	Length int64
 	Op     Op
 	Class  uint8
-	Error  errs.Kind // client.KindOK on success
+	Error  errorKind // a client.Kind; 0 if the operation succeeded
 }
 
 // Trace records every operation on a cell's volumes (see client.Config.Trace). It is safe for
