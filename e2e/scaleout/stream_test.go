@@ -3,6 +3,7 @@ package scaleout
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"strake/e2e/internal/hardware"
 )
@@ -41,6 +42,31 @@ func TestLargeWritesUseAConnectionForEachDriveOfAServer(t *testing.T) {
 		t.Logf("written at %.1f GB/s, where one connection to each server gives %.1f", got/hardware.GB, single/hardware.GB)
 		if got < 1.2*single {
 			t.Error("want 1.2 times that")
+		}
+	})
+}
+
+func (r *rig) limitTraining(rate hardware.Rate) {
+	admin := r.node()
+	class, err := admin.Class(r.t.Context(), "training")
+	r.must(err)
+	class.Limit.Bytes = int64(rate)
+	_, err = admin.SetClass(r.t.Context(), class)
+	r.must(err)
+	time.Sleep(5 * time.Second) // The limit reaches the servers.
+}
+
+// An ordinary window keeps at most eight of these links busy.
+func TestAStreamWidensOnlyIfItsLimitLeavesRoom(t *testing.T) {
+	const size, link = 768 * mib, 4 * mib
+	onRig(t, "18 servers", slowLinks(18, link), size, func(t *testing.T, r *rig) {
+		r.limitTraining(2 * link)
+		if got := r.read(plain, 128*mib, "v"); got.wire > 1.1 {
+			t.Errorf("a throttled stream has fetched %.2f times what it has read", got.wire)
+		}
+		r.limitTraining(30 * link)
+		if got := r.read(plain, size, "v").rate / link; got <= 8 {
+			t.Errorf("far below its limit, a stream has kept %.1f links busy", got)
 		}
 	})
 }

@@ -71,8 +71,9 @@ func isCellFailure(err error) bool {
 // call is the context of a front end's request. It is its own value, which saves an allocation.
 type call struct {
 	context.Context
-	began   time.Time
-	counter atomic.Pointer[Counter]
+	began     time.Time
+	counter   atomic.Pointer[Counter]
+	throttled atomic.Bool
 }
 
 type callKey struct{}
@@ -109,4 +110,17 @@ func CounterOf(ctx context.Context) *Counter {
 		return c.counter.Load()
 	}
 	return nil
+}
+
+// NoteThrottled records that a server has held back a read of the request of ctx, for its class's limit or ceiling.
+func NoteThrottled(ctx context.Context) {
+	if c := callOf(ctx); c != nil {
+		c.throttled.Store(true)
+	}
+}
+
+// WasThrottled reports whether NoteThrottled was called for the request of ctx.
+func WasThrottled(ctx context.Context) bool {
+	c := callOf(ctx)
+	return c != nil && c.throttled.Load()
 }

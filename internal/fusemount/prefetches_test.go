@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"strake/internal/calltime"
 	"strake/internal/membudget"
 )
 
@@ -16,7 +17,10 @@ const kernelRequest = 256 << 10
 
 // distant is a file on fake time, of which every request takes a millisecond. Each part that the kernel
 // asks for begins with its offset.
-type distant struct{ direct, prefetched atomic.Int64 }
+type distant struct {
+	direct, prefetched atomic.Int64
+	throttled          atomic.Bool
+}
 
 func (d *distant) fill(p []byte, offset int64) {
 	time.Sleep(time.Millisecond)
@@ -31,7 +35,10 @@ func (d *distant) ReadAt(_ context.Context, p []byte, offset int64) (int, error)
 	return len(p), nil
 }
 
-func (d *distant) Prefetch(_ context.Context, p []byte, offset int64) error {
+func (d *distant) Prefetch(ctx context.Context, p []byte, offset int64) error {
+	if d.throttled.Load() {
+		calltime.NoteThrottled(ctx)
+	}
 	d.prefetched.Add(int64(len(p)))
 	d.fill(p, offset)
 	return nil
@@ -97,5 +104,24 @@ func TestALongStreamWidensItsWindowAndFetchesEachByteOnce(t *testing.T) {
 			t.Errorf("%d bytes took %v, and %d were fetched", size, took, fetched)
 		}
 		read(0, size/2) // This one leaves a wide window behind.
+	})
+}
+
+func TestAStreamWidensItsWindowOnlyOnceItIsNoLongerThrottled(t *testing.T) {
+	const part, ordinary = 256 << 20, 16 << 20
+	withDistantFile(t, 4*part, func(t *testing.T, source *distant, read func(from, to int64)) {
+		aheadAfter := func(from, to int64) int64 {
+			read(from, to)
+			time.Sleep(time.Second)
+			return source.direct.Load() + source.prefetched.Load() - to
+		}
+		source.throttled.Store(true)
+		if ahead := aheadAfter(0, part); ahead > ordinary {
+			t.Errorf("a throttled stream has %d MiB fetched ahead", ahead>>20)
+		}
+		source.throttled.Store(false)
+		if ahead := aheadAfter(part, 2*part); ahead <= ordinary {
+			t.Errorf("afterwards it has only %d MiB fetched ahead", ahead>>20)
+		}
 	})
 }

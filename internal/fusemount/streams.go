@@ -24,7 +24,9 @@ const (
 type streams struct {
 	began time.Time
 	cores int // that the process may use
-	files map[uint64]*directions
+	// throttledUntil is when the streams stop counting as throttled. They all have the mount's class.
+	throttledUntil time.Duration
+	files          map[uint64]*directions
 	// recent holds the chunks in order, which is a ring. The kernel probably has their data.
 	recent map[chunkKey]bool
 	order  [maxRecent]chunkKey
@@ -77,8 +79,12 @@ func (s *streams) read(file File, offset int64, n int) iter.Seq[span] {
 }
 
 func (s *streams) request(offset int64, n int) readahead.Request {
-	return readahead.Request{Range: blocksAt(offset, int64(n)), Now: time.Since(s.began), Cores: s.cores}
+	now := time.Since(s.began)
+	return readahead.Request{Range: blocksAt(offset, int64(n)), Now: now, Cores: s.cores, Throttled: now < s.throttledUntil}
 }
+
+// noteThrottled records that a server has held back a prefetch.
+func (s *streams) noteThrottled() { s.throttledUntil = time.Since(s.began) + readahead.ThrottledFor }
 
 // awaits reports whether a forward stream that still goes on has yet to read a span.
 func (s *streams) awaits(at span) bool {

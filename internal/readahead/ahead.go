@@ -22,6 +22,8 @@ const (
 	sliceShare = 16
 	// Idle is the pause that ends a stream's wide window.
 	Idle = 10 * time.Second
+	// ThrottledFor is how long a stream counts as throttled after a reply that says so. It spans the replies of other servers.
+	ThrottledFor = 250 * time.Millisecond
 )
 
 // Start is where reading ahead begins, before anything was seen of the stream.
@@ -75,6 +77,8 @@ type Request struct {
 	Room layout.BlockCount
 	// Cores is how many the process may use.
 	Cores int
+	// Throttled says that a server has held back a read of this class within ThrottledFor.
+	Throttled bool
 }
 
 // Fetch is a range to prefetch, which may be empty.
@@ -166,6 +170,9 @@ func (s *stream) progress(r Request, ordinary layout.BlockCount) progress {
 	// A program may read a header separately, and its first reads may overtake each other.
 	if layout.BlockCount(s.first) <= p.inFlight {
 		p.most = 2 * asked
+	}
+	if r.Throttled { // I6
+		p.most = 0
 	}
 	return p
 }

@@ -21,6 +21,9 @@
 // the end, and gets up to twice what it has read. Slices usually have one length, so a wide window also stops
 // where its stream is as long as an earlier one, until the reader goes on from there.
 //
+// A throttled stream makes no trial. Its rate follows its ceiling, so a trial would seem to succeed whenever
+// that rises, and the memory and the bursts of a wide window would delay the class that the ceiling protects.
+//
 // # Invariants
 //
 //	I1  A fetched range begins at or after the end of the read that caused it, and no block is
@@ -29,4 +32,5 @@
 //	I3  Nothing is allocated.
 //	I4  A wide range is no larger than the memory that the caller has offered.
 //	I5  No window reaches past the place where another stream began, before its reader does.
+//	I6  A wide window does not grow while its stream is throttled.
 package readahead

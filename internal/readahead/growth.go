@@ -59,7 +59,7 @@ type progress struct {
 	now       time.Duration
 	completed layout.BlockCount // since its start
 	inFlight  layout.BlockCount // what it keeps in flight without a wide window
-	most      layout.BlockCount // the largest window that it may have
+	most      layout.BlockCount // the largest window that it may try
 	cores     int
 }
 

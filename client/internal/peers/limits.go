@@ -72,6 +72,11 @@ func (s *Peers) RecentlyThrottled(class layout.Class, now time.Time) bool {
 	return s.limits.throttled(class, now)
 }
 
+// SinceThrottled returns how long ago a server last said that it throttles the class.
+func (s *Peers) SinceThrottled(class layout.Class, now time.Time) time.Duration {
+	return time.Duration(now.UnixNano() - s.limits.classes[class].throttled.Load())
+}
+
 // note records what a reply says about its class.
 func (l *limits) note(class layout.Class, r *frame.Reply, now time.Time) {
 	s := &l.classes[class]

@@ -5,6 +5,7 @@ import (
 
 	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/plantedbug"
@@ -17,6 +18,9 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	}
 	kind := errs.KindOf(c.Err)
 	f.noteHealth(c, kind)
+	if c.Reply.Throttled {
+		calltime.NoteThrottled(ctx)
+	}
 	if kind == errs.Overloaded && c.retries < overloadBackoff.Tries {
 		f.resend(ctx, c)
 		return
