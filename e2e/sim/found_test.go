@@ -98,6 +98,14 @@ func TestAJobReadsItsOutputAfterAnotherWriterHasMovedIt(t *testing.T) {
 	}
 }
 
+func TestAnOpenDoesNotReturnToTheVersionUnderLostChanges(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 840001144, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

@@ -25,6 +25,9 @@ func (t *Table) Current(reported *filespb.Attr) attrs.Attr {
 		f.heardOf(a.Version)
 		return a
 	}
+	if !f.exclusive() { // The changes may yet be lost, and an open must not get the version under them.
+		f.newest = max(f.newest, a.Version)
+	}
 	outdated := a.Version < f.attr.Version
 	if f.changed || outdated {
 		a.Size, a.Blocks = f.attr.Size, f.attr.Blocks

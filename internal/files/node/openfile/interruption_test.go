@@ -280,3 +280,42 @@ func TestARefusedChangeIsNotCommittedAfterItsUnlockOrItsClose(t *testing.T) {
 		reads(t, reader, nil)
 	})
 }
+
+func TestAnOpenGetsNoOlderVersionThanItsLookupFromAnInterruptedFile(t *testing.T) {
+	for name, open := range map[string]func(context.Context, *node.FS, node.Attr) (*node.Handle, error){
+		"Open": func(ctx context.Context, fs *node.FS, a node.Attr) (*node.Handle, error) {
+			return fs.Open(ctx, a.Inode, false)
+		},
+		"OpenFound": func(ctx context.Context, fs *node.FS, a node.Attr) (*node.Handle, error) {
+			return fs.OpenFound(ctx, a, false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCell(t, func(t *testing.T, cell *filestest.Cell) {
+				ctx, fs, other := t.Context(), openNode(t, cell), openNode(t, cell)
+				must(t, create(t, fs, "f", "old").Close(ctx))
+				writeText(t, openName(t, fs, "f", true), "own", 0)
+				isolate(cell, fs, false, func() {
+					h := openName(t, other, "f", true)
+					writeText(t, h, "new", 0)
+					must(t, h.Close(ctx))
+				})
+				removed := make(chan struct{})
+				cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+					if r.GetOpen() != nil {
+						<-removed
+					}
+					return deliver()
+				}})
+				found, err := fs.Lookup(ctx, files.RootInode, "f")
+				must(t, err)
+				must(t, other.Remove(ctx, files.RootInode, "f", false))
+				close(removed)
+				if h, err := open(ctx, fs, found); err != syscall.ESTALE {
+					must(t, err)
+					reads(t, h, []byte("new"))
+				}
+			})
+		})
+	}
+}

@@ -15,7 +15,7 @@ import (
 // opening describes an open of a file that exists.
 type opening struct {
 	inode files.Inode
-	// least is the oldest version that the caller may get.
+	// least is the oldest version that the caller may get. 0 stands for the newest that the node has heard of.
 	least           files.Clock
 	write, truncate bool
 	// reopen accepts a file that has been removed, if the node has it open.
@@ -26,7 +26,7 @@ type opening struct {
 // In a cache, that gives a complete file a new inode, which Handle.Attr shows.
 //
 // If another node has just removed the file, Open fails with ESTALE. Unless it takes the lock, it still succeeds if this node
-// has the file's extents, as if it had come a moment earlier.
+// has the extents of the newest version that it has heard of, as if it had come a moment earlier.
 func (t *Table) Open(ctx context.Context, inode files.Inode, write bool) (*Handle, error) {
 	return t.open(ctx, opening{inode: inode, write: write})
 }
@@ -61,6 +61,7 @@ func (t *Table) open(ctx context.Context, o opening) (h *Handle, err error) {
 	t.mu.Lock()
 	f := t.hold(o.inode)
 	f.heardOf(o.least)
+	least := cmp.Or(o.least, f.newest)
 	lookup, recent := t.recent[o.inode]
 	recent = recent && !locks && t.RT.Now().Sub(lookup.at) <= recentAge
 	if recent {
@@ -98,7 +99,7 @@ func (t *Table) open(ctx context.Context, o opening) (h *Handle, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case f.attr.Version < o.least && !f.locked: // it was removed before the node could fetch that version
+	case f.attr.Version < least && !f.locked && !o.reopen: // it was removed before the node could fetch that version
 		return nil, syscall.ESTALE
 	case gone && !o.reopen && f.isIncomplete():
 		return nil, syscall.ESTALE
