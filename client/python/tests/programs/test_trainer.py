@@ -157,7 +157,8 @@ class Job:
 
     def set_aside(self):
         """Run the manual's script."""
-        script, = re.findall(r"```python\n(.*?)```", (CHECKOUT / "docs/guides/transformers.md").read_text(), re.DOTALL)
+        guide = (CHECKOUT / "docs/guides/transformers.md").read_text()
+        script, = re.findall(r"`set_aside\.py`.*?```python\n(.*?)```", guide, re.DOTALL)
         subprocess.run([sys.executable, "-c", script, self.output, str(RANKS)], check=True)
 
     def result(self):
