@@ -126,7 +126,11 @@ func resilienceText(s client.CellStatus) string {
 	if s.Overwrites == "" {
 		return ""
 	}
-	return "if one server stops, " + s.Overwrites
+	text := "if one server stops, " + s.Overwrites
+	if s.ServersDown > 0 || s.SegmentsDegraded > 0 || s.SegmentsAtRisk > 0 { // The estimate assumes that all devices are up.
+		return "once the cell has recovered: " + text
+	}
+	return text
 }
 
 func statusText(w io.Writer, s shownStatus) {
