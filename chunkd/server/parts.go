@@ -2,7 +2,9 @@ package server
 
 import (
 	"cmp"
+	"errors"
 	"sync"
+	"syscall"
 	"time"
 
 	"strake/chunkd/sched"
@@ -153,6 +155,10 @@ func (p *part) ready(err error) {
 
 // completed is called by the device's engine.
 func (p *part) completed(n int, err error) (reply func()) {
+	if errors.Is(err, syscall.EIO) { // Check then reads from the device, which the engine must not wait for.
+		go func() { spawn(p.finish(p.r.source.Check(p.io.Buf, n, err))) }()
+		return nil
+	}
 	return p.finish(p.r.source.Check(p.io.Buf, n, err))
 }
 

@@ -47,7 +47,7 @@ func TestALackOfDescriptorsFailsNeitherDeviceNorShard(t *testing.T) {
 	is(t, s.Create(testSpec(1)), errs.Unavailable)
 	disk.Heal()
 	ok(t, s.Create(testSpec(1)))
-	is(t, device.WrapRead(syscall.EMFILE, "read"), errs.Unavailable)
+	is(t, device.New().WrapRead(syscall.EMFILE, "read"), errs.Unavailable)
 	ok(t, s.Close())
 }
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"strake/chunkd/format"
-	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
@@ -19,7 +18,7 @@ import (
 func (s *Store) List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error) {
 	l := lister{store: s, ref: ref, from: from, most: most}
 	if err := l.run(); err != nil {
-		return nil, 0, 0, device.WrapRead(err, "list shard %v from seq %d", ref.ShardKey, from)
+		return nil, 0, 0, s.dev.WrapRead(err, "list shard %v from seq %d", ref.ShardKey, from)
 	}
 	return l.headers, l.count, l.next, nil
 }

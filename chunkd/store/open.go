@@ -96,6 +96,7 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 		return nil, err
 	}
 	dev := device.New()
+	dev.Disk = fsys
 	dev.FlushEarly = opts.FlushEarly
 	s := &Store{
 		opts: opts, logger: opts.Logger.With("device", sb.UUID.String()), dev: dev, lock: lock,

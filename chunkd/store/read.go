@@ -1,7 +1,6 @@
 package store
 
 import (
-	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardread"
 	"strake/proto/frame"
 )
@@ -16,7 +15,7 @@ import (
 func (s *Store) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
 	n, err := s.reader.Read(ref, ranges, dst)
 	if err != nil {
-		return 0, device.WrapRead(err, "read shard %v", ref.ShardKey)
+		return 0, s.dev.WrapRead(err, "read shard %v", ref.ShardKey)
 	}
 	return n, nil
 }
@@ -29,7 +28,7 @@ func (s *Store) ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []b
 // Headers returns the encoded header of each stripe that overlaps the ranges, once, in offset order.
 func (s *Store) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte, error) {
 	headers, err := s.reader.Headers(ref, ranges)
-	return headers, device.WrapRead(err, "read headers of shard %v", ref.ShardKey)
+	return headers, s.dev.WrapRead(err, "read headers of shard %v", ref.ShardKey)
 }
 
 // CRCs appends the checksum of each block of the ranges to dst; a block that no
@@ -38,7 +37,7 @@ func (s *Store) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte,
 func (s *Store) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32) ([]uint32, error) {
 	dst, err := s.reader.CRCs(ref, ranges, dst)
 	if err != nil {
-		return dst, device.WrapRead(err, "read checksums of shard %v", ref.ShardKey)
+		return dst, s.dev.WrapRead(err, "read checksums of shard %v", ref.ShardKey)
 	}
 	return dst, nil
 }
@@ -52,7 +51,7 @@ type Source = shardread.Source
 // the data file or to read the index. Its errors are those of Read and CRCs.
 func (s *Store) OpenSource(src *Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error {
 	if err := s.reader.Open(src, ref, ranges, checksums); err != nil {
-		return device.WrapRead(err, "read shard %v", ref.ShardKey)
+		return s.dev.WrapRead(err, "read shard %v", ref.ShardKey)
 	}
 	return nil
 }

@@ -41,7 +41,6 @@ func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 		err = c.sync(q)
 	case *simclient.Read:
 		err = c.read(q, r)
-		c.s.Unreadable = c.s.Unreadable || c.failing && errs.KindOf(err) == errs.Corrupt
 	case *simclient.List:
 		r.Bytes, _, r.Next, err = c.store.List(q.Ref, q.From, q.Most)
 	case *pb.FenceRequest:

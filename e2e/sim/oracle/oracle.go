@@ -27,7 +27,6 @@ type Oracle struct {
 	// What the faults excuse.
 	SelfSummed bool                     // blocks end in their own CRC
 	Corrupted  map[layout.DeviceID]bool // devices whose stored bytes were corrupted
-	Unreadable bool                     // a failed disk refused a read, which is reported as corruption
 	Healed     bool                     // the faults have ended
 
 	Newest   *state.View // after the last committed command

@@ -128,10 +128,9 @@ func (r *Read) End(data []byte, err error) {
 	}
 }
 
-// Unexplained reports whether an error claims corruption although none was injected and no
-// disk refused a read.
+// Unexplained reports whether an error claims corruption although none was injected.
 func (o *Oracle) Unexplained(err error) bool {
-	return errs.KindOf(err) == errs.Corrupt && len(o.Corrupted) == 0 && !o.Unreadable
+	return errs.KindOf(err) == errs.Corrupt && len(o.Corrupted) == 0
 }
 
 // submittedMeanwhile reports whether the writer itself submitted the version during the

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"strake/internal/errs"
+	"strake/internal/vfs"
 )
 
 // traffic is the category in which an FS counts written bytes.
@@ -26,6 +27,7 @@ const (
 type Device struct {
 	failure        atomic.Pointer[errs.Error]
 	Failed         chan struct{} // closed by the first failure that is not Close
+	Disk           vfs.FS        // has the superblock, for WrapRead
 	once           sync.Once
 	releaseReserve func() bool  // releases the ballast; reports whether to retry the call
 	CloseIdle      func()       // closes idle files

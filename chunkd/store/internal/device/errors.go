@@ -2,6 +2,7 @@ package device
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"syscall"
 
@@ -26,7 +27,12 @@ func Wrap(err error, op string, args ...any) error {
 }
 
 // WrapRead is Wrap for reads. An untyped disk error becomes Corrupt, so that the caller uses other shards.
-func WrapRead(err error, op string, args ...any) error {
+// But a drive that reads nothing at all is Unavailable, because its data may return. To tell that from a bad
+// sector, WrapRead reads from the drive after an EIO.
+func (d *Device) WrapRead(err error, op string, args ...any) error {
+	if errors.Is(err, syscall.EIO) && errs.KindOf(err) != errs.Unavailable && (d.Err() != nil || readsNothing(d.Disk)) {
+		return errs.As(fmt.Errorf("the drive fails every read: %w", err), errs.Unavailable, op, args...)
+	}
 	var e *errs.Error
 	if err == nil || errors.As(err, &e) {
 		return errs.Wrap(err, op, args...)

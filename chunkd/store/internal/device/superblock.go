@@ -3,6 +3,7 @@ package device
 import (
 	"errors"
 	"io/fs"
+	"syscall"
 
 	"strake/chunkd/format"
 	"strake/internal/errs"
@@ -49,6 +50,22 @@ func WriteSuperblock(fsys vfs.FS, sb format.Superblock) error {
 		return err
 	}
 	return errors.Join(writeSlots(f, sb), f.Close())
+}
+
+// readsNothing reports whether a drive can read neither slot of its superblock.
+func readsNothing(fsys vfs.FS) bool {
+	f, err := fsys.OpenRead(SuperblockFile)
+	if err != nil {
+		return errors.Is(err, syscall.EIO)
+	}
+	defer f.Close()
+	slot := vfs.AlignedBytes(format.SlotDistance)
+	for _, off := range [...]int64{0, format.SlotDistance} {
+		if _, err := f.ReadDirect(slot, off); !errors.Is(err, syscall.EIO) {
+			return false
+		}
+	}
+	return true
 }
 
 // MatchSuperblock checks what the caller expects; zero fields match all.

@@ -107,11 +107,11 @@ func (s *Source) File() vfs.File {
 }
 
 // Check takes the result of a read of File into p. It zeroes what lies past the end of the file,
-// and returns the store's error for the read.
+// and returns the store's error for the read. After an EIO it waits for the device.
 func (s *Source) Check(p []byte, n int, err error) error {
 	s.reader.Device.Read.Add(uint64(n))
 	if err = cmp.Or(s.reader.Device.Err(), zeroPastEnd(p, n, err)); err != nil {
-		return device.WrapRead(err, "read shard %v", s.row.Key())
+		return s.reader.Device.WrapRead(err, "read shard %v", s.row.Key())
 	}
 	return nil
 }
