@@ -45,6 +45,8 @@ type Options struct {
 	Wide      bool  // writers widen after a few blocks
 	Clean     Cleaning
 	Log       *slog.Logger // may be nil
+	// WaitForServers makes opens and reads wait out an outage, as those of a mount do.
+	WaitForServers bool
 	// The clients of one thread share these, because they are expensive to make.
 	Builder *build.Builder
 	Coders  *erasure.Set
@@ -69,7 +71,8 @@ func New(w World, watch Observer, opts Options) *Client {
 
 // Open opens the client's session.
 func (c *Client) Open() (err error) {
-	c.volumes, err = c.dial(context.Background(), session.Config{Owner: c.opts.Owner, Janitor: c.opts.Janitor, Log: c.opts.Log})
+	c.volumes, err = c.dial(context.Background(), session.Config{Owner: c.opts.Owner, Janitor: c.opts.Janitor, Log: c.opts.Log,
+		WaitForServers: c.opts.WaitForServers})
 	return err
 }
 

@@ -106,6 +106,14 @@ func TestAnOpenDoesNotReturnToTheVersionUnderLostChanges(t *testing.T) {
 	}
 }
 
+func TestAJobWaitsForADriveThatHasStoppedReading(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 840001608, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

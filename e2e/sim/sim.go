@@ -214,7 +214,7 @@ func (s *Sim) build() {
 		clients = fileNodes
 	}
 	for i := range clients {
-		s.addClient(des.Node(metaServers+len(s.chunks)+i), simclient.Options{Owner: "client", Clean: s.habits.cleaning()})
+		s.addClient(des.Node(metaServers+len(s.chunks)+i), simclient.Options{Owner: "client", Clean: s.habits.cleaning(), WaitForServers: s.files != nil})
 	}
 }
 
