@@ -1,11 +1,16 @@
 package scaleout
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"strake/client"
 	"strake/e2e/internal/hardware"
+	"strake/internal/membudget"
 )
 
 // The servers of one segment, with one connection each, move 8 GB/s of data. The rates are of fake time.
@@ -56,17 +61,54 @@ func (r *rig) limitTraining(rate hardware.Rate) {
 	time.Sleep(5 * time.Second) // The limit reaches the servers.
 }
 
-// An ordinary window keeps at most eight of these links busy.
-func TestAStreamWidensOnlyIfItsLimitLeavesRoom(t *testing.T) {
-	const size, link = 768 * mib, 4 * mib
-	onRig(t, "18 servers", slowLinks(18, link), size, func(t *testing.T, r *rig) {
-		r.limitTraining(2 * link)
-		if got := r.read(plain, 128*mib, "v"); got.wire > 1.1 {
-			t.Errorf("a throttled stream has fetched %.2f times what it has read", got.wire)
+// startInference makes small reads all over the volume, until stop is called.
+func (r *rig) startInference(size int64) (stop func()) {
+	v, err := r.node().Open(r.t.Context(), "v", client.OpenOptions{Class: "inference"})
+	r.must(err)
+	var stopped atomic.Bool
+	var reader errgroup.Group
+	reader.Go(func() (err error) {
+		block := make([]byte, 4096)
+		for at := int64(0); err == nil && !stopped.Load(); at += 37 * mib {
+			_, err = v.ReadAt(block, at%size)
+			time.Sleep(20 * time.Millisecond)
 		}
-		r.limitTraining(30 * link)
-		if got := r.read(plain, size, "v").rate / link; got <= 8 {
-			t.Errorf("far below its limit, a stream has kept %.1f links busy", got)
+		return err
+	})
+	time.Sleep(2 * time.Second) // The servers' guards start.
+	return func() {
+		stopped.Store(true)
+		r.must(reader.Wait())
+	}
+}
+
+// widens reads the start of the volume, and reports whether the stream has borrowed the memory for a wide window.
+func (r *rig) widens(size int64) (borrowed bool) {
+	budget, node := membudget.Process(), r.node()
+	budget.Add(gib)
+	defer budget.Add(-gib)
+	defer func() { r.must(node.Close()) }()
+	v, err := node.Open(r.t.Context(), "v", client.OpenOptions{})
+	r.must(err)
+	free := budget.Free()
+	r.must(plain.each(0, size, func(p []byte, at int64) error {
+		_, err := v.ReadAt(p, at)
+		borrowed = borrowed || budget.Free() < free
+		return err
+	}))
+	return borrowed
+}
+
+func TestAThrottledStreamTriesAWideWindowOnlyWithoutInference(t *testing.T) {
+	const size = 128 * mib
+	onRig(t, "6 servers", datacenter(6), size, func(t *testing.T, r *rig) {
+		r.limitTraining(16 * mib)
+		if !r.widens(size) {
+			t.Error("under a limit alone, a stream has tried no wide window")
+		}
+		defer r.startInference(size)()
+		if r.widens(size) {
+			t.Error("beside inference, a throttled stream has tried a wide window")
 		}
 	})
 }

@@ -112,7 +112,7 @@ func CounterOf(ctx context.Context) *Counter {
 	return nil
 }
 
-// NoteThrottled records that a server has held back a read of the request of ctx, for its class's limit or ceiling.
+// NoteThrottled records that a server has held back a read of the request of ctx, while its class has a ceiling.
 func NoteThrottled(ctx context.Context) {
 	if c := callOf(ctx); c != nil {
 		c.throttled.Store(true)

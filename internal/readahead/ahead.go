@@ -77,7 +77,7 @@ type Request struct {
 	Room layout.BlockCount
 	// Cores is how many the process may use.
 	Cores int
-	// Throttled says that a server has held back a read of this class within ThrottledFor.
+	// Throttled says that a server has held back a read of this class within ThrottledFor, while the class had a ceiling.
 	Throttled bool
 }
 

@@ -42,8 +42,8 @@ type limits struct {
 }
 
 // classLimit holds when the latest reply in a class came, the latest that mentioned a
-// limit, and the latest that had waited for it. Times are Unix ns; 0 means never.
-type classLimit struct{ any, limited, throttled atomic.Int64 }
+// limit, the latest that had waited for it, and the latest that was Slowed. Times are Unix ns; 0 means never.
+type classLimit struct{ any, limited, throttled, slowed atomic.Int64 }
 
 // Flow is one tenant's requests in one class to one server.
 type Flow struct {
@@ -72,9 +72,12 @@ func (s *Peers) RecentlyThrottled(class layout.Class, now time.Time) bool {
 	return s.limits.throttled(class, now)
 }
 
-// SinceThrottled returns how long ago a server last said that it throttles the class.
-func (s *Peers) SinceThrottled(class layout.Class, now time.Time) time.Duration {
-	return time.Duration(now.UnixNano() - s.limits.classes[class].throttled.Load())
+// Slowed reports whether a reply says that its class is throttled while it has a ceiling, which protects another class's latency.
+func Slowed(r *frame.Reply) bool { return r.Throttled && r.Window != 0 }
+
+// SinceSlowed returns how long ago a reply in the class was last Slowed.
+func (s *Peers) SinceSlowed(class layout.Class, now time.Time) time.Duration {
+	return time.Duration(now.UnixNano() - s.limits.classes[class].slowed.Load())
 }
 
 // note records what a reply says about its class.
@@ -86,6 +89,9 @@ func (l *limits) note(class layout.Class, r *frame.Reply, now time.Time) {
 	}
 	if r.Throttled {
 		s.throttled.Store(now.UnixNano())
+	}
+	if Slowed(r) {
+		s.slowed.Store(now.UnixNano())
 	}
 }
 

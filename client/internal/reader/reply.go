@@ -18,7 +18,7 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	}
 	kind := errs.KindOf(c.Err)
 	f.noteHealth(c, kind)
-	if c.Reply.Throttled {
+	if peers.Slowed(&c.Reply) {
 		calltime.NoteThrottled(ctx)
 	}
 	if kind == errs.Overloaded && c.retries < overloadBackoff.Tries {
