@@ -57,7 +57,7 @@ func (d *declared) addFile(t *testing.T, path, text string, inMeta bool) {
 			if receiver, ok := f.Recv.List[0].Type.(*ast.Ident); ok {
 				d.events[strings.ToLower(wordStart.ReplaceAllString(receiver.Name, "-$0"))] = true
 			}
-		} else if strings.Contains(strings.ToLower(text[f.Pos()-1:f.End()-1]), "journal.add(") {
+		} else if addsEvent.MatchString(text[f.Pos()-1 : f.End()-1]) {
 			for literal := range literals(f) {
 				if eventName.MatchString(literal) {
 					d.events[literal] = true
@@ -66,6 +66,9 @@ func (d *declared) addFile(t *testing.T, path, text string, inMeta bool) {
 		}
 	}
 }
+
+// addsEvent matches a call that records an event. Releases up to 0.4.0 call the event log a journal.
+var addsEvent = regexp.MustCompile(`(?i)(journal|eventlog)\.add\(`)
 
 // hasMetric reports whether one file has the name as a literal, or as a prefix and a rest.
 func (d *declared) hasMetric(name string) bool {
