@@ -3,6 +3,7 @@ package fusemount
 import (
 	"bytes"
 	"encoding/binary"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,8 +19,10 @@ func TestIdleInputsGiveTheirMemoryBackAndOthersKeepTheirRequests(t *testing.T) {
 		}
 		defer shared.close()
 		s := &server{slots: shared, done: make(chan struct{})}
+		var trimming sync.WaitGroup
+		defer trimming.Wait()
 		defer close(s.done)
-		go s.trimInputs()
+		trimming.Go(s.trimInputs)
 		const burst, unanswered = 16, 7
 		data := bytes.Repeat([]byte{1}, inputBytes)
 		for range 2 {
