@@ -128,7 +128,7 @@ func TestPagesShowWhatTheCellHoldsAndDoes(t *testing.T) {
 		v.sees("/", "Healthy", "4 up", "no requests")
 		time.Sleep(5 * time.Second) // of fake time, for heartbeats to spread the objective
 
-		writeVolume(t, admin, "scratch")
+		writeVolume(t, cell.Dial(), "scratch") // A new session knows the objective at once.
 		v.sees("/performance", `training: 2(\.\d)? MiB/s`, `training 1 s servers 0\.00× 0\.00× met clients 0\.00× 0\.00× met`) // 2+2 doubles the bytes
 		_, err = admin.CreateTags(t.Context(), "scratch@plain")
 		must(t, err)
@@ -244,7 +244,8 @@ func TestTheOverviewSaysWhenOnlyTheServersMeetAnObjective(t *testing.T) {
 		must(t, err)
 		writeVolume(t, admin, "v")
 		time.Sleep(5 * time.Second) // of fake time, for heartbeats to spread the objective
-		volume, err := admin.Open(t.Context(), "v", client.OpenOptions{})
+
+		volume, err := cell.Dial().Open(t.Context(), "v", client.OpenOptions{}) // A new session knows the objective at once.
 		must(t, err)
 		defer volume.Close()
 		ctx := calltime.Begin(t.Context(), time.Now().Add(-time.Minute))
