@@ -41,6 +41,6 @@
 // Shutdown. A connection's goroutine exits when the peer disconnects, on an error, after Limits.Idle without
 // a request, or when Close drains it. It waits for the goroutines it started. Close waits for all connections.
 //
-// Times in replies. Queue is the time from the receipt of a request to its first dispatch. Service is the
-// time spent in dispatch slots and in Store.Sync.
+// Times in replies. Queue is the time from the receipt of a request to its first dispatch, and includes the waits between the
+// parts of a large read. Service is the time spent in dispatch slots and in Store.Sync.
 package server
