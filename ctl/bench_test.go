@@ -38,7 +38,7 @@ func TestBenchListsItsCases(t *testing.T) {
 func TestBenchRefusesBeforeItStarts(t *testing.T) {
 	for _, args := range [][]string{
 		{"bench", "--case", "warpread"}, {"bench", "--seconds", "0"}, {"bench", "--chunkds", "1"}, {"bench", "--clients", "0"},
-		{"bench", "rebuild", "--m", "0"}, {"bench", "rebuild", "--emulate-device", "bad"},
+		{"bench", "rebuild", "--m", "0"}, {"bench", "--tls", "--cell", "127.0.0.1:1", "--volume", "v"}, {"bench", "rebuild", "--emulate-device", "bad"},
 		{"bench", "--size", "1MiB"}, {"bench", "--trace", "/nonexistent/f"}, {"bench", "interference", "--trace", "/nonexistent/f"}, {"bench", "--cell", "127.0.0.1:1"}, {"bench", "report"}, {"bench", "report", "x", "--from", "/nonexistent"},
 	} {
 		out, bad, code := run(append(args, "-o", "json")...)

@@ -33,6 +33,8 @@ type target struct {
 	meter   host.Meter // servers alone
 	counted int        // servers in meter
 	stopped *cluster.Process
+
+	credentials string // the directory of this process's credentials, if it must use TLS
 }
 
 // newTarget starts a throwaway cell, or connects to the one that is given.
@@ -43,6 +45,9 @@ func newTarget(ctx context.Context, o Options) (*target, error) {
 	}
 	files, _ := own.Files.(*identity.Credentials)
 	t := &target{address: o.Cell, control: rpc.NewPool(network.Policy{Credentials: files, PlainLoopback: own.OptionalOnLoopback})}
+	if files != nil && !own.OptionalOnLoopback {
+		t.credentials = files.Dir()
+	}
 	if err := t.open(ctx, o); err != nil {
 		_ = t.close() // what began already; the first error tells more
 		return nil, err
@@ -67,7 +72,7 @@ func (t *target) start(ctx context.Context, o Options) (err error) {
 	if t.dir, err = os.MkdirTemp(o.Dir, "strake-bench-"); err != nil {
 		return errs.As(err, errs.Unavailable, "make a directory for the cell")
 	}
-	options := cluster.Options{Binary: o.Binary, Dir: t.dir, Chunkds: o.Chunkds, Meta: o.Metas}
+	options := cluster.Options{Binary: o.Binary, Dir: t.dir, Chunkds: o.Chunkds, Meta: o.Metas, Credentials: t.credentials}
 	if o.Emulate != "" {
 		options.ChunkdArgs = []string{"--emulate-device", o.Emulate}
 	}

@@ -39,7 +39,7 @@ type Options struct {
 	ChunkdArgs, MetaArgs []string
 	// AdvertiseHost is the name by which chunk servers advertise themselves; "" is 127.0.0.1.
 	AdvertiseHost string
-	// Credentials is the directory with an administrator's credentials, if Program gives the servers theirs.
+	// Credentials is the directory with an administrator's credentials, if Program or the environment gives the servers theirs.
 	Credentials string
 	// Logger is the log of the clients that Dial returns. It may be nil.
 	Logger *slog.Logger

@@ -68,8 +68,12 @@ All clients run on this machine. To measure from many nodes, use strake bench cl
 	benchFlags(c, &o)
 	c.Flags().StringVar(&o.Cache, "cache", bench.Warm, cacheUsage)
 	c.Flags().BoolVar(&list, "list", false, "list the cases without running them")
-	c.AddCommand(a.benchCluster(), a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchKV(), a.benchReplay(), a.benchWorker())
-	return c
+	c.AddCommand(a.benchCluster())
+	for _, sub := range []*cobra.Command{a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchKV(), a.benchReplay()} {
+		c.AddCommand(a.withTLSFlag(sub))
+	}
+	c.AddCommand(a.benchWorker())
+	return a.withTLSFlag(c)
 }
 
 // benchFlags are the flags that the bench and its report share.
@@ -119,7 +123,7 @@ func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 	if o.Chunkds < 2 || o.Chunkds > devcell.MaxServers {
 		return cli.Usagef("--chunkds %d: must be from 2 to %d", o.Chunkds, devcell.MaxServers)
 	}
-	credentials := identity.None // a throwaway cell has no TLS
+	credentials := a.temporaryCredentials
 	if cmd.Flags().Changed("cell") {
 		o.Cell, credentials = a.Config.Cell, a.Config.Credentials
 	}

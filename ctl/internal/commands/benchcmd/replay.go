@@ -14,7 +14,6 @@ import (
 	"strake/ctl/internal/profile"
 	"strake/ctl/internal/replay"
 	"strake/internal/errs"
-	"strake/internal/identity"
 )
 
 // errEnough ends the reading of a trace at --requests.
@@ -110,7 +109,7 @@ func (a *app) replay(cmd *cobra.Command, path string, o replayFlags) error {
 	}
 	a.Infof("starting a temporary cell")
 	return bench.InTemporaryCell(cmd.Context(), o.cell, func(cell train.Cell) error {
-		a.Config.Cell, a.Config.Credentials, a.Config.Tenant, o.Prepared = cell.Address, identity.None, "", cell.Evict
+		a.Config.Cell, a.Config.Credentials, a.Config.Tenant, o.Prepared = cell.Address, a.temporaryCredentials, "", cell.Evict
 		return a.WithCell(cmd.Context(), run)
 	})
 }
