@@ -380,7 +380,10 @@ bench-models: build bin/strake-0.4.0 ## nodes load one model over 18 shaped link
 
 bench-scale: build ## streams and crowds in simulated cells of 6 to 96 servers, then on 18 shaped links, which needs root: [MIB=8192]
 	cd e2e/scaleout && $(GO) test -run 'Report$$' -timeout 0 -args -report -report.mib=$(or $(MIB),8192)
-	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=18 \
+	$(MAKE) bench-links
+
+bench-links: build ## only the real servers on shaped links; needs root: [SERVERS=18] [TLS=1] [MIB=8192]
+	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=$(or $(SERVERS),18) STRAKE_SHAPED_TLS=$(TLS) \
 	  $(GO) test -exec ./links.sh -run TestReportOfProcesses -timeout 1h -args -report.mib=$(or $(MIB),8192)
 
 bench-qos: ## inference beside training, checkpoints, a hot start and a rebuild in a simulated cell: [CASES=pattern] [SEED=1] [PAUSE=30m]
