@@ -21,7 +21,9 @@ func (a *app) benchKV() *cobra.Command {
 		Long: `Mount a cache of a temporary cell several times, and replay what the directory back ends of
 inference engines do: store objects under a temporary name and rename them, look them up in
 batches, and load those of another node. Loads are cold, one at a time, verified, and compared
-with the Go client's read of a volume. It needs FUSE.`,
+with the Go client's read of a volume. It needs FUSE.
+
+The cache is smaller than the data, so KEPT counts the objects that were not evicted.`,
 		Example: "  strake bench kv\n  strake bench kv --objects 8MiB --nodes 4 --dir /mnt/nvme0 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, text := range objects {
