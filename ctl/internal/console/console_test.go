@@ -128,7 +128,8 @@ func TestPagesShowWhatTheCellHoldsAndDoes(t *testing.T) {
 		v.sees("/", "Healthy", "4 up", "no requests")
 		time.Sleep(5 * time.Second) // of fake time, for heartbeats to spread the objective
 
-		writeVolume(t, cell.Dial(), "scratch") // A new session knows the objective at once.
+		// A new session knows the objective at once.
+		writeVolume(t, cell.Dial(), "scratch")
 		v.sees("/performance", `training: 2(\.\d)? MiB/s`, `training 1 s servers 0\.00× 0\.00× met clients 0\.00× 0\.00× met`) // 2+2 doubles the bytes
 		_, err = admin.CreateTags(t.Context(), "scratch@plain")
 		must(t, err)
