@@ -92,6 +92,21 @@ func (s *Sim) restoreMetadata(index layout.VolumeID) {
 	s.meta.restore(saved)
 	s.Run(s.Now+s.Between(0, calm), func() bool { return false })
 	s.stage("the check after a restore", cell, func() { d.CheckRestored(moved) })
+	if s.opts.Seed%3 == 1 && !s.files.Cache { // A cache may lose any name.
+		s.replaceIdleNameServer(d, cell)
+	}
+}
+
+// replaceIdleNameServer has the leader replace a name server that its nodes still reach. Under the usual workload, such a
+// server soon ends because a write to its index is fenced. An idle one is stopped only by its lease.
+func (s *Sim) replaceIdleNameServer(d *filework.Disaster, cell *simclient.Client) {
+	const cutOff = time.Minute
+	old := s.newestHost
+	s.cutOffFromLeader(old, cutOff)
+	s.Run(s.Now+cutOff, func() bool { return s.newestHost != old })
+	if s.newestHost != old {
+		s.stage("the check of a replaced name server", cell, d.CheckReplaced)
+	}
 }
 
 // backupStream collects a backup.

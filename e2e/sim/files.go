@@ -109,18 +109,23 @@ func (s *Sim) nameServerFaults() {
 		case 1:
 			s.Note("name server is paused", uint64(host.number))
 			host.Pause(d)
-		case 2, 3: // the nodes still reach it
-			s.Note("name server is cut off from the leader", uint64(host.number))
-			for meta := range des.Node(metaServers) {
-				s.net.Blocked[[2]des.Node{host.Node, meta}] = true
-				s.After(d, func() { delete(s.net.Blocked, [2]des.Node{host.Node, meta}) })
-			}
+		case 2, 3:
+			s.cutOffFromLeader(host, d)
 		default:
 			node := s.clients[s.Rand.IntN(len(s.clients))]
 			s.Note("node is paused", uint64(node.Number))
 			node.Pause(nodeExpiry + d)
 		}
 	})
+}
+
+// cutOffFromLeader keeps a name server's host from the metadata servers for a time. The nodes still reach it.
+func (s *Sim) cutOffFromLeader(host *chunkServer, d time.Duration) {
+	s.Note("name server is cut off from the leader", uint64(host.number))
+	for meta := range des.Node(metaServers) {
+		s.net.Blocked[[2]des.Node{host.Node, meta}] = true
+		s.After(d, func() { delete(s.net.Blocked, [2]des.Node{host.Node, meta}) })
+	}
 }
 
 // holderFault at times aims a fault at a node that holds a lock or has its turn, or at the name server that knows of that.

@@ -22,5 +22,6 @@
 //	F-disaster  After a metadata restore or the loss of a block of the index, no file reads as other bytes.
 //	F-restore   After a restore, each file from before the backup is whole, or was moved and is named by the check. New files
 //	            work on old and new nodes, and no inode number is used again.
+//	F-replaced  A name server that has been replaced answers no lookup from its old state.
 //	F-salvage   A salvage is read-only, and has every file unless it reports damage.
 package filework
