@@ -31,7 +31,7 @@ const (
 )
 
 var charts = []chart{
-	{"docs/images/small-files.svg", "Shuffled files of 110 KB, read by 8 processes without TLS", "MiB/s", "mib_per_s", []bar{
+	{"docs/images/small-files.svg", "Shuffled files of 110 KB, read by 8 processes; only strake has TLS", "MiB/s", "mib_per_s", []bar{
 		{localSeries, "Local files", "small files, local"},
 		{strakeSeries, "strake dataset, from Python", "small files, read_batch"},
 		{strakeSeries, "strake dataset, mounted", "small files, mount"},
