@@ -104,7 +104,12 @@ func (l *Ledger) sweep(minute uint64, view *state.View) {
 		return
 	}
 	l.swept = minute
-	maps.DeleteFunc(l.windows, func(_ flow, w *window) bool { return w.sum(minute, longMinutes) == Calls{} })
+	// With maps.DeleteFunc, Go 1.26's compiler crashes here when it instruments the code for fuzzing.
+	for f, w := range l.windows {
+		if w.sum(minute, longMinutes) == (Calls{}) {
+			delete(l.windows, f)
+		}
+	}
 	maps.DeleteFunc(l.sessions, func(id layout.SessionID, _ reporter) bool {
 		_, open := view.Session(id)
 		return !open
