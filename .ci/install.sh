@@ -45,7 +45,7 @@ install_tools() { # install_tools PART
     console) need "${common_tools[@]}" chromium:chromium ;;
     e2e) need "${common_tools[@]}" docker:docker.io docker-compose:docker-compose && go -C deploy/etcd mod download ;;
     # The guest is built from downloaded packages, so it needs current lists even if nothing is missing here.
-    kernel | oldkernel | oldkernels | attach | nvme | systemd) update_lists && need "${common_tools[@]}" qemu-system-x86_64:qemu-system-x86 cpio:cpio ;;
+    kernel | oldkernel | linux510 | attach | nvme | systemd) update_lists && need "${common_tools[@]}" qemu-system-x86_64:qemu-system-x86 cpio:cpio ;;
     rdmaguest) install_tools kernel && need_verbs ;;
     *) need "${common_tools[@]}" ;;
   esac
