@@ -48,6 +48,7 @@ func (f fabric) startCell(t *testing.T) {
 }
 
 // overRDMA fails unless RoCE has carried the payload since the last take, and TCP next to nothing.
+// The client must require RDMA. Otherwise it uses TCP when a busy machine delays the negotiation.
 func (f fabric) overRDMA(t *testing.T, payload int) traffic {
 	t.Helper()
 	seen := f.wire.take()
@@ -126,9 +127,9 @@ func (f fabric) trafficClass(t *testing.T) {
 		if try > 5 {
 			t.Fatal("the packets are not marked")
 		}
-		f.client.sh(t, "export STRAKE_CLASS=checkpoint; import; compare")
+		f.client.sh(t, "export STRAKE_RDMA=require STRAKE_CLASS=checkpoint; import; compare")
 	}
-	f.client.sh(t, "compare")
+	f.client.sh(t, "compare --rdma require")
 	if seen := f.overRDMA(t, 4*mib); seen.byDSCP[26] > 0 {
 		t.Error("another class has the mark too")
 	}
@@ -138,7 +139,7 @@ func (f fabric) mount(t *testing.T) {
 	f.client.sh(t, `
 		modprobe fuse; mkdir -p /tmp/tree /mnt/d; head -c $((8 * mib)) /dev/urandom >/tmp/tree/file
 		strake-rdma dataset import d@1 /tmp/tree --k 2 --m 1
-		strake-rdma agent serve --cache-dir /tmp/cache --cache-size 256MiB >/tmp/agent.log 2>&1 & echo $! >/tmp/agent.pid
+		strake-rdma agent serve --rdma require --cache-dir /tmp/cache --cache-size 256MiB >/tmp/agent.log 2>&1 & echo $! >/tmp/agent.pid
 		await test -S /run/strake-agent/agent.sock`)
 	f.wire.take()
 	f.client.sh(t, `
