@@ -31,7 +31,7 @@ func (f *fetcher) hedgeLateCalls(ctx context.Context) {
 }
 
 // hedge asks other shards for a late call's bytes. It postpones that while the call waits
-// for its link or its class's rate limit, while other servers pause as long, or while the hedge budget is used up.
+// for its link or its class's rate limit, while other servers pause as long or are silent too, or while the hedge budget is used up.
 func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 	allowed := max(c.allowed, f.peers.Health.Pauses.Usual(c.to.Server, c.judgedSize(), now))
 	from := c.countsFrom(now)
@@ -52,6 +52,10 @@ func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
 	}
 	if suspect {
 		f.probe(c)
+	}
+	if health.Suspect(c.to.Server) && health.Stalled(f.segment(c.req.Segment), c.judgedSize(), now.Sub(c.sentAt)) {
+		f.stillLate(ctx, c, now)
+		return
 	}
 	c.late, c.lateAt = true, now.Add(peers.MinUnresponsive)
 	if !f.hedged {
