@@ -172,7 +172,7 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 				return err
 			}
 			return a.Print(map[string]any{"device": id, "server": s.ID, "used_bytes": d.UsedBytes}, func(w io.Writer) {
-				fmt.Fprintf(w, "device %d of server %d is removed; start the server with a new drive in its place, and keep the old one until the rebuild is done\n\nfollow the rebuild:  strake rebuild status\n", id, s.ID)
+				fmt.Fprintf(w, "device %d of server %d is removed; unless you retire that server, start it with a new drive in its place; keep the old drive until the rebuild is done\n\nfollow the rebuild:  strake rebuild status\n", id, s.ID)
 			})
 		}
 	}
