@@ -1,12 +1,11 @@
-// Package tidy is the house rules of this repository, kept as tests over its
-// source: which packages are pure, who may import whom, how long a function may
-// be, which decoders are fuzzed. A rule that only stands in a document is
-// forgotten; one that fails a test is not.
+// Package tidy enforces this repository's conventions with tests over its source: which packages
+// are pure, which imports are allowed, and which decoders are fuzzed. It contains no product code,
+// and nothing imports it.
 //
-// It owns no product code and nothing imports it. A rule is a function from the
-// parsed tree to a list of complaints, each beginning with a place that an editor
-// can jump to; every rule is shown a small tree that breaks it, so that a rule
-// which no longer sees anything fails too. testdata/long.txt lists the functions
-// that may be longer than the limit. Add one there if splitting it would make it
-// harder to read; never squeeze its statements together to make it fit.
+// A rule is a function from the parsed tree to a list of complaints. Each complaint begins with a
+// position that an editor can jump to. Every rule is also tested on a small tree that breaks it.
+//
+// The sizes of functions, files and packages never fail a test. To list the large ones, run:
+//
+//	go test -v -run TestTree ./internal/tidy
 package tidy

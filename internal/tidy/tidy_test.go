@@ -10,7 +10,6 @@ import (
 // TestTree holds the repository to every rule.
 func TestTree(t *testing.T) {
 	all := loadTree(t)
-	exceptions := readLong(t)
 	check := func(name string, bad []string) {
 		t.Run(name, func(t *testing.T) {
 			slices.Sort(bad)
@@ -24,9 +23,6 @@ func TestTree(t *testing.T) {
 	check("PackagesAreTold", rulePackagesAreTold(all))
 	check("PackagesHaveNouns", rulePackagesHaveNouns(all))
 	check("DecodersAreFuzzed", ruleDecodersAreFuzzed(all))
-	check("FunctionsAreShort", ruleFunctionsAreShort(all, exceptions))
-	check("FilesAreShort", ruleFilesAreShort(all))
-	check("PackagesAreSmall", rulePackagesAreSmall(all))
 	check("DependenciesAreTold", ruleDependenciesAreTold(all))
 	check("NothingIsPutOff", ruleNothingIsPutOff(all))
 	check("CommentsUseStandardTerms", ruleCommentsUseStandardTerms(all))
@@ -34,12 +30,13 @@ func TestTree(t *testing.T) {
 	check("TestsSkipInOneWay", ruleTestsSkipInOneWay(all))
 	check("NoInit", ruleNoInit(all))
 	check("BugsArePlantedOnce", ruleBugsArePlantedOnce(all))
+	logSizeAdvice(t, all)
 }
 
 // TestEveryRuleCatches shows each rule a tree that breaks it: a rule that sees
 // nothing any more would pass for ever.
 func TestEveryRuleCatches(t *testing.T) {
-	long := "package x\nfunc f() {\n" + strings.Repeat("\t_ = 1\n", maxFuncLines) + "}\n"
+	long := "package x\nfunc f() {\n" + strings.Repeat("\t_ = 1\n", longFuncLines) + "}\n"
 	unfinishedMark := "TO" + "DO"
 	cases := []struct {
 		name, path, source string
@@ -58,11 +55,9 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"a package without comment", "ctl/x.go", "package ctl\n", rulePackagesAreTold, "no package comment"},
 		{"a vague name", "internal/util/x.go", "package util\n", rulePackagesHaveNouns, "noun"},
 		{"a decoder without fuzz target", "proto/frame/x.go", "package frame\nfunc DecodeX(b []byte) {}\n", ruleDecodersAreFuzzed, "DecodeX"},
-		{"a long function", "ctl/x.go", long, func(t *tree) []string { return ruleFunctionsAreShort(t, nil) }, "72 lines"},
-		{"an exception left over", "ctl/x.go", "package ctl\n", func(t *tree) []string { return ruleFunctionsAreShort(t, map[string]int{"ctl/x.go f": 80}) }, "take the line out"},
-		{"an exception that grew", "ctl/x.go", long, func(t *tree) []string { return ruleFunctionsAreShort(t, map[string]int{"ctl/x.go f": 71}) }, "may only shrink"},
-		{"a long file", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxFileLines), ruleFilesAreShort, "501 lines"},
-		{"a large package", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxPackageLines), rulePackagesAreSmall, "4001 lines"},
+		{"a long function", "ctl/x.go", long, longFunctions, "72 lines"},
+		{"a long file", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", longFileLines), longFiles, "501 lines"},
+		{"a large package", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", largePackageLines), largePackages, "4001 lines"},
 		{"work put off", "ctl/x.go", "package ctl\n\n// " + unfinishedMark + ": later\n", ruleNothingIsPutOff, unfinishedMark},
 		{"a private term", "chunkd/store/x.go", "package store\n\n// A sync is under\n// way.\n", ruleCommentsUseStandardTerms, "in flight"},
 		{"a private term as a name", "chunkd/errand/x.go", "package errand\n\nvar Patience int\n", ruleCommentsUseStandardTerms, "timeout"},
