@@ -57,7 +57,7 @@ type conn struct {
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{srv: s, nc: nc, sock: s.socketOf(nc), access: s.accessOf(nc), current: s.getRequest(), slots: make(chan struct{}, s.limits.ConnRequests)}
 	c.marker = network.NewMarker(nc)
-	c.window = protect.Window{TCP: network.NewReceiveWindow(nc), Limits: windowLimits{s}, Counter: s.protected}
+	c.window = protect.Window{TCP: network.NewReceiveWindow(nc), Pacer: network.NewPacer(nc), Limits: windowLimits{s}, Counter: s.protected}
 	c.in = input{nc: nc, sock: c.sock, pool: &s.pool, copied: &s.Counters.CopiedBytes, idle: s.limits.Idle, received: time.Now()}
 	c.out = batch{pool: &s.pool, memory: s.memory}
 	c.reads.conn, c.reads.start, c.reads.write = c, c.reads.startReplies, c.reads.writeReplies

@@ -60,7 +60,7 @@ func (c *conn) hello(r *request) error {
 			WithHint("check the addresses given to --cell")
 	default:
 		if first {
-			c.job = h.Job
+			c.job, c.window.ClientLimits = h.Job, r.LimitsWindow
 		}
 		body.Handle, err = c.access.Hello(h.Token)
 	}

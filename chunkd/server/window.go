@@ -10,7 +10,7 @@ import (
 // limitWindow limits what the client can send. The reply carries the limit, so that the client can do the same for reads.
 func (c *conn) limitWindow(r *request) {
 	if r.Kind == frame.Read || r.Kind == frame.Append {
-		r.reply.Window, _ = c.window.Limit(r.received, r.tag(false, r.Payload))
+		c.window.Limit(r.received, r.tag(false, r.Payload), &r.reply)
 	}
 }
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"math"
 	"net"
 	"syscall"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/qos"
+	"strake/internal/skiptest"
 	"strake/proto/frame"
 	"strake/proto/transport"
 )
@@ -25,9 +27,18 @@ func (c *cluster) setCeiling(class layout.Class, work int64) {
 	}
 }
 
+// limitedConn records its receive window.
+type limitedConn struct {
+	net.Conn
+	window int
+}
+
+func (c *limitedConn) LimitWindow(bytes int) { c.window = bytes }
+
 func TestTheWindowFollowsTheCeilingTheReservationsAndTheObjective(t *testing.T) {
 	c := start(t, Limits{}, newFakeStore(), newFakeStore())
-	connection, now := &conn{window: protect.Window{Limits: windowLimits{c.Server}}}, time.Now()
+	socket, now := &limitedConn{}, time.Now()
+	connection := &conn{window: protect.Window{TCP: network.NewReceiveWindow(socket), Limits: windowLimits{c.Server}, ClientLimits: true}}
 	job := mclock.Key{Tenant: 4, Class: layout.ClassTraining, Job: qos.JobBit | 1<<8}
 	want := func(when string, flow mclock.Key, bytes uint32) {
 		t.Helper()
@@ -48,8 +59,7 @@ func TestTheWindowFollowsTheCeilingTheReservationsAndTheObjective(t *testing.T) 
 		d.Sched.(*sched.QoS).SetWriteCeiling(job.Class, 5e6)
 	}
 	want("with a lower ceiling on writes", job, 40e3)
-	_, got := connection.window.Limit(now, sched.Tag{Class: job.Class, Tenant: job.Tenant})
-	if got != 20e3 {
+	if got := socket.window; got != 20e3 {
 		t.Errorf("writes at 5 MB/s on two devices have a window of %d bytes", got)
 	}
 	want("in another class", mclock.Key{Class: layout.ClassInference}, 0)
@@ -65,17 +75,21 @@ func TestTheWindowFollowsTheCeilingTheReservationsAndTheObjective(t *testing.T) 
 }
 
 func windowClampOf(t *testing.T, c net.Conn) uint32 {
+	return optionOf(t, c, unix.IPPROTO_TCP, unix.TCP_WINDOW_CLAMP)
+}
+
+func optionOf(t *testing.T, c net.Conn, level, option int) uint32 {
 	t.Helper()
 	socket, err := network.Raw(c).(syscall.Conn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var clamp int
-	closed := socket.Control(func(fd uintptr) { clamp, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_WINDOW_CLAMP) })
+	var value int
+	closed := socket.Control(func(fd uintptr) { value, err = unix.GetsockoptInt(int(fd), level, option) })
 	if closed != nil || err != nil {
 		t.Fatal(closed, err)
 	}
-	return uint32(clamp)
+	return uint32(value)
 }
 
 func TestBothEndsLimitTheirSocketsForASlowedClassOnly(t *testing.T) {
@@ -83,6 +97,9 @@ func TestBothEndsLimitTheirSocketsForASlowedClassOnly(t *testing.T) {
 	shard(t, c.store, ref(9, 0), 4<<20)
 	c.setCeiling(layout.ClassTraining, qos.MinCeiling)
 	ends := map[string]net.Conn{"client": c.dial(t).nc}
+	if window := network.NewReceiveWindow(ends["client"]); !window.CanLimit() {
+		skiptest.Unsupported(t, skiptest.Kernel, "it is not known to limit windows safely")
+	}
 	dial := func(context.Context, string) (net.Conn, error) { return ends["client"], nil }
 	client, err := transport.NewTCPOver(dial, transport.Settings{}).Dial(t.Context(), c.addr, frame.HelloBody{Cell: testCell})
 	if err != nil {
@@ -115,5 +132,29 @@ func TestBothEndsLimitTheirSocketsForASlowedClassOnly(t *testing.T) {
 		if got := windowClampOf(t, end); got <= window {
 			t.Errorf("the %s allows another class only %d bytes", name, got)
 		}
+	}
+}
+
+// A client of release 0.5.0 applies any window that it gets, which freezes its connection on Linux 5.15.
+func TestAClientThatCannotLimitItsWindowGetsPacedRepliesInstead(t *testing.T) {
+	c := start(t, Limits{})
+	shard(t, c.store, ref(9, 0), 4<<20)
+	c.setCeiling(layout.ClassTraining, 4<<20)
+	p := c.connect(t)
+	for _, step := range []struct {
+		class layout.Class
+		pace  uint32
+	}{{layout.ClassTraining, 5 << 20}, {layout.ClassInference, math.MaxUint32}} {
+		reply, _, _ := p.call(frame.Request{Kind: frame.Read, Class: step.class}, readMeta(ref(9, 0), frame.ReadRange{Length: 4096}), nil)
+		if reply.Window != 0 || reply.Slowed != (step.class == layout.ClassTraining) {
+			t.Errorf("class %v: the window is %d bytes, and slowed is %v", step.class, reply.Window, reply.Slowed)
+		}
+		c.mu.Lock()
+		for accepted := range c.conns {
+			if got := optionOf(t, accepted.nc, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE); got != step.pace {
+				t.Errorf("class %v: the server sends %d bytes a second, want %d", step.class, got, step.pace)
+			}
+		}
+		c.mu.Unlock()
 	}
 }

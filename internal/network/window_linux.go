@@ -59,11 +59,17 @@ func (w *ReceiveWindow) SizeFor(rate, queued int64) uint32 {
 	return max(uint32(min(size, maxWindow)), minSegments*path.Advmss)
 }
 
+// CanLimit reports whether a limit is safe. If it is not, Limit does nothing, and the peer should use a Pacer.
+func (w *ReceiveWindow) CanLimit() bool { return w.socket == nil || kernelClampsSafely() }
+
 // Limit sets the limit before a message of n bytes is received. A limit of 0 removes it.
 // A connection that never has a limit makes no system calls.
 func (w *ReceiveWindow) Limit(limit uint32, n int) {
 	w.received += n
 	if limit == w.limit && (limit == 0 || w.received < renewAfter) {
+		return
+	}
+	if !w.CanLimit() {
 		return
 	}
 	w.limit, w.received = limit, 0

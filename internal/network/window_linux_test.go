@@ -37,6 +37,9 @@ func TestTheSenderSeesALimitAndItsEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	window, peer := NewReceiveWindow(receiver), NewReceiveWindow(sender)
+	if !window.CanLimit() {
+		skiptest.Unsupported(t, skiptest.Kernel, "it is not known to limit windows safely")
+	}
 	// transfer returns the window that the sender has after many messages.
 	transfer := func(limit uint32) (announced uint32) {
 		message := make([]byte, 16<<10)

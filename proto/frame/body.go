@@ -63,6 +63,7 @@ type HelloBody struct {
 	Token  []byte          // empty in the first hello
 	Job    qos.JobID       // of all the connection's requests; only the first hello's counts
 	Class  layout.Class    // of the connection's requests, for RDMA's traffic class; it travels in the header
+	Tenant layout.TenantID // of the connection's requests, or 0 if that is not known; it travels in the header
 }
 
 // HelloReply answers it.

@@ -20,7 +20,7 @@
 //	40  8  flushed: its flushed seq          generation of the shard (4), load (4)
 //	48  4  tenant                            objective, µs
 //	52  4  token handle                      window, bytes
-//	56  4  deadline, µs from receipt; 0: none   zero
+//	56  4  deadline, µs from receipt; 0: none   pace, KiB/s
 //	60  4  CRC32C of the 60 bytes before and of meta
 //
 // The payload has no checksum here: blocks are checked by the CRCs in their

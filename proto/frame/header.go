@@ -71,13 +71,18 @@ const KnownFlags = Durable | Recovery | NoCRCs | Headers
 
 const replyBit = 0x80
 
-// Flags of a reply: Reading, Limited, Throttled, Quick and Sums.
+// limitsWindowFlag on a Hello stands for Request.LimitsWindow. Older servers ignore it.
+const limitsWindowFlag = 32
+
+// The flags of a reply, each for the field of that name.
 const (
 	readingFlag   = 1
 	limitedFlag   = 2
 	throttledFlag = 4
 	quickFlag     = 8
 	sumsFlag      = 16
+	slowedFlag    = 32
+	crowdedFlag   = 64
 )
 
 // sumsMark in the upper half of a request's acked field stands for Request.Sums; the lower half is
@@ -105,6 +110,9 @@ type Request struct {
 	// Digest is the digest of the unit's block hashes. Either way it is sent in place of Acked.
 	Sums   bool
 	Digest uint32
+
+	// LimitsWindow on a connection's first Hello says that the client's kernel can apply Reply.Window safely.
+	LimitsWindow bool
 }
 
 // Reply is the header of a reply.
@@ -129,8 +137,16 @@ type Reply struct {
 	Meta      int
 	Payload   int
 	// Window is the TCP receive window, in bytes, that suits the rate to which the request's class is slowed; 0: any.
-	// Only replies to reads and appends have one.
+	// Only replies to reads and appends have one, and only if the client has said Request.LimitsWindow.
 	Window uint32
+	// Pace is the highest rate, in KiB a second, at which the client should send; 0: any. A server asks for
+	// that in its replies to reads and appends if it cannot limit its own window.
+	Pace uint32
+	// Slowed says that the request's class has a ceiling, which protects another class's latency.
+	Slowed bool
+	// Crowded says that the client competes with others for the server's memory or connections. It should
+	// do without further connections and wide read-ahead.
+	Crowded bool
 }
 
 // Encode writes the header for a frame with the given meta into b[:HeaderLen].
@@ -140,6 +156,9 @@ func (r *Request) Encode(b, meta []byte) {
 	r.Meta = len(meta)
 	putCommon(b, byte(r.Kind), r.Meta, r.Payload, r.ID)
 	b[12], b[13] = byte(r.Class), byte(r.Flags)
+	if r.LimitsWindow {
+		b[13] |= limitsWindowFlag
+	}
 	le.PutUint16(b[14:], r.Late)
 	le.PutUint64(b[24:], uint64(r.Epoch))
 	le.PutUint64(b[32:], uint64(r.Acked))
@@ -175,6 +194,12 @@ func (r *Reply) Encode(b, meta []byte) {
 	if r.Sums {
 		b[13] |= sumsFlag
 	}
+	if r.Slowed {
+		b[13] |= slowedFlag
+	}
+	if r.Crowded {
+		b[13] |= crowdedFlag
+	}
 	le.PutUint16(b[14:], uint16(r.Status))
 	le.PutUint64(b[24:], uint64(r.Incarnation))
 	le.PutUint32(b[32:], micros(r.Queue))
@@ -183,7 +208,7 @@ func (r *Reply) Encode(b, meta []byte) {
 	le.PutUint32(b[44:], r.Load)
 	le.PutUint32(b[48:], micros(r.Objective))
 	le.PutUint32(b[52:], r.Window)
-	clear(b[56:60])
+	le.PutUint32(b[56:], r.Pace)
 	putCRC(b, meta)
 }
 
@@ -208,6 +233,9 @@ func DecodeRequest(b []byte) (Request, error) {
 	if le.Uint32(b[36:]) == sumsMark {
 		r.Sums, r.Digest, r.Acked = true, le.Uint32(b[32:]), 0
 	}
+	if r.Kind == Hello {
+		r.LimitsWindow, r.Flags = r.Flags&limitsWindowFlag != 0, r.Flags&^limitsWindowFlag
+	}
 	return r, nil
 }
 
@@ -231,6 +259,7 @@ func DecodeReply(b []byte) (Reply, error) {
 		Objective:   time.Duration(le.Uint32(b[48:])) * time.Microsecond,
 		Generation:  layout.Generation(le.Uint32(b[40:])), Load: le.Uint32(b[44:]), Window: le.Uint32(b[52:]),
 		Reading: b[13]&readingFlag != 0, Limited: b[13]&limitedFlag != 0, Throttled: b[13]&throttledFlag != 0, Quick: b[13]&quickFlag != 0,
+		Slowed: b[13]&slowedFlag != 0, Crowded: b[13]&crowdedFlag != 0, Pace: le.Uint32(b[56:]),
 		Sums: b[13]&sumsFlag != 0, Meta: int(le.Uint32(b[4:])), Payload: int(le.Uint32(b[8:])),
 	}, nil
 }

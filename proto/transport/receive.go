@@ -33,6 +33,7 @@ type receiver struct {
 	pieces [][]byte // scratch
 	marker network.Marker
 	window network.ReceiveWindow
+	pacer  network.Pacer
 
 	// The payload being read; flight is nil between frames. left counts its bytes not
 	// yet read, piece and at where the next one goes. A canceled call's bytes are
@@ -104,6 +105,9 @@ func (c *conn) readHead() error {
 	r.marker.Mark(reply.DSCP)
 	if reply.Kind == frame.Read {
 		r.window.Limit(reply.Window, reply.Payload)
+	}
+	if reply.Kind == frame.Read || reply.Kind == frame.Append {
+		r.pacer.Pace(reply.Pace)
 	}
 	if reply.Quick {
 		c.yield.Ask()

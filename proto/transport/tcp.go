@@ -86,11 +86,11 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	r.closed = rdma.Dialed.Add(addr, r.why)
 	c := newConn(t.link(raw), addr, r, t.settings, &t.counters)
 	c.recv.marker, c.peer = network.NewMarker(raw), peer
-	c.recv.window = network.NewReceiveWindow(raw)
+	c.recv.window, c.recv.pacer = network.NewReceiveWindow(raw), network.NewPacer(raw)
 	if greeted {
 		return c, nil
 	}
-	if err := c.hello(ctx, hello); err != nil {
+	if err := c.hello(ctx, helloHeader(raw, hello), hello); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -100,10 +100,16 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 // Counters returns what all connections of this transport did so far.
 func (t *TCP) Counters() Counters { return t.counters.read() }
 
+// helloHeader returns the header of a connection's first call.
+func helloHeader(c net.Conn, body frame.HelloBody) frame.Request {
+	window := network.NewReceiveWindow(c)
+	return frame.Request{Kind: frame.Hello, Class: body.Class, Tenant: body.Tenant, LimitsWindow: window.CanLimit()}
+}
+
 // hello is the first call of every connection.
-func (c *conn) hello(ctx context.Context, body frame.HelloBody) error {
+func (c *conn) hello(ctx context.Context, header frame.Request, body frame.HelloBody) error {
 	done := make(chan struct{})
-	call := &Call{Request: frame.Request{Kind: frame.Hello}, Meta: body.AppendTo(nil), Done: func(*Call) { close(done) }}
+	call := &Call{Request: header, Meta: body.AppendTo(nil), Done: func(*Call) { close(done) }}
 	if err := c.Submit(call); err != nil {
 		return err
 	}

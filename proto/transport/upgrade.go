@@ -51,7 +51,7 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 		}
 	})
 	defer abort()
-	peer, negotiates, err := greet(l.Messages, hello)
+	peer, negotiates, err := greet(l.Messages, helloHeader(c, hello), hello)
 	if !negotiates {
 		l.Messages = nil
 	}
@@ -76,8 +76,9 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 }
 
 // greet makes the first call. A server that knows frame.Upgrade appends rdma.Version to its reply.
-func greet(c io.ReadWriter, hello frame.HelloBody) (peer frame.HelloReply, negotiates bool, err error) {
-	request, header, meta := frame.Request{Kind: frame.Hello, Class: hello.Class, Flags: frame.Upgrade}, make([]byte, frame.HeaderLen), hello.AppendTo(nil)
+func greet(c io.ReadWriter, request frame.Request, hello frame.HelloBody) (peer frame.HelloReply, negotiates bool, err error) {
+	request.Flags |= frame.Upgrade
+	header, meta := make([]byte, frame.HeaderLen), hello.AppendTo(nil)
 	request.Encode(header, meta)
 	if _, err := c.Write(append(header, meta...)); err != nil {
 		return peer, false, err

@@ -1,22 +1,27 @@
 package protect
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 
 	"strake/chunkd/sched"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/proto/frame"
 )
 
 // A ceiling lowers a class's mean rate, but its payloads still cross the network in bursts at the link's speed.
-// So a class with a ceiling also gets a TCP window that fits this rate. See docs/internals/scale-out.md.
+// So a class with a ceiling also gets a TCP window that fits this rate. Where the receiver's kernel cannot
+// limit a window safely, the sender paces its packets instead.
 
 const (
 	// WindowValid is how long a connection uses a window before it asks the schedulers again.
 	WindowValid = 50 * time.Millisecond
 	// minQueueDelay covers the time that busy hosts take to acknowledge a packet.
 	minQueueDelay = time.Millisecond
+	// paceGain keeps a pace above its ceiling. An allowance grows only while requests wait for it in the scheduler.
+	paceGain = 1.25
 )
 
 // Limits is what a window depends on in a server.
@@ -27,15 +32,18 @@ type Limits interface {
 	StrictestObjective() time.Duration
 }
 
-// Window limits what a connection has in the network, in each direction. Set TCP, Limits and Counter before its first use.
+// Window limits what a connection has in the network, in each direction. Set the exported fields before its first use.
 // One goroutine calls Limit at a time.
 type Window struct {
 	TCP     network.ReceiveWindow
+	Pacer   network.Pacer
 	Limits  Limits
 	Counter *Counter
+	// ClientLimits says that the client can limit its window safely. Release 0.5.0 would try on any kernel.
+	ClientLimits bool
 
-	// reads and writes are the limits in bytes, or 0. They were computed for class and tenant, and hold until expires.
-	reads, writes uint32
+	// reads and writes were computed for class and tenant, and hold until expires.
+	reads, writes bound
 	class         layout.Class
 	tenant        layout.TenantID
 	expires       time.Time
@@ -46,19 +54,31 @@ type Window struct {
 	peak    int64
 }
 
+// bound limits one direction, by a window in bytes or else by a pace in KiB a second. The zero value is no limit.
+type bound struct{ window, pace uint32 }
+
 // Carried counts the bytes of a finished request. Any goroutine may call it.
 func (w *Window) Carried(n int) { w.carried.Add(int64(n)) }
 
-// Limit limits what the client can send, before a request's payload of tag.Bytes is received. It returns the windows
-// of both directions. The client applies that for reads.
-func (w *Window) Limit(now time.Time, tag sched.Tag) (reads, writes uint32) {
+// Limit applies the server's part of the bounds, before a request's payload of tag.Bytes is received.
+// It puts the client's part into the reply.
+func (w *Window) Limit(now time.Time, tag sched.Tag, reply *frame.Reply) {
 	if tag.Class != w.class || tag.Tenant != w.tenant || now.After(w.expires) {
 		w.class, w.tenant, w.expires = tag.Class, tag.Tenant, now.Add(WindowValid)
 		w.measure(now)
 		w.reads, w.writes = w.size(now, tag, false), w.size(now, tag, true)
 	}
-	w.TCP.Limit(w.writes, tag.Bytes)
-	return w.reads, w.writes
+	reply.Slowed = w.reads != bound{}
+	if w.ClientLimits {
+		reply.Window = w.reads.window
+	} else {
+		w.Pacer.Pace(w.reads.pace)
+	}
+	if w.TCP.CanLimit() {
+		w.TCP.Limit(w.writes.window, tag.Bytes)
+	} else {
+		reply.Pace = w.writes.pace
+	}
 }
 
 // measure updates the peak. The current second counts before it is over, so that a fast connection soon has its window.
@@ -71,18 +91,21 @@ func (w *Window) measure(now time.Time) {
 	}
 }
 
-// size returns the window for a flow, or 0 if it has no ceiling. It covers the round trip at the rate that the devices allow,
+// size returns the bound for a flow. Its window covers the round trip at the rate that the devices allow,
 // and a queue of half the objective. A ceiling can be far above what a full link carries, so the queue is then sized by the peak.
-func (w *Window) size(now time.Time, tag sched.Tag, write bool) uint32 {
+func (w *Window) size(now time.Time, tag sched.Tag, write bool) bound {
 	tag.Write = write
 	ceiling, reserved := w.Limits.SlowedRate(tag)
 	if ceiling == 0 {
-		return 0
+		return bound{}
 	}
 	queueRate := ceiling
 	if w.Counter.LinkMayBeFull(now) {
 		queueRate = min(ceiling, max(w.peak, firstAllowance))
 	}
 	delay := max(w.Limits.StrictestObjective()/2, minQueueDelay)
-	return w.TCP.SizeFor(ceiling+reserved, int64(float64(queueRate+reserved)*delay.Seconds()))
+	return bound{
+		window: w.TCP.SizeFor(ceiling+reserved, int64(float64(queueRate+reserved)*delay.Seconds())),
+		pace:   uint32(min(paceGain*float64(ceiling+reserved)/1024, math.MaxUint32)),
+	}
 }

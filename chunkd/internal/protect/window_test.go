@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/chunkd/sched"
+	"strake/proto/frame"
 )
 
 // fixedLimits has an objective of 2 s, so a window is the bytes of one second.
@@ -16,13 +17,14 @@ func (l fixedLimits) StrictestObjective() time.Duration   { return 2 * time.Seco
 
 func TestAWindowFollowsItsConnectionsPeakWhileClientsAreLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &Window{Limits: fixedLimits{ceiling: 500 * mib, reserved: mib}, Counter: &Counter{}}
+		w := &Window{Limits: fixedLimits{ceiling: 500 * mib, reserved: mib}, Counter: &Counter{}, ClientLimits: true}
 		want := func(when string, carried int, window uint32) {
 			t.Helper()
 			w.Carried(carried * mib)
 			time.Sleep(time.Second)
-			got, _ := w.Limit(time.Now(), sched.Tag{Class: training})
-			if got != window*mib {
+			var reply frame.Reply
+			w.Limit(time.Now(), sched.Tag{Class: training}, &reply)
+			if got := reply.Window; got != window*mib {
 				t.Errorf("%s, the window has %d MiB, want %d", when, got/mib, window)
 			}
 		}

@@ -73,7 +73,8 @@ func (s *Peers) RecentlyThrottled(class layout.Class, now time.Time) bool {
 }
 
 // Slowed reports whether a reply says that its class is throttled while it has a ceiling, which protects another class's latency.
-func Slowed(r *frame.Reply) bool { return r.Throttled && r.Window != 0 }
+// A server of release 0.5.0 shows a ceiling only by its window.
+func Slowed(r *frame.Reply) bool { return r.Throttled && (r.Slowed || r.Window != 0) }
 
 // SinceSlowed returns how long ago a reply in the class was last Slowed.
 func (s *Peers) SinceSlowed(class layout.Class, now time.Time) time.Duration {
