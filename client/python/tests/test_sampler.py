@@ -235,3 +235,11 @@ def test_report_stalls_warns_that_lightning_cannot_add_a_sampler(two_ranks):
     two_ranks()
     with pytest.warns(UserWarning, match="every rank reads all"):
         as_lightning("iter(loader)", loader=report_stalls(DataLoader(range(4))))
+
+
+def test_an_unknown_version_of_accelerate_gets_a_warning_instead_of_an_error():
+    module = {"__name__": "accelerate.data_loader"}
+    exec("class DataLoaderShard:\n def read(self, loader): return list(loader)", module)
+    loader = DataLoader(range(10), 2, sampler=DistributedSampler(range(10)))
+    with pytest.warns(UserWarning, match="this version of Accelerate"):
+        assert sorted(flat(module["DataLoaderShard"]().read(loader))) == list(range(10))

@@ -4,13 +4,17 @@ Such a loader divides what it reads among the ranks, so a dataset or a sampler m
 Accelerate does not tell them. They look for the loader among their callers, which works through
 wrappers, and lets one dataset serve both prepared and plain loaders. A forked worker inherits
 those callers, and a spawned worker's dataset is pickled under them.
+
+Only Prepared reads a loader's attributes. If they are not as expected, the loader counts as a plain
+one, with a warning.
 """
 
 from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from types import FrameType
 from typing import Any, NamedTuple
 
 from torch.utils.data import Dataset, DistributedSampler
@@ -46,25 +50,29 @@ class Division(NamedTuple):
 class Prepared:
     """A loader of Accelerate. Either rank 0 reads and dispatches all batches, or each rank picks out its own."""
 
-    def __init__(self, loader: Any) -> None:
+    def __init__(self, loader: Any, arguments: Mapping[str, Any]) -> None:
+        # A stateful loader begins a pass in its constructor, before it has stored its arguments.
+        settings = {**arguments, **vars(loader)}
+        job = sys.modules["accelerate.state"].PartialState._shared_state
         self._loader = loader
+        self.dataset: object = loader.dataset
         self.dispatches = _is_a(loader, "DataLoaderDispatcher")
         layers = [loader.dataset, *_nested(loader.batch_sampler), *_nested(loader.sampler)]
         picker = next((layer for layer in layers if _is_a(layer, "IterableDatasetShard", "BatchSamplerShard")), None)
-        self.ranks: int = loader.state.num_processes if self.dispatches else getattr(picker, "num_processes", 1)
-        self.reads = not self.dispatches or loader.state.process_index == 0
+        self.ranks: int = job["num_processes"] if self.dispatches else getattr(picker, "num_processes", 1)
+        self.reads = not self.dispatches or job["process_index"] == 0
         # For each batch of this rank's DataLoader, this many are taken from the dataset or the sampler.
         self.spread = 1 if self.dispatches else self.ranks
-        self._batches_per_step = self.ranks if self.dispatches and not loader.split_batches else 1
+        self._batches_per_step = self.ranks if self.dispatches and not settings["split_batches"] else 1
         batch = (loader.batch_size or 1) * self.spread
-        resumes_after = max(loader.skip_batches - 1, 0) * self._batches_per_step * batch
-        epoch = getattr(loader, "iteration", 0)  # early versions of Accelerate do not count their passes
+        resumes_after = max(settings["skip_batches"] - 1, 0) * self._batches_per_step * batch
+        epoch = settings.get("iteration", 0)  # early versions of Accelerate do not count their passes
         self.division = Division(self.ranks, batch, resumes_after, epoch, loader.persistent_workers)
 
         # For a map-style dataset, skip_first_batches adds a layer, through which set_epoch does not reach the sampler.
         skips: list[int] = [layer.skip_batches for layer in layers if _is_a(layer, "SkipBatchSampler")]
         self.skipped_batches = sum(skips)
-        self.resumes = bool(skips or loader.skip_batches)
+        self.resumes = bool(skips or settings["skip_batches"])
         self.has_batch_size = any(getattr(layer, "batch_size", None) for layer in layers[1:])
         self._samplers = [getattr(layer, "sampler", None) for layer in layers[1:]]
 
@@ -99,7 +107,7 @@ class Prepared:
 
     def passed_on(self, batches: int) -> int:
         """Return how many of the DataLoader's batches have reached the loop. Accelerate stays a step ahead of it."""
-        if self._loader.end_of_dataloader:
+        if getattr(self._loader, "end_of_dataloader", False):
             return batches
         return max(batches - 1, 0) // self._batches_per_step * self._batches_per_step
 
@@ -110,38 +118,57 @@ def is_prepared(loader: object) -> bool:
 
 def calling_prepared() -> Prepared | None:
     """Find the prepared loader that is asking for samples or for a length."""
-    return next((Prepared(loader) for loader, _ in _calls()), None)
+    return next((_inspect(loader) for loader, _ in _calls()), None)
 
 
 def check_calling_loader() -> None:
     """Check the prepared loader that begins a pass, if it has a dataset of this package."""
     loader = next((loader for loader, _ in _calls()), None)
-    if loader is not None and any(map(_is_ours, _datasets(loader.dataset))):
-        Prepared(loader).check()
+    if loader is None or not any(map(_is_ours, _datasets(getattr(loader, "dataset", None)))):
+        return
+    prepared = _inspect(loader)
+    if prepared:
+        prepared.check()
 
 
 def beginning_pass() -> Prepared | None:
     """Find the prepared loader that calls set_epoch because it begins a pass, and not on behalf of the program."""
-    calls = list(_calls())
-    return Prepared(calls[0][0]) if calls and calls[0][1] == "set_epoch" and calls[-1][1] == "__iter__" else None
+    methods = [frame.f_code.co_name for _, frame in _calls()]
+    return calling_prepared() if methods and methods[0] == "set_epoch" and methods[-1] == "__iter__" else None
 
 
 def hidden_by_thread(dataset: object) -> bool:
     """Return whether a wrapper in a prepared loader seems to read a dataset in a thread, which has other callers."""
-    state = sys.modules.get("accelerate.state")
+    state = getattr(sys.modules.get("accelerate.state"), "GradientState", None)
     if state is None or threading.current_thread() is threading.main_thread():
         return False
-    loader = state.GradientState().active_dataloader
-    if not is_prepared(loader) or calling_prepared() or Prepared(loader).ranks == 1:
+    loader = getattr(state(), "active_dataloader", None)
+    prepared = _inspect(loader) if is_prepared(loader) and not calling_prepared() else None
+    if prepared is None or prepared.ranks == 1:
         return False
-    return any(layer is dataset for layer in _datasets(loader.dataset))
+    return any(layer is dataset for layer in _datasets(prepared.dataset))
 
 
-def _calls() -> Iterator[tuple[Any, str]]:
-    """Yield the loader and the name of each running method of a prepared loader, innermost first."""
+def _inspect(loader: object) -> Prepared | None:
+    arguments: dict[str, Any] = {}
+    for caller, frame in _calls():
+        if caller is loader and frame.f_code.co_name == "__init__":
+            arguments.update(frame.f_locals)
+    try:
+        return Prepared(loader, arguments)
+    except Exception as error:  # another version of Accelerate may differ in any way
+        warn(
+            f"cannot tell how this version of Accelerate divides the samples among the ranks ({error!r}); pass "
+            "num_replicas=1, rank=0 to strake's ShardDataset or DistributedSampler, so that they are not divided twice",
+        )
+        return None
+
+
+def _calls() -> Iterator[tuple[Any, FrameType]]:
+    """Yield the loader and the frame of each running method of a prepared loader, innermost first."""
     for module, frame in callers():
         if module == LOADERS and is_prepared(loader := frame.f_locals.get("self")):
-            yield loader, frame.f_code.co_name
+            yield loader, frame
 
 
 def _nested(batch_sampler: Any) -> Iterator[Any]:

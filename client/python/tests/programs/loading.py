@@ -155,6 +155,20 @@ def one_pass(source, mode, **options):
     return numbers(accelerator_with(mode).prepare(loader_of(source, **options)[0]))
 
 
+class EarlyLoader(DataLoader):
+    """Begins a pass when it is first asked for its state, as torchdata's loader does. Debian has no torchdata."""
+
+    def state_dict(self):
+        if "first_batch" not in vars(self):
+            self.first_batch = next(iter(self))
+        return {}
+
+
+def one_pass_after_an_early_one(source, mode):
+    with mock.patch("accelerate.data_loader.DataLoader", EarlyLoader):
+        return one_pass(source, mode)
+
+
 def prepare_the_wrapper(source):
     return numbers(accelerator_with({}).prepare(report_stalls(loader_of(source)[0])))
 

@@ -109,6 +109,12 @@ def test_accelerate_neither_drops_nor_pads_where_a_worker_ends(run, source, work
     assert together(first) == together(second) == ALL and first != second
 
 
+@every_mode
+@pytest.mark.parametrize("source", ["files", "sampled files", "shards"])
+def test_a_loader_may_begin_a_pass_while_accelerate_constructs_it(run, source, mode):
+    assert together(run(loading.one_pass_after_an_early_one, source, mode)) == ALL
+
+
 def test_a_spawned_worker_knows_of_accelerate(run):
     options = {"num_workers": 1, "persistent_workers": True, "multiprocessing_context": "spawn"}
     first, second = zip(*run(loading.accelerate, "sized shards", {}, **options))
