@@ -57,11 +57,8 @@ SLOW_PATTERNS = $(addprefix strake/,e2e/% ctl $(addprefix ctl/internal/,commands
 CHOSEN_PACKAGES = $(filter-out $(if $(filter 1,$(ALL)),,$(SLOW_PACKAGES)),$(TEST_PACKAGES))
 # The packages in which -short leaves out a test or makes it smaller.
 LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long|testing\.Short|etcdtest\.Start' . | sed 's,^\.,strake,; s,/[^/]*$$,,'),$(TEST_PACKAGES))
-# The slowest packages whose tests run on fake time, so that CI can give them the lowest priority.
-FAKE_TIME     = $(addprefix strake/,meta e2e/inprocess client/archive client/checkpoint)
-RACE_ALL      = $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
-RACE_BY_CLOCK = $(if $(filter fake,$(CLOCK)),$(FAKE_TIME),$(filter-out $(if $(CLOCK),$(FAKE_TIME)),$(RACE_ALL)))
-RACE_PACKAGES = $(if $(ONLY),strake/$(ONLY),$(filter-out strake/$(EXCEPT),$(RACE_BY_CLOCK)))
+TESTED_PACKAGES = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
+RACE_PACKAGES   = $(if $(ONLY),$(addprefix strake/,$(ONLY)),$(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(TESTED_PACKAGES)))
 SECONDS ?= 20
 SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
@@ -204,13 +201,13 @@ lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the cod
 	CGO_ENABLED=1 $(GO) build -tags $(RDMA_TAGS),strake_rdma_dynamic ./internal/network/rdma/verbs
 	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 
-race: ## `make test ALL=1` under the race detector, or a part of it: [CLOCK=fake|real] [ONLY=folder] [EXCEPT=folder]
+race: ## `make test ALL=1` under the race detector: [ONLY="folder..."]
 	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m $(RACE_PACKAGES)
 	@# The tests of the watchers need etcd, which -short leaves out.
 	@$(if $(filter strake/internal/discovery,$(RACE_PACKAGES)),CGO_ENABLED=1 $(GO) test -vet=off -race ./internal/discovery)
 
-build-race: ## compile what `make race` runs
-	@CGO_ENABLED=1 $(GO) list -race -export -test $(RACE_PACKAGES) >/dev/null
+race-packages: ## list the folders that `make race` tests
+	@printf '%s\n' $(or $(RACE_PACKAGES:strake/%=%),$(error go list found no packages))
 
 generate: ## the protobuf code, client/admin_gen.go, docs/reference/commands.md and the manual's charts
 	$(GO) run ./proto/generate

@@ -1,14 +1,5 @@
 # shellcheck shell=bash
-# Installs what the parts of CI need and a bare machine lacks. .ci/run sources this file.
-
-# install_for PART... installs Go, and the programs that those parts run strake against.
-install_for() {
-  local name
-  install_go || return 1
-  for name in "$@"; do
-    install_tools "$name" || return 1
-  done
-}
+# Installs what the parts of CI need and a bare machine lacks. .ci/run and .ci/part.sh source this file.
 
 install_go() {
   need git:git make:make gcc:gcc cc:libc6-dev || return 1
@@ -20,7 +11,7 @@ install_go() {
     echo "no Go from 1.21 on here ($(go version 2>&1 | head -1)), and Go $go could not be fetched: put one into PATH" >&2
     return 1
   }
-  go version && go mod download
+  go version && timeout 15m go mod download
 }
 
 # The programs that the tests of many packages use. A part that is not listed below gets all of them.
@@ -31,9 +22,7 @@ common_tools=(qemu-img:qemu-utils nbdcopy:libnbd-bin fio:fio mkfs.ext4:e2fsprogs
 
 install_tools() { # install_tools PART
   case $1 in
-    # This fetches the modules that only the dependencies' tests use. At lint's low priority, that download can time out.
-    lint) go mod tidy -diff >/dev/null || echo "lint will report what go mod tidy has found" ;;
-    generate | demo | seeds | sim | simfiles | tester | crash | racebuild | fuzzbuild | fuzz) ;;
+    lint | generate | demo | seeds | sim | simfiles | tester | crash | scale | fuzz) ;;
     shell) need shellcheck:shellcheck ;;
     manifests) go -C deploy/kubernetes/check mod download ;;
     helm) go -C deploy/kubernetes/check mod download && go -C deploy/helm/tool mod download ;;
@@ -45,7 +34,9 @@ install_tools() { # install_tools PART
     console) need "${common_tools[@]}" chromium:chromium ;;
     e2e) need "${common_tools[@]}" docker:docker.io docker-compose:docker-compose && go -C deploy/etcd mod download ;;
     # The guest is built from downloaded packages, so it needs current lists even if nothing is missing here.
-    kernel | oldkernel | linux510 | attach | nvme | systemd) update_lists && need "${common_tools[@]}" qemu-system-x86_64:qemu-system-x86 cpio:cpio ;;
+    kernel | oldkernels | attach | nvme | systemd) update_lists && need "${common_tools[@]}" qemu-system-x86_64:qemu-system-x86 cpio:cpio ;;
+    kubernetes) need "${common_tools[@]}" kubectl:kubernetes-client ;;
+    kubelet) install_tools kubernetes && need runc:runc containerd:containerd /usr/lib/cni/bridge:containernetworking-plugins ;;
     rdmaguest) install_tools kernel && need_verbs ;;
     *) need "${common_tools[@]}" ;;
   esac
@@ -95,7 +86,7 @@ fetch_go() {
   if [ ! -x "$dir/golang.org/$name/bin/go" ]; then
     echo "fetching Go $go from $base"
     rm -rf "$dir/new" && mkdir -p "$dir/new" "$dir/golang.org" || return 1
-    curl -fsS --retry 3 -o "$dir/go.zip" "$base/golang.org/toolchain/@v/v0.0.1-go$go.linux-$arch.zip" || return 1
+    curl -fsS --retry 3 --max-time 180 -o "$dir/go.zip" "$base/golang.org/toolchain/@v/v0.0.1-go$go.linux-$arch.zip" || return 1
     (cd "$dir/new" && unzip -q ../go.zip && h1 >../sum) || return 1
     [ "$(cat "$dir/sum")" = "$sum" ] || { echo "Go $go from $base hashes to $(cat "$dir/sum"), not to $sum" >&2; return 1; }
     # The proxy can't hold go.mod files inside a module, nor file modes.

@@ -1,4 +1,4 @@
-# Runs .ci/run and govulncheck on GitHub's hosted runners.
+# Runs the gate of .ci/run on each change, and every part each night, on GitHub's hosted runners.
 # This workflow has not run yet, so its first run may need adjustments.
 name: ci
 
@@ -7,7 +7,7 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 3 * * 1" # New advisories appear without any commit.
+    - cron: "17 3 * * *"
 
 permissions:
   contents: read
@@ -17,10 +17,33 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
-    if: github.event_name != 'schedule'
+  # All parts together take longer than one job may, so each gets a job of its own.
+  plan:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        run: |
+          parts='["gate"]'
+          if [ "$GITHUB_EVENT_NAME" = schedule ]; then
+            parts=$(grep -oE '^[a-z0-9]+' .ci/parts | jq -Rnc '[inputs, "race"] | unique')
+          fi
+          echo "parts=$parts" >>"$GITHUB_OUTPUT"
+
+  test:
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.plan.outputs.parts) }}
+    env:
+      PART: ${{ matrix.part }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
@@ -30,10 +53,10 @@ jobs:
       # namespaces, and a volume for each directory that must not be on an overlay file system.
       - name: Run .ci/run in Debian
         run: |
-          docker run --rm --init --privileged --env CI --env GOTOOLCHAIN=auto \
+          docker run --rm --init --privileged --env CI --env PART --env GOTOOLCHAIN=auto \
             --volume /dev:/dev --volume /tmp --volume /var/lib/docker \
             --volume "$PWD:/src" --workdir /src golang:1.26-bookworm \
-            sh -c 'chown -R root: . && bash .ci/run'
+            sh -c 'chown -R root: . && bash .ci/run "$PART"'
 
   vulnerabilities:
     runs-on: ubuntu-24.04

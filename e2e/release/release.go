@@ -22,14 +22,16 @@ const (
 	Second                // adds datasets, checkpoints, archives, tenants, TLS, Python and C
 	Third                 // 0.3.0: adds file systems, encrypted archives and RDMA
 	Fourth                // 0.4.0: adds standbys, shared locks and hard links
+	Fifth                 // 0.5.0: adds block hashes and finalizing
 )
 
-// Commits has the commit of each release.
+// Commits has the commit of each release. CI takes the last one in this file for the latest.
 var Commits = [...]string{
 	First:  "646de282151af487b9e2b8cf9176d0bb6208fde9",
 	Second: "c08c19aa0880ab6dd06a71c30cede8d75e24875b",
 	Third:  "63a7a565708dcc84f550d0a539da708eed5ac5d8",
 	Fourth: "135497e687b3a2cd75dba904f11ce85be98152ea",
+	Fifth:  "fdd62445ac6721c364a9f53cf1d460105756d46f",
 }
 
 // String returns the release's abbreviated commit.
