@@ -21,7 +21,8 @@ var commandInManual = regexp.MustCompile("(?m)(?:^ *|`|\\| |&& )(?:sudo )?(?:bin
 // TestTheManualNamesOnlyCommandsAndFlagsThatExist covers the examples that no test can run.
 func TestTheManualNamesOnlyCommandsAndFlagsThatExist(t *testing.T) {
 	var pages []string
-	for _, pattern := range []string{"../README.md", "../CONTRIBUTING.md", "../docs/*.md", "../docs/*/*.md"} {
+	patterns := []string{"../README.md", "../CONTRIBUTING.md", "../*/*.md", "../*/*/*.md", "../*/*/*/*.md"}
+	for _, pattern := range patterns {
 		matches, err := filepath.Glob(pattern)
 		must(t, err)
 		pages = append(pages, matches...)

@@ -1,7 +1,7 @@
 // Package agent is the node agent and its Go client. The agent does I/O for applications
 // that cannot link the Go client, such as data loaders that fork. They send it requests
 // over a Unix socket and share memory with it. docs/guides/agent.md describes how to run it, and
-// docs/internals/agent-protocol.md the protocol.
+// proto/agent/README.md the protocol.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //

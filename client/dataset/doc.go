@@ -1,7 +1,7 @@
 // Package dataset stores a tree of files in a tag, and reads them by number or by name.
 //
 // A dataset is a plain tar archive, followed by an index and, in the tag's last block, a
-// trailer. docs/internals/formats.md specifies the format. [Import] creates a version, and [Open]
+// trailer. client/dataset/FORMAT.md specifies the format. [Import] creates a version, and [Open]
 // reads one:
 //
 //	vol, err := cell.OpenSnapshot(ctx, "imagenet@v1")

@@ -23,7 +23,7 @@ put 644 deploy/alerts/strake.rules.yml share/strake/strake.rules.yml
 for file in deploy/dashboards/*.json; do
   put 644 "$file" "share/strake/dashboards/${file##*/}"
 done
-for file in deploy/slurm/*; do
+for file in deploy/slurm/burst_buffer.* deploy/slurm/strake*; do
   case $file in *.*) mode=644 ;; *) mode=755 ;; esac
   put $mode "$file" "share/strake/slurm/${file##*/}"
 done

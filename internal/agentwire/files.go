@@ -1,5 +1,5 @@
 // Package agentwire has the parameters and results of agent methods that only strake's own programs call.
-// docs/internals/agent-protocol.md describes them, and package strake/proto/agent has the rest.
+// proto/agent/README.md describes them, and package strake/proto/agent has the rest.
 package agentwire
 
 // ReadData holds the parameters of fs.read_data, which reads bytes of a data volume to the start of a buffer.

@@ -21,7 +21,7 @@ var (
 	codeSpan     = regexp.MustCompile("`[^`]*`")
 	heading      = regexp.MustCompile(`^#+ +(.*)`)
 	// pageInComment matches a page of the manual, with an optional anchor.
-	pageInComment = regexp.MustCompile(`\bdocs/[a-z/-]+\.md(#[a-z0-9-]+)?`)
+	pageInComment = regexp.MustCompile(`\b(docs/[a-z/-]+|[a-z0-9/]+/(README|FORMAT))\.md(#[a-z0-9-]+)?`)
 )
 
 // TestLinksResolve checks the links of all Markdown files, and references to the manual

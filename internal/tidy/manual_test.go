@@ -81,6 +81,9 @@ func TestLinksOfTheInstalledManualResolve(t *testing.T) {
 			t.Errorf("the installed tutorial does not link to %s", link)
 		}
 	}
+	if !strings.Contains(installed.texts["docs/README.md"], "](../proto/README.md)") {
+		t.Error("the installed index does not link to the pages that lie beside the code")
+	}
 	for _, complaint := range ruleLinksResolve(installed, os.DirFS(dir)) {
 		t.Error(complaint)
 	}

@@ -1,5 +1,5 @@
 // Package agent is the codec of the protocol between applications and the node agent.
-// docs/internals/agent-protocol.md specifies the protocol.
+// proto/agent/README.md specifies the protocol.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //

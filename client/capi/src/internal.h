@@ -1,4 +1,4 @@
-/* What the library's source files share. docs/internals/agent-protocol.md specifies the protocol. */
+/* What the library's source files share. proto/agent/README.md specifies the protocol. */
 #ifndef STRAKE_INTERNAL_H
 #define STRAKE_INTERNAL_H
 

@@ -1,4 +1,4 @@
-"""One connection to an agent. docs/internals/agent-protocol.md specifies the messages."""
+"""One connection to an agent. proto/agent/README.md specifies the messages."""
 
 from __future__ import annotations
 

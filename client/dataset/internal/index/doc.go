@@ -1,4 +1,4 @@
-// Package index encodes and reads a dataset's index and trailer. docs/internals/formats.md
+// Package index encodes and reads a dataset's index and trailer. client/dataset/FORMAT.md
 // specifies the format.
 //
 // An index is an array of fixed-size pages that holds two immutable B+ trees: one of

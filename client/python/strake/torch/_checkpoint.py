@@ -1,4 +1,4 @@
-"""Storage for torch.distributed.checkpoint. docs/internals/formats.md describes the format."""
+"""Storage for torch.distributed.checkpoint. client/checkpoint/FORMAT.md describes the format."""
 
 from __future__ import annotations
 
