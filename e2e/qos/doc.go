@@ -3,5 +3,5 @@
 // therefore cannot hide a fault of the cell. CPU work is free there, so the figures are simulated.
 //
 // scene_test.go has the hardware and the order of events, and report_test.go the cases of `make bench-qos`.
-// docs/internals/testing.md#the-qos-scene says what is scaled down.
+// e2e/README.md#the-qos-scene says what is scaled down.
 package qos

@@ -7,7 +7,7 @@
 // Raft (meta/server and its controllers, on fibers), and the client below its public
 // facade (client/simclient connects it to the simulated network).
 // An ordered log stands in for Raft, whose library cannot be seeded, and function calls for
-// sockets. docs/internals/testing.md says what that leaves out.
+// sockets. e2e/README.md says what that leaves out.
 //
 // # A seed
 //
