@@ -28,7 +28,30 @@ that it waits in the kernel or a socket until a mount, an export or the agent ta
 that fail, or are rejected for a deadline or a full queue, count as late. A tenant sees only the
 row of its own clients.
 
-For an enforced objective, it also shows which classes are being slowed, and by how much.`,
+For an enforced objective, it also shows which classes are being slowed, and by how much.
+
+The exit code does not depend on any figure. In JSON, met, judged_*, kept_* and burn_* are
+the servers' figures, and clients has the same for the clients. Other fields are:
+
+  - verdict: The last hour on both sides: met, missed, met-at-servers-only, clients-unknown
+    or no-requests. Use this in scripts, because met is also true without requests.
+  - clients.missed_by_tenants: The tenants whose own calls missed the objective.
+  - clients.counted_ns: The time since the leader took over or any class got a new
+    objective, up to an hour. The figures of an older objective can cover more.
+  - clients.old_clients: The connected clients that report nothing, whatever class they use.
+  - tenant: Set for a tenant, and with --tenant. clients then has only that tenant's calls,
+    and the servers' counts are zero.
+  - class, p99_ns, bytes, enforced: The class, and its --slo, --slo-size and --enforce.
+  - silent_servers: The chunk servers that did not answer. Their requests are not counted.
+  - server_restarted_at: The latest restart of a chunk server, if it is within the last hour
+    and the cell's newest 1,000 events.
+  - enforcement.state: idle (no recent requests), watching (the leader slows no class),
+    slowing, or out-of-reach (slowing does not meet the objective).
+  - enforcement.late: The share of requests in about the last ten seconds that were late at
+    a server or a client, from 0 to 1.
+  - enforcement.slowed: A list with each slowed class, its rates bytes_per_s and
+    bytes_per_s_before, and the number of servers involved. In these rates, a small request
+    counts as 16 KiB.`,
 		Example: "  strake slo\n  strake slo -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
