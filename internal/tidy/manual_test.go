@@ -20,6 +20,8 @@ var signposts = map[string][]string{
 	"docs/security.md":   {"Move a running cell to TLS", "Revive an expired cell"},
 	"docs/sizing.md":     {"The model"},
 	"docs/slurm.md":      {"Set up"},
+
+	"docs/reference/kubernetes.md": {"Volumes"},
 }
 
 // releasedAlerts are the alerts whose released rules link to a section of docs/runbook.md.

@@ -190,7 +190,7 @@ storageClass:
   reclaimPolicy: Delete
   # Immediate or WaitForFirstConsumer.
   volumeBindingMode: Immediate
-  # For example {k: 8, m: 3, csi.storage.k8s.io/fstype: xfs}. docs/reference/kubernetes.md lists them.
+  # For example {k: 8, m: 3, csi.storage.k8s.io/fstype: xfs}. deploy/kubernetes/csi/README.md lists them.
   parameters: {}
   mountOptions: []
 

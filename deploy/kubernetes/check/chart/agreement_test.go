@@ -104,7 +104,7 @@ func TestACopyWithoutTheBaseSaysWhatIsMissing(t *testing.T) {
 }
 
 func TestTheManualsValuesAreAccepted(t *testing.T) {
-	manual := read(t, repository+"/docs/guides/helm.md") + read(t, repository+"/docs/reference/helm.md")
+	manual := read(t, repository+"/docs/guides/helm.md") + read(t, repository+"/deploy/helm/strake/README.md")
 	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(manual, -1)
 	if len(examples) == 0 {
 		t.Fatal("the manual has no examples")
