@@ -1,5 +1,5 @@
 // Package doctor checks whether a machine is fit to run strake's daemons, and says how to
-// fix what is not. docs/reference/health.md lists the checks.
+// fix what is not.
 //
 // It only reads: /proc, /sys, credentials, and the cell's status. It writes no file, loads no
 // module, binds no port and renews no certificate. It needs no privilege and no cell. What it

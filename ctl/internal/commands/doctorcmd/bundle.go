@@ -46,7 +46,11 @@ metrics, facts about the machine, and the state of the cell. What cannot be coll
 in its manifest.json. FILE defaults to strake-support-HOST-TIME.tar.gz; - is standard output.
 
 It holds no volume data, keys or environment variables, and secrets that were logged are masked.
-It does hold the names of hosts, users, tenants, volumes and buckets.`,
+It does hold the names of hosts, users, tenants, volumes and buckets.
+
+The masks cover join tokens, private keys, NVMe secrets, AWS key IDs, passwords in URLs,
+authorization headers, and settings whose names end in a word such as secret, password or
+token. Any other secret that a program logs without a label stays.`,
 		Example: "  strake support bundle\n  strake support bundle case-17.tar.gz --since 3d --log /var/log/chunkd.log",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.since <= 0 {
