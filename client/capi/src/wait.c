@@ -1,4 +1,4 @@
-/* The deadline of a call, and the notices of a call that waits. docs/reference/agent.md states the rule. */
+/* The deadline of a call, and the notices of a call that waits. docs/guides/agent.md states the rule. */
 #include <poll.h>
 #include <stdlib.h>
 #include <time.h>

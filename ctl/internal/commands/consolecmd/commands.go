@@ -30,7 +30,12 @@ func Commands(a *cli.App) []*cobra.Command {
 jobs, volumes, datasets, repair and events. Every visitor sees what the console's credentials may
 see. It starts and keeps running while the cell is down.
 
-To listen beyond loopback, it needs --tls-cert, --tls-key and --password-file.`,
+To listen beyond loopback, it needs --tls-cert, --tls-key and --password-file.
+
+Throughput is measured at the chunk servers, so it includes parity and hits in their read
+caches. The charts of p99 leave out the network and those hits, and can be up to 1.5 times
+too high, because they come from a histogram. History covers up to an hour, and starts when
+the console does. Times are in this machine's time zone.`,
 		Example: "  strake console\n  strake console --listen :7480 --tls-cert console.crt --tls-key console.key --password-file password",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.Interval < minInterval || cfg.Interval > maxInterval {
