@@ -22,6 +22,7 @@ var signposts = map[string][]string{
 	"docs/slurm.md":      {"Set up"},
 
 	"docs/reference/kubernetes.md": {"Volumes"},
+	"docs/reference/rdma.md":       {"Vendors' drivers"},
 }
 
 // releasedAlerts are the alerts whose released rules link to a section of docs/runbook.md.

@@ -30,7 +30,7 @@ var hints = map[Reason]string{
 	TurnedOff:  "restart it with --rdma auto",
 	Loopback:   "use --rdma auto, or have the server listen on the address of an RDMA interface",
 	NoDevice:   "check `rdma link`; name a device that is not on TCP's route with --rdma-device; in a container, pass /dev/infiniband",
-	NoDriver:   "install the adapter vendor's library for libibverbs, and build strake with `make build RDMA=dynamic` (docs/reference/rdma.md)",
+	NoDriver:   "install the adapter vendor's library for libibverbs, and build strake with `make build RDMA=dynamic` (internal/network/rdma/README.md)",
 	NoMemory:   "raise the limit that is named: `ulimit -l unlimited`, LimitMEMLOCK=infinity in a unit, or --rdma-memory",
 	NoPath: "check that both GIDs are on one network; on RoCE, that every switch passes UDP port 4791 and the interfaces' MTU; " +
 		"on InfiniBand, that both ends use one partition (--rdma-pkey), and that one is a full member",
