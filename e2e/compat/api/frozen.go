@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// forUsers are the packages that docs/reference/go-client.md offers to programs. Every other public package is frozen.
+// forUsers are the packages that docs/guides/go-client.md offers to programs. Every other public package is frozen.
 var forUsers = []string{
 	"strake/client",
 	"strake/client/admin",
