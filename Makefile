@@ -209,7 +209,7 @@ race: ## `make test ALL=1` under the race detector: [ONLY="folder..."]
 race-packages: ## list the folders that `make race` tests
 	@printf '%s\n' $(or $(RACE_PACKAGES:strake/%=%),$(error go list found no packages))
 
-generate: ## the protobuf code, client/admin_gen.go, docs/reference/commands.md and the manual's charts
+generate: ## the protobuf code, client/admin_gen.go, docs/reference/commands.md and what docs/figures.toml holds
 	$(GO) run ./proto/generate
 	$(GO) run ./client/internal/generate
 	$(GENERATE)

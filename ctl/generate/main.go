@@ -1,6 +1,6 @@
 // Command generate derives documentation from strake's command tree and from the results of its benchmarks.
 //
-// By default it writes the command reference, docs/reference/commands.md, and the manual's charts; with -check it
+// By default it writes the command reference, docs/reference/commands.md, and the manual's figures; with -check it
 // fails if one of them is stale. With -share it writes man pages and shell
 // completions instead, laid out as under /usr/share.
 package main
@@ -30,7 +30,7 @@ func run(share string, check bool) error {
 	if share != "" {
 		return writeShare(ctl.Tree(), share)
 	}
-	files, err := drawCharts()
+	files, err := renderFigures()
 	if err != nil {
 		return err
 	}

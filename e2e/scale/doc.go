@@ -5,7 +5,7 @@
 // is simulated, except in the last phase, which commits through the real Raft log on disk.
 //
 // The phases are: fill the cell, restart from a snapshot, stand idle, answer single calls, write,
-// lose a server, rebalance, drain, and write Raft snapshots under load. docs/reference/sizing.md describes
-// them and holds the figures.
+// lose a server, rebalance, drain, and write Raft snapshots under load. e2e/README.md describes
+// their loads.
 // `make test ALL=1` runs a small cell, and checks only what does not depend on the machine.
 package scale

@@ -65,7 +65,7 @@ var mayImport = map[string][]string{
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
 	"cmd":          {"ctl", "internal/membudget"}, // Only main may manage the heap: other programs embed ctl.
-	"ctl/generate": {"ctl", "ctl/internal/plot"},
+	"ctl/generate": {"ctl", "ctl/internal/figures"},
 	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "ctl/bench/", "e2e/"},
 }
 
