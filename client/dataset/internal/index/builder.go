@@ -7,13 +7,17 @@ import (
 	"strake/internal/errs"
 )
 
+// recordLengths is the most bytes in the three varints that start a record.
+const recordLengths = 6
+
 // Builder writes trees one after another, holding one page for each level in memory.
 type Builder struct {
-	w       io.Writer
-	pages   int64
-	records int64 // in the current tree
-	levels  []*openPage
-	value   []byte
+	w        io.Writer
+	pageSize int
+	pages    int64
+	records  int64 // in the current tree
+	levels   []*openPage
+	value    []byte
 }
 
 // openPage is a page that is being filled.
@@ -25,28 +29,36 @@ type openPage struct {
 }
 
 // NewBuilder returns a builder that writes pages to w.
-func NewBuilder(w io.Writer) *Builder { return &Builder{w: w} }
+func NewBuilder(w io.Writer) *Builder { return &Builder{w: w, pageSize: PageSize} }
+
+// NewSampleBuilder is NewBuilder for the index of samples.
+func NewSampleBuilder(w io.Writer) *Builder { return &Builder{w: w, pageSize: SamplePageSize} }
 
 // Pages returns the number of pages written.
 func (b *Builder) Pages() int64 { return b.pages }
 
 // Add adds a record to the current tree. Keys must ascend.
 func (b *Builder) Add(key string, v Value) error {
-	if len(key) > maxKey || len(v.Target) > maxKey || b.records > 0 && key <= b.levels[0].lastKey {
+	b.value = v.Append(b.value[:0])
+	return b.AddRaw(key, b.value)
+}
+
+// AddRaw is Add for a value that the caller has encoded.
+func (b *Builder) AddRaw(key string, value []byte) error {
+	tooLong := len(key) > maxKey || pageHeader+recordLengths+len(key)+len(value) > b.pageSize
+	if tooLong || b.records > 0 && key <= b.levels[0].lastKey {
 		return errs.New(errs.Internal, "build the index", "the record %q is too long or out of order", key)
 	}
-	b.value = v.Append(b.value[:0])
 	b.records++
-	return b.add(0, key, b.value, b.records-1)
+	return b.add(0, key, value, b.records-1)
 }
 
 func (b *Builder) add(level int, key string, value []byte, number int64) error {
 	if level == len(b.levels) {
-		b.levels = append(b.levels, &openPage{data: make([]byte, pageHeader, PageSize)})
+		b.levels = append(b.levels, &openPage{data: make([]byte, pageHeader, b.pageSize)})
 	}
 	p := b.levels[level]
-	const lengths = 6 // three varints below 16384
-	if len(p.data)+lengths+len(key)+len(value) > PageSize {
+	if len(p.data)+recordLengths+len(key)+len(value) > b.pageSize {
 		if err := b.flush(level); err != nil {
 			return err
 		}
@@ -75,7 +87,7 @@ func (b *Builder) flush(level int) error {
 
 func (b *Builder) write(level int) error {
 	p, le := b.levels[level], binary.LittleEndian
-	data := p.data[:PageSize]
+	data := p.data[:b.pageSize]
 	clear(data[len(p.data):])
 	copy(data, PageMagic)
 	le.PutUint32(data[8:], uint32(b.pages))

@@ -4,6 +4,7 @@
 // An index is an array of fixed-size pages that holds two immutable B+ trees: one of
 // the regular files, and one of the directories and symbolic links. Each tree finds a
 // record by key and by number, which is the record's position in key order.
+// Package samples keeps two more trees in smaller pages, and encodes their values itself.
 //
 // Invariants:
 //

@@ -16,8 +16,11 @@ import (
 // restartInterval-th record shares nothing. Above level 0, a record has the first key
 // of a child page, and its value is the child's page number and first record number.
 const (
-	// PageSize is the size of every page.
+	// PageSize is the size of every page of the index of files.
 	PageSize = 16 << 10
+	// SamplePageSize is the size of every page of the index of samples. It is one block, because
+	// a shuffled epoch over an index that exceeds the cache reads a page for each sample.
+	SamplePageSize = 4 << 10
 	// PageMagic starts every page.
 	PageMagic = "SDXP"
 
@@ -42,7 +45,7 @@ type child struct{ page, first int64 }
 // decodePage validates p as the page with the given number. The result refers to p.
 func decodePage(p []byte, number int64) (*page, error) {
 	le := binary.LittleEndian
-	if len(p) != PageSize || string(p[:4]) != PageMagic || le.Uint32(p[4:]) != Checksum(p[8:]) {
+	if len(p) != PageSize && len(p) != SamplePageSize || string(p[:4]) != PageMagic || le.Uint32(p[4:]) != Checksum(p[8:]) {
 		return nil, Damaged("page %d has a wrong checksum", number)
 	}
 	pg := &page{number: int64(le.Uint32(p[8:])), level: int(le.Uint16(p[12:])), count: int(le.Uint16(p[14:])), first: int64(le.Uint64(p[16:])), data: p}
@@ -57,7 +60,7 @@ func (pg *page) scan() bool {
 	f, keyLen := fields{rest: pg.data[pageHeader:]}, int64(0)
 	for i := range pg.count {
 		if i%restartInterval == 0 {
-			pg.restarts, keyLen = append(pg.restarts, uint16(PageSize-len(f.rest))), 0
+			pg.restarts, keyLen = append(pg.restarts, uint16(len(pg.data)-len(f.rest))), 0
 		}
 		shared, suffix, value := f.record()
 		if f.bad || shared > keyLen {

@@ -29,6 +29,7 @@ type Record struct {
 type Reader struct {
 	fetch    Fetch
 	pages    int64
+	pageSize int64
 	capacity int
 
 	mu    sync.RWMutex
@@ -37,7 +38,17 @@ type Reader struct {
 
 // NewReader returns a reader for an index of the given number of pages.
 func NewReader(fetch Fetch, pages, cacheBytes int64) *Reader {
-	return &Reader{fetch: fetch, pages: pages, capacity: int(max(cacheBytes/PageSize, 4*readAhead)), cache: map[int64]*page{}}
+	return newReader(fetch, pages, PageSize, cacheBytes)
+}
+
+// NewSampleReader is NewReader for the index of samples.
+func NewSampleReader(fetch Fetch, pages, cacheBytes int64) *Reader {
+	return newReader(fetch, pages, SamplePageSize, cacheBytes)
+}
+
+func newReader(fetch Fetch, pages, pageSize, cacheBytes int64) *Reader {
+	capacity := int(max(cacheBytes/pageSize, 4*readAhead))
+	return &Reader{fetch: fetch, pages: pages, pageSize: pageSize, capacity: capacity, cache: map[int64]*page{}}
 }
 
 // load returns the given pages, fetching those that are not cached in batches.
@@ -77,7 +88,7 @@ func (r *Reader) read(ctx context.Context, numbers []int64, into map[int64]*page
 		if n >= r.pages {
 			return Damaged("page %d does not exist", n)
 		}
-		bufs[i] = make([]byte, PageSize)
+		bufs[i] = make([]byte, r.pageSize)
 	}
 	err := r.fetch(ctx, numbers, bufs)
 	for i := 0; err == nil && i < len(numbers); i++ {
@@ -182,12 +193,18 @@ func (r *Reader) Find(ctx context.Context, t Tree, key string) (_ Record, found 
 
 // Scan yields the records numbered from up to but excluding to. An error ends the sequence.
 func (r *Reader) Scan(ctx context.Context, t Tree, from, to int64) iter.Seq2[Record, error] {
-	return func(yield func(Record, error) bool) {
+	return scan(ctx, r, t, from, to, (*cursor).read)
+}
+
+// scan yields what read makes of each record in a range.
+func scan[T any](ctx context.Context, r *Reader, t Tree, from, to int64, read func(*cursor, int64) (T, error)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		var none T
 		var loadedTo int64
 		for n, visited := from, 0; n < to; visited++ {
 			pages, err := r.leaves(ctx, t, n)
 			if err != nil {
-				yield(Record{}, err)
+				yield(none, err)
 				return
 			}
 			leaf := pages[0]
@@ -195,8 +212,9 @@ func (r *Reader) Scan(ctx context.Context, t Tree, from, to int64) iter.Seq2[Rec
 			if visited > 0 && end < to && leaf.number+1 >= loadedTo {
 				loadedTo = r.prefetch(ctx, leaf.number+1, min(readAhead, (to-end)/int64(leaf.count)+1))
 			}
-			for c := leaf.cursorAt(int(n - leaf.first)); n < end; n++ {
-				if rec, err := c.read(n); !yield(rec, err) || err != nil {
+			c := leaf.cursorAt(int(n - leaf.first))
+			for ; n < end; n++ {
+				if rec, err := read(&c, n); !yield(rec, err) || err != nil {
 					return
 				}
 			}

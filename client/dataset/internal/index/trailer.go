@@ -30,7 +30,7 @@ const (
 	Complete State = 3
 )
 
-// Tree locates one of the two trees.
+// Tree locates a tree.
 type Tree struct {
 	Records int64
 	Root    int64 // page number; unused if there are no records
@@ -49,7 +49,23 @@ type Trailer struct {
 	Links      int64    // how many of the nodes are symbolic links
 	Bytes      int64    // sum of the files' sizes
 	Tag        [64]byte // the tag that the import creates, padded with zeros
+	// Samples lies in bytes that releases up to 0.5.0 ignore when they read a trailer, and clear
+	// when they write one. Their imports therefore cannot leave a stale index of samples in use.
+	Samples Samples
 }
+
+// Samples describes the index of samples, whose pages follow those of the index of files.
+// Package samples validates it, so that its version and its damage do not affect the files.
+type Samples struct {
+	Version int64 // 0 if there is no such index
+	Pages   int64
+	Count   int64 // of samples
+	Runs    Tree
+	Files   Tree
+}
+
+// SamplesOffset returns where the index of files ends, and the index of samples starts.
+func (t *Trailer) SamplesOffset() int64 { return t.Offset + t.Pages*PageSize }
 
 // TagName returns Tag as a string.
 func (t *Trailer) TagName() string { return string(bytes.TrimRight(t.Tag[:], "\x00")) }

@@ -22,6 +22,15 @@ import (
 // maxZstdWindow bounds the decoder's memory. It is also the zstd command's default limit.
 const maxZstdWindow = 128 << 20
 
+// The first bytes of compressed files.
+const (
+	gzipMagic  = "\x1f\x8b"
+	zstdMagic  = "\x28\xb5\x2f\xfd"
+	pzstdMagic = "\x50\x2a\x4d\x18" // pzstd starts with a skippable frame.
+	bzip2Magic = "BZh"
+	xzMagic    = "\xfd7zXZ"
+)
+
 var compressedSuffix = regexp.MustCompile(`(?i)\.(gz|zstd?|bz2|xz)$`)
 
 // IsArchive reports whether a file's members are imported, rather than the file itself. A file
@@ -81,19 +90,43 @@ func Decompress(r *bufio.Reader) (io.ReadCloser, error) {
 	switch {
 	case hasTarMagic(head): // a member's name may start like any magic
 		return nil, nil
-	case starts("\x1f\x8b"):
+	case starts(gzipMagic):
 		return gzip.NewReader(r)
-	case starts("\x28\xb5\x2f\xfd"), starts("\x50\x2a\x4d\x18"): // pzstd starts with a skippable frame
+	case starts(zstdMagic), starts(pzstdMagic):
 		d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
 		if err != nil {
 			return nil, err
 		}
 		return d.IOReadCloser(), nil
-	case starts("BZh"):
+	case starts(bzip2Magic):
 		return io.NopCloser(bzip2.NewReader(r)), nil
-	case starts("\xfd7zXZ"):
+	case starts(xzMagic):
 		d, err := xz.NewReader(r)
 		return io.NopCloser(d), err
 	}
 	return nil, nil
+}
+
+var shortTarSuffix = regexp.MustCompile(`(?i)\.t(gz|bz2?|xz|zst)$`)
+
+// PlainName returns the name that a compressed file has once it is decompressed. It returns any
+// other name as it is.
+func PlainName(name string) (plain string, compressed bool) {
+	suffix := path.Ext(name)
+	switch {
+	case strings.HasPrefix(path.Base(name), "."): // Hidden files include macOS's ._NAME.gz, which is not compressed.
+		return name, false
+	case compressedSuffix.MatchString(suffix):
+		return strings.TrimSuffix(name, suffix), true
+	case shortTarSuffix.MatchString(suffix):
+		return strings.TrimSuffix(name, suffix) + ".tar", true
+	}
+	return name, false
+}
+
+// IsCompressed reports whether the first bytes of a file are those of a format that Decompress reads.
+func IsCompressed(head []byte) bool {
+	starts := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
+	isBzip2 := starts(bzip2Magic) && len(head) > 4 && bytes.HasPrefix(head[4:], []byte("1AY&SY")) // Text may start with BZh.
+	return isBzip2 || starts(gzipMagic) || starts(zstdMagic) || starts(pzstdMagic) || starts(xzMagic)
 }

@@ -1,0 +1,3 @@
+// Package glob matches the patterns that select a dataset's files for reading. They are those of a
+// shell: *, ? and [a-z] within a name, ** for any number of directories, and {a,b} and {000..127}.
+package glob

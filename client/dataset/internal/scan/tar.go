@@ -1,0 +1,200 @@
+package scan
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"strake/client/dataset/internal/tarfmt"
+)
+
+const (
+	// MaxLinks is how many fields of one sample may be links.
+	MaxLinks = 128
+	// maxFields is how many fields one sample may have.
+	maxFields = 1 << 16
+	// rememberedMembers is how many of a tar's first members can be the target of a link, and are
+	// checked for lying apart from the rest of their sample.
+	rememberedMembers = 1 << 19
+)
+
+// tarScan is the state of the scan of one tar file.
+type tarScan struct {
+	in    *input
+	found func(Sample)
+
+	// These describe the current sample, which exists if it has fields.
+	sample   Sample
+	key      string
+	fields   map[string]bool
+	repeated bool // An earlier sample had the same key.
+
+	// These remember earlier members by their hashes, which take less memory than their names.
+	seeds   [2]maphash.Seed
+	targets map[nameHash]Extent // the data of members, by path
+	seen    map[nameHash]bool   // keys, and pairs of a key and a field
+}
+
+// nameHash is long enough for two names never to share one.
+type nameHash [2]uint64
+
+func (t *tarScan) hash(name string) nameHash {
+	return nameHash{maphash.String(t.seeds[0], name), maphash.String(t.seeds[1], name)}
+}
+
+// scanTar finds the samples in one or more concatenated tar archives.
+func scanTar(in *input, found func(Sample)) error {
+	t := &tarScan{in: in, found: found, fields: map[string]bool{}, targets: map[nameHash]Extent{}, seen: map[nameHash]bool{},
+		seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
+	if !in.fill() {
+		return errors.New("it is empty, which no tar file is; get a complete copy")
+	}
+	for skipZeros(in) {
+		if err := t.archive(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// skipZeros skips the padding after an archive, and reports whether anything follows.
+func skipZeros(in *input) bool {
+	for in.fill() && in.unread[0] == 0 {
+		in.take(len(in.unread) - len(bytes.TrimLeft(in.unread, "\x00")))
+	}
+	return in.fill()
+}
+
+// archive scans up to an end marker.
+func (t *tarScan) archive() error {
+	r := tar.NewReader(t.in)
+	for start := t.in.offset; ; {
+		h, err := r.Next()
+		switch {
+		case err == io.EOF && t.in.offset > start:
+			t.endSample()
+			return nil
+		case err == io.EOF || err == io.ErrUnexpectedEOF:
+			return fmt.Errorf("it is truncated after %d bytes, or is not a tar file; get a complete copy", t.in.offset)
+		case err != nil && err != tar.ErrInsecurePath, start%tarfmt.Block != 0:
+			return fmt.Errorf("it has no valid tar header at byte %d; get an intact copy", start)
+		case isSparse(h):
+			return fmt.Errorf("its member %.100q is a sparse file; pack it without `tar --sparse`", h.Name)
+		}
+		data := Extent{t.in.offset, dataSize(h)}
+		if data.Length > MaxSampleBytes {
+			return errTooLarge
+		}
+		end := tarfmt.Round(data.Offset + data.Length)
+		if err := t.member(h, Extent{start, end - start}, data); err != nil {
+			return err
+		}
+		start = end
+	}
+}
+
+// member adds a member, which takes up the extent whole, to its sample.
+func (t *tarScan) member(h *tar.Header, whole, data Extent) error {
+	resolved := isRegular(h)
+	if isLink(h) {
+		data, resolved = t.targets[t.hash(linkTarget(h))]
+	}
+	if resolved && len(t.targets) < rememberedMembers {
+		t.targets[t.hash(path.Join("/", h.Name))] = data
+	}
+	key, field := splitKey(h)
+	if field == "" {
+		return nil
+	}
+	if !resolved {
+		return fmt.Errorf("its member %.100q is a link, but not to an earlier one of its first %d files; "+
+			"pack it with `tar --dereference --hard-dereference`", h.Name, rememberedMembers)
+	}
+	if key != t.key {
+		t.endSample()
+		t.key, t.sample.Offset, t.repeated = key, whole.Offset, t.seen[t.hash(key)]
+	}
+	// Concatenated archives may use a key again, with the same fields.
+	pair := t.hash(key + "\x00" + field)
+	if t.fields[field] || t.repeated && !t.seen[pair] {
+		return fmt.Errorf("its member %.100q occurs twice, or apart from the other files of its sample; pack it with `tar --sort=name`", h.Name)
+	}
+	if len(t.targets) < rememberedMembers || t.seen[t.hash(key)] {
+		t.seen[t.hash(key)], t.seen[pair] = true, true
+	}
+	t.fields[field] = true
+	t.sample.Length = whole.Offset + whole.Length - t.sample.Offset
+	if isLink(h) {
+		t.sample.Links = append(t.sample.Links, data)
+	}
+	return t.checkLimits()
+}
+
+func (t *tarScan) checkLimits() error {
+	if len(t.fields) > maxFields || len(t.sample.Links) > MaxLinks {
+		return fmt.Errorf("its sample %.100q has more than %d files or %d links", t.key, maxFields, MaxLinks)
+	}
+	if t.sample.Size() > MaxSampleBytes {
+		return errTooLarge
+	}
+	return nil
+}
+
+func (t *tarScan) endSample() {
+	if len(t.fields) > 0 {
+		t.found(t.sample)
+	}
+	t.sample, t.key = Sample{}, ""
+	clear(t.fields)
+}
+
+// splitKey splits a member's path at the first dot of its base name. The field is empty if the
+// member belongs to no sample, because it is hidden, has no extension or is not a file.
+func splitKey(h *tar.Header) (key, field string) {
+	parts := slices.DeleteFunc(strings.Split(h.Name, "/"), func(part string) bool { return part == "" || part == "." })
+	if len(parts) == 0 || !isRegular(h) && !isLink(h) {
+		return "", ""
+	}
+	stem, field, _ := strings.Cut(parts[len(parts)-1], ".")
+	if stem == "" {
+		return "", ""
+	}
+	parts[len(parts)-1] = stem
+	return strings.Join(parts, "/"), strings.ToLower(field)
+}
+
+func isRegular(h *tar.Header) bool { return h.Typeflag == tar.TypeReg || h.Typeflag == tar.TypeCont }
+
+func isLink(h *tar.Header) bool { return h.Typeflag == tar.TypeLink || h.Typeflag == tar.TypeSymlink }
+
+func isSparse(h *tar.Header) bool {
+	for key := range h.PAXRecords {
+		if strings.HasPrefix(key, "GNU.sparse.") {
+			return true
+		}
+	}
+	return h.Typeflag == tar.TypeGNUSparse
+}
+
+// dataSize returns how many bytes follow a header. Some types have none, whatever their size says.
+func dataSize(h *tar.Header) int64 {
+	switch h.Typeflag {
+	case tar.TypeLink, tar.TypeSymlink, tar.TypeChar, tar.TypeBlock, tar.TypeDir, tar.TypeFifo:
+		return 0
+	}
+	return h.Size
+}
+
+// linkTarget returns the path that a link leads to, with a leading slash.
+func linkTarget(h *tar.Header) string {
+	if h.Typeflag == tar.TypeSymlink && !path.IsAbs(h.Linkname) {
+		return path.Join("/", path.Dir(h.Name), h.Linkname)
+	}
+	return path.Join("/", h.Linkname)
+}

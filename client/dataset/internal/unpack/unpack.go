@@ -1,0 +1,135 @@
+package unpack
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/klauspost/compress/zstd"
+
+	"strake/client/dataset/internal/extsort"
+	"strake/client/dataset/internal/packed"
+	"strake/internal/errs"
+)
+
+const bufferBytes = 256 << 10
+
+// Source returns a reader for the compressed bytes of a file, from its start.
+type Source func(context.Context) io.Reader
+
+// File is a file that is being decompressed in the background. It must be closed.
+type File struct {
+	source Source
+	cancel context.CancelFunc
+	done   chan struct{}
+
+	// The goroutine owns these until it closes done.
+	spool *os.File // nil if the file is too large for it
+	size  int64
+	err   error
+
+	again *decoder // the second pass over a large file
+}
+
+// Start begins to decompress a file. It calls source a second time only if the result has more
+// than spoolBytes, which is the most that it stores in tempDir.
+func Start(ctx context.Context, source Source, tempDir string, spoolBytes int64) *File {
+	ctx, cancel := context.WithCancel(ctx)
+	f := &File{source: source, cancel: cancel, done: make(chan struct{})}
+	go func() {
+		defer close(f.done)
+		f.err = f.measure(ctx, tempDir, spoolBytes)
+		if host := (*fs.PathError)(nil); errs.KindOf(f.err) == errs.Internal && errors.As(f.err, &host) {
+			f.err = &errs.Error{Op: "use a temporary file", Kind: errs.Unavailable, Cause: f.err,
+				Hint: "set TMPDIR to a writable directory with room for several decompressed files"}
+		}
+	}()
+	return f
+}
+
+func (f *File) measure(ctx context.Context, tempDir string, spoolBytes int64) error {
+	plain, err := newDecoder(ctx, f.source)
+	if err != nil {
+		return err
+	}
+	defer plain.Close()
+	if f.spool, err = extsort.TempFile(tempDir); err != nil {
+		return err
+	}
+	if f.size, err = io.Copy(f.spool, io.LimitReader(plain, spoolBytes)); err != nil || f.size < spoolBytes {
+		return err
+	}
+	f.spool.Close()
+	f.spool = nil
+	rest, err := io.Copy(io.Discard, plain)
+	f.size += rest
+	return err
+}
+
+// Open waits until the file's size is known, and returns its content, which is valid until Close.
+func (f *File) Open(ctx context.Context) (_ io.Reader, size int64, err error) {
+	<-f.done
+	switch {
+	case f.err != nil:
+		return nil, 0, f.err
+	case f.spool != nil:
+		return io.NewSectionReader(f.spool, 0, f.size), f.size, nil
+	}
+	f.again, err = newDecoder(ctx, f.source)
+	return f.again, f.size, err
+}
+
+// Close stops the work, and frees the temporary file.
+func (f *File) Close() {
+	f.cancel()
+	<-f.done
+	if f.spool != nil {
+		f.spool.Close()
+	}
+	if f.again != nil {
+		f.again.Close()
+	}
+}
+
+// decoder is a decompressor that can be canceled, and whose errors have a kind.
+type decoder struct {
+	io.ReadCloser
+	canceled func() error
+}
+
+func newDecoder(ctx context.Context, source Source) (*decoder, error) {
+	plain, err := packed.Decompress(bufio.NewReaderSize(source(ctx), bufferBytes))
+	if err != nil {
+		return nil, explain(err)
+	}
+	if plain == nil {
+		return nil, errs.New(errs.InvalidArgument, "", "it is not compressed with gzip, zstd, bzip2 or xz, although its name says so").
+			WithHint("check that it was downloaded whole; rename it if it is already decompressed, or leave it out with --exclude")
+	}
+	return &decoder{plain, ctx.Err}, nil
+}
+
+func (d *decoder) Read(p []byte) (int, error) {
+	if err := d.canceled(); err != nil {
+		return 0, err
+	}
+	n, err := d.ReadCloser.Read(p)
+	if err != nil && err != io.EOF {
+		err = explain(err)
+	}
+	return n, err
+}
+
+// explain gives a decompressor's error a kind. The errors of a Source already have one.
+func explain(err error) error {
+	switch {
+	case errs.KindOf(err) != errs.Internal:
+		return err
+	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
+		return errs.New(errs.TooLarge, "", "it needs a zstd window of more than 128 MiB").WithHint("decompress it with `zstd -d --long=31` first")
+	}
+	return errs.New(errs.Corrupt, "", "it is truncated or corrupt: %v", err).WithHint("get an intact copy, then run the same import again")
+}
