@@ -50,7 +50,7 @@ func (b *base) close(ctx context.Context) {
 // little data.
 func (b *base) compare(ctx context.Context, t *target) error {
 	volume, _, _ := strings.Cut(b.tag.Name(), "@")
-	b.inVolume = volume == t.vol.Name()
+	b.inVolume, b.changed = volume == t.vol.Name(), nil
 	if !b.inVolume {
 		return nil
 	}
@@ -103,15 +103,15 @@ func (im *importer) addBaseFiles(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return im.storeUnpacked(ctx, 0)
 }
 
 func (im *importer) addFromBase(ctx context.Context, added *localIndex, r index.Record) error {
-	b, it := im.base, item{name: r.Key, Value: r.Value}
+	b, it := im.base, item{name: r.Key, Value: r.Value, fromBase: true}
 	if r.Type() == index.TypeSymlink {
 		it.name = index.NodeName(r.Key)
 	}
-	if replaced, err := added.hasLeaf(ctx, it.name); replaced || err != nil {
+	if replaced, err := added.hasLeaf(ctx, im.storedName(it)); replaced || err != nil {
 		return err
 	}
 	if r.Type() == index.TypeFile {

@@ -31,10 +31,29 @@ type lane int
 const (
 	appending lane = iota
 	inPlace
+	// observing reads files that are already in place for their observers, and writes nothing.
+	observing
 	lanes
 )
 
+// An observer sees consecutive parts of a file's data once they are stored. It is called from the
+// goroutine that uses the copier, and must not keep them.
+type observer func(part []byte) error
+
+// A comparer is given a part of a file's data, its offset in the file, and what the volume held in
+// its place, or nil if that was not read. The workers call it concurrently.
+type comparer func(ctx context.Context, part, before []byte, at int64)
+
+// observation is a part of a batch that an observer waits for.
+type observation struct {
+	observe observer
+	part    []byte
+}
+
 type batch struct {
+	lane         lane
+	observations []observation
+	comparisons  []func(context.Context) // run after the update, while scratch has the old bytes
 	offset       int64
 	buf, scratch []byte
 	reads        []func(context.Context) error // fill parts of buf
@@ -76,8 +95,8 @@ func (c *copier) putZeros(ctx context.Context, l lane, offset, n int64) error {
 	})
 }
 
-// putData copies a regular file's data.
-func (c *copier) putData(ctx context.Context, l lane, offset int64, it item) error {
+// putData copies a regular file's data. observe and compare may be nil.
+func (c *copier) putData(ctx context.Context, l lane, offset int64, it item, observe observer, compare comparer) error {
 	read := it.readAt
 	return c.span(ctx, l, offset, it.Size, func(b *batch, part []byte, at int64) (err error) {
 		if read == nil {
@@ -86,8 +105,25 @@ func (c *copier) putData(ctx context.Context, l lane, offset int64, it item) err
 			b.reads = append(b.reads, func(ctx context.Context) error { return read(ctx, part, at) })
 			b.remote = b.remote || it.remote
 		}
+		if compare != nil {
+			b.comparisons = append(b.comparisons, func(ctx context.Context) {
+				compare(ctx, part, c.overwritten(b, offset+at, len(part)), at)
+			})
+		}
+		if observe != nil {
+			b.observations = append(b.observations, observation{observe, part})
+		}
 		return err
 	})
+}
+
+// overwritten returns the n bytes that the volume held at offset before a batch updated them, or
+// nil if the update did not have to read them.
+func (c *copier) overwritten(b *batch, offset int64, n int) []byte {
+	if offset+int64(n) > c.target.oldEnd {
+		return nil
+	}
+	return b.scratch[offset-b.offset:][:n]
 }
 
 // batchAt returns the lane's batch that continues at offset.
@@ -105,6 +141,7 @@ func (c *copier) batchAt(ctx context.Context, l lane, offset int64) (*batch, err
 		b = &batch{buf: make([]byte, batchSize), done: make(chan error, 1)}
 	}
 	clear(b.reads)
+	b.lane = l
 	b.offset, b.buf, b.reads, b.remote, b.filesEnd = offset, b.buf[:0], b.reads[:0], false, 0
 	c.open[l] = b
 	return b, nil
@@ -128,13 +165,19 @@ func (c *copier) start(ctx context.Context, l lane) error {
 }
 
 func (c *copier) run(ctx context.Context, b *batch) error {
-	if err := b.fill(ctx); err != nil {
+	if err := b.fill(ctx); err != nil || b.lane == observing {
 		return err
 	}
 	if b.scratch == nil && b.offset < c.target.oldEnd {
 		b.scratch = make([]byte, batchSize)
 	}
-	return c.target.update(ctx, b.offset, b.buf, b.scratch)
+	if err := c.target.update(ctx, b.offset, b.buf, b.scratch); err != nil {
+		return err
+	}
+	for _, compare := range b.comparisons {
+		compare(ctx)
+	}
+	return nil
 }
 
 // fill runs the batch's reads.
@@ -160,7 +203,12 @@ func (b *batch) fill(ctx context.Context) error {
 func (c *copier) retire(ctx context.Context) error {
 	b := c.running[0]
 	c.running, c.free = c.running[1:], append(c.free, b)
-	if err := <-b.done; err != nil {
+	err := <-b.done
+	for i := 0; err == nil && i < len(b.observations); i++ {
+		err = b.observations[i].observe(b.observations[i].part)
+	}
+	b.observations, b.comparisons = nil, nil
+	if err != nil {
 		c.abandon() // later batches must not be retired past the failed one
 		return err
 	}

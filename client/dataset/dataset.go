@@ -8,6 +8,7 @@ import (
 
 	"strake/client"
 	"strake/client/dataset/internal/index"
+	"strake/client/dataset/internal/samples"
 	"strake/internal/errs"
 )
 
@@ -37,7 +38,8 @@ type Options struct {
 	// Name identifies the dataset in errors.
 	Name string
 	// CacheBytes limits the cache of index pages, which fills on demand. The default
-	// of 256 MiB holds the index of about ten million files.
+	// of 256 MiB holds the index of about ten million files. The index of samples has a second
+	// cache of this size, which holds about 100 million samples.
 	CacheBytes int64
 }
 
@@ -47,6 +49,9 @@ type Dataset struct {
 	src     Source
 	trailer index.Trailer
 	index   *index.Reader
+	// samples is nil if there is no index of samples, or if samplesErr says why it is unusable.
+	samples    *samples.Reader
+	samplesErr error
 }
 
 // Info summarizes a dataset.
@@ -58,6 +63,11 @@ type Info struct {
 	TarBytes      int64 `json:"tar_bytes"` // including headers and padding
 	IndexBytes    int64 `json:"index_bytes"`
 	FormatVersion int   `json:"format_version"`
+
+	// These are 0 unless the dataset has an index of samples.
+	Samples            int64 `json:"samples,omitempty"`
+	SampleIndexBytes   int64 `json:"sample_index_bytes,omitempty"`
+	SampleIndexVersion int   `json:"sample_index_version,omitempty"`
 }
 
 // Entry describes a regular file, a directory or a symbolic link.
@@ -101,7 +111,11 @@ func Open(ctx context.Context, src Source, o Options) (*Dataset, error) {
 		return nil, errs.New(errs.InvalidArgument, op, "it is not a dataset: it holds an unfinished import").
 			WithHint("run the same `strake dataset import` again to finish it")
 	}
-	return &Dataset{name: o.Name, src: src, trailer: t, index: newIndexReader(src, t, o.CacheBytes)}, nil
+	d := &Dataset{name: o.Name, src: src, trailer: t, index: index.NewReader(fetchPages(src, t.Offset), t.Pages, o.CacheBytes)}
+	if t.Samples.Version != 0 {
+		d.samples, d.samplesErr = samples.NewReader(t, src.Size()-index.TrailerSize, fetchPages(src, t.SamplesOffset()), o.CacheBytes)
+	}
+	return d, nil
 }
 
 func readAt(ctx context.Context, src Source, p []byte, offset int64) error {
@@ -123,14 +137,15 @@ func readTrailer(ctx context.Context, src Source, offset int64) (_ index.Trailer
 	return t, err == nil, err
 }
 
-func newIndexReader(src Source, t index.Trailer, cacheBytes int64) *index.Reader {
-	return index.NewReader(func(ctx context.Context, pages []int64, bufs [][]byte) error {
+// fetchPages reads the pages of an index that starts at offset.
+func fetchPages(src Source, offset int64) index.Fetch {
+	return func(ctx context.Context, pages []int64, bufs [][]byte) error {
 		ranges := make([]client.Range, len(pages))
 		for i, n := range pages {
-			ranges[i] = client.Range{Offset: t.Offset + n*index.PageSize, Buf: bufs[i]}
+			ranges[i] = client.Range{Offset: offset + n*int64(len(bufs[i])), Buf: bufs[i]}
 		}
 		return src.ReadBatch(ctx, ranges)
-	}, t.Pages, cacheBytes)
+	}
 }
 
 // Len returns the number of regular files.
@@ -144,7 +159,8 @@ func (d *Dataset) MembersEnd() int64 { return d.trailer.MembersEnd }
 
 func infoOf(t index.Trailer) Info {
 	return Info{Files: t.Files.Records, Directories: t.Nodes.Records - t.Links - 1, Symlinks: t.Links, Bytes: t.Bytes,
-		TarBytes: t.Offset, IndexBytes: t.Pages * index.PageSize, FormatVersion: FormatVersion}
+		TarBytes: t.Offset, IndexBytes: t.Pages * index.PageSize, FormatVersion: FormatVersion,
+		Samples: t.Samples.Count, SampleIndexBytes: t.Samples.Pages * index.SamplePageSize, SampleIndexVersion: int(t.Samples.Version)}
 }
 
 // ReadFiles reads the data of files[i] into the start of bufs[i], in one batch of at most

@@ -60,8 +60,10 @@ func makeSample(t *testing.T) []byte {
 	return data
 }
 
-func loadSample(t testing.TB) (*Dataset, *image) {
-	f, err := os.Open("testdata/v1.gz")
+func loadSample(t testing.TB) (*Dataset, *image) { return loadImage(t, "testdata/v1.gz") }
+
+func loadImage(t testing.TB, path string) (*Dataset, *image) {
+	f, err := os.Open(path)
 	must(t, err)
 	defer f.Close()
 	r, err := gzip.NewReader(f)

@@ -9,7 +9,8 @@
 //	files, err := ds.Files(ctx, []int64{7, 1042, 99})
 //	err = ds.ReadFiles(ctx, files, bufs)
 //
-// [Dataset.FS] offers the same files to code that takes an fs.FS.
+// [Dataset.FS] offers the same files to code that takes an fs.FS. [Dataset.Samples] reads the
+// lines of JSONL and text files, or the samples of tar shards, by number.
 //
 // Regular files are numbered from 0 in bytewise order of their paths, so the files below a
 // directory have consecutive numbers. A Dataset is safe for concurrent use. The package
@@ -26,3 +27,5 @@ package dataset
 //     whether it has changed.
 //   - I3: every prefix of its writes leaves a volume that the next import can continue.
 //   - I4: it creates the tag last, while it holds the volume's lease.
+//   - I5: a file's samples come from the bytes that it stores, or from the index of the base that
+//     the file itself comes from. The volume's previous index of samples is never read.

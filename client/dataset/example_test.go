@@ -76,3 +76,37 @@ func ExampleDataset_FS() {
 	// cats/1.txt
 	// cats/2.txt
 }
+
+// Index the lines of text files, and read a batch of them by number.
+func ExampleDataset_Samples() {
+	cell, stop := examplecell.Dial() // In a program, use client.LoadConfig and client.Dial.
+	defer stop()
+	ctx := context.Background()
+	if _, err := dataset.Import(ctx, cell, "pets@v1", dataset.ImportOptions{Index: true}, dataset.Path("testdata/pets")); err != nil {
+		log.Panic(err)
+	}
+	vol, err := cell.OpenSnapshot(ctx, "pets@v1")
+	if err != nil {
+		log.Panic(err)
+	}
+	defer vol.Close()
+	ds, err := dataset.Open(ctx, vol, dataset.Options{Name: "pets@v1"})
+	if err != nil {
+		log.Panic(err)
+	}
+
+	lines, err := ds.Samples(ctx, "**/*.txt")
+	if err != nil {
+		log.Panic(err)
+	}
+	batch, err := lines.Read(ctx, []int64{lines.Len() - 1, 0})
+	if err != nil {
+		log.Panic(err)
+	}
+	for _, sample := range batch {
+		fmt.Printf("%s\n", sample.Line)
+	}
+	// Output:
+	// woof
+	// meow
+}

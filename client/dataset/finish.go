@@ -21,6 +21,11 @@ func (im *importer) finish(ctx context.Context) error {
 	}
 	defer x.close()
 	im.entries.Close()
+	if im.indexer != nil {
+		if err := im.indexer.appendTo(ctx, x); err != nil {
+			return err
+		}
+	}
 
 	// Removed files after the last one that stays are cut off, not padded.
 	t.trailer.FilesEnd, x.trailer.Tag = x.trailer.FilesEnd, t.trailer.Tag
@@ -48,14 +53,14 @@ func (im *importer) finish(ctx context.Context) error {
 	return t.vol.Flush(ctx)
 }
 
-// writeTail writes the members of links and directories, the end of the tar and the index,
+// writeTail writes the members of links and directories, the end of the tar and the indexes,
 // and erases older data after them. It sets the offsets in x's trailer.
 func (im *importer) writeTail(ctx context.Context, x *localIndex) error {
 	at, err := im.writeNodes(ctx, x)
 	if err != nil {
 		return err
 	}
-	offset, size := roundToBlock(at+tarfmt.EndSize), x.trailer.Pages*index.PageSize
+	offset, size := roundToBlock(at+tarfmt.EndSize), x.trailer.Pages*index.PageSize+x.trailer.Samples.Pages*index.SamplePageSize
 	x.trailer.MembersEnd, x.trailer.Offset = at, offset
 	if err := im.target.reserve(ctx, offset+size); err != nil {
 		return err

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
+	"strings"
 	"time"
 
 	"strake/client"
@@ -39,7 +41,8 @@ type ImportOptions struct {
 	Dereference bool
 	// Base is a version, volume@tag, whose entries the new one has too, unless an input has a file
 	// or link of the same name. There may then be no inputs. The files of a version in the same
-	// volume are neither read nor written, if they are still in place.
+	// volume are neither read nor written. If later imports have changed them in the volume, it is
+	// first rolled back to Base, which gives it a new ID and affects no version.
 	Base string
 	// Exclude leaves out the entries of the inputs and of Base whose paths in the dataset match a
 	// pattern, and all below them. Patterns are those of path.Match, with ** for any number of
@@ -49,6 +52,22 @@ type ImportOptions struct {
 	// Unmatched, if not nil, is called at the end of a successful import for each pattern of Exclude
 	// that matched nothing. Patterns are not tried below a local directory that was left out.
 	Unmatched func(pattern string)
+	// Prefix is the directory of the dataset that the inputs go into. It does not move those of Base.
+	Prefix string
+	// Index adds an index of the samples in the files, for [Dataset.Samples]: the WebDataset samples
+	// in *.tar, and the lines that are not blank in *.jsonl, *.ndjson, *.txt, and in *.json if each
+	// is an object. A tar file that is itself an input is then stored whole, as a shard. Index is
+	// implied by Lines, and by a Base that has such an index, whose files are not scanned again.
+	Index bool
+	// Lines has patterns, like those of Exclude, for other files to index as lines of text.
+	Lines []string
+	// Unindexed, if not nil, is called for each file that should have samples but cannot be indexed,
+	// such as a truncated shard. The file is stored, and selecting its samples fails for that reason.
+	Unindexed func(name, reason string)
+	// Decompress stores the files named *.gz, *.zst, *.bz2 and *.xz, including those of Base,
+	// decompressed and without that suffix. It needs up to 4 GiB in TempDir, and room for the
+	// largest such file that is a member of an archive.
+	Decompress bool
 	// Workers is the number of parallel file reads and volume writes; 0 is 16.
 	Workers int
 	// TempDir holds sorted names and indexes during the import; "" is os.TempDir.
@@ -82,6 +101,12 @@ type ImportResult struct {
 	Info
 	// WrittenBytes is the data that the import sent to the cell, including headers and the index.
 	WrittenBytes int64 `json:"written_bytes"`
+	// ComparedWith is the base, or else the volume's newest version, if there is one. The counts are
+	// of regular files. A file was replaced if its bytes differ, whatever its mode and time.
+	ComparedWith  string `json:"compared_with,omitempty"`
+	AddedFiles    int64  `json:"added_files"`
+	ReplacedFiles int64  `json:"replaced_files"`
+	RemovedFiles  int64  `json:"removed_files"`
 	// KeptFiles counts the files that kept their place in the volume.
 	KeptFiles int64 `json:"kept_files"`
 	// Skipped counts devices, FIFOs and sockets, which a dataset cannot hold.
@@ -92,17 +117,27 @@ type ImportResult struct {
 	ExternalSymlinks int64 `json:"external_symlinks"`
 	// Resumed reports that the volume held an unfinished import.
 	Resumed bool `json:"resumed"`
+	// DecompressedFiles counts the files that were stored decompressed.
+	DecompressedFiles int64 `json:"decompressed_files,omitempty"`
+	// ScannedFiles counts the files that were scanned for samples.
+	ScannedFiles int64 `json:"scanned_files,omitempty"`
+	// UnindexedFiles counts the files that should have samples, but could not be indexed.
+	UnindexedFiles int64 `json:"unindexed_files,omitempty"`
 }
 
 // importer is the state of one import. Only the goroutine that called Import uses it.
 type importer struct {
-	o        *ImportOptions
-	target   *target
-	copier   *copier
-	previous *localIndex
-	base     *base // may be nil
-	exclude  exclude.List
-	entries  *extsort.Sorter // by catalog key
+	o         *ImportOptions
+	target    *target
+	copier    *copier
+	previous  *localIndex
+	base      *base // may be nil
+	exclude   exclude.List
+	entries   *extsort.Sorter // by catalog key
+	indexer   *indexer        // may be nil
+	unpacking []unpacking     // oldest first
+	latest    *base           // the newest version, if there is no base; may be nil
+	changes   changes
 
 	end          int64 // where the next new member goes
 	checkpointed int64 // the FilesEnd that is durable
@@ -131,7 +166,7 @@ func Import(ctx context.Context, cell *client.Cell, name string, o ImportOptions
 		err = &errs.Error{Kind: errs.KindOf(ctx.Err()), Cause: ctx.Err(), Hint: "run the same import again to resume it"}
 	case errs.KindOf(err) == errs.Internal && errors.As(err, &host): // errors of inputs have a kind
 		err = &errs.Error{Op: "use a temporary file", Kind: errs.KindOf(hostError(err)), Cause: err,
-			Hint: "set TMPDIR to a writable directory with about 200 bytes free for each file"}
+			Hint: "set TMPDIR to a writable directory with about 200 bytes free for each file, and 8 for each sample"}
 	}
 	return ImportResult{}, errs.Wrap(err, "import %s", name)
 }
@@ -153,14 +188,14 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 		return ImportResult{}, err
 	}
 	defer from.close(ctx)
+	o.Index = o.Index || len(o.Lines) > 0 || from != nil && from.trailer.Samples.Version != 0
 	t, err := openTarget(ctx, cell, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.In(cell.Tenant()), o)
 	if err != nil {
 		return ImportResult{}, err
 	}
 	im := &importer{o: o, target: t, base: from, exclude: patterns, entries: o.newSorter(), result: ImportResult{Name: n.String()}}
 	im.copier = &copier{target: t, workers: o.Workers, retired: im.retired}
-	defer im.entries.Close()
-	defer func() { im.previous.close() }()
+	defer im.close(ctx)
 	if err = im.begin(ctx, n.Snapshot); err == nil {
 		err = im.run(ctx, inputs)
 	}
@@ -184,7 +219,21 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 		}
 	}
 	im.result.Info, im.result.WrittenBytes = infoOf(t.trailer), t.written.Load()
+	im.changes.report(&im.result)
 	return im.result, err
+}
+
+// close frees the import's temporary files and goroutines.
+func (im *importer) close(ctx context.Context) {
+	im.latest.close(ctx)
+	for _, u := range im.unpacking {
+		u.content.Close()
+	}
+	if im.indexer != nil {
+		im.indexer.Close()
+	}
+	im.previous.close()
+	im.entries.Close()
 }
 
 // checkImport refuses what it can before a volume is created.
@@ -201,6 +250,12 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 	case o.Workers < 0 || o.Workers > MaxWorkers:
 		return n, errs.New(errs.InvalidArgument, "", "the number of workers must be 1 to %d, not %d", MaxWorkers, o.Workers)
 	}
+	if _, err := exclude.Parse(o.Lines); err != nil {
+		return n, err
+	}
+	if err := checkPrefix(o.Prefix, inputs); err != nil {
+		return n, err
+	}
 	for _, in := range inputs {
 		if err := in.check(); err != nil {
 			return n, err
@@ -216,20 +271,42 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 	return n, nil
 }
 
+func checkPrefix(prefix string, inputs []Input) error {
+	prefix = cleanName(prefix)
+	switch {
+	case prefix == "":
+		return nil
+	case len(inputs) == 0:
+		return errs.New(errs.InvalidArgument, "", "a prefix needs a source").WithHint("it does not move the files of the base")
+	case slices.Contains(strings.Split(prefix, "/"), ".."):
+		return errs.New(errs.InvalidArgument, "", `the prefix %s contains ".."`, quote(prefix)).WithHint("name a directory in the dataset, such as train/cats")
+	}
+	return errs.Wrap(checkName(prefix), "the prefix")
+}
+
 // begin finds out what the volume holds, and marks it as being imported.
 func (im *importer) begin(ctx context.Context, tag string) (err error) {
 	t := im.target
 	if err := t.inspect(ctx); err != nil {
 		return err
 	}
+	if im.base == nil {
+		im.latest = openLatest(ctx, t, im.o.Class)
+	} else {
+		if err := im.base.compare(ctx, t); err != nil {
+			return err
+		}
+		if err := im.rewind(ctx, tag); err != nil {
+			return err
+		}
+	}
+	im.changes.earlier = cmp.Or(im.base, im.latest)
 	im.result.Resumed = t.trailer.State != index.Complete && t.trailer.FilesEnd > 0
 	if im.previous, err = im.loadPrevious(ctx); err != nil {
 		return err
 	}
-	if im.base != nil {
-		if err := im.base.compare(ctx, t); err != nil {
-			return err
-		}
+	if im.indexer, err = im.newIndexer(ctx); err != nil {
+		return err
 	}
 	im.end, im.checkpointed = t.trailer.FilesEnd, t.trailer.FilesEnd
 	if t.trailer.State == index.Indexed { // partial padding would break a later scan of the headers
@@ -266,13 +343,12 @@ func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
 		}
 	}
 	for _, in := range inputs {
-		skip := func(name string, isDir bool) bool {
-			return len(im.exclude) > 0 && im.excludes(joinName(in.under, name), isDir)
-		}
-		err := in.each(ctx, im.o, skip, func(it item) error { return im.add(ctx, in.under, it) })
-		if err != nil {
+		if err := im.copyInput(ctx, in); err != nil {
 			return errs.Wrap(err, "%s", in.label)
 		}
+	}
+	if err := im.storeUnpacked(ctx, 0); err != nil {
+		return err
 	}
 	if err := im.copyHardLinks(ctx); err != nil {
 		return err
@@ -292,6 +368,19 @@ func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
 		}
 	}
 	return err
+}
+
+func (im *importer) copyInput(ctx context.Context, in Input) error {
+	under := joinName(im.o.Prefix, in.under)
+	skip := func(name string, isDir bool) bool {
+		return len(im.exclude) > 0 && im.excludes(joinName(under, name), isDir)
+	}
+	return in.each(ctx, im.o, skip, func(it item) error {
+		if it.single && it.name == in.under {
+			return im.add(ctx, im.o.Prefix, it)
+		}
+		return im.add(ctx, under, it)
+	})
 }
 
 func (im *importer) errNoFiles() error {

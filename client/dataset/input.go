@@ -11,6 +11,7 @@ import (
 
 	"strake/client/dataset/internal/index"
 	"strake/client/dataset/internal/packed"
+	"strake/client/dataset/internal/scan"
 	"strake/internal/errnos"
 	"strake/internal/errs"
 )
@@ -24,11 +25,12 @@ type Input struct {
 	stream io.Reader
 	open   func(context.Context) io.ReadCloser
 	remote Remote
+	inFS   *fsPath
 }
 
 // Path returns the input for a directory, whose contents are imported, for an archive, which is
 // read as by Tar, or for any other file, which is stored under its base name. A FIFO, a tar and
-// a file with the suffix of a tar or a zip file are archives.
+// a file with the suffix of a tar or a zip file are archives, but see [ImportOptions.Index].
 func Path(name string) Input { return Input{label: name} }
 
 // Tar returns the input for one or more concatenated tar archives, plain or compressed
@@ -56,15 +58,26 @@ type item struct {
 	stream io.Reader
 	readAt func(ctx context.Context, p []byte, offset int64) error
 
+	fromBase bool                 // it is an entry of the base
 	inVolume bool                 // the volume held this member at Offset when the import began
 	remote   bool                 // readAt has the latency of a network
 	matches  func(io.Reader) bool // see RemoteFile.Matches
+}
+
+// reader returns the data of an item that has readAt.
+func (it item) reader(ctx context.Context) io.Reader {
+	read := func(p []byte, offset int64) error { return it.readAt(ctx, p, offset) }
+	return io.NewSectionReader(&window{read: read, end: it.Size}, 0, it.Size)
 }
 
 // check reports a path that does not exist.
 func (in Input) check() error {
 	if in.stream != nil || in.open != nil || in.remote != nil {
 		return nil
+	}
+	if in.inFS != nil {
+		_, err := fs.Stat(in.inFS.fsys, in.inFS.name)
+		return errs.Wrap(fsError(err), "%s", in.label)
 	}
 	_, err := os.Stat(in.label)
 	return hostError(err)
@@ -79,7 +92,12 @@ func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name strin
 		stream := in.open(ctx)
 		defer stream.Close()
 		return readArchive(stream, o.TempDir, add)
+	case in.inFS != nil:
+		return in.inFS.each(ctx, o, skip, add)
 	case in.remote != nil:
+		if archive, ok := in.remote.(remoteArchive); ok && !o.storesWhole(in.label) {
+			return OpenTar(in.label, archive.OpenArchive).each(ctx, o, skip, add)
+		}
 		return eachRemote(ctx, in.remote, add)
 	}
 	f, err := os.Open(in.label)
@@ -99,7 +117,7 @@ func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name strin
 	if !before.Mode().IsRegular() {
 		return readArchive(f, o.TempDir, add)
 	}
-	err = readRegular(f, before, o.TempDir, add)
+	err = readRegular(f, before, o, add)
 	if ctx.Err() == nil {
 		if changed := checkUnchanged(f, before); changed != nil {
 			return changed // it explains a format error, if there is one
@@ -108,13 +126,18 @@ func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name strin
 	return err
 }
 
+// storesWhole reports whether an input is a file for the index of samples, even if it is an archive.
+func (o *ImportOptions) storesWhole(name string) bool {
+	return o.Index && scan.KindOf(name) != scan.None
+}
+
 // readRegular calls add for the members of an archive, or else for the file itself.
-func readRegular(f *os.File, info fs.FileInfo, tempDir string, add func(item) error) error {
+func readRegular(f *os.File, info fs.FileInfo, o *ImportOptions, add func(item) error) error {
 	isArchive, err := packed.IsArchive(f.Name(), io.NewSectionReader(f, 0, info.Size()))
 	if err != nil {
 		return hostError(err)
 	}
-	if !isArchive {
+	if !isArchive || o.storesWhole(f.Name()) {
 		it := fileItem(f.Name(), filepath.Base(f.Name()), info)
 		it.single = true
 		return add(it)
@@ -122,7 +145,7 @@ func readRegular(f *os.File, info fs.FileInfo, tempDir string, add func(item) er
 	if strings.EqualFold(filepath.Ext(f.Name()), ".zip") && packed.ClassifyZip(f, info.Size()) != packed.NotZip {
 		return readZip(f, info.Size(), add)
 	}
-	return readArchive(f, tempDir, add)
+	return readArchive(f, o.TempDir, add)
 }
 
 // hostError gives an error of the local file system a kind.

@@ -59,6 +59,7 @@ func (w *window) ReadAt(p []byte, offset int64) (int, error) {
 		w.offset, w.buf = offset, w.buf[:n]
 		w.err = w.read(w.buf, offset)
 		if w.err != nil {
+			w.buf = w.buf[:0]
 			return 0, w.err
 		}
 	}

@@ -23,13 +23,12 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if it.single && under == it.name {
-		under = ""
-	}
 	it.name = joinName(under, it.name)
-	if im.excludes(it.name, it.Type() == index.TypeDir) {
+	stored := im.storedName(it)
+	if im.excludes(it.name, it.Type() == index.TypeDir) || stored != it.name && im.excludes(stored, false) {
 		return nil
 	}
+	it = im.followDecompressed(it)
 	if it.special {
 		im.result.Skipped++
 		return nil
@@ -37,7 +36,7 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 	if it.name == "" && it.Type() == index.TypeDir {
 		return nil
 	}
-	if err := checkName(it.name); err != nil {
+	if err := checkName(stored); err != nil {
 		return err
 	}
 	im.count++
@@ -57,6 +56,9 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 		return im.entries.Add(target, append([]byte{hardLinkMark}, it.name...))
 	}
 	it.Time = min(max(it.Time, 0), tarfmt.MaxNumber)
+	if stored != it.name {
+		return im.decompress(ctx, it)
+	}
 	return im.record(ctx, it)
 }
 
@@ -83,7 +85,7 @@ func (im *importer) record(ctx context.Context, it item) (err error) {
 		key += "/"
 	case index.TypeSymlink:
 		err = errs.Wrap(checkText("link target", it.Target), "%s", quote(it.name))
-		if to := path.Join(path.Dir(it.name), it.Target); path.IsAbs(it.Target) || strings.HasPrefix(to+"/", "../") {
+		if it.leavesDataset() {
 			im.result.ExternalSymlinks++
 		}
 	default:
@@ -94,6 +96,11 @@ func (im *importer) record(ctx context.Context, it item) (err error) {
 	}
 	var value [48]byte
 	return im.entries.Add(key, it.Append(value[:0]))
+}
+
+// leavesDataset reports whether an item is a symbolic link to a path outside the dataset.
+func (it item) leavesDataset() bool {
+	return path.IsAbs(it.Target) || strings.HasPrefix(path.Join(path.Dir(it.name), it.Target)+"/", "../")
 }
 
 // copyFile writes a regular file's member, and returns the offset of its data. A file keeps
@@ -107,13 +114,19 @@ func (im *importer) copyFile(ctx context.Context, it item) (offset int64, _ erro
 	if err != nil {
 		return 0, err
 	}
+	var observe observer
+	if im.indexer != nil {
+		if observe, err = im.indexer.add(ctx, it); err != nil {
+			return 0, err
+		}
+	}
 	im.progress.Files++
 	im.report(PhaseCopy)
 	l, offset := inPlace, old.Offset
 	if found && old.Size == it.Size {
 		im.result.KeptFiles++
 		if it.inVolume && it.Offset == offset {
-			return offset, nil
+			l = observing
 		}
 		if im.result.Resumed && it.matches != nil {
 			it = im.preferStored(it, offset)
@@ -125,13 +138,17 @@ func (im *importer) copyFile(ctx context.Context, it item) (offset int64, _ erro
 			return 0, err
 		}
 	}
+	compare := im.changes.add(ctx, it, offset)
+	if l == observing && observe == nil {
+		return offset, nil
+	}
 	if err := im.copier.put(ctx, l, offset-int64(len(im.header)), im.header); err != nil {
 		return 0, err
 	}
 	if l == appending {
 		im.copier.open[l].filesEnd = im.end
 	}
-	if err := im.copier.putData(ctx, l, offset, it); err != nil {
+	if err := im.copier.putData(ctx, l, offset, it, observe, compare); err != nil {
 		return 0, err
 	}
 	return offset, im.copier.putZeros(ctx, l, offset+it.Size, tarfmt.Round(it.Size)-it.Size)

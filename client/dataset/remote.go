@@ -22,6 +22,12 @@ type Remote interface {
 	CheckUnchanged(ctx context.Context) error
 }
 
+// remoteArchive is a Remote whose only file is an archive. Its members are imported, unless it is
+// stored whole.
+type remoteArchive interface {
+	OpenArchive(context.Context) io.ReadCloser
+}
+
 // RemoteFile is a regular file, or a directory if its name ends in a slash. Its functions are
 // called concurrently.
 type RemoteFile struct {

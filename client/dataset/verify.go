@@ -12,7 +12,8 @@ import (
 )
 
 // Verify reads the whole index and every tar header, and checks that both describe the
-// same files. It does not read all file data; [client.Cell.VerifyTag] does. progress, if
+// same files, and that every indexed sample lies within its file.
+// It does not read all file data; [client.Cell.VerifyTag] does. progress, if
 // not nil, is called with the number of additional bytes of the tar that were covered.
 // Errors: ErrCorrupt, and those of the Source.
 func (d *Dataset) Verify(ctx context.Context, progress func(n int64)) error {
@@ -25,7 +26,21 @@ func (d *Dataset) Verify(ctx context.Context, progress func(n int64)) error {
 	if err := d.verifyDirectories(ctx); err != nil {
 		return d.wrap(err)
 	}
+	if err := d.verifySamples(ctx); err != nil {
+		return d.wrap(err)
+	}
 	return d.wrap(d.verifyMembers(ctx, progress))
+}
+
+// verifySamples ignores an index of a later format, since the files do not depend on it.
+func (d *Dataset) verifySamples(ctx context.Context) error {
+	switch {
+	case errors.Is(d.samplesErr, errs.Version):
+		return nil
+	case d.samples == nil:
+		return d.samplesErr
+	}
+	return d.samples.Verify(ctx, d.index.Scan(ctx, d.trailer.Files, 0, d.Len()))
 }
 
 func (d *Dataset) verifyNames(ctx context.Context) error {

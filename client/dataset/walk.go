@@ -34,8 +34,7 @@ type walker struct {
 // walk adds the contents of the directory at dir, with prefix before their names.
 func (w *walker) walk(ctx context.Context, dir, prefix string, info fs.FileInfo) error {
 	if slices.ContainsFunc(w.parents, func(p fs.FileInfo) bool { return os.SameFile(p, info) }) {
-		return errs.New(errs.InvalidArgument, "", "%s leads back to a directory that contains it", dir).
-			WithHint("remove the link, or import without --dereference")
+		return errLoop(dir)
 	}
 	w.parents = append(w.parents, info)
 	defer func() { w.parents = w.parents[:len(w.parents)-1] }()
@@ -152,4 +151,9 @@ func changeTime(info fs.FileInfo) syscall.Timespec { return info.Sys().(*syscall
 func errChanged(path string) error {
 	return errs.New(errs.Conflict, "", "%s changed during the import", path).
 		WithHint("stop the program that writes it, then run the same import again")
+}
+
+func errLoop(path string) error {
+	return errs.New(errs.InvalidArgument, "", "%s leads back to a directory that contains it", path).
+		WithHint("remove the link, or import without --dereference")
 }

@@ -27,13 +27,12 @@ func New(ctx context.Context, bucket *s3.Bucket, key string) (dataset.Input, err
 	if errors.Is(err, s3.ErrDirectory) {
 		return dataset.Tree(bucket.URL(key), &tree{bucket: bucket, prefix: s3.URL{Key: key}.Dir().Key}), nil
 	}
-	open := func(ctx context.Context) io.ReadCloser { return bucket.Stream(ctx, object, 0) }
 	var archive bool
 	if err == nil {
 		archive, err = isArchive(ctx, bucket, object)
 	}
 	if archive || err != nil {
-		return dataset.OpenTar(bucket.URL(key), open), err
+		return dataset.Tree(bucket.URL(key), singleArchive{single{bucket, object}}), err
 	}
 	return dataset.Tree(bucket.URL(key), single{bucket, object}), nil
 }
@@ -69,6 +68,14 @@ func (s single) Files(context.Context) iter.Seq2[dataset.RemoteFile, error] {
 
 // CheckUnchanged implements dataset.Remote. Each read has checked the object's ETag.
 func (single) CheckUnchanged(context.Context) error { return nil }
+
+// singleArchive is one object that is an archive.
+type singleArchive struct{ single }
+
+// OpenArchive lets package dataset import the archive's members.
+func (s singleArchive) OpenArchive(ctx context.Context) io.ReadCloser {
+	return s.bucket.Stream(ctx, s.object, 0)
+}
 
 func remoteFile(bucket *s3.Bucket, o s3.Object, name string) dataset.RemoteFile {
 	return dataset.RemoteFile{Name: name, Size: o.Size, ModTime: o.ModTime, Matches: o.Matches,

@@ -1,0 +1,100 @@
+package dataset
+
+import (
+	"bytes"
+	"context"
+	"sync/atomic"
+)
+
+// changes counts how an import's regular files differ from those of an earlier version.
+type changes struct {
+	earlier *base // may be nil
+	added   int64
+	common  int64 // files whose names the earlier version has
+	// replaced counts those of them whose bytes differ. The copier's workers add to it.
+	replaced atomic.Int64
+}
+
+// openLatest opens a volume's newest version, for an import without a base to compare with. It
+// returns nil if there is none that can be read, since the import does not depend on it.
+func openLatest(ctx context.Context, t *target, class string) *base {
+	latest, err := openBase(ctx, t.cell, &ImportOptions{Base: newestTag(ctx, t), Class: class})
+	if err != nil || latest == nil || latest.compare(ctx, t) != nil {
+		latest.close(ctx)
+		return nil
+	}
+	return latest
+}
+
+// newestTag returns "" if the volume has no tag, or they cannot be listed.
+func newestTag(ctx context.Context, t *target) (name string) {
+	for after := uint64(0); ; {
+		tags, next, err := t.cell.Snapshots(ctx, t.vol.Name(), after, 0, true)
+		if err != nil {
+			return ""
+		}
+		if len(tags) > 0 {
+			name = tags[len(tags)-1].Name
+		}
+		if next == 0 {
+			return name
+		}
+		after = next
+	}
+}
+
+// add counts a file that is stored at offset. If only its bytes can tell whether it has changed,
+// add returns the comparer for them.
+func (c *changes) add(ctx context.Context, it item, offset int64) comparer {
+	if c.earlier == nil {
+		c.added++
+		return nil
+	}
+	if it.fromBase {
+		c.common++
+		return nil
+	}
+	old, found, err := c.earlier.index.Find(ctx, c.earlier.trailer.Files, it.name)
+	if err != nil { // The import goes on without the comparison.
+		c.earlier = nil
+	}
+	if !found {
+		c.added++
+		return nil
+	}
+	c.common++
+	if old.Size != it.Size {
+		c.replaced.Add(1)
+		return nil
+	}
+	overwritesOld := old.Offset == offset && c.earlier.shares(offset, offset+old.Size)
+	earlier := c.earlier.tag
+	var differs atomic.Bool
+	return func(ctx context.Context, part, before []byte, at int64) {
+		if differs.Load() {
+			return
+		}
+		if !overwritesOld || before == nil {
+			before = make([]byte, len(part))
+			if err := readAt(ctx, earlier, before, old.Offset+at); err != nil {
+				// The import does not need these bytes, and may be replacing them because they are lost.
+				before = nil
+			}
+		}
+		if bytes.Equal(part, before) {
+			return
+		}
+		counted := differs.Swap(true)
+		if !counted {
+			c.replaced.Add(1)
+		}
+	}
+}
+
+func (c *changes) report(r *ImportResult) {
+	r.AddedFiles = c.added + c.common
+	if c.earlier != nil {
+		r.AddedFiles, r.ReplacedFiles = c.added, c.replaced.Load()
+		r.ComparedWith, r.RemovedFiles = c.earlier.name, c.earlier.Len()-c.common
+	}
+}

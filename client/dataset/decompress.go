@@ -1,0 +1,83 @@
+package dataset
+
+import (
+	"context"
+	"io"
+	"math"
+
+	"strake/client/dataset/internal/index"
+	"strake/client/dataset/internal/packed"
+	"strake/client/dataset/internal/unpack"
+	"strake/internal/errs"
+)
+
+const (
+	// parallelUnpacks is how many files are decompressed at once. It is a constant because it affects
+	// where the files go, and so the version's digest.
+	parallelUnpacks = 8
+	// spoolBytes is the most temporary space for each of them.
+	spoolBytes = 512 << 20
+)
+
+// unpacking is a compressed file that waits for its turn to be stored.
+type unpacking struct {
+	item
+	content *unpack.File
+}
+
+// storedName returns the name that an item gets in the dataset. Decompression renames the links to
+// compressed files too, because they would otherwise lead nowhere.
+func (im *importer) storedName(it item) string {
+	if !im.o.Decompress || it.Type() == index.TypeDir {
+		return it.name
+	}
+	if it.Type() != index.TypeFile {
+		if _, compressed := packed.PlainName(it.Target + it.hardLink); !compressed || it.leavesDataset() {
+			return it.name
+		}
+	}
+	name, _ := packed.PlainName(it.name)
+	return name
+}
+
+// followDecompressed makes a link lead to the decompressed form of its target.
+func (im *importer) followDecompressed(it item) item {
+	if im.o.Decompress && it.Type() != index.TypeFile && !it.leavesDataset() {
+		it.name = im.storedName(it)
+		it.Target, _ = packed.PlainName(it.Target)
+		it.hardLink, _ = packed.PlainName(it.hardLink)
+	}
+	return it
+}
+
+// decompress starts to decompress a regular file. A later call, or storeUnpacked, stores it.
+func (im *importer) decompress(ctx context.Context, it item) error {
+	if it.readAt == nil { // An archive's member can be read only once, and only now.
+		content := unpack.Start(ctx, func(context.Context) io.Reader { return it.stream }, im.o.TempDir, math.MaxInt64)
+		return im.store(ctx, unpacking{it, content})
+	}
+	im.unpacking = append(im.unpacking, unpacking{it, unpack.Start(ctx, it.reader, im.o.TempDir, spoolBytes)})
+	return im.storeUnpacked(ctx, parallelUnpacks-1)
+}
+
+// storeUnpacked stores the oldest files that are being decompressed, until only keep are left.
+func (im *importer) storeUnpacked(ctx context.Context, keep int) error {
+	for len(im.unpacking) > keep {
+		oldest := im.unpacking[0]
+		im.unpacking = im.unpacking[1:]
+		if err := im.store(ctx, oldest); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (im *importer) store(ctx context.Context, u unpacking) error {
+	defer u.content.Close()
+	stream, size, err := u.content.Open(ctx)
+	if err != nil {
+		return errs.Wrap(err, "decompress %s", quote(u.name))
+	}
+	im.result.DecompressedFiles++
+	return im.record(ctx, item{name: im.storedName(u.item), Value: index.Value{Mode: u.Mode, Time: u.Time, Size: size}, stream: stream})
+}
