@@ -90,7 +90,8 @@ func formats() map[string]int {
 		"checkpoint-manifest": checkpoint.Version, "frame": frame.Version, "wire": pb.WireVersion, "stripe-header": stripe.Version, "command": state.Version, "snapshot": state.Version,
 		"map-page": client.MapPageVersion, "map-root": client.MapRootVersion, "backup": backup.Version, "raft-log": logstore.Version,
 		"agent-protocol": wire.Version, "node-cache": agent.CacheVersion, "dataset-index": dataset.FormatVersion, "archive": archive.FormatVersion, "file-system": files.FormatVersion,
-		"index": store.IndexVersion, "superblock": format.SuperblockVersion, "shard-record": format.ShardVersion, "shard-mark": format.MarkVersion, "log-record": format.LogVersion,
+		"sample-index": dataset.SampleIndexVersion,
+		"index":        store.IndexVersion, "superblock": format.SuperblockVersion, "shard-record": format.ShardVersion, "shard-mark": format.MarkVersion, "log-record": format.LogVersion,
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,11 +32,20 @@ const importHelp = `Store the union of the sources as one version of a dataset. 
 contents are imported; a zip file or a tar file, plain or compressed with gzip, zstd, bzip2 or xz,
 whose members are imported; any other file, which is stored under its name; or - for an archive on
 standard input. s3://BUCKET/KEY is a file if an object has that key, and otherwise the objects below
-it. A range in braces, such as train-{000..127}.tar, names several files.
+it. strakefs://NAME[@SNAPSHOT]/PATH is a file or a directory in a file system of the cell.
+A range in braces, such as train-{000..127}.tar, names several files.
 
 The volume is created and grown as needed; one that holds other data is refused. If it holds an
 earlier version, only the differences are written. Files that the sources lack are not in the new
-version, unless --base has them. To resume an import that was interrupted, run the same command again.`
+version, unless --base has them. To resume an import that was interrupted, run the same command again.
+
+--index records where each sample lies, so that strake.torch.Samples can read it by its number: the
+WebDataset samples in *.tar, and the lines in *.jsonl, *.ndjson, *.txt, and *.json with an object on
+each line. A tar file that is a source is then stored whole, as a shard. A version whose base has
+that index has it too.`
+
+// maxUnindexedNotes is how many files that cannot be indexed are named.
+const maxUnindexedNotes = 10
 
 func (a *app) importCommand() *cobra.Command {
 	var o dataset.ImportOptions
@@ -45,6 +55,9 @@ func (a *app) importCommand() *cobra.Command {
 		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from files, directories, archives, S3 or standard input", Long: importHelp,
 		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar\n" +
 			"  strake dataset import coco@v1 s3://datasets/coco\n" +
+			"  strake dataset import corpus@v1 /data/corpus --index --decompress\n" +
+			"  strake dataset import corpus@v2 --base corpus@v1 --prefix train fixed.jsonl\n" +
+			"  strake dataset import tuned@v1 strakefs://runs/final\n" +
 			"  strake dataset import llama@v1 model.safetensors config.json\n" +
 			"  strake dataset import imagenet@v2 --base imagenet@v1 more.zip --exclude __MACOSX",
 		Args: func(_ *cobra.Command, args []string) error {
@@ -81,25 +94,37 @@ func (a *app) importCommand() *cobra.Command {
 				return err
 			}
 			return a.WithVolume(cmd.Context(), "create dataset", name, func(ctx context.Context, cell *client.Cell) error {
+				defer from.shared.close(ctx)
+				if err := from.shared.open(ctx, cell, o.Class); err != nil {
+					return err
+				}
 				return a.runImport(ctx, cell, name, o, inputs, args[1:])
 			})
 		},
 	}
+	addImportFlags(c, &o, &from, &tier)
+	return a.WithMetrics(c)
+}
+
+func addImportFlags(c *cobra.Command, o *dataset.ImportOptions, from *sources, tier *cli.Tier) {
 	f := c.Flags()
 	f.BoolVarP(&o.Dereference, "dereference", "L", false, "import what the symbolic links in a directory point to, instead of the links")
 	f.StringVar(&o.Base, "base", "", "NAME@TAG: keep the files of this version, unless a source has the same name; SOURCE is then optional")
 	f.StringArrayVar(&o.Exclude, "exclude", nil, "leave out the paths that match this pattern, as in .gitignore; may be repeated")
+	f.StringVar(&o.Prefix, "prefix", "", "put the sources in this directory of the dataset")
+	f.BoolVar(&o.Index, "index", false, "index the samples in tar shards and the lines in JSONL and text files")
+	f.StringArrayVar(&o.Lines, "lines", nil, "also index the lines of the files that match this pattern; implies --index; may be repeated")
+	f.BoolVar(&o.Decompress, "decompress", false, "store *.gz, *.zst, *.bz2 and *.xz files decompressed, without that suffix")
 	f.BoolVar(&from.subdirs, "subdirs", false, "put each directory or archive in a directory named after it, without the archive's suffix")
 	f.IntVar(&o.Workers, "workers", 16, "number of parallel file reads and volume writes")
 	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
 	f.IntVar(&o.M, "m", 0, "parity shards of a new volume")
-	f.Var(&tier, "tier", "devices to store a new volume on: hot or warm")
+	f.Var(tier, "tier", "devices to store a new volume on: hot or warm")
 	cli.JobFlag(c)
 	f.StringVar(&o.Class, "class", "", "class of its reads and writes (default: the volume's)")
 	f.BoolVar(&o.Overcommit, "overcommit", false, "let the volume's size exceed the capacity of the cell")
 	f.BoolVar(&o.Force, "force", false, "take the volume over from a live writer, which is fenced")
 	cli.S3Flags(c, &from.store)
-	return a.WithMetrics(c)
 }
 
 var (
@@ -112,6 +137,7 @@ type sources struct {
 	subdirs bool
 	store   s3.Config
 	buckets map[string]*s3.Bucket // by name, so that shards share connections
+	shared  sharedSources
 }
 
 func (s *sources) parse(ctx context.Context, args []string, stdin io.Reader) (inputs []dataset.Input, _ error) {
@@ -142,6 +168,9 @@ func (s *sources) parse(ctx context.Context, args []string, stdin io.Reader) (in
 }
 
 func (s *sources) input(ctx context.Context, path string) (dataset.Input, error) {
+	if strings.HasPrefix(path, fileSystemScheme) {
+		return s.shared.input(path)
+	}
 	if !s3.IsURL(path) {
 		return dataset.Path(path), nil
 	}
@@ -180,6 +209,14 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	o.Progress = progress.update
 	var unmatched []string
 	o.Unmatched = func(pattern string) { unmatched = append(unmatched, pattern) }
+	notes := a.NewNotes()
+	var unindexed int64
+	o.Unindexed = func(name, reason string) {
+		unindexed++
+		if unindexed <= maxUnindexedNotes {
+			notes.Add(fmt.Sprintf("%q is not indexed: %s", name, reason))
+		}
+	}
 	r, err := dataset.Import(ctx, cell, name, o, inputs...)
 	progress.endBar()
 	if errors.Is(err, errs.LeaseHeld) {
@@ -187,19 +224,24 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	} else if err != nil {
 		return err
 	}
-	notes := a.NewNotes()
+	if unindexed > maxUnindexedNotes {
+		notes.Add(fmt.Sprintf("%s in all could not be indexed", count(unindexed, "file")))
+	}
 	if r.Skipped > 0 {
 		notes.Add(fmt.Sprintf("skipped %s that a dataset cannot hold (devices, FIFOs or sockets)", count(r.Skipped, "file")))
 	}
 	if r.ExternalSymlinks > 0 {
 		notes.Add(fmt.Sprintf("stored %s to paths outside the dataset; --dereference imports their targets from a directory", count(r.ExternalSymlinks, "symbolic link")))
 	}
-	if i := slices.IndexFunc(sources, holdsOnlyArchives); i >= 0 {
+	if i := slices.IndexFunc(sources, holdsOnlyArchives); i >= 0 && r.Samples == 0 {
 		notes.Add(fmt.Sprintf("%s holds only archives, which were stored as they are; to import their members, use a new tag and the source %s",
 			sources[i], filepath.Join(sources[i], "*")))
 	}
 	if i := slices.IndexFunc(sources, otherArchive.MatchString); i >= 0 {
 		notes.Add(sources[i] + " was stored as it is; to import its members, unpack it first")
+	}
+	if i := slices.IndexFunc(sources, isNestedFile); i >= 0 && o.Base != "" && o.Prefix == "" && r.ReplacedFiles == 0 && r.AddedFiles > 0 {
+		notes.Add(fmt.Sprintf("%s went to the top of the dataset, and replaced no file; --prefix %s keeps its directory", sources[i], filepath.Dir(sources[i])))
 	}
 	for _, pattern := range unmatched {
 		notes.Add(fmt.Sprintf("--exclude matched nothing for %q; patterns apply to paths in the dataset, not on this machine", pattern))
@@ -214,7 +256,20 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 		if r.KeptFiles > 0 {
 			fmt.Fprintf(w, "wrote %s; %s stayed in place\n", sizeText(r.WrittenBytes), count(r.KeptFiles, "file"))
 		}
+		if r.ComparedWith != "" {
+			fmt.Fprintf(w, "compared with %s: %s added, %d replaced, %d removed\n", r.ComparedWith, count(r.AddedFiles, "file"), r.ReplacedFiles, r.RemovedFiles)
+		}
+		if r.SampleIndexVersion != 0 {
+			fmt.Fprintf(w, "indexed %s in %s; scanned %s\n", count(r.Samples, "sample"), sizeText(r.SampleIndexBytes), count(r.ScannedFiles, "file"))
+		}
 	})
+}
+
+// isNestedFile reports whether a source is a single file with a relative path through a directory.
+// Its user may expect the file to keep that path.
+func isNestedFile(source string) bool {
+	info, err := os.Stat(source)
+	return err == nil && info.Mode().IsRegular() && filepath.IsLocal(source) && filepath.Dir(source) != "." && !tarzip.Match(source)
 }
 
 // holdsOnlyArchives reports whether a source is a directory of archives. It ignores hidden files.

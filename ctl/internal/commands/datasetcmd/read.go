@@ -44,12 +44,17 @@ func (a *app) show(tag client.SnapshotInfo, info dataset.Info) error {
 		Digest    string    `json:"digest,omitempty"`
 	}{tag.Name, info, tag.CreatedAt, tag.Digest}
 	return a.Print(result, func(w io.Writer) {
-		cli.Pairs(w, [][2]string{
+		pairs := [][2]string{
 			{"name", tag.Name}, {"files", fmt.Sprint(info.Files)}, {"directories", fmt.Sprint(info.Directories)},
 			{"symbolic links", fmt.Sprint(info.Symlinks)}, {"data", sizeText(info.Bytes)}, {"tar", sizeText(info.TarBytes)},
 			{"index", fmt.Sprintf("%s, format version %d", sizeText(info.IndexBytes), info.FormatVersion)},
 			{"created", tag.CreatedAt.Format(time.RFC3339)}, {"digest", tag.Digest},
-		})
+		}
+		if info.SampleIndexVersion != 0 {
+			pairs = append(pairs, [2]string{"samples", fmt.Sprint(info.Samples)},
+				[2]string{"sample index", fmt.Sprintf("%s, format version %d", sizeText(info.SampleIndexBytes), info.SampleIndexVersion)})
+		}
+		cli.Pairs(w, pairs)
 	})
 }
 

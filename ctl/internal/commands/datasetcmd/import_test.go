@@ -1,0 +1,78 @@
+package datasetcmd
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"strake/client"
+	"strake/client/filesys"
+)
+
+// wantOutputs runs `strake dataset` with the first string of each pair, and looks for the second in
+// its output, which ends with its exit code.
+func wantOutputs(t *testing.T, steps [][2]string) {
+	t.Helper()
+	for _, step := range steps {
+		if got := shell(t, "set +e; strake dataset "+step[0]+" 2>&1; echo exit $?"); !strings.Contains(got, step[1]) {
+			t.Errorf("%s: got %q, want %q", step[0], got, step[1])
+		}
+	}
+}
+
+func TestImportIndexesAndCorrectsFiles(t *testing.T) {
+	setUp(t, nil)
+	shell(t, makeSource+`
+		mkdir text; seq 3 > text/a.jsonl; seq 4 | gzip > text/b.jsonl.gz; seq 2 > text/c.de
+		tar cf s-0.tar -C src train; cp s-0.tar s-1.tar; echo purr > src/train/cat/1.jpg`)
+	wantOutputs(t, [][2]string{
+		{"import text@v1 text --index", "\"b.jsonl.gz\" is not indexed: it is compressed; `strake dataset import --decompress`"},
+		{"import text@v2 --base text@v1 --decompress", "indexed 7 samples in 8.0 KiB; scanned 1 file\nexit 0"},
+		{"import text@v3 --base text@v2 --lines '*.en'", `--lines matched nothing for "*.en"`},
+		{"import text@v3 --base text@v2 --lines '*.de'", "indexed 9 samples"},
+		{"show text@v3 -o json", `"samples": 9`},
+		{"verify text@v3", "is intact"},
+		{"import shards@v1 s-{0..1}.tar --index", "indexed 4 samples"},
+		{"ls shards@v1", "s-0.tar\ns-1.tar\n"},
+		{"import images@v1 src --index", "import without --index"},
+		{"import ds@v2 --base ds@v1 src/train/cat/1.jpg", "replaced no file; --prefix"},
+		{"import ds@v3 --base ds@v1 src/train/cat/1.jpg --prefix train/cat", "compared with ds@v1: 0 files added, 1 replaced, 0 removed"},
+		{"cat ds@v3 train/cat/1.jpg", "purr"},
+		{"import ds@v4 src --prefix ../x", `the prefix "../x" contains ".."`},
+		{"import ds@v4 --base ds@v1 --prefix x", "needs a source"},
+	})
+}
+
+func TestImportReadsAFileSystem(t *testing.T) {
+	setUp(t, nil)
+	shell(t, "strake fs create runs --size 64MiB --overcommit")
+	ctx := t.Context()
+	cell, err := client.Dial(ctx, client.Config{Addresses: os.Getenv("STRAKE_CELL")})
+	must(t, err)
+	defer cell.Close()
+	runs, err := filesys.Open(ctx, cell, "runs", filesys.Options{})
+	must(t, err)
+	defer runs.Close(ctx)
+	must(t, runs.MkdirAll(ctx, "final/empty", 0o755))
+	save := func(data string) {
+		f, err := runs.OpenFile(ctx, "final/model", os.O_WRONLY|os.O_CREATE, 0o600)
+		must(t, err)
+		_, err = f.WriteAt(ctx, []byte(data), 5<<20)
+		must(t, err)
+		must(t, f.Close(ctx))
+	}
+	save("old")
+	shell(t, "strake snapshot create runs@s1")
+	save("new")
+	wantOutputs(t, [][2]string{
+		{"import m@v1 strakefs://runs@s1/final/", "1 file, 5.0 MiB"},
+		{"cat m@v1 model | tail -c 3", "old"},
+		{"import m@v2 strakefs://runs/final/model", "1 replaced"},
+		{"cat m@v2 model | tail -c 3", "new"},
+		{"import m@v3 strakefs://runs", "exit 0"},
+		{"ls m@v3 final -d", "empty/"},
+		{"import m@v4 strakefs://runs/none -o json", `"not-found"`},
+		{"import m@v4 strakefs://none/final -o json", `"not-found"`},
+		{"import m@v4 strakefs:///final", "exit 2"},
+	})
+}
