@@ -31,11 +31,12 @@ type datasetKey struct{ tenant, job, id, name, class string }
 // sharedDataset is a dataset and the snapshot that holds it.
 type sharedDataset struct {
 	*dataset.Dataset
-	snapshot *client.Volume
-	reader   batchReader
-	key      datasetKey
-	table    *datasets
-	users    int // guarded by table.mu
+	snapshot   *client.Volume
+	reader     batchReader
+	key        datasetKey
+	table      *datasets
+	users      int // guarded by table.mu
+	selections selections
 }
 
 // indexSource lets package dataset read its index through the node cache.
@@ -127,6 +128,9 @@ func (c *session) readSamples(ctx context.Context, r *request) error {
 	if err != nil {
 		return err
 	}
+	if t.volume.samples != nil {
+		return r.readIndexed(ctx, t, signed(want.Numbers), buf)
+	}
 	files, err := t.volume.files(ctx, want.Numbers)
 	if err != nil {
 		return err
@@ -142,11 +146,15 @@ func (v *volume) files(ctx context.Context, samples []uint64) ([]dataset.Entry, 
 	if err != nil {
 		return nil, err
 	}
+	return d.Files(ctx, signed(samples))
+}
+
+func signed(samples []uint64) []int64 {
 	numbers := make([]int64, len(samples))
 	for i, n := range samples {
 		numbers[i] = int64(min(n, math.MaxInt64))
 	}
-	return d.Files(ctx, numbers)
+	return numbers
 }
 
 // pack lays files out back to back in buf. It sets r.batch to the reads, r.result to the
@@ -155,12 +163,8 @@ func (r *request) pack(files []dataset.Entry, buf []byte) error {
 	for _, f := range files {
 		r.value += uint64(f.Size)
 	}
-	if err := checkBatchBytes(r.value); err != nil {
-		r.value = 0 // no buffer would be large enough
+	if err := r.checkRoom(buf); err != nil {
 		return err
-	}
-	if r.value > uint64(len(buf)) {
-		return errs.New(errs.TooLarge, "", "the samples have %d bytes, and the buffer has room for %d", r.value, len(buf)).WithHint("use a larger buffer")
 	}
 	r.batch, r.result = r.batch[:0], make([]byte, 0, 8*len(files))
 	for _, f := range files {
@@ -168,6 +172,18 @@ func (r *request) pack(files []dataset.Entry, buf []byte) error {
 		if f.Size > 0 {
 			r.batch, buf = append(r.batch, client.Range{Offset: f.Offset, Buf: buf[:f.Size:f.Size]}), buf[f.Size:]
 		}
+	}
+	return nil
+}
+
+// checkRoom fails unless buf has room for the r.value bytes of a batch of samples.
+func (r *request) checkRoom(buf []byte) error {
+	if err := checkBatchBytes(r.value); err != nil {
+		r.value = 0 // no buffer would be large enough
+		return err
+	}
+	if r.value > uint64(len(buf)) {
+		return errs.New(errs.TooLarge, "", "the samples have %d bytes, and the buffer has room for %d", r.value, len(buf)).WithHint("use a larger buffer")
 	}
 	return nil
 }

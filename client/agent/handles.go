@@ -11,6 +11,7 @@ import (
 
 	"strake/client"
 	"strake/client/agent/internal/filesystems"
+	"strake/client/dataset"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
 )
@@ -105,6 +106,7 @@ type volume struct {
 	class      string // as requested; empty for the volume's default
 	writable   bool
 	dataset    *sharedDataset              // nil unless it was opened as a dataset
+	samples    *dataset.Samples            // nil unless samples.open opened it
 	afterClose func(context.Context) error // may be nil
 }
 
@@ -123,7 +125,9 @@ func (v *volume) close(ctx context.Context) error {
 
 func (v *volume) describe(number uint32) wire.Handle {
 	h := wire.Handle{Handle: number, Name: v.Name(), ID: v.id, Size: v.Size(), Writable: v.writable}
-	if v.dataset != nil {
+	if v.samples != nil {
+		h.Samples = new(v.samples.Len())
+	} else if v.dataset != nil {
 		h.Samples = new(v.dataset.Len())
 	}
 	return h
@@ -139,32 +143,40 @@ func (c *session) newVolume(vol *client.Volume, class string, writable bool) *vo
 }
 
 func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, error) {
-	op, class := "open "+p.Name, cmp.Or(p.Class, c.class)
-	if p.Dataset && !isSnapshot(p.Name) {
-		return wire.Handle{}, errs.New(errs.InvalidArgument, op, "a dataset is named NAME@TAG").WithHint("`strake tag ls %s` lists the versions", p.Name)
-	}
-	if err := c.checkNotFileData(p.Name); err != nil {
-		return wire.Handle{}, err
-	}
-	vol, err := c.cell.Open(ctx, p.Name, client.OpenOptions{Write: p.Write, Force: p.Force, Class: class})
+	v, err := c.openVolume(ctx, p)
 	if err != nil {
 		return wire.Handle{}, err
-	}
-	v := c.newVolume(vol, class, p.Write)
-	if p.ExpectID != "" && p.ExpectID != v.id {
-		err = errs.New(errs.Conflict, op, "the name now refers to other data").WithHint("it was removed and created again; open it anew")
-		return wire.Handle{}, errors.Join(err, vol.CloseContext(ctx))
-	}
-	if p.Dataset {
-		if err := c.server.datasets.attach(ctx, c.cell, v); err != nil {
-			return wire.Handle{}, err
-		}
 	}
 	number, err := c.hold(v)
 	if err != nil {
 		return wire.Handle{}, err
 	}
 	return v.describe(number), nil
+}
+
+func (c *session) openVolume(ctx context.Context, p wire.Open) (*volume, error) {
+	op, class := "open "+p.Name, cmp.Or(p.Class, c.class)
+	if p.Dataset && !isSnapshot(p.Name) {
+		return nil, errs.New(errs.InvalidArgument, op, "a dataset is named NAME@TAG").WithHint("`strake tag ls %s` lists the versions", p.Name)
+	}
+	if err := c.checkNotFileData(p.Name); err != nil {
+		return nil, err
+	}
+	vol, err := c.cell.Open(ctx, p.Name, client.OpenOptions{Write: p.Write, Force: p.Force, Class: class})
+	if err != nil {
+		return nil, err
+	}
+	v := c.newVolume(vol, class, p.Write)
+	if p.ExpectID != "" && p.ExpectID != v.id {
+		err = errs.New(errs.Conflict, op, "the name now refers to other data").WithHint("it was removed and created again; open it anew")
+		return nil, errors.Join(err, vol.CloseContext(ctx))
+	}
+	if p.Dataset {
+		if err := c.server.datasets.attach(ctx, c.cell, v); err != nil {
+			return nil, err
+		}
+	}
+	return v, nil
 }
 
 type handleParams struct {

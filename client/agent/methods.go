@@ -49,6 +49,7 @@ func allMethods() methods {
 		volumeMethods(),
 		snapshotMethods(),
 		datasetMethods(),
+		sampleMethods(),
 		contentMethods(),
 		cacheMethods(),
 		checkpointMethods(),
