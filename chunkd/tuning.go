@@ -73,6 +73,13 @@ func (c *Config) plan(capacities []int64) (sizing.Plan, error) {
 	return sizing.Divide(settings, sizing.UsableMemory(os.DirFS("/")), capacities)
 }
 
+func (c *Config) warnIfReduced(plan sizing.Plan) {
+	if plan.Reduced {
+		c.Logger.Warn("the default caches and buffers are reduced to fit the memory setting, which can slow reads",
+			"memory", layout.SizeText(uint64(plan.Memory)), "hint", "raise --memory, or lower the caches that are set")
+	}
+}
+
 // survey finds a device's capacity and queue depth, and starts its engine.
 func (d *device) survey(cfg *Config) (err error) {
 	if u, err := d.fs.Usage(); err == nil { // else it gets the smallest caches
@@ -98,6 +105,7 @@ func (s *Server) divideMemory() error {
 	if err != nil {
 		return err
 	}
+	s.cfg.warnIfReduced(plan)
 	s.cfg.cache, s.cfg.Limits.Memory = readcache.New(plan.ReadCache), plan.Payloads
 	s.log.Info("memory divided", "memory", plan.Memory, "read_cache", plan.ReadCache, "payloads", plan.Payloads)
 	for i, d := range s.devices {

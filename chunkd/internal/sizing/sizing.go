@@ -2,7 +2,7 @@ package sizing
 
 import (
 	"cmp"
-	"math"
+	"sort"
 
 	"strake/chunkd/store"
 	"strake/internal/errs"
@@ -47,6 +47,7 @@ type Plan struct {
 	Payloads  int64
 	ReadCache int64
 	Devices   []Device
+	Reduced   bool // some defaults are smaller than usual, to fit the settings
 }
 
 // Device is one device's part of a Plan.
@@ -56,29 +57,40 @@ type Device struct {
 }
 
 // Divide makes the plan for drives of the given capacities. usable is what the server may take by
-// default, see UsableMemory. Error: InvalidArgument if the parts exceed Settings.Memory.
+// default, see UsableMemory.
+//
+// A default always yields to a setting: the default memory grows to hold the parts, and the default
+// parts shrink to fit a memory that is set. The error is InvalidArgument if even the smallest defaults
+// do not fit. That does not depend on the capacities.
 func Divide(s Settings, usable int64, capacities []int64) (Plan, error) {
-	p, need := divide(s, usable, capacities)
-	if s.Memory == 0 || need <= s.Memory {
-		p.Memory = max(p.Memory, need)
+	memory := cmp.Or(s.Memory, max(usable, leastDefault))
+	p, need := divide(s, memory, memory, capacities)
+	if s.Memory == 0 || need <= memory {
+		p.Memory = max(memory, need)
 		return p, nil
 	}
-	limit := s.Memory
-	for need > s.Memory && need < math.MaxInt64/2 { // the parts grow with the whole, but more slowly
-		s.Memory = (need + mib - 1) / mib * mib
-		_, need = divide(s, usable, capacities)
+	if _, least := divide(s, memory, 0, capacities); least > memory {
+		return Plan{}, errs.New(errs.InvalidArgument, "divide memory", "the buffers and caches for %s need %d MiB, and the limit is %d MiB",
+			layout.CountText(len(capacities), "device", "devices"), (least+mib-1)/mib, memory/mib).
+			WithHint("raise --memory, or lower --read-cache, --checksum-cache or --index-cache")
 	}
-	return Plan{}, errs.New(errs.InvalidArgument, "divide memory", "the buffers and caches for %s need %d MiB, and the limit is %d MiB",
-		layout.CountText(len(capacities), "device", "devices"), max(s.Memory, need)/mib, limit/mib).
-		WithHint("raise --memory, or lower --read-cache, --checksum-cache or --index-cache")
+	// The defaults become those of the largest machine, in whole MiB, whose defaults fit.
+	basisMiB := sort.Search(int(memory/mib), func(n int) bool {
+		_, need := divide(s, memory, int64(n+1)*mib, capacities)
+		return need > memory
+	})
+	p, _ = divide(s, memory, int64(basisMiB)*mib, capacities)
+	p.Reduced = true
+	return p, nil
 }
 
-// divide returns the plan and the sum of its parts.
-func divide(s Settings, usable int64, capacities []int64) (Plan, int64) {
-	p := Plan{Memory: cmp.Or(s.Memory, max(usable, leastDefault))}
+// divide returns a plan for memory, and the sum of its parts. The default parts are sized as if the
+// memory were basis, except for the read cache, which gets the rest.
+func divide(s Settings, memory, basis int64, capacities []int64) (Plan, int64) {
+	p := Plan{Memory: memory}
 	drives := int64(len(capacities))
-	p.Payloads = cmp.Or(s.Payloads, max(leastPayloads, min(p.Memory/8, drives*mostPayloads)))
-	taken, share := heapFactor*p.Payloads, p.Memory/max(drives, 1)
+	p.Payloads = cmp.Or(s.Payloads, max(leastPayloads, min(basis/8, drives*mostPayloads)))
+	taken, share := heapFactor*p.Payloads, basis/max(drives, 1)
 	for _, capacity := range capacities {
 		files := min(capacity/dataPerFile, share/64/fileBytes)
 		d := Device{

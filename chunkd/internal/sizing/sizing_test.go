@@ -1,6 +1,7 @@
 package sizing
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -112,6 +113,32 @@ func TestQueueDepthFollowsTheDrive(t *testing.T) {
 	for requests, want := range map[int]int{256: 256, 1023: mostDepth, 0: leastDepth} {
 		if got := QueueDepth(requests); got != want {
 			t.Errorf("a disk with %d requests: depth %d, want %d", requests, got, want)
+		}
+	}
+}
+
+func TestDefaultsYieldToSettings(t *testing.T) {
+	drives := []int64{1920 * tb / 1000}
+	for _, s := range []Settings{
+		{Memory: 32 * gib, ReadCache: 26 * gib},
+		{Memory: 32 * gib, ReadCache: 32*gib - 200*mib},
+		{Memory: 32 * gib, ChecksumCache: 32*gib - 300*mib},
+		{Memory: 32 * gib, IndexCache: 15 * gib},
+		{Memory: 32 * gib, Payloads: 15 * gib},
+	} {
+		p, err := Divide(s, 0, drives)
+		if err != nil {
+			t.Errorf("%+v: %v", s, err)
+			continue
+		}
+		d := p.Devices[0]
+		got := Settings{p.Memory, p.Payloads, p.ReadCache, d.ChecksumCache, d.IndexCache}
+		want := Settings{s.Memory, cmp.Or(s.Payloads, got.Payloads), cmp.Or(s.ReadCache, got.ReadCache),
+			cmp.Or(s.ChecksumCache, got.ChecksumCache), cmp.Or(s.IndexCache, got.IndexCache)}
+		files := int64(d.OpenFiles-store.MostFiles) / fileDescriptors
+		unused := p.Memory - p.ReadCache - d.ChecksumCache - heapFactor*(p.Payloads+d.IndexCache+files*fileBytes+store.BufferBytes)
+		if got != want || unused < 0 || unused > mib {
+			t.Errorf("%+v: the plan is %+v, and leaves %d bytes unused", s, p, unused)
 		}
 	}
 }
