@@ -77,7 +77,14 @@ type Server struct {
 // returns nil after a clean stop, and an error once all devices have failed. The server
 // restarts in place when a restored metadata service gives it new ids, and when a disk
 // that hung during the start responds.
+//
+// Unlike with Start and Close, the metadata leader counts the server as down by the time that Run
+// returns. That takes 3 s if the leader is unreachable, or older than release 0.6.0.
 func Run(ctx context.Context, cfg Config) error {
+	cfg.daemon = true
+	if cfg.Ready != nil {
+		cfg.Ready = sync.OnceFunc(cfg.Ready)
+	}
 	cfg.stalls = newStalls(cfg.DiskTimeout)
 	for {
 		s, err := Start(ctx, cfg)
@@ -90,6 +97,7 @@ func Run(ctx context.Context, cfg Config) error {
 			}
 			return err
 		}
+		s.announceReady()
 		select {
 		case <-ctx.Done():
 			return s.Close()
@@ -132,6 +140,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 
 func (s *Server) start(ctx context.Context) (err error) {
 	if err = s.listen(ctx); err != nil {
+		return err
+	}
+	if err = s.checkMetricsAddress(ctx); err != nil {
 		return err
 	}
 	s.link = dataLink{address: s.localAddress(ctx), setSpeed: s.cfg.Tuning.LinkSpeed}
@@ -179,6 +190,19 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	}
 	s.controlAddress, err = advertised(s.cfg.AdvertiseControl, s.control)
 	return err
+}
+
+// checkMetricsAddress fails if the metrics cannot be served. They start only after the registration,
+// and a server that failed then would count as up for a moment in each attempt to start it.
+func (s *Server) checkMetricsAddress(ctx context.Context) error {
+	if s.cfg.Metrics == "" {
+		return nil
+	}
+	listener, _, err := s.cfg.Policy.ListenForHTTP(ctx, s.cfg.Metrics)
+	if err != nil {
+		return errs.Wrap(err, "serve metrics")
+	}
+	return listener.Close()
 }
 
 // serve starts all goroutines.
@@ -340,6 +364,8 @@ func (s *Server) Close() error {
 		defer cancel()
 		s.drain(ctx)
 		s.done.Wait()
+		s.announceStop()
+		s.done.Wait() // for the measurements of the devices in that announcement
 		s.endErr = closeAll(s.devices)
 		s.meta.Close()
 	})

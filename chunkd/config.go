@@ -95,10 +95,15 @@ type Config struct {
 	Version string        // program version, for display
 	Logger  *slog.Logger  // nil: no log lines
 
+	// Ready, if set, is called once by Run: when the server serves, or earlier if it has passed its
+	// own checks and cannot reach a metadata leader. A machine can thus boot while the cell is down.
+	Ready func()
+
 	// FS opens a device's directory; nil: the real file system. Tests put another
 	// in its place. Calls overlap only if one blocks for a second.
 	FS func(dir string) (vfs.FS, error)
 
+	daemon      bool              // set by Run: the server announces its readiness and its stop
 	yield       *cpuyield.Yielder // shared by all bulk work; created by Start
 	blockHashes func() bool       // Server.storesBlockHashes, for the stores
 	stalls      *stalls           // outlives a restart by Run
@@ -135,10 +140,12 @@ func (c Config) Check(capacity int64) error {
 			capacities[i] = min(int64(s.Blocks)*int64(s.Bsize), cmp.Or(capacity, math.MaxInt64))
 		}
 	}
-	if _, err := c.plan(capacities); err != nil {
+	plan, err := c.plan(capacities)
+	if err != nil {
 		return err
 	}
-	_, err := c.Tuning.newEngine()
+	c.warnIfReduced(plan)
+	_, err = c.Tuning.newEngine()
 	return err
 }
 

@@ -44,6 +44,7 @@ func (s *Server) retryMeta(ctx context.Context, what string, call func(context.C
 		if kind := errs.KindOf(err); kind != errs.Unavailable && kind != errs.Deadline || ctx.Err() != nil {
 			return errs.Wrap(err, "%s", what)
 		}
+		s.announceReady()
 		if waited := time.Since(begun); waited >= nextLog {
 			s.log.Warn("metadata service is unreachable, retrying", "task", what, "dur", waited.Round(time.Second), "err", err)
 			nextLog = max(waited+min(waited, maxLogInterval), minLogInterval)

@@ -58,6 +58,10 @@ type Config struct {
 	// made again elsewhere; 0: 10 min.
 	RebuildAfter time.Duration
 
+	// Ready, if set, is called by Run once the server has opened its directory and listens. The cell
+	// need not have a leader by then.
+	Ready func()
+
 	// FS stands in for Dir where it is set; Timing and Raft shorten times. For tests.
 	FS     vfs.FS
 	Timing server.Timing

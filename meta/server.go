@@ -64,6 +64,9 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+	if cfg.Ready != nil {
+		cfg.Ready()
+	}
 	select {
 	case <-ctx.Done():
 		return s.Close()
@@ -130,7 +133,6 @@ func (s *Server) run() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.setAsking(s.replica.HasState()) // before anybody can ask this one
-	s.wg.Go(func() { s.grpc.Serve(s.mux.GRPC()) })
 	s.wg.Go(func() { s.api.WriteRefusals(ctx) })
 	s.wg.Go(func() { s.api.KeepCredentials(ctx) })
 	if s.cfg.Metrics != "" {
@@ -142,6 +144,8 @@ func (s *Server) run() error {
 	if err := s.list(ctx); err != nil {
 		return errors.Join(err, s.Close())
 	}
+	// Calls are answered only now, so that a server which fails to start never counts as reachable.
+	s.wg.Go(func() { s.grpc.Serve(s.mux.GRPC()) })
 	if s.replica.HasState() {
 		s.wg.Go(func() { s.rejoin(ctx) })
 	} else {

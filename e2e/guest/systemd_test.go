@@ -128,4 +128,11 @@ for unit in "${units[@]}"; do within 60 restarted "$unit"; done
 within 60 serving
 systemctl stop "${units[@]}"
 expect "results of a stop" "$(systemctl show --value -p Result "${units[@]}" | xargs)" "success success success"
+systemctl start strake-chunkd # It becomes ready without a leader.
+systemctl start strake-meta
+systemctl set-environment STRAKE_CONFIG=/missing.toml
+for unit in strake-chunkd strake-meta; do refused "failed" systemctl restart $unit; done
+systemctl stop "${units[@]}"
+systemctl unset-environment STRAKE_CONFIG
+systemctl reset-failed
 `

@@ -21,9 +21,9 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRep
 		return nil, err
 	}
 	if tenant := tenancy.Of(ctx); tenant != "" {
-		return s.status.Tenant(view, tenant), nil
+		return s.status.Tenant(ctx, view, tenant), nil
 	}
-	return s.status.Cell(view), nil
+	return s.status.Cell(ctx, view), nil
 }
 
 // ListEvents implements pb.MetaServer.

@@ -1972,6 +1972,7 @@ type HeartbeatRequest struct {
 	Transport     *Transport             `protobuf:"bytes,33,opt,name=transport,proto3" json:"transport,omitempty"`
 	NewestLevel   uint32                 `protobuf:"varint,34,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"` // see RegisterServerRequest
 	FormatLevel   uint32                 `protobuf:"varint,35,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
+	Stopping      bool                   `protobuf:"varint,40,opt,name=stopping,proto3" json:"stopping,omitempty"` // this is the last heartbeat of a server that no longer serves
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2102,6 +2103,13 @@ func (x *HeartbeatRequest) GetFormatLevel() uint32 {
 		return x.FormatLevel
 	}
 	return 0
+}
+
+func (x *HeartbeatRequest) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
 }
 
 // Transport says what carries a chunk server's data connections.
@@ -2456,6 +2464,7 @@ type HeartbeatReply struct {
 	JobShares     []*JobShare            `protobuf:"bytes,32,rep,name=job_shares,json=jobShares,proto3" json:"job_shares,omitempty"`    // of this server's devices, where a job has had work lately
 	FlowLimits    []*FlowLimit           `protobuf:"bytes,33,rep,name=flow_limits,json=flowLimits,proto3" json:"flow_limits,omitempty"`
 	FormatLevel   uint32                 `protobuf:"varint,34,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"` // of the cell; 0 before release 0.5.0
+	Stopped       bool                   `protobuf:"varint,40,opt,name=stopped,proto3" json:"stopped,omitempty"`                            // the leader counts the stopping server as down; false before release 0.6.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2579,6 +2588,13 @@ func (x *HeartbeatReply) GetFormatLevel() uint32 {
 		return x.FormatLevel
 	}
 	return 0
+}
+
+func (x *HeartbeatReply) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
 }
 
 type RefusedDevice struct {
@@ -12041,7 +12057,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12!\n" +
-	"\fformat_level\x18\x04 \x01(\rR\vformatLevel\"\xf8\x04\n" +
+	"\fformat_level\x18\x04 \x01(\rR\vformatLevel\"\x94\x05\n" +
 	"\x10HeartbeatRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x02 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x1f\n" +
@@ -12060,7 +12076,8 @@ const file_meta_proto_rawDesc = "" +
 	"\ftenant_rates\x18  \x03(\v2\x15.strake.v1.TenantRateR\vtenantRates\x122\n" +
 	"\ttransport\x18! \x01(\v2\x14.strake.v1.TransportR\ttransport\x12!\n" +
 	"\fnewest_level\x18\" \x01(\rR\vnewestLevel\x12!\n" +
-	"\fformat_level\x18# \x01(\rR\vformatLevel\"\xff\x01\n" +
+	"\fformat_level\x18# \x01(\rR\vformatLevel\x12\x1a\n" +
+	"\bstopping\x18( \x01(\bR\bstopping\"\xff\x01\n" +
 	"\tTransport\x12\x1f\n" +
 	"\vrdma_device\x18\x01 \x01(\tR\n" +
 	"rdmaDevice\x12-\n" +
@@ -12087,7 +12104,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
 	"\bwrite_ns\x18\x03 \x01(\x04R\awriteNs\x12\x1e\n" +
-	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\x85\x04\n" +
+	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\x9f\x04\n" +
 	"\x0eHeartbeatReply\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\x12\x1f\n" +
@@ -12105,7 +12122,8 @@ const file_meta_proto_rawDesc = "" +
 	"job_shares\x18  \x03(\v2\x13.strake.v1.JobShareR\tjobShares\x125\n" +
 	"\vflow_limits\x18! \x03(\v2\x14.strake.v1.FlowLimitR\n" +
 	"flowLimits\x12!\n" +
-	"\fformat_level\x18\" \x01(\rR\vformatLevel\"i\n" +
+	"\fformat_level\x18\" \x01(\rR\vformatLevel\x12\x18\n" +
+	"\astopped\x18( \x01(\bR\astopped\"i\n" +
 	"\rRefusedDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +

@@ -76,6 +76,26 @@ func (s *Store) ping(ctx context.Context, addr string) (*pb.PeekReply, error) {
 	return p, pb.FromStatus(err)
 }
 
+// CheckedMembers lists the metadata servers, and calls each follower to confirm that it is reachable.
+// Raft alone counts a follower as reachable for some seconds after it has stopped.
+func (s *Store) CheckedMembers(ctx context.Context) []replica.Member {
+	members := slices.Clone(s.Replica.Members())
+	group := task.NewGroup(s.Runtime)
+	for i, m := range members {
+		if m.Leader || !m.Reachable {
+			continue
+		}
+		group.Go(func() error {
+			reply, err := s.ping(ctx, m.Address)
+			// A voter that has restarted on an empty directory answers, but is not that member.
+			members[i].Reachable = err == nil && !(m.Voter && reply.GetEmpty())
+			return nil
+		})
+	}
+	_ = group.Wait() // no call returns an error
+	return members
+}
+
 // MembersBelow asks all members in parallel. It returns those that support less than
 // version, and those that did not answer.
 func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreachable []string) {

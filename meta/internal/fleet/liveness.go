@@ -19,7 +19,8 @@ const Forever = time.Duration(1<<63 - 1)
 
 // Liveness tracks the heartbeats of one term. A server is up once this leader has heard it,
 // because its registered address may be out of date. It is gone after a silence that counts
-// from the start of the term. Until either happens it is awaited.
+// from the start of the term. Until either happens it is awaited. A server that reports its
+// own stop is gone at once.
 type Liveness struct {
 	rt      task.Runtime
 	silence time.Duration
@@ -29,6 +30,7 @@ type Liveness struct {
 	begun      time.Time                         // guarded by mu: the term
 	arrivals   uint64                            // guarded by mu: see Arrivals
 	lastHeard  map[layout.ServerID]time.Time     // guarded by mu: in this term
+	stoppedAt  map[layout.ServerID]time.Time     // guarded by mu: of servers that have stopped and not returned
 	stats      map[layout.DeviceID]DeviceStats   // guarded by mu: from the last heartbeat
 	refused    map[layout.DeviceID]refusal       // guarded by mu: older incarnations that still send heartbeats
 	transports map[layout.ServerID]*pb.Transport // guarded by mu: from the last heartbeat; never changed
@@ -83,6 +85,7 @@ func (l *Liveness) Begin() {
 	defer l.mu.Unlock()
 	l.begun = l.rt.Now()
 	l.lastHeard, l.stats, l.refused = map[layout.ServerID]time.Time{}, map[layout.DeviceID]DeviceStats{}, map[layout.DeviceID]refusal{}
+	l.stoppedAt = map[layout.ServerID]time.Time{}
 	l.transports = map[layout.ServerID]*pb.Transport{}
 	l.levels = map[layout.ServerID]Levels{}
 }
@@ -91,6 +94,10 @@ func (l *Liveness) Begin() {
 func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if at, stopped := l.stoppedAt[id]; stopped && l.rt.Now().Sub(at) < l.silence {
+		return // This heartbeat was in flight when the server stopped.
+	}
+	delete(l.stoppedAt, id)
 	if _, heard := l.lastHeard[id]; !heard {
 		l.arrivals++
 	}
@@ -98,6 +105,21 @@ func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
 	for _, d := range devices {
 		l.stats[d.Device] = d
 	}
+}
+
+// Stopped records that a server has reported its own stop.
+func (l *Liveness) Stopped(id layout.ServerID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.rt.Now()
+	l.lastHeard[id], l.stoppedAt[id] = now, now
+}
+
+// Restarted records that a server has registered, so that an earlier stop no longer counts.
+func (l *Liveness) Restarted(id layout.ServerID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.stoppedAt, id)
 }
 
 // SetTransport records what a heartbeat says about a server's connections.
@@ -141,8 +163,14 @@ func (l *Liveness) Silence(id layout.ServerID) time.Duration {
 	return l.rt.Now().Sub(at)
 }
 
-// Up reports whether a server was heard recently.
-func (l *Liveness) Up(id layout.ServerID) bool { return l.Silence(id) < l.silence }
+// Up reports whether a server was heard recently, and has not stopped since.
+func (l *Liveness) Up(id layout.ServerID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at, heard := l.lastHeard[id]
+	_, stopped := l.stoppedAt[id]
+	return heard && !stopped && l.rt.Now().Sub(at) < l.silence
+}
 
 // awaited reports whether a server has not been heard in this term, and still has time.
 func (l *Liveness) awaited(id layout.ServerID) bool {

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"strake/internal/layout"
@@ -64,4 +65,26 @@ func TestAwaitEndsWithAStateThatHasEveryServerThatWasHeard(t *testing.T) {
 			t.Errorf("with the answer %v, the wait ended with the address %q", lacks, last.DataAddress)
 		}
 	}
+}
+
+func TestAStoppedServerIsGoneUntilItReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewLiveness(task.Real, time.Second)
+		expect := func(after string, want bool) {
+			t.Helper()
+			if l.Up(1) != want || l.Present(1) != want {
+				t.Errorf("after %s: up %v and present %v, want %v", after, l.Up(1), l.Present(1), want)
+			}
+		}
+		l.Stopped(1)
+		expect("the stop", false)
+		l.Report(1, nil)
+		expect("a heartbeat that was in flight", false)
+		l.Restarted(1)
+		expect("the registration", true)
+		l.Stopped(1)
+		time.Sleep(time.Second)
+		l.Report(1, nil)
+		expect("heartbeats that outlast a delayed report of a stop", true)
+	})
 }

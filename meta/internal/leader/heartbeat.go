@@ -65,6 +65,12 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	if len(reply.Refused) > len(moved) {
 		return reply, nil
 	}
+	if r.GetStopping() {
+		l.log.Info("chunk server has stopped", "server", srv.ID)
+		l.Alive.Stopped(srv.ID)
+		reply.Stopped = true
+		return reply, nil
+	}
 	l.Alive.SetTransport(srv.ID, r.GetTransport())
 	l.Alive.SetLevels(srv.ID, r)
 	l.Links.Heartbeat(srv.ID, r)

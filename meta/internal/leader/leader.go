@@ -186,6 +186,7 @@ func (l *Leader) Applied(at time.Time, events []state.Event) {
 			l.Alive.Forget(srv.Devices)
 			l.Prober.Forget(&srv)
 			l.Links.Forget(srv.ID)
+			l.Alive.Restarted(srv.ID)
 			l.heard(e.Server, nil)
 		case state.ServerWentDown:
 			l.noteDown(e.Server)

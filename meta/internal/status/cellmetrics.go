@@ -55,7 +55,7 @@ func (m *cellMetrics) collect(ch chan<- prometheus.Metric, view *state.View, lea
 	}
 	gauge(m.leader, 1)
 	ch <- prometheus.MustNewConstMetric(m.relocated, prometheus.CounterValue, float64(m.s.Relocated.Load()), cell)
-	r, c := m.s.status(view)
+	r, c := m.s.status(view, m.s.Store.Replica.Members())
 	gauge(m.health, healthCode(r))
 	for kind, n := range countKinds(c.problems, problemKinds) {
 		gauge(m.conditions, n, "problem", kind)

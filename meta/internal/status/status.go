@@ -1,6 +1,7 @@
 package status
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"strake/meta/internal/leader"
 	"strake/meta/internal/upgrade"
 	"strake/meta/reconcile"
+	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -36,14 +38,14 @@ type Reporter struct {
 func New(l *leader.Leader) *Reporter { return &Reporter{Leader: l} }
 
 // Cell returns the status of the cell.
-func (rp *Reporter) Cell(view *state.View) *pb.StatusReply {
-	r, _ := rp.status(view)
+func (rp *Reporter) Cell(ctx context.Context, view *state.View) *pb.StatusReply {
+	r, _ := rp.status(view, rp.Store.CheckedMembers(ctx))
 	rp.addRoom(view, r)
 	return r
 }
 
 // status describes the cell, for Cell and for the metrics.
-func (rp *Reporter) status(view *state.View) (*pb.StatusReply, *conditions) {
+func (rp *Reporter) status(view *state.View, members []replica.Member) (*pb.StatusReply, *conditions) {
 	counts, health := view.Counts(), view.Health(rp.Alive.Present)
 	space, _ := rp.space(view, layout.Tiers[:]...)
 	r := &pb.StatusReply{
@@ -54,7 +56,7 @@ func (rp *Reporter) status(view *state.View) (*pb.StatusReply, *conditions) {
 		TotalBytes:            space.total, UsedBytes: space.used, ReservedBytes: space.reserved, OtherBytes: space.other,
 		Tiers: rp.tiers(view), GuaranteedBytes: guaranteed(view, ""),
 	}
-	for _, m := range rp.Store.Replica.Members() {
+	for _, m := range members {
 		r.Members = append(r.Members, &pb.Member{Address: m.Address, Leader: m.Leader, Voter: m.Voter, Reachable: m.Reachable, Lag: m.Lag})
 	}
 	for _, srv := range view.Servers() {

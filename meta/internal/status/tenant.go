@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"strake/internal/layout"
@@ -12,8 +13,8 @@ import (
 
 // Tenant returns the status as a tenant sees it: the servers, and the counts and conditions of
 // its own volumes. Of the other problems it learns only that there are some.
-func (rp *Reporter) Tenant(view *state.View, tenant string) *pb.StatusReply {
-	cell, all := rp.status(view)
+func (rp *Reporter) Tenant(ctx context.Context, view *state.View, tenant string) *pb.StatusReply {
+	cell, all := rp.status(view, rp.Store.CheckedMembers(ctx))
 	usage, c := view.Usage(tenant), &conditions{}
 	r := &pb.StatusReply{Tenant: tenant, Cell: cell.Cell, Members: cell.Members, ServersUp: cell.ServersUp, ServersDown: cell.ServersDown,
 		ShardLength: cell.ShardLength, TotalBytes: cell.TotalBytes, OtherBytes: cell.OtherBytes,

@@ -60,6 +60,7 @@ func (a *app) chunkdServe() *cobra.Command {
 			defer recoverer.Close()
 			cfg.Recoverer = jobs.Server{Janitor: recoverer}
 			cfg.ServeNames = recoverer.ServeNames
+			cfg.Ready = func() { announceReady(cfg.Logger) }
 			return chunkd.Run(cmd.Context(), cfg)
 		},
 	}

@@ -76,6 +76,7 @@ form the cell.`,
 				return err
 			}
 			cfg.Logger, cfg.Version = a.Logger(), a.Program.Version
+			cfg.Ready = func() { announceReady(cfg.Logger) }
 			return meta.Run(cmd.Context(), cfg)
 		},
 	}
