@@ -239,6 +239,9 @@ test-links: build ## a cell of real processes whose links lose packets, in netwo
 test-python: build ## flake8, mypy, the Python tests and the examples: [SUITE=unstable]
 	e2e/python/root.sh e2e/python/test.sh
 
+test-python-release: build ## the latest release's Python tests and examples against today's package: [RUN=pattern]
+	e2e/python/release.sh $(if $(RUN),-k '$(RUN)')
+
 test-programs: build ## Hugging Face's Trainer and llama.cpp from Debian unstable, on mounts: [RUN=pattern]
 	SUITE=unstable e2e/python/root.sh e2e/python/programs.sh $(if $(RUN),-k '$(RUN)')
 
@@ -295,9 +298,9 @@ rdma-programs: # what the RDMA tests of test-kernel put into the guests
 test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
 	$(GO) test ./e2e/install -count=1 -timeout 30m -v -args -install -arches="$(TEST_ARCHES)"
 
-test-compat: ## compare names, commands, RPCs and stored data with each release: [RUN=test]
+test-compat: ## compare names, commands, RPCs and stored data with each release: [RUN=test] [RELEASE=commit]
 	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./e2e/compat -count=1 -timeout 30m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat
+	$(GO) test ./e2e/compat -count=1 -timeout 30m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat -release=$(RELEASE)
 
 e2e: ## cells in containers, through faults, upgrades and lost machines: [SEED=n] [BARS=1 to check timing too]
 	$(GO) test ./e2e/container -count=1 -timeout 40m -v -args -containers $(if $(SEED),-seed=$(SEED)) $(if $(BARS),-bars)

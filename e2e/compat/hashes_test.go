@@ -19,7 +19,7 @@ import (
 // TestHashesProtectAReleasesShardsAndClients uses blocks that all have one CRC, so the release cannot
 // tell by itself that it has read the wrong one.
 func TestHashesProtectAReleasesShardsAndClients(t *testing.T) {
-	eachRelease(t, release.Fourth, func(t *testing.T, old baseline, current build) {
+	eachReleaseBetween(t, release.Fourth, release.Fourth, func(t *testing.T, old baseline, current build) {
 		c := startOldCellOf(t, old, current, 1, 3)
 		c.importSelfSummed("damaged")
 		c.importSelfSummed("whole")

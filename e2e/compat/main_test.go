@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +18,8 @@ import (
 )
 
 var enabled = flag.Bool("compat", false, "build the releases and compare the working tree with them")
+
+var only = flag.String("release", "", "test only the release whose commit begins with this")
 
 // workDir holds the releases' sources and the binaries for all tests.
 var workDir string
@@ -54,6 +57,9 @@ var buildWorkingTree = sync.OnceValue(func() error { return workingTree().compil
 // Tests call it before they become parallel, so no cell competes with the compiler.
 func buildSince(since release.Release) (all []baseline, err error) {
 	for r := since; int(r) < len(release.Commits); r++ {
+		if !strings.HasPrefix(release.Commits[r], *only) {
+			continue
+		}
 		b := baseline{build{filepath.Join(workDir, r.String()), filepath.Join(workDir, "strake-"+r.String())}, r}
 		all = append(all, b)
 		if _, err := os.Stat(b.binary); err == nil {
@@ -74,10 +80,19 @@ func skipUnlessEnabled(t *testing.T) {
 	if !*enabled {
 		skiptest.RunBy(t, "test-compat")
 	}
+	if !slices.ContainsFunc(release.Commits[:], func(commit string) bool { return strings.HasPrefix(commit, *only) }) {
+		t.Fatalf("no release has the commit %s", *only)
+	}
 }
 
 // eachRelease runs a parallel subtest for the release since, and for each later one.
 func eachRelease(t *testing.T, since release.Release, test func(t *testing.T, old baseline, current build)) {
+	t.Helper()
+	eachReleaseBetween(t, since, release.Latest, test)
+}
+
+// eachReleaseBetween is eachRelease for a test that needs something that changed after the release last.
+func eachReleaseBetween(t *testing.T, since, last release.Release, test func(t *testing.T, old baseline, current build)) {
 	t.Helper()
 	skipUnlessEnabled(t)
 	all, err := buildSince(since)
@@ -87,6 +102,9 @@ func eachRelease(t *testing.T, since release.Release, test func(t *testing.T, ol
 	must(t, err)
 	t.Parallel()
 	for _, old := range all {
+		if old.release > last {
+			break
+		}
 		t.Run(old.release.String(), func(t *testing.T) {
 			t.Parallel()
 			test(t, old, workingTree())

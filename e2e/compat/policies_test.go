@@ -115,7 +115,11 @@ func TestKeptArchivesOutlastOlderServers(t *testing.T) {
 
 		c.replace(c.current, c.Metas...)
 		kept := c.archives(store, "data@")
-		c.endsRollback("0.4.0", "policy rm data")
+		if old.release <= release.Fourth {
+			c.endsRollback("0.4.0", "policy rm data")
+		} else { // A later release forms its cells at a level that already rules out 0.3.0.
+			c.run(c.current, "policy rm data")
+		}
 		c.saveCheckpoint("vision/run", 1)
 		c.awaitArchive(store, "vision/run@step-1")
 		if old.release == release.Third {
@@ -139,7 +143,7 @@ func TestKeptArchivesOutlastOlderServers(t *testing.T) {
 
 // TestAReusedNameSurvivesAnUpgradeAndARollback lets release 0.4.0 archive and copy a tag that was created twice.
 func TestAReusedNameSurvivesAnUpgradeAndARollback(t *testing.T) {
-	eachRelease(t, release.Fourth, func(t *testing.T, old baseline, current build) {
+	eachReleaseBetween(t, release.Fourth, release.Fourth, func(t *testing.T, old baseline, current build) {
 		c, standby := startOldCellOf(t, old, current, 1, 2), startOldCellOf(t, old, current, 1, 2)
 		store := c.startStore()
 		awaitTag := func(name string) {

@@ -40,7 +40,7 @@ func (c *cell) refusesRollback() {
 // TestARollbackLosesNothingUntilTheCellIsFinalized kills the upgraded servers, so that the release
 // must replay their logs. It then upgrades again while one chunk server is away.
 func TestARollbackLosesNothingUntilTheCellIsFinalized(t *testing.T) {
-	eachRelease(t, release.Fourth, func(t *testing.T, old baseline, current build) {
+	eachReleaseBetween(t, release.Fourth, release.Fourth, func(t *testing.T, old baseline, current build) {
 		c := startOldCellOf(t, old, current, 1, 4)
 		both := []string{c.current, c.old}
 		c.create(c.old, "data", "--k 2 --m 1")
@@ -79,6 +79,32 @@ func TestARollbackLosesNothingUntilTheCellIsFinalized(t *testing.T) {
 		}
 		c.refusesRollback()
 		c.verify(both)
+	})
+}
+
+// TestTheLatestReleaseOpensWhatTheUpgradedCellWrote kills the upgraded servers, so that the release
+// must replay their logs.
+func TestTheLatestReleaseOpensWhatTheUpgradedCellWrote(t *testing.T) {
+	eachRelease(t, release.Latest, func(t *testing.T, old baseline, current build) {
+		c := startOldCellOf(t, old, current, 1, 3)
+		c.create(c.old, "data", "--k 2 --m 1")
+		c.write(c.old, "data", 0, 3*mib)
+		c.replace(c.current, c.Servers()...)
+		c.write(c.current, "data", mib, 5*mib)
+		c.snapshot(c.current, "tag", "data@new")
+		c.digest(c.current, "data@new")
+		local := t.TempDir()
+		c.run(c.current, "fs create files --size 1GiB --k 2 --m 1")
+		m := c.mount(c.current, "files")
+		m.addFiles(local, "new")
+		m.unmount()
+
+		c.crashInto(c.old)
+		c.verify([]string{c.current, c.old})
+		c.run(c.old, "tag verify data@new")
+		m = c.mount(c.old, "files")
+		m.expect(describeTree(t, local))
+		m.unmount()
 	})
 }
 

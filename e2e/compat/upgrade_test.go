@@ -122,3 +122,16 @@ func rollUpgrade(t *testing.T, old baseline, current build) {
 	c.finalize("")
 	c.checkUpgraded(digest)
 }
+
+func TestAReleasesLeaderDoesNotPassAServerThatHasJustStopped(t *testing.T) {
+	eachRelease(t, release.Fourth, func(t *testing.T, old baseline, current build) {
+		c := startOldCellOf(t, old, current, 1, 2)
+		server := c.Chunkds[0]
+		c.replace(c.current, server)
+		must(t, c.WaitComplete(t.Context()))
+		must(t, server.Stop())
+		if result := c.try(c.current, "status"); result.Code == 0 {
+			t.Errorf("status exits with 0:\n%s", result.Stdout)
+		}
+	})
+}

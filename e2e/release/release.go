@@ -34,6 +34,9 @@ var Commits = [...]string{
 	Fifth:  "fdd62445ac6721c364a9f53cf1d460105756d46f",
 }
 
+// Latest is the most recent release.
+const Latest = Release(len(Commits) - 1)
+
 // String returns the release's abbreviated commit.
 func (r Release) String() string { return Commits[r][:7] }
 
