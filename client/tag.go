@@ -9,6 +9,7 @@ import (
 	"strake/client/internal/volume"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/pb/leafpb"
 	"strake/proto/pb"
 )
 
@@ -70,14 +71,17 @@ type VerifyOptions struct {
 // records it. Chunk servers do this for every new tag; applications need not call it.
 func (c *Cell) DigestTag(ctx context.Context, id uint64) error { return c.tags().Record(ctx, id) }
 
-// DigestTag calls Cell.DigestTag in a session of its own.
+// DigestTag is like Cell.DigestTag in a session of its own, but does not read the parts of the
+// tag that it shares with earlier ones.
 func (j *Janitor) DigestTag(ctx context.Context, id SnapshotID) error {
 	cell, err := Dial(ctx, j.config())
 	if err != nil {
 		return err
 	}
 	defer cell.Close()
-	return cell.DigestTag(ctx, uint64(id))
+	tags := cell.tags()
+	tags.Leaves = leafpb.NewLeafHashesClient(cell.session.Conn.Leader())
+	return tags.Record(ctx, uint64(id))
 }
 
 // VerifyTag is VerifyTagWith with read as the Progress function and no other option.

@@ -53,6 +53,9 @@ var methods = map[string]Policy{
 	"Issuer/Join":             {meta, Anyone, Refused, audited}, // its token authenticates it
 	"Issuer/RenewCertificate": {meta, Anyone, Refused, audited}, // the certificate in the request does
 
+	"LeafHashes/FindLeafHashes":  {meta, chunk, Refused, reading},
+	"LeafHashes/StoreLeafHashes": {meta, chunk, Refused, routine},
+
 	"Links/Echo":  {meta | chunk, meta | chunk, Refused, reading},
 	"Links/Probe": {chunk, meta, Refused, routine},
 

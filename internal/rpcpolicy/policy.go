@@ -64,7 +64,7 @@ const (
 
 // Of returns the policy of a method with its full gRPC name.
 func Of(method string) (p Policy, known bool) {
-	for _, prefix := range [...]string{"/strake.v1.", "/strake.files.v1.", "/strake.links.v1.", "/strake.objective.v1.", "/strake.ops.v1.", "/strake.standby.v1.", "/strake.witness.v1."} {
+	for _, prefix := range [...]string{"/strake.v1.", "/strake.files.v1.", "/strake.leaves.v1.", "/strake.links.v1.", "/strake.objective.v1.", "/strake.ops.v1.", "/strake.standby.v1.", "/strake.witness.v1."} {
 		method = strings.TrimPrefix(method, prefix)
 	}
 	p, known = methods[method]

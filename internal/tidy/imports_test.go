@@ -99,7 +99,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			allowed = append(allowed, "proto/") // the transport's conformance suite runs over it
 		}
 		if f.test && f.dir == "proto/rpc" {
-			allowed = append(allowed, "internal/files/filespb", "internal/pb/linkpb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb") // it checks the policy of every service
+			allowed = append(allowed, "internal/files/filespb", "internal/pb/leafpb", "internal/pb/linkpb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb") // it checks the policy of every service
 		}
 		if f.test && f.dir == "client/archive" {
 			allowed = append(allowed, "chunkd") // the interface through which chunk servers run its jobs

@@ -5,12 +5,14 @@ import (
 
 	"strake/internal/files/filespb"
 	"strake/internal/linkprobe"
+	"strake/internal/pb/leafpb"
 	"strake/internal/pb/linkpb"
 	"strake/internal/pb/objectivepb"
 	"strake/internal/pb/opspb"
 	"strake/internal/pb/standbypb"
 	"strake/internal/pb/witnesspb"
 	"strake/meta/internal/annotation"
+	"strake/meta/internal/leafhashes"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tokens"
 	"strake/proto/pb"
@@ -36,6 +38,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	linkpb.RegisterLinksServer(to, &linkprobe.Responder{Policy: s.opts.Policy})
 	witnesspb.RegisterWitnessServer(to, witness{s: s})
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
+	leafpb.RegisterLeafHashesServer(to, &leafhashes.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, archives{s.archiveJobs, s})
 	filespb.RegisterFileSystemsServer(to, s.names)
 	issuer := &tokens.Issuer{Store: s.store}

@@ -25,7 +25,7 @@ import (
 
 // packages are the folders of the .proto files. A file may import one from any of them.
 var packages = []string{
-	"proto/pb", "internal/files/filespb", "internal/pb/linkpb", "internal/pb/objectivepb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb",
+	"proto/pb", "internal/files/filespb", "internal/pb/leafpb", "internal/pb/linkpb", "internal/pb/objectivepb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb",
 }
 
 func main() {

@@ -18,6 +18,7 @@ import (
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
+	"strake/internal/pb/leafpb"
 	"strake/internal/pb/linkpb"
 	"strake/internal/pb/opspb"
 	"strake/internal/pb/standbypb"
@@ -42,6 +43,7 @@ func methods() (list []string) {
 	protoregistry.GlobalFiles.RangeFilesByPackage(opspb.File_operations_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(standbypb.File_standbys_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(witnesspb.File_witness_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(leafpb.File_leaves_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(linkpb.File_links_proto.Package(), add)
 	return list
 }

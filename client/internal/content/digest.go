@@ -38,8 +38,11 @@ func (d *Digest) Add(block layout.BlockNumber, crc uint32) {
 // Sum returns the digest and how many blocks are not zero. Nothing may be added afterwards.
 func (d *Digest) Sum() (digest [sha256.Size]byte, blocks uint64) { return d.tree.sum(leafV1) }
 
-// Append takes the blocks of another digest, which all lie in later leaves.
-func (d *Digest) Append(later *Digest) { d.tree.append(&later.tree) }
+// EndLeaf is like that of DigestV2.
+func (d *Digest) EndLeaf() (leaf [sha256.Size]byte, blocks uint64) { return d.tree.endLeaf() }
+
+// AddLeaf takes a result of EndLeaf in place of the leaf's blocks.
+func (d *Digest) AddLeaf(leaf [sha256.Size]byte, blocks uint64) { d.tree.addLeaf(leaf, blocks) }
 
 // DigestV2 computes a version 2 digest from a volume's blocks, in ascending order. The
 // zero value is ready. Not safe for concurrent use.
@@ -60,21 +63,10 @@ func (d *DigestV2) Append(later *DigestV2) { d.tree.append(&later.tree) }
 
 // EndLeaf ends the current leaf, and returns its hash and how many of its blocks are not zero.
 // Blocks of later leaves may follow.
-func (d *DigestV2) EndLeaf() (leaf [sha256.Size]byte, blocks uint64) {
-	if t := &d.tree; t.leaf != nil {
-		t.closeLeaf()
-		return [sha256.Size]byte(t.leaves[len(t.leaves)-sha256.Size:]), t.blocks - t.before
-	}
-	return leaf, 0
-}
+func (d *DigestV2) EndLeaf() (leaf [sha256.Size]byte, blocks uint64) { return d.tree.endLeaf() }
 
 // AddLeaf takes a result of EndLeaf in place of the leaf's blocks.
-func (d *DigestV2) AddLeaf(leaf [sha256.Size]byte, blocks uint64) {
-	d.tree.closeLeaf()
-	if blocks > 0 {
-		d.tree.leaves, d.tree.blocks = append(d.tree.leaves, leaf[:]...), d.tree.blocks+blocks
-	}
-}
+func (d *DigestV2) AddLeaf(leaf [sha256.Size]byte, blocks uint64) { d.tree.addLeaf(leaf, blocks) }
 
 // tree is the hash tree that both versions share.
 type tree struct {
@@ -95,6 +87,21 @@ func (t *tree) add(prefix byte, block layout.BlockNumber, value []byte) {
 	t.leaf.Write(binary.LittleEndian.AppendUint64(t.number[:0], uint64(block)))
 	t.leaf.Write(value)
 	t.blocks++
+}
+
+func (t *tree) endLeaf() (leaf [sha256.Size]byte, blocks uint64) {
+	if t.leaf == nil {
+		return leaf, 0
+	}
+	t.closeLeaf()
+	return [sha256.Size]byte(t.leaves[len(t.leaves)-sha256.Size:]), t.blocks - t.before
+}
+
+func (t *tree) addLeaf(leaf [sha256.Size]byte, blocks uint64) {
+	t.closeLeaf()
+	if blocks > 0 {
+		t.leaves, t.blocks = append(t.leaves, leaf[:]...), t.blocks+blocks
+	}
 }
 
 func (t *tree) append(later *tree) {

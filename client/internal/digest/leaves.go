@@ -1,47 +1,90 @@
 package digest
 
 import (
-	"cmp"
 	"context"
+	"crypto/sha256"
 	"runtime"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
 	"strake/client/internal/content"
 	"strake/internal/layout"
 	"strake/internal/membudget"
+	"strake/internal/pb/leafpb"
 )
 
 // scanBytes is the memory of one scan.
 const scanBytes = scanAhead * scanPiece
 
-// hashLeaves computes the digests of a snapshot on all cores, as far as the process's memory budget
-// allows. The leaves are independent, so each gets a scan of its own.
-func hashLeaves(ctx context.Context, v Volume) (*digests, error) {
-	scans, release := reserveScans()
-	defer release()
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(scans)
-	var leaves []*digests
-	listErr := eachLeaf(ctx, v, func(blocks layout.Range) {
-		leaf := &digests{}
-		leaves = append(leaves, leaf)
-		group.Go(func() error {
-			return scan(ctx, v, blocks, func(p []byte, off int64) error {
-				leaf.add(p, off)
-				return nil
-			})
-		})
-	})
-	if err := cmp.Or(group.Wait(), listErr); err != nil {
+// hashLeaves computes the digests of a snapshot. It updates the cache as it goes, so that an
+// interrupted computation is not lost.
+func hashLeaves(ctx context.Context, v Volume, cache *leafCache) (*digests, error) {
+	var ranges []layout.Range
+	if err := eachLeaf(ctx, v, func(blocks layout.Range) { ranges = append(ranges, blocks) }); err != nil {
 		return nil, err
 	}
 	all := &digests{}
-	for _, leaf := range leaves {
-		all.v1.Append(&leaf.v1)
-		all.v2.Append(&leaf.v2)
+	for batch := range slices.Chunk(ranges, leafpb.MaxLeaves) {
+		leaves, err := hashBatch(ctx, v, batch, cache)
+		if err != nil {
+			return nil, err
+		}
+		for _, leaf := range leaves {
+			all.v1.AddLeaf([sha256.Size]byte(leaf.HashV1), leaf.BlocksV1)
+			all.v2.AddLeaf([sha256.Size]byte(leaf.HashV2), leaf.BlocksV2)
+		}
 	}
 	return all, nil
+}
+
+// hashBatch returns the hashes of some leaves. It reads those that the cache lacks on all cores, as
+// far as the process's memory budget allows.
+func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafCache) ([]*leafpb.Leaf, error) {
+	keys := make([]*leafpb.LeafKey, len(batch))
+	for i, blocks := range batch {
+		extents, err := v.Lookup(ctx, blocks)
+		if err != nil {
+			return nil, err
+		}
+		keys[i] = keyOf(blocks, extents)
+	}
+	known := cache.find(ctx, keys)
+
+	scans, release := reserveScans()
+	defer release()
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(scans)
+	var leaves, fresh []*leafpb.Leaf
+	for i, blocks := range batch {
+		leaf := known[leafNumber(blocks)]
+		if leaf == nil {
+			leaf = &leafpb.Leaf{Key: keys[i]}
+			group.Go(func() error { return hashLeaf(groupCtx, v, blocks, leaf) })
+			if keys[i] != nil {
+				fresh = append(fresh, leaf)
+			}
+		}
+		leaves = append(leaves, leaf)
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	cache.store(ctx, fresh)
+	return leaves, nil
+}
+
+func hashLeaf(ctx context.Context, v Volume, blocks layout.Range, into *leafpb.Leaf) error {
+	var d digests
+	err := scan(ctx, v, blocks, func(p []byte, off int64) error {
+		d.add(p, off)
+		return nil
+	})
+	v1, blocksV1 := d.v1.EndLeaf()
+	v2, blocksV2 := d.v2.EndLeaf()
+	into.HashV1, into.BlocksV1 = v1[:], blocksV1
+	into.HashV2, into.BlocksV2 = v2[:], blocksV2
+	return err
 }
 
 // reserveScans returns how many scans may run at once. The first needs no budget.

@@ -11,6 +11,7 @@ import (
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/pb/leafpb"
 	"strake/proto/pb"
 )
 
@@ -30,6 +31,8 @@ type Volume interface {
 type Tags struct {
 	Session *session.Session
 	Headers Headers
+	// Leaves, if not nil, spares Record the leaves that were hashed before. Verify never uses it.
+	Leaves leafpb.LeafHashesClient
 	// Open opens a snapshot or tag. Class 0 is the volume's default.
 	Open func(ctx context.Context, id uint64, class layout.Class) (Volume, error)
 }
@@ -41,7 +44,7 @@ func (t Tags) Record(ctx context.Context, id uint64) error {
 		return errs.Wrap(err, "open tag %d", id)
 	}
 	defer v.Close()
-	d, err := hashLeaves(ctx, v)
+	d, err := hashLeaves(ctx, v, &leafCache{t.Leaves, id})
 	if err != nil {
 		return errs.Wrap(err, "compute the digest of %s", v.Name())
 	}

@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/meta/internal/leafhashes"
 	"strake/meta/internal/maintenance"
 	"strake/meta/internal/space"
 	"strake/meta/reconcile"
@@ -37,6 +38,7 @@ func (l *Leader) run(ctx context.Context) {
 	}
 	var nextScan, nextSpace time.Time
 	var survey reconcile.Survey
+	leaves := leafhashes.Sweeper{Store: l.Store}
 	began := l.rt.Now()
 	for ctx.Err() == nil {
 		next := l.rt.Now().Add(l.Timing.Control)
@@ -51,6 +53,9 @@ func (l *Leader) run(ctx context.Context) {
 			}
 			if err := l.OldReaders.Sweep(ctx); err != nil && ctx.Err() == nil {
 				l.log.Warn("cannot update the records of readers of earlier releases", "err", err)
+			}
+			if err := leaves.Sweep(ctx); err != nil && ctx.Err() == nil {
+				l.log.Warn("cannot delete the leaf hashes of volumes without snapshots", "err", err)
 			}
 			nextSpace = now.Add(l.Timing.Control)
 		}
