@@ -33,6 +33,8 @@ type Options struct {
 	ReadAhead  int64
 	AllowOther bool
 	Logger     *slog.Logger
+	// LargeReadAhead makes MaxRequest the default of ReadAhead, where the process may raise it.
+	LargeReadAhead bool
 	// Mutable is for files that can change, so that the kernel must drop what it has cached of them.
 	Mutable  bool
 	Writable bool
@@ -54,6 +56,13 @@ func (o Options) Check() error {
 		return errs.New(errs.InvalidArgument, "", "the read-ahead is %d bytes", o.ReadAhead).WithHint("use a multiple of 4KiB, up to 1MiB")
 	}
 	return nil
+}
+
+func (o Options) readAhead() int64 {
+	if o.LargeReadAhead {
+		return cmp.Or(o.ReadAhead, MaxRequest)
+	}
+	return cmp.Or(o.ReadAhead, defaultReadAhead)
 }
 
 func (o Options) kernelChecksModes() bool { return o.AllowOther || o.CheckModes }
@@ -116,7 +125,7 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 	if c.Ledger != nil {
 		_ = unix.Statfs(c.dir, new(unix.Statfs_t)) // The ledger keeps the reply for an interim.
 	}
-	if err := setReadAhead(c.dir, cmp.Or(o.ReadAhead, defaultReadAhead)); err != nil && o.ReadAhead > userReadAhead {
+	if err := setReadAhead(c.dir, o.readAhead()); err != nil && o.ReadAhead > userReadAhead {
 		o.Logger.Warn("the read-ahead stays at 128 KiB: raising it needs root and a writable /sys", "err", err)
 	}
 	return m, nil

@@ -22,7 +22,8 @@ type Options struct {
 	// request waits as long as the dataset's Source does, unless its process is killed.
 	Timeout time.Duration
 	// ReadAhead is how many bytes the kernel reads ahead, and around each page fault in a mapped file: a
-	// multiple of 4 KiB, up to 1 MiB. 0 is 256 KiB. Without root, it is at most 128 KiB.
+	// multiple of 4 KiB, up to 1 MiB. 0 is 256 KiB, or 1 MiB if model files such as safetensors and
+	// GGUF have most of the bytes. Without root, it is at most 128 KiB.
 	ReadAhead int64
 	// AllowOther lets other users read the files whose modes permit it.
 	AllowOther bool
@@ -55,6 +56,7 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 	}
 	fs := newFileSystem(context.Background(), v, o)
 	options := fusemount.Options{Name: o.Name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: o.Logger, Connection: *privatefield.In(&o.connection)}
+	options.LargeReadAhead = o.ReadAhead == 0 && v.mostlyModels(o.Timeout)
 	m, err := fusemount.Start(fs, dir, options, fs.requests.Close)
 	if err != nil {
 		return nil, err

@@ -192,6 +192,27 @@ func TestTheKernelsReadAheadCanBeChosen(t *testing.T) {
 	}
 }
 
+func TestAMountOfModelsReadsFurtherAhead(t *testing.T) {
+	if os.Geteuid() != 0 {
+		skiptest.Missing(t, "raising the window needs root")
+	}
+	d, src := importTar(t, 2, func(w *tar.Writer) {
+		for name, mib := range map[string]int{"model/tokens": 5, "model/a/w.GGUF": 6, "data/tokens": 5, "data/w.safetensors": 1, "hub/tokens": 5} {
+			addFile(w, name, make([]byte, mib<<20))
+		}
+		w.WriteHeader(&tar.Header{Name: "hub/main/w.safetensors", Typeflag: tar.TypeSymlink, Linkname: "../tokens"})
+	})
+	for _, c := range []struct {
+		root         string
+		chosen, want int64
+	}{{"model", 0, 1 << 20}, {"hub", 0, 1 << 20}, {"data", 0, 256 << 10}, {"model", 16 << 10, 16 << 10}} {
+		got := fetchedByAPageFault(t, startWith(t, d, Options{Root: c.root, ReadAhead: c.chosen}), src)
+		if got < c.want || got >= 2*c.want {
+			t.Errorf("%+v: a page fault fetched %d bytes", c, got)
+		}
+	}
+}
+
 func TestABlockedRequestEndsWithItsTimeoutOrItsProcess(t *testing.T) {
 	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "f", random(1<<20)) })
 	patient, impatient := start(t, d).Dir()+"/f", startWith(t, d, Options{Timeout: time.Second}).Dir()+"/f"
