@@ -39,7 +39,7 @@ func (b boundDataset) Open(name string) (fs.File, error) {
 	if e.Mode.IsDir() {
 		return iofs.NewDir(name, fileInfo(name, e), b.pages(e)), nil
 	}
-	return iofs.NewFile(name, boundFile{b, name, e}), nil
+	return iofs.NewImmutableFile(name, boundFile{b, name, e}), nil
 }
 
 func (b boundDataset) Stat(name string, follow bool) (fs.FileInfo, error) {

@@ -13,7 +13,9 @@ import (
 	"slices"
 	"testing"
 	"testing/fstest"
+	"testing/iotest"
 
+	"strake/client"
 	"strake/e2e/inprocess"
 )
 
@@ -132,4 +134,39 @@ func BenchmarkCopy(b *testing.B) {
 			must(b, errors.Join(err, f.Close()))
 		}
 	})
+}
+
+// meteredSource counts the ranges and the bytes that one goroutine reads.
+type meteredSource struct {
+	Source
+	ranges, bytes int
+}
+
+func (s *meteredSource) ReadBatch(ctx context.Context, ranges []client.Range) error {
+	for _, r := range ranges {
+		s.ranges++
+		s.bytes += len(r.Buf)
+	}
+	return s.Source.ReadBatch(ctx, ranges)
+}
+
+func TestSmallConsecutiveReadsTakeFewRequests(t *testing.T) {
+	files := tree{"large": random(1, 4<<20+7), "small": random(2, 300)}
+	d := importAndOpen(t, files)
+	src := &meteredSource{Source: d.src}
+	d.src = src
+	large, err := d.FS(t.Context()).Open("large")
+	must(t, err)
+	var got []byte
+	for p := make([]byte, 4001); err == nil; {
+		var n int
+		n, err = large.Read(p)
+		got = append(got, p[:n]...)
+	}
+	if err != io.EOF || string(got) != files["large"] || src.ranges > 16 || src.bytes != len(got) {
+		t.Errorf("read %d bytes, with %d requests for %d bytes: %v", len(got), src.ranges, src.bytes, err)
+	}
+	small, err := d.FS(t.Context()).Open("small")
+	must(t, err)
+	must(t, iotest.TestReader(small, []byte(files["small"])))
 }

@@ -28,10 +28,16 @@ type File struct {
 	content Content
 	offset  int64
 	closed  atomic.Bool
+	buffer  *readBuffer // nil if the content may change
 }
 
 // NewFile returns a file at offset 0.
 func NewFile(name string, content Content) *File { return &File{name: name, content: content} }
+
+// NewImmutableFile is NewFile for content that never changes, which lets Read fetch ahead.
+func NewImmutableFile(name string, content Content) *File {
+	return &File{name: name, content: content, buffer: &readBuffer{}}
+}
 
 // Stat implements fs.File.
 func (f *File) Stat() (fs.FileInfo, error) {
@@ -50,8 +56,12 @@ func (f *File) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 // Read implements io.Reader. Like os.File, it never returns io.EOF together with data.
-func (f *File) Read(p []byte) (int, error) {
-	n, err := f.ReadAt(p, f.offset)
+func (f *File) Read(p []byte) (n int, err error) {
+	if f.buffer == nil {
+		n, err = f.ReadAt(p, f.offset)
+	} else {
+		n, err = f.buffer.readAt(f, p, f.offset)
+	}
 	f.offset += int64(n)
 	if n > 0 && err == io.EOF {
 		return n, nil
