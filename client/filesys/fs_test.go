@@ -74,3 +74,33 @@ func TestPackageTarFindsTheOwner(t *testing.T) {
 		}
 	})
 }
+
+func TestRemoveAllRemovesATreeButNotWhatItsLinksLeadTo(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, cell *client.Cell, fsys *FS) {
+		ctx := t.Context()
+		for _, dir := range []string{"kept", "a", "a/b/c", "a/d"} {
+			must(t, fsys.MkdirAll(ctx, dir, 0o755))
+			writeFile(t, fsys, dir+"/f", "x")
+		}
+		symlink(t, fsys, "link", "kept")
+		symlink(t, fsys, "inner", "../kept")
+		must(t, fsys.Rename(ctx, "inner", "a/inner"))
+		for _, name := range []string{"/", ".", "kept/.", "a/.."} {
+			if err := fsys.RemoveAll(ctx, name); !errors.Is(err, syscall.EINVAL) {
+				t.Errorf("%s: got %v, want EINVAL", name, err)
+			}
+		}
+		results := make(chan error)
+		for _, node := range []*FS{fsys, open(t, cell, "fs")} {
+			go func() { results <- node.RemoveAll(ctx, "a") }()
+		}
+		must(t, errors.Join(<-results, <-results))
+		for _, name := range []string{"link/", "missing/deep", ""} {
+			must(t, fsys.RemoveAll(ctx, name))
+		}
+		must(t, errorOf(fsys.Stat(ctx, "kept/f")))
+		if names, err := fsys.ReadDir(ctx, "/"); err != nil || len(names) != 1 {
+			t.Errorf("got %q and %v, want only kept", names, err)
+		}
+	})
+}
