@@ -193,7 +193,7 @@ var verbs = []string{
 	"fs create", "fs ls", "fs show", "fs usage", "fs locks", "fs set", "fs upgrade", "fs rm", "fs check", "fs repair",
 	"volume create", "volume ls", "volume show", "volume set", "volume resize", "volume rm", "volume undelete",
 	"volume import", "volume export", "volume clone", "volume flatten", "volume move",
-	"dataset import", "dataset ls", "dataset show", "dataset cat", "dataset verify", "dataset rm", "mount", "remount",
+	"dataset import", "dataset ls", "dataset show", "dataset cat", "dataset diff", "dataset verify", "dataset rm", "mount", "remount",
 	"class ls", "class show", "class set", "class add", "class rm",
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
 	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "archive expire", "archive keygen", "stage", "policy set", "policy ls", "policy rm",

@@ -24,7 +24,7 @@ func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{
 		cli.Group("dataset", "import and read versioned trees of files",
-			a.importCommand(), a.listCommand(), a.showCommand(), a.catCommand(), a.verifyCommand(), a.removeCommand()),
+			a.importCommand(), a.listCommand(), a.showCommand(), a.catCommand(), a.diffCommand(), a.verifyCommand(), a.removeCommand()),
 		a.mountCommand(),
 		a.remountCommand(),
 	}
