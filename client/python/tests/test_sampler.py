@@ -1,16 +1,21 @@
 """The sampler, against that of torch and inside real DataLoaders."""
 
 import base64
+import collections
 import copy
 import itertools
+import json
 import pickle
 
 import pytest
 import torch.distributed
+import torch.distributed.checkpoint as dcp
 import torch.utils.data
-from torch.utils.data import DataLoader
+from torch.utils.data import DataLoader, Subset
 
-from strake.torch import DistributedSampler, report_stalls
+import strake
+from conftest import import_files
+from strake.torch import Dataset, DistributedSampler, report_stalls
 
 BOTH = DistributedSampler, torch.utils.data.DistributedSampler
 
@@ -243,3 +248,108 @@ def test_an_unknown_version_of_accelerate_gets_a_warning_instead_of_an_error():
     loader = DataLoader(range(10), 2, sampler=DistributedSampler(range(10)))
     with pytest.warns(UserWarning, match="this version of Accelerate"):
         assert sorted(flat(module["DataLoaderShard"]().read(loader))) == list(range(10))
+
+
+@pytest.mark.parametrize("options", [{}, {"num_workers": 2}, {"num_workers": 2, "persistent_workers": True}])
+@pytest.mark.parametrize("position", [20, 80])
+def test_looking_at_a_batch_does_not_use_up_the_resume(position, options):
+    sampler = resumed({"size": 100, "seed": 0, "epoch": 0, "position": position})
+    loader, order = DataLoader(range(100), 10, sampler=sampler, **options), list(DistributedSampler(range(100)))
+    next(iter(loader))
+    assert len(loader) == (100 - position) // 10
+    assert flat(itertools.islice(loader, len(loader))) == order[position:]
+    assert flat(loader) == order
+
+
+@pytest.fixture(scope="module")
+def versions(cell):
+    """Two versions of equal length."""
+    return [import_files(f"shifted@v{first}", {str(n): b"x" for n in range(first, first + 10)}) for first in (1, 2)]
+
+
+def through_json(saved, loading, directory):
+    loading.load_state_dict(json.loads(json.dumps(saved.state_dict())))
+
+
+def through_dcp(saved, loading, directory):
+    dcp.save({"sampler": saved}, checkpoint_id=directory)
+    dcp.load({"sampler": loading}, checkpoint_id=directory)
+
+
+@pytest.mark.filterwarnings("error:the sampler's state")
+@pytest.mark.parametrize("order, other_order", [("torch", "computed"), ("computed", "torch")])
+@pytest.mark.parametrize("transfer", [through_json, through_dcp])
+def test_a_position_in_another_version_or_order_gets_a_warning(versions, tmp_path, transfer, order, other_order):
+    def sampler_of(name, **options):
+        return DistributedSampler(Subset(Dataset(name), range(8)), **options)
+
+    saved, same = sampler_of(versions[0], seed=7, order=order), sampler_of(versions[0], order=order)
+    seen = list(itertools.islice(saved, 3))
+    transfer(saved, same, tmp_path / "same")
+    assert same.seed == 7 and sorted(seen + list(same)) == list(range(8))
+    for n, other in enumerate([sampler_of(versions[1], order=order), sampler_of(versions[0], order=other_order)]):
+        with pytest.warns(UserWarning, match="another version"):
+            transfer(saved, other, tmp_path / str(n))
+
+
+@pytest.mark.filterwarnings("error:the sampler's state")
+def test_dcp_loads_the_state_of_an_earlier_release_during_a_pass(versions, tmp_path):
+    sampler = DistributedSampler(Dataset(versions[0]))
+    next(iter(sampler))
+    through_dcp({"size": 10, "seed": 0, "epoch": 0, "position": 6}, sampler, tmp_path)
+    assert len(list(sampler)) == 4
+
+
+@pytest.mark.parametrize("drop_last", [False, True])
+@pytest.mark.parametrize("size", [50, 150])
+def test_the_state_of_a_finished_epoch_fits_any_dataset(size, drop_last):
+    saved = DistributedSampler(range(100), 3, 0, drop_last=drop_last)
+    list(DataLoader(range(100), 7, sampler=saved, drop_last=drop_last))
+    sampler = resumed(saved.state_dict(), size)
+    assert list(sampler) == []
+    sampler.set_epoch(1)
+    assert sorted(sampler) == list(range(size))
+
+
+def computed(size, *ranks, **options):
+    return DistributedSampler(range(size), *ranks, order="computed", **options)
+
+
+@pytest.mark.parametrize("size", [0, 1, 2, 15, 16, 17, 4096, 10_001])
+def test_the_ranks_take_turns_in_one_computed_permutation(size):
+    order = list(computed(size))
+    assert sorted(order) == list(computed(size, shuffle=False)) == list(range(size))
+    for rank in range(3):
+        assert list(computed(size, 3, rank)) == (3 * order)[rank:-(-size // 3) * 3:3]
+
+
+def test_the_computed_order_never_changes():
+    assert list(computed(10, seed=1)) == [1, 8, 6, 4, 7, 0, 5, 3, 2, 9]
+    assert list(itertools.islice(computed(10**12), 2)) == [775278133571, 409876044403]
+
+
+def test_the_computed_order_resumes_anywhere_in_a_trillion_samples():
+    saved, sampler = computed(10**12, 4, 0), computed(10**12, 2, 0)
+    saved.load_state_dict({**saved.state_dict(), "position": 10**11})
+    batches = iter(DataLoader(range(10**12), 1000, sampler=saved, num_workers=1))
+    list(itertools.islice(batches, 6))
+    assert saved.state_dict()["position"] == 10**11 + 24_000
+    sampler.load_state_dict(saved.state_dict())
+    assert list(itertools.islice(sampler, 0, 2000, 2)) == next(batches).tolist()
+
+
+def test_the_computed_order_is_unrelated_to_positions_neighbours_and_other_epochs():
+    size, bins = 100_000, 20
+    sampler = computed(size)
+    order = list(sampler)
+    sampler.set_epoch(1)
+    for other in range(size), order[1:] + order[:1], list(sampler), list(computed(size, seed=1)):
+        for bin_of in (lambda n: n % bins), (lambda n: n * bins // size):
+            counts, mean = collections.Counter(zip(map(bin_of, order), map(bin_of, other))), size / bins**2
+            chi_square = sum((count - mean) ** 2 / mean for count in counts.values())
+            assert 250 < chi_square < 470  # four standard deviations around 361
+
+
+def test_an_unknown_order_is_refused():
+    with pytest.raises(strake.InvalidArgumentError, match="order='random'"):
+        DistributedSampler(range(3), order="random")

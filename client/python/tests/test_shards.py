@@ -5,6 +5,7 @@ import lzma
 import pickle
 import tarfile
 import types
+import warnings
 
 import pytest
 import torch.distributed
@@ -159,3 +160,57 @@ def test_a_shuffled_epoch_begins_anywhere_in_a_large_shard_without_counting_it(c
         starts += map(int, keys(ds))
         bytes_read.append(sum(data_requests))
     assert min(bytes_read) < file.tell() and min(starts) < 300 and max(starts) > 700
+
+
+@pytest.mark.parametrize("drop_last", [False, True])
+@pytest.mark.parametrize("workers, batch", [(2, 4), (3, 4), (4, 5), (2, 20)])
+def test_a_loader_has_as_many_batches_as_its_length(laion, workers, batch, drop_last):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=30)
+    loader = DataLoader(ds, batch, num_workers=workers, drop_last=drop_last)
+    batches = keys(loader)
+    assert len(batches) == len(loader)
+    assert len(set(sum(batches, []))) == (30 - 30 % batch if drop_last else 30)
+
+
+def raise_warnings(worker):
+    warnings.filterwarnings("error", ".*set_epoch")
+
+
+@pytest.mark.filterwarnings("error:.*set_epoch")
+@pytest.mark.parametrize("options", [{}, {"num_workers": 2}, {"num_workers": 2, "persistent_workers": True}])
+def test_a_shuffled_pass_that_repeats_the_last_one_unasked_gets_a_warning(laion, options):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=6)
+    loader = DataLoader(ds, 2, worker_init_fn=raise_warnings, **options)
+    for epoch in 0, 0, 1:
+        ds.set_epoch(epoch)
+        list(loader)
+    with pytest.raises(UserWarning, match="same samples in the same order"):
+        list(loader)
+
+
+def test_a_pass_resumes_without_transforming_the_earlier_samples(laion):
+    ds, rest = ShardDataset(f"{laion}/train", shuffle=4), []
+    ds.set_epoch(3)
+    first = iter(ds)
+    next(first)
+    state = first.state_dict()
+    second = iter(ShardDataset(f"{laion}/train", rest.append, shuffle=4))
+    second.load_state_dict(state)
+    assert len(list(second)) == 29 and rest == list(first)
+    ds.set_epoch(4)
+    later = iter(ds)
+    later.load_state_dict(state)
+    assert sorted(keys(later)) == KEYS
+    with pytest.warns(UserWarning, match="other shards"):
+        iter(ShardDataset(f"{laion}/train/0.tar", shuffle=4)).load_state_dict(state)
+
+
+@pytest.mark.filterwarnings("error:.*set_epoch")
+@pytest.mark.parametrize("workers", [0, 1])
+def test_a_pass_that_began_before_set_epoch_gets_a_warning(laion, workers):
+    ds = ShardDataset(f"{laion}/train", shuffle=4)
+    batches = iter(DataLoader(ds, num_workers=workers, worker_init_fn=raise_warnings))
+    next(batches)
+    ds.set_epoch(1)
+    with pytest.raises(UserWarning, match=r"began before set_epoch\(1\)"):
+        list(batches)

@@ -17,9 +17,10 @@ from collections.abc import Iterator, Mapping
 from types import FrameType
 from typing import Any, NamedTuple
 
-from torch.utils.data import Dataset, DistributedSampler
+from torch.utils.data import DistributedSampler
 
 from .._diagnostics import callers, warn
+from ._batched import datasets_in
 from ._job import process_group
 
 LOADERS = "accelerate.data_loader"
@@ -32,12 +33,15 @@ class Division(NamedTuple):
     batch: int  # it drops or repeats samples wherever a worker yields less than a multiple of this
     resumes_after: int  # a pass that skips its first batches must have more samples than this; 0 if it skips none
     epoch: int  # the one that the loader has counted to
-    persistent_workers: bool  # they keep the Division of their first pass
+    dispatched: bool  # rank 0 takes a batch for each of several ranks in every step
 
-    def replaces(self, num_replicas: int) -> bool:
-        """Return whether this does the job of a division into num_replicas shares. Warn if both will apply."""
+    def replaces(self, num_replicas: int, given: bool) -> bool:
+        """Return whether this does the job of a division into num_replicas shares. Warn if both will apply.
+
+        given says that the program chose num_replicas, which otherwise is the size of the job.
+        """
         if self.ranks == 1:
-            return num_replicas == 1
+            return num_replicas == 1 or _is_one_replica(num_replicas, given)
         if num_replicas in (1, self.ranks, (process_group() or (1, 0))[0]):
             return True
         warn(
@@ -47,13 +51,36 @@ class Division(NamedTuple):
         return False
 
 
+def _is_one_replica(num_replicas: int, given: bool) -> bool:
+    """Return whether all ranks need the same samples from a loader that Accelerate does not divide."""
+    if _shared_state("PartialState").get("num_processes", 1) == 1:  # it does not know of the other ranks
+        return False
+    settings = _shared_state("AcceleratorState")
+    has_mesh = any(settings.get(name) is not None for name in ("device_mesh", "ds_device_mesh"))
+    if given and has_mesh:
+        warn(
+            f"num_replicas={num_replicas} gives the ranks different samples, although Accelerate runs them as one "
+            "replica of the model; leave out num_replicas and rank",
+        )
+    if not given and not has_mesh:
+        warn(
+            "Accelerate does not divide this loader, so all ranks get the same samples, as tensor and context "
+            "parallelism need; pass num_replicas=1, rank=0 to confirm that, or other values to divide the samples",
+        )
+    return not given
+
+
+def _shared_state(name: str) -> Mapping[str, Any]:
+    return getattr(getattr(sys.modules.get("accelerate.state"), name, None), "_shared_state", {})
+
+
 class Prepared:
     """A loader of Accelerate. Either rank 0 reads and dispatches all batches, or each rank picks out its own."""
 
     def __init__(self, loader: Any, arguments: Mapping[str, Any]) -> None:
         # A stateful loader begins a pass in its constructor, before it has stored its arguments.
         settings = {**arguments, **vars(loader)}
-        job = sys.modules["accelerate.state"].PartialState._shared_state
+        job = _shared_state("PartialState")
         self._loader = loader
         self.dataset: object = loader.dataset
         self.dispatches = _is_a(loader, "DataLoaderDispatcher")
@@ -67,13 +94,19 @@ class Prepared:
         batch = (loader.batch_size or 1) * self.spread
         resumes_after = max(settings["skip_batches"] - 1, 0) * self._batches_per_step * batch
         epoch = settings.get("iteration", 0)  # early versions of Accelerate do not count their passes
-        self.division = Division(self.ranks, batch, resumes_after, epoch, loader.persistent_workers)
+        self.division = Division(self.ranks, batch, resumes_after, epoch, self._batches_per_step > 1)
+        mesh = settings.get("torch_device_mesh") if self.dispatches else None
+        sizes = {} if mesh is None else dict(zip(mesh.mesh_dim_names, mesh.shape))
+        self._dispatches_within_replica = "tp" in sizes or sizes.get("cp", 1) > 1
 
         # For a map-style dataset, skip_first_batches adds a layer, through which set_epoch does not reach the sampler.
         skips: list[int] = [layer.skip_batches for layer in layers if _is_a(layer, "SkipBatchSampler")]
         self.skipped_batches = sum(skips)
         self.resumes = bool(skips or settings["skip_batches"])
-        self.has_batch_size = any(getattr(layer, "batch_size", None) for layer in layers[1:])
+        batch_size = next((layer.batch_size for layer in layers[1:] if getattr(layer, "batch_size", None)), 0)
+        self.has_batch_size = bool(batch_size)
+        step = batch_size if getattr(picker, "split_batches", False) else batch_size * self.spread
+        self.skipped_samples: int = self.skipped_batches * step
         self._samplers = [getattr(layer, "sampler", None) for layer in layers[1:]]
 
     @property
@@ -84,15 +117,25 @@ class Prepared:
     def count_from(self, epoch: int) -> None:
         self._loader.iteration = epoch
 
+    def discard_early_pass(self) -> None:
+        """Drop the pass that a stateful loader began in its constructor, before the epoch was known."""
+        if getattr(self._loader, "_initial_iter_for_state_dict", False):
+            self._loader.load_state_dict({})
+
     def count_empty_pass(self) -> None:
         """Accelerate counts only passes with a batch, so a rank without one would fall an epoch behind."""
         if not self.dispatches:
             self.count_from(self.division.epoch + 1)
 
     def check(self) -> None:
-        """Warn if the loader will deliver the wrong samples of a map-style dataset."""
+        """Warn if the loader will deliver the wrong samples."""
         if self.ranks == 1:
             return
+        if self._dispatches_within_replica:
+            warn(
+                "with tensor or context parallelism, the loader that Accelerate dispatches has the wrong length, or "
+                "gives the ranks of one replica different batches; set dispatch_batches=False",
+            )
         for sampler in self._samplers:
             if isinstance(sampler, DistributedSampler) and not _is_ours(sampler) and sampler.num_replicas > 1:
                 warn(
@@ -124,7 +167,7 @@ def calling_prepared() -> Prepared | None:
 def check_calling_loader() -> None:
     """Check the prepared loader that begins a pass, if it has a dataset of this package."""
     loader = next((loader for loader, _ in _calls()), None)
-    if loader is None or not any(map(_is_ours, _datasets(getattr(loader, "dataset", None)))):
+    if loader is None or not any(map(_is_ours, datasets_in(getattr(loader, "dataset", None)))):
         return
     prepared = _inspect(loader)
     if prepared:
@@ -146,7 +189,7 @@ def hidden_by_thread(dataset: object) -> bool:
     prepared = _inspect(loader) if is_prepared(loader) and not calling_prepared() else None
     if prepared is None or prepared.ranks == 1:
         return False
-    return any(layer is dataset for layer in _datasets(prepared.dataset))
+    return any(layer is dataset for layer in datasets_in(prepared.dataset))
 
 
 def _inspect(loader: object) -> Prepared | None:
@@ -175,21 +218,6 @@ def _nested(batch_sampler: Any) -> Iterator[Any]:
     while batch_sampler is not None:
         yield batch_sampler
         batch_sampler = getattr(batch_sampler, "batch_sampler", None)
-
-
-def _datasets(outermost: object) -> Iterator[object]:
-    """Yield a dataset, and those that it wraps in attributes or in lists."""
-    pending, seen = [outermost], set()
-    while pending:
-        value = pending.pop()
-        if id(value) in seen:
-            continue
-        seen.add(id(value))
-        if value is outermost or isinstance(value, Dataset):
-            yield value
-            pending.extend(getattr(value, "__dict__", {}).values())
-        elif isinstance(value, (list, tuple)) and value and isinstance(value[0], Dataset):
-            pending.extend(value)
 
 
 def _is_ours(value: object) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import operator
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import torch.utils.data
@@ -37,6 +37,10 @@ class BatchedDataset(torch.utils.data.Dataset[Any]):
     def _read(self, indices: Sequence[int]) -> list[Any]:
         raise NotImplementedError
 
+    def _data_version(self) -> object:
+        """Return a value whose repr identifies the snapshots that the samples come from."""
+        return None
+
     def __getitem__(self, index: int) -> Any:
         return (self.__getitems__ if self._overrides("__getitems__") else self._read)([index])[0]
 
@@ -48,6 +52,21 @@ class BatchedDataset(torch.utils.data.Dataset[Any]):
 
     def _overrides(self, method: str) -> bool:
         return getattr(type(self), method) is not getattr(BatchedDataset, method)
+
+
+def datasets_in(outermost: object) -> Iterator[object]:
+    """Yield a dataset, and those that it wraps in attributes or in lists."""
+    pending, seen = [outermost], set()
+    while pending:
+        value = pending.pop()
+        if id(value) in seen:
+            continue
+        seen.add(id(value))
+        if value is outermost or isinstance(value, torch.utils.data.Dataset):
+            yield value
+            pending.extend(getattr(value, "__dict__", {}).values())
+        elif isinstance(value, (list, tuple)) and value and isinstance(value[0], torch.utils.data.Dataset):
+            pending.extend(value)
 
 
 def check_index(index: int, length: int) -> int:

@@ -31,11 +31,11 @@ class EpochCounter(NamedTuple):
             return self
         return self._begin(prepared, prepared.division.epoch, reached=False)
 
-    def warn_if_never_set(self, what: str) -> None:
+    def warn_if_never_set(self) -> None:
         """Taking the loader's epoch instead would misplace the resume of a program that relies on a single order."""
         if self == EpochCounter():
             warn(
-                f"each pass over the {what} has the same samples in the same order, because Accelerate's set_epoch "
+                "each pass over the sampler has the same samples in the same order, because Accelerate's set_epoch "
                 "does not reach it; call its set_epoch before each pass, or give its wrapper a set_epoch that does",
             )
 
@@ -46,4 +46,6 @@ class EpochCounter(NamedTuple):
             elif not epoch:  # a loader that already has a count keeps it
                 epoch = self.epoch if prepared.resumes else self.epoch + 1
             prepared.count_from(epoch)
+        if reached and (epoch or self.chosen):
+            prepared.discard_early_pass()
         return EpochCounter(epoch, self.chosen or prepared.resumes, prepared.identity, reached)

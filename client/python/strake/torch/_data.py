@@ -166,6 +166,9 @@ class Dataset(BatchedDataset):
     def __len__(self) -> int:
         return len(self.samples) if "samples" in vars(self) else self._count()
 
+    def _data_version(self) -> object:
+        return self.files._handle.info["id"], self.root
+
     def _count(self) -> int:
         return len(self._numbers if self._groups is None else self._groups)
 

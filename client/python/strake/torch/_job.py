@@ -16,4 +16,8 @@ def process_group() -> tuple[int, int] | None:
 
 def called_by_lightning() -> bool:
     """Return whether Lightning's Trainer is among the callers."""
-    return any(module.startswith(("lightning.pytorch.", "pytorch_lightning.")) for module, _ in callers())
+    return called_by("lightning.pytorch.", "pytorch_lightning.")
+
+
+def called_by(*prefixes: str) -> bool:
+    return any(module.startswith(prefixes) for module, _ in callers())

@@ -11,12 +11,12 @@ import weakref
 from collections.abc import Collection, Sized
 from typing import Any
 
-import torch
 from torch.utils.data import IterableDataset
 from torch.utils.data.dataloader import _BaseDataLoaderIter
 
-from .._diagnostics import callers
 from ._accelerate import Prepared, check_calling_loader
+from ._loader import calling_iterator, is_stateful, replayed_batches, smallest_batch
+from ._order import Indices
 
 _FOLLOWERS = "_strake_progress"  # the attribute of an iterator that holds the passes that feed it
 # Passes that ended outside a loader, as in list(sampler), each with its dataset's length. The
@@ -26,28 +26,18 @@ _listed: weakref.WeakKeyDictionary[Progress, int] = weakref.WeakKeyDictionary()
 
 def calling_loader() -> _BaseDataLoaderIter | None:
     """Find the iterator of the DataLoader that is asking for an index."""
-    for module, frame in callers():
-        if module == _BaseDataLoaderIter.__module__:
-            if isinstance(iterator := frame.f_locals.get("self"), _BaseDataLoaderIter):
-                return iterator if _can_follow(iterator) else None
-    return None
+    iterator = calling_iterator()
+    return iterator if iterator is not None and _can_follow(iterator) else None
 
 
 def _can_follow(iterator: _BaseDataLoaderIter) -> bool:
-    # torchdata's loader takes the sampler's state with each batch that it fetches, and keeps the
-    # one that belongs to the last batch delivered.
-    return not hasattr(iterator, "state_dict") and not isinstance(iterator._dataset, IterableDataset)
-
-
-def smallest_batch(iterator: _BaseDataLoaderIter | None) -> int:
-    batches = None if iterator is None else iterator._index_sampler
-    return (getattr(batches, "batch_size", None) or 1) if getattr(batches, "drop_last", False) else 1
+    return not isinstance(getattr(iterator, "_dataset", None), IterableDataset)
 
 
 class Progress:
     """One rank's pass over its indices. Without a loader, an index is delivered when it is drawn."""
 
-    def __init__(self, indices: torch.Tensor, ranks: int, iterator: _BaseDataLoaderIter | None) -> None:
+    def __init__(self, indices: Indices, ranks: int, iterator: _BaseDataLoaderIter | None) -> None:
         self._indices, self._ranks = indices, ranks
         self.drawn = 0
         self.exhausted = False
@@ -56,6 +46,9 @@ class Progress:
         self._in_order = True  # the batches so far hold the first indices, on every rank
         self._batched = 0  # the indices in the batches that were in order
         self._ended = False  # the loader has found no further batch
+        self._drained = False  # and has delivered all that it found
+        self._skipped = replayed_batches(iterator)  # the batches that are discarded before the first
+        self._smallest_batch = smallest_batch(iterator)
         # The numbers of the batches in flight, each with the value of _batched before it.
         self._starts: collections.deque[tuple[int, int]] = collections.deque()
         if iterator is not None:
@@ -79,7 +72,18 @@ class Progress:
 
     @property
     def running(self) -> bool:
-        return self.has_loader and self._iterator() is not None
+        return self.has_loader and self._iterator() is not None and not self._counters.get("_finished")
+
+    @property
+    def abandoned(self) -> bool:
+        """Whether batches were left when the loop last asked for one."""
+        if "_send_idx" in getattr(self, "_counters", ()):  # persistent workers reset the counters for the next pass
+            return not self._drained
+        return not self._ended and not self.ends_after(self.delivered())
+
+    def ends_after(self, indices: int) -> bool:
+        """Return whether the rest of the pass is too short for a batch."""
+        return len(self._indices) - indices < self._smallest_batch
 
     @property
     def finished(self) -> bool:
@@ -108,6 +112,7 @@ class Progress:
 
     def _end(self) -> None:
         self._ended = True
+        self._drained = _count(self._counters, "_rcvd_idx") >= self.fetched_batches()
 
     def _add(self, iterator: _BaseDataLoaderIter, batch: Any) -> None:
         self._starts.append((self.fetched_batches(), self._batched))
@@ -120,6 +125,8 @@ class Progress:
             batch = [batch]
         elif self._ranks > 1 and not getattr(iterator._index_sampler, "batch_size", None):
             self._in_order = False  # other ranks may have had fewer samples
+        if self._skipped and not self._batched:
+            self._batched = self._skipped * (getattr(iterator._index_sampler, "batch_size", None) or 0)
         self._in_order = self._in_order and isinstance(batch, Sized) and self._is_next(batch)
         if self._in_order:
             self._batched = min(self._batched + len(batch), self.drawn)
@@ -128,13 +135,13 @@ class Progress:
         end = self._batched + len(batch)
         if end >= self.drawn:  # nothing is held back, even if a wrapper translates the indices
             return True
-        return all(isinstance(i, int) for i in batch) and set(batch) == set(self._indices[self._batched:end].tolist())
+        return all(isinstance(i, int) for i in batch) and set(batch) == set(self._indices.between(self._batched, end))
 
 
 class PreparedProgress(Progress):
     """A pass through a loader that Accelerate has prepared. The indices are those of all the ranks that it serves."""
 
-    def __init__(self, indices: torch.Tensor, iterator: _BaseDataLoaderIter, prepared: Prepared) -> None:
+    def __init__(self, indices: Indices, iterator: _BaseDataLoaderIter, prepared: Prepared) -> None:
         super().__init__(indices, prepared.ranks, iterator)
         self._prepared = prepared
 
@@ -151,9 +158,10 @@ class PreparedProgress(Progress):
             self._in_order = False
         if not self._in_order:
             return
-        batches = 1 if self._batched else 1 + self._prepared.skipped_batches
-        end = self._batched + batches * len(batch) * self._prepared.spread
-        self._in_order = end >= self.drawn or set(batch) <= set(self._indices[self._batched:end].tolist())
+        batches = 1 if self._batched else 1 + self._skipped + self._prepared.skipped_batches
+        step = len(batch) * self._prepared.spread
+        end = self._batched + batches * step
+        self._in_order = end >= self.drawn or set(batch) <= set(self._indices.between(end - step, end))
         if self._in_order:
             self._batched = min(end, self.drawn)
 
@@ -176,9 +184,9 @@ def _adopt_listed(iterator: _BaseDataLoaderIter) -> None:
 def _next_index(iterator: _BaseDataLoaderIter, original: Any = _BaseDataLoaderIter._next_index) -> Any:
     attributes = vars(iterator)
     first = not _count(attributes, "_send_idx")
-    if first and not isinstance(iterator._dataset, IterableDataset):
+    if first:
         check_calling_loader()
-    if first and _listed and _can_follow(iterator):
+    if first and _listed and _can_follow(iterator) and not is_stateful(iterator):
         _adopt_listed(iterator)
     for progress in attributes.get(_FOLLOWERS, ()):
         progress.fetching = not first

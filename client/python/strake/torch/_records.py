@@ -86,6 +86,9 @@ class RecordDataset(BatchedDataset):
     def __len__(self) -> int:
         return self._starts[-1]
 
+    def _data_version(self) -> object:
+        return [(file._handle.info["id"], file._base) for file in self._files]
+
     def locate(self, index: int) -> tuple[str, int]:
         """Return the name of a record's file, and the record's offset in it in bytes."""
         file, offset = self._locate(index)

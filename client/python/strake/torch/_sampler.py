@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Iterator, Mapping, Sized
 from typing import Any, cast
 
@@ -10,12 +11,13 @@ import torch.utils.data
 
 from .. import errors
 from .._diagnostics import warn
-from ._accelerate import calling_prepared
+from . import _fingerprint
+from ._accelerate import Prepared, calling_prepared
 from ._counter import EpochCounter
 from ._job import called_by_lightning, process_group
-from ._progress import PreparedProgress, Progress, calling_loader, smallest_batch
-
-_CHUNK = 4096
+from ._loader import is_stateful, replayed_batches, smallest_batch
+from ._order import ORDERS, Indices
+from ._progress import PreparedProgress, Progress, calling_loader
 
 
 class DistributedSampler(torch.utils.data.DistributedSampler[int]):
@@ -25,11 +27,21 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     a position in that order, so it is the same on every rank, and a job can resume with another
     number of ranks. Without a process group, the sampler is that of a single rank until there is one.
     In a loader that Accelerate has prepared, it yields the whole order, and Accelerate divides that.
+
+    order="torch" shuffles as PyTorch's sampler does, which takes 8 bytes for each sample on every rank.
+    order="computed" gives another shuffle, which takes no memory for each sample and begins at once
+    at any position.
     """
 
+    _order_kind = "torch"
+    _fingerprint: int | None = None
+    _replicas_given = False
     _awaits_group = False
     _epoch_counter = EpochCounter()
     _served = 1  # the number of ranks among which Accelerate divides the current pass
+    _undivided = False  # the current pass has the indices of all ranks
+    # The iterator of a stateful loader that has loaded the state of a finished epoch. It alone gets the empty rest.
+    _finished_for: weakref.ref[Any] | None = None
     _bypassed = False  # Accelerate takes this rank's batches from the sampler of rank 0
     _pass: Progress | None = None  # the one that the state describes
     _order: tuple[int, int] | None = None  # the seed and the epoch of that pass, or of the loaded state
@@ -38,8 +50,12 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
 
     def __init__(
         self, dataset: Sized, num_replicas: int | None = None, rank: int | None = None, shuffle: bool = True,
-        seed: int = 0, drop_last: bool = False,
+        seed: int = 0, drop_last: bool = False, *, order: str = "torch",
     ) -> None:
+        if order not in ORDERS:
+            raise errors.InvalidArgumentError(f"order={order!r} is unknown", 'use "torch" or "computed"')
+        self._order_kind, self._fingerprint = order, _fingerprint.of(dataset, order)
+        self._replicas_given = num_replicas is not None
         group = process_group()
         self._awaits_group = group is None and num_replicas is None and rank is None
         num_replicas = (group or (1, 0))[0] if num_replicas is None else num_replicas
@@ -53,10 +69,11 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         self._resuming = False  # the next pass begins at _start
 
     def __getstate__(self) -> dict[str, Any]:
-        return {**vars(self), "_yielded": self._delivered(), "_pass": None, "_earlier": None}
+        return {**vars(self), "_yielded": self._delivered(), "_pass": None, "_earlier": None, "_finished_for": None}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state, _pass=None)
+        self._undivided = self._undivided or self._served > 1
         if "num_samples" not in state:  # pickled by an earlier release
             self._divide()
 
@@ -80,7 +97,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         elif self._earlier and not self._earlier[0].fetching:
             self._earlier = None
         self._start, self._resuming = start, resuming
-        self._yielded, self._pass, self._order = 0, None, None
+        self._yielded, self._pass, self._order, self._finished_for = 0, None, None, None
 
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. Setting the epoch that was just loaded keeps its position."""
@@ -94,15 +111,22 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     def __len__(self) -> int:
         """The length of a resumed pass until it is over, and otherwise that of a whole one."""
         self._join_group()
-        over = self._pass and self._pass.exhausted and not self._pass.running
+        over = self._pass and self._pass.exhausted and not self._pass.running and not self._pass.abandoned
         # Lightning counts the batches before the checkpoint itself, and keeps the first length for all epochs.
         start = 0 if over or self._start and called_by_lightning() else self._start
-        return self._undivided_length(start) if self._ranks_served() > 1 else self._pass_length(start)
-
-    def _ranks_served(self) -> int:
-        """Return among how many ranks the calling loader divides the indices, in place of the sampler."""
         prepared = calling_prepared()
-        return prepared.ranks if prepared and prepared.division.replaces(self.num_replicas) else 1
+        if self._is_skipped(start, prepared):
+            start = 0
+        return self._undivided_length(start) if self._leaves_division_to(prepared) else self._pass_length(start)
+
+    def _leaves_division_to(self, prepared: Prepared | None) -> bool:
+        if prepared is None or prepared.ranks == self.num_replicas == 1:
+            return False
+        return prepared.division.replaces(self.num_replicas, self._replicas_given)
+
+    def _is_skipped(self, start: int, prepared: Prepared | None) -> bool:
+        """Return whether a loader from skip_first_batches gets to a position by itself."""
+        return prepared is not None and min(prepared.skipped_samples, self._size) == start
 
     def _undivided_length(self, start: int) -> int:
         """Return the length of all ranks' passes without their padding. Accelerate adds its own."""
@@ -120,46 +144,70 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
                 self._epoch_counter = self._epoch_counter.after_iter(prepared)
                 self.epoch = self._epoch_counter.epoch
             elif self.shuffle and prepared.division.epoch:
-                self._epoch_counter.warn_if_never_set("DistributedSampler")
+                self._epoch_counter.warn_if_never_set()
         return self._indices(self.seed, self.epoch)
 
     def _indices(self, seed: int, epoch: int) -> Iterator[int]:
         # A DataLoader makes iterators that it never uses, so a pass begins only with its first index.
         loader, last = calling_loader(), self._pass
         if loader is None and last and last.running and not last.finished:  # such as a wrapper's __len__
-            yield from self._share_of_order(seed + epoch, 0).tolist()
+            yield from self._share_of_order(seed, epoch, 0)
             return
-        resuming = self._resuming or last and last.unused_by(loader)
-        start = self._start if resuming and self._order in (None, (seed, epoch)) else 0
+        prepared = calling_prepared()
+        start = self._resumed_position(loader, prepared) if self._order in (None, (seed, epoch)) else 0
         if start and self._pass_length(start) < smallest_batch(loader) and called_by_lightning():
             # After a finished epoch, Lightning starts the workers first and calls set_epoch later.
             self.epoch, epoch, start = self.epoch + 1, epoch + 1, 0
         self._reset(start, resuming=False)
-        mine = self._share_of_order(seed + epoch, start)
-        prepared = calling_prepared()
+        mine = self._share_of_order(seed, epoch, start)
         if loader is not None and prepared:
             progress: Progress = PreparedProgress(mine, loader, prepared)
         else:
             progress = Progress(mine, self.num_replicas, loader)
-        self._pass, self._order, self._served = progress, (seed, epoch), self._ranks_served()
+        self._pass, self._order, self._undivided = progress, (seed, epoch), self._leaves_division_to(prepared)
+        self._served = prepared.ranks if prepared and self._undivided else 1
         del loader, last  # the loader's workers end with the last reference to it
-        for chunk in mine.split(_CHUNK):
-            for index in chunk.tolist():
-                progress.drawn += 1
-                yield index
+        may_be_early = self.shuffle and called_by_lightning()
+        for index in mine:
+            if may_be_early and self._epoch_counter.epoch > epoch:
+                may_be_early = False
+                warn(
+                    f"Lightning began this pass before set_epoch({self.epoch}), so it has the order of epoch {epoch}; "
+                    "save and load the sampler's state with the checkpoint",
+                )
+            progress.drawn += 1
+            yield index
         progress.exhaust(self._size)
 
-    def _share_of_order(self, seed: int, start: int) -> torch.Tensor:
-        if self._ranks_served() > 1:
-            offsets = torch.arange(self._undivided_length(start))
+    def _resumed_position(self, loader: Any, prepared: Prepared | None) -> int:
+        """Return where a pass begins. A loaded position applies until a pass from there has reached the end."""
+        last = self._pass
+        if not self._resuming and not (last and (last.unused_by(loader) or last.abandoned)):
+            return 0
+        if self._finished_for is not None and self._finished_for() is not loader:
+            return 0
+        if replayed_batches(loader) or self._is_skipped(self._start, prepared):
+            return 0
+        if self._start and prepared and prepared.skipped_batches:
+            warn(
+                f"the sampler resumes after {self._start} samples, and skip_first_batches then skips "
+                f"{prepared.skipped_batches} more batches; either load the sampler's state or skip batches",
+            )
+        return self._start
+
+    def _share_of_order(self, seed: int, epoch: int, start: int) -> Indices:
+        if self._leaves_division_to(calling_prepared()):
+            positions = range(start, start + self._undivided_length(start))
         else:
-            offsets = self.rank + self.num_replicas * torch.arange(self._pass_length(start))
-        # Positions past the end wrap around, so that all ranks get the same number of samples.
-        mine = (start + offsets) % max(self._size, 1)
-        return torch.randperm(self._size, generator=torch.Generator().manual_seed(seed))[mine] if self.shuffle else mine
+            first = start + self.rank
+            positions = range(first, first + self.num_replicas * self._pass_length(start), self.num_replicas)
+        return Indices(positions, self._size, self._order_kind if self.shuffle else None, seed, epoch)
 
     def _delivered(self) -> int:
         return self._pass.delivered() if self._pass else self._yielded
+
+    def _drawn(self) -> int:
+        return self._pass.drawn if self._pass else self._yielded
 
     def state_dict(self, consumed: int | None = None) -> dict[str, int]:
         """Return the state after the batches that the DataLoader has delivered, without those that it fetched ahead.
@@ -169,6 +217,15 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         after a resume the samples before it.
         """
         self._join_group()
+        if is_stateful(calling_loader()):
+            # It takes the state with each batch that it fetches, and keeps that of the last one delivered.
+            state = self._state_of_pass(self._drawn())
+        else:
+            state = self._delivered_state(consumed)
+        needs_mark = _is_within_epoch(state) or self._order_kind != "torch"
+        return _fingerprint.mark(state, self._fingerprint) if needs_mark else state
+
+    def _delivered_state(self, consumed: int | None) -> dict[str, int]:
         if self._bypassed:
             warn(
                 "a resume from this rank's state will repeat samples of this epoch, because Accelerate uses only "
@@ -186,15 +243,20 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     def _state(self, consumed: int) -> dict[str, int]:
         if self._earlier and not self._earlier[0].finished and self._earlier[0].delivered_batches() <= self._earlier[1]:
             return dict(self._earlier[2])
+        return self._state_of_pass(consumed)
+
+    def _state_of_pass(self, consumed: int) -> dict[str, int]:
         seed, epoch = self._order or (self.seed, self.epoch)
-        position = min(self._start + consumed * (1 if self._served > 1 else self.num_replicas), self._size)
+        position = min(self._start + consumed * (1 if self._undivided else self.num_replicas), self._size)
+        if consumed and self._pass and self._pass.ends_after(consumed):
+            position = self._size  # what drop_last leaves out does not belong to the epoch
         return {"size": self._size, "seed": seed, "epoch": epoch, "position": position}
 
     def _consumed(self, given: int | None) -> int:
-        delivered, drawn = self._delivered(), self._pass.drawn if self._pass else self._yielded
+        delivered, drawn = self._delivered(), self._drawn()
         if given is None:
             return delivered
-        if self._served > 1 and given >= 0:
+        if self._undivided and given >= 0:
             return min(given * self._served, delivered)
         if given > delivered and self._start and (self._pass and self._pass.has_loader or not drawn):
             return delivered
@@ -206,12 +268,42 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         return consumed
 
     def load_state_dict(self, state: Mapping[str, int]) -> None:
-        """Make the next pass continue where the state was taken."""
-        if state["size"] != self._size:
-            raise errors.InvalidArgumentError(
-                f"the state is for {state['size']} samples, and the dataset has {self._size}",
-                "resume with the same version of the dataset, or begin a new epoch",
-            )
-        self._reset(state["position"], resuming=True)
-        self.seed, self.epoch = self._order = state["seed"], state["epoch"]
+        """Make the next pass continue where the state was taken.
+
+        A state from between two epochs fits any dataset. One from within an epoch needs the same version.
+        """
+        seed, fingerprint = _fingerprint.read(state)
+        epoch, position = state["epoch"], state["position"]
+        if _is_within_epoch(state):
+            self._check_data(state["size"], seed, fingerprint)
+        elif position:
+            position = self._size
+
+        # A stateful loader loads the state only when a pass begins, which is after the program's set_epoch.
+        loader = calling_loader()
+        finished_in_loader = is_stateful(loader) and position == self._size
+        if finished_in_loader and self._epoch_counter.chosen and self.epoch != epoch:
+            epoch, position = self.epoch, 0
+        elif finished_in_loader and called_by_lightning():  # which calls set_epoch only afterwards
+            epoch, position = epoch + 1, 0
+        self._reset(position, resuming=True)
+        self._finished_for = weakref.ref(loader) if finished_in_loader else None
+        self.seed, self.epoch = self._order = seed, epoch
         self._epoch_counter, self._bypassed = EpochCounter(self.epoch, chosen=True), False
+
+    def _check_data(self, size: int, seed: int, fingerprint: int | None) -> None:
+        if size != self._size:
+            raise errors.InvalidArgumentError(
+                f"the state is from within an epoch of {size} samples, and the dataset has {self._size}",
+                "resume with the same version of the dataset, or call set_epoch instead of loading this state",
+            )
+        may_lack_mark = self._order_kind == "torch" or not _fingerprint.has_room(seed)
+        if fingerprint != self._fingerprint and not (fingerprint is None and may_lack_mark):
+            warn(
+                "the sampler's state is for another version or copy of the dataset, or another order=, so the rest of "
+                "this epoch may repeat some samples and leave out others; change those only between epochs",
+            )
+
+
+def _is_within_epoch(state: Mapping[str, int]) -> bool:
+    return 0 < state["position"] < state["size"]

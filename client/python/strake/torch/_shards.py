@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import operator
 import os
 import random
 import sys
+import zlib
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 from torch.utils.data import IterableDataset, get_worker_info
@@ -25,10 +27,20 @@ from ._counter import EpochCounter
 from ._epoch import Epoch
 from ._groups import endings_of, split_key
 from ._job import process_group
+from ._shard_pass import ShardPass, Start
 
 Sample = dict[str, Any]
 
 _UNKNOWN = -1  # the count of a shard that no worker has read to its end
+
+
+class _Reader(NamedTuple):
+    """The place of one worker in the job."""
+
+    ranks: int
+    rank: int
+    workers: int
+    worker: int
 
 
 class ShardDataset(IterableDataset[Any]):
@@ -47,7 +59,6 @@ class ShardDataset(IterableDataset[Any]):
 
     _inherited_division: Division | None = None  # that of the prepared loader which pickled it for a worker
     _epoch_counter = EpochCounter()
-    _worker_has_read = False  # this copy belongs to a persistent worker, which has begun a pass
 
     def __init__(
         self, name: Names, transform: Callable[[Any], Any] | None = None, *, extensions: Iterable[str] | None = None,
@@ -68,8 +79,9 @@ class ShardDataset(IterableDataset[Any]):
             self._shards = select_files(name, _tar.ENDINGS, qos, timeout, cell)
         self._strake_cell = self._shards[0]._handle.cell
         # It is in shared memory, so that set_epoch reaches persistent workers.
-        self._epoch = torch.zeros((), dtype=torch.int64, device="cpu").share_memory_()
+        self._epoch = _shared_number()
         self._counts = self._unknown_counts()
+        self._last_pass = _shared_number()  # a checksum of the last pass's order, or 0 after set_epoch
 
     def _unknown_counts(self) -> torch.Tensor:
         """Return a cache of each shard's number of samples, which all workers and epochs share."""
@@ -85,6 +97,9 @@ class ShardDataset(IterableDataset[Any]):
         vars(self).update(state)
         if "_counts" not in state:  # pickled by an earlier release
             self._counts = self._unknown_counts()
+        if "_last_pass" not in state:
+            self._last_pass = _shared_number()
+        self._last_pass.share_memory_()
         self._epoch.share_memory_()
         self._counts.share_memory_()
 
@@ -100,7 +115,9 @@ class ShardDataset(IterableDataset[Any]):
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. All ranks must set the same epoch, and not during a pass."""
         self._epoch_counter = self._epoch_counter.after_set_epoch(operator.index(epoch))
-        self._epoch.fill_(self._epoch_counter.epoch)
+        with torch.inference_mode():  # which allows the writes whichever mode the dataset was made in
+            self._epoch.fill_(self._epoch_counter.epoch)
+            self._last_pass.zero_()
 
     def __len__(self) -> int:
         if self.samples_per_rank is None:
@@ -113,8 +130,6 @@ class ShardDataset(IterableDataset[Any]):
     def __iter__(self) -> Iterator[Any]:
         division = self._division()
         ranks, rank = (1, 0) if division else self._given or process_group() or self._inherited or _launcher_ranks()
-        if division:
-            self._check_epoch(division)
         if ranks > 1 and hidden_by_thread(self):
             warn(
                 f"a wrapper reads the ShardDataset in a thread, where it selects 1/{ranks} of the samples, which "
@@ -122,25 +137,46 @@ class ShardDataset(IterableDataset[Any]):
             )
         info = get_worker_info()
         workers, worker = (1, 0) if info is None else (info.num_workers, info.id)
-        order = f"{self.seed} {self.epoch}"
+        shards = [(shard.name.partition("@")[2].partition("/")[2], shard.size) for shard in self._shards]
+        return ShardPass(
+            functools.partial(self._samples, _Reader(ranks, rank, workers, worker), division), self._transformed,
+            seed=self.seed, epoch=lambda: self.epoch, dispatched=bool(division and division.dispatched),
+            layout=_checksum(shards, self._endings, self.shuffle, self.samples_per_rank, ranks, workers),
+        )
+
+    def _samples(self, reader: _Reader, division: Division | None, start: Start) -> Iterator[Sample]:
+        ranks, rank, workers, worker = reader
+        if self.shuffle and worker == 0:
+            self._check_repeat(reader, start)
+        order = f"{start.seed} {start.epoch}"
         length = None if self.samples_per_rank is None else self._length(self.samples_per_rank, division)
         epoch = Epoch(
             name=f"{self._shards[0].name} and the other shards", sizes=[shard.size for shard in self._shards],
             read=self._read_and_count, count=self._count, estimate=self._estimate, warn=warn, ranks=ranks,
-            workers=workers, seed=order if self.shuffle else None, samples_per_rank=length, batch=self._batch(division),
+            workers=workers, seed=order if self.shuffle else None, samples_per_rank=length,
+            batch=self._batch(division, start.batch),
         )
         samples = epoch.samples(rank, worker)
         if division and division.resumes_after and length is None:
             samples = self._check_resume(samples, division.resumes_after)
         if self.shuffle:
             samples = _mix(samples, self.shuffle, random.Random(f"{order} {rank} {worker}"))
-        return (transformed(self.transform, s, lambda: f"{s.get('__key__')} of {s.get('__url__')}") for s in samples)
+        return samples
 
-    def _check_epoch(self, division: Division) -> None:
-        """Warn if Accelerate has begun another epoch, and a wrapper such as ChainDataset has not passed that on."""
-        if self.shuffle and not self.epoch and (division.epoch or self._worker_has_read):
-            self._epoch_counter.warn_if_never_set("ShardDataset")
-        self._worker_has_read = division.persistent_workers and get_worker_info() is not None
+    def _transformed(self, sample: Sample) -> Any:
+        return transformed(self.transform, sample, lambda: f"{sample.get('__key__')} of {sample.get('__url__')}")
+
+    def _check_repeat(self, reader: _Reader, start: Start) -> None:
+        """Warn if a pass repeats the last one, and the program has not asked for that with set_epoch."""
+        this_pass = _checksum(reader, start.seed, start.epoch)
+        if this_pass == int(self._last_pass) and not start.resumes:
+            warn(
+                "this pass over the ShardDataset has the same samples in the same order as the last one, because "
+                "set_epoch does not reach it; call its set_epoch before each pass, which Lightning and wrappers "
+                "such as ChainDataset do not do for you",
+            )
+        with torch.inference_mode():
+            self._last_pass.fill_(0 if start.resumes else this_pass)
 
     def _division(self) -> Division | None:
         """Return how Accelerate divides the samples, if it does so in place of the dataset."""
@@ -148,7 +184,7 @@ class ShardDataset(IterableDataset[Any]):
         if prepared is None:
             return self._inherited_division
         replicas = (self._given or process_group() or _launcher_ranks())[0]
-        return prepared.division if prepared.division.replaces(replicas) else None
+        return prepared.division if prepared.division.replaces(replicas, self._given is not None) else None
 
     def _length(self, per_rank: int, division: Division | None) -> int:
         """Return the length of a pass, which under Accelerate has the samples of all ranks."""
@@ -156,13 +192,15 @@ class ShardDataset(IterableDataset[Any]):
             return per_rank
         return min(per_rank * (self._given[0] if self._given else division.ranks), sys.maxsize)
 
-    def _batch(self, division: Division | None) -> int:
+    def _batch(self, division: Division | None, of_loader: int) -> int:
         """Return the size of the batches that workers must fill.
 
-        On one rank, Accelerate delivers partial batches as they are. But Trainer ends an epoch at the
-        loader's length, if it has one, and that allows for only one partial batch.
+        A loader's length allows for only one partial batch, and trainers end an epoch there. Without
+        a length, partial batches matter only if Accelerate divides them among several ranks.
         """
-        return division.batch if division and (division.ranks > 1 or self.samples_per_rank is not None) else 1
+        if self.samples_per_rank is not None:
+            return division.batch if division else of_loader
+        return division.batch if division and division.ranks > 1 else 1
 
     def _check_resume(self, samples: Iterator[Sample], resumes_after: int) -> Iterator[Sample]:
         """Warn if a resume skips past the end. Without a length, Trainer takes all its steps for those of epoch 0."""
@@ -212,6 +250,16 @@ class ShardDataset(IterableDataset[Any]):
             yield sample
         if not keys and self._endings != ("",):
             raise errors.InvalidArgumentError(f"{shard.name} has no files with the extensions {self._endings}")
+
+
+def _shared_number() -> torch.Tensor:
+    number = torch.zeros((), dtype=torch.int64, device="cpu")
+    number.share_memory_()
+    return number
+
+
+def _checksum(*values: object) -> int:
+    return zlib.crc32(repr(values).encode())
 
 
 def _launcher_ranks() -> tuple[int, int]:

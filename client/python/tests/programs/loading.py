@@ -1,5 +1,6 @@
 """What one of two ranks does in the tests of epochs. A sample is its own number, and a job returns those it got."""
 
+import itertools
 import os
 import traceback
 import warnings
@@ -8,6 +9,9 @@ from unittest import mock
 
 import torch
 from accelerate import Accelerator, DataLoaderConfiguration
+from accelerate.data_loader import prepare_data_loader
+from accelerate.state import AcceleratorState
+from torch.distributed.device_mesh import init_device_mesh
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import BatchSampler, ChainDataset, ConcatDataset, DataLoader, IterableDataset
 from transformers import Trainer, TrainingArguments
@@ -169,6 +173,30 @@ def one_pass_after_an_early_one(source, mode):
         return one_pass(source, mode)
 
 
+def on_mesh(source, dimension, dispatch=False, announced=True):
+    """Prepare a loader as Accelerator does with a ParallelismConfig. Return its samples and its length."""
+    device, mesh = accelerator_with({}).device, init_device_mesh("cpu", (RANKS,), mesh_dim_names=(dimension,))
+    with mock.patch.object(AcceleratorState(cpu=True), "device_mesh", mesh if announced else None):
+        loader = prepare_data_loader(
+            loader_of(source)[0], device, put_on_device=True, torch_device_mesh=mesh, dispatch_batches=dispatch)
+        return numbers(loader), None if source == "shards" else len(loader)
+
+
+def restarted_statefully(source, mode, stops, **options):
+    """Run epoch 3 with a stateful loader, and restart after some numbers of steps. Return all samples."""
+    got, states = [], []
+    for steps in *stops, None:
+        loader, ordered = loader_of(source, **options)
+        loader = accelerator_with({**mode, "use_stateful_dataloader": True}).prepare(loader)
+        saved = [loader, ordered] if isinstance(ordered, DistributedSampler) else [loader]
+        for each, state in zip(saved, states):
+            each.load_state_dict(state)
+        ordered.set_epoch(3)
+        got += numbers(itertools.islice(loader, steps))
+        states = [each.state_dict() for each in saved]
+    return got
+
+
 def prepare_the_wrapper(source):
     return numbers(accelerator_with({}).prepare(report_stalls(loader_of(source)[0])))
 
@@ -184,9 +212,9 @@ def evaluate(source, **options):
     return numbers(map(accelerator.gather_for_metrics, accelerator.prepare(loader_of(source, **options)[0])))
 
 
-def from_epoch(source, mode, first, passes, skip=0):
+def from_epoch(source, mode, first, passes, skip=0, **options):
     """Set an epoch once, and return the last of some passes from there."""
-    accelerator, (loader, ordered) = accelerator_with(mode), loader_of(source)
+    accelerator, (loader, ordered) = accelerator_with(mode), loader_of(source, **options)
     loader = report_stalls(accelerator.prepare(loader))
     ordered.set_epoch(first)
     loader = accelerator.skip_first_batches(loader, skip) if skip else loader

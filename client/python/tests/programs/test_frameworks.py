@@ -226,6 +226,41 @@ def test_the_sampler_resumes_after_any_step_of_accelerate(run, source, workers, 
         assert [state for _, state in rest[0]] == states[done:]
 
 
+@pytest.mark.parametrize("mode", MODES[:2])
+def test_a_resume_that_both_loads_the_state_and_skips_batches_skips_once(run, mode):
+    whole = run(loading.with_states, "sampled files", mode, EPOCH_3)
+    _, state = whole[0][1]
+    assert run(loading.with_states, "sampled files", mode, state, skip=2) == tuple(steps[2:] for steps in whole)
+    run(loading.with_states, "sampled files", mode, state, skip=1, warns="skips 1 more batches")
+
+
+@pytest.mark.parametrize("dimension", ["tp", "cp"])
+@pytest.mark.parametrize("source, samples", [("sampled files", 48), ("shards", 48), ("sized shards", 24)])
+def test_the_ranks_of_one_replica_get_the_same_batches(run, source, samples, dimension):
+    (first, length), (second, _) = run(loading.on_mesh, source, dimension)
+    assert first == second and len(first) == len(set(first)) == samples and length in (None, samples // BATCH)
+    run(loading.on_mesh, source, dimension, dispatch=True, warns="set dispatch_batches=False")
+
+
+def test_a_doubtful_division_on_a_mesh_gets_a_warning(run):
+    assert together(got for got, _ in run(loading.on_mesh, "sampled files", "dp_shard")) == ALL
+    run(loading.on_mesh, "sampled records", "tp", warns="leave out num_replicas and rank")
+    run(loading.on_mesh, "sampled files", "tp", announced=False, warns="all ranks get the same samples")
+
+
+@pytest.mark.parametrize("source, mode, workers, stops, warns", [
+    ("sampled files", {}, 0, [2, 1], None), ("sampled files", {}, 2, [2, 1], None),
+    ("sampled files", MODES[2], 0, [2, 1], "save the state of rank 0"),
+    ("shards", {}, 0, [2, 1], None), ("shards", MODES[3], 2, [2, 1], None), ("sized shards", {}, 2, [], None),
+    ("shards", MODES[0], 0, [2], None),
+])
+def test_a_stateful_loader_resumes_under_accelerate(run, source, mode, workers, stops, warns):
+    pytest.importorskip("torchdata")
+    got = run(loading.restarted_statefully, source, mode, stops, num_workers=workers, warns=warns)
+    assert together(got) == ALL
+    assert got == run(loading.from_epoch, source, mode, first=3, passes=1, num_workers=workers)
+
+
 def test_the_samplers_state_includes_skipped_batches(run):
     whole = run(loading.with_states, "sampled files", {}, EPOCH_3)
     assert run(loading.with_states, "sampled files", {}, EPOCH_3, skip=2) == tuple(steps[2:] for steps in whole)

@@ -1,0 +1,48 @@
+"""Marks a sampler's state with the version of the data and the kind of order that its position refers to.
+
+The mark is the item "fingerprint". torch.distributed.checkpoint is an exception: it loads exactly the
+items that the receiving sampler has, and refuses a checkpoint that lacks one, such as that of an earlier
+release. There the mark travels in the upper half of the seed, on which neither order depends.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Mapping
+
+from ._batched import BatchedDataset, datasets_in
+from ._job import called_by
+
+_KEY = "fingerprint"
+_SEEDS = 1 << 32
+_FINGERPRINTS = 1 << 16
+_MARKED_SEED = 0x5A3D  # the bits above the fingerprint
+
+
+def of(dataset: object, order: str) -> int | None:
+    """Return the fingerprint, or None for PyTorch's order over data that is not in strake."""
+    versions = [layer._data_version() for layer in datasets_in(dataset) if isinstance(layer, BatchedDataset)]
+    if not versions and order == "torch":
+        return None
+    return zlib.crc32(repr((order, versions)).encode()) % _FINGERPRINTS
+
+
+def mark(state: dict[str, int], fingerprint: int | None) -> dict[str, int]:
+    if fingerprint is None:
+        return state
+    if not called_by("torch.distributed.checkpoint."):
+        return {**state, _KEY: fingerprint}
+    if not has_room(state["seed"]):
+        return state
+    return {**state, "seed": (_MARKED_SEED * _FINGERPRINTS + fingerprint) * _SEEDS + int(state["seed"])}
+
+
+def has_room(seed: int) -> bool:
+    return 0 <= seed < _SEEDS
+
+
+def read(state: Mapping[str, int]) -> tuple[int, int | None]:
+    """Return a state's seed, and its fingerprint if it has one."""
+    upper_half, seed = divmod(int(state["seed"]), _SEEDS)
+    marker, fingerprint = divmod(upper_half, _FINGERPRINTS)
+    return (seed, fingerprint) if marker == _MARKED_SEED else (state["seed"], state.get(_KEY))
