@@ -92,7 +92,7 @@ def _run(command: list[str], environment: dict[str, str]) -> subprocess.Complete
         try:
             while True:
                 with contextlib.suppress(subprocess.TimeoutExpired):
-                    output = process.communicate(timeout=wait.tick("the cell has not answered a new private agent"))
+                    output = process.communicate(timeout=wait.tick("no agent that reaches the cell is ready yet"))
                     return subprocess.CompletedProcess(command, process.returncode, *output)
         except BaseException:
             process.kill()

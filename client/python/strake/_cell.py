@@ -293,6 +293,11 @@ def resolve(url: StrPath, cell: Cell | str | None) -> tuple[Cell, str, str]:
         default = _default or _shared()
         cell = _shared(cell, default.agent, default.job, default.timeout) if cell else default
     url = os.fspath(url)
+    if url.startswith("strakefs:/"):
+        raise errors.InvalidArgumentError(
+            f"{url!r} is in a file system, and this call takes a volume or a dataset",
+            "open it with fsspec, or make a dataset of it with `strake dataset import`",
+        )
     before, at, after = re.sub("^strake://?", "", url).partition("@")  # pathlib drops one of the slashes
     snapshot, _, path = after.partition("/")
     parts = before.split("/")

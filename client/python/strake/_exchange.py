@@ -32,7 +32,7 @@ _MIN_BATCH_BYTES = 256 << 10
 def load(group: Group, reader: Reader, loads: Mapping[str, Load]) -> None:
     """Fill the targets of loads, which are keyed by the names of their tensors and in the same order on all ranks."""
     # Several groups may load one model at once, so each has its own order.
-    seed = group.value_of(0, random.SystemRandom().getrandbits(64))
+    seed = group.seed
     with group.step():
         total = sum(load.target.nbytes for load in loads.values())
         even = max(total // (group.size * _BATCHES_PER_RANK), _MIN_BATCH_BYTES)
@@ -45,8 +45,9 @@ def load(group: Group, reader: Reader, loads: Mapping[str, Load]) -> None:
 
     depth = min(1 + math.ceil(_BATCHES_AHEAD / group.size), _tensors.IN_FLIGHT)
     mine = reader.read((batch for rank, batch in dealt if rank == group.rank), depth)
-    with group.step():  # all ranks begin to read now, even those whose first turn is many rounds away
-        mine = itertools.chain(list(itertools.islice(mine, 1)), mine)
+    if len(dealt) > ROUND_BATCHES:
+        with group.step():  # all ranks begin to read now, even those whose first turn is many rounds away
+            mine = itertools.chain(list(itertools.islice(mine, 1)), mine)
     for first in range(0, len(dealt), ROUND_BATCHES):
         parts = [
             (rank, batch, slot[:batch.nbytes]) for (rank, batch), slot in zip(dealt[first:first + ROUND_BATCHES], slots)
@@ -75,17 +76,19 @@ def _deal(batches: Sequence[Batch], ranks: int) -> list[tuple[int, Batch]]:
 def _agree(group: Group, loads: Mapping[str, Load], dealt: Sequence[tuple[int, Batch]]) -> None:
     """Raise an error on all ranks unless they would exchange the same bytes in the same way."""
     selection = [(key, load.starts, load.target.shape) for key, load in loads.items()]
+    sources = [load.source for load in loads.values()]
+    stored = [(s.file._handle.info["id"], s.file._base + s.offset, str(s.dtype), s.shape) for s in sources]
+    plan = [(rank, batch.nbytes, next(batch.ranges())) for rank, batch in dealt]
+    if group.all_have([selection, stored, plan, ROUND_BATCHES, group.data_device.type]):
+        return
     group.agree(
         "the tensors or slices that they select", f"a selection of {len(loads)} with digest {_digest(selection)}",
         "give all ranks the same selection; load the slices that differ between ranks without group=",
     )
-    sources = [load.source for load in loads.values()]
-    stored = [(s.file._handle.info["id"], s.file._base + s.offset, str(s.dtype), s.shape) for s in sources]
     group.agree(
         "where the tensors are stored", f"digest {_digest(stored)}",
         "name the same file on all ranks, in a tag or a snapshot",
     )
-    plan = [(rank, batch.nbytes, next(batch.ranges())) for rank, batch in dealt]
     group.agree(
         "how they exchange the tensors", f"plan {_digest([ROUND_BATCHES, plan])} on {group.data_device.type}",
         "use the same type of device, and the same versions of strake and Python, on all ranks",

@@ -7,7 +7,10 @@ collective operation that tells every rank whether any has failed. So no rank wa
 from __future__ import annotations
 
 import contextlib
+import functools
+import hashlib
 import json
+import random
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -64,6 +67,8 @@ class Group:
 
     def agree(self, subject: str, value: str, hint: str) -> None:
         """Raise ConflictError on all ranks unless they have the same value."""
+        if self.all_have(value):
+            return
         first = self.value_of(0, value)
         with self.step():
             if value != first:
@@ -71,6 +76,19 @@ class Group:
                     f"{self._what}: the ranks differ in {subject}: this rank has {value}, "
                     f"and rank {dist.get_global_rank(self._group, 0)} has {first}", hint,
                 )
+
+    def all_have(self, value: Any) -> bool:
+        """Return whether all ranks have passed the same value. That takes one collective operation."""
+        digest = int.from_bytes(hashlib.sha256(json.dumps(value).encode()).digest()[:7], "little")
+        with self._communicating():
+            extremes = torch.tensor([digest, -digest], device=self._control_device)
+            dist.all_reduce(extremes, dist.ReduceOp.MIN, self._group)
+            return int(extremes.sum()) == 0
+
+    @functools.cached_property
+    def seed(self) -> int:
+        """A random number that all ranks share. Its first use is a collective operation."""
+        return int(self.value_of(0, random.SystemRandom().getrandbits(64)))
 
     def value_of(self, rank: int, value: Any) -> Any:
         """Return the value that one rank has passed. It travels as JSON."""

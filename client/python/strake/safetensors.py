@@ -1,6 +1,7 @@
 """Loads safetensors files into torch tensors by large reads, without mmap.
 
     weights = strake.safetensors.load("strake://llama@v1/model.safetensors")
+    weights = strake.safetensors.load("strakefs://runs/llama/final")  # a directory of a file system
     mine = strake.safetensors.load(url, {"embed.weight": slice(rank * rows, (rank + 1) * rows)})
     weights = strake.safetensors.load(url, group=torch.distributed.group.WORLD)  # each rank reads a part
 """
@@ -18,13 +19,12 @@ from typing import Any, NamedTuple
 
 import torch
 
-from . import _exchange, _file, errors
+from . import _exchange, _file, _shared_path, errors
 from ._cell import Cell, resolve, whole_call
 from ._dataset import Dataset
 from ._group import Device, Group
 from ._model_files import ModelFiles
 from ._tensors import Load, Reader, Shape, Stored, in_flight
-from ._tree import basename
 from ._values import StrPath
 from ._wait import Wait
 
@@ -38,6 +38,8 @@ _DTYPES = {
     "F8_E4M3FNUZ": "float8_e4m3fnuz", "F8_E5M2FNUZ": "float8_e5m2fnuz", "F4": "float4_e2m1fn_x2",
 }
 _INDEX = ".index.json"
+_LFS_POINTER = b"version https://git-lfs"
+_MAX_LFS_POINTER_BYTES = 1024
 
 
 class _Entry(NamedTuple):
@@ -62,6 +64,8 @@ def load(
 ) -> dict[str, torch.Tensor]:
     """Load tensors from a safetensors file, the shards that an `.index.json` file lists, or a model's directory.
 
+    name is in a dataset, or it is a `strakefs://` URL. A file that changes meanwhile raises ConflictError.
+
     tensors is None for all, a list of names, or a dict from names to indexes. An index is what
     goes in brackets: integers, slices with step 1, and `...`. Only the selected parts are read.
 
@@ -73,7 +77,7 @@ def load(
         with _step(ranks):
             plan = _plan(_find(files, os.fspath(name), tensors), device)
         _agree_on_version(ranks, files)
-        return _run(plan, Reader(), ranks)
+        return _run(plan, Reader(), files, ranks)
 
 
 def _step(ranks: Group | None) -> contextlib.AbstractContextManager[None]:
@@ -84,15 +88,18 @@ def _agree_on_version(ranks: Group | None, files: ModelFiles) -> None:
     if ranks is not None:
         ranks.agree(
             "the version of the model", files.version(),
-            "name the same tag of the same cell on all ranks, and do not replace it while they start",
+            "name the same tag or files of the same cell on all ranks, and do not replace it while they start",
         )
 
 
-def _run(plan: _Plan, reader: Reader, ranks: Group | None) -> dict[str, torch.Tensor]:
+def _run(plan: _Plan, reader: Reader, files: ModelFiles, ranks: Group | None) -> dict[str, torch.Tensor]:
     if ranks is None:
         reader.load_shuffled(plan.loads.values())
     else:
         _exchange.load(ranks, reader, plan.loads)
+    if files.in_file_system:
+        with _step(ranks):
+            files.check_unchanged()
     return plan.results
 
 
@@ -143,19 +150,30 @@ def _plan(found: Mapping[str, tuple[Stored, Any]], device: Device) -> _Plan:
 
 def _read_index(files: ModelFiles, name: str) -> dict[str, str]:
     with files.open(name) as index:
-        try:
-            return dict(json.loads(index.read())["weight_map"])
-        except (ValueError, KeyError, TypeError):
-            raise errors.CorruptError(f"{name} is not a safetensors index: it has no weight_map") from None
+        _refuse_lfs_pointer(index)
+        text = index.read()
+    try:
+        content = json.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise errors.CorruptError(f"{name} is not a safetensors index: it is not valid JSON: {error}") from None
+    try:
+        return dict(content["weight_map"])
+    except (ValueError, KeyError, TypeError):
+        raise errors.CorruptError(f"{name} is not a safetensors index: it has no weight_map") from None
+
+
+def _refuse_lfs_pointer(file: _file.File) -> None:
+    if file.size < _MAX_LFS_POINTER_BYTES and file.pread(0, len(_LFS_POINTER)) == _LFS_POINTER:
+        raise errors.CorruptError(
+            f"{file.name} is a Git LFS pointer, and not the file that it stands for",
+            "run `git lfs pull` in the clone that it came from, and import or copy it again",
+        ) from None
 
 
 def _model_in(files: ModelFiles, name: str) -> str:
     """Return the file or the index with the model in a directory. Return any other name as it is."""
-    at, tag, path = resolve(name, files.cell)
-    try:
-        with Dataset(tag, cell=at) as dataset:
-            names = {basename(entry.path) for entry in dataset.scandir(path) if entry.type != "directory"}
-    except errors.InvalidArgumentError:
+    names = files.names_in(name)
+    if names is None:
         return name
     directory = name.rstrip("/")
     indexes = sorted(n for n in names if n.endswith(f".safetensors{_INDEX}"))
@@ -165,10 +183,12 @@ def _model_in(files: ModelFiles, name: str) -> str:
         if set(_read_index(files, f"{directory}/{found[1]}").values()) == {found[0]}:
             del found[1]
     if len(found) != 1 or not indexes and re.search(r"-\d+-of-(?!0*1\.)\d+\.", found[0]):
+        hint = f"add the path, as in {directory}/{(found or ['model.safetensors'])[0]}"
+        if _shared_path.is_url(name):
+            raise errors.InvalidArgumentError(f"{name} is a directory, and does not hold exactly one whole model", hint)
         raise errors.InvalidArgumentError(
             f"{name} is a dataset's directory, and does not hold exactly one whole model",
-            f"add the path, as in {directory}/{(found or ['model.safetensors'])[0]}; "
-            f"`strake dataset ls {tag}` lists the files",
+            f"{hint}; `strake dataset ls {resolve(name, files.cell)[1]}` lists the files",
         )
     return f"{directory}/{found[0]}"
 
@@ -228,7 +248,7 @@ class safe_open:
         with handle.bounded("read") if self._ranks is None else Wait(handle.timeout, f"read {handle.name}"):
             with _step(self._ranks):
                 plan = _plan(_find_in_file(self._file, self._tensors, tensors), self._device)
-            return _run(plan, self._reader, self._ranks)
+            return _run(plan, self._reader, self._files, self._ranks)
 
 
 class Slice:
@@ -250,8 +270,10 @@ class Slice:
 def _header_of(file: _file.File) -> tuple[dict[str, _Entry], dict[str, str] | None]:
     try:
         return _read_header(file)
-    except errors.Error:
-        _refuse_dataset(file)
+    except errors.CorruptError:
+        _refuse_lfs_pointer(file)
+        if not _shared_path.is_url(file.name):
+            _refuse_dataset(file)
         raise
 
 

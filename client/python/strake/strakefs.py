@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import datetime
 import errno
 import glob
 import io
-import os
 import re
 import shutil
 import stat
@@ -19,7 +17,7 @@ from typing import Any
 
 import fsspec
 
-from . import _dcp, errors
+from . import _dcp, _shared_path, errors
 from ._cell import Cell, Record, resolve, whole_call
 from ._file import File
 from ._fsspec_file import BufferedFile
@@ -60,18 +58,13 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
     def _strip_protocol(cls, path: Any) -> Any:
         if isinstance(path, list):
             return [cls._strip_protocol(p) for p in path]
-        text = re.sub("^strakefs:/*", "", fsspec.utils.stringify_path(path))  # pathlib drops one of the slashes
-        return "/".join(part for part in text.split("/") if part not in ("", "."))
+        return _shared_path.strip_protocol(fsspec.utils.stringify_path(path))
 
     def _tenant_name(self) -> str | None:
-        return self._tenant or os.environ.get("STRAKE_TENANT", "").strip() or None
+        return self._tenant or _shared_path.default_tenant()
 
     def _params(self, path: str) -> Record:
-        name, _, inner = self._strip_protocol(path).partition("/")
-        if not name:
-            raise errors.InvalidArgumentError("the path names no file system", "write strakefs://NAME/PATH")
-        tenant = self._tenant_name()
-        return {"name": f"{tenant}/{name}" if tenant else name, "path": _encode(inner), "class": self._qos}
+        return _shared_path.params(self._strip_protocol(path), self._tenant_name(), self._qos)
 
     def _call(self, method: str, path: str, changes: bool = False, **params: Any) -> Record:
         cell = resolve("", self._cell)[0]
@@ -111,11 +104,8 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         return datetime.datetime.fromtimestamp(self.info(path)["created"], datetime.timezone.utc)
 
     def _entries(self, path: str) -> Iterator[tuple[str, Record]]:
-        page: Record = {"more": True, "entries": [{"name": None}]}
-        while page["more"]:
-            page = self._call("fs.readdir", path, after=page["entries"][-1]["name"])
-            for entry in page["entries"]:
-                yield f"{path}/{os.fsdecode(base64.b64decode(entry['name']))}", entry
+        for name, entry in _shared_path.entries(lambda after: self._call("fs.readdir", path, after=after)):
+            yield f"{path}/{name}", entry
 
     def ls(self, path: str, detail: bool = True, **options: Any) -> list[Any]:
         """A link to a file is listed as that file. Any other has the type "other", so no walk follows it."""
@@ -316,12 +306,6 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         handle = FileHandle(cell, params, method="fs.open", exclusive=access != "r", timeout=self._timeout)
         handle.name = path
         return handle
-
-
-def _encode(path: str) -> str:
-    if "\0" in path:
-        raise errors.InvalidArgumentError(f"{path!r} has a null character")
-    return base64.b64encode(os.fsencode(path)).decode()
 
 
 def _umask() -> int:

@@ -8,6 +8,8 @@ import random
 import signal
 import threading
 import time
+from pathlib import Path
+from unittest import mock
 
 import pytest
 import safetensors.torch
@@ -16,8 +18,10 @@ import torch.distributed as dist
 
 import strake
 from conftest import import_files
+from local_cell import command
 from strake import _group, _tensors, _wait
 from strake.safetensors import load, safe_open
+from strake.strakefs import SharedFileSystem
 
 RANKS = 3
 REQUEST = 4096
@@ -292,3 +296,70 @@ def test_closing_a_model_does_not_wait_for_an_agent_that_has_stopped(model, agen
 def test_a_backend_gets_only_tensors_of_its_devices(config, target, control, data):
     """The device meta stands in for a GPU."""
     assert _group._devices(config, target) == (torch.device(control), torch.device(data))
+
+
+def test_a_small_tensor_takes_few_collective_operations(model, job):
+    def work(rank):
+        with safe_open(f"{model}/whole", group=dist.group.WORLD) as file:
+            file.get_tensor("mask")
+            dist.all_reduce, dist.broadcast = mock.Mock(wraps=dist.all_reduce), mock.Mock(wraps=dist.broadcast)
+            assert file.get_tensor("scalar") == 7
+            assert dist.all_reduce.call_count + dist.broadcast.call_count == 6
+        dist.barrier()
+
+    assert job(work) == [0] * RANKS
+
+
+@pytest.fixture(scope="module")
+def shared(cell):
+    """The file system "saved" and its snapshot s1 have FILES in the directory "final"."""
+    command("fs", "create", "saved", "--size", "1GiB")
+    fs = SharedFileSystem(skip_instance_cache=True)
+    fs.pipe({f"saved/final/{name}": data for name, data in FILES.items()})
+    command("snapshot", "create", "saved@s1")
+    return fs
+
+
+@pytest.mark.parametrize("url", [
+    "strakefs://saved/final/", "strakefs://saved@s1/final", Path("strakefs://saved/final/whole"),
+    "strakefs://saved/./final/model.safetensors.index.json",
+])
+def test_a_model_loads_from_a_file_system_alone_and_in_a_group(shared, job, reads, url):
+    def work(rank):
+        assert_same(load(url, list(TENSORS), group=dist.group.WORLD), TENSORS)
+        assert sum(gathered(sum(length for _, length in reads))) == sum(t.nbytes for t in TENSORS.values())
+
+    assert job(work) == [0] * RANKS
+    assert_same(load(url, {"layer9": (..., slice(5, 17))}), {"layer9": TENSORS["layer9"][:, 5:17]})
+
+
+def test_all_ranks_raise_if_a_file_is_overwritten_while_it_is_open(shared, job):
+    shared.pipe("saved/changing", FILES["whole"])
+
+    def work(rank):
+        with safe_open("strakefs://saved/changing", group=dist.group.WORLD) as file:
+            assert file.get_tensor("scalar") == 7
+            if rank == 0:
+                shared.pipe("saved/changing", FILES["zeros"])
+            dist.barrier()
+            all_raise(strake.ConflictError, "has changed while", file.load)
+
+    assert job(work) == [0] * RANKS
+
+
+def test_what_is_not_a_model_is_named(shared):
+    pointer = b"version https://git-lfs.github.com/spec/v1\noid sha256:" + 64 * b"0" + b"\nsize 12\n"
+    shared.pipe({
+        "saved/lfs/model.safetensors": pointer, "saved/lfs.index.json": pointer,
+        "saved/comma.index.json": b'{"weight_map": {"a": "b",}}',
+    })
+    for path, kind, pattern in [
+        ("lfs", strake.CorruptError, "Git LFS pointer"), ("lfs.index.json", strake.CorruptError, "Git LFS pointer"),
+        ("comma.index.json", strake.CorruptError, "not valid JSON.*line 1 column"),
+        ("final/damaged", strake.CorruptError, "not a valid safetensors"), ("missing", strake.NotFoundError, "missing"),
+        ("", strake.InvalidArgumentError, "exactly one whole model"),
+    ]:
+        with pytest.raises(kind, match=pattern):
+            load(f"strakefs://saved/{path}")
+    with pytest.raises(strake.InvalidArgumentError, match="is in a file system"):
+        strake.Dataset("strakefs://saved/final")
