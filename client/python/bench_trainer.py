@@ -106,10 +106,10 @@ def stream(top: Path, flags: int = 0) -> int:
     return total
 
 
-def mapped(top: Path) -> int:
+def mapped(top: Path, name: str = "weights") -> int:
     """Copy a mapped file tensor by tensor, as safetensors loads a model."""
     tensor = memoryview(bytearray(TENSOR_BYTES))
-    with open(top / "weights", "rb") as f, mmap.mmap(f.fileno(), 0, access=mmap.ACCESS_COPY) as file:
+    with open(top / name, "rb") as f, mmap.mmap(f.fileno(), 0, access=mmap.ACCESS_COPY) as file:
         with memoryview(file) as source:
             for at in range(0, len(source), TENSOR_BYTES):
                 tensor[:] = source[at:at + TENSOR_BYTES]
