@@ -153,6 +153,8 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         if loader is None and last and last.running and not last.finished:  # such as a wrapper's __len__
             yield from self._share_of_order(seed, epoch, 0)
             return
+        if is_stateful(loader) and self.epoch == self._epoch_counter.epoch:
+            seed, epoch = self.seed, self.epoch  # unlike PyTorch's loader, it calls __iter__ long before this
         prepared = calling_prepared()
         start = self._resumed_position(loader, prepared) if self._order in (None, (seed, epoch)) else 0
         if start and self._pass_length(start) < smallest_batch(loader) and called_by_lightning():

@@ -148,4 +148,4 @@ def test_lightning_gets_a_warning_if_nothing_sets_the_epoch_of_shards(build, tmp
 def test_lightning_gets_a_warning_if_it_resumes_a_sampler_with_the_first_epochs_order(build, tmp_path):
     fit(*build("sampler"), tmp_path, forgetful=True)
     with pytest.warns(UserWarning, match="the order of epoch 0"):
-        fit(*build("sampler"), tmp_path, forgetful=True, resume=STEPS)
+        fit(*build("sampler", num_workers=1), tmp_path, forgetful=True, resume=STEPS)
