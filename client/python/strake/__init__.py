@@ -3,6 +3,7 @@
     with strake.open("weights@v3") as f:
         header = f.read(8)
     sample = strake.Dataset("imagenet@v1")[0]
+    line = strake.Samples("corpus@v1/train/*.jsonl")[123_456_789]
 
 The package talks to the node's strake agent, and starts a private one if none runs. Its
 objects are safe to use from several threads and after a fork. The submodules aio, fsspec,
@@ -18,6 +19,7 @@ from ._buffer import Buffer
 from ._cell import Cell, connect
 from ._dataset import Dataset, Entry
 from ._file import File, open
+from ._samples import Samples
 from .errors import (
     BusyError, ClosedError, ConflictError, CorruptError, DeadlineError, Error, ExistsError, InvalidArgumentError,
     LeaseHeldError, LeaseLostError, NoSpaceError, NotFoundError, OutOfRangeError, PermissionDeniedError,
@@ -25,7 +27,7 @@ from .errors import (
 )
 
 __all__ = [
-    "Buffer", "Cell", "Dataset", "Entry", "File", "connect", "errors", "open",
+    "Buffer", "Cell", "Dataset", "Entry", "File", "Samples", "connect", "errors", "open",
     "BusyError", "ClosedError", "ConflictError", "CorruptError", "DeadlineError", "Error", "ExistsError",
     "InvalidArgumentError", "LeaseHeldError", "LeaseLostError", "NoSpaceError", "NotFoundError", "OutOfRangeError",
     "PermissionDeniedError", "ReadOnlyError", "TooLargeError", "UnavailableError", "VersionError", "WrongCellError",

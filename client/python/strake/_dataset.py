@@ -10,7 +10,7 @@ import struct
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields
-from typing import Any, overload
+from typing import Any, Generic, TypeVar, overload
 
 from . import _heap, _loans, errors
 from ._buffer import Buffer, bytes_of, locate
@@ -19,6 +19,8 @@ from ._connection import CONCURRENT, MAX_RANGES, READ_SAMPLES, SCRATCH_BYTES, ST
 from ._file import File, find_file
 from ._handle import Handle
 from ._values import StrPath, inner_path
+
+T = TypeVar("T")
 
 _ITERATION_BATCH = 64
 # A large batch of bytes objects is read in pieces. Each is copied while the next ones are read, and while
@@ -47,7 +49,7 @@ def _entry(record: Record) -> Entry:
     return Entry(**{field.name: record[field.name] for field in fields(Entry) if field.name in record})
 
 
-def _encode(numbers: Sequence[int], at: int, room: int) -> bytes:
+def encode_request(numbers: Sequence[int], at: int, room: int) -> bytes:
     return struct.pack(f"<{len(numbers) + 2}Q", at, room, *numbers)
 
 
@@ -55,18 +57,97 @@ def _lengths(reply: bytes) -> Sequence[int]:
     return struct.unpack(f"<{len(reply) // 8}Q", reply)
 
 
+def split_copies(buffer: Buffer, at: int, reply: bytes) -> list[bytes]:
+    """Copy the samples that lie back to back in a buffer, and whose lengths are in a reply."""
+    ends = list(itertools.accumulate(_lengths(reply), initial=at))
+    return [buffer[start:end] for start, end in zip(ends, ends[1:])]
+
+
 def _cut(view: memoryview, lengths: Sequence[int]) -> list[memoryview]:
     return [view[end - length:end] for end, length in zip(itertools.accumulate(lengths), lengths)]
 
 
-class Dataset:
+class BatchReader(Generic[T]):
+    """The base of the classes whose handles take READ_SAMPLES requests."""
+
+    _handle: Handle
+    _mean = 0  # the bytes of a sample in the last batch
+
+    def _unpack(self, buffer: Buffer, at: int, reply: bytes) -> list[T]:
+        """Copy the samples that a request has put into a buffer."""
+        raise NotImplementedError
+
+    def _size(self, samples: Sequence[T]) -> int:
+        """Return about how many bytes the samples took in that buffer."""
+        raise NotImplementedError
+
+    def _read_large(self, number: int, flags: int) -> T:
+        """Read a sample that the scratch buffer has no room for."""
+        raise NotImplementedError
+
+    def _read_copies(self, numbers: Sequence[int], flags: int) -> list[T]:
+        if not self._mean and len(numbers) > _FIRST_SAMPLES:
+            first = self._read_copies(numbers[:_FIRST_SAMPLES], flags)
+            return first + self._read_copies(numbers[_FIRST_SAMPLES:], flags)
+        samples, mean = None, self._mean
+        if mean <= _PIECE_BYTES and len(numbers) * mean > 2 * _PIECE_BYTES:
+            _heap.expect(len(numbers) * mean)
+            count = _PIECE_BYTES // mean
+            with contextlib.suppress(errors.TooLargeError):  # some samples are far larger than the mean
+                samples = self._read_pieces([numbers[at:at + count] for at in range(0, len(numbers), count)], flags)
+        samples = samples or self._read_whole(numbers, flags)
+        self._mean = max(1, self._size(samples) // len(samples))
+        return samples
+
+    def _read_pieces(self, pieces: Sequence[Sequence[int]], flags: int) -> list[T]:
+        room = SCRATCH_BYTES // _PIECES_IN_FLIGHT
+        places = range(0, room * _PIECES_IN_FLIGHT, room)
+
+        def request(connection: Connection, handle: int) -> list[T]:
+            samples: list[T] = []
+            scratch, taken, began = connection.take_scratch(), itertools.cycle(places), time.monotonic()
+
+            def take(reply: bytes) -> None:
+                samples.extend(self._unpack(scratch, next(taken), reply))
+
+            bodies = (encode_request(piece, at, room) for piece, at in zip(pieces, itertools.cycle(places)))
+            try:
+                connection.pipeline(READ_SAMPLES, bodies, handle, connection.buffer_number(scratch), len(places), take)
+            finally:
+                connection.return_scratch(scratch)
+            if flags & STALL:  # the flag would count the requests that overlap several times
+                connection.call("stall", {"seconds": time.monotonic() - began})
+            return samples
+
+        return self._handle.run(request)
+
+    def _read_whole(self, numbers: Sequence[int], flags: int) -> list[T]:
+        def request(connection: Connection, handle: int) -> list[T]:
+            scratch = connection.take_scratch()
+            try:
+                body = encode_request(numbers, 0, SCRATCH_BYTES)
+                size, reply = self._handle.send(connection, handle, READ_SAMPLES, body, scratch, flags)
+                _heap.expect(size)
+                return self._unpack(scratch, 0, reply)
+            finally:
+                connection.return_scratch(scratch)
+
+        try:
+            return self._handle.run(request)
+        except errors.TooLargeError:
+            pass
+        if len(numbers) == 1:
+            return [self._read_large(numbers[0], flags)]
+        half = len(numbers) // 2
+        return self._read_whole(numbers[:half], flags) + self._read_whole(numbers[half:], flags)
+
+
+class Dataset(BatchReader[bytes]):
     """The regular files of `dataset@tag` as a sequence of bytes, in the order of their names.
 
     qos is the QoS class, and timeout bounds the opening and each later call, in seconds. A Dataset
     can be pickled and used after a fork.
     """
-
-    _mean = 0  # the bytes of a sample in the last batch
 
     def __init__(
         self, name: StrPath, *, qos: str | None = None, timeout: float | None = None, cell: Cell | str | None = None,
@@ -175,7 +256,7 @@ class Dataset:
         batches, flags = self._split(indices), CONCURRENT | (STALL if stall else 0)
         if into is None:
             with self._handle.bounded("read"):
-                return [sample for batch in batches for sample in self._read_bytes(batch, flags)]
+                return [sample for batch in batches for sample in self._read_copies(batch, flags)]
         view = bytes_of(into, writable=True)
         lengths: list[int] = []
         with self._handle.bounded("read"):
@@ -203,64 +284,18 @@ class Dataset:
         flags: int,
     ) -> Sequence[int]:
         """Read files into a buffer, and return their lengths."""
-        _, reply = self._handle.send(connection, handle, READ_SAMPLES, _encode(numbers, at, room), buffer, flags)
+        _, reply = self._handle.send(connection, handle, READ_SAMPLES, encode_request(numbers, at, room), buffer, flags)
         return _lengths(reply)
 
-    def _read_bytes(self, numbers: Sequence[int], flags: int) -> list[bytes]:
-        if not self._mean and len(numbers) > _FIRST_SAMPLES:
-            return self._read_bytes(numbers[:_FIRST_SAMPLES], flags) + self._read_bytes(numbers[_FIRST_SAMPLES:], flags)
-        samples, mean = None, self._mean
-        if mean <= _PIECE_BYTES and len(numbers) * mean > 2 * _PIECE_BYTES:
-            _heap.expect(len(numbers) * mean)
-            count = _PIECE_BYTES // mean
-            with contextlib.suppress(errors.TooLargeError):  # some files are far larger than the mean
-                samples = self._read_pieces([numbers[at:at + count] for at in range(0, len(numbers), count)], flags)
-        samples = samples or self._read_whole(numbers, flags)
-        self._mean = max(1, sum(map(len, samples)) // len(samples))
-        return samples
+    def _unpack(self, buffer: Buffer, at: int, reply: bytes) -> list[bytes]:
+        return split_copies(buffer, at, reply)
 
-    def _read_pieces(self, pieces: Sequence[Sequence[int]], flags: int) -> list[bytes]:
-        room = SCRATCH_BYTES // _PIECES_IN_FLIGHT
-        places = range(0, room * _PIECES_IN_FLIGHT, room)
+    def _size(self, samples: Sequence[bytes]) -> int:
+        return sum(map(len, samples))
 
-        def request(connection: Connection, handle: int) -> list[bytes]:
-            samples: list[bytes] = []
-            scratch, taken, began = connection.take_scratch(), itertools.cycle(places), time.monotonic()
-
-            def take(reply: bytes) -> None:
-                ends = list(itertools.accumulate(_lengths(reply), initial=next(taken)))
-                samples.extend([scratch[start:end] for start, end in zip(ends, ends[1:])])
-
-            bodies = (_encode(piece, at, room) for piece, at in zip(pieces, itertools.cycle(places)))
-            try:
-                connection.pipeline(READ_SAMPLES, bodies, handle, connection.buffer_number(scratch), len(places), take)
-            finally:
-                connection.return_scratch(scratch)
-            if flags & STALL:  # the flag would count the requests that overlap several times
-                connection.call("stall", {"seconds": time.monotonic() - began})
-            return samples
-
-        return self._handle.run(request)
-
-    def _read_whole(self, numbers: Sequence[int], flags: int) -> list[bytes]:
-        def request(connection: Connection, handle: int) -> list[bytes]:
-            scratch = connection.take_scratch()
-            try:
-                lengths = self._request(connection, handle, numbers, scratch, 0, SCRATCH_BYTES, flags)
-                _heap.expect(sum(lengths))
-                return [scratch[end - length:end] for end, length in zip(itertools.accumulate(lengths), lengths)]
-            finally:
-                connection.return_scratch(scratch)
-
-        try:
-            return self._handle.run(request)
-        except errors.TooLargeError:
-            pass
-        if len(numbers) == 1:
-            entry = self._handle.call("dataset.lookup", sample=numbers[0])
-            return [self._handle.read(entry["offset"], entry["size"])]
-        half = len(numbers) // 2
-        return self._read_whole(numbers[:half], flags) + self._read_whole(numbers[half:], flags)
+    def _read_large(self, number: int, flags: int) -> bytes:
+        entry = self._handle.call("dataset.lookup", sample=number)
+        return self._handle.read(entry["offset"], entry["size"])
 
     def _read_views(self, numbers: Sequence[int], flags: int) -> list[memoryview]:
         def request(connection: Connection, handle: int) -> list[memoryview]:
@@ -274,7 +309,7 @@ class Dataset:
         except errors.TooLargeError:
             pass
         if len(numbers) == 1 or not _loans.available():
-            return [memoryview(bytearray(sample)) for sample in self._read_bytes(numbers, flags)]
+            return [memoryview(bytearray(sample)) for sample in self._read_copies(numbers, flags)]
         half = len(numbers) // 2
         return self._read_views(numbers[:half], flags) + self._read_views(numbers[half:], flags)
 
@@ -284,7 +319,7 @@ class Dataset:
                 return self._handle.run(lambda c, handle: self._request(c, handle, numbers, *shared, len(view), flags))
             except errors.TooLargeError as error:
                 raise errors.InvalidArgumentError(error.message, error.hint) from None
-        samples = self._read_bytes(numbers, flags)
+        samples = self._read_copies(numbers, flags)
         data = b"".join(samples)
         if len(data) > len(view):
             raise errors.InvalidArgumentError(

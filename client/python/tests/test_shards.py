@@ -21,7 +21,7 @@ def tar(*paths, links=()):
         for path in paths:
             member = tarfile.TarInfo(path)
             member.size = len(path)
-            archive.addfile(member, io.BytesIO(path.encode()))
+            archive.addfile(member, io.BytesIO(path.encode(errors="surrogateescape")))
         for path, target in links:
             member = tarfile.TarInfo(path)
             member.type, member.linkname = tarfile.LNKTYPE, target

@@ -3,13 +3,15 @@
 from typing import TYPE_CHECKING
 
 from .. import _dcp
+from ._batched import ConcatDataset
 from ._data import Dataset, report_stalls
 from ._records import RecordDataset
 from ._sampler import DistributedSampler
+from ._samples import Samples
 from ._shards import ShardDataset
 
 __all__ = ["CheckpointReader", "CheckpointWriter", "Dataset", "DistributedSampler", "report_stalls"]
-__all__ += ["RecordDataset", "ShardDataset", "load_checkpoint"]
+__all__ += ["ConcatDataset", "RecordDataset", "Samples", "ShardDataset", "load_checkpoint"]
 
 _dcp.register()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bisect
 import operator
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -50,6 +51,9 @@ class BatchedDataset(torch.utils.data.Dataset[Any]):
             return [self[index] for index in indices]
         return self._read(indices)
 
+    def __add__(self, other: torch.utils.data.Dataset[Any]) -> ConcatDataset:
+        return ConcatDataset([self, other])
+
     def _overrides(self, method: str) -> bool:
         return getattr(type(self), method) is not getattr(BatchedDataset, method)
 
@@ -85,3 +89,39 @@ def transformed(transform: Callable[[Any], Any] | None, sample: Any, describe: C
         if sys.version_info >= (3, 11) and not isinstance(error, errors.Error):
             error.add_note(f"while transforming {describe()}")
         raise
+
+
+class ConcatDataset(torch.utils.data.ConcatDataset[Any]):
+    """PyTorch's ConcatDataset, except that a batch takes one read for each dataset in it. `a + b` makes one."""
+
+    def __add__(self, other: torch.utils.data.Dataset[Any]) -> ConcatDataset:
+        return ConcatDataset([self, other])
+
+    @property
+    def _strake_cell(self) -> object:
+        """The cell that report_stalls reports to."""
+        return getattr(self.datasets[0], "_strake_cell", None)
+
+    @_NotForwarded
+    def __getitems__(self, indices: Sequence[int]) -> list[Any]:
+        if type(self).__getitem__ is not ConcatDataset.__getitem__:
+            return [self[index] for index in indices]
+        starts = [0, *self.cumulative_sizes]
+        parts: list[int] = []  # the dataset of each item
+        wanted: dict[int, list[int]] = {}  # the indices in each dataset
+        for index in indices:
+            index = check_index(index, starts[-1])
+            part = bisect.bisect_right(starts, index) - 1
+            parts.append(part)
+            wanted.setdefault(part, []).append(index - starts[part])
+        items = {part: iter(_get_items(self.datasets[part], inner)) for part, inner in wanted.items()}
+        return [next(items[part]) for part in parts]
+
+
+def _get_items(dataset: torch.utils.data.Dataset[Any], indices: Sequence[int]) -> list[Any]:
+    """Return a dataset's items. The __getitems__ of another package's class need not return a list of them."""
+    if type(dataset) is torch.utils.data.Subset:
+        return _get_items(dataset.dataset, [dataset.indices[index] for index in indices])
+    if isinstance(dataset, (BatchedDataset, ConcatDataset)):
+        return list(dataset.__getitems__(indices))
+    return [dataset[index] for index in indices]
