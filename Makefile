@@ -365,6 +365,10 @@ bench-trainer: build ## a DataLoader, small files, a stream, a mapped model, lis
 bench-versions: build ## what the digest and the diff of a new version read, and a mapped model through a default mount; needs root: [MIB=10240]
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_versions.py $(if $(MIB),--mib $(MIB))
 
+bench-samples: build ## shuffled tar samples and lines, opening 100 million lines, and indexing, cold with TLS: [CASES="tar lines scale import"]
+	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples OMP_NUM_THREADS=1 python3 -B client/python/bench_samples.py \
+	  $(if $(CASES),--cases $(CASES))
+
 bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
 	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -benchtime 1x -timeout 30m
 	bin/strake bench kv
