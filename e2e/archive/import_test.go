@@ -46,6 +46,10 @@ func TestDatasetImportPagesRetriesAndReadsTars(t *testing.T) {
 	s.run("dataset import e@v2 --base e@v1 s3://bucket/in/1/1099 s3://bucket/in/empty --subdirs")
 	s.wantOutput("dataset cat e@v2 1099", []byte("1099"))
 
+	s.must(s.bucket.Put(t.Context(), "shards/lines.jsonl", []byte("{}\n")))
+	s.run("dataset import whole@v1 s3://bucket/shards/01.tar s3://bucket/shards/lines.jsonl --index")
+	s.wantOutput("dataset cat whole@v1 01.tar", []byte(tar))
+
 	model := []byte("PK\x03\x04 is how a file of torch.save begins")
 	s.must(s.bucket.Put(t.Context(), "model.tar", model))
 	s.run("dataset import m@v1 s3://bucket/model.tar")
