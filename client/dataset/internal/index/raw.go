@@ -27,6 +27,21 @@ func (c *cursor) readRaw(number int64) (Raw, error) {
 	return Raw{Number: number, Key: int64(binary.BigEndian.Uint64(c.key)), Value: c.value}, nil
 }
 
+// GetRaw is Get for a tree with numeric keys. It is fastest for consecutive numbers.
+func (r *Reader) GetRaw(ctx context.Context, t Tree, numbers ...int64) ([]Raw, error) {
+	leaves, err := r.leaves(ctx, t, numbers...)
+	records := make([]Raw, len(leaves))
+	var c cursor
+	for i := 0; err == nil && i < len(leaves); i++ {
+		follows := i > 0 && leaves[i] == leaves[i-1] && numbers[i] == numbers[i-1]+1
+		if !follows {
+			c = leaves[i].cursorAt(int(numbers[i] - leaves[i].first))
+		}
+		records[i], err = c.readRaw(numbers[i])
+	}
+	return records, err
+}
+
 // Floor returns, for each key, the last record whose key is not greater. Such a record must exist.
 // Floor needs at most one round of reads for each level.
 func (r *Reader) Floor(ctx context.Context, t Tree, keys ...int64) ([]Raw, error) {

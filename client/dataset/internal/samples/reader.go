@@ -34,7 +34,7 @@ func NewReader(t index.Trailer, end int64, fetch index.Fetch, cacheBytes int64) 
 
 // Files describes the regular files with the given numbers, which must exist.
 func (r *Reader) Files(ctx context.Context, numbers ...int64) ([]File, error) {
-	records, err := r.pages.Floor(ctx, r.header.Files, numbers...)
+	records, err := r.pages.GetRaw(ctx, r.header.Files, numbers...)
 	if err != nil {
 		return nil, err
 	}
