@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"sync/atomic"
+
+	"strake/client"
 )
 
 // changes counts how an import's regular files differ from those of an earlier version.
@@ -18,26 +20,28 @@ type changes struct {
 // openLatest opens a volume's newest version, for an import without a base to compare with. It
 // returns nil if there is none that can be read, since the import does not depend on it.
 func openLatest(ctx context.Context, t *target, class string) *base {
-	latest, err := openBase(ctx, t.cell, &ImportOptions{Base: newestTag(ctx, t), Class: class})
-	if err != nil || latest == nil || latest.compare(ctx, t) != nil {
+	tags := t.tags(ctx)
+	if len(tags) == 0 {
+		return nil
+	}
+	latest, err := openBase(ctx, t.cell, &ImportOptions{Base: tags[len(tags)-1].Name, Class: class})
+	if err != nil || latest.compare(ctx, t) != nil {
 		latest.close(ctx)
 		return nil
 	}
 	return latest
 }
 
-// newestTag returns "" if the volume has no tag, or they cannot be listed.
-func newestTag(ctx context.Context, t *target) (name string) {
+// tags lists the volume's tags, oldest first. It returns none if they cannot be listed.
+func (t *target) tags(ctx context.Context) (all []client.SnapshotInfo) {
 	for after := uint64(0); ; {
-		tags, next, err := t.cell.Snapshots(ctx, t.vol.Name(), after, 0, true)
+		page, next, err := t.cell.Snapshots(ctx, t.vol.Name(), after, 0, true)
 		if err != nil {
-			return ""
+			return nil
 		}
-		if len(tags) > 0 {
-			name = tags[len(tags)-1].Name
-		}
+		all = append(all, page...)
 		if next == 0 {
-			return name
+			return all
 		}
 		after = next
 	}

@@ -42,7 +42,8 @@ type ImportOptions struct {
 	// Base is a version, volume@tag, whose entries the new one has too, unless an input has a file
 	// or link of the same name. There may then be no inputs. The files of a version in the same
 	// volume are neither read nor written. If later imports have changed them in the volume, it is
-	// first rolled back to Base, which gives it a new ID and affects no version.
+	// first rolled back to Base, which gives it a new ID and keeps Base from being evicted. A
+	// dataset that has had versions evicted gets a copy of those files instead.
 	Base string
 	// Exclude leaves out the entries of the inputs and of Base whose paths in the dataset match a
 	// pattern, and all below them. Patterns are those of path.Match, with ** for any number of

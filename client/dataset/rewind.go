@@ -3,6 +3,7 @@ package dataset
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"strake/client"
 	"strake/client/dataset/internal/index"
@@ -43,12 +44,21 @@ func (b *base) worthRewinding(ctx context.Context, t *target, tag string) bool {
 	// Appending a file changes the block in which the last file ends.
 	intact := b.shares(0, b.trailer.FilesEnd-blockSize)
 	resumes := t.trailer.State != index.Complete && t.trailer.TagName() == tag
-	if !b.inVolume || intact || resumes {
+	if !b.inVolume || intact || resumes || t.usesEviction(ctx) {
 		return false
 	}
 	// A snapshot that no import made may have other writes, which inspect would then refuse.
 	modified := errors.New("the base was modified")
 	return t.cell.Diff(ctx, t.vol.Name()+"@"+b.trailer.TagName(), b.name, func(_, _ int64) error { return modified }) == nil
+}
+
+// usesEviction reports whether the dataset's versions get evicted to an archive. A tag cannot be
+// evicted while its volume is rolled back to it, so such a dataset is better served by a copy.
+func (t *target) usesEviction(ctx context.Context) bool {
+	if policy, err := t.cell.Policy(ctx, t.vol.Name()); err == nil && policy.EvictAfter > 0 { // Only administrators see it.
+		return true
+	}
+	return slices.ContainsFunc(t.tags(ctx), func(tag client.SnapshotInfo) bool { return tag.Evicted != nil || tag.EvictionEpoch > 0 })
 }
 
 // dropSaved removes the snapshot in which a rollback has saved the volume's content, because it
