@@ -53,7 +53,9 @@ func TestEachSettingThatAReleaseAcceptsIsStillAccepted(t *testing.T) {
 		for _, m := range row.FindAllStringSubmatch(run(t, "", old.binary, "config", "show"), -1) {
 			section, name, value := m[1], m[2], m[3]
 			values := []string{value}
-			if value[0] >= '0' && value[0] <= '9' && !strings.Contains(value, ":") {
+			numeric := value[0] >= '0' && value[0] <= '9' && !strings.Contains(value, ":")
+			// The first release's command checks only the syntax, so it passes values that its servers refuse.
+			if numeric && old.release > release.First {
 				values = append(values, "0", "1", "256MiB", "1TiB", "1m")
 			}
 			for _, value := range values {
