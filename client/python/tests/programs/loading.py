@@ -23,6 +23,7 @@ RANKS = 2
 SAMPLES = 48
 BATCH = 4
 NAME = "numbers@v1"
+INDEXED = "numbers@indexed"
 
 
 def serve(rank, directory, pipe):
@@ -61,6 +62,11 @@ def files():
     return strake.torch.Dataset(f"{NAME}/files", as_item)
 
 
+def samples():
+    first, rest = (strake.torch.Samples(f"{INDEXED}/shards/{names}.tar", as_item) for names in ("0", "[!0]"))
+    return first + rest
+
+
 def records():
     return strake.torch.RecordDataset(f"{NAME}/records", 2, transform=as_item)
 
@@ -89,6 +95,8 @@ class Threaded(IterableDataset):
 SOURCES = {  # Each returns a dataset and its sampler.
     "files": lambda: (files(), None),
     "records": lambda: (records(), None),
+    "samples": lambda: (samples(), None),
+    "sampled samples": lambda: sampled(samples(), order="computed"),
     "sampled files": lambda: sampled(files()),
     "sampled records": lambda: sampled(records(), **own_rank()),
     "sampled for one rank": lambda: sampled(files(), num_replicas=1, rank=0),

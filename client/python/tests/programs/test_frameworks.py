@@ -9,12 +9,16 @@ import pytest
 import loading
 from conftest import import_files
 from loading import BATCH, RANKS, SAMPLES
+from local_cell import command
 
 ALL = list(range(SAMPLES))
 SHARDS = ALL[:19], ALL[19:22], ALL[22:37], ALL[37:]
 MODES = [{"dispatch_batches": on, "split_batches": split} for on in (False, True) for split in (False, True)]
-DIVIDED = ["sampled files", "sampled records", "shards", "wrapped shards", "sized shards", "sized shards with ranks"]
-UNDIVIDED = ["files", "records", "sampled for one rank", "sized shards for one rank"]
+DIVIDED = [
+    "sampled samples", "sampled files", "sampled records", "shards", "wrapped shards", "sized shards",
+    "sized shards with ranks",
+]
+UNDIVIDED = ["samples", "files", "records", "sampled for one rank", "sized shards for one rank"]
 SAME_ORDER = "set_epoch does not reach it"
 EPOCH_3 = {"size": SAMPLES, "seed": 0, "epoch": 3, "position": 0}
 
@@ -73,6 +77,7 @@ def run(cell, tmp_path_factory):
         **{f"files/{number:02}": b"%d" % number for number in ALL},
         **{f"shards/{n}.tar": shard(numbers) for n, numbers in enumerate(SHARDS)},
     })
+    command("dataset", "import", loading.INDEXED, "--base", loading.NAME, "--index")
     ranks = Ranks(tmp_path_factory)
     yield ranks.run
     ranks.stop()
@@ -99,7 +104,7 @@ def test_accelerate_delivers_each_sample_once(run, source, mode):
     warns = SAME_ORDER if source == "wrapped shards" else None
     first, second = zip(*run(loading.accelerate, source, mode, warns=warns))
     assert together(first) == together(second) == ALL
-    assert (first == second) == (source in ("files", "records", "wrapped shards"))  # which have no set_epoch
+    assert (first == second) == (source in ("samples", "files", "records", "wrapped shards"))  # which have no set_epoch
 
 
 @every_mode
@@ -269,7 +274,7 @@ def test_the_samplers_state_includes_skipped_batches(run):
 @pytest.mark.parametrize("source, mode, workers", [
     ("files", {}, 0), ("records", {}, 1), ("sampled files", {}, 0), ("shards", {}, 2), ("shards", MODES[0], 0),
     ("sized shards", {}, 0), ("sized shards", {}, 5), ("sized shards", MODES[0], 2),
-    ("sized shards for one rank", {}, 0),
+    ("sized shards for one rank", {}, 0), ("samples", {}, 2),
 ])
 def test_trainer_trains_evaluates_and_resumes(run, tmp_path, source, mode, workers):
     job = loading.train, source, mode, workers, str(tmp_path)
