@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"strake/client"
 	"strake/client/dataset"
@@ -73,5 +74,22 @@ func TestVersionsOnBothSidesOfAnImportsRollbackFreeTheirSpace(t *testing.T) {
 		w.importDataset("d@v5", random(5, mib))
 		w.must(second(dataset.Import(ctx, w.cell, "d@v6", dataset.ImportOptions{Base: "d@v4"})))
 		w.must(w.evict("d@v4"))
+	})
+}
+
+func TestRemovingTheBaseOfARolledBackDatasetCopiesNothing(t *testing.T) {
+	inWorld(t, func(w *world) {
+		ctx := w.Context()
+		w.importDataset("d@v1", random(1, 24*mib))
+		w.importDataset("d@v2", []byte("small"))
+		w.must(second(dataset.Import(ctx, w.cell, "d@v3", dataset.ImportOptions{Base: "d@v1"})))
+		before, err := w.cell.Volume(ctx, "d")
+		w.must(err)
+		w.must(w.cell.RemoveSnapshot(ctx, "d@v2"))
+		w.must(w.cell.RemoveSnapshot(ctx, "d@v1"))
+		time.Sleep(2 * time.Minute) // The world has fake time.
+		if after, err := w.cell.Volume(ctx, "d"); err != nil || after.StoredBytes > before.StoredBytes+mib {
+			t.Errorf("the stored bytes went from %d to %d: %v", before.StoredBytes, after.StoredBytes, err)
+		}
 	})
 }
