@@ -266,6 +266,12 @@ def test_a_stateful_loader_resumes_under_accelerate(run, source, mode, workers, 
     assert got == run(loading.from_epoch, source, mode, first=3, passes=1, num_workers=workers)
 
 
+def test_a_stateful_resume_that_the_dispatcher_misplaces_gets_a_warning(run):
+    pytest.importorskip("torchdata")
+    got = run(loading.restarted_statefully, "shards", {}, [2], num_workers=2, warns="leaves out a batch")
+    assert len(together(got)) == SAMPLES - BATCH
+
+
 def test_the_samplers_state_includes_skipped_batches(run):
     whole = run(loading.with_states, "sampled files", {}, EPOCH_3)
     assert run(loading.with_states, "sampled files", {}, EPOCH_3, skip=2) == tuple(steps[2:] for steps in whole)
