@@ -16,6 +16,8 @@ type State struct {
 	Transferring time.Duration
 	// RDMA says that the connection uses RDMA.
 	RDMA bool
+	// Crowded says that the latest reply has asked the client to do without further connections.
+	Crowded bool
 }
 
 // Meter is a connection that measures its progress. It is safe for concurrent use.

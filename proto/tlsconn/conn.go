@@ -33,9 +33,15 @@ type Conn struct {
 // New takes over a connection that is network.Encrypted. From now on read and write move its
 // ciphertext, over network.Raw. Instead of blocking they may return a temporary net.Error.
 func New(c net.Conn, read, write func([]byte) (int, error)) *Conn {
-	w := &wire{read: read, write: write}
+	w := &wire{input: input{read: read}, write: write}
 	network.Redirect(c, w)
 	return &Conn{c, w}
+}
+
+// Read implements net.Conn.
+func (c Conn) Read(p []byte) (int, error) {
+	c.wire.wanted = len(p)
+	return c.Conn.Read(p)
 }
 
 // Write implements net.Conn.
@@ -121,14 +127,13 @@ func (c *Conn) Flush() error {
 
 // wire is what crypto/tls reads from and writes to. It only collects the writes.
 type wire struct {
-	read, write func([]byte) (int, error)
+	input
+	write func([]byte) (int, error)
 
 	mu         sync.Mutex // the reading goroutine writes too: alerts and key updates
 	batch      *batch     // guarded by mu
 	sent, used int        // guarded by mu: batch.sealed[sent:used] is not written yet
 }
-
-func (w *wire) Read(p []byte) (int, error) { return w.read(p) }
 
 func (w *wire) Write(p []byte) (int, error) {
 	w.mu.Lock()

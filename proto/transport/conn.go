@@ -34,14 +34,15 @@ import (
 //	I4  A goroutine has the reading duty while a call is in flight, but for the moment
 //	    between the Submit and the ReadInline of a caller that promised to read inline.
 type conn struct {
-	yield    *cpuyield.Yielder
-	link     link
-	addr     string
-	route    *route
-	window   int
-	idle     time.Duration
-	counters *counters
-	peer     frame.HelloReply // set before Dial returns
+	yield       *cpuyield.Yielder
+	link        link
+	addr        string
+	route       *route
+	window      int
+	idle        time.Duration
+	counters    *counters
+	peer        frame.HelloReply // set before Dial returns
+	keyLifetime int64            // likewise; 0 unless the connection is encrypted
 
 	send      sender
 	recv      receiver
@@ -63,8 +64,10 @@ type conn struct {
 	timer    *time.Timer // idle timer
 
 	inBytes, calls atomic.Int64 // payload expected, and flights; change under mu
-	// received and transferring are those of backlog.State. The goroutine that reads changes them.
+	// received, transferring and crowded are those of backlog.State. The goroutine that reads changes them.
 	received, transferring atomic.Int64
+	crowded                atomic.Bool
+	sent                   atomic.Int64 // bytes
 
 	tryStep, waitStep, readStep func() bool // made once, so that a call allocates nothing
 
@@ -204,7 +207,7 @@ func (c *conn) Window() int { return c.window }
 // Backlog implements backlog.Meter.
 func (c *conn) Backlog() backlog.State {
 	return backlog.State{Expected: c.inBytes.Load(), Received: c.received.Load(),
-		Transferring: time.Duration(c.transferring.Load()), RDMA: c.route.why == nil}
+		Transferring: time.Duration(c.transferring.Load()), RDMA: c.route.why == nil, Crowded: c.crowded.Load()}
 }
 
 // Peer is the server's answer to hello.

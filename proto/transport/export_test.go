@@ -12,3 +12,6 @@ func NewStreamTCP(policy network.Policy, s Settings) *TCP {
 	t.link = func(c net.Conn) link { return &stream{conn: c, closer: c} }
 	return t
 }
+
+// CountAsSent makes a connection look as if it had carried more bytes.
+func CountAsSent(c Conn, bytes int64) { c.(*conn).sent.Add(bytes) }

@@ -108,6 +108,7 @@ func (c *conn) readHead() error {
 	}
 	if reply.Kind == frame.Read || reply.Kind == frame.Append {
 		r.pacer.Pace(reply.Pace)
+		c.crowded.Store(reply.Crowded)
 	}
 	if reply.Quick {
 		c.yield.Ask()

@@ -5,8 +5,18 @@ import (
 	"time"
 )
 
-// replaceCheck is how often a lane with an outdated connection asks whether to replace it.
-const replaceCheck = time.Second
+const (
+	// replaceCheck is how often a lane with an outdated connection asks whether to replace it.
+	replaceCheck = time.Second
+	// keyLifetime is after how many bytes an encrypted connection is replaced, because crypto/tls never changes
+	// its keys. RFC 8446 allows AES-GCM about 360 GiB. This leaves time to replace it before 128 GiB.
+	keyLifetime = 96 << 30
+)
+
+// keysExpired reports whether the connection has carried enough under its TLS keys.
+func (c *conn) keysExpired() bool {
+	return c.keyLifetime > 0 && c.received.Load()+c.sent.Load() >= c.keyLifetime
+}
 
 // replacement is a lane's move to a better connection. Guarded by Pool.mu.
 type replacement struct {
@@ -17,30 +27,39 @@ type replacement struct {
 }
 
 // refresh replaces a working connection that is outdated, without failing or delaying a call. It dials in
-// the background, and switches when no call is in flight, so that calls stay in order. mu is held.
+// the background, and switches when no call is in flight, so that calls stay in order. A busy connection
+// may never have such a moment, so one with expired keys is retired at once, and finishes its calls. That is
+// safe because a sync covers only appends that were answered. mu is held.
 func (p *Pool) refresh(l *lane, key laneKey) {
 	old, ok := l.conn.(*conn)
-	if !ok || !old.route.outdated.Load() {
+	if !ok {
+		return
+	}
+	expired := old.keysExpired()
+	if !expired && !old.route.outdated.Load() {
 		return
 	}
 	switch r := &l.replacement; {
 	case r.next != nil && r.next.Err() != nil:
 		p.closeLater(r.next)
 		r.next = nil
-	case r.next != nil && old.calls.Load() == 0:
+	case r.next != nil && (expired || old.calls.Load() == 0):
 		p.closeLater(r.retired)
 		l.conn, r.next, r.retired = r.next, nil, old
 	case r.next == nil && r.cancel == nil && !time.Now().Before(r.due):
 		r.due = time.Now().Add(replaceCheck)
-		if old.route.host.Due(key.addr) {
-			p.dialReplacement(r, key)
+		if expired || old.route.host.Due(key.addr) {
+			p.dialReplacement(r, key, !expired)
 		}
 	}
 }
 
-// dialReplacement keeps the new connection only if it uses RDMA. mu is held.
-func (p *Pool) dialReplacement(r *replacement, key laneKey) {
-	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), retryKey{}, true), dialTimeout)
+// dialReplacement dials in the background. With forRDMA, it keeps the new connection only if that uses RDMA. mu is held.
+func (p *Pool) dialReplacement(r *replacement, key laneKey, forRDMA bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
+	if forRDMA {
+		ctx = context.WithValue(ctx, retryKey{}, true)
+	}
 	r.cancel = cancel
 	p.dials.Go(func() {
 		defer cancel()
@@ -51,7 +70,7 @@ func (p *Pool) dialReplacement(r *replacement, key laneKey) {
 		if err != nil {
 			return
 		}
-		if c.(*conn).route.why == nil && ctx.Err() == nil {
+		if (!forRDMA || c.(*conn).route.why == nil) && ctx.Err() == nil {
 			r.next = c
 		} else {
 			p.closeLater(c)

@@ -124,6 +124,7 @@ func (c *conn) attempt() sendState {
 	clear(s.pieces)
 	c.counters.writes.Add(1)
 	c.counters.sent.Add(uint64(n))
+	c.sent.Add(int64(n))
 	s.advance(n)
 	switch {
 	case err == errAgain:

@@ -87,6 +87,9 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	c := newConn(t.link(raw), addr, r, t.settings, &t.counters)
 	c.recv.marker, c.peer = network.NewMarker(raw), peer
 	c.recv.window, c.recv.pacer = network.NewReceiveWindow(raw), network.NewPacer(raw)
+	if _, encrypted := c.link.(*tlsLink); encrypted {
+		c.keyLifetime = keyLifetime
+	}
 	if greeted {
 		return c, nil
 	}

@@ -3,10 +3,13 @@ package transport_test
 import (
 	"net"
 	"testing"
+	"testing/synctest"
 
 	"strake/internal/identity"
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
+	"strake/internal/network/memnet"
+	"strake/proto/frame"
 	"strake/proto/tlsconn"
 	"strake/proto/transport"
 	"strake/proto/transport/transporttest"
@@ -34,5 +37,50 @@ func TestTLS(t *testing.T) {
 		s := transporttest.Serve(batching{l}, h)
 		t.Cleanup(s.Close)
 		return transport.NewTCP(client, transport.Settings{Window: window}), s.Addr()
+	})
+}
+
+func TestABusyConnectionIsReplacedBeforeItsKeysHaveCarried128GiB(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authority, wires := identitytest.New(t, nil), memnet.New()
+		server, client := authority.Policy(identity.Chunk, "s"), authority.Policy(identity.Client, "c", "a")
+		server.Network, client.Network = wires, wires
+		l, err := server.ListenFor(t.Context(), addressOf("a"), network.Port{Protocol: network.Private})
+		if err != nil {
+			t.Fatal(err)
+		}
+		unanswered := make(chan transporttest.ReplyFunc, 1)
+		s := transporttest.Serve(batching{l}, func(r frame.Request, meta, payload []byte, reply transporttest.ReplyFunc) {
+			if r.Kind == frame.Hello {
+				hello(r, meta, payload, reply)
+			} else {
+				unanswered <- reply
+			}
+		})
+		defer s.Close()
+		pool := transport.NewPool(transport.NewTCP(client, transport.Settings{}), transport.PoolOptions{})
+		defer pool.Close()
+		first, err := pool.Get(t.Context(), s.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		done := make(chan error, 1)
+		if err := first.Submit(&transport.Call{Request: frame.Request{Kind: frame.Ping}, Done: func(c *transport.Call) { done <- c.Err }}); err != nil {
+			t.Fatal(err)
+		}
+		for _, replaced := range []bool{false, true} {
+			transport.CountAsSent(first, 60<<30)
+			if c, _ := pool.Peek(s.Addr(), transport.Shared); c != first {
+				t.Fatal("the old connection does not serve until the new one is open")
+			}
+			synctest.Wait()
+			if c, open := pool.Peek(s.Addr(), transport.Shared); !open || (c != first) != replaced {
+				t.Fatalf("open: %v; replaced: %v, want %v", open, c != first, replaced)
+			}
+		}
+		(<-unanswered)(frame.Reply{}, nil)
+		if err := <-done; err != nil {
+			t.Errorf("the call that was in flight: %v", err)
+		}
 	})
 }
