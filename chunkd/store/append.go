@@ -131,7 +131,7 @@ func (s *Store) appendSmall(sh *shardtable.Shard, a *Append, h *stripe.Header, n
 	clear(r.Bytes[at:])
 	s.dev.Copies.Add(1)
 	s.dev.Copied.Add(uint64(len(a.Payload)))
-	r.Ref = a.Ref
+	r.Ref, r.Flow = a.Ref, a.Flow
 	r.Head = format.LogHead{Key: a.Ref.ShardKey, Generation: a.Ref.Generation, Seq: h.Seq, Offset: h.Offset,
 		Header: uint32(len(a.Header)), Payload: h.Shape.Unit, HeaderCRC: format.LogSum(a.Header, a.Payload), Incarnation: s.Incarnation()}
 	e := shardtable.Entry{Offset: h.Offset, Seq: h.Seq, Unit: h.Shape.Unit, HeaderLen: uint32(len(a.Header)), State: shardtable.Written, Record: r, Hashes: a.Hashes}

@@ -20,11 +20,15 @@ const (
 
 // bypass writes a shard's small units to its data file if they form long runs. They are then synced
 // like large units. The log saves one sync but writes everything twice, which would halve the
-// throughput of a stream of small writes.
+// throughput of a stream of small writes. Units also bypass a log that other flows have crowded,
+// because it serves all in the order of arrival.
 //
 // If the write fails, the units go to the log, whose space is preallocated.
 func (s *Store) bypass(w *shardtable.SyncWork) {
-	if !hasLongRuns(w.Small, max(device.LeastBatch, s.opts.LogBytes/bypassShare)) {
+	if len(w.Small) == 0 {
+		return
+	}
+	if !hasLongRuns(w.Small, max(device.LeastBatch, s.opts.LogBytes/bypassShare)) && !s.log.CrowdedByOthers(w.Small[0].Flow) {
 		return
 	}
 	if w.File == nil {

@@ -2,8 +2,11 @@ package store
 
 import (
 	"testing"
+	"testing/synctest"
 
+	"strake/chunkd/store/internal/datafile"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 )
 
 // appended appends units of 4 KiB to a new shard, one every so many bytes.
@@ -66,4 +69,47 @@ func TestAStreamAndALargeUnitBehindItAreSyncedTogether(t *testing.T) {
 	}
 	checkAll(t, s, list)
 	ok(t, s.Close())
+}
+
+func TestAFlowThatHasFilledTheLogDoesNotHoldUpAnothersSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := formatted(t, newMem())
+		fault, resume := vfs.NewFault(mem), make(chan struct{})
+		s := opened(t, fault)
+		ok(t, s.Create(testSpec(1)))
+		ok(t, s.Create(testSpec(2)))
+		crowdsFile := datafile.Name{Key: testRef(1).ShardKey, Generation: testRef(1).Generation}.Path()
+		fault.Hook(func(op vfs.Op) error {
+			if op.Path == crowdsFile { // The mover cannot keep up.
+				<-resume
+			}
+			return nil
+		})
+		commit := func(a Append, flow uint64) chan error {
+			a.Durable, a.Flow = true, flow
+			done := make(chan error, 1)
+			go func() { done <- s.Append(a) }()
+			synctest.Wait()
+			return done
+		}
+		var crowd chan error
+		for n := 0; crowd == nil || len(crowd) > 0; n++ {
+			if crowd != nil {
+				ok(t, <-crowd)
+			}
+			crowd = commit(unitOf(1, 5, layout.Seq(n+1), layout.ShardOffset(n)*4096, 4096), 1)
+		}
+		if s.log.CrowdedByOthers(1) || !s.log.CrowdedByOthers(2) {
+			t.Fatal("want the log to be crowded only for the second flow")
+		}
+		unit := unitOf(2, 5, 1, 0, 4096)
+		ok(t, <-commit(unit, 2))
+		close(resume)
+		ok(t, <-crowd)
+		ok(t, s.Close())
+		s = opened(t, mem)
+		checkUnitReads(t, s, unit, 0)
+		ok(t, s.Check())
+		ok(t, s.Close())
+	})
 }

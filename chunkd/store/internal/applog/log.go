@@ -65,18 +65,20 @@ type Log struct {
 	writeMu sync.Mutex
 	buf     []byte // guarded by writeMu: the batch that is written
 
-	mu       sync.Mutex // guards all below, except that batch advances next under writeMu
-	freed    sync.Cond  // a file became free, or the move failed
-	waiting  *group
-	files    []*File
-	active   *File
-	next     format.LSN
-	durable  format.LSN // records up to this LSN are known to be synced
-	freedLSN format.LSN // records up to this LSN have been moved
-	ready    bool       // everything of earlier incarnations was moved
-	moves    uint64     // number of moves attempted
-	moveErr  error      // result of the last move
-	stopped  bool       // no more moves will come
+	mu         sync.Mutex // guards all below, except that batch advances next under writeMu
+	freed      sync.Cond  // a file became free, or the move failed
+	waiting    *group
+	backlog    backlog
+	awaitsMove bool // a commit waits for a free file
+	files      []*File
+	active     *File
+	next       format.LSN
+	durable    format.LSN // records up to this LSN are known to be synced
+	freedLSN   format.LSN // records up to this LSN have been moved
+	ready      bool       // everything of earlier incarnations was moved
+	moves      uint64     // number of moves attempted
+	moveErr    error      // result of the last move
+	stopped    bool       // no more moves will come
 }
 
 // group is a set of records that are committed together.
@@ -95,6 +97,7 @@ func (l *Log) Commit(records []*Record) error {
 		return nil
 	}
 	g, leads := l.join(records)
+	defer l.leave(records)
 	if !leads {
 		<-g.done
 		return g.err
@@ -117,7 +120,14 @@ func (l *Log) join(records []*Record) (g *group, leads bool) {
 		l.waiting = &group{done: make(chan struct{})}
 	}
 	l.waiting.records = append(l.waiting.records, records...)
+	l.backlog.add(records, 1)
 	return l.waiting, leads
+}
+
+func (l *Log) leave(records []*Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.backlog.add(records, -1)
 }
 
 // write writes a group as one batch for each file that it needs.
@@ -173,9 +183,11 @@ func (l *Log) take() bool {
 func (l *Log) waitForMove() error {
 	seen := l.moves
 	l.wakeMover()
+	l.awaitsMove = true
 	for l.moves == seen && !l.stopped {
 		l.freed.Wait()
 	}
+	l.awaitsMove = false
 	if l.stopped {
 		return errs.New(errs.Closed, "write log", "the store is closed")
 	}
@@ -295,7 +307,7 @@ func (l *Log) Close() {
 }
 
 func New(fsys vfs.FS, dev *device.Device, own device.Queue, key [16]byte, wakeMover func()) *Log {
-	l := &Log{fs: fsys, dev: dev, queue: own, key: key, wakeMover: wakeMover}
+	l := &Log{fs: fsys, dev: dev, queue: own, key: key, wakeMover: wakeMover, backlog: backlog{byFlow: map[uint64]int64{}}}
 	l.freed.L = &l.mu
 	return l
 }

@@ -14,6 +14,7 @@ import (
 type Record struct {
 	Head  format.LogHead // LSN and First are set by the log
 	Ref   frame.ShardRef
+	Flow  uint64 // as in store.Append
 	Bytes []byte // the whole record, padding included
 	File  *File
 	Pos   int64 // offset in File; Commit sets both
