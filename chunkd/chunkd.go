@@ -66,6 +66,7 @@ type Server struct {
 	janitor      *janitor.Janitor
 	stopNames    func() // stops the name servers; may be nil
 	nameCalls    nameCalls
+	refusals     refusalCount
 
 	stop   context.CancelFunc // ends heartbeats and watchers
 	done   sync.WaitGroup     // all goroutines
@@ -211,7 +212,8 @@ func (s *Server) serve() {
 	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield, BlockHashes: s.storesBlockHashes,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
-		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched, Engine: d.engine})
+		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched, Engine: d.engine,
+			QueueDepth: d.depth, DataFiles: s.cfg.files.dataFiles()})
 	}
 	reporter := s.latencyReporter()
 	cfg.Protected = reporter.Counter

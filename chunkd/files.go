@@ -16,8 +16,10 @@ const (
 	ownFiles = 32
 	// leastConnections is the fewest connections that a server must be able to accept.
 	leastConnections = 32
-	// mostConnections is the default limit of data connections.
-	mostConnections = 16384
+	// A server takes one data connection for each memoryPerConnection bytes of its memory, which is
+	// ten times what an idle one needs. Memory never limits them to fewer than ampleConnections.
+	memoryPerConnection = 128 << 10
+	ampleConnections    = 16384
 )
 
 // fileBudget divides the open-file limit, so that connections cannot take the
@@ -42,6 +44,16 @@ func divideFiles(limit, devices int) (fileBudget, error) {
 	return b, nil
 }
 
+// connections returns the limit of data connections for a server with so much memory. A setting above 0 replaces what memory allows.
+func (b fileBudget) connections(setting int, memory int64) int {
+	byMemory := int(max(memory/memoryPerConnection, ampleConnections))
+	return min(cmp.Or(max(setting, 0), byMemory), b.data)
+}
+
+// dataFiles returns how many data files a device's requests may keep open. Each takes two descriptors, and
+// a third of them is left for the index and the log.
+func (b fileBudget) dataFiles() int { return b.device / 3 }
+
 // ampleFiles returns the lowest limit at which devices keep the default number of files open.
 func ampleFiles(devices int) int {
 	return ownFiles + leastConnections + devices*(2*store.MostFiles-store.LeastFiles)
@@ -59,10 +71,9 @@ func (c *Config) budgetFiles() (err error) {
 	if c.files, err = divideFiles(c.OpenFiles, len(c.Devices)); err != nil {
 		return err
 	}
-	c.Limits.Connections = min(cmp.Or(c.Limits.Connections, mostConnections), c.files.data)
 	if c.files.device < store.MostFiles {
 		c.Logger.Warn("low open-file limit: keeping fewer files and connections open", "limit", c.OpenFiles,
-			"recommended", ampleFiles(len(c.Devices)), "connections", c.Limits.Connections)
+			"recommended", ampleFiles(len(c.Devices)), "connections", c.files.data)
 	}
 	return nil
 }

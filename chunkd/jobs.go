@@ -31,6 +31,9 @@ type jobShare struct {
 func (j *jobs) demands(d server.DeviceStats, seconds float64) (list []*pb.JobDemand) {
 	totals := make(map[mclock.Key]done, len(d.Jobs))
 	for _, s := range d.Jobs {
+		if s.Job == qos.ServiceJob {
+			continue
+		}
 		totals[s.Key] = done{served: s.Served, hits: s.Hits, waiting: s.Waiting}
 		if served, hits, wanted := totals[s.Key].since(j.served[d.Device][s.Key], seconds); !wanted.IsZero() || !hits.IsZero() {
 			key := &pb.JobKey{Class: uint32(s.Class), Tenant: uint32(s.Tenant), Id: uint64(s.Job)}

@@ -36,7 +36,7 @@ type collector struct {
 func (s *Server) Figures() prometheus.Collector {
 	f := newCollector(s.plane, s.classes.name)
 	mismatches := telemetry.Mismatches("strake_block_mismatches_total", "Reads and appends in which this process found wrong blocks.", &blockmismatch.Found)
-	f.ofServer = []prometheus.Collector{mismatches, newReadMetrics(s), newMaintenanceMetrics(s), s.nameCalls}
+	f.ofServer = []prometheus.Collector{mismatches, newReadMetrics(s), newMaintenanceMetrics(s), s.nameCalls, s.refusalMetric()}
 	return f
 }
 

@@ -77,6 +77,8 @@ func (s *Server) watchRDMA(ctx context.Context) {
 func (s *Server) transport(now time.Time) *pb.Transport {
 	state := s.rdma.Load()
 	t := &pb.Transport{RdmaDevice: state.device, Required: s.cfg.Policy.RDMA.Requires()}
+	t.ConnectionLimit = uint32(s.cfg.Limits.Connections)
+	t.RefusedConnections = s.refusals.recent(s.plane.Counters.Refused.Load(), now)
 	if state.why != nil {
 		t.NoRdma = &pb.RdmaCause{Reason: string(state.why.Reason), Detail: state.why.Detail}
 	}

@@ -107,7 +107,8 @@ func (s *Server) divideMemory() error {
 	}
 	s.cfg.warnIfReduced(plan)
 	s.cfg.cache, s.cfg.Limits.Memory = readcache.New(plan.ReadCache), plan.Payloads
-	s.log.Info("memory divided", "memory", plan.Memory, "read_cache", plan.ReadCache, "payloads", plan.Payloads)
+	s.cfg.Limits.Connections = s.cfg.files.connections(s.cfg.Limits.Connections, plan.Memory)
+	s.log.Info("memory divided", "memory", plan.Memory, "read_cache", plan.ReadCache, "payloads", plan.Payloads, "connections", s.cfg.Limits.Connections)
 	for i, d := range s.devices {
 		d.sizes = plan.Devices[i]
 		d.sizes.OpenFiles = min(d.sizes.OpenFiles, s.cfg.files.device)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"time"
 
 	"strake/chunkd/store"
@@ -14,20 +15,30 @@ import (
 // append stores one unit. It does so inline if the unit is small, the lane is empty and the device is fast and
 // has a free dispatch slot. Otherwise it uses the lane. The sync of a durable append is never inline.
 func (c *conn) append(r *request) error {
+	if err := c.allowed(r); err != nil {
+		return c.refuseAppend(r, err)
+	}
+	if err := c.assign(r); err != nil {
+		return err
+	}
 	body, err := c.admit(r)
 	if err != nil {
-		if skipped := c.in.skip(r.Payload); skipped != nil {
-			return skipped
-		}
-		return c.refuse(r, err)
+		return c.refuseAppend(r, err)
 	}
 	slow := r.Payload > smallAppend || c.lane.active() || r.dev.writes.estimate(r.Payload) > inlineWrite || !r.canDispatch(true, r.Payload)
+	inPlace := !slow && len(c.in.buffered()) >= r.Payload
+	if !inPlace {
+		if err := c.takeMemory(r); err != nil {
+			return c.refuseAppend(r, err)
+		}
+	}
 	r.unit.Ref, r.unit.Epoch, r.unit.Header, r.unit.Digest = body.Shard, r.Epoch, body.Header, r.Digest
+	r.unit.Flow = uint64(c.flow.Tenant)<<8 | uint64(c.flow.Class)
 	if slow {
 		r.header = append(r.header[:0], body.Header...)
 		r.unit.Header = r.header
 	}
-	if err := c.payload(r, slow); err != nil {
+	if err := c.payload(r, inPlace); err != nil {
 		c.release(r)
 		return err
 	}
@@ -41,6 +52,15 @@ func (c *conn) append(r *request) error {
 		return c.spawn((*conn).serveSync)
 	}
 	return c.answer(r, nil)
+}
+
+// refuseAppend refuses an append whose payload has not been read.
+func (c *conn) refuseAppend(r *request, why error) error {
+	c.release(r)
+	if err := c.in.skip(r.Payload); err != nil {
+		return err
+	}
+	return c.refuse(r, why)
 }
 
 // store appends the unit under the device's scheduler, and records the shard and incarnation for serveSync.
@@ -69,11 +89,9 @@ func (c *conn) release(r *request) {
 		r.admitted = false
 		r.dev.Sched.Release(r.tag(true, r.Payload))
 	}
-	if r.held != nil {
-		c.srv.pool.put(r.held)
-		c.srv.memory.release(int64(r.Payload))
-		r.held = nil
-	}
+	c.srv.pool.put(r.held)
+	r.held = nil
+	r.memory.Release()
 }
 
 // storeUnit appends the unit to the store. It runs in a dispatch slot.
@@ -85,9 +103,6 @@ func (r *request) storeUnit() {
 
 // admit validates an append and waits for the scheduler to admit it, before the payload is read.
 func (c *conn) admit(r *request) (frame.AppendBody, error) {
-	if err := c.allowed(r); err != nil {
-		return frame.AppendBody{}, err
-	}
 	body, err := frame.DecodeAppend(r.meta)
 	if err != nil {
 		return body, err
@@ -116,25 +131,42 @@ func (c *conn) enter(r *request) error {
 	}
 	err := r.dev.Sched.Admit(c.srv.ctx, tag)
 	if errs.KindOf(err) == errs.Deadline && r.late() == nil {
-		err = errs.New(errs.Overloaded, "", "too many requests of this tenant and class are queued for the device").WithHint("back off and try again")
+		err = tooManyQueued()
 	}
 	return errs.Wrap(err, "%v", r.Kind)
 }
 
-// payload receives the unit. If it is fully buffered and keep is false, it is used in place. Otherwise it is
-// read into a pooled buffer, which the request holds until the store has the unit.
-func (c *conn) payload(r *request, keep bool) error {
-	n := r.Payload
-	if b := c.in.buffered(); !keep && len(b) >= n {
-		r.unit.Payload = b[:n]
-		c.in.consume(n)
-		return nil
-	}
+// takeMemory gets the memory for an append's payload. Like enter, it waits at most Limits.Gate.
+func (c *conn) takeMemory(r *request) (err error) {
 	if err := c.flush(&c.out); err != nil {
 		return err
 	}
-	if err := c.srv.memory.wait(c.srv.ctx, int64(n)); err != nil {
-		return err
+	claim, admitted := c.claim(r, r.Payload), false
+	r.memory, admitted = r.dev.memory.Try(claim)
+	if admitted {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.srv.ctx, c.srv.limits.Gate)
+	defer cancel()
+	r.memory, err = r.dev.memory.Wait(ctx, claim)
+	if err == context.DeadlineExceeded {
+		err = tooManyQueued()
+	}
+	return errs.Wrap(err, "%v", r.Kind)
+}
+
+func tooManyQueued() error {
+	return errs.New(errs.Overloaded, "", "too many requests of this tenant and class are queued for the device").WithHint("back off and try again")
+}
+
+// payload receives the unit. Unless it is used in place in the input buffer, it is read into a pooled
+// buffer, which the request holds until the store has the unit.
+func (c *conn) payload(r *request, inPlace bool) error {
+	n := r.Payload
+	if inPlace {
+		r.unit.Payload = c.in.buffered()[:n]
+		c.in.consume(n)
+		return nil
 	}
 	r.held = c.srv.pool.get(n)
 	r.unit.Payload, r.sums, r.hashes = r.held.bytes[:n], r.sums[:0], r.hashes[:0]

@@ -3,6 +3,7 @@ package server
 import (
 	"net"
 
+	"strake/chunkd/internal/admission"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -19,17 +20,16 @@ const (
 // small replies form one run of bytes. Large payloads are separate runs between parts of the slab. Only one
 // goroutine uses a batch at a time.
 type batch struct {
-	pool   *buffers
-	memory *budget
+	pool *buffers
 
-	slab  *buffer // nil while empty
-	used  int     // committed bytes of the slab
-	taken int     // bytes of the slab that are already in runs
-	runs  net.Buffers
-	held  []*buffer // returned to the pool after the write
-	bytes int
-	owed  int64 // bytes of the memory budget to release after the write
-	begun bool  // tryFlush has written a part, and still holds conn.writing
+	slab   *buffer // nil while empty
+	used   int     // committed bytes of the slab
+	taken  int     // bytes of the slab that are already in runs
+	runs   net.Buffers
+	held   []*buffer // returned to the pool after the write
+	bytes  int
+	grants []admission.Grant // released after the write
+	begun  bool              // tryFlush has written a part, and still holds conn.writing
 }
 
 // fits reports whether the slab has room for n more bytes.
@@ -96,9 +96,11 @@ func (b *batch) clear() {
 		b.held[i] = nil
 	}
 	clear(b.runs)
-	b.memory.release(b.owed)
-	b.slab, b.used, b.taken, b.bytes, b.owed, b.begun = nil, 0, 0, 0, 0, false
-	b.runs, b.held = b.runs[:0], b.held[:0]
+	for i := range b.grants {
+		b.grants[i].Release()
+	}
+	b.slab, b.used, b.taken, b.bytes, b.begun = nil, 0, 0, 0, false
+	b.runs, b.held, b.grants = b.runs[:0], b.held[:0], b.grants[:0]
 }
 
 // piece is a part of a payload that is stored outside the slab.

@@ -225,3 +225,12 @@ func waitFor(t testing.TB, holds func() bool) {
 		}
 	}
 }
+
+func (s *Server) holdsNoMemory() bool {
+	for _, d := range s.devices.all {
+		if held, waiting := d.memory.Usage(); held != 0 || waiting != 0 {
+			return false
+		}
+	}
+	return true
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/chunkd/internal/access"
+	"strake/chunkd/internal/admission"
 	"strake/chunkd/internal/protect"
 	"strake/chunkd/internal/socket"
 	"strake/chunkd/sched"
@@ -36,6 +37,10 @@ type conn struct {
 	job     qos.JobID // named by the first hello
 	uncount func()    // ends its count in Transports; nil before the first hello
 
+	number uint64               // unique in the server
+	entry  admission.Connection // in the server's table
+	flow   admission.Flow       // towards which the table counts it
+
 	slots chan struct{}  // request slots: one element per request that was handed over
 	jobs  sync.WaitGroup // counts asynchronous reads and goroutines
 	lane  lane
@@ -59,7 +64,8 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c.marker = network.NewMarker(nc)
 	c.window = protect.Window{TCP: network.NewReceiveWindow(nc), Pacer: network.NewPacer(nc), Limits: windowLimits{s}, Counter: s.protected}
 	c.in = input{nc: nc, sock: c.sock, pool: &s.pool, copied: &s.Counters.CopiedBytes, idle: s.limits.Idle, received: time.Now()}
-	c.out = batch{pool: &s.pool, memory: s.memory}
+	c.out = batch{pool: &s.pool}
+	c.entry.Closer, c.entry.Busy = nc, func() bool { return len(c.slots) > 0 }
 	c.reads.conn, c.reads.start, c.reads.write = c, c.reads.startReplies, c.reads.writeReplies
 	if _, ok := network.Raw(nc).(syscall.Conn); ok {
 		c.replace = c.resume

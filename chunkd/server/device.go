@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
@@ -22,6 +23,9 @@ type Device struct {
 	Store  Store
 	Sched  sched.Scheduler // nil: a QoS, or a FIFO under Config.FIFO, with defaults
 	Engine *vfs.Engine     // for its reads; nil: one of vfs.EngineAuto
+
+	QueueDepth int // the most requests that Sched gives the drive at once; 0: its default
+	DataFiles  int // how many data files requests may keep open; 0: any number
 }
 
 // device is a Device and what the server keeps for it.
@@ -31,7 +35,8 @@ type device struct {
 	hit      func(sched.Tag) sched.State // like Sched.State; a QoS also counts a cache hit
 	engine   func() readEngine
 	plug     plug
-	lookups  lookups
+	memory   *admission.Memory
+	lookups  admission.Workers[*request]
 	writes   latencyEstimate // decides whether appends run inline or in the lane
 	lastRead atomic.Int64    // time of a recent foreground read, in ns since made
 	made     time.Time
@@ -50,7 +55,8 @@ func newDevice(d Device, y *cpuyield.Yielder) *device {
 	if q, ok := d.Sched.(*sched.QoS); ok {
 		hit = q.Hit
 	}
-	return &device{Device: d, sources: sources, hit: hit, engine: engine, made: time.Now(), yield: y}
+	return &device{Device: d, sources: sources, hit: hit, engine: engine, made: time.Now(), yield: y,
+		lookups: admission.Workers[*request]{Do: (*request).lookUp}}
 }
 
 // readingFor is how long a device counts as being read after a foreground read.
@@ -175,6 +181,9 @@ func (ds *devices) nearest(ref frame.ShardRef) *device {
 func (ds *devices) restraint(r *request) (most mclock.Restraint) {
 	for _, d := range ds.all {
 		most = max(most, d.Sched.State(r.tag(false, 0)).Restraint)
+	}
+	if ds.waitsInCrowd(r.flow()) {
+		return max(most, mclock.Throttled)
 	}
 	return most
 }

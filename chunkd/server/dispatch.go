@@ -2,7 +2,9 @@ package server
 
 import (
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/qos"
 	"strake/proto/frame"
 )
 
@@ -19,6 +21,9 @@ func (c *conn) dispatch(r *request) error {
 	}
 	if err := c.allowed(r); err != nil {
 		return c.refuse(r, err)
+	}
+	if err := c.assign(r); err != nil {
+		return err
 	}
 	switch r.Kind {
 	case frame.Read:
@@ -44,6 +49,9 @@ func (c *conn) allowed(r *request) error {
 		return errs.Wrap(err, "%v", r.Kind)
 	}
 	r.Job = c.srv.reservedJob(r, c.job)
+	if r.isService() && r.Class == layout.ClassInference {
+		r.Job = qos.ServiceJob
+	}
 	c.limitWindow(r)
 	return r.late()
 }
@@ -68,6 +76,9 @@ func (c *conn) hello(r *request) error {
 		return c.refuse(r, err)
 	}
 	network.Admit(c.nc)
+	if err := c.assignByHello(r); err != nil {
+		return err
+	}
 	if first {
 		return c.welcome(r, body.AppendTo(nil))
 	}

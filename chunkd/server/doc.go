@@ -12,7 +12,7 @@
 //	I3  A malformed frame ends its own connection and nothing else.
 //	I4  An append is answered or synced, and a Sync begins, only after the store has
 //	    every earlier append of that connection. Large appends may reach it in any order.
-//	I5  Large payloads in memory stay within Limits.Memory over all connections.
+//	I5  Payloads in memory hold a grant of their device's part of Limits.Memory (package admission).
 //	    A goroutine that waits for memory must not keep any from being released, so a
 //	    connection writes its pending replies before it waits.
 //	I6  An idle connection holds no pooled buffer.

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
 	"strake/internal/errs"
@@ -27,7 +28,7 @@ const (
 // reading is the state of a Read, which has no goroutine of its own:
 //
 //  1. The connection's goroutine opens its source and copies what the cache has. If opening takes
-//     I/O, one of the device's lookup goroutines does this.
+//     I/O, or the read must first wait for admission, one of the device's lookup goroutines does this.
 //  2. The rest is cut into parts of at most a quantum. Each part waits for the scheduler as a
 //     ticket, and is submitted to the device's engine when it gets a dispatch slot.
 //  3. When the engine completes a part, the part is reused for the next quantum.
@@ -37,10 +38,12 @@ type reading struct {
 	source  store.Source
 	headers []byte // the reply's meta, if the request asked for stripe headers
 	pieces  []piece
-	owed    int64           // bytes held of the server's memory budget
-	limited bool            // the flow has a limit, so cached pieces are scheduled too
-	parts   *[maxParts]part // see makeParts
-	place   int             // index in conn.reads.active; guarded by conn.reads.mu
+	waiter  admission.Ticket // its place in the queue for the device's memory
+	missed  bool             // the cache had nothing of it before that wait, and has counted the miss
+	inCrowd bool             // many connections of its flow were waiting when it finished
+	limited bool             // the flow has a limit, so cached pieces are scheduled too
+	parts   *[maxParts]part  // see makeParts
+	place   int              // index in conn.reads.active; guarded by conn.reads.mu
 
 	mu sync.Mutex // guards all below, and the times of the reply
 	// holds is a reference count of the parts in use and other users of the read. At zero it is finished.
@@ -56,6 +59,7 @@ type reading struct {
 // begin resets the state for a new read, with one hold for the caller.
 func (g *reading) begin(c *conn) {
 	g.conn, g.holds, g.failure, g.piece, g.at, g.claimed = c, 1, nil, 0, 0, false
+	g.missed = false
 }
 
 // part is one quantum of a read.
@@ -75,7 +79,7 @@ func (r *request) makeParts() {
 	if r.parts != nil {
 		return
 	}
-	r.parts = new([maxParts]part)
+	r.parts, r.waiter.Admitted = new([maxParts]part), r.gotMemory
 	for i := range r.parts {
 		p := &r.parts[i]
 		p.r, p.tickets[0] = r, &p.ticket
@@ -236,12 +240,16 @@ func (r *request) dropHold(err error) (reply func()) {
 	if !finished {
 		return nil
 	}
+	r.leaveDevice()
 	return r.conn.reads.finished(r)
 }
 
-// withdraw takes the parts that wait for the scheduler out of its queue. If there are any, the read
+// withdraw takes the read out of the queues for memory and for the scheduler. If it was in one, it
 // fails with why. The caller has a hold.
 func (r *request) withdraw(why error) {
+	if r.dev.memory.Cancel(&r.waiter) {
+		r.release(errs.Wrap(why, "%v", r.Kind))
+	}
 	for i := range r.parts {
 		if p := &r.parts[i]; r.dev.Sched.Cancel(&p.ticket) {
 			p.ready(why)

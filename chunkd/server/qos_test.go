@@ -45,8 +45,7 @@ func TestPayloadWaitsInTheSocketWhenTooMuchIsQueued(t *testing.T) {
 		}
 	}
 	waitFor(t, func() bool { f := flow(); return f.HeldBytes == 0 && f.AtGate == 0 && f.Running == 0 })
-	waitFor(t, func() bool { return c.memory.try(c.limits.Memory) })
-	c.memory.release(c.limits.Memory)
+	waitFor(t, c.holdsNoMemory)
 }
 
 // TestALimitedClassHoldsUpNobodyOnItsConnection: reads of a class at its limit

@@ -140,7 +140,7 @@ func TestAPayloadMayPauseAndNotEnd(t *testing.T) {
 		time.Sleep(25 * time.Second)
 		p.closed()
 		synctest.Wait()
-		if !s.memory.try(s.limits.Memory) {
+		if !s.holdsNoMemory() {
 			t.Error("the half payload is still in memory")
 		}
 	})

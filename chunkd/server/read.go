@@ -2,7 +2,9 @@ package server
 
 import (
 	"encoding/binary"
+	"slices"
 
+	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/internal/blockmismatch"
@@ -13,7 +15,7 @@ import (
 )
 
 // smallRead is the largest read whose reply is copied into the batch's slab, to be sent contiguously with
-// other replies. Such a read does not count against Limits.Memory.
+// other replies.
 const smallRead = 32 << 10
 
 const crcLen = 4
@@ -28,9 +30,22 @@ func (c *conn) read(r *request) (err error) {
 		return c.refuse(r, err)
 	}
 	r.reading.begin(c)
-	prepared := r.takeMemory() && r.tryOpen()
+	admitted := false
+	if len(c.slots) < cap(c.slots) { // Otherwise the read would hold its grant while it waits for a slot.
+		r.memory, admitted = r.dev.memory.Try(c.claim(r, r.read.Bytes()))
+	}
+	prepared := false
+	if admitted || r.read.Bytes() <= smallRead { // A small hit needs no memory beyond this call.
+		r.allot()
+		prepared = r.tryOpen()
+	}
 	if prepared && r.fromCache() {
+		r.leaveDevice()
 		return c.replyToRead(r, &c.out)
+	}
+	if !admitted {
+		r.missed = prepared && !slices.ContainsFunc(r.pieces, func(p piece) bool { return p.cached })
+		r.dropBuffers()
 	}
 	if _, err := c.handOver(); err != nil {
 		r.dropRead()
@@ -39,35 +54,21 @@ func (c *conn) read(r *request) (err error) {
 	r.makeParts()
 	c.reads.add(r)
 	switch {
+	case !admitted:
+		r.waiter.Claim = c.claim(r, r.read.Bytes())
+		r.dev.memory.Enter(&r.waiter)
 	case prepared:
 		c.starting = append(c.starting, r)
-	case len(r.pieces) > 0:
-		r.dev.lookups.add(r)
 	default:
-		go r.awaitMemory()
+		r.dev.lookups.Add(r.flow(), r)
 	}
 	return nil
 }
 
-// takeMemory gives the read its buffers, unless it would have to wait for memory.
-func (r *request) takeMemory() bool {
-	n := r.read.Bytes()
-	if n > smallRead && !r.conn.srv.memory.try(int64(n)) {
-		return false
-	}
-	r.allot()
-	return true
-}
-
-// awaitMemory continues a read that found the server's memory used up.
-func (r *request) awaitMemory() {
-	srv := r.conn.srv
-	if err := srv.memory.wait(srv.ctx, int64(r.read.Bytes())); err != nil {
-		r.release(err)
-		return
-	}
-	r.allot()
-	r.dev.lookups.add(r)
+// gotMemory continues a read that has waited for admission.
+func (r *request) gotMemory(memory admission.Grant) {
+	r.memory = memory
+	r.dev.lookups.Add(r.flow(), r)
 }
 
 // allot cuts the ranges into pieces of memory. Short ranges share a buffer, so that the buffers
@@ -75,9 +76,6 @@ func (r *request) awaitMemory() {
 func (r *request) allot() {
 	var room []byte
 	wanted := r.read.Bytes()
-	if wanted > smallRead {
-		r.owed = int64(wanted)
-	}
 	for _, g := range r.read.Ranges {
 		for done := 0; done < int(g.Length); {
 			var buf *buffer
@@ -131,10 +129,19 @@ func (r *request) open() (err error) {
 	return err
 }
 
-// lookUp continues a read that tryOpen could not open, on one of the device's lookup goroutines.
+// lookUp continues a read that has waited for admission, or that tryOpen could not open. It runs on one of
+// the device's lookup goroutines.
 func (r *request) lookUp() {
-	err := r.open()
-	if err == nil && !r.fromCache() {
+	opened := false
+	if len(r.pieces) == 0 {
+		r.allot()
+		opened = r.tryOpen()
+	}
+	var err error
+	if !opened {
+		err = r.open()
+	}
+	if err == nil && (r.missed || !r.fromCache()) {
 		r.dev.Sched.Submit(r.claimParts(make([]*sched.Ticket, 0, maxParts))...)
 	}
 	r.release(err)
@@ -222,6 +229,7 @@ func (c *conn) replyToRead(r *request, out *batch) error {
 		return nil
 	}
 	r.servedIn(r.state)
+	r.reply.Limited = r.reply.Limited || r.inCrowd // The client then asks before it hedges: see waitsInCrowd.
 	c.recordOutcome(r, nil)
 	r.offerToCache()
 	if !r.reply.Sums {
@@ -271,7 +279,7 @@ func (r *request) encodeReply(out *batch, inSlab, meta int) {
 	if len(payload) == 0 { // the batch takes the buffers over
 		out.add(&r.reply, encoded, r.pieces)
 		clear(r.pieces)
-		out.owed, r.owed = out.owed+r.owed, 0
+		out.grants, r.memory = append(out.grants, r.memory), admission.Grant{}
 		return
 	}
 	r.reply.Payload = len(payload)
@@ -284,11 +292,17 @@ func (r *request) encodeReply(out *batch, inSlab, meta int) {
 
 // dropRead releases whatever the read still holds.
 func (r *request) dropRead() {
+	r.dropBuffers()
+	r.memory.Release()
+	r.headers, r.conn = nil, nil
+}
+
+// dropBuffers undoes allot and open.
+func (r *request) dropBuffers() {
 	for _, p := range r.pieces {
 		r.conn.srv.pool.put(p.buf)
 	}
 	clear(r.pieces)
-	r.conn.srv.memory.release(r.owed)
 	r.source.Close()
-	r.pieces, r.owed, r.headers, r.conn = r.pieces[:0], 0, nil, nil
+	r.pieces = r.pieces[:0]
 }

@@ -53,7 +53,7 @@ func (s *reads) watch(deadline time.Time) {
 	}
 }
 
-// expire refuses the reads whose deadline has passed while they wait for the scheduler.
+// expire refuses the reads whose deadline has passed while they wait for memory or the scheduler.
 func (s *reads) expire() {
 	var late []*request
 	s.mu.Lock()
@@ -191,45 +191,4 @@ func (d *device) dispatchTogether(tickets []*sched.Ticket, room []*vfs.Read) []*
 	d.plug.held = room
 	d.plug.mu.Unlock()
 	return batch
-}
-
-// maxLookups bounds the goroutines that open data files and read the index for one device.
-const maxLookups = 32
-
-// lookups runs request.lookUp for one device. Opening a file and reading the index block, so they
-// need goroutines. These live while there is work.
-type lookups struct {
-	mu      sync.Mutex // guards all below
-	queue   []*request
-	workers int
-}
-
-func (l *lookups) add(r *request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.workers == maxLookups {
-		l.queue = append(l.queue, r)
-		return
-	}
-	l.workers++
-	go l.work(r)
-}
-
-func (l *lookups) work(first *request) {
-	for r := first; r != nil; r = l.next() {
-		r.lookUp()
-	}
-}
-
-// next returns the next request. If it returns nil, the worker must exit.
-func (l *lookups) next() *request {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.queue) == 0 {
-		l.workers--
-		return nil
-	}
-	r := l.queue[0]
-	l.queue[0], l.queue = nil, l.queue[1:]
-	return r
 }

@@ -53,7 +53,7 @@ func TestEveryEngineAndTheCacheReturnWhatWasWritten(t *testing.T) {
 			if n := s.Counters(); n.CacheHitBytes == 0 || n.CacheMissBytes == 0 {
 				t.Errorf("%d bytes of hits and %d of misses, want both", n.CacheHitBytes, n.CacheMissBytes)
 			}
-			waitFor(t, func() bool { return c.memory.try(c.limits.Memory) })
+			waitFor(t, c.holdsNoMemory)
 		})
 	}
 }
@@ -214,10 +214,13 @@ func TestQueuedReadsEndWithTheirConnection(t *testing.T) {
 			for range 5 { // more than an hour's worth
 				p.send(frame.Request{Kind: frame.Read, Class: 16}, readMeta(ref(9, 0), frame.ReadRange{Length: 4 << 20}), nil)
 			}
-			waitFor(t, func() bool { return c.Stats()[0].Waiting >= 5*maxParts })
+			waitFor(t, func() bool {
+				_, waiting := c.devices.all[0].memory.Usage()
+				return c.Stats()[0].Waiting >= 4*maxParts && waiting == 1
+			})
 			end(c, p)
 			waitFor(t, func() bool { return c.Counters.Connections.Load() == 0 })
-			if waiting := c.Stats()[0].Waiting; waiting > 0 || !c.memory.try(c.limits.Memory) {
+			if waiting := c.Stats()[0].Waiting; waiting > 0 || !c.holdsNoMemory() {
 				t.Errorf("%d parts are still queued, or memory is still taken", waiting)
 			}
 		})

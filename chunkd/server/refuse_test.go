@@ -212,13 +212,17 @@ func TestConnectionsAreBounded(t *testing.T) {
 	c := start(t, Limits{Connections: 2})
 	first := c.connect(t)
 	c.connect(t)
-	c.dial(t).closed()
+	surplus := c.connect(t)
+	for range 4 { // So many may exceed the limit until they name their class.
+		c.connect(t)
+	}
+	surplus.closed()
 	if c.Counters.Refused.Load() != 1 {
 		t.Errorf("%d refused, want 1", c.Counters.Refused.Load())
 	}
 	first.nc.Close()
-	waitFor(t, func() bool { return c.Counters.Connections.Load() == 1 })
-	c.connect(t)
+	waitFor(t, func() bool { return c.Counters.Connections.Load() == 5 })
+	c.connect(t).refused(errs.OK, frame.Request{Kind: frame.Ping}, nil, nil)
 }
 
 // TestMemoryIsBoundedAndGivenBack reads more at once than may be in memory.
@@ -238,13 +242,7 @@ func TestMemoryIsBoundedAndGivenBack(t *testing.T) {
 		})
 	}
 	readers.Wait()
-	waitFor(t, func() bool {
-		all := c.memory.try(c.limits.Memory)
-		if all {
-			c.memory.release(c.limits.Memory)
-		}
-		return all
-	})
+	waitFor(t, c.holdsNoMemory)
 }
 
 func TestCloseAnswersWhatWasReceived(t *testing.T) {

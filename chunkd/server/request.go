@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/chunkd/internal/access"
+	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
@@ -24,8 +25,9 @@ type request struct {
 	grant    *access.Grant // what its token permits; nil if the peer needs no token
 	meta     []byte        // in the connection's input; valid on its goroutine until the next request
 
-	dev  *device
-	read frame.ReadBody // Ranges is reused
+	dev    *device
+	memory admission.Grant // of dev, for the payload
+	read   frame.ReadBody  // Ranges is reused
 	reading
 	shards      []frame.ShardRef // shards to sync
 	incarnation layout.Incarnation

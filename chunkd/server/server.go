@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"strake/chunkd/internal/access"
+	"strake/chunkd/internal/admission"
 	"strake/chunkd/internal/protect"
 	"strake/chunkd/sched/mclock"
 	"strake/internal/cpuyield"
@@ -24,7 +25,7 @@ import (
 type Limits struct {
 	Connections  int           // open at once; default 16384
 	ConnRequests int           // requests in flight per connection; default 64
-	Memory       int64         // bytes of large payloads in memory; default 256 MiB, at least two payloads
+	Memory       int64         // bytes of payloads, divided among the devices; default 256 MiB, at least two payloads
 	Idle         time.Duration // timeout after which a connection without requests is closed; default 60 s
 	Gate         time.Duration // timeout after which an append waiting for admission is refused; default 1 s
 	Write        time.Duration // timeout for writing replies, after which the connection is closed; default 30 s
@@ -72,7 +73,7 @@ type Config struct {
 // Counters count what happened since the start.
 type Counters struct {
 	Connections atomic.Int64  // open now
-	Refused     atomic.Uint64 // connections over the limit
+	Refused     atomic.Uint64 // connections that were refused, or closed while in use, because of the limit
 	BadFrames   atomic.Uint64 // connections that a malformed frame ended
 	Calls       atomic.Uint64 // system calls on connections, including those that transferred nothing
 	CopiedBytes atomic.Uint64 // payload bytes that were buffered with a header and had to be copied out
@@ -93,7 +94,7 @@ type Server struct {
 
 	pool      buffers
 	yield     *cpuyield.Yielder
-	memory    *budget
+	table     *admission.Connections
 	requests  sync.Pool // of *request
 	batches   sync.Pool // of *batch
 	volumes   volumes
@@ -103,14 +104,17 @@ type Server struct {
 	known     atomic.Pointer[[256]bool]           // the cell's classes; nil until SetClasses
 	jobs      atomic.Pointer[map[mclock.Key]bool] // jobs with a reservation
 
+	refusalLogged atomic.Int64 // Unix ns: see countRefusal
+
 	ctx    context.Context // canceled by Close to abort waits for memory and the schedulers
 	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	closing bool                      // guarded by mu
-	accepts map[net.Listener]struct{} // guarded by mu
-	conns   map[*conn]struct{}        // guarded by mu
-	running sync.WaitGroup            // accept loops and connections
+	mu       sync.Mutex
+	accepted uint64                    // guarded by mu: numbers the connections
+	closing  bool                      // guarded by mu
+	accepts  map[net.Listener]struct{} // guarded by mu
+	conns    map[*conn]struct{}        // guarded by mu
+	running  sync.WaitGroup            // accept loops and connections
 }
 
 // New makes a server; Serve starts it.
@@ -121,7 +125,11 @@ func New(cfg Config) *Server {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.policy, s.tokens.Cell, s.tokens.Credentials = cfg.Policy, cfg.Cell, cfg.Policy.Credentials
-	s.memory = newBudget(s.limits.Memory)
+	s.table = admission.NewConnections(s.limits.Connections)
+	for _, d := range s.devices.all {
+		share := s.limits.Memory / int64(len(s.devices.all))
+		d.memory = admission.NewMemory(admission.Device{Bytes: share, QueueDepth: d.QueueDepth, Files: d.DataFiles})
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -177,16 +185,21 @@ func (s *Server) isClosing() bool {
 	return s.closing
 }
 
-// start serves a connection on a new goroutine, or closes it if the server is closing or at its limit.
+// start serves a connection on a new goroutine, or closes it if the server is closing.
 func (s *Server) start(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closing || len(s.conns) >= s.limits.Connections {
-		s.Counters.Refused.Add(1)
+	if s.closing {
 		nc.Close()
 		return
 	}
 	c := newConn(s, nc)
+	s.accepted++
+	c.number = s.accepted
+	if dropped := s.table.Add(&c.entry, time.Now()); dropped != nil {
+		s.countRefusal()
+		dropped.Close()
+	}
 	s.conns[c] = struct{}{}
 	s.Counters.Connections.Add(1)
 	s.running.Add(1) // until ended, which may run on another goroutine
@@ -199,6 +212,7 @@ func (s *Server) ended(c *conn, err error) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()
+	s.table.Remove(&c.entry)
 	s.Counters.Connections.Add(-1)
 	if isMalformed(err) {
 		s.Counters.BadFrames.Add(1)
@@ -250,7 +264,7 @@ func (s *Server) getBatch() *batch {
 	if b, ok := s.batches.Get().(*batch); ok {
 		return b
 	}
-	return &batch{pool: &s.pool, memory: s.memory}
+	return &batch{pool: &s.pool}
 }
 
 func (s *Server) putBatch(b *batch) { s.batches.Put(b) }

@@ -281,8 +281,7 @@ func TestSlowAppendsStayInOrderAndHoldNobodyUp(t *testing.T) {
 	if got := c.store.shards[ref(9, 0).ShardKey].seqs; len(got) != 6 || !slices.Equal(got[:4], []layout.Seq{1, 2, 3, 4}) || c.store.syncs.Load() != 4 {
 		t.Errorf("stored %v, %d syncs", got, c.store.syncs.Load())
 	}
-	waitFor(t, func() bool { return c.memory.try(c.limits.Memory) })
-	c.memory.release(c.limits.Memory)
+	waitFor(t, c.holdsNoMemory)
 }
 
 func TestSyncNamesDeviceAndIncarnation(t *testing.T) {

@@ -50,14 +50,15 @@ func (c *conn) list(r *request) (err error) {
 func (c *conn) serveList(r *request, out *batch) {
 	l := r.listed
 	most := int(min(l.Most, maxListBytes))
-	if err := c.srv.memory.wait(c.srv.ctx, maxListBytes); err != nil {
-		c.finish(r, out, nil, err)
+	memory, err := r.dev.memory.Wait(c.srv.ctx, c.claim(r, maxListBytes))
+	if err != nil {
+		c.finish(r, out, nil, errs.Wrap(err, "wait for memory"))
 		return
 	}
-	out.owed += maxListBytes
+	out.grants = append(out.grants, memory)
 	var headers []byte
 	var answer frame.ListReply
-	err := r.schedule(c.srv.ctx, r.tag(false, most), func() {
+	err = r.schedule(c.srv.ctx, r.tag(false, most), func() {
 		from := r.started()
 		r.err = r.permitted()
 		if r.err == nil {

@@ -89,6 +89,8 @@ type Options struct {
 	SweepEvery time.Duration
 	// ReadCache is the size of each chunk server's read cache; zero: disks in memory have none.
 	ReadCache int64
+	// Connections limits the data connections of each chunk server; zero: as by default.
+	Connections int
 }
 
 func (o Options) withDefaults() Options {

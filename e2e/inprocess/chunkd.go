@@ -85,6 +85,7 @@ func (s *Chunkd) start() (err error) {
 		Recoverer: s.cell.o.Recoverer(s.janitor()), Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Tier: s.Tier, Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	cfg.Tuning.ReadCache = s.cell.o.ReadCache
+	cfg.Limits.Connections = s.cell.o.Connections
 	if s.cell.o.DiskBytes == 0 {
 		cfg.ReserveBytes = smallReserve
 	}

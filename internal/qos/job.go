@@ -31,3 +31,8 @@ func JobName(tenant, name string) string {
 	prefix := cmp.Or(tenant, layout.DefaultTenant) + "/"
 	return prefix + strings.TrimPrefix(name, prefix)
 }
+
+// ServiceJob has the lists and probes that clients of every class send in the inference class. As a job
+// they have a queue of their own, so real inference does not wait behind those of a crowd. No client can
+// name it, because it lacks JobBit.
+const ServiceJob JobID = 1

@@ -145,7 +145,7 @@ type Reply struct {
 	// Slowed says that the request's class has a ceiling, which protects another class's latency.
 	Slowed bool
 	// Crowded says that the client competes with others for the server's memory or connections. It should
-	// do without further connections and wide read-ahead.
+	// do without further connections.
 	Crowded bool
 }
 

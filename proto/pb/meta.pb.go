@@ -2114,15 +2114,17 @@ func (x *HeartbeatRequest) GetStopping() bool {
 
 // Transport says what carries a chunk server's data connections.
 type Transport struct {
-	state           protoimpl.MessageState `protogen:"open.v1"`
-	RdmaDevice      string                 `protobuf:"bytes,1,opt,name=rdma_device,json=rdmaDevice,proto3" json:"rdma_device,omitempty"` // DEVICE:PORT:GID
-	NoRdma          *RdmaCause             `protobuf:"bytes,2,opt,name=no_rdma,json=noRdma,proto3" json:"no_rdma,omitempty"`             // set if there is none
-	RdmaConnections uint32                 `protobuf:"varint,3,opt,name=rdma_connections,json=rdmaConnections,proto3" json:"rdma_connections,omitempty"`
-	TcpConnections  uint32                 `protobuf:"varint,4,opt,name=tcp_connections,json=tcpConnections,proto3" json:"tcp_connections,omitempty"`
-	Fallbacks       []*RdmaCause           `protobuf:"bytes,5,rep,name=fallbacks,proto3" json:"fallbacks,omitempty"` // of TCP connections that are open or recent
-	Required        bool                   `protobuf:"varint,6,opt,name=required,proto3" json:"required,omitempty"`  // it refuses TCP, so the fallbacks were refused
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	RdmaDevice         string                 `protobuf:"bytes,1,opt,name=rdma_device,json=rdmaDevice,proto3" json:"rdma_device,omitempty"` // DEVICE:PORT:GID
+	NoRdma             *RdmaCause             `protobuf:"bytes,2,opt,name=no_rdma,json=noRdma,proto3" json:"no_rdma,omitempty"`             // set if there is none
+	RdmaConnections    uint32                 `protobuf:"varint,3,opt,name=rdma_connections,json=rdmaConnections,proto3" json:"rdma_connections,omitempty"`
+	TcpConnections     uint32                 `protobuf:"varint,4,opt,name=tcp_connections,json=tcpConnections,proto3" json:"tcp_connections,omitempty"`
+	Fallbacks          []*RdmaCause           `protobuf:"bytes,5,rep,name=fallbacks,proto3" json:"fallbacks,omitempty"` // of TCP connections that are open or recent
+	Required           bool                   `protobuf:"varint,6,opt,name=required,proto3" json:"required,omitempty"`  // it refuses TCP, so the fallbacks were refused
+	ConnectionLimit    uint32                 `protobuf:"varint,7,opt,name=connection_limit,json=connectionLimit,proto3" json:"connection_limit,omitempty"`
+	RefusedConnections uint64                 `protobuf:"varint,8,opt,name=refused_connections,json=refusedConnections,proto3" json:"refused_connections,omitempty"` // lately, because of that limit
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Transport) Reset() {
@@ -2195,6 +2197,20 @@ func (x *Transport) GetRequired() bool {
 		return x.Required
 	}
 	return false
+}
+
+func (x *Transport) GetConnectionLimit() uint32 {
+	if x != nil {
+		return x.ConnectionLimit
+	}
+	return 0
+}
+
+func (x *Transport) GetRefusedConnections() uint64 {
+	if x != nil {
+		return x.RefusedConnections
+	}
+	return 0
 }
 
 // RdmaCause says why RDMA is not used. Detail and peer are those of the latest connection.
@@ -12077,7 +12093,7 @@ const file_meta_proto_rawDesc = "" +
 	"\ttransport\x18! \x01(\v2\x14.strake.v1.TransportR\ttransport\x12!\n" +
 	"\fnewest_level\x18\" \x01(\rR\vnewestLevel\x12!\n" +
 	"\fformat_level\x18# \x01(\rR\vformatLevel\x12\x1a\n" +
-	"\bstopping\x18( \x01(\bR\bstopping\"\xff\x01\n" +
+	"\bstopping\x18( \x01(\bR\bstopping\"\xdb\x02\n" +
 	"\tTransport\x12\x1f\n" +
 	"\vrdma_device\x18\x01 \x01(\tR\n" +
 	"rdmaDevice\x12-\n" +
@@ -12085,7 +12101,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x10rdma_connections\x18\x03 \x01(\rR\x0frdmaConnections\x12'\n" +
 	"\x0ftcp_connections\x18\x04 \x01(\rR\x0etcpConnections\x122\n" +
 	"\tfallbacks\x18\x05 \x03(\v2\x14.strake.v1.RdmaCauseR\tfallbacks\x12\x1a\n" +
-	"\brequired\x18\x06 \x01(\bR\brequired\"c\n" +
+	"\brequired\x18\x06 \x01(\bR\brequired\x12)\n" +
+	"\x10connection_limit\x18\a \x01(\rR\x0fconnectionLimit\x12/\n" +
+	"\x13refused_connections\x18\b \x01(\x04R\x12refusedConnections\"c\n" +
 	"\tRdmaCause\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x12\n" +

@@ -45,6 +45,7 @@ const (
 	kindNoServers          = "no_servers"
 	kindNoRDMA             = "no_rdma"
 	kindRDMAFallback       = "rdma_fallback"
+	kindConnectionLimit    = "connection_limit"
 	kindSingleHost         = "single_host"
 	kindSharedFileSystem   = "shared_file_system"
 	kindUntestedFileSystem = "untested_file_system"
@@ -56,7 +57,7 @@ var (
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable, kindLinkFaulty,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished,
+		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindConnectionLimit, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished,
 		kindNamesUnreachable, kindStoreUnreachable}
 )
 

@@ -110,6 +110,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkBackups(view, c)
 	rp.checkNameServers(view, c)
 	r.Rdma = rp.checkRDMA(view, c)
+	rp.checkConnections(view, c)
 	rp.checkUpgrade(view, r, c)
 	return c
 }

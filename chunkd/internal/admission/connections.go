@@ -1,0 +1,181 @@
+package admission
+
+import (
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	// idleAfter is the time without a request after which a connection makes room for any other.
+	idleAfter = 5 * time.Second
+	// sampled is among how many connections the least recently used one is chosen.
+	sampled = 32
+)
+
+// Connection is an accepted connection. Its owner sets the exported fields before Connections.Add.
+type Connection struct {
+	io.Closer
+	// Busy reports whether requests are in flight. It must not block.
+	Busy func() bool
+
+	lastUsed atomic.Int64 // Unix ns
+
+	// These are guarded by Connections.mu.
+	flow  Flow // the zero value until its first request
+	state connectionState
+}
+
+type connectionState uint8
+
+const (
+	gone    connectionState = iota
+	surplus                 // over the limit, until its flow is known
+	counted
+)
+
+// Used records that a request has arrived.
+func (c *Connection) Used(now time.Time) { c.lastUsed.Store(now.UnixNano()) }
+
+// Connections bounds a server's connections. One flow may have them all. At the limit, a new connection
+// replaces one of the tenant that has the most, in the class that has the most. If that is its own flow,
+// it can only replace an idle connection of any flow, and is otherwise refused.
+//
+// The flow is not known when a connection is accepted, so a few may exceed the limit until it is.
+type Connections struct {
+	limit int
+	count atomic.Int64 // of those that are counted; changes under mu
+
+	mu      sync.Mutex // guards all below
+	byFlow  map[Flow]map[*Connection]struct{}
+	byClass [256]int
+	surplus []*Connection // oldest first
+}
+
+// NewConnections returns an empty table for so many connections.
+func NewConnections(limit int) *Connections {
+	return &Connections{limit: limit, byFlow: map[Flow]map[*Connection]struct{}{}}
+}
+
+// Crowded reports whether so few connections are left that clients should do without further ones.
+func (t *Connections) Crowded() bool { return int(t.count.Load()) > t.limit*3/4 }
+
+// Add takes a new connection. The caller must close dropped, unless that is nil.
+func (t *Connections) Add(c *Connection, now time.Time) (dropped *Connection) {
+	c.Used(now)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if int(t.count.Load()) < t.limit {
+		t.insert(c, Flow{})
+		return nil
+	}
+	if len(t.surplus) >= max(t.limit/32, 4) {
+		dropped = t.surplus[0]
+		t.remove(dropped)
+	}
+	c.state, t.surplus = surplus, append(t.surplus, c)
+	return dropped
+}
+
+// Assign counts a connection towards a flow. The caller must close dropped, unless that is nil. It may be
+// c itself. idle says that its client will hardly notice.
+func (t *Connections) Assign(c *Connection, flow Flow, now time.Time) (dropped *Connection, idle bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if c.state == gone { // It was dropped, and is being closed.
+		return nil, false
+	}
+	t.remove(c)
+	if int(t.count.Load()) >= t.limit {
+		dropped, idle = t.victim(flow, now)
+		if dropped == nil {
+			return c, false
+		}
+		t.remove(dropped)
+	}
+	t.insert(c, flow)
+	return dropped, idle
+}
+
+// Remove forgets a connection that has ended.
+func (t *Connections) Remove(c *Connection) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.remove(c)
+}
+
+// victim returns the connection that makes room for one of a flow, or nil.
+func (t *Connections) victim(flow Flow, now time.Time) (c *Connection, idle bool) {
+	class := flow.Class
+	for other, count := range t.byClass {
+		if count > max(t.byClass[class], t.byClass[flow.Class]+1) {
+			class = layout.Class(other)
+		}
+	}
+	largest, most := flow, 0
+	if class == flow.Class {
+		most = len(t.byFlow[flow]) + 1 // With a difference of one, two flows would replace each other for ever.
+	}
+	for other, members := range t.byFlow {
+		if other.Class == class && len(members) > most {
+			largest, most = other, len(members)
+		}
+	}
+	c, idle = leastUsed(t.byFlow[largest], now)
+	if largest != flow || idle {
+		return c, idle
+	}
+	for _, members := range t.byFlow {
+		if c, idle := leastUsed(members, now); idle {
+			return c, true
+		}
+	}
+	return nil, false
+}
+
+// leastUsed returns an idle connection, or else the least recently used one, of a random sample.
+func leastUsed(members map[*Connection]struct{}, now time.Time) (oldest *Connection, idle bool) {
+	seen := 0
+	for c := range members {
+		used := c.lastUsed.Load()
+		if time.Duration(now.UnixNano()-used) >= idleAfter && !c.Busy() {
+			return c, true
+		}
+		if oldest == nil || used < oldest.lastUsed.Load() {
+			oldest = c
+		}
+		seen++
+		if seen == sampled {
+			break
+		}
+	}
+	return oldest, false
+}
+
+func (t *Connections) insert(c *Connection, flow Flow) {
+	if t.byFlow[flow] == nil {
+		t.byFlow[flow] = map[*Connection]struct{}{}
+	}
+	c.flow, c.state = flow, counted
+	t.byFlow[flow][c] = struct{}{}
+	t.byClass[flow.Class]++
+	t.count.Add(1)
+}
+
+func (t *Connections) remove(c *Connection) {
+	switch c.state {
+	case surplus:
+		t.surplus = without(t.surplus, c)
+	case counted:
+		delete(t.byFlow[c.flow], c)
+		if len(t.byFlow[c.flow]) == 0 {
+			delete(t.byFlow, c.flow)
+		}
+		t.byClass[c.flow.Class]--
+		t.count.Add(-1)
+	}
+	c.state = gone
+}

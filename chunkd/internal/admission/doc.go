@@ -1,0 +1,20 @@
+// Package admission shares out what a request needs before it reaches a device's scheduler: a
+// connection, memory and a lookup worker. Its one rule is that no class or tenant can use up any
+// of them, so that a request waits for another class only in the scheduler.
+//
+// It knows nothing of weights, reservations or limits. A second scheduler in front of the first
+// would spoil the guarantees of both. It only makes sure that every flow with work has some of it
+// in the scheduler, and that the connections of one flow take turns.
+//
+// [Memory] and [Workers] belong to one device, so a hung drive holds up nothing else.
+// [Connections] belongs to a server.
+//
+// Invariants:
+//
+//	I1  A request that waits in a Memory holds no buffer, data file or place in the scheduler.
+//	I2  A Memory grants at most its size, plus one request for each class.
+//	I3  A class that holds nothing of a Memory never waits for it.
+//	I4  No request waits while it could be admitted.
+//
+// Each type is safe for concurrent use. It has one mutex, which is not held during a callback.
+package admission

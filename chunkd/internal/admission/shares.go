@@ -1,0 +1,194 @@
+package admission
+
+import "container/list"
+
+// Memory is shared by dynamic thresholds, as the buffer of a switch is: the more a holder has, the
+// more it must leave free. A request is admitted while
+//
+//	held by its class + by its flow + by its line + by its connection < greed × free
+//
+// So no class gets more than two thirds of what the others leave. Within a class, a tenant that holds
+// little is admitted when one that holds much is not, and likewise a job or a connection. Nothing
+// needs to be set aside for classes or tenants that are idle. The request's own size does not count,
+// or small requests could starve a large one.
+
+const (
+	greed = 2
+	// maxReadBytes bounds the reads that one line has in the scheduler, which serves a flow in the order of
+	// arrival. It is enough to keep a drive busy. The rest wait here, where connections take turns.
+	// Writes have such a bound at the scheduler's own gate.
+	maxReadBytes = 16 << 20
+	// In each round, a connection gets turnBytes, in at most turnRequests requests.
+	turnBytes, turnRequests = 256 << 10, 16
+	// crowd is the number of waiting connections from which a line is crowded. A few clients with
+	// several connections each stay below it, because they need those to keep a fast drive busy.
+	crowd = 12
+	// firstSweep is the least number of accounts at which idle ones are dropped.
+	firstSweep = 1024
+)
+
+// shares records who holds and who awaits a device's memory. It has no lock.
+type shares struct {
+	size, held int64
+	maxReads   int // of one line in the scheduler
+	waiting    int // tickets
+
+	byClass  [256]int64
+	flows    map[Flow]*flowShare
+	queues   map[Line]*queue
+	accounts map[accountKey]*account
+	sweepAt  int
+	turns    list.List // of the *queue that have tickets
+}
+
+type flowShare struct{ held int64 }
+
+// queue is the state of a Line.
+type queue struct {
+	Line
+	flow *flowShare
+	held int64
+	// reads and readBytes count what is admitted and not yet served.
+	reads     int
+	readBytes int64
+	turns     list.List     // of the *account that have tickets
+	place     *list.Element // in shares.turns, while turns is not empty
+}
+
+type accountKey struct {
+	Line
+	connection uint64
+}
+
+// account is one connection's part of a queue.
+type account struct {
+	queue   *queue
+	held    int64
+	tickets []*Ticket
+	// used is how much of its turn the account has used. It misses later turns to pay for an excess.
+	used  int
+	place *list.Element // in queue.turns, while there are tickets
+}
+
+func (q *queue) crowded() bool { return q.turns.Len() >= crowd }
+
+// crowded reports whether any line of a flow is crowded.
+func (s *shares) crowded(flow Flow) bool {
+	for place := s.turns.Front(); place != nil; place = place.Next() {
+		if q := place.Value.(*queue); q.Flow == flow && q.crowded() {
+			return true
+		}
+	}
+	return false
+}
+
+// accountOf finds or creates an account. Idle ones are kept for a while, so that a request allocates nothing.
+func (s *shares) accountOf(c Claim) *account {
+	key := accountKey{c.Line, c.Connection}
+	if a := s.accounts[key]; a != nil {
+		return a
+	}
+	if len(s.accounts) >= s.sweepAt {
+		s.sweep()
+	}
+	if s.flows[c.Flow] == nil {
+		s.flows[c.Flow] = &flowShare{}
+	}
+	if s.queues[c.Line] == nil {
+		s.queues[c.Line] = &queue{Line: c.Line, flow: s.flows[c.Flow]}
+	}
+	a := &account{queue: s.queues[c.Line]}
+	s.accounts[key] = a
+	return a
+}
+
+// sweep keeps only the accounts that are in use, with their queues and flows.
+func (s *shares) sweep() {
+	old := s.accounts
+	s.accounts, s.queues, s.flows = map[accountKey]*account{}, map[Line]*queue{}, map[Flow]*flowShare{}
+	for key, a := range old {
+		if a.held > 0 || len(a.tickets) > 0 {
+			s.accounts[key], s.queues[key.Line], s.flows[key.Flow] = a, a.queue, a.queue.flow
+		}
+	}
+	s.sweepAt = max(2*len(s.accounts), firstSweep)
+}
+
+// charge adds to what an account holds. The bytes may be negative.
+func (s *shares) charge(a *account, bytes int64) {
+	a.held += bytes
+	a.queue.held += bytes
+	a.queue.flow.held += bytes
+	s.byClass[a.queue.Class] += bytes
+	s.held += bytes
+}
+
+// threshold returns how much an account of a queue may hold before its requests wait.
+func (s *shares) threshold(q *queue) int64 {
+	switch {
+	case s.byClass[q.Class] == 0:
+		return 1 // I3
+	case q.reads >= s.maxReads || q.readBytes >= maxReadBytes:
+		return 0
+	}
+	return greed*(s.size-s.held) - s.byClass[q.Class] - q.flow.held - q.held
+}
+
+func (s *shares) admits(a *account) bool { return a.held < s.threshold(a.queue) }
+
+func (s *shares) enqueue(t *Ticket) {
+	a := s.accountOf(t.Claim)
+	q := a.queue
+	if q.turns.Len() == 0 {
+		q.place = s.turns.PushBack(q)
+	}
+	if len(a.tickets) == 0 {
+		a.place, a.used = q.turns.PushBack(a), 0
+	}
+	t.waitsIn, a.tickets = a, append(a.tickets, t)
+	s.waiting++
+}
+
+func (s *shares) dequeue(t *Ticket) {
+	a, q := t.waitsIn, t.waitsIn.queue
+	t.waitsIn, a.tickets = nil, without(a.tickets, t)
+	s.waiting--
+	if len(a.tickets) == 0 {
+		q.turns.Remove(a.place)
+	}
+	if q.turns.Len() == 0 {
+		s.turns.Remove(q.place)
+	}
+}
+
+// next returns the ticket to admit, or nil if all must wait. The queues take turns.
+func (s *shares) next() *Ticket {
+	for place := s.turns.Front(); place != nil; place = place.Next() {
+		q := place.Value.(*queue)
+		if t := q.next(s.threshold(q)); t != nil {
+			s.turns.MoveToBack(place)
+			return t
+		}
+	}
+	return nil
+}
+
+// next chooses among the accounts below a threshold by deficit round robin, which gives them equal bytes.
+func (q *queue) next(threshold int64) *Ticket {
+	for skipped := 0; threshold > 0 && skipped < q.turns.Len(); {
+		a := q.turns.Front().Value.(*account)
+		switch {
+		case a.held >= threshold:
+			skipped++
+		case a.used >= turnBytes:
+			a.used -= turnBytes
+			skipped = 0
+		default:
+			t := a.tickets[0]
+			a.used += max(t.Bytes, turnBytes/turnRequests)
+			return t
+		}
+		q.turns.MoveToBack(a.place)
+	}
+	return nil
+}

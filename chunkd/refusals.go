@@ -1,0 +1,34 @@
+package chunkd
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// refusalsShownFor is how long after the last refused connection the cell's status warns of it.
+const refusalsShownFor = 10 * time.Minute
+
+// refusalCount follows the count of refused connections. Only the goroutine that sends heartbeats uses it.
+type refusalCount struct {
+	total, forgotten uint64
+	grewAt           time.Time
+}
+
+// recent takes the current count, and returns how many were refused since the last long pause.
+func (r *refusalCount) recent(total uint64, now time.Time) uint64 {
+	if now.Sub(r.grewAt) >= refusalsShownFor {
+		r.forgotten = r.total
+	}
+	if total > r.total {
+		r.total, r.grewAt = total, now
+	}
+	return r.total - r.forgotten
+}
+
+func (s *Server) refusalMetric() prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "strake_refused_connections_total",
+		Help: "Data connections that were refused, or closed while in use, because the server had too many.",
+	}, func() float64 { return float64(s.plane.Counters.Refused.Load()) })
+}

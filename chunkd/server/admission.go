@@ -1,0 +1,93 @@
+package server
+
+import (
+	"cmp"
+	"time"
+
+	"strake/chunkd/internal/admission"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// refusalLogInterval is the least time between two log lines about refused connections.
+const refusalLogInterval = time.Minute
+
+func (r *request) flow() admission.Flow {
+	return admission.Flow{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID)}
+}
+
+// claim describes a request's need for so many bytes of its device's memory.
+func (c *conn) claim(r *request, bytes int) admission.Claim {
+	return admission.Claim{Line: admission.Line{Flow: r.flow(), Job: r.Job, Kind: r.Kind}, Connection: c.number, Bytes: bytes}
+}
+
+// leaveDevice lets the next read of the same line into the scheduler.
+func (r *request) leaveDevice() {
+	r.inCrowd = r.memory.Served()
+	r.reply.Crowded = r.reply.Crowded || r.inCrowd
+}
+
+// waitsInCrowd reports whether a flow's reads are late only because many connections take turns. A ping then says
+// that the flow is throttled, which keeps clients of every release from hedging, and from multiplying the load.
+func (ds *devices) waitsInCrowd(flow admission.Flow) (waits bool) {
+	for _, d := range ds.all {
+		crowded, stalled := d.memory.Progress(flow)
+		if stalled {
+			return false
+		}
+		waits = waits || crowded
+	}
+	return waits
+}
+
+// assign counts the connection towards a request's flow. If the server has no room for it, assign
+// returns an error, and the connection must end.
+func (c *conn) assign(r *request) error {
+	c.entry.Used(r.received)
+	r.reply.Crowded = c.srv.table.Crowded()
+	flow := r.flow()
+	if flow == c.flow {
+		return nil
+	}
+	c.flow = flow
+	dropped, idle := c.srv.table.Assign(&c.entry, flow, r.received)
+	if dropped == nil {
+		return nil
+	}
+	if !idle {
+		c.srv.countRefusal()
+	}
+	if dropped != &c.entry {
+		dropped.Close()
+		return nil
+	}
+	return errs.New(errs.Unavailable, "", "the server has too many connections; its limit is %d", c.srv.limits.Connections).
+		WithHint(connectionsHint)
+}
+
+const connectionsHint = "let the programs of a node share an agent, or raise the chunk server's open-file limit and --memory"
+
+// assignByHello refuses a connection before it is used, if its hello names a flow that gets no room.
+// The client then learns the reason, and backs off.
+func (c *conn) assignByHello(r *request) error {
+	if r.Tenant == 0 {
+		return nil
+	}
+	r.Tenant = cmp.Or(c.access.Peer.Tenant, r.Tenant)
+	refusal := c.assign(r)
+	if refusal != nil {
+		_ = c.refuse(r, refusal) // The connection ends either way.
+		_ = c.flush(&c.out)
+	}
+	return refusal
+}
+
+// countRefusal records that a connection which a client needed was closed for lack of room.
+func (s *Server) countRefusal() {
+	refused, now := s.Counters.Refused.Add(1), time.Now().UnixNano()
+	logged := s.refusalLogged.Load()
+	if time.Duration(now-logged) >= refusalLogInterval && s.refusalLogged.CompareAndSwap(logged, now) {
+		s.log.Warn("too many connections: refusing those of the class and tenant that have the most",
+			"limit", s.limits.Connections, "refused", refused, "hint", connectionsHint)
+	}
+}
