@@ -11,7 +11,7 @@ import (
 
 // One goroutine receives a connection's bytes, and decrypts them. A core does about 2 GB/s of that,
 // so large reads use further connections to a server once the first has a backlog. Small reads
-// stay on the first. For writes, see uploads.go.
+// stay on the first, and so does everything while the server is crowded. For writes, see uploads.go.
 
 const (
 	// extraConnections is how many more a lane may have to each server.
@@ -59,6 +59,9 @@ func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane tra
 		return first, nil
 	}
 	state := meter.Backlog()
+	if state.Crowded { // The further ones close once they are idle.
+		return first, nil
+	}
 	best, least := first, state.Expected
 	for i := 0; i < len(s.bulk) && least >= busyBytes; i++ {
 		switch conn := s.peekIn(s.bulk[i], server, lane); {

@@ -34,6 +34,7 @@ type Peers struct {
 
 	pool     Pool
 	bulk     []Pool // further connections, for large reads and fast writers
+	overflow Pool   // a connection for each class, for the lanes that do not fit into pool
 	limits   limits
 	refusals sync.Map     // by server: why the last attempt to connect failed
 	uploads  sync.Map     // by server: its *upload
@@ -54,10 +55,11 @@ type Target struct {
 // New returns Peers that connect over t on first use.
 func New(s *session.Session, t transport.Transport, y *cpuyield.Yielder) *Peers {
 	hello := func(_ string, lane transport.Lane) frame.HelloBody {
-		return frame.HelloBody{Cell: s.Cell(), Job: jobOf(lane), Class: classOf(lane)}
+		return frame.HelloBody{Cell: s.Cell(), Job: jobOf(lane), Class: classOf(lane), Tenant: tenantOf(lane)}
 	}
 	options := transport.PoolOptions{LaneHello: hello}
 	p := NewWith(s, transport.NewPool(t, options), &erasure.Set{}, y)
+	p.overflow = transport.NewPool(t, options)
 	for range extraConnections {
 		p.bulk = append(p.bulk, transport.NewPool(t, options))
 	}
@@ -85,6 +87,9 @@ func (s *Peers) Go(f func()) bool { return s.tasks.Go(f) }
 // Close closes all connections. The caller has canceled the session's context.
 func (s *Peers) Close() {
 	s.pool.Close()
+	if s.overflow != nil {
+		s.overflow.Close()
+	}
 	for _, pool := range s.bulk {
 		pool.Close()
 	}
@@ -170,6 +175,17 @@ func jobOf(lane transport.Lane) qos.JobID {
 	return qos.JobID(lane &^ 0xff)
 }
 
+// tenantOf returns the tenant whose requests a lane carries, or 0 if the lane does not say.
+func tenantOf(lane transport.Lane) layout.TenantID {
+	switch {
+	case lane == transport.Shared:
+		return layout.DefaultTenantID
+	case jobOf(lane) != 0:
+		return 0
+	}
+	return layout.TenantID(lane >> 8)
+}
+
 // classOf returns the class whose requests a lane carries.
 func classOf(lane transport.Lane) layout.Class {
 	if lane == transport.Shared {
@@ -220,15 +236,15 @@ func (s *Peers) ConnectError(server layout.ServerID) error {
 	return err
 }
 
-// dial returns a lane's connection, or the shared one if there are too many.
+// dial returns a lane's connection, or one that its whole class shares if there are too many.
 func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport.Lane) (transport.Conn, error) {
 	a, ok := s.Session.Places.Address(server)
 	if !ok {
 		return nil, errs.New(errs.Unavailable, "", "no address is known")
 	}
 	conn, err := s.pool.GetLane(ctx, a.Data, lane)
-	if errs.KindOf(err) == errs.Overloaded {
-		conn, err = s.pool.GetLane(ctx, a.Data, transport.Shared)
+	if errs.KindOf(err) == errs.Overloaded && s.overflow != nil {
+		conn, err = s.overflow.GetLane(ctx, a.Data, LaneOf(&frame.Request{Class: classOf(lane)}))
 	}
 	if errs.KindOf(err) == errs.WrongCell {
 		return nil, errs.New(errs.Unavailable, "", "a server of another cell answers at %s", a.Data)

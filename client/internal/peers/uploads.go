@@ -38,12 +38,16 @@ func (s *Peers) uploadTo(server layout.ServerID) *upload {
 
 // forWrite returns the open connection that should carry a request to a device, or nil if there is none.
 func (s *Peers) forWrite(t Target, lane transport.Lane) transport.Conn {
+	first := s.Peek(t.Server, lane)
+	if meter, measured := first.(backlog.Meter); measured && meter.Backlog().Crowded {
+		return first
+	}
 	if i := s.uploadTo(t.Server).indexOf(t.Device) % (1 + len(s.bulk)); i > 0 {
 		if conn := s.peekIn(s.bulk[i-1], t.Server, lane); conn != nil {
 			return conn
 		}
 	}
-	return s.Peek(t.Server, lane)
+	return first
 }
 
 // deliverWrite is Deliver for an append or a sync.
@@ -66,7 +70,7 @@ func (s *Peers) sendWrite(conn transport.Conn, t Target, call *transport.Call) e
 		return err
 	}
 	meter, measured := conn.(backlog.Meter)
-	if bytes < largeRead || !measured || meter.Backlog().RDMA {
+	if bytes < largeRead || !measured || meter.Backlog().RDMA || meter.Backlog().Crowded {
 		return nil
 	}
 	further := s.uploadTo(t.Server).sent(bytes, s.Session.RT.Now())

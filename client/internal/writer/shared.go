@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"strake/internal/cpuyield"
+	"strake/internal/layout"
 	"strake/proto/stripe/build"
 )
 
@@ -22,37 +23,54 @@ type Shared struct {
 	yield   *cpuyield.Yielder
 	workers int
 	slots   chan struct{}
-	// A copy queues here first, so that few copies are ahead of a stripe that waits for a
-	// slot. The stripe's timeout runs from its cut, and its servers would be taken for slow.
-	copiers chan struct{}
+
+	mu    sync.Mutex
+	lines map[line]chan struct{} // guarded by mu
 
 	completions, flights, syncCalls sync.Pool
+}
+
+// line is a queue in which large work waits before it competes for a slot, so that little of any one
+// line is ahead of another's work. Each class has its own. So do copies, because a stripe's timeout runs
+// from its cut, and its servers would be taken for slow if it waited behind them.
+type line struct {
+	class  layout.Class
+	copies bool
 }
 
 // NewShared returns the shared state for a process that runs on so many processors. The
 // Yielder may be nil.
 func NewShared(builder *build.Builder, y *cpuyield.Yielder, processors int) *Shared {
 	n := max(1, processors-1)
-	return &Shared{builder: builder, yield: y, workers: min(maxWorkers, processors), slots: make(chan struct{}, n), copiers: make(chan struct{}, n)}
+	return &Shared{builder: builder, yield: y, workers: min(maxWorkers, processors), slots: make(chan struct{}, n), lines: map[line]chan struct{}{}}
 }
 
 // limit runs work on n bytes, in a slot unless they are few.
-func (s *Shared) limit(n int, work func()) {
+func (s *Shared) limit(l line, n int, work func()) {
 	if n > smallJob {
+		front := s.frontOf(l)
+		front <- struct{}{}
+		defer func() { <-front }()
 		s.slots <- struct{}{}
 		defer func() { <-s.slots }()
 	}
 	work()
 }
 
+// frontOf returns the semaphore of a line's work that has a slot, or competes for one.
+func (s *Shared) frontOf(l line) chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lines[l] == nil {
+		s.lines[l] = make(chan struct{}, cap(s.slots))
+	}
+	return s.lines[l]
+}
+
 // copy copies in steps, because the garbage collector cannot stop a goroutine within one, and
 // all other goroutines stay stopped until it has.
-func (s *Shared) copy(dst, src []byte) {
-	if len(src) > smallJob {
-		s.copiers <- struct{}{}
-		defer func() { <-s.copiers }()
-	}
-	s.limit(len(src), func() {
+func (s *Shared) copy(class layout.Class, dst, src []byte) {
+	s.limit(line{class: class, copies: true}, len(src), func() {
 		for step := range slices.Chunk(src, smallJob) {
 			dst = copyStep(dst, step)
 			s.yield.After(len(step))

@@ -83,7 +83,7 @@ func (w *Writer) copyAndSubmit(ctx context.Context, p []byte, off int64, durable
 		err = w.readEdges(ctx, data, r, head, len(p))
 	}
 	if err == nil {
-		w.cfg.Shared.copy(data[head:], p)
+		w.cfg.Shared.copy(w.cfg.Class(), data[head:], p)
 		w.cfg.Stats.CopiedBytes.Add(uint64(len(p)))
 		w.cfg.Stats.Writes.Add(1)
 		w.cfg.Stats.WrittenBytes.Add(uint64(len(p)))
