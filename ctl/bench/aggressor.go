@@ -33,6 +33,8 @@ func (i *interference) newAggressor(name, volume string, victim *worker.Process)
 		return idle{}, nil
 	case cases.Sharing:
 		return &inside{i: i, hand: victim}, nil
+	case i.matrix.Crowd.Name:
+		return &crowd{i: i, load: i.matrix.Crowd, volume: volume}, nil
 	case cases.Rebuilding, cases.Scrubbing:
 		return i.newMaintenance(name)
 	}

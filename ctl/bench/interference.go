@@ -108,7 +108,7 @@ func (i *interference) inCell(ctx context.Context) (err error) {
 
 // startVictims starts the victims' processes and opens their volume.
 func (i *interference) startVictims(ctx context.Context, volume string) (err error) {
-	for _, v := range cases.Victims() {
+	for _, v := range i.matrix.Victims[cases.Alone] {
 		h, err := i.startVictim(ctx, v, volume)
 		if err != nil {
 			return err

@@ -14,7 +14,6 @@ import (
 	"strake/e2e/internal/hardware"
 	"strake/e2e/internal/rig"
 	"strake/internal/membudget"
-	"strake/meta/server"
 )
 
 // cluster is a running scene: a cell and its GPU nodes.
@@ -43,8 +42,7 @@ func startCluster(t *testing.T, s scene) *cluster {
 
 	c := &cluster{scene: s, t: t, random: rand.New(rand.NewPCG(s.seed, 0))}
 	machines := rig.Machines{Servers: s.servers, Drive: s.drive, ServerLink: 25 * hardware.Gbit, NodeLink: 25 * hardware.Gbit, Connection: 2 * hardware.GB}
-	defaults := server.Timing{Control: time.Second} // The zero value would select the short times of tests.
-	c.Rig = rig.Start(t, machines, inprocess.Options{ShardLength: shardLength, Timing: defaults})
+	c.Rig = rig.Start(t, machines, inprocess.Options{ShardLength: shardLength})
 	c.admin = c.Dial(c.AddNode())
 	var trainingNode *hardware.Host
 	for rank := range trainingNodes {

@@ -26,6 +26,7 @@ func TestReport(t *testing.T) {
 	t.Run("fast", base.reportCases)
 	base.drive = denseFlash
 	t.Run("dense", base.reportCases)
+	t.Run("crowd", base.reportCrowd)
 	t.Run("link", base.reportLink)
 	t.Run("drive-stalls", base.reportDriveStalls)
 }

@@ -50,6 +50,8 @@ type scene struct {
 	stalls, driveStalls bool
 	// slowLink gives the node that both trains and infers a link of 1 Gbit/s with a deep queue.
 	slowLink bool
+	// agents makes the programs of a crowd's node share one client, and puts inference behind the first.
+	agents bool
 	// hotBytes restricts inference to the start of the dataset, unless it is 0.
 	hotBytes int64
 	// pause is how long the cell idles between two checkpoints.

@@ -66,3 +66,12 @@ func TestAMatrixHoldsWhatWasAskedForAndEachVictimAlone(t *testing.T) {
 		t.Errorf("%v, want the pattern refused that matches nothing", err)
 	}
 }
+
+func TestTheCrowdRunsOnlyIfItIsNamed(t *testing.T) {
+	for pattern, victims := range map[string]int{"*:*": 0, "*:training-*": 0, "*:training-crowd": 3, "inference-2m:training-crowd": 1} {
+		m, err := NewMatrix(pattern)
+		if got := len(m.Victims["training-crowd"]); err != nil || got != victims || len(m.Victims[Alone]) > 3 {
+			t.Errorf("%s: the crowd has %d victims, want %d; %d run alone (%v)", pattern, got, victims, len(m.Victims[Alone]), err)
+		}
+	}
+}

@@ -40,6 +40,23 @@ func AggressorLoads() []Case {
 // is no part of the matrix unless it is named.
 const Sharing = "own-checkpoint-writes"
 
+// crowd is an aggressor of many processes. It takes gigabytes of memory, so it runs only if a pattern spells its name out.
+func crowd() Case {
+	return Case{Name: "training-crowd", Block: 4 * MiB, Depth: 32, Random: true, Class: "training", Clients: 16}
+}
+
+// crowdVictims are the victims of the crowd. They lie on both sides of the size from which a read's reply
+// needs buffers of its own, and the last reads the blocks of a KV cache.
+func crowdVictims() []Case {
+	return []Case{
+		{Name: "inference-32k", Block: 32 * KiB, Depth: 16, Random: true, Class: "inference", Rate: 50},
+		{Name: "inference-64k", Block: 64 * KiB, Depth: 16, Random: true, Class: "inference", Rate: 50},
+		{Name: "inference-2m", Block: 2 * MiB, Depth: 4, Random: true, Class: "inference", Rate: 5},
+	}
+}
+
+func allVictims() []Case { return append(Victims(), crowdVictims()...) }
+
 // Aggressors that are the cell's own work.
 const (
 	Rebuilding = "rebuild"
@@ -56,27 +73,31 @@ func Aggressors() []string {
 }
 
 // known are the aggressors that a pattern may name.
-func known() []string { return append(Aggressors(), Sharing) }
+func known() []string { return append(Aggressors(), Sharing, crowd().Name) }
 
 // Matrix is what is asked for: by aggressor, the victims beside it.
 type Matrix struct {
 	Aggressors []string
 	Victims    map[string][]Case // by aggressor
+	Crowd      Case              // the aggressor that is many processes
 }
 
 // NewMatrix chooses pairs `victim:aggressor` by patterns, comma-separated; empty:
 // all but those of sharing. Every victim that is chosen also runs alone, first. Error: InvalidArgument.
 func NewMatrix(patterns string) (Matrix, error) {
-	m := Matrix{Victims: map[string][]Case{}}
-	names := known()
+	m := Matrix{Victims: map[string][]Case{}, Crowd: crowd()}
+	names := append(Aggressors(), Sharing)
 	if patterns == "" {
 		patterns, names = "*:*", Aggressors()
 	}
 	chosen := map[string]bool{}
 	for _, p := range strings.Split(patterns, ",") {
-		found := false
-		for _, v := range Victims() {
-			for _, a := range names {
+		found, victims, aggressors := false, Victims(), names
+		if strings.HasSuffix(strings.TrimSpace(p), ":"+crowd().Name) {
+			victims, aggressors = crowdVictims(), []string{crowd().Name}
+		}
+		for _, v := range victims {
+			for _, a := range aggressors {
 				if ok, err := path.Match(strings.TrimSpace(p), v.Name+":"+a); ok && err == nil {
 					found, chosen[v.Name+":"+a], chosen[v.Name+":"+Alone] = true, true, true
 				}
@@ -84,11 +105,12 @@ func NewMatrix(patterns string) (Matrix, error) {
 		}
 		if !found {
 			return m, errs.New(errs.InvalidArgument, "choose pairs", "no pair matches %q", p).
-				WithHint("VICTIM:AGGRESSOR; victims %s; aggressors %s", strings.Join(namesOf(Victims()), ", "), strings.Join(known(), ", "))
+				WithHint("VICTIM:AGGRESSOR; victims %s; aggressors %s; the victims of %s are %s",
+					strings.Join(namesOf(Victims()), ", "), strings.Join(known(), ", "), crowd().Name, strings.Join(namesOf(crowdVictims()), ", "))
 		}
 	}
 	for _, a := range known() {
-		for _, v := range Victims() {
+		for _, v := range allVictims() {
 			if chosen[v.Name+":"+a] {
 				m.Victims[a] = append(m.Victims[a], v)
 			}

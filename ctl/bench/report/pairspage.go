@@ -26,7 +26,8 @@ func WriteInterference(dir string, r *Interference) (string, error) {
 // sections have, for each victim, its latencies beside every aggressor, with
 // quality of service and without.
 func (r *Interference) sections() (list []section) {
-	for _, v := range append(cases.Victims(), cases.Control()) {
+	all, _ := cases.NewMatrix("*:*,*:training-crowd") // These patterns always match.
+	for _, v := range append(all.Victims[cases.Alone], cases.Control()) {
 		s := section{Title: v.Name, Words: fmt.Sprintf("%s every %.3g ms, counted from when each was due.", BytesText(float64(v.Block)), 1e3/v.Rate)}
 		for _, from := range []struct {
 			title string

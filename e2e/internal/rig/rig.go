@@ -12,6 +12,7 @@ import (
 	"strake/internal/network/memnet"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
+	"strake/meta/server"
 )
 
 const (
@@ -39,6 +40,7 @@ type Rig struct {
 }
 
 // Start starts a cell, and must be called in a bubble. It fills in the options that concern hardware.
+// The cell has the timers of a real one.
 func Start(t inprocess.T, m Machines, o inprocess.Options) *Rig {
 	wires := memnet.New()
 	wires.Latency = wireLatency
@@ -50,6 +52,7 @@ func Start(t inprocess.T, m Machines, o inprocess.Options) *Rig {
 	// A bubble must not end while a piece still crosses a link.
 	t.Cleanup(func() { time.Sleep(time.Minute) })
 	o.Network, o.Direct, o.Host = wires, true, r.sw.AddHost(0)
+	o.Timing = server.Timing{Control: time.Second} // The zero value would select the short times of tests.
 	o.Chunkds, o.Disks = m.Servers, r.disksOf
 	o.ChunkdHost = func(server int) network.Network { return r.Hosts[server] }
 	r.Cell = inprocess.Start(t, o)

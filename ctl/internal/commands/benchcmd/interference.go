@@ -31,8 +31,12 @@ func (a *app) benchInterference() *cobra.Command {
 quality of service. A bare TCP echo alongside the same aggressors is the control. Victims run
 at a fixed rate, and latency is measured from each operation's scheduled start.
 
-Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggressors, ", ") + `.`,
-		Example: "  strake bench interference --seconds 5\n  strake bench interference --emulate-device= --cache cold\n  strake bench interference --pairs 'inference-*:checkpoint-writes' --repeat 5 -o json",
+Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggressors, ", ") + `.
+
+The crowd is 16 processes that each read 4 MiB at a depth of 32, and needs 4 GiB of memory. It runs only
+if --pairs spells its name out. Its victims are inference-32k, inference-64k and inference-2m.`,
+		Example: "  strake bench interference --seconds 5\n  strake bench interference --emulate-device= --cache cold\n  strake bench interference --pairs 'inference-*:checkpoint-writes' --repeat 5 -o json\n" +
+			"  strake bench interference --pairs '*:training-crowd' --emulate-device= --cache cold --repeat 10",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := a.throwaway(cmd, &o, bytes); err != nil {
 				return err

@@ -1,0 +1,109 @@
+package qos
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/e2e/internal/hardware"
+	"strake/internal/skiptest"
+)
+
+const (
+	ranksOfNode = 8
+	// Each reader of a crowd keeps 64 MiB in flight.
+	crowdReadBytes, crowdDepth = 4 * mib, 16
+)
+
+// crowd is many programs that read the dataset as fast as they can.
+type crowd struct {
+	programs []*client.Cell
+	volumes  []*client.Volume
+	read     []atomic.Int64 // the bytes that each has read
+}
+
+// newCrowd starts the programs of a training job. With agents, the ranks of a node share one client, as they do behind an agent.
+func (c *cluster) newCrowd(readers int) *crowd {
+	k := &crowd{read: make([]atomic.Int64, readers)}
+	var node *hardware.Host
+	var program *client.Cell
+	for rank := range readers {
+		if rank%ranksOfNode == 0 {
+			node = c.AddNode()
+		}
+		if rank%ranksOfNode == 0 || !c.agents {
+			program = c.Dial(node)
+		}
+		k.programs, k.volumes = append(k.programs, program), append(k.volumes, c.open(program, "dataset", "training"))
+	}
+	return k
+}
+
+// startReading has all programs of a crowd begin at once.
+func (c *cluster) startReading(k *crowd) (stop func()) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var reads sync.WaitGroup
+	for rank, v := range k.volumes {
+		// The dataset repeats every 4 MiB, so a reader's reads can share one buffer. That saves the rig 12 GiB.
+		buffer := make([]byte, crowdReadBytes)
+		for range crowdDepth {
+			random := c.newRandom()
+			reads.Go(func() { c.readGreedily(ctx, v, buffer, random, &k.read[rank]) })
+		}
+	}
+	return func() {
+		cancel()
+		reads.Wait()
+	}
+}
+
+func (c *cluster) readGreedily(ctx context.Context, v *client.Volume, p []byte, random *rand.Rand, count *atomic.Int64) {
+	for {
+		n, err := v.ReadAtContext(ctx, p, random.Int64N(v.Size()/crowdReadBytes)*crowdReadBytes)
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			c.t.Error(err)
+			return
+		}
+		count.Add(int64(n))
+	}
+}
+
+// take returns the bytes that the crowd has read since the last call, and the slowest reader's as a part of the mean.
+func (k *crowd) take() (total int64, slowest float64) {
+	var each []int64
+	for i := range k.read {
+		each = append(each, k.read[i].Swap(0))
+		total += each[i]
+	}
+	return total, float64(slices.Min(each)) * float64(len(each)) / float64(total)
+}
+
+// extraBytes returns what the crowd has requested for hedges and degraded reads.
+func (k *crowd) extraBytes() (sum int64) {
+	for _, v := range k.volumes {
+		sum += int64(v.Stats().ExtraBytes)
+	}
+	return sum
+}
+
+// Each reader waits for seconds, and gets a reply from a server only a few times a second.
+func TestACrowdThatOverloadsTheDrivesGetsTheirRateInFairShares(t *testing.T) {
+	skiptest.Long(t, "it moves several gigabytes")
+	s := scene{servers: 3, drive: hardware.DriveModel{Read: 50 * mib, Write: hardware.GB}, seed: 1, objective: 5 * time.Millisecond}
+	s.play(t, func(c *cluster) {
+		k := c.newCrowd(24)
+		rate, slowest := c.overload(k)
+		if extra := k.extraBytes() / mib; rate < 100 || slowest < 0.6 || extra > 100 {
+			c.t.Errorf("the crowd got %.0f MiB/s, and its slowest reader %.2f of the mean; hedges took %d MiB", rate, slowest, extra)
+		}
+		c.t.Logf("%.0f MiB/s, and %.2f for the slowest", rate, slowest)
+	})
+}
