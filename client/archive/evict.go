@@ -100,7 +100,7 @@ func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client
 		case len(tag.Holds) > 0:
 			return tag, errs.New(errs.Busy, "", "it is held by %s", tag.Holds[0]).WithHint("release the hold with `strake tag release`")
 		case len(tag.Clones) > 0 && strings.HasPrefix(tag.Name, tag.Clones[0]+"@"):
-			return tag, errs.New(errs.Busy, "", "its volume builds on it, after a rollback or an import with --base").
+			return tag, errs.New(errs.Busy, "", "its volume builds on it, after a rollback").
 				WithHint("evict or remove the snapshots that were taken since, and run `strake volume flatten %s`", tag.Clones[0])
 		case len(tag.Clones) > 0:
 			return tag, refuseCloned(ctx, cell, tag.Clones[0])

@@ -41,9 +41,7 @@ type ImportOptions struct {
 	Dereference bool
 	// Base is a version, volume@tag, whose entries the new one has too, unless an input has a file
 	// or link of the same name. There may then be no inputs. The files of a version in the same
-	// volume are neither read nor written. If later imports have changed them in the volume, it is
-	// first rolled back to Base, which gives it a new ID and keeps Base from being evicted. A
-	// dataset that has had versions evicted gets a copy of those files instead.
+	// volume are neither read nor written, if they are still in place.
 	Base string
 	// Exclude leaves out the entries of the inputs and of Base whose paths in the dataset match a
 	// pattern, and all below them. Patterns are those of path.Match, with ** for any number of
@@ -293,13 +291,8 @@ func (im *importer) begin(ctx context.Context, tag string) (err error) {
 	}
 	if im.base == nil {
 		im.latest = openLatest(ctx, t, im.o.Class)
-	} else {
-		if err := im.base.compare(ctx, t); err != nil {
-			return err
-		}
-		if err := im.rewind(ctx, tag); err != nil {
-			return err
-		}
+	} else if err := im.base.compare(ctx, t); err != nil {
+		return err
 	}
 	im.changes.earlier = cmp.Or(im.base, im.latest)
 	im.result.Resumed = t.trailer.State != index.Complete && t.trailer.FilesEnd > 0

@@ -24,7 +24,7 @@ func (pl *plan) flattens(page []state.Volume) {
 	for i := range page {
 		v := &page[i]
 		f, ok := pl.view.SnapshotByID(v.Origin)
-		if v.Origin == 0 || !ok || !f.Removed || v.Flat != 0 || v.Flattening || pl.taggedAndUncounted(v) {
+		if v.Origin == 0 || !ok || !f.Removed || v.Flat != 0 || v.Flattening {
 			delete(pl.p.cleaning.weighed, v.ID)
 			continue
 		}
@@ -42,21 +42,6 @@ func (pl *plan) flattens(page []state.Volume) {
 			pl.add(Flatten{Volume: v.ID})
 		}
 	}
-}
-
-// taggedAndUncounted reports whether a branch has a tag, and no root of its own. What it inherits
-// is then unknown, and may seem to be nothing. Its tag would keep the origin beside the copies, so
-// flattening could double its space for as long as the tag lasts.
-func (pl *plan) taggedAndUncounted(v *state.Volume) bool {
-	if v.Counted() {
-		return false
-	}
-	for f := range pl.view.NewestFirst(v.ID) {
-		if f.Kind == state.TagSnapshot {
-			return true
-		}
-	}
-	return false
 }
 
 // copies is what the flattening of a branch stores anew, in bytes on all shards.
