@@ -300,6 +300,15 @@ def test_dcp_loads_the_state_of_an_earlier_release_during_a_pass(versions, tmp_p
     assert len(list(sampler)) == 4
 
 
+def test_dcp_loads_an_unmarked_state_into_one_that_the_program_took_during_a_pass(versions, tmp_path):
+    sampler = DistributedSampler(Dataset(versions[0]))
+    next(iter(sampler))
+    state = sampler.state_dict()
+    through_dcp({"size": 10, "seed": 0, "epoch": 0, "position": 6}, state, tmp_path)
+    sampler.load_state_dict(state)
+    assert len(list(sampler)) == 4
+
+
 @pytest.mark.parametrize("drop_last", [False, True])
 @pytest.mark.parametrize("size", [50, 150])
 def test_the_state_of_a_finished_epoch_fits_any_dataset(size, drop_last):

@@ -1,14 +1,17 @@
 """Marks a sampler's state with the version of the data and the kind of order that its position refers to.
 
-The mark is the item "fingerprint". torch.distributed.checkpoint is an exception: it loads exactly the
-items that the receiving sampler has, and refuses a checkpoint that lacks one, such as that of an earlier
-release. There the mark travels in the upper half of the seed, on which neither order depends.
+torch.distributed.checkpoint loads exactly the values that the receiving state has, and refuses a
+checkpoint that lacks one, such as that of an earlier release. So the mark must not add a value. It is the
+only key of the item "fingerprint", and leads to an empty dict, which such a checkpoint leaves out. When
+that package takes the state itself, the mark travels in the upper half of the seed, on which neither
+order depends.
 """
 
 from __future__ import annotations
 
 import zlib
 from collections.abc import Mapping
+from typing import Any
 
 from ._batched import BatchedDataset, datasets_in
 from ._job import called_by
@@ -27,11 +30,11 @@ def of(dataset: object, order: str) -> int | None:
     return zlib.crc32(repr((order, versions)).encode()) % _FINGERPRINTS
 
 
-def mark(state: dict[str, int], fingerprint: int | None) -> dict[str, int]:
+def mark(state: dict[str, int], fingerprint: int | None) -> dict[str, Any]:
     if fingerprint is None:
         return state
     if not called_by("torch.distributed.checkpoint."):
-        return {**state, _KEY: fingerprint}
+        return {**state, _KEY: {str(fingerprint): {}}}
     if not has_room(state["seed"]):
         return state
     return {**state, "seed": (_MARKED_SEED * _FINGERPRINTS + fingerprint) * _SEEDS + int(state["seed"])}
@@ -41,8 +44,10 @@ def has_room(seed: int) -> bool:
     return 0 <= seed < _SEEDS
 
 
-def read(state: Mapping[str, int]) -> tuple[int, int | None]:
+def read(state: Mapping[str, Any]) -> tuple[int, int | None]:
     """Return a state's seed, and its fingerprint if it has one."""
     upper_half, seed = divmod(int(state["seed"]), _SEEDS)
     marker, fingerprint = divmod(upper_half, _FINGERPRINTS)
-    return (seed, fingerprint) if marker == _MARKED_SEED else (state["seed"], state.get(_KEY))
+    if marker == _MARKED_SEED:
+        return seed, fingerprint
+    return state["seed"], next(map(int, state.get(_KEY, ())), None)

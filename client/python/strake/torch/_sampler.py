@@ -211,7 +211,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     def _drawn(self) -> int:
         return self._pass.drawn if self._pass else self._yielded
 
-    def state_dict(self, consumed: int | None = None) -> dict[str, int]:
+    def state_dict(self, consumed: int | None = None) -> dict[str, Any]:
         """Return the state after the batches that the DataLoader has delivered, without those that it fetched ahead.
 
         If something else fetches ahead of the training loop, pass the number of samples that this
@@ -269,7 +269,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             raise errors.InvalidArgumentError(f"consumed is {given}, and this pass has yielded {drawn}")
         return consumed
 
-    def load_state_dict(self, state: Mapping[str, int]) -> None:
+    def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Make the next pass continue where the state was taken.
 
         A state from between two epochs fits any dataset. One from within an epoch needs the same version.
