@@ -132,7 +132,7 @@ func TestCheckRefusesWhatTheDaemonRefuses(t *testing.T) {
 	}
 	for text, want := range map[string]string{chunkd + "listen = ':7410'": "wildcard", meta + "listen = ':7400'": "--advertise",
 		agent + "socket = '@a'": "--socket", agent + "metrics = '9420'": "HOST:PORT", "tenant = 'A'": "tenant",
-		"[chunkd]\ndevice = ['.']\nmemory = '200M'": "for 1 device need"} {
+		"[chunkd]\ndevice = ['.']\nmemory = '199M'": "for 1 device need"} {
 		if _, bad, code := run("config", "check", "--config", writeConfig(t, text)); code != cli.ExitFailed || !strings.Contains(bad, want) {
 			t.Errorf("check of %q: exit %d, %s", text, code, bad)
 		}
