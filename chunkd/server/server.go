@@ -149,6 +149,9 @@ func (s *Server) Serve(l net.Listener) error {
 		nc, err := l.Accept()
 		if err == nil {
 			pause = 0
+			for s.table.MustWait(time.Now()) {
+				time.Sleep(time.Millisecond)
+			}
 			s.start(nc)
 			continue
 		}

@@ -12,6 +12,8 @@ import (
 const (
 	// idleAfter is the time without a request after which a connection makes room for any other.
 	idleAfter = 5 * time.Second
+	// greetWithin is how long a connection beyond the limit has to name its flow, before a newer one may replace it.
+	greetWithin = 250 * time.Millisecond
 	// sampled is among how many connections the least recently used one is chosen.
 	sampled = 32
 )
@@ -63,6 +65,16 @@ func NewConnections(limit int) *Connections {
 // Crowded reports whether so few connections are left that clients should do without further ones.
 func (t *Connections) Crowded() bool { return int(t.count.Load()) > t.limit*3/4 }
 
+// MustWait reports whether Add would drop a connection that has not had time to name its flow. That might be
+// one of inference, and its client would learn no reason. New connections should then stay in the kernel's backlog.
+func (t *Connections) MustWait(now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.surplusIsFull() && time.Duration(now.UnixNano()-t.surplus[0].lastUsed.Load()) < greetWithin
+}
+
+func (t *Connections) surplusIsFull() bool { return len(t.surplus) >= max(t.limit/32, 4) }
+
 // Add takes a new connection. The caller must close dropped, unless that is nil.
 func (t *Connections) Add(c *Connection, now time.Time) (dropped *Connection) {
 	c.Used(now)
@@ -72,7 +84,7 @@ func (t *Connections) Add(c *Connection, now time.Time) (dropped *Connection) {
 		t.insert(c, Flow{})
 		return nil
 	}
-	if len(t.surplus) >= max(t.limit/32, 4) {
+	if t.surplusIsFull() {
 		dropped = t.surplus[0]
 		t.remove(dropped)
 	}

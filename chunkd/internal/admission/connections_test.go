@@ -30,3 +30,15 @@ func TestFlowsThatAllWantMoreConnectionsSettleAtFairShares(t *testing.T) {
 		t.Error("a connection was refused although another class has idle ones")
 	}
 }
+
+func TestABurstAtTheLimitWaitsUntilEarlierConnectionsHaveHadTimeToGreet(t *testing.T) {
+	table, now := NewConnections(8), time.Unix(1, 0)
+	for !table.MustWait(now) {
+		if table.Add(&Connection{}, now) != nil {
+			t.Fatal("a connection was dropped at once")
+		}
+	}
+	if table.MustWait(now.Add(greetWithin)) {
+		t.Error("silent connections keep new ones out")
+	}
+}
