@@ -123,7 +123,7 @@ func (c *secureCell) ok(who, line string) string {
 	c.t.Helper()
 	out, bad, code := c.run(who, line)
 	if code != 0 {
-		c.t.Fatalf("%s: %s: exit %d: %s", who, line, code, bad)
+		c.t.Fatalf("%s: %s: exit %d: %s%s", who, line, code, out, bad)
 	}
 	return out
 }
