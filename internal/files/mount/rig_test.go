@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"strake/internal/files"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
@@ -16,26 +17,34 @@ import (
 )
 
 // withTwoMounts runs a test in a directory with two mounts of one file system: a, and b, which
-// caches names for an hour. It unmounts them while the name server still runs.
+// caches names for an hour.
 func withTwoMounts(t *testing.T, test func(dir string)) {
+	dir, cell := t.TempDir(), filestest.New(t, 64<<20)
+	defer mountOn(t, cell, dir+"/a", 0)()
+	defer mountOn(t, cell, dir+"/b", time.Hour)()
+	test(dir)
+}
+
+func openNode(t *testing.T, cell files.Cell) *node.FS {
+	name := layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}
+	fs, err := node.Open(t.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: cell, Name: name})
+	must(t, err)
+	return fs
+}
+
+// mountOn mounts a new node. The test must unmount it while the name server still runs.
+func mountOn(t *testing.T, cell files.Cell, dir string, cacheNames time.Duration) (unmount func()) {
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
 		skiptest.Missing(t, "it needs /dev/fuse and root")
 	}
-	dir := t.TempDir()
-	cell, quiet := filestest.New(t, 64<<20), slog.New(slog.DiscardHandler)
-	name := layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}
-	for path, cacheNames := range map[string]time.Duration{dir + "/a": 0, dir + "/b": time.Hour} {
-		fs, err := node.Open(t.Context(), node.Config{RT: task.Real, Log: quiet, Cell: cell, Name: name})
-		must(t, err)
-		m, err := Start(fs, path, Options{Options: fusemount.Options{Name: "fs", Logger: quiet, Writable: true}, CacheNames: cacheNames})
-		must(t, err)
-		defer func() {
-			must(t, m.Unmount())
-			<-m.Done()
-			must(t, fs.Close(t.Context()))
-		}()
+	fs, o := openNode(t, cell), fusemount.Options{Name: "fs", Logger: slog.New(slog.DiscardHandler), Writable: true}
+	m, err := Start(fs, dir, Options{Options: o, CacheNames: cacheNames})
+	must(t, err)
+	return func() {
+		must(t, m.Unmount())
+		<-m.Done()
+		must(t, fs.Close(t.Context()))
 	}
-	test(dir)
 }
 
 // prelude begins each script of runScripts. A script makes all its calls in one thread.
