@@ -28,6 +28,7 @@ type Files interface {
 	GetAttr(ctx context.Context, inode files.Inode) (attr Attr, linked bool, err error)
 	SetAttr(ctx context.Context, r *filespb.SetAttr) (Attr, error)
 	UsesLeases() bool
+	CheckInvariants() error
 }
 
 // The types in the calls of an FS and its handles.

@@ -34,7 +34,7 @@ func (h *Handle) Exposure() Exposure {
 	f := h.f
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	if f.changed && f.removed || len(f.suspects) > 0 || f.unsettled != nil || f.failedWriters > 0 || f.pages.NeedsMerge() {
+	if f.changed && f.removed() || len(f.suspects) > 0 || f.state() == failed || f.failedWriters > 0 || f.pages.NeedsMerge() {
 		return Exposure{Uncommitted: true}
 	}
 	return Exposure{Uncommitted: f.changed, Logged: true, Version: f.attr.Version}

@@ -32,9 +32,9 @@ func (f *file) commit(stage filespb.Commit_Stage) error {
 		}
 		f.table.mu.Lock()
 		f.interrupt(err)
-		isLast := f.unsettled != nil || isRefusal(err) || files.Damaged(err) || try == commitTries
+		isLast := f.state() == failed || isRefusal(err) || files.Damaged(err) || try == commitTries
 		if isLast && f.releasing != nil { // The other node may want the file in order to free its space.
-			f.locked = false
+			f.dropLock()
 		}
 		f.table.mu.Unlock()
 		if f.settle(f.table.ctx) != nil || isLast || !f.isInterrupted() {
@@ -103,7 +103,7 @@ func (f *file) record(stage filespb.Commit_Stage) error {
 func (f *file) sendCommit(r *filespb.Commit) error {
 	t := f.table
 	t.mu.Lock()
-	session, locked := t.Conn.Session(), f.locked
+	session, locked := t.Conn.Session(), f.locked()
 	t.mu.Unlock()
 	if !locked {
 		return connection.Expired()
@@ -119,7 +119,7 @@ func (f *file) sendCommit(r *filespb.Commit) error {
 	defer t.mu.Unlock()
 	f.attempted = f.extents
 	if err != syscall.ENOSPC { // Taking the lock again shows whether the commit has succeeded.
-		f.locked = false
+		f.dropLock()
 	}
 	return err
 }
@@ -128,8 +128,8 @@ func (f *file) sendCommit(r *filespb.Commit) error {
 func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, removed bool) {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	if f.removed || !f.needsCommit(stage) {
-		return nil, f.removed
+	if f.removed() || !f.needsCommit(stage) {
+		return nil, f.removed()
 	}
 	r = &filespb.Commit{Inode: uint64(f.inode), Keep: f.truncatedAt, Size: f.attr.Size, Stage: stage, Release: f.releasing != nil}
 	r.Deferred, r.Former = f.deferred.Set, f.deferred.Former
@@ -148,7 +148,7 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 // needsCommit reports whether the name server has anything to learn at a stage. A cache shows a file only once it
 // knows that the file is closed, even if nothing was written. The caller holds mu.
 func (f *file) needsCommit(stage filespb.Commit_Stage) bool {
-	cacheAwaitsStage := f.table.IsCache && f.locked && stage > f.stage
+	cacheAwaitsStage := f.table.IsCache && f.locked() && stage > f.stage
 	return f.changed || cacheAwaitsStage
 }
 
@@ -177,7 +177,7 @@ func (f *file) noteCommitted(r *filespb.Commit, reply *filespb.Reply) {
 	f.owned = f.attr.Version
 	f.stage = r.Stage
 	if r.Release {
-		f.locked = false
+		f.dropLock()
 		f.stale = f.attr.Version < f.newest
 	}
 	f.markCommitted()
@@ -193,8 +193,7 @@ func (f *file) noteCommitted(r *filespb.Commit, reply *filespb.Reply) {
 func (f *file) noteRemoved() {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	f.removed = true
-	f.locked = false
+	f.right = nameless
 	f.spills = 0
 }
 

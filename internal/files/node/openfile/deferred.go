@@ -21,7 +21,7 @@ func (f *file) tryToDefer(ctx context.Context, r *filespb.SetAttr) (_ attrs.Attr
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
 	next := f.attr.With(r)
-	willCommit := f.isNew && f.writers > 0 && f.exclusive() && f.unsettled == nil
+	willCommit := f.isNew && f.writers > 0 && f.exclusive() && f.state() != failed
 	if !willCommit || !attrs.OnlyWidens(f.attr, next) {
 		return attrs.Attr{}, false, nil
 	}

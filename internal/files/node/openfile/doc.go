@@ -6,6 +6,33 @@
 // log, from which the node writes them again after a trouble (interruption.go). If that is not possible,
 // the file returns to its last commit, and each handle that was open for writing fails from then on.
 //
+// # States
+//
+// A file is in one of five states, which state.go defines. These events change it:
+//
+//	from          event                                             to           by
+//	clean         a change                                          dirty        touch
+//	dirty         a commit                                          clean        noteCommitted
+//	dirty         a data volume fails, or space runs out            interrupted  interrupt
+//	dirty or      the session ends, a commit's outcome is unknown,  undecided    interrupt,
+//	interrupted   or another process takes the redo log over                     restoreChanges
+//	dirty         any such trouble, with an incomplete redo log     failed       interrupt
+//	undecided     the write lock returns without a conflict         interrupted  regain
+//	undecided     the unknown commit has succeeded                  clean        reconcile
+//	undecided     a conflict, or an author has lost a lock          failed       regain
+//	interrupted   the redo log is written again                     dirty        replay
+//	interrupted   the last close or an unlock cannot commit         failed       commitOrLose
+//	any           a write-back fails, or a writer loses its lock    failed       fail
+//	failed        no write is in flight any more                    clean        settle
+//
+// # Invariants
+//
+//	O1  A clean file has the size and the blocks of its last commit.
+//	O2  The node has the write lock of a dirty file, unless that was removed.
+//	O3  The redo log of an undecided or interrupted file is complete.
+//	O4  A node without a session has no write lock.
+//	O5  Each failed writer counts as a writer, and each writer as a reference.
+//
 // # Terms
 //
 //   - To spill is to give a file's buffer addresses, and to start writing it to a data volume.

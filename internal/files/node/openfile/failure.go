@@ -85,12 +85,6 @@ func (f *file) writesInFlight() bool {
 	return f.inFlight > 0
 }
 
-func (f *file) hasUnsettledLoss() bool {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	return f.unsettled != nil
-}
-
 // settle is drain that handles what it finds. After a loss, it drops the changes since the last
 // commit, and after an interruption only their blocks. It returns only the errors of ctx. The
 // caller holds busy.
@@ -98,9 +92,10 @@ func (f *file) settle(ctx context.Context) error {
 	if err := f.drain(ctx); err == nil || f.writesInFlight() {
 		return err
 	}
-	if f.hasUnsettledLoss() {
+	switch f.currentState() {
+	case failed:
 		f.discardChanges()
-	} else if f.isInterrupted() {
+	case undecided, interrupted:
 		f.discardBlocks()
 	}
 	return nil
@@ -154,7 +149,6 @@ func (f *file) revert() {
 	f.attr.Size = f.committed.size
 	f.attr.Blocks = f.committed.blocks
 	f.stale = true // The commit that failed may have reached the name server.
-	f.locked = false
-	f.removed = false
+	f.right = noRight
 	f.renew()
 }

@@ -23,7 +23,7 @@ const keepAll = blockmap.PastEnd
 // manyExtents is the number from which a node asks only for the changes of a file.
 const manyExtents = 16
 
-// file is an inode that the node has open. All its handles share it.
+// file is an inode that the node has open. All its handles share it. state.go names its states.
 type file struct {
 	table *Table
 	inode files.Inode
@@ -51,10 +51,9 @@ type file struct {
 	reloads    uint64      // counts the versions of other nodes that have replaced the extents
 	needsAll   bool        // the changes since its version did not add up to the file, so the next call asks for all extents
 
-	locked  bool                 // the node has the file's write lock, and lists it in its heartbeats
-	owned   files.Clock          // the version that the file had when the node last held the lock
-	stage   filespb.Commit_Stage // of the last commit since the node took the lock
-	removed bool                 // it has no name, so nothing can be committed, and no lock is needed
+	right right
+	owned files.Clock          // the version that the file had when the node last held the lock
+	stage filespb.Commit_Stage // of the last commit since the node took the lock
 
 	changes
 	// dropped holds the uncommitted extents that a later write or a truncation has replaced. Their own writes may still be in flight.
@@ -116,7 +115,7 @@ func (f *file) drop() {
 		return
 	}
 	delete(f.table.files, f.inode)
-	if f.removed { // No commit will claim its blocks. Its last writer has waited for their writes.
+	if f.removed() { // No commit will claim its blocks. Its last writer has waited for their writes.
 		f.revert()
 	}
 }

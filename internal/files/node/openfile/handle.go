@@ -124,7 +124,7 @@ func (h *Handle) failed() bool { return h.losses != h.f.losses }
 func (h *Handle) Exclusive() bool {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
-	return h.write && !h.failed() && (h.f.exclusive() || h.f.removed)
+	return h.write && !h.failed() && (h.f.exclusive() || h.f.removed())
 }
 
 // Fail records that a write has failed which no program waited for. The file returns to its last commit, and its
@@ -208,8 +208,8 @@ func (h *Handle) removeWriter() {
 	}
 	h.stopKeeping()
 	f.writers--
-	if f.writers == 0 && f.locked {
-		f.locked = false
+	if f.writers == 0 && f.locked() {
+		f.dropLock()
 		f.wakeHandOver()
 		task.Notify(f.table.Wake)
 	}

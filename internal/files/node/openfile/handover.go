@@ -79,7 +79,7 @@ func (f *file) handOver(asked *recall) {
 func (f *file) yield(at time.Time) {
 	f.table.mu.Lock()
 	due := f.asked != nil && !f.readyAt().After(at)
-	if due && f.locked && f.call != nil {
+	if due && f.locked() && f.call != nil {
 		f.watchCall()
 		due = false
 	}
@@ -92,7 +92,7 @@ func (f *file) yield(at time.Time) {
 // readyAt returns the time from which a file that is wanted can be handed over. The caller holds
 // mu.
 func (f *file) readyAt() (ready time.Time) {
-	if !f.locked {
+	if !f.locked() {
 		return ready
 	}
 	return f.activity.ReadyAt(f.asked.at)
@@ -107,7 +107,7 @@ func (f *file) release() {
 	f.wakeHandOver()
 	f.activity.HandedOver()
 	f.call, f.asked = nil, nil
-	if f.locked && f.changed {
+	if f.locked() && f.changed {
 		f.releasing = make(chan struct{})
 		t.mu.Unlock()
 		_ = f.commit(filespb.Commit_WRITING) // The handles get the error.
@@ -117,8 +117,8 @@ func (f *file) release() {
 		f.releasing = nil
 		return
 	}
-	mayBeNew := !f.locked && t.creating > 0 // The reply that gives the node this file may be on its way.
-	f.locked = false
+	mayBeNew := !f.locked() && t.creating > 0 // The reply that gives the node this file may be on its way.
+	f.dropLock()
 	t.mu.Unlock()
 	if !mayBeNew {
 		r := &filespb.Release{Inode: uint64(f.inode), Since: uint64(since)}
@@ -128,7 +128,7 @@ func (f *file) release() {
 
 // exclusive reports whether no other node can have changed the file, or can change it now. The
 // caller holds mu.
-func (f *file) exclusive() bool { return f.locked && f.releasing == nil }
+func (f *file) exclusive() bool { return f.locked() && f.releasing == nil }
 
 // awaitRelease waits until no commit that gives up the lock is in flight.
 func (f *file) awaitRelease(ctx context.Context) error {

@@ -47,7 +47,7 @@ func (f *file) interrupt(cause error) {
 		return
 	}
 	f.interrupted = cmp.Or(f.interrupted, cause)
-	if !f.locked {
+	if !f.locked() {
 		f.suspects = append(f.suspects, f.table.losers...)
 	}
 }
@@ -77,22 +77,22 @@ func (f *file) buffered(ctx context.Context, step func() error) (logOnly bool, e
 	if !files.Damaged(err) && err != syscall.ESTALE { // A commit could not read those blocks either.
 		f.interrupt(err)
 	}
-	if f.interrupted == nil || f.unsettled != nil {
+	if !f.state().livesInLog() {
 		return false, err
 	}
 	return true, nil
 }
 
-// isUndecided reports whether the file has changes that may conflict with another node's.
-func (f *file) isUndecided() bool {
+// needsDecision reports whether the file was interrupted, and its log cannot be used yet, or any more.
+func (f *file) needsDecision() bool {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	return f.interrupted != nil && (!f.locked && !f.removed || len(f.suspects) > 0)
+	return f.interrupted != nil && f.state() != interrupted
 }
 
 // decide is regain for a caller that does not hold busy.
 func (f *file) decide(ctx context.Context) error {
-	if !f.isUndecided() {
+	if !f.needsDecision() {
 		return nil
 	}
 	return f.table.Tasks.Detached(ctx, f.busy, func() error {
@@ -106,7 +106,7 @@ func (f *file) decide(ctx context.Context) error {
 // regain takes the write lock of an interrupted file again, or records that its changes are lost.
 // The caller holds busy.
 func (f *file) regain(ctx context.Context) error {
-	if !f.isUndecided() || f.hasUnsettledLoss() {
+	if f.currentState() != undecided {
 		return nil
 	}
 	defer f.saveLog()
@@ -193,7 +193,7 @@ func (f *file) replay(ctx context.Context) error {
 	if !f.isInterrupted() {
 		return nil
 	}
-	if err := f.drain(ctx); f.writesInFlight() || f.hasUnsettledLoss() {
+	if err := f.drain(ctx); f.writesInFlight() || f.currentState() == failed {
 		return err
 	}
 	f.discardBlocks()
@@ -213,7 +213,7 @@ func (f *file) replay(ctx context.Context) error {
 func (f *file) beginReplay() error {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	if f.unsettled != nil || !f.locked && !f.removed {
+	if f.state() == failed || f.right == noRight {
 		return cmp.Or(f.unsettled, connection.Expired())
 	}
 	f.interruption = interruption{}

@@ -75,7 +75,7 @@ func (t *Table) open(ctx context.Context, o opening) (h *Handle, err error) {
 	t.mu.Unlock()
 	defer f.unhold() // a handle has a reference of its own
 
-	if f.isUndecided() {
+	if f.needsDecision() {
 		if err := f.decide(ctx); err != nil {
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func (t *Table) open(ctx context.Context, o opening) (h *Handle, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case f.attr.Version < least && !f.locked && !o.reopen: // it was removed before the node could fetch that version
+	case f.attr.Version < least && !f.locked() && !o.reopen: // it was removed before the node could fetch that version
 		return nil, syscall.ESTALE
 	case gone && !o.reopen && f.isIncomplete():
 		return nil, syscall.ESTALE
@@ -116,7 +116,7 @@ func (f *file) isIncomplete() bool {
 
 // settleForOpen settles a loss, so that a new handle does not count as one that was open when it happened.
 func (f *file) settleForOpen(ctx context.Context) error {
-	if !f.hasUnsettledLoss() {
+	if f.currentState() != failed {
 		return nil
 	}
 	if err := f.busy.Acquire(ctx); err != nil {
@@ -168,7 +168,7 @@ func (f *file) addWriter() *Handle {
 func (t *Table) adopt(reply *filespb.Reply) *Handle {
 	f := t.hold(files.Inode(reply.Attr.Inode))
 	f.load(reply)
-	f.locked = true
+	f.gainLock()
 	f.owned = files.Clock(reply.Attr.Version)
 	h := f.addWriter()
 	h.keep(leasetime.Save)

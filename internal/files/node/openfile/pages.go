@@ -77,7 +77,7 @@ func (f *file) isDoubtful() bool {
 	defer f.table.mu.Unlock()
 	c := &f.pages
 	holdsAdvisoryLock := f.locks != nil && len(f.locks.Held) > 0
-	needsNoFetch := f.locked || f.changed || f.removed || holdsAdvisoryLock
+	needsNoFetch := f.locked() || f.changed || f.removed() || holdsAdvisoryLock
 	if !c.Tracked() || needsNoFetch {
 		return false
 	}

@@ -59,5 +59,5 @@ func (t *Table) HasUnpublished() bool {
 
 // unpublished reports whether other nodes would not see what the file's writers have written. The caller holds mu.
 func (f *file) unpublished() bool {
-	return f.needsCommit(filespb.Commit_CLOSED) || f.unsettled != nil || f.failedWriters > 0
+	return f.needsCommit(filespb.Commit_CLOSED) || f.state() == failed || f.failedWriters > 0
 }

@@ -66,7 +66,7 @@ func (f *file) commitLines(ctx context.Context) {
 		return
 	}
 	f.table.mu.Lock()
-	removed := f.removed
+	removed := f.removed()
 	f.table.mu.Unlock()
 	if !removed {
 		_ = f.commit(filespb.Commit_WRITING) // The change meets the error if it matters.
@@ -130,7 +130,7 @@ func (f *file) receipt(ctx context.Context) (r redo.Receipt, found bool, err err
 
 // logAttributes records which attributes the next commit sets. The caller holds busy and mu.
 func (f *file) logAttributes(ctx context.Context) {
-	if !f.changed || !f.canRedo() || f.removed {
+	if !f.changed || !f.canRedo() || f.removed() {
 		return
 	}
 	pending := &filespb.Commit{Deferred: f.deferred.Set, Former: f.deferred.Former}

@@ -39,13 +39,17 @@ func (f *file) resume(s suspended.File) {
 	t := f.table
 	f.attr, f.extents = s.Attr, s.Extents
 	f.stale, f.newest, f.owned, f.reloads = s.Stale, s.Newest, s.Owned, s.Reloads
-	f.locked, f.stage, f.isNew = s.Locked, s.Stage, s.IsNew
-	f.removed, f.changed = s.Removed, s.Changed
+	f.stage, f.isNew, f.changed = s.Stage, s.IsNew, s.Changed
+	if s.Removed {
+		f.right = nameless
+	} else if s.Locked {
+		f.right = writeLocked
+	}
 	if s.Loaded {
 		f.renew()
 	}
 	f.markCommitted()
-	if f.removed { // A loss must not return to extents that it gives up.
+	if f.removed() { // A loss must not return to extents that it gives up.
 		f.committed = commit{forked: true}
 	}
 	if s.Interrupted != nil {
@@ -68,7 +72,10 @@ func (f *file) resumeChanges(s *suspended.Changes) {
 		f.table.Log.Error("a file's uncommitted changes are lost", "inode", f.inode, "err", err)
 		return
 	}
-	f.log, f.removed, f.stale = log, s.Removed, false
+	f.log, f.stale = log, false
+	if s.Removed {
+		f.right = nameless
+	}
 	f.restoreChanges(errs.New(errs.NoSpace, "", "the file could not be committed before the mount was restarted"))
 }
 

@@ -18,7 +18,7 @@ func (t *Table) Report(beat *filespb.NodeHeartbeat) {
 	for inode, f := range t.files {
 		beat.Open = append(beat.Open, uint64(inode), uint64(f.attr.Version))
 		f.listPageVersions(beat)
-		if f.locked {
+		if f.locked() {
 			beat.Locks = append(beat.Locks, uint64(inode))
 		}
 	}
@@ -45,11 +45,11 @@ func (t *Table) Maintain(now time.Time) {
 func (t *Table) LoseSession(why error) {
 	clear(t.recent)
 	for _, f := range t.files {
-		removedByCache := f.locked && t.IsCache // A cache removes the files that a session was writing.
+		removedByCache := f.locked() && t.IsCache // A cache removes the files that a session was writing.
 		if removedByCache {
 			f.fail(why)
 		}
-		f.locked = false
+		f.dropLock()
 		if f.locks != nil {
 			f.loseLocks()
 		}

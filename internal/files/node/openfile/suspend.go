@@ -63,8 +63,8 @@ func (t *Table) Describe(s *suspended.Node, handles []*Handle) {
 }
 
 func (h *Handle) describe() suspended.Handle {
-	failed := h.write && (h.failed() || h.f.unsettled != nil || h.f.interrupted != nil)
-	s := suspended.Handle{Inode: h.f.inode, Write: h.write, Tracks: h.tracks, Failed: failed}
+	troubled := h.failed() || h.f.state() == failed || h.f.state().livesInLog()
+	s := suspended.Handle{Inode: h.f.inode, Write: h.write, Tracks: h.tracks, Failed: h.write && troubled}
 	s.Continues = h.write && !h.failed() && h.f.canPassLogOn()
 	if h.f.locks == nil {
 		return s
@@ -80,14 +80,14 @@ func (h *Handle) describe() suspended.Handle {
 
 // canPassLogOn reports whether the file has changes that the next process may commit. The caller holds mu.
 func (f *file) canPassLogOn() bool {
-	return f.interrupted != nil && f.canRedo() && f.unsettled == nil && len(f.suspects) == 0
+	return f.state().livesInLog() && f.canRedo() && len(f.suspects) == 0
 }
 
 func (f *file) describe() suspended.File {
 	var interrupted *suspended.Changes
 	if f.canPassLogOn() {
 		log, _ := f.log.Unsaved()
-		interrupted = &suspended.Changes{Log: log, Removed: f.removed}
+		interrupted = &suspended.Changes{Log: log, Removed: f.removed()}
 	}
 	if cause := cmp.Or(f.unsettled, f.interrupted); cause != nil {
 		f.failWriters(cause) // That is its Exposure, in case the next process crashes before it has saved the log.
@@ -95,9 +95,9 @@ func (f *file) describe() suspended.File {
 	}
 	s := suspended.File{
 		Attr: f.attr, Extents: f.extents, Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
-		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed, Changed: f.changed, Interrupted: interrupted,
+		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed(), Changed: f.changed, Interrupted: interrupted,
 		// A node that uses write leases gives its files up, because the next process would not know which of them were asked for.
-		Locked: f.locked && !f.table.UsesLeases(),
+		Locked: f.locked() && !f.table.UsesLeases(),
 	}
 	s.Attr.Inode = f.inode
 	for _, v := range f.wrote {

@@ -85,7 +85,7 @@ func (f *file) reachedMaxSpills() bool {
 // The caller holds mu.
 func (f *file) touch() {
 	switch {
-	case f.locked || f.removed:
+	case f.right != noRight:
 	case f.attr.Version == f.owned:
 		f.interrupt(connection.Expired())
 	default:

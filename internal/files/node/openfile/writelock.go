@@ -30,7 +30,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 	wait := t.Conn.LockWaiter()
 	for {
 		t.mu.Lock()
-		held := (f.locked || f.removed) && !f.stale && !f.lockMayHaveExpired()
+		held := f.right != noRight && !f.stale && !f.lockMayHaveExpired()
 		since := f.knownVersion()
 		t.mu.Unlock()
 		if held {
@@ -58,7 +58,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 // After a pause, it could otherwise build on a version that another node has replaced, and be lost.
 // The caller holds mu.
 func (f *file) lockMayHaveExpired() bool {
-	return f.locked && !f.changed && f.table.UsesLeases() && f.table.Conn.MayHaveExpired()
+	return f.locked() && !f.changed && f.table.UsesLeases() && f.table.Conn.MayHaveExpired()
 }
 
 // acquireLease is lock for a change through a handle. The caller holds busy.
@@ -69,7 +69,7 @@ func (f *file) acquireLease(ctx context.Context) error {
 	}
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	if f.interrupted != nil && !f.removed { // The blocks under the log may have been freed.
+	if f.interrupted != nil && !f.removed() { // The blocks under the log may have been freed.
 		f.fail(errConflict())
 	}
 	f.keepRemoved()
@@ -79,8 +79,7 @@ func (f *file) acquireLease(ctx context.Context) error {
 // keepRemoved lets the node change a file that has no name. That needs no lock, because the file is this node's alone.
 // The caller holds mu.
 func (f *file) keepRemoved() {
-	f.removed = true
-	f.locked = false
+	f.right = nameless
 	f.stale = false
 }
 
@@ -94,7 +93,7 @@ func (f *file) tookLock(reply *filespb.Reply) {
 	if f.writers > 0 && f.owned != version && !f.table.UsesLeases() {
 		f.failWriters(errs.New(errs.LeaseLost, "", "another node has written the file while this one had no session").WithHint("open the file again"))
 	}
-	f.locked = true
+	f.gainLock()
 	f.owned = version
 	f.stage = filespb.Commit_WRITING
 	if plantedbug.Is(plantedbug.TurnOnOldContent) && f.loaded() && !f.stale {

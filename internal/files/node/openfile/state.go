@@ -1,0 +1,110 @@
+package openfile
+
+import (
+	"fmt"
+	"slices"
+
+	"strake/internal/files/node/blockmap"
+)
+
+// right says why the node may change a file.
+type right int
+
+const (
+	// noRight means that the node must take the write lock first.
+	noRight right = iota
+	// writeLocked means that the node has the write lock, and lists it in its heartbeats.
+	writeLocked
+	// nameless means that the file was removed. It needs no lock, and nothing can be committed.
+	nameless
+)
+
+// state says where a file's uncommitted changes are. The package's comment has the transitions and
+// the invariants.
+type state string
+
+const (
+	// clean means that there are none.
+	clean state = "clean"
+	// dirty means that they are in the buffer and in data volumes, and in the redo log if they fit.
+	dirty state = "dirty"
+	// undecided means that only the redo log has them, and that they may conflict with another
+	// node's changes or depend on a lost lock.
+	undecided state = "undecided"
+	// interrupted means that only the redo log has them, and that the next commit may replay it.
+	interrupted state = "interrupted"
+	// failed means that they are lost, and that the file has yet to return to its last commit.
+	failed state = "failed"
+)
+
+func (s state) livesInLog() bool { return s == undecided || s == interrupted }
+
+// state is derived, because any task can record a trouble while the holder of busy still deals with
+// an earlier one. The worst counts. The caller holds mu.
+func (f *file) state() state {
+	switch {
+	case f.unsettled != nil:
+		return failed
+	case f.interrupted != nil && (f.right == noRight || len(f.suspects) > 0):
+		return undecided
+	case f.interrupted != nil:
+		return interrupted
+	case f.changed:
+		return dirty
+	}
+	return clean
+}
+
+// currentState is state for a caller that does not hold mu.
+func (f *file) currentState() state {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	return f.state()
+}
+
+func (f *file) locked() bool  { return f.right == writeLocked }
+func (f *file) removed() bool { return f.right == nameless }
+
+// gainLock records that the node has got the write lock. The caller holds mu.
+func (f *file) gainLock() {
+	if f.right == noRight {
+		f.right = writeLocked
+	}
+}
+
+// dropLock records that the node no longer counts on the write lock. The caller holds mu.
+func (f *file) dropLock() {
+	if f.right == writeLocked {
+		f.right = noRight
+	}
+}
+
+// CheckInvariants returns an error that names a broken invariant. It is for simulations, which can
+// call it while all of the node's tasks are waiting.
+func (t *Table) CheckInvariants() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, f := range sortedValues(t.files) {
+		if broken := f.brokenInvariant(); broken != "" {
+			return fmt.Errorf("inode %d is %s, and breaks %s", f.inode, f.state(), broken)
+		}
+	}
+	return nil
+}
+
+func (f *file) brokenInvariant() string {
+	hasDirtyExtents := slices.ContainsFunc(f.extents, func(e blockmap.Extent) bool { return e.Dirty })
+	switch s := f.state(); {
+	case s == clean && (hasDirtyExtents || f.growth != 0 || f.attr.Size != f.committed.size):
+		return "O1"
+	case s == dirty && f.right == noRight:
+		return "O2"
+	case s.livesInLog() && !f.canRedo():
+		return "O3"
+	case f.locked() && f.table.Conn.Session() == 0:
+		return "O4"
+	case f.failedWriters < 0 || f.failedWriters > f.writers || f.writers > f.refs:
+		return "O5"
+	}
+	return ""
+}
