@@ -12,6 +12,11 @@
 //   - exclusion: a lock has one holder, and a database's shared memory is on one node.
 //   - success: a call fails only with the error of a timeout, and only if stalls can last for seconds.
 //   - progress: there is no deadlock.
+//   - states: the invariants of package openfile hold after each step.
+//
+// In the scenes jobs, takeovers and losses, one mount also crashes, restarts, pauses and loses its
+// session. A call may then fail only on a lock that another node has wanted during such a loss, or if
+// a mapping has changed its file.
 //
 // To run it:
 //
@@ -20,6 +25,6 @@
 //	go run ./e2e/mountmodel -scene log -first 7 -seeds 1 -trace   print each step
 //
 // The exit code is 1 if a guarantee is violated. The programs avoid the cases that
-// docs/guarantees.md lists under "What Linux does not let a mount prevent". Restarts and crashes of
-// a mount, lost sessions, caches and the request loop of package fusemount are left to other tests.
+// docs/guarantees.md lists under "What Linux does not let a mount prevent". Caches
+// and the request loop of package fusemount are left to other tests.
 package main

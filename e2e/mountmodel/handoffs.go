@@ -17,9 +17,10 @@ type document struct {
 	want  []byte
 	value byte // of the last edit
 	// unknown says that an edit has failed, so that the content can no longer be predicted.
-	unknown bool
-	editing bool
-	shrinks bool // edits may shorten the file
+	unknown     bool
+	editing     bool
+	neverStores bool // edits use no mapping
+	shrinks     bool // edits may shorten the file
 }
 
 func newDocument(w *world) *document {
@@ -56,7 +57,7 @@ func (d *document) edit(f *linux.File) {
 	d.value++
 	data := filled(d.value, 8)
 	switch n := d.random.IntN(4); {
-	case n == 0:
+	case n == 0 && !d.neverStores:
 		copy(d.want, data)
 		d.changed(f.Store(data, 0))
 	case n == 1:
@@ -94,8 +95,10 @@ func (d *document) finish(machines []*linux.Kernel) {
 }
 
 // playLocks has the editors take a lock, which ends by an unlock or with its open file.
-func playLocks(w *world) {
-	d, machines := newDocument(w), w.boot(2, setup{})
+func playLocks(w *world) { newDocument(w).editUnderLocks(w.boot(2, setup{})) }
+
+func (d *document) editUnderLocks(machines []*linux.Kernel) {
+	w := d.world
 	d.shrinks = w.chance(50)
 	for i := range 3 {
 		w.repeat(machines[i%2], 2, func(t linux.Thread) {

@@ -10,7 +10,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/e2e/mountmodel/linux"
+	"strake/internal/caller"
 	"strake/internal/files/filestest"
+	"strake/internal/files/locks"
 	"strake/internal/files/mount"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
@@ -23,40 +25,61 @@ type setup struct {
 	holdsWriteBacks bool
 }
 
-func (w *world) openNode() *node.FS {
+func (w *world) nodeConfig() node.Config {
 	name := layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}
-	fs, err := node.Open(context.Background(), node.Config{RT: w.rt, Log: slog.New(slog.DiscardHandler),
-		Cell: w.cell, Name: name, PageSize: w.pageSize})
+	return node.Config{RT: w.rt, Log: slog.New(slog.DiscardHandler), Cell: w.cell, Name: name, PageSize: w.pageSize}
+}
+
+func (w *world) openNode(cfg node.Config) *node.FS {
+	fs, err := node.Open(context.Background(), cfg)
 	must(err)
 	return fs
 }
 
+func (w *world) kernelConfig(machine rune) linux.Config {
+	trace := func(format string, args ...any) {
+		if w.log != nil {
+			w.trace("%c: %s", machine, fmt.Sprintf(format, args...))
+		}
+	}
+	return linux.Config{Version: w.linux, PageSize: w.pageSize, RT: w.rt, Delay: w.delay, Trace: trace}
+}
+
 // boot returns some machines, each with a real node and a real mount under a model of the kernel.
 func (w *world) boot(count int, s setup) (machines []*linux.Kernel) {
-	for i := range count {
-		trace := func(format string, args ...any) {
-			if w.log != nil {
-				w.trace("%c: %s", 'A'+i, fmt.Sprintf(format, args...))
-			}
-		}
-		k := linux.New(linux.Config{Version: w.linux, PageSize: w.pageSize, RT: w.rt, Delay: w.delay,
-			Trace: trace, HoldsWriteBacks: s.holdsWriteBacks})
+	for i := range rune(count) {
+		cfg := w.kernelConfig('A' + i)
+		cfg.HoldsWriteBacks = s.holdsWriteBacks
+		k, fs := linux.New(cfg), w.openNode(w.nodeConfig())
 		o := mount.Options{Options: fusemount.Options{Logger: slog.New(slog.DiscardHandler)}, CacheNames: s.cacheNames}
-		host := mount.Host{RT: slowStarts{w.rt, w}, Requests: requests{w}, Without: w.without}
-		k.FS = mount.Simulate(w.openNode(), o, host, k)
-		machines = append(machines, k)
+		host := mount.Host{RT: slowStarts{w.rt, w}, Requests: requests{w}, ProgramOf: programOf, Without: w.without}
+		var err error
+		k.FS, err = mount.Simulate(fs, o, host, k)
+		must(err)
+		machines, w.nodes = append(machines, k), append(w.nodes, fs)
 	}
 	return machines
+}
+
+// program is the holder of a lock. Each program of the model is one thread.
+type program uint32
+
+func programOf(l locks.Lock) node.Program { return program(l.PID) }
+
+func (p program) Made(ctx context.Context) bool {
+	id, _ := caller.Of(ctx)
+	return id.Thread == uint32(p)
 }
 
 // requests implements mount.Requests on the history's clock, without signals or prefetching.
 type requests struct{ w *world }
 
-func (r requests) Run(_ *fuse.InHeader, serve func(context.Context) error) fuse.Status {
+func (r requests) Run(in *fuse.InHeader, serve func(context.Context) error) fuse.Status {
+	ctx := caller.With(context.Background(), caller.ID{Thread: in.Pid, Request: in.Unique})
 	if r.w.timeout == 0 {
-		return r.status(serve(context.Background()))
+		return r.status(serve(ctx))
 	}
-	ctx, cancel := r.w.rt.WithTimeout(context.Background(), r.w.timeout)
+	ctx, cancel := r.w.rt.WithTimeout(ctx, r.w.timeout)
 	defer cancel()
 	return r.status(serve(ctx))
 }

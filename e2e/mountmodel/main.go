@@ -38,7 +38,7 @@ func main() {
 				code = 1
 			}
 		}
-		fmt.Printf("%s: %d violations in %d histories; %d of %d calls timed out\n", s.name, violations, h.seed-*first, failed, calls)
+		fmt.Printf("%s: %d violations in %d histories; %d of %d calls failed\n", s.name, violations, h.seed-*first, failed, calls)
 	}
 	os.Exit(code)
 }

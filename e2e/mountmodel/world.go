@@ -48,8 +48,11 @@ type world struct {
 	timeout  time.Duration // of the mounts' requests; 0 is none
 
 	cell     *filestest.Cell
-	outside  *node.FS // a node without a kernel, which prepares and inspects the files
+	outside  *node.FS   // a node without a kernel, which prepares and inspects the files
+	nodes    []*node.FS // those of the mounts that are serving
 	cellDown bool
+	// mayLose says that any program's changes may be lost, which it must learn by EIO.
+	mayLose bool
 	// oldServer makes new nodes work as with a name server of release 0.3.0.
 	oldServer bool
 	// namesChange says that another node replaces the files that programs open.
@@ -74,12 +77,17 @@ func (h history) run() outcome {
 	w.rt.Go(func() {
 		w.cell = filestest.NewOn(w.rt, 1<<30)
 		w.cell.SetFaults(filestest.Faults{Call: w.carry})
-		w.outside = w.openNode()
+		w.outside = w.openNode(w.nodeConfig())
 		h.scene.play(w)
 		ended = true
 	})
 	for !ended && w.violation == "" {
 		w.step()
+		for _, fs := range w.nodes {
+			if err := fs.CheckInvariants(); err != nil {
+				w.violate("states", "%v", err)
+			}
+		}
 		if w.now-w.returnedAt > stuckAfter {
 			w.violate("progress", "no call has returned for %v", stuckAfter)
 		}
@@ -129,6 +137,9 @@ func (w *world) count(err error) {
 		return
 	}
 	w.failed++
+	if w.mayLose && err == syscall.EIO {
+		return
+	}
 	mayRestartTwice := w.namesChange || w.oldServer // The latter restarts an open for a new size too.
 	timedOut := err == syscall.EIO || err == syscall.ESTALE && mayRestartTwice || err == syscall.EBUSY
 	if !timedOut || w.delays.longest < time.Second {

@@ -5,6 +5,7 @@
 //	kv         an ordered map in packed, copy-on-write pages
 //	journal    stores that map on the index volume
 //	locks      the rules of advisory locks
+//	lapse      the proof that the locks of an ended session can be reclaimed
 //	dirlease   the rules of the leases on directories
 //	redo       the log of a file's uncommitted changes
 //	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
@@ -41,4 +42,6 @@
 //	F11 A commit changes none of the attributes that the committing node has shown, whatever the clocks say.
 //	F12 A change that is in a complete redo log is committed exactly once, unless that would break F8 or
 //	    F10, or a close or an unlock has reported its loss.
+//	F13 A lock passes to its node's next session only if no conflicting lock was granted in between, and its file was
+//	    not changed, renamed or removed. The node knows which locks it has lost before it uses that session.
 package files

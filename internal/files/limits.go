@@ -32,6 +32,7 @@ const (
 	MaxOpen       = 1 << 16  // files on one node
 	MaxLinks      = 65000    // names of one inode
 	MaxXattrBytes = 32 << 10 // the names and values of one inode's extended attributes
+	MaxReclaimed  = 50_000   // the advisory locks that a node can take into its next session
 	MaxLocks      = 1024     // the advisory locks of one node on one file
 )
 

@@ -40,7 +40,13 @@ const (
 	entryKey     = "table-entry"
 	// inputsKey has the value of takeovers in the last process that has recorded the slots' inputs.
 	inputsKey = "inputs"
+	// maintainedKey has the value of takeovers in the last process that knows of Maintained.
+	maintainedKey = "maintainer"
 )
+
+// Maintained begins the keys of the ledger that releases before 0.6.0 do not keep up to date. They are
+// removed after such a process has served the mount.
+const Maintained = "maintained/"
 
 // NewConnection returns a connection for a new mount that other processes can take over.
 func NewConnection() (*Connection, error) {
@@ -53,7 +59,7 @@ func NewConnection() (*Connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Connection{Ledger: l}, l.PutJSON(inputsKey, 0)
+	return &Connection{Ledger: l}, errors.Join(l.PutJSON(inputsKey, 0), l.PutJSON(maintainedKey, 0))
 }
 
 // Files returns what Inherit needs. The mount must have started.
@@ -88,8 +94,34 @@ func Inherit(descriptors []int) (*Connection, error) {
 	if string(l.Get(inputsKey)) != strconv.FormatUint(c.takeovers, 10) {
 		requests.forgetInputs()
 	}
+	if err := c.maintain(); err != nil {
+		return nil, err
+	}
 	c.takeovers++
-	return c, errors.Join(l.PutJSON(takeoversKey, c.takeovers), l.PutJSON(inputsKey, c.takeovers))
+	return c, errors.Join(l.PutJSON(takeoversKey, c.takeovers), l.PutJSON(inputsKey, c.takeovers), l.PutJSON(maintainedKey, c.takeovers))
+}
+
+// maintain removes the keys that the last process may have left outdated.
+func (c *Connection) maintain() (err error) {
+	if string(c.Ledger.Get(maintainedKey)) != strconv.FormatUint(c.takeovers, 10) {
+		for _, key := range c.Ledger.Keys(Maintained) {
+			err = errors.Join(err, c.Ledger.Put(key, nil))
+		}
+	}
+	return err
+}
+
+// Simulated returns a connection without a kernel, for the process that follows so many others.
+func Simulated(l *ledger.Ledger, takeovers uint64, releasing map[uint64]bool) *Connection {
+	return &Connection{Ledger: l, takeovers: takeovers, releasing: releasing}
+}
+
+// Device returns the mount's device as MAJOR:MINOR, or "" if that is not known. c may be nil.
+func (c *Connection) Device() string {
+	if c == nil {
+		return ""
+	}
+	return c.entry.Device
 }
 
 // Takeovers returns how many processes have served the mount before this one. c may be nil.

@@ -11,6 +11,9 @@ import (
 // Kernel is the other end of a mount. It is safe for concurrent use, and does nothing once the
 // mount has ended.
 type Kernel struct {
+	// Device is that of the Connection.
+	Device string
+
 	device   *os.File
 	settings fuse.InitIn
 	arrivals *arrivals

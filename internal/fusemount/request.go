@@ -113,7 +113,7 @@ func (r *Requests) status(ctx context.Context, in *fuse.InHeader, err error) fus
 	case r.timeout > 0 && (ctx.Err() != nil || errors.Is(err, errs.Deadline)):
 		r.timedOut.add(in.NodeId)
 	}
-	r.log.Error("request failed", "err", err, "hint", errs.HintOf(err))
+	r.log.Error("request failed", "pid", in.Pid, "err", err, "hint", errs.HintOf(err))
 	if errs.KindOf(err) == errs.NoSpace {
 		return fuse.Status(syscall.ENOSPC)
 	}

@@ -52,7 +52,7 @@ type server struct {
 func newServer(c *Connection, log *slog.Logger) *server {
 	return &server{
 		ledger:     c.Ledger,
-		kernel:     &Kernel{device: c.device, arrivals: newArrivals()},
+		kernel:     &Kernel{Device: c.Device(), device: c.device, arrivals: newArrivals()},
 		device:     int(c.device.Fd()),
 		slots:      c.slots,
 		log:        log,

@@ -133,30 +133,6 @@ func Descends(thread, ancestor uint32) bool {
 	return false
 }
 
-// HasOpen reports whether a thread or one of its ancestors has a descriptor of a file with some name, in any directory. It reads only
-// the descriptors' links, because a stat of their files would come back to the mount.
-func HasOpen(thread uint32, name string) (found bool) {
-	_ = AsOriginalUser(func() error { // Without those rights, no descriptor is seen.
-		found = hasOpen(thread, name)
-		return nil
-	})
-	return found
-}
-
-func hasOpen(thread uint32, name string) bool {
-	for ; thread > 1; thread = numberIn(statusOf(thread), "PPid") {
-		dir := fmt.Sprintf("/proc/%d/fd/", thread)
-		descriptors, _ := os.ReadDir(dir) // none if the thread is gone
-		for _, d := range descriptors {
-			target, _ := os.Readlink(dir + d.Name())
-			if strings.HasSuffix(strings.TrimSuffix(target, " (deleted)"), "/"+name) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // threadStat holds some fields of proc_pid_stat(5). It is zero for a thread that is gone.
 type threadStat struct {
 	runnable   bool
@@ -191,8 +167,9 @@ func statOf(thread uint32) threadStat {
 }
 
 // statusOf returns the lines of proc_pid_status(5) by their labels.
-func statusOf(thread uint32) map[string]string {
-	text := readProc(thread, "status")
+func statusOf(thread uint32) map[string]string { return labeled(readProc(thread, "status")) }
+
+func labeled(text []byte) map[string]string {
 	status := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		label, value, _ := strings.Cut(line, ":")

@@ -30,7 +30,7 @@
 //     that can have delayed the release of a conflicting lock or silenced another node.
 //   - saves: nodes that each save one small file leave one whole version, unless a save takes two seconds.
 //   - trouble: one mount is killed, or paused for up to 40 s, while all nodes write lines. A job's own log never fails. Other
-//     descriptors fail only with a lost lock or an expired session. Each line of one that has not failed arrives exactly once.
+//     descriptors fail only with an expired session. Each line of one that has not failed arrives exactly once.
 //
 // # Excuses
 //

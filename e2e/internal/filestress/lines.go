@@ -105,7 +105,7 @@ func (b batch) excuseIn(t trouble) excuse {
 	affected := b.Node == t.node && b.Time.overlaps(span{t.time.Start, t.time.End + int64(aftermath)})
 	switch {
 	case !affected || b.Errno != unix.EIO || b.Failed == "open":
-	case b.File == lockedLines && (t.pause == 0 || t.mayEndSession()):
+	case b.File == lockedLines && t.mayEndSession():
 		return lostLock
 	case (b.File == sharedLines || b.File == blockLines) && t.mayEndSession():
 		return overtakenWrite

@@ -35,9 +35,10 @@ func TestATroubleExcusesOnlyTheListedFailures(t *testing.T) {
 		batch   batch
 		want    excuse
 	}{
-		{kill, batch{File: lockedLines}, lostLock},
-		{kill, batch{File: lockedLines, Node: 1}, ""},
-		{kill, batch{File: lockedLines, Time: span{int64(time.Minute), never}}, ""},
+		{kill, batch{File: lockedLines}, ""},
+		{long, batch{File: lockedLines}, lostLock},
+		{long, batch{File: lockedLines, Node: 1}, ""},
+		{long, batch{File: lockedLines, Time: span{int64(time.Minute), never}}, ""},
 		{kill, batch{File: sharedLines}, ""},
 		{short, batch{File: lockedLines}, ""},
 		{short, batch{File: sharedLines}, ""},

@@ -97,6 +97,7 @@ func (f *File) Close() (err error) {
 		k.until(func() bool { return f.users == 0 })
 		r := fuse.ReleaseIn{InHeader: k.header(0, in.id), Fh: f.handle, LockOwner: f.owner}
 		_ = k.call("RELEASE", &r.InHeader, func() fuse.Status { // It cannot fail.
+			k.Released[f.handle] = true
 			k.FS.Release(nil, &r)
 			return fuse.OK
 		})

@@ -43,6 +43,9 @@ type Config struct {
 	Delay func(Step)
 	// Trace gets a line for each request and notification.
 	Trace func(format string, args ...any)
+	// Deliver, if not nil, calls serve once a process reads the request, and again for each process
+	// that takes it over.
+	Deliver func(serve func() fuse.Status) fuse.Status
 	// HoldsWriteBacks makes write-backs wait outside the queue, as behind a full window of
 	// read-ahead.
 	HoldsWriteBacks bool
@@ -68,6 +71,8 @@ type Kernel struct {
 	FS fuse.RawFileSystem
 	// Detached counts the names that were dropped because a lookup failed (failed-lookup).
 	Detached int
+	// Released has the handles whose release a process has begun.
+	Released map[uint64]bool
 
 	inodes   map[uint64]*inode
 	dentries map[name]*dentry
@@ -81,7 +86,7 @@ type Kernel struct {
 
 // New returns a kernel that holds only the top directory.
 func New(cfg Config) *Kernel {
-	k := &Kernel{cfg: cfg, dentries: map[name]*dentry{}, progress: make(chan struct{})}
+	k := &Kernel{cfg: cfg, Released: map[uint64]bool{}, dentries: map[name]*dentry{}, progress: make(chan struct{})}
 	k.inodes = map[uint64]*inode{fuse.FUSE_ROOT_ID: {k: k, id: fuse.FUSE_ROOT_ID}}
 	return k
 }
@@ -119,7 +124,7 @@ func (k *Kernel) call(what string, in *fuse.InHeader, serve func() fuse.Status) 
 	k.cfg.Trace("#%d %s is sent", in.Unique, what)
 	k.cfg.Delay(Request)
 	k.cfg.Trace("#%d arrives", in.Unique)
-	status := serve()
+	status := k.deliver(serve)
 	k.cfg.Trace("#%d is answered: %v", in.Unique, status)
 	k.answered(&k.appends, in.Unique)
 	k.cfg.Delay(Reply)
@@ -128,6 +133,13 @@ func (k *Kernel) call(what string, in *fuse.InHeader, serve func() fuse.Status) 
 		return syscall.Errno(status)
 	}
 	return nil
+}
+
+func (k *Kernel) deliver(serve func() fuse.Status) fuse.Status {
+	if k.cfg.Deliver == nil {
+		return serve()
+	}
+	return k.cfg.Deliver(serve)
 }
 
 func (k *Kernel) answered(pending *[]uint64, unique uint64) {

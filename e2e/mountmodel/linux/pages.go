@@ -153,7 +153,11 @@ func (f *File) writeBack(data []byte, offset int) {
 	k.cfg.Trace("#%d the write-back of %d+%d is sent", r.Unique, offset, len(data))
 	k.cfg.Delay(WriteBack)
 	k.cfg.Trace("#%d arrives", r.Unique)
-	if _, status := k.FS.Write(nil, &r, data); status != fuse.OK {
+	status := k.deliver(func() fuse.Status {
+		_, status := k.FS.Write(nil, &r, data)
+		return status
+	})
+	if status != fuse.OK {
 		panic(fmt.Sprintf("the mount has refused a write-back: %v", status))
 	}
 	k.answered(&k.writeBacks, r.Unique)

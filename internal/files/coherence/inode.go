@@ -67,6 +67,19 @@ func Unknown(p *Policy) Inode {
 	return Inode{policy: p, state: State{Revision: 1, StaleLease: true}, fills: 1}
 }
 
+// Shows reports whether the kernel needs no further refresh or invalidation to show a file of some size.
+func (in *Inode) Shows(size uint64) bool {
+	return !in.NeedsRefresh() && !in.state.StaleLease && in.state.KernelSize >= size
+}
+
+// StillShows tells an Unknown inode that Shows has held at the crash, and that the file has not changed
+// behind the kernel since. The kernel may have yet to fetch a smaller size, and a needless
+// invalidation could discard that reply (discarded-replies).
+func (in *Inode) StillShows(size uint64) {
+	s := &in.state
+	s.Refreshed, s.KernelSize, s.StaleLease, s.Leased = s.Revision, size, false, true
+}
+
 // Saved is an Inode without its descriptors, while no request or notification is in progress.
 type Saved struct {
 	State

@@ -347,6 +347,7 @@ type Request struct {
 	//	*Request_Link
 	//	*Request_GetXattrs
 	//	*Request_SetXattr
+	//	*Request_Reclaim
 	Op            isRequest_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -631,6 +632,15 @@ func (x *Request) GetSetXattr() *SetXattr {
 	return nil
 }
 
+func (x *Request) GetReclaim() *Reclaim {
+	if x != nil {
+		if x, ok := x.Op.(*Request_Reclaim); ok {
+			return x.Reclaim
+		}
+	}
+	return nil
+}
+
 type isRequest_Op interface {
 	isRequest_Op()
 }
@@ -728,6 +738,11 @@ type Request_SetXattr struct {
 	SetXattr *SetXattr `protobuf:"bytes,32,opt,name=set_xattr,json=setXattr,proto3,oneof"`
 }
 
+type Request_Reclaim struct {
+	// Name servers before release 0.6.0 refuse the rest.
+	Reclaim *Reclaim `protobuf:"bytes,33,opt,name=reclaim,proto3,oneof"`
+}
+
 func (*Request_OpenSession) isRequest_Op() {}
 
 func (*Request_CloseSession) isRequest_Op() {}
@@ -774,6 +789,8 @@ func (*Request_GetXattrs) isRequest_Op() {}
 
 func (*Request_SetXattr) isRequest_Op() {}
 
+func (*Request_Reclaim) isRequest_Op() {}
+
 type Reply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Errno   uint32                 `protobuf:"varint,1,opt,name=errno,proto3" json:"errno,omitempty"`     // Linux's generic number
@@ -802,6 +819,7 @@ type Reply struct {
 	Claimed        bool              `protobuf:"varint,25,opt,name=claimed,proto3" json:"claimed,omitempty"`  // see SetLocks.claim
 	LockedFiles    []*LockedFile     `protobuf:"bytes,26,rep,name=locked_files,json=lockedFiles,proto3" json:"locked_files,omitempty"`
 	Xattrs         []*Xattr          `protobuf:"bytes,27,rep,name=xattrs,proto3" json:"xattrs,omitempty"`
+	Ended          uint64            `protobuf:"varint,28,opt,name=ended,proto3" json:"ended,omitempty"` // the session that a Reclaim has found open, and whose write leases it has passed on
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1009,6 +1027,13 @@ func (x *Reply) GetXattrs() []*Xattr {
 		return x.Xattrs
 	}
 	return nil
+}
+
+func (x *Reply) GetEnded() uint64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
 }
 
 type Attr struct {
@@ -2943,6 +2968,60 @@ func (x *SetLocks) GetClaim() bool {
 	return false
 }
 
+// Reclaim is the first request of a session that replaces another. It ends that one if it is still open. The new session
+// gets those of the listed locks that no other node can have missed, and the reply lists them. It can be repeated.
+type Reclaim struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Former        uint64                 `protobuf:"varint,1,opt,name=former,proto3" json:"former,omitempty"`
+	Files         []*LockedFile          `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"` // only their inodes and holders
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reclaim) Reset() {
+	*x = Reclaim{}
+	mi := &file_names_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reclaim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reclaim) ProtoMessage() {}
+
+func (x *Reclaim) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reclaim.ProtoReflect.Descriptor instead.
+func (*Reclaim) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *Reclaim) GetFormer() uint64 {
+	if x != nil {
+		return x.Former
+	}
+	return 0
+}
+
+func (x *Reclaim) GetFiles() []*LockedFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
 // ListLocks asks for the advisory locks, and for the write locks that nodes wait for. It needs no session.
 type ListLocks struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2952,7 +3031,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_names_proto_msgTypes[34]
+	mi := &file_names_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3043,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[34]
+	mi := &file_names_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3056,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{34}
+	return file_names_proto_rawDescGZIP(), []int{35}
 }
 
 type LockedFile struct {
@@ -2992,7 +3071,7 @@ type LockedFile struct {
 
 func (x *LockedFile) Reset() {
 	*x = LockedFile{}
-	mi := &file_names_proto_msgTypes[35]
+	mi := &file_names_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3083,7 @@ func (x *LockedFile) String() string {
 func (*LockedFile) ProtoMessage() {}
 
 func (x *LockedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[35]
+	mi := &file_names_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3017,7 +3096,7 @@ func (x *LockedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockedFile.ProtoReflect.Descriptor instead.
 func (*LockedFile) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{35}
+	return file_names_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LockedFile) GetInode() uint64 {
@@ -3058,7 +3137,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_names_proto_msgTypes[36]
+	mi := &file_names_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3149,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[36]
+	mi := &file_names_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3162,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{36}
+	return file_names_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Grant) GetVolume() uint64 {
@@ -3104,7 +3183,7 @@ type Evict struct {
 
 func (x *Evict) Reset() {
 	*x = Evict{}
-	mi := &file_names_proto_msgTypes[37]
+	mi := &file_names_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3116,7 +3195,7 @@ func (x *Evict) String() string {
 func (*Evict) ProtoMessage() {}
 
 func (x *Evict) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[37]
+	mi := &file_names_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3129,7 +3208,7 @@ func (x *Evict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evict.ProtoReflect.Descriptor instead.
 func (*Evict) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{37}
+	return file_names_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Evict) GetBlocks() uint64 {
@@ -3155,7 +3234,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_names_proto_msgTypes[38]
+	mi := &file_names_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3246,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[38]
+	mi := &file_names_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3259,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{38}
+	return file_names_proto_rawDescGZIP(), []int{39}
 }
 
 type Node struct {
@@ -3197,7 +3276,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3209,7 +3288,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3222,7 +3301,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{39}
+	return file_names_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Node) GetSession() uint64 {
@@ -3281,7 +3360,7 @@ const file_names_proto_rawDesc = "" +
 	"\x15StopNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13StopNameServerReply\"\x81\v\n" +
+	"\x13StopNameServerReply\"\xb7\v\n" +
 	"\aRequest\x12\x1f\n" +
 	"\vfile_system\x18\x01 \x01(\x04R\n" +
 	"fileSystem\x12\x16\n" +
@@ -3316,8 +3395,9 @@ const file_names_proto_rawDesc = "" +
 	"\x04link\x18\x1e \x01(\v2\x15.strake.files.v1.LinkH\x00R\x04link\x12;\n" +
 	"\n" +
 	"get_xattrs\x18\x1f \x01(\v2\x1a.strake.files.v1.GetXattrsH\x00R\tgetXattrs\x128\n" +
-	"\tset_xattr\x18  \x01(\v2\x19.strake.files.v1.SetXattrH\x00R\bsetXattrB\x04\n" +
-	"\x02op\"\xb0\a\n" +
+	"\tset_xattr\x18  \x01(\v2\x19.strake.files.v1.SetXattrH\x00R\bsetXattr\x124\n" +
+	"\areclaim\x18! \x01(\v2\x18.strake.files.v1.ReclaimH\x00R\areclaimB\x04\n" +
+	"\x02op\"\xc6\a\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
@@ -3345,7 +3425,8 @@ const file_names_proto_rawDesc = "" +
 	"\bconflict\x18\x18 \x01(\v2\x15.strake.files.v1.LockR\bconflict\x12\x18\n" +
 	"\aclaimed\x18\x19 \x01(\bR\aclaimed\x12>\n" +
 	"\flocked_files\x18\x1a \x03(\v2\x1b.strake.files.v1.LockedFileR\vlockedFiles\x12.\n" +
-	"\x06xattrs\x18\x1b \x03(\v2\x16.strake.files.v1.XattrR\x06xattrs\"\x9c\x02\n" +
+	"\x06xattrs\x18\x1b \x03(\v2\x16.strake.files.v1.XattrR\x06xattrs\x12\x14\n" +
+	"\x05ended\x18\x1c \x01(\x04R\x05ended\"\x9c\x02\n" +
 	"\x04Attr\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x10\n" +
@@ -3512,7 +3593,10 @@ const file_names_proto_rawDesc = "" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12+\n" +
 	"\x05locks\x18\x02 \x03(\v2\x15.strake.files.v1.LockR\x05locks\x12+\n" +
 	"\x05added\x18\x03 \x01(\v2\x15.strake.files.v1.LockR\x05added\x12\x14\n" +
-	"\x05claim\x18\x04 \x01(\bR\x05claim\"\v\n" +
+	"\x05claim\x18\x04 \x01(\bR\x05claim\"T\n" +
+	"\aReclaim\x12\x16\n" +
+	"\x06former\x18\x01 \x01(\x04R\x06former\x121\n" +
+	"\x05files\x18\x02 \x03(\v2\x1b.strake.files.v1.LockedFileR\x05files\"\v\n" +
 	"\tListLocks\"\x98\x01\n" +
 	"\n" +
 	"LockedFile\x12\x14\n" +
@@ -3551,7 +3635,7 @@ func file_names_proto_rawDescGZIP() []byte {
 }
 
 var file_names_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_names_proto_goTypes = []any{
 	(Commit_Stage)(0),              // 0: strake.files.v1.Commit.Stage
 	(AwaitLock_Mode)(0),            // 1: strake.files.v1.AwaitLock.Mode
@@ -3589,12 +3673,13 @@ var file_names_proto_goTypes = []any{
 	(*Lock)(nil),                   // 33: strake.files.v1.Lock
 	(*AwaitLock)(nil),              // 34: strake.files.v1.AwaitLock
 	(*SetLocks)(nil),               // 35: strake.files.v1.SetLocks
-	(*ListLocks)(nil),              // 36: strake.files.v1.ListLocks
-	(*LockedFile)(nil),             // 37: strake.files.v1.LockedFile
-	(*Grant)(nil),                  // 38: strake.files.v1.Grant
-	(*Evict)(nil),                  // 39: strake.files.v1.Evict
-	(*ListNodes)(nil),              // 40: strake.files.v1.ListNodes
-	(*Node)(nil),                   // 41: strake.files.v1.Node
+	(*Reclaim)(nil),                // 36: strake.files.v1.Reclaim
+	(*ListLocks)(nil),              // 37: strake.files.v1.ListLocks
+	(*LockedFile)(nil),             // 38: strake.files.v1.LockedFile
+	(*Grant)(nil),                  // 39: strake.files.v1.Grant
+	(*Evict)(nil),                  // 40: strake.files.v1.Evict
+	(*ListNodes)(nil),              // 41: strake.files.v1.ListNodes
+	(*Node)(nil),                   // 42: strake.files.v1.Node
 }
 var file_names_proto_depIdxs = []int32{
 	14, // 0: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
@@ -3609,54 +3694,56 @@ var file_names_proto_depIdxs = []int32{
 	24, // 9: strake.files.v1.Request.rename:type_name -> strake.files.v1.Rename
 	25, // 10: strake.files.v1.Request.set_attr:type_name -> strake.files.v1.SetAttr
 	29, // 11: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
-	38, // 12: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
-	39, // 13: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
-	40, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
+	39, // 12: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
+	40, // 13: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
+	41, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
 	31, // 15: strake.files.v1.Request.watch:type_name -> strake.files.v1.Watch
 	30, // 16: strake.files.v1.Request.release:type_name -> strake.files.v1.Release
 	34, // 17: strake.files.v1.Request.await_lock:type_name -> strake.files.v1.AwaitLock
 	35, // 18: strake.files.v1.Request.set_locks:type_name -> strake.files.v1.SetLocks
-	36, // 19: strake.files.v1.Request.list_locks:type_name -> strake.files.v1.ListLocks
+	37, // 19: strake.files.v1.Request.list_locks:type_name -> strake.files.v1.ListLocks
 	22, // 20: strake.files.v1.Request.link:type_name -> strake.files.v1.Link
 	27, // 21: strake.files.v1.Request.get_xattrs:type_name -> strake.files.v1.GetXattrs
 	28, // 22: strake.files.v1.Request.set_xattr:type_name -> strake.files.v1.SetXattr
-	8,  // 23: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
-	9,  // 24: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
-	11, // 25: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
-	12, // 26: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
-	10, // 27: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
-	13, // 28: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
-	41, // 29: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
-	32, // 30: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
-	33, // 31: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
-	37, // 32: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
-	26, // 33: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
-	8,  // 34: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	10, // 35: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	10, // 36: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	26, // 37: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
-	9,  // 38: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	11, // 39: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 40: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	25, // 41: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
-	25, // 42: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
-	33, // 43: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
-	1,  // 44: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
-	33, // 45: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
-	33, // 46: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
-	33, // 47: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
-	33, // 48: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
-	2,  // 49: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	4,  // 50: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	6,  // 51: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	3,  // 52: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	5,  // 53: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	7,  // 54: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	52, // [52:55] is the sub-list for method output_type
-	49, // [49:52] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	36, // 23: strake.files.v1.Request.reclaim:type_name -> strake.files.v1.Reclaim
+	8,  // 24: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
+	9,  // 25: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
+	11, // 26: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
+	12, // 27: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
+	10, // 28: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
+	13, // 29: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
+	42, // 30: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
+	32, // 31: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
+	33, // 32: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
+	38, // 33: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
+	26, // 34: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
+	8,  // 35: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	10, // 36: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	10, // 37: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	26, // 38: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
+	9,  // 39: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	11, // 40: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 41: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	25, // 42: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
+	25, // 43: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
+	33, // 44: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 45: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	33, // 46: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	33, // 47: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	38, // 48: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
+	33, // 49: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	33, // 50: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	2,  // 51: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 52: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 53: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 54: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 55: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 56: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	54, // [54:57] is the sub-list for method output_type
+	51, // [51:54] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }
@@ -3688,6 +3775,7 @@ func file_names_proto_init() {
 		(*Request_Link)(nil),
 		(*Request_GetXattrs)(nil),
 		(*Request_SetXattr)(nil),
+		(*Request_Reclaim)(nil),
 	}
 	file_names_proto_msgTypes[23].OneofWrappers = []any{}
 	file_names_proto_msgTypes[27].OneofWrappers = []any{}
@@ -3697,7 +3785,7 @@ func file_names_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_names_proto_rawDesc), len(file_names_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

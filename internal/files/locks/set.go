@@ -3,6 +3,8 @@ package locks
 import (
 	"iter"
 	"slices"
+
+	"strake/internal/files/filespb"
 )
 
 // Set holds locks on one file. Its methods do not change it, so copies may share its array.
@@ -76,4 +78,20 @@ func Conflict(held iter.Seq[Lock], wanted Lock) (conflict Lock, found bool) {
 		}
 	}
 	return conflict, found
+}
+
+// SetOf returns the locks in some messages.
+func SetOf(list []*filespb.Lock) (s Set) {
+	for _, m := range list {
+		s = append(s, Of(m))
+	}
+	return s
+}
+
+// Messages is the inverse of SetOf.
+func (s Set) Messages() (list []*filespb.Lock) {
+	for _, l := range s {
+		list = append(list, l.Message())
+	}
+	return list
 }

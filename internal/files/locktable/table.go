@@ -31,7 +31,7 @@ type Holding[H comparable] struct {
 // Table has the locks of one file. The zero value has none.
 type Table[H comparable] struct {
 	Held     locks.Set
-	Lost     locks.Set    // were held when the session ended, and have not been released since
+	Lost     locks.Set    // could not be reclaimed after a session ended, and have not been released since
 	Holdings []Holding[H] // to which handles the locks in Held and Lost belong
 }
 
@@ -66,8 +66,32 @@ func (t *Table[H]) RemoveAll(h H) {
 	t.Holdings = slices.DeleteFunc(t.Holdings, func(own Holding[H]) bool { return own.Handle == h })
 }
 
-// Lose records that the node's session has ended.
-func (t *Table[H]) Lose() { t.Held, t.Lost = nil, slices.Concat(t.Lost, t.Held) }
+// Keep records which of the held locks have passed to a new session, and returns the others, which are lost.
+func (t *Table[H]) Keep(kept locks.Set) (lost locks.Set) {
+	var held locks.Set
+	for _, l := range t.Held {
+		if kept.Covers(l) {
+			held = append(held, l)
+		} else {
+			lost = append(lost, l)
+		}
+	}
+	t.Held, t.Lost = held, slices.Concat(t.Lost, lost)
+	return lost
+}
+
+// RemoveUnassigned ends the locks that belong to no handle.
+func (t *Table[H]) RemoveUnassigned() {
+	unassigned := slices.Concat(t.Held, t.Lost)
+	for _, own := range t.Holdings {
+		for _, l := range own.Ranges {
+			unassigned = unassigned.Without(l)
+		}
+	}
+	for _, l := range unassigned {
+		t.Held, t.Lost = t.Held.Without(l), t.Lost.Without(l)
+	}
+}
 
 // assign gives the bytes of a new lock to its handle.
 func (t *Table[H]) assign(g Grant[H]) {
@@ -91,8 +115,8 @@ func (t *Table[H]) unassign(l locks.Lock) {
 	t.Holdings = slices.DeleteFunc(t.Holdings, func(other Holding[H]) bool { return len(other.Ranges) == 0 })
 }
 
-// rangesOf returns the locks that end with a handle. After a crash, each handle counts as having
-// lost the whole file, so the ranges of two handles can overlap. Such bytes end with the last of
+// rangesOf returns the locks that end with a handle. After the crash of a release before 0.6.0, each
+// handle counts as having lost the whole file, so the ranges of two handles can overlap. Such bytes end with the last of
 // them.
 func (t *Table[H]) rangesOf(h H) (ending locks.Set) {
 	for _, own := range t.Holdings {

@@ -15,7 +15,7 @@ func TestALockEndsOnlyWithTheHandleThatTookItLast(t *testing.T) {
 	if err != nil || !table.Held.Covers(l) {
 		t.Fatalf("the old handle's close leaves %+v, %v", table, err)
 	}
-	table.Lose()
+	table.Keep(nil)
 	if len(table.Held) > 0 || !table.LostBy("new") || table.LostBy("old") || !table.Owners("new")[0].Exclusive {
 		t.Fatalf("the session's end leaves %+v", table)
 	}

@@ -12,6 +12,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/coherence"
+	"strake/internal/files/locks"
 	"strake/internal/files/mount/background"
 	"strake/internal/files/mount/kernelwait"
 	"strake/internal/files/mount/nodeid"
@@ -52,14 +53,16 @@ type Options struct {
 // fileSystem answers the kernel's requests.
 type fileSystem struct {
 	fuse.RawFileSystem
-	fs       *node.FS
-	rt       task.Runtime
-	requests Requests
-	kernel   Kernel
-	policy   *coherence.Policy
-	waits    *kernelwait.Waits
-	onlyUser *uint32
-	root     atomic.Pointer[node.Attr] // as last seen
+	fs        *node.FS
+	rt        task.Runtime
+	requests  Requests
+	kernel    Kernel
+	policy    *coherence.Policy
+	waits     *kernelwait.Waits
+	onlyUser  *uint32
+	programOf func(locks.Lock) node.Program // see Host
+	device    string                        // as in fusemount.Opened; it is set before there is any handle
+	root      atomic.Pointer[node.Attr]     // as last seen
 
 	ids           *nodeid.Table
 	inodes        *inodes
@@ -108,6 +111,8 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		requests:      h.Requests,
 		background:    background.New(h.RT),
 		waits:         kernelwait.New(h.RT, o.Logger),
+		programOf:     h.ProgramOf,
+		device:        o.Connection.Device(),
 		onlyUser:      o.OnlyUser,
 		restarts:      reopen.NewTable(h.RT),
 		writeBackRoom: semaphore.NewWeighted(maxWriteBack),
@@ -125,7 +130,12 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 }
 
 // Connect implements fusemount.Connected.
-func (f *fileSystem) Connect(k *fusemount.Kernel) { f.connect(k) }
+func (f *fileSystem) Connect(k *fusemount.Kernel) {
+	if f.device != k.Device { // The mount is new.
+		f.device = k.Device
+	}
+	f.connect(k)
+}
 
 func (f *fileSystem) connect(k Kernel) {
 	f.kernel = k
@@ -133,7 +143,7 @@ func (f *fileSystem) connect(k Kernel) {
 	f.policy.MapsDirect = k.Offers(fuse.CAP_DIRECT_IO_ALLOW_MMAP)
 	f.refreshWrittenFiles()
 	if f.records != nil {
-		f.records.start(f.recordWrittenFiles)
+		f.records.start(f.rt, f.recordWrittenFiles)
 	}
 }
 

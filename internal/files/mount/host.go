@@ -6,6 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files/coherence"
+	"strake/internal/files/locks"
 	"strake/internal/files/node"
 	"strake/internal/fusemount"
 	"strake/internal/task"
@@ -41,6 +42,8 @@ type Requests interface {
 type Host struct {
 	RT       task.Runtime
 	Requests Requests
+	// ProgramOf returns the holder of a lock in a simulation. If it is nil, the mount consults /proc.
+	ProgramOf func(locks.Lock) node.Program
 	// Without is a rule that a simulation disables, to show that it notices.
 	Without coherence.Rule
 }
@@ -50,8 +53,11 @@ func realHost(o Options) Host {
 }
 
 // Simulate returns the file system that Start would mount, for a model of the kernel to call.
-func Simulate(fs *node.FS, o Options, h Host, k Kernel) fuse.RawFileSystem {
+func Simulate(fs *node.FS, o Options, h Host, k Kernel) (fuse.RawFileSystem, error) {
 	f := newFileSystem(fs, o, h)
+	if err := f.inherit(o); err != nil {
+		return nil, err
+	}
 	f.connect(k)
-	return f
+	return f, nil
 }

@@ -10,27 +10,34 @@ import (
 	"strake/internal/files/mount/decode"
 	"strake/internal/files/mount/guess"
 	"strake/internal/files/node"
+	"strake/internal/fusemount"
 )
 
 // The kernel passes flock and fcntl locks on to a mount whose node shares its locks, and keeps no
 // record of them. So the mount also ends them: a process's fcntl locks when it closes any
 // descriptor of the file, and all others with their open file.
 //
-// A new lock enters the ledger as the last step before its reply. After a crash before that, the
-// program has lost nothing, and the next process takes the lock anew.
+// The node records each lock in the ledger, but its owner enters the handle's record only as the last
+// step before the reply. After a crash before that, the next process releases the lock and takes it anew.
 
-// mayHaveInherited reports whether a thread has a file with a handle's name open, which no other
-// open of the file explains.
-func (c *inodes) mayHaveInherited(h *handle, thread uint32) bool {
+// mayHaveInherited reports whether a thread has a descriptor of a handle's file that no other open
+// explains.
+func (f *fileSystem) mayHaveInherited(h *handle, thread uint32) bool {
+	a, _ := h.Attr()
+	file := fusemount.Opened{Device: f.device, Inode: uint64(a.Inode), Access: accessOf(h.flags)}
+	return guess.Inherited(thread, file, func() []uint32 { return f.inodes.otherOpeners(h) })
+}
+
+// otherOpeners returns the threads that have made the other opens of a handle's file with the same access.
+func (c *inodes) otherOpeners(h *handle) (threads []uint32) {
 	c.mu.Lock()
-	var openers []uint32
+	defer c.mu.Unlock()
 	for _, other := range h.inode.handles {
-		if other != h {
-			openers = append(openers, other.opener)
+		if other != h && accessOf(other.flags) == accessOf(h.flags) {
+			threads = append(threads, other.opener)
 		}
 	}
-	c.mu.Unlock()
-	return guess.Inherited(thread, h.name.name, openers)
+	return threads
 }
 
 func (f *fileSystem) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
@@ -103,10 +110,13 @@ func (f *fileSystem) lock(ctx context.Context, h *handle, l locks.Lock, wait nod
 
 // holderOf returns the program that takes a lock through a handle.
 func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
+	if f.programOf != nil {
+		return f.programOf(l)
+	}
 	holder := guess.Program{Locker: l.PID, Opener: l.PID}
 	if l.Kind == locks.Flock {
 		holder.Opener = h.opener
-		holder.Inherited = func(thread uint32) bool { return f.inodes.mayHaveInherited(h, thread) }
+		holder.Inherited = func(thread uint32) bool { return f.mayHaveInherited(h, thread) }
 	}
 	return holder
 }

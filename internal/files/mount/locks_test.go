@@ -46,7 +46,7 @@ func emptyLedger(t *testing.T) *ledger.Ledger {
 	return l
 }
 
-// The process after a crash takes each lock in the ledger for a lost one, and refuses it to its owner.
+// The process after a crash refuses a lock in the ledger to its owner, if it cannot reclaim that.
 func TestALockIsRecordedOnlyWhenItsReplyIsReady(t *testing.T) {
 	l := emptyLedger(t)
 	isRecorded := func() bool {

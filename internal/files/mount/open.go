@@ -217,6 +217,7 @@ func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint
 	f.last++
 	h.number = f.last
 	f.mu.Unlock()
+	h.SetLabel(node.Label{Number: h.number, Name: name.name})
 	if f.tracksPages(flags) {
 		h.TrackPages()
 	}

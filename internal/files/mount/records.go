@@ -4,51 +4,48 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"strake/internal/files"
 	"strake/internal/files/locks"
 	"strake/internal/files/mount/record"
 	"strake/internal/files/mount/reopen"
 	"strake/internal/files/node"
+	"strake/internal/files/node/tasks"
 	"strake/internal/fusemount/ledger"
 	"strake/internal/task"
 )
 
-// The ledger tells the process after a crash which files are open, has their redo logs, and says who
+// The ledger tells the process after a crash which files are open, has their redo logs and locks, and says who
 // has lost something. A change or a lock is recorded before its request is answered. That it is gone
 // may be recorded later, which at worst fails a descriptor that has lost nothing.
 
-const (
-	// recordInterval is how soon the ledger learns of a commit that no program has waited for.
-	recordInterval = time.Second
-	// adoptionsAtOnce bounds the files that are being opened again after a crash.
-	adoptionsAtOnce = 16
-)
+// recordInterval is how soon the ledger learns of a commit that no program has waited for.
+const recordInterval = time.Second
 
 func recordOf(h *handle) *record.Handle {
 	return &record.Handle{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
 		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners()}
 }
 
+func labelOf(r *record.Handle) node.Label { return node.Label{Number: r.Number, Name: string(r.Name)} }
+
 // records is a mount's ledger, with the task that keeps that up to date.
 type records struct {
 	*ledger.Ledger
 	started chan struct{}      // closed by start, when the mount has its kernel
 	cancel  context.CancelFunc // nil until start
-	running sync.WaitGroup
+	running task.Scope
 }
 
-func (r *records) start(update func()) {
+func (r *records) start(rt task.Runtime, update func()) {
+	r.running.RT = rt
 	close(r.started)
 	var ctx context.Context
 	ctx, r.cancel = context.WithCancel(context.Background())
 	r.running.Go(func() {
-		for task.Real.Sleep(ctx, recordInterval) == nil {
+		for rt.Sleep(ctx, recordInterval) == nil {
 			update()
 		}
 	})
@@ -58,7 +55,7 @@ func (r *records) start(update func()) {
 func (r *records) stop() {
 	if r != nil && r.cancel != nil {
 		r.cancel()
-		r.running.Wait()
+		r.running.Close()
 	}
 }
 
@@ -187,11 +184,23 @@ func (f *fileSystem) recordExposure(in *inode) {
 	exposure := node.Exposure{Uncommitted: true}
 	if isOver(in.writtenBack) { // Until then, the node may know nothing of pages that the mount has accepted.
 		exposure = in.writers[0].Exposure()
+		exposure.Shown = f.inodes.showsLockedFile(in)
 	}
 	if in.recorded == nil || *in.recorded != exposure {
 		in.recorded = new(exposure)
 		f.records.put(record.KeyOf(record.FileKeys, uint64(in.attr.Inode)), in.recorded)
 	}
+}
+
+// showsLockedFile reports whether a file that is open for writing is locked, and the kernel is up to
+// date, as the lock's holder may assume. The caller holds mu.
+func (c *inodes) showsLockedFile(in *inode) bool {
+	if !slices.ContainsFunc(in.handles, (*handle).HasLocks) {
+		return false
+	}
+	c.noteHiddenChanges(in)
+	a, _ := in.writers[0].Attr()
+	return isOver(in.refreshed) && in.cache.Shows(a.Size)
 }
 
 // isOver reports whether a channel is closed or nil.
@@ -210,15 +219,11 @@ func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 	f.inodes.inheritUnknownNames()
 	keys := f.records.Keys(record.HandleKeys)
 	list, opened := make([]record.Handle, len(keys)), make([]*node.Handle, len(keys))
-	var group errgroup.Group
-	group.SetLimit(adoptionsAtOnce)
-	for i, key := range keys {
-		group.Go(func() (err error) {
-			opened[i], err = f.adoptOrphan(key, &list[i])
-			return err
-		})
-	}
-	if err := group.Wait(); err != nil {
+	err := tasks.ForEach(context.Background(), f.rt, len(keys), func(_ context.Context, i int) (err error) {
+		opened[i], err = f.adoptOrphan(keys[i], &list[i])
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	for i := range list {
@@ -230,37 +235,50 @@ func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 		}
 	}
 	f.fs.FinishAdoption()
-	f.recordWrittenFiles()
 	for _, h := range f.allHandles() {
-		in := h.inode
-		if a, _ := h.Attr(); a.Mode != 0 {
-			in.attr = a
-		}
-		if h.Writable() && h.Err() != nil { // The kernel's size includes what was lost, and only a reply can lower it.
-			in.cache.Resized(math.MaxUint64)
-		}
+		f.inferKernelState(h)
 	}
+	f.recordWrittenFiles()
 	return nil
+}
+
+// inferKernelState takes what the ledger says about the kernel's view of an adopted handle's file.
+func (f *fileSystem) inferKernelState(h *handle) {
+	in := h.inode
+	a, _ := h.Attr()
+	if a.Mode != 0 {
+		in.attr = a
+	}
+	recorded, _ := f.recordedExposure(a.Inode) // It has been read before.
+	hasFailed := slices.ContainsFunc(in.writers, func(writer *handle) bool { return writer.Err() != nil })
+	switch {
+	case hasFailed && recorded.Uncommitted: // The kernel's size includes what was lost, and only a reply can lower it.
+		in.cache.Resized(math.MaxUint64)
+	case h.Writable() && recorded.Shown && h.Reloads() == 0:
+		in.cache.StillShows(a.Size)
+	}
+}
+
+func (f *fileSystem) recordedExposure(file files.Inode) (recorded node.Exposure, _ error) {
+	found, err := f.records.GetJSON(record.KeyOf(record.FileKeys, uint64(file)), &recorded)
+	recorded.Uncommitted = recorded.Uncommitted || !found
+	return recorded, err
 }
 
 func (f *fileSystem) adoptOrphan(key string, r *record.Handle) (*node.Handle, error) {
 	if _, err := f.records.GetJSON(key, r); err != nil {
 		return nil, err
 	}
-	access := accessOf(r.Flags)
-	o := node.Orphan{Inode: r.Inode, Write: access != syscall.O_RDONLY, Tracks: f.tracksPages(r.Flags), Owners: r.Owners,
-		Exposure: node.Exposure{Uncommitted: true}}
-	var recorded node.Exposure
-	found, err := f.records.GetJSON(record.KeyOf(record.FileKeys, uint64(r.Inode)), &recorded)
+	exposure, err := f.recordedExposure(r.Inode)
 	if err != nil {
 		return nil, err
 	}
-	if found {
-		o.Exposure = recorded
-	}
+	access := accessOf(r.Flags)
+	o := node.Orphan{Inode: r.Inode, Write: access != syscall.O_RDONLY, Tracks: f.tracksPages(r.Flags), Owners: r.Owners,
+		Label: labelOf(r), Exposure: exposure}
 	if o.Write && r.Flags&syscall.O_APPEND != 0 {
 		o.AwaitAppend = func() {
-			<-f.records.started
+			_ = f.await(context.Background(), f.records.started) // It fails only with its context.
 			f.background.UnlessStopped(func() { f.kernel.AwaitWriteCall(uint64(r.Inode)) })
 		}
 	}
@@ -272,6 +290,7 @@ func (f *fileSystem) restoreHandle(r *record.Handle, opened *node.Handle, in *in
 	h := &handle{Handle: opened, number: r.Number, opener: r.Opener, name: entryName{r.Dir, string(r.Name)}, flags: r.Flags, inode: in,
 		direct: r.Direct, recorded: r}
 	h.sharedMemory.Store(r.SharedMemory)
+	h.SetLabel(labelOf(r))
 	h.SetPrograms(func(l locks.Lock) node.Program { return f.holderOf(h, l) })
 	f.handles[h.number] = h
 	f.inodes.add(h)

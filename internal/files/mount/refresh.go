@@ -133,6 +133,7 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	close(done)
 	_ = f.await(context.Background(), writtenBack) // The node needs to know the old pages until it has merged them.
 	h.PagesDropped(mark, f.kernel.Minor() < writesBackInPlaceSince)
+	f.recordFile(in)
 }
 
 // mayHavePages reports whether the kernel may hold valid pages of a handle's file.

@@ -92,7 +92,8 @@ func (f *fileSystem) repeatLookups(ctx context.Context, list []lookup) (current 
 // its path.
 func (f *fileSystem) restartOpen(a attempt, ahead reopen.Ahead) error {
 	r := &reopen.Restart{Name: a.Name, Flags: a.Flags, First: a.Request, Ahead: ahead}
-	r.AnyName = f.inodes.cacheNames > 0 && a.Thread != 0
+	nameIsUnknown := f.inodes.cacheNames > 0 || a.Name == "" // The latter follows a crash.
+	r.AnyName = nameIsUnknown && a.Thread != 0
 	if former := a.restart; former != nil {
 		// Without a lookup, the doubt must end, or a path through /proc could never be opened.
 		_, lookedUp := former.Walk.End()

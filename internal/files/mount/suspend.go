@@ -81,10 +81,11 @@ type suspendedDirectory struct {
 
 // Suspend implements fusemount.Suspender.
 func (f *fileSystem) Suspend(ctx context.Context, next fusemount.Abilities) error {
-	for deadline := time.Now().Add(idleWait); !f.background.StopIfIdle(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
+	for deadline := f.rt.Now().Add(idleWait); !f.background.StopIfIdle(); {
+		if f.rt.Now().After(deadline) {
 			return fusemount.ErrNotIdle
 		}
+		_ = f.rt.Sleep(context.Background(), time.Millisecond) // It fails only with its context.
 	}
 	pending := f.restarts.TakeAll()
 	s, handles := f.describeState(pending)
@@ -197,6 +198,13 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 	cfg.SaveLog = func(inode files.Inode, log []byte, saved int) {
 		mustRecord(c.Ledger.Extend(record.KeyOf(record.RedoKeys, uint64(inode)), log, saved))
 	}
+	cfg.SaveLocks = func(inode files.Inode, l *node.SavedLocks) {
+		if key := record.KeyOf(record.LockKeys, uint64(inode)); l == nil {
+			mustRecord(c.Ledger.Put(key, nil))
+		} else {
+			mustRecord(c.Ledger.PutJSON(key, l))
+		}
+	}
 	if c.Takeovers() == 0 {
 		return nil, nil
 	}
@@ -209,8 +217,9 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 	}
 	encoded := c.Ledger.Get(record.SuspendedKey)
 	if encoded == nil {
-		cfg.Predecessor.Logs = record.RedoLogs(c.Ledger)
-		return &Inheritance{}, nil
+		held, err := record.Locks(c.Ledger)
+		cfg.Predecessor.Logs, cfg.Predecessor.Locks = record.RedoLogs(c.Ledger), held
+		return &Inheritance{}, err
 	}
 	for inode := range record.RedoLogs(c.Ledger) { // The state has those that are still needed.
 		cfg.SaveLog(inode, nil, 0)
@@ -232,15 +241,20 @@ func (f *fileSystem) inherit(o Options) error {
 	if err := f.recordRestarts(); err != nil {
 		return err
 	}
+	var err error
 	switch {
 	case o.Inheritance == nil:
-		return f.records.PutJSON(record.SharedLocksKey, f.fs.SharesLocks())
+		err = f.records.PutJSON(record.SharedLocksKey, f.fs.SharesLocks())
 	case o.Inheritance.state == nil:
-		return f.adoptOrphans(o.Connection.WasReleasing)
+		err = f.adoptOrphans(o.Connection.WasReleasing)
+	default:
+		f.resume(o.Inheritance.state)
+		o.Inheritance.state = nil // It may be large.
 	}
-	f.resume(o.Inheritance.state)
-	o.Inheritance.state = nil // It may be large.
-	return nil
+	if err != nil {
+		return err
+	}
+	return f.records.PutJSON(record.AllLocksKey, true)
 }
 
 func (c *inodes) resume(s *suspended) {

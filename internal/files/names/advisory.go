@@ -133,8 +133,10 @@ func (s *State) setLocks(session files.Session, r *filespb.SetLocks, reply *file
 	if conflicts && !plantedbug.Is(plantedbug.LockGrantedTwice) || s.unsharedWriter(file) != 0 {
 		return syscall.EAGAIN
 	}
+	s.lapsed.Granted(file, locks.Of(r.Added))
 	delegation := locks.Whole(locks.Delegation, 0, true).In(session)
-	if _, shared := s.foreignConflict(file, delegation); r.Claim && !shared {
+	if _, shared := s.foreignConflict(file, delegation); r.Claim && !shared && !s.lapsed.Expected(file, s.now) {
+		s.lapsed.Granted(file, delegation)
 		set = locks.Set{delegation}
 		reply.Claimed = true
 	}

@@ -36,21 +36,26 @@ func (s *State) closeSession(session, successor files.Session) syscall.Errno {
 		if successor == session || !s.UsesWriteLeases(successor) {
 			return syscall.EINVAL
 		}
-		for _, row := range s.rows(lockPrefix(session), "", all) {
-			if in, errno := s.inode(holdingOf[files.Inode](row.Key)); errno == 0 {
-				s.delete(row.Key)
-				s.lock(successor, &in)
-				s.putInode(&in)
-			}
-		}
+		s.passWriteLeases(session, successor)
 	}
 	s.endSession(session)
 	return 0
 }
 
+func (s *State) passWriteLeases(session, successor files.Session) {
+	for _, row := range s.rows(lockPrefix(session), "", all) {
+		if in, errno := s.inode(holdingOf[files.Inode](row.Key)); errno == 0 {
+			s.delete(row.Key)
+			s.lock(successor, &in)
+			s.putInode(&in)
+		}
+	}
+}
+
 // Expire ends a session, at a time in Unix nanoseconds.
 func (s *State) Expire(session files.Session, now int64) {
 	s.now = now
+	s.noteLapse(session)
 	s.do(func() { s.endSession(session) })
 }
 

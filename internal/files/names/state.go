@@ -9,6 +9,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
+	"strake/internal/files/lapse"
 	"strake/internal/plantedbug"
 )
 
@@ -25,6 +26,8 @@ type State struct {
 	NoRoom bool
 
 	relocked []files.Inode // the files whose locks have changed since TakeRelocked
+	// lapsed is not undone with a transaction, so it changes only when that can no longer fail.
+	lapsed lapse.Table
 
 	now  int64      // the time of the current request, in Unix nanoseconds
 	log  []byte     // the encoded entries of all transactions since Take
@@ -193,6 +196,8 @@ func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno
 		return 0
 	case *filespb.Request_SetLocks:
 		return s.setLocks(session, op.SetLocks, reply)
+	case *filespb.Request_Reclaim:
+		return s.reclaim(session, op.Reclaim, reply)
 	case *filespb.Request_Create:
 		return s.create(session, op.Create, reply)
 	case *filespb.Request_Link:

@@ -52,6 +52,8 @@ type Config struct {
 	// SaveLog keeps a file's redo log for the process after a crash, or removes it if it is empty. It
 	// may keep the slice. The first bytes, up to saved, are those of the last call.
 	SaveLog func(inode files.Inode, log []byte, saved int)
+	// SaveLocks does the same for a file's advisory locks, which are nil if it has none. It must not block.
+	SaveLocks func(inode files.Inode, l *SavedLocks)
 }
 
 // FS is an open file system. It is safe for concurrent use.
@@ -115,13 +117,16 @@ func newFS(cfg Config, info *filespb.FileSystem) *FS {
 	fs.conn = connection.New(connection.Config{
 		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, Owner: cfg.Owner, RecordSession: cfg.RecordSession,
 		Lost: fs.loseSession, MayChange: func(ctx context.Context) error { return fs.open.CheckProgram(ctx) },
+		Lapsed:    func() []*filespb.LockedFile { return fs.open.Lapsed() },
+		Reclaimed: func(kept []*filespb.LockedFile) { fs.open.Reclaimed(kept) },
 	}, &fs.mu, info)
 	fs.volumes = volumes.New(volumes.Config{
 		RT: cfg.RT, Tasks: &fs.tasks.Scope, Cell: cfg.Cell, Tenant: info.Tenant, ID: info.Id, NoWait: cfg.Salvage || cfg.NoWait, Call: fs.conn.Call,
 	})
 	fs.blocks = blockio.New(blockio.Config{Tasks: fs.tasks, Conn: fs.conn, Volumes: fs.volumes, Cache: cfg.Cache, Evicts: info.Cache}, &fs.mu)
 	fs.open = openfile.New(openfile.Config{
-		RT: cfg.RT, Log: cfg.Log, Name: cfg.Name, IsCache: info.Cache, PageSize: cmp.Or(cfg.PageSize, os.Getpagesize()), SaveLog: cfg.SaveLog,
+		RT: cfg.RT, Log: cfg.Log, Name: cfg.Name, IsCache: info.Cache, PageSize: cmp.Or(cfg.PageSize, os.Getpagesize()),
+		SaveLog: cfg.SaveLog, SaveLocks: cfg.SaveLocks,
 		Tasks: fs.tasks, Conn: fs.conn, Volumes: fs.volumes, Blocks: fs.blocks, Flights: fs.flights, Wake: fs.wake,
 	}, &fs.mu)
 	fs.Files = fs.open

@@ -33,18 +33,20 @@ type Files interface {
 
 // The types in the calls of an FS and its handles.
 type (
-	Attr      = attrs.Attr
-	Handle    = openfile.Handle
-	Piece     = openfile.Piece
-	Exposure  = openfile.Exposure
-	Orphan    = openfile.Orphan
-	Cache     = blockio.Cache
-	Stored    = blockio.Stored
-	Staged    = blockio.Staged
-	Program   = locktable.Program
-	Wait      = advisory.Wait
-	Usage     = connection.Usage
-	Suspended = suspended.Node
+	Attr       = attrs.Attr
+	Handle     = openfile.Handle
+	Piece      = openfile.Piece
+	Exposure   = openfile.Exposure
+	Orphan     = openfile.Orphan
+	Cache      = blockio.Cache
+	Stored     = blockio.Stored
+	Staged     = blockio.Staged
+	Program    = locktable.Program
+	Wait       = advisory.Wait
+	Usage      = connection.Usage
+	Label      = openfile.Label
+	SavedLocks = suspended.Locks
+	Suspended  = suspended.Node
 )
 
 // The values of Wait.

@@ -13,13 +13,14 @@ import (
 type Predecessor struct {
 	// SharedLocks is what its SharesLocks has returned. A mount cannot change that.
 	SharedLocks bool
-	// Suspended is nil if it has crashed.
+	// Suspended is nil if it has crashed. The node then serves other nodes only after FinishAdoption.
 	Suspended *Suspended
 	// Session is the last one that it has given to Config.RecordSession, or 0.
 	Session files.Session
-	// Logs has what it has given to Config.SaveLog before its crash. If there are any, the node serves
-	// other nodes only after FinishAdoption.
+	// Logs has what it has given to Config.SaveLog before its crash.
 	Logs map[files.Inode][]byte
+	// Locks has what it has given to Config.SaveLocks. If that is nil, all locks of its handles are lost.
+	Locks map[files.Inode]SavedLocks
 }
 
 // Suspend commits all files, and ends the FS without ending its session. It takes all handles that should stay open. No other call
@@ -59,15 +60,12 @@ func (fs *FS) describe(handles []*Handle) *Suspended {
 func (fs *FS) continueSession(ctx context.Context, before *Predecessor) error {
 	fs.conn.Continue(before.SharedLocks, before.Suspended)
 	var err error
-	switch {
-	case before.Suspended != nil:
+	if before.Suspended != nil {
 		fs.volumes.Resume(before.Suspended.Positions)
 		fs.resumed = fs.open.Resume(before.Suspended)
 		fs.conn.RecordSession(before.Suspended.Session)
-	case len(before.Logs) > 0:
-		err = fs.open.BeginAdoption(ctx, before.Session, before.Logs)
-	case before.Session != 0:
-		err = fs.conn.EndSession(ctx, before.Session)
+	} else {
+		err = fs.open.BeginAdoption(ctx, before.Session, before.Logs, before.Locks)
 	}
 	if err == nil {
 		_, err = fs.conn.Connect(ctx)

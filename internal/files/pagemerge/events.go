@@ -16,6 +16,15 @@ func (t *Tracker) Replaced(version files.Clock, old Extents) {
 	}
 }
 
+// Distrust records that none of the kernel's pages may be written back until it was read again.
+func (t *Tracker) Distrust() {
+	if t.Tracked() {
+		t.forgotten.addHole(0, files.Blocks(files.MaxFileBytes))
+		t.last++
+		t.layers = append(t.layers, Layer{Number: t.last}) // It makes the pages outdated until they are dropped.
+	}
+}
+
 // Renewed records that the pages equal the file in a range of blocks.
 func (t *Tracker) Renewed(from, to uint64) {
 	for i := range t.layers {

@@ -166,6 +166,8 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 		s.addSession(files.Session(reply.Session), files.Clock(reply.Session))
 	case r.GetCloseSession() != nil && reply.Errno == 0:
 		delete(s.sessions, id)
+	case reply.Ended != 0:
+		delete(s.sessions, files.Session(reply.Ended))
 	case reply.Holder != nil && r.GetOpen() != nil:
 		s.askHolder(files.Inode(r.GetOpen().Inode), reply.Holder)
 	case reply.Holder != nil:

@@ -56,6 +56,9 @@ func Open(first, second *os.File) (*Ledger, error) {
 	return l, l.rewrite() // The log may end in a part of a record.
 }
 
+// InMemory returns an empty ledger without files, for simulated processes.
+func InMemory() *Ledger { return &Ledger{values: map[string][]byte{}} }
+
 func readAll(file *os.File) ([]byte, error) {
 	return io.ReadAll(io.NewSectionReader(file, 0, math.MaxInt64))
 }
@@ -135,6 +138,10 @@ func (l *Ledger) Extend(key string, value []byte, kept int) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.log == nil {
+		l.set(key, slices.Concat(l.values[key][:kept], value[kept:]))
+		return nil
+	}
 	if err := l.log.add(recordKey, value[kept:]); err != nil {
 		return err
 	}

@@ -30,9 +30,15 @@ func (p Program) Made(ctx context.Context) bool {
 	return fusemount.Descends(thread, p.Locker) || fusemount.Descends(thread, p.Opener) || p.Inherited != nil && p.Inherited(thread)
 }
 
-// Inherited reports whether a thread has a file with some name open, although it descends from
-// none of the threads that have made the file's other opens.
-func Inherited(thread uint32, name string, otherOpeners []uint32) bool {
-	explains := func(opener uint32) bool { return fusemount.Descends(thread, opener) }
-	return fusemount.HasOpen(thread, name) && !slices.ContainsFunc(otherOpeners, explains)
+// Inherited reports whether a thread and its ancestors have more opens of a file than they have made
+// themselves. otherOpeners returns the threads that have made all such opens but the one in question.
+func Inherited(thread uint32, file fusemount.Opened, otherOpeners func() []uint32) bool {
+	before := otherOpeners()
+	opens := fusemount.CountOpens(thread, file)
+	explain := func(openers []uint32) bool {
+		foreign := func(opener uint32) bool { return !fusemount.Descends(thread, opener) }
+		return len(slices.DeleteFunc(openers, foreign)) >= opens
+	}
+	// Other threads may have opened or closed the file during the count.
+	return opens > 0 && !explain(before) && !explain(otherOpeners())
 }

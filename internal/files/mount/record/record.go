@@ -1,11 +1,13 @@
 package record
 
 import (
+	"errors"
 	"strconv"
 	"syscall"
 
 	"strake/internal/files"
 	"strake/internal/files/locks"
+	"strake/internal/files/node/suspended"
 	"strake/internal/fusemount"
 	"strake/internal/fusemount/ledger"
 )
@@ -19,6 +21,9 @@ const (
 	FileKeys       = "file/"
 	RedoKeys       = "redo/"
 	RestartKeys    = "restart/"
+	LockKeys       = fusemount.Maintained + "locks/"
+	// AllLocksKey is present while LockKeys has all advisory locks.
+	AllLocksKey = fusemount.Maintained + "all-locks"
 )
 
 // KeyOf returns the key of a numbered record.
@@ -44,6 +49,24 @@ func RedoLogs(l *ledger.Ledger) map[files.Inode][]byte {
 		}
 	}
 	return logs
+}
+
+// Locks returns the advisory locks in a ledger, or nil if it may lack some.
+func Locks(l *ledger.Ledger) (map[files.Inode]suspended.Locks, error) {
+	if l.Get(AllLocksKey) == nil {
+		return nil, nil
+	}
+	all := map[files.Inode]suspended.Locks{}
+	for _, key := range l.Keys(LockKeys) {
+		var saved suspended.Locks
+		number, keyErr := strconv.ParseUint(key[len(LockKeys):], 10, 64)
+		_, valueErr := l.GetJSON(key, &saved)
+		if err := errors.Join(keyErr, valueErr); err != nil {
+			return nil, err
+		}
+		all[files.Inode(number)] = saved
+	}
+	return all, nil
 }
 
 // InterimOptions returns what the ledger of an inherited mount says about its files. That of a dataset or a snapshot has no records.

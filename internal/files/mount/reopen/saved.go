@@ -25,8 +25,8 @@ func (rs *Table) SaveWith(save func(thread uint32, s *Saved), inherited []Saved)
 	}
 }
 
-// isSaved leaves the restarts of a mount without cached names out, because that restarts an open only
-// after another node's change.
+// isSaved leaves the restarts for a known name out, because those follow only
+// another node's change.
 func (rs *Table) isSaved(r *Restart) bool { return rs.saver != nil && r.AnyName }
 
 // save must follow a change of a restart. The caller holds mu.

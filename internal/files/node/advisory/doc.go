@@ -6,5 +6,9 @@
 // delegation instead, and the node needs no calls. The node leaves Lock.Session at 0, and the name
 // server fills it in.
 //
+// A lock is held, lapsed or lost. It lapses when the node learns that its session has ended, and
+// still counts as held then, because no change can reach the name server. The next session reclaims
+// it first of all, or it is lost until its program releases it (F13).
+//
 // Comments call the node's mutex mu: see package connection.
 package advisory

@@ -75,7 +75,7 @@ func (t *Locks[H]) decideLocally(ctx context.Context, wanted locktable.Grant[H],
 	case t.Lost.HasOwner(wanted.Lock):
 		err = syscall.ENOLCK
 	case granted:
-		err = t.Add(wanted)
+		err = t.grant(wanted)
 	case conflicts && !conflict.Closing && !waits:
 		err = syscall.EAGAIN
 	}
@@ -91,6 +91,12 @@ func (t *Locks[H]) decideLocally(ctx context.Context, wanted locktable.Grant[H],
 	return err != nil, err
 }
 
+// grant gives a program its lock. The caller holds mu.
+func (t *Locks[H]) grant(wanted locktable.Grant[H]) error {
+	defer t.cfg.Changed()
+	return t.Add(wanted)
+}
+
 func (t *Locks[H]) await(ctx context.Context, l locks.Lock, mode filespb.AwaitLock_Mode) (*filespb.Reply, error) {
 	r := &filespb.AwaitLock{Inode: uint64(t.cfg.Inode), Lock: l.Message(), Mode: mode}
 	return t.cfg.Conn.Call(ctx, &filespb.Request{Op: &filespb.Request_AwaitLock{AwaitLock: r}}, nil)
@@ -103,7 +109,7 @@ func (t *Locks[H]) acquire(ctx context.Context, wanted locktable.Grant[H], wait 
 		if reply.Attr != nil {
 			t.cfg.Stored(reply.Attr)
 		}
-		granted = !abandoned && t.Add(wanted) == nil
+		granted = !abandoned && t.grant(wanted) == nil
 	}
 	done := make(chan struct{})
 	err := t.whileStoring(ctx, func() error {
@@ -164,6 +170,7 @@ func (t *Locks[H]) Release(l locks.Lock) error {
 	if len(t.Lost) > 0 {
 		defer t.cfg.LostChanged()
 	}
+	defer t.cfg.Changed()
 	return t.Remove(l)
 }
 
@@ -175,4 +182,5 @@ func (t *Locks[H]) ReleaseAll(h H) {
 		defer t.cfg.LostChanged()
 	}
 	t.RemoveAll(h)
+	t.cfg.Changed()
 }

@@ -26,6 +26,8 @@ type Config struct {
 	Stored func(*filespb.Attr)
 	// LostChanged is called when a lost lock may have been released.
 	LostChanged func()
+	// Changed is called when a lock was granted or released, before the name server learns of a release.
+	Changed func()
 }
 
 // Locks has the advisory locks of the node's programs on one file. H identifies an open file.
@@ -70,10 +72,20 @@ func (t *Locks[H]) Done() {
 	t.usedAt = t.cfg.Tasks.RT.Now()
 }
 
-// Lose records that the session has ended. The caller holds mu.
-func (t *Locks[H]) Lose() {
-	t.Table.Lose()
+// Lapse records that the session has ended. The caller holds mu.
+func (t *Locks[H]) Lapse() {
 	t.stored, t.delegated = nil, false
+	if len(t.Held) > 0 { // The next session may get some of them.
+		t.stored = anything()
+	}
+}
+
+// Reclaimed records which locks the next session has got, and returns those that are lost. The caller holds mu.
+func (t *Locks[H]) Reclaimed(kept locks.Set) (lost locks.Set) {
+	if len(kept) > 0 { // Otherwise a refusal may hide an earlier attempt that has succeeded.
+		t.stored = kept
+	}
+	return t.Keep(kept)
 }
 
 // Maintain gives up a delegation that is no longer used, and repeats a store that has failed. It reports

@@ -44,10 +44,7 @@ func (t *Locks[H]) storeWith(l locks.Lock, install func(*filespb.Reply)) error {
 
 // send completes a request with a set of locks, and makes it in the session that has them. The caller holds storing.
 func (t *Locks[H]) send(session files.Session, set locks.Set, r *filespb.SetLocks, install func(*filespb.Reply)) error {
-	r.Inode = uint64(t.cfg.Inode)
-	for _, l := range set {
-		r.Locks = append(r.Locks, l.Message())
-	}
+	r.Inode, r.Locks = uint64(t.cfg.Inode), set.Messages()
 	request := &filespb.Request{Session: uint64(session), Op: &filespb.Request_SetLocks{SetLocks: r}}
 	t.mu.Lock()
 	before := t.stored
@@ -75,10 +72,11 @@ func (t *Locks[H]) inSync() bool { return t.delegated || slices.Equal(t.Held, t.
 
 // store has the name server store no more than what is held. If that fails, Maintain repeats it. The caller holds storing.
 func (t *Locks[H]) store() {
+	_, _ = t.cfg.Conn.Connect(t.cfg.Tasks.Context()) // That decides which lapsed locks are still held.
 	t.mu.Lock()
 	session, set, needed := t.cfg.Conn.Session(), t.Held, !t.inSync()
 	t.mu.Unlock()
-	if needed {
+	if needed && session != 0 {
 		_ = t.send(session, set, &filespb.SetLocks{}, func(*filespb.Reply) {})
 	}
 }

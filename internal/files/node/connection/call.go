@@ -169,7 +169,8 @@ func inDirectory(r *filespb.Request) bool {
 // send delivers a request to the current name server, and reports whether that took several attempts.
 //
 // A node that shares its locks waits while the name server is on an old chunk server, because no other
-// was up. But it can do without a predecessor's write locks.
+// was up. But it can do without a former session's locks.
 func (c *Conn) send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
-	return c.server.Send(ctx, r, c.shared && r.GetCloseSession().GetSuccessor() == 0)
+	optional := r.GetCloseSession().GetSuccessor() != 0 || r.GetReclaim() != nil
+	return c.server.Send(ctx, r, c.shared && !optional)
 }

@@ -26,6 +26,10 @@ type Config struct {
 	RecordSession func(files.Session)
 	// Lost is called under mu when a session has ended.
 	Lost func(why error)
+	// Lapsed lists the advisory locks that the next session should reclaim. Reclaimed gets those that
+	// it has, before any call can use it. Both are called under mu.
+	Lapsed    func() []*filespb.LockedFile
+	Reclaimed func(kept []*filespb.LockedFile)
 	// MayChange can refuse a program's request to change a file or a name.
 	MayChange func(ctx context.Context) error
 }
@@ -43,6 +47,7 @@ type Conn struct {
 
 	mu        *sync.Mutex   // guards all below
 	session   files.Session // 0 while the node has none
+	former    files.Session // while it has none, the one that it had, or 0
 	renewedAt time.Time     // when the last call began that has opened or renewed it
 	gone      error         // is set for good once the file system has been removed
 
@@ -93,6 +98,7 @@ func (c *Conn) noteGone(why error) {
 	defer c.mu.Unlock()
 	c.gone = why
 	c.loseSession(why)
+	c.cfg.Reclaimed(nil)
 }
 
 func (c *Conn) wasServed() bool {

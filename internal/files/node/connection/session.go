@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"cmp"
 	"context"
 	"syscall"
 	"time"
@@ -45,20 +46,31 @@ func (c *Conn) Connect(ctx context.Context) (files.Session, error) {
 	if session := c.CurrentSession(); session != 0 { // Another call has opened it meanwhile.
 		return session, nil
 	}
-	reply, err := c.openSession(ctx, c.shared)
-	return files.Session(reply.GetSession()), err
+	c.mu.Lock()
+	former := c.former
+	c.mu.Unlock()
+	s, err := c.openAfter(ctx, former)
+	if err != nil {
+		return 0, err
+	}
+	c.use(s)
+	return s.id, nil
 }
 
 // Begin opens the first session, and decides whether the node shares its locks. It does so only if every chunk server that may run the
 // name server knows them, because the kernel cannot go back to its own locks while the file system is mounted.
 func (c *Conn) Begin(ctx context.Context, info *filespb.FileSystem) error {
 	share := AllowsSharedLocks(info)
-	reply, err := c.openSession(ctx, share)
+	s, err := c.openSession(ctx, share)
 	if share && errs.KindOf(err) == errs.Version { // The leader has taken an old server for a new one.
-		reply, err = c.openSession(ctx, false)
+		s, err = c.openSession(ctx, false)
 	}
-	c.shared = reply.GetSharesLocks()
-	return err
+	if err != nil {
+		return err
+	}
+	c.shared = s.shared
+	c.use(s)
+	return nil
 }
 
 // AllowsSharedLocks reports whether the servers let a new node of a file system share its locks.
@@ -66,26 +78,57 @@ func AllowsSharedLocks(info *filespb.FileSystem) bool {
 	return info.Format >= files.LinksFormat || info.Format == files.FirstFormat && len(info.OldServers) == 0
 }
 
-func (c *Conn) openSession(ctx context.Context, share bool) (*filespb.Reply, error) {
-	reply, err := c.openUnrecordedSession(ctx, share)
-	if err == nil {
-		c.RecordSession(files.Session(reply.Session))
-	}
-	return reply, err
+// newSession is one that is open, and that the node's calls do not use yet.
+type newSession struct {
+	id     files.Session
+	shared bool
+	began  time.Time
+	// reclaimed is the reply to its Reclaim. It is nil if none was needed, or the name server has refused it.
+	reclaimed *filespb.Reply
 }
 
-func (c *Conn) openUnrecordedSession(ctx context.Context, share bool) (*filespb.Reply, error) {
+func (c *Conn) openSession(ctx context.Context, share bool) (newSession, error) {
 	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: c.cfg.Owner, SharesLocks: share}}}
 	began := c.cfg.RT.Now()
 	reply, _, err := c.send(ctx, r)
 	if err != nil {
-		return nil, err
+		return newSession{}, err
 	}
-	_, err = c.finish(r, reply, func(reply *filespb.Reply) { c.session, c.renewedAt = files.Session(reply.Session), began })
+	_, err = c.finish(r, reply, nil)
 	if err == syscall.EUSERS {
 		err = errs.New(errs.TooLarge, "", "the file system has its most nodes already")
 	}
-	return reply, err
+	return newSession{id: files.Session(reply.Session), shared: reply.SharesLocks, began: began}, err
+}
+
+// openAfter opens a session, and reclaims the advisory locks of a former one, if it had any.
+func (c *Conn) openAfter(ctx context.Context, former files.Session) (newSession, error) {
+	for {
+		s, err := c.openSession(ctx, c.shared)
+		c.mu.Lock()
+		r := &filespb.Reclaim{Former: uint64(former), Files: c.cfg.Lapsed()}
+		c.mu.Unlock()
+		if err != nil || len(r.Files) == 0 {
+			return s, err
+		}
+		reply, _, err := c.send(ctx, &filespb.Request{Session: uint64(s.id), Op: &filespb.Request_Reclaim{Reclaim: r}})
+		switch {
+		case errs.KindOf(err) == errs.Version || reply.GetErrno() != 0: // The locks are lost.
+			return s, nil
+		case !reply.GetExpired():
+			s.reclaimed = reply
+			return s, err
+		}
+	}
+}
+
+// use makes a session the node's.
+func (c *Conn) use(s newSession) {
+	c.RecordSession(s.id)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.session, c.former, c.renewedAt = s.id, 0, s.began
+	c.cfg.Reclaimed(s.reclaimed.GetLockedFiles())
 }
 
 // RecordSession calls Config.RecordSession, if there is one.
@@ -107,7 +150,7 @@ func (c *Conn) expire(session files.Session) {
 
 // loseSession records that the session has ended. The caller holds mu.
 func (c *Conn) loseSession(why error) {
-	c.session = 0
+	c.session, c.former = 0, cmp.Or(c.session, c.former)
 	c.cfg.Lost(why)
 }
 

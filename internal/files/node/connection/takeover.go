@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"cmp"
 	"context"
 
 	"strake/internal/files"
@@ -25,7 +26,8 @@ func (c *Conn) EndChanges(ctx context.Context) error {
 
 // Describe fills in the connection's part of a state. The caller holds mu.
 func (c *Conn) Describe(s *suspended.Node) {
-	s.Session, s.LastNumber, s.Clock = c.session, c.lastNumber, c.clock
+	// Locks that have lapsed must stay with their session. The next process finds that it has ended.
+	s.Session, s.LastNumber, s.Clock = cmp.Or(c.session, c.former), c.lastNumber, c.clock
 }
 
 // Continue takes the place of Begin for a node that continues another process, and must share its locks
@@ -45,24 +47,34 @@ func (c *Conn) EndSession(ctx context.Context, session files.Session) error {
 	return err
 }
 
-// Succeed is EndSession that first opens a new session, and passes the write locks on to that. It
-// returns that session if it has got them, and otherwise 0.
+// Succeed is EndSession that first opens a new session, and passes the advisory locks and the write
+// locks on to that. It returns that session if it has got the write locks, and otherwise 0.
 func (c *Conn) Succeed(ctx context.Context, former files.Session) (successor files.Session, err error) {
-	_, err = c.openUnrecordedSession(ctx, c.shared)
+	s, err := c.openAfter(ctx, former)
 	if err != nil { // There may be no room for one more session.
 		return 0, c.EndSession(ctx, former)
 	}
-	session, r := c.CurrentSession(), closeSessionRequest(former)
-	r.GetCloseSession().Successor = uint64(session)
-	reply, _, err := c.send(ctx, r)
-	switch {
-	case err != nil || reply.Errno != 0: // A name server before release 0.5.0 refuses it.
-		if err := c.EndSession(ctx, former); err != nil {
+	passed := files.Session(s.reclaimed.GetEnded()) == former
+	if s.reclaimed == nil {
+		passed, err = c.passWriteLocks(ctx, former, s.id)
+		if err != nil {
 			return 0, err
 		}
-	case !reply.Expired:
-		successor = session
 	}
-	c.RecordSession(session)
-	return successor, nil
+	c.use(s)
+	if !passed {
+		return 0, nil
+	}
+	return s.id, nil
+}
+
+// passWriteLocks ends a session, and reports whether its successor has got its write locks.
+func (c *Conn) passWriteLocks(ctx context.Context, former, successor files.Session) (passed bool, err error) {
+	r := closeSessionRequest(former)
+	r.GetCloseSession().Successor = uint64(successor)
+	reply, _, err := c.send(ctx, r)
+	if err != nil || reply.Errno != 0 { // A name server before release 0.5.0 refuses it.
+		return false, c.EndSession(ctx, former)
+	}
+	return !reply.Expired, nil
 }

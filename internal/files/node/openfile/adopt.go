@@ -25,8 +25,10 @@ type Exposure struct {
 	Uncommitted bool
 	// Logged says that the saved redo log, if there is one, tells all that. Release 0.4.0 saves none.
 	Logged bool `json:",omitempty"`
-	// Version is the one on which their cached pages are based.
+	// Version is the one on which their cached pages are based, or 0 if they need a merge.
 	Version files.Clock
+	// Shown is set by a mount whose kernel needs no notification to show that version.
+	Shown bool `json:",omitempty"`
 }
 
 // Exposure returns that of the handle's file.
@@ -34,8 +36,11 @@ func (h *Handle) Exposure() Exposure {
 	f := h.f
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	if f.changed && f.removed() || len(f.suspects) > 0 || f.state() == failed || f.failedWriters > 0 || f.pages.NeedsMerge() {
+	if f.changed && f.removed() || len(f.suspects) > 0 || f.state() == failed || f.failedWriters > 0 {
 		return Exposure{Uncommitted: true}
+	}
+	if f.pages.NeedsMerge() {
+		return Exposure{Uncommitted: f.changed, Logged: true}
 	}
 	return Exposure{Uncommitted: f.changed, Logged: true, Version: f.attr.Version}
 }
@@ -54,6 +59,7 @@ func (h *Handle) Owners() []locks.Lock {
 
 // Orphan describes a handle of a process that has crashed.
 type Orphan struct {
+	Label         Label
 	Inode         files.Inode
 	Write, Tracks bool
 	Exposure      Exposure     // as last recorded
@@ -65,16 +71,28 @@ type Orphan struct {
 // adoption is what a node keeps from its start after a crash until FinishAdoption.
 type adoption struct {
 	logs map[files.Inode][]byte
+	// locks is nil if the process has not recorded them. Each of its files counts as using its locks.
+	locks map[files.Inode]suspended.Locks
 	// If the session former was still open, it has passed its write locks to successor.
 	former, successor files.Session
 	mark              files.Clock // keeps the heartbeats from releasing those
 }
 
-// BeginAdoption takes the redo logs of a process that has crashed, and replaces its session, which may
-// be 0. The new session gets the write locks, so that a node which waits for one cannot overtake the
+// BeginAdoption takes the redo logs and the advisory locks of a process that has crashed, and replaces its
+// session, which may be 0. The new session gets the write locks, so that a node which waits for one cannot overtake the
 // logged changes.
-func (t *Table) BeginAdoption(ctx context.Context, former files.Session, logs map[files.Inode][]byte) error {
-	t.adoption = &adoption{logs: logs, mark: t.Conn.Mark()}
+func (t *Table) BeginAdoption(ctx context.Context, former files.Session, logs map[files.Inode][]byte, held map[files.Inode]suspended.Locks) error {
+	t.adoption = &adoption{logs: logs, locks: held, mark: t.Conn.Mark()}
+	t.mu.Lock()
+	for inode, saved := range held {
+		f := t.hold(inode)
+		f.beginLocks()
+		f.locks.Use()
+		f.locks.Resume(saved.Held, saved.Lost)
+		f.locks.Lapse()
+		f.drop()
+	}
+	t.mu.Unlock()
 	if former == 0 {
 		return nil
 	}
@@ -93,7 +111,7 @@ func errCrashed() error {
 }
 
 // Adopt opens an orphan's file again, with the changes in its redo log. A handle that has lost changes
-// fails from the start, and its locks count as lost with their session (F10). If the file has been
+// or a lock fails from the start. If the file has been
 // removed, its reads fail. The caller must pass the handle to SetPrograms, and then call FinishAdoption.
 func (t *Table) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 	t.mu.Lock()
@@ -114,16 +132,29 @@ func (t *Table) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	h := f.resumeHandle(suspended.Handle{Write: o.Write, Tracks: o.Tracks, Owners: o.Owners, Ranges: o.Owners})
-	if len(o.Owners) > 0 {
-		f.locks.Lost = append(f.locks.Lost, o.Owners...)
-	}
+	h := f.resumeHandle(suspended.Handle{Write: o.Write, Tracks: o.Tracks})
+	h.label = o.Label
+	h.adoptLocks(o.Owners)
 	if o.Write && !f.continues(o) {
 		h.failAlone(errCrashed())
 	} else if o.AwaitAppend != nil && f.canRedo() && t.adoption.former != 0 {
 		f.noteCall(Piece{AwaitEnd: o.AwaitAppend})
 	}
 	return h, nil
+}
+
+// adoptLocks gives the handle the locks of some owners. The caller holds mu.
+func (h *Handle) adoptLocks(owners []locks.Lock) {
+	if len(owners) == 0 {
+		return
+	}
+	f, recorded := h.f, h.f.table.adoption.locks
+	ranges := recorded[f.inode].ByHandle[h.label.Number]
+	if recorded == nil { // Their ranges are not known, so they were not reclaimed.
+		ranges = owners
+		f.locks.Lost = append(f.locks.Lost, owners...)
+	}
+	h.assignLocks(owners, ranges)
 }
 
 // continues reports whether an orphan can go on writing, and restores its changes. The caller holds mu.
@@ -139,8 +170,11 @@ func (f *file) continues(o Orphan) bool {
 		hasAll, since = f.canRedo(), f.log.Base.Since
 	}
 	// The write-back of an old page would undo what other nodes have written since.
-	pagesAreOld := o.Tracks && (o.Exposure.Version < since || f.attr.Version > max(since, f.owned))
-	return hasAll && !pagesAreOld
+	pagesAreOld := o.Exposure.Version < since || f.attr.Version > max(since, f.owned)
+	if pagesAreOld {
+		f.distrustPages()
+	}
+	return hasAll
 }
 
 // adoptLog gives the file a log, which is incomplete if changes are lost. The former session has
@@ -203,8 +237,13 @@ func (f *file) restoreChanges(cause error) {
 // FinishAdoption must follow the last Adopt, and precede any other use of the handles. It fails those
 // whose changes depended on a lock.
 func (t *Table) FinishAdoption() {
+	t.mu.Lock()
 	a := t.adoption
 	t.adoption = nil
+	t.mu.Unlock()
+	for _, f := range t.openFiles() {
+		f.finishAdoptingLocks(a)
+	}
 	for _, inode := range slices.Sorted(maps.Keys(a.logs)) {
 		t.mu.Lock()
 		f := t.files[inode]
@@ -219,6 +258,22 @@ func (t *Table) FinishAdoption() {
 	t.Conn.Unmark(a.mark)
 }
 
+// finishAdoptingLocks releases the locks of which no program was told, and stops the holders of lost ones.
+func (f *file) finishAdoptingLocks(a *adoption) {
+	f.table.mu.Lock()
+	fileLocks := f.locks
+	if fileLocks != nil {
+		fileLocks.RemoveUnassigned()
+		f.stopHolders(fileLocks.Lost)
+		f.saveLocks()
+		fileLocks.ReturnDelegationSoon() // That stores what is held.
+	}
+	f.table.mu.Unlock()
+	if _, inUse := a.locks[f.inode]; inUse {
+		fileLocks.Done()
+	}
+}
+
 // finishAdoption holds busy and a mark until the file has its write lock, so that neither a handover
 // nor a heartbeat gives away one that the session has inherited.
 func (f *file) finishAdoption(mark files.Clock) {
@@ -231,7 +286,7 @@ func (f *file) finishAdoption(mark files.Clock) {
 	f.maintaining = false
 	mayBeMidAppend := f.call != nil
 	f.suspects = slices.Clone(t.losers)
-	if f.changed && (f.failedWriters > 0 || f.locks != nil && len(f.locks.Lost) > 0) {
+	if f.changed && f.failedWriters > 0 {
 		f.fail(errCrashed())
 	}
 	t.mu.Unlock()

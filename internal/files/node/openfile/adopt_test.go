@@ -22,7 +22,8 @@ import (
 	"strake/internal/files/redo"
 )
 
-// machine runs the processes of one mount, and keeps what they record.
+// machine runs the processes of one mount, and keeps what they record. Like release 0.5.0, it records no
+// locks, unless a test labels its handles and makes ledger.Locks.
 type machine struct {
 	t   *testing.T
 	cfg node.Config
@@ -44,6 +45,14 @@ func newMachine(t *testing.T, cell *filestest.Cell) *machine {
 			}
 		})
 	}
+	m.cfg.SaveLocks = func(inode files.Inode, l *node.SavedLocks) {
+		m.record(func() {
+			delete(m.ledger.Locks, inode)
+			if l != nil {
+				m.ledger.Locks[inode] = *l
+			}
+		})
+	}
 	m.takeOver(nil)
 	t.Cleanup(func() { m.crash() })
 	return m
@@ -59,7 +68,7 @@ func (m *machine) record(change func()) {
 
 func (m *machine) crash(open ...*node.Handle) (orphans []node.Orphan) {
 	for _, h := range open {
-		orphans = append(orphans, node.Orphan{Inode: h.Inode(), Write: true, Tracks: h.Tracks(), Exposure: h.Exposure(), Owners: h.Owners()})
+		orphans = append(orphans, node.Orphan{Label: h.Label(), Inode: h.Inode(), Write: true, Tracks: h.Tracks(), Exposure: h.Exposure(), Owners: h.Owners()})
 	}
 	m.record(func() { m.crashed = true })
 	tableOf(m.fs).Tasks.Close()
@@ -69,7 +78,7 @@ func (m *machine) crash(open ...*node.Handle) (orphans []node.Orphan) {
 // takeOver starts the next process. All locks belong to thread 1.
 func (m *machine) takeOver(orphans []node.Orphan) (adopted []*node.Handle) {
 	m.crashed = false
-	m.cfg.Predecessor = &node.Predecessor{SharedLocks: true, Session: m.ledger.Session, Logs: maps.Clone(m.ledger.Logs)}
+	m.cfg.Predecessor = &node.Predecessor{SharedLocks: true, Session: m.ledger.Session, Logs: maps.Clone(m.ledger.Logs), Locks: maps.Clone(m.ledger.Locks)}
 	var err error
 	m.fs, err = node.Open(m.t.Context(), m.cfg)
 	must(m.t, err)

@@ -37,6 +37,8 @@ func (h *Handle) change(ctx context.Context, piece int, change func() error) err
 	if err := f.acquireLease(ctx); err != nil {
 		return err
 	}
+	f.setChanging(true)
+	defer f.setChanging(false)
 	if err := h.Err(); err != nil { // The node may have learned meanwhile that its session has ended.
 		return err
 	}
@@ -44,11 +46,20 @@ func (h *Handle) change(ctx context.Context, piece int, change func() error) err
 		return err
 	}
 	err := change()
+	if err == syscall.ESTALE { // It needed a block that was freed while the node had no session.
+		err = errConflict()
+	}
 	if err != nil && f.table.IsCache { // The close must not publish a part of the file.
 		f.lose(err)
 	}
 	f.noteChanged(arrived, piece)
 	return err
+}
+
+func (f *file) setChanging(changing bool) {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.changing = changing
 }
 
 // WriteAt writes p. The data is durable, and other nodes see it, after Sync, Flush or Close.

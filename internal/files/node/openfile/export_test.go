@@ -19,6 +19,7 @@ const (
 
 func (h *Handle) Table() *Table      { return h.f.table }
 func (h *Handle) Inode() files.Inode { return h.f.inode }
+func (h *Handle) Label() Label       { return h.label }
 func (h *Handle) Tracks() bool       { return h.tracks }
 func (t *Table) LogBytes() int64     { return t.logBytes.Load() }
 

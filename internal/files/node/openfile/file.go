@@ -59,6 +59,7 @@ type file struct {
 	// dropped holds the uncommitted extents that a later write or a truncation has replaced. Their own writes may still be in flight.
 	dropped     blockmap.Map
 	inFlight    int  // counts the writes in flight
+	changing    bool // a change has got the write lock, and has not returned
 	maintaining bool // a task is committing it in the background
 
 	failures

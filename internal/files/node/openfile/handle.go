@@ -12,7 +12,6 @@ import (
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/tasks"
-	"strake/internal/plantedbug"
 	"strake/internal/task"
 )
 
@@ -24,8 +23,27 @@ type Handle struct {
 	losses int
 
 	// The rest is guarded by Table.mu.
-	tracks bool // TrackPages was called
-	closes int  // counts the calls of MayClose
+	// failedAlone says that other handles may have survived its failure, and no write-back has come since.
+	failedAlone bool
+	label       Label
+	tracks      bool // TrackPages was called
+	closes      int  // counts the calls of MayClose
+}
+
+// Label is how the user of a handle knows it.
+type Label struct {
+	Number uint64 // identifies it after a crash; never 0
+	Name   string // for the log
+}
+
+// SetLabel must precede the handle's first lock, or follow its resumption.
+func (h *Handle) SetLabel(l Label) {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	h.label = l
+	if h.f.locks != nil && h.f.locks.Has(h) {
+		h.f.saveLocks()
+	}
 }
 
 // Attr returns the attributes as the node knows them, and a number that changes with the content. That number is 0
@@ -107,7 +125,7 @@ func (h *Handle) Err() error {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
 	switch {
-	case h.f.locks != nil && h.f.locks.LostBy(h) && !plantedbug.Is(plantedbug.LostLockIgnored):
+	case h.hasLostLock():
 		return errLostLock()
 	case !h.write:
 		return nil

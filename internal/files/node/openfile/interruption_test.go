@@ -219,7 +219,7 @@ func TestALostLockCostsOnlyTheChangesOfItsProgram(t *testing.T) {
 		must(t, lock.Lock(ctx, exclusiveBy(1), thread(1), node.NoWait))
 		thread(1).appends(t, guarded, "under the lock", 1)
 		thread(2).appends(t, log, "unrelated", 2)
-		isolate(cell, fs, false, func() {})
+		isolate(cell, fs, false, func() { tryLock(t, openName(t, openNode(t, cell), "lock", false), exclusiveBy(1), nil) })
 		if err := guarded.Close(ctx); errs.KindOf(err) != errs.LeaseLost {
 			t.Errorf("the close of the guarded file returns %v", err)
 		}

@@ -1,6 +1,7 @@
 package openfile
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 	"strake/internal/files/locks"
 	"strake/internal/files/locktable"
 	"strake/internal/files/node/advisory"
+	"strake/internal/files/node/suspended"
 	"strake/internal/plantedbug"
 )
 
@@ -36,9 +38,31 @@ func (f *file) beginLocks() {
 	t := f.table
 	t.hold(f.inode)
 	f.locks = advisory.New[*Handle](advisory.Config{
-		Tasks: t.Tasks, Conn: t.Conn, Inode: f.inode, LostChanged: t.findLosers,
+		Tasks: t.Tasks, Conn: t.Conn, Inode: f.inode, LostChanged: t.findLosers, Changed: f.saveLocks,
 		Stored: func(a *filespb.Attr) { t.Current(a) }, // This tells the file of the last holder's commit.
 	}, t.mu)
+}
+
+// saveLocks records the file's locks for a crash. A lock is recorded after the name server has it, and its
+// release before, so the next process can reclaim all that it finds. The caller holds mu.
+func (f *file) saveLocks() {
+	t := f.table
+	if t.SaveLocks == nil || f.locks == nil || t.adoption != nil {
+		return
+	}
+	if len(f.locks.Holdings) == 0 {
+		t.SaveLocks(f.inode, nil)
+		return
+	}
+	saved := &suspended.Locks{Held: f.locks.Held, Lost: f.locks.Lost, ByHandle: map[uint64]locks.Set{}}
+	for _, own := range f.locks.Holdings {
+		number := own.Handle.label.Number
+		if number == 0 { // The file is being resumed, and SetLabel follows.
+			return
+		}
+		saved.ByHandle[number] = append(saved.ByHandle[number], own.Ranges...)
+	}
+	t.SaveLocks(f.inode, saved)
 }
 
 // Lock takes an advisory lock for a program, which may be nil, or changes the mode of one. CatchUp then makes the file show what
@@ -122,6 +146,7 @@ func (h *Handle) Unlock(ctx context.Context, l locks.Lock) error {
 	fileLocks := h.f.useLocks()
 	defer fileLocks.Done()
 	commitErr := h.commitBeforeUnlock(ctx)
+	commitErr = cmp.Or(commitErr, h.lossUnderLock())
 	if ctx.Err() != nil {
 		return commitErr
 	}
@@ -132,6 +157,18 @@ func (h *Handle) Unlock(ctx context.Context, l locks.Lock) error {
 		return err
 	}
 	return commitErr
+}
+
+// lossUnderLock returns why a writer that still has its locks has lost changes, or nil. The next holder
+// will not find those.
+func (h *Handle) lossUnderLock() error {
+	h.f.table.mu.Lock()
+	lostLock := h.hasLostLock()
+	h.f.table.mu.Unlock()
+	if lostLock {
+		return nil
+	}
+	return h.Err()
 }
 
 // commitBeforeUnlock commits what the node has written, through any handle. A cache shows a file only at its close.

@@ -2,26 +2,85 @@ package openfile
 
 import (
 	"context"
+	"slices"
 
 	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/locks"
 	"strake/internal/plantedbug"
 )
 
-// A program is not told that its lock has ended with the node's session, and another node may have the lock by then. So the
-// node fails the locked file's descriptors. The lock may protect other files too, so a program that has lost an exclusive lock
+// A program is not told that the node could not reclaim its lock, and another node may have the lock by then. So the
+// node fails the descriptor that had it. The lock may protect other files too, so a program that has lost an exclusive lock
 // can change nothing at all until it has released that (F10).
 
 func errLostLock() error {
 	return errs.New(errs.LeaseLost, "", "the program's lock has ended with the node's session").
-		WithHint("the node was paused or cut off for 20 s, or its mount's process crashed; close the locked file, and open and lock it again")
+		WithHint("the node was away for 20 s, and another may have used the lock or its file; close the locked file, and open and lock it again")
 }
 
-// loseLocks records that the session has ended. The caller holds mu.
-func (f *file) loseLocks() {
-	if len(f.locks.Held) > 0 && f.writers > 0 && !plantedbug.Is(plantedbug.LostLockIgnored) {
+// Lapsed returns the locks that a new session should reclaim. The caller holds mu.
+func (t *Table) Lapsed() (list []*filespb.LockedFile) {
+	room := files.MaxReclaimed
+	for _, f := range sortedValues(t.files) {
+		if f.locks != nil && len(f.locks.Held) > 0 && len(f.locks.Held) <= room {
+			room -= len(f.locks.Held)
+			list = append(list, &filespb.LockedFile{Inode: uint64(f.inode), Holders: f.locks.Held.Messages()})
+		}
+	}
+	return list
+}
+
+// Reclaimed takes the locks that a new session has got, and stops the holders of all others. The caller holds mu.
+func (t *Table) Reclaimed(list []*filespb.LockedFile) {
+	kept := map[files.Inode]locks.Set{}
+	for _, file := range list {
+		kept[files.Inode(file.Inode)] = locks.SetOf(file.Holders)
+	}
+	for _, f := range sortedValues(t.files) {
+		if f.locks != nil {
+			lost := f.locks.Reclaimed(kept[f.inode])
+			f.stopHolders(lost)
+			f.saveLocks()
+		}
+	}
+	t.findLosers()
+	for _, f := range t.files {
+		if f.state().livesInLog() {
+			f.suspects = append(f.suspects, t.losers...)
+		}
+	}
+}
+
+// stopHolders fails the handles that have lost some locks, and the changes of the file that may have been
+// made under those. The file's other handles go on if there are none. The caller holds mu.
+func (f *file) stopHolders(lost locks.Set) {
+	mayHaveWritten := false
+	for _, own := range f.locks.Holdings {
+		h := own.Handle
+		if !lost.HasOwner(own.Lock) || !h.hasLostLock() {
+			continue
+		}
+		exclusive := slices.ContainsFunc(lost, func(l locks.Lock) bool { return l.Exclusive && l.SameOwner(own.Lock) })
+		f.table.Log.Error("a program has lost its lock", "name", h.label.Name, "inode", f.inode, "pid", own.PID, "exclusive", exclusive)
+		mayHaveWritten = mayHaveWritten || exclusive || h.write
+		if h.write && !h.failed() {
+			h.failAlone(errLostLock())
+		}
+	}
+	if !mayHaveWritten {
+		return
+	}
+	f.distrustPages() // The kernel may write a holder's stores back through any handle.
+	if f.changed || f.changing {
 		f.fail(errLostLock())
 	}
-	f.locks.Lose()
+}
+
+// hasLostLock reports whether a lock that was taken through the handle is lost. The caller holds mu.
+func (h *Handle) hasLostLock() bool {
+	return h.f.locks != nil && h.f.locks.LostBy(h) && !plantedbug.Is(plantedbug.LostLockIgnored)
 }
 
 // findLosers brings Table.losers up to date. The caller holds mu.

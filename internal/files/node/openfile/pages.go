@@ -125,6 +125,13 @@ func (c *cachedPages) replaced(version files.Clock, old, next blockmap.Map) {
 	c.Replaced(version, changed)
 }
 
+// distrustPages makes the write-back of any page that the kernel has now a lost write, and has the
+// mount drop the pages. A program that has stored nothing in them loses nothing. The caller holds mu.
+func (f *file) distrustPages() {
+	f.pages.Distrust()
+	f.reloads++
+}
+
 // mayBeCut records that the caller takes an offset for the end of the file, and may have zeroed the
 // rest of its cached page there.
 func (f *file) mayBeCut(end uint64) {
@@ -144,6 +151,10 @@ func (h *Handle) WriteBack(ctx context.Context, p []byte, off uint64) error {
 	arrived := make(chan struct{}, 1)
 	h.f.table.mu.Lock()
 	h.f.pages.writeArrived = arrived
+	if h.failedAlone { // The pages may also have the stores of those other handles' programs.
+		h.failedAlone = false
+		h.f.fail(h.f.lastLoss)
+	}
 	h.f.table.mu.Unlock()
 	err := h.tryWriteBack(ctx, p, off)
 	if errs.KindOf(err) == errs.Conflict && h.Err() == nil && task.WaitFor(ctx, h.f.table.RT, arrived, writeLag) {

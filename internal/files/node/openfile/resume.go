@@ -92,20 +92,27 @@ func (f *file) resumeHandle(s suspended.Handle) *Handle {
 		h.tracks = true
 		f.pages.Track(f.table.PageSize)
 	}
-	for _, l := range s.Owners {
-		ranges := s.Ranges
-		if len(ranges) == 0 {
-			ranges = slices.Concat(f.locks.Held, f.locks.Lost)
-		}
-		ofOwner := ranges.Overlapping(locks.Whole(l.Kind, l.Owner, false))
-		f.locks.Holdings = append(f.locks.Holdings, locktable.Holding[*Handle]{Grant: locktable.Grant[*Handle]{Lock: l, Handle: h}, Ranges: ofOwner})
+	if len(s.Owners) > 0 && len(s.Ranges) == 0 {
+		s.Ranges = slices.Concat(f.locks.Held, f.locks.Lost)
 	}
+	h.assignLocks(s.Owners, s.Ranges)
 	return h
+}
+
+// assignLocks records that what some owners have among some locks belongs to the handle. The caller holds mu.
+func (h *Handle) assignLocks(owners []locks.Lock, ranges locks.Set) {
+	for _, l := range owners {
+		if ofOwner := ranges.Overlapping(locks.Whole(l.Kind, l.Owner, false)); len(ofOwner) > 0 {
+			holding := locktable.Holding[*Handle]{Grant: locktable.Grant[*Handle]{Lock: l, Handle: h}, Ranges: ofOwner}
+			h.f.locks.Holdings = append(h.f.locks.Holdings, holding)
+		}
+	}
 }
 
 // failAlone makes a handle that can write fail from now on, but not the file's other handles. The caller holds mu.
 func (h *Handle) failAlone(why error) {
 	h.losses = -1 // No file has that count.
+	h.failedAlone = true
 	h.f.lastLoss = why
 	h.f.failedWriters++
 }

@@ -41,7 +41,7 @@ func (t *Table) Maintain(now time.Time) {
 	}
 }
 
-// LoseSession gives up the locks, which the name server has taken back. The caller holds mu.
+// LoseSession gives up the write locks, and lets the advisory locks lapse. The caller holds mu.
 func (t *Table) LoseSession(why error) {
 	clear(t.recent)
 	for _, f := range t.files {
@@ -51,11 +51,8 @@ func (t *Table) LoseSession(why error) {
 		}
 		f.dropLock()
 		if f.locks != nil {
-			f.loseLocks()
+			f.locks.Lapse()
 		}
-	}
-	t.findLosers()
-	for _, f := range t.files {
 		if f.changed {
 			f.interrupt(why)
 			f.since = time.Time{} // Its commit is due, because other nodes can write it now.

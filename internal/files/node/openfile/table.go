@@ -16,6 +16,7 @@ import (
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/connection"
+	"strake/internal/files/node/suspended"
 	"strake/internal/files/node/tasks"
 	"strake/internal/files/node/volumes"
 	"strake/internal/files/node/writebuf"
@@ -23,15 +24,16 @@ import (
 	"strake/internal/task"
 )
 
-// Config configures New. All fields but IsCache and SaveLog are required.
+// Config configures New. All fields but IsCache, SaveLog and SaveLocks are required.
 type Config struct {
 	RT      task.Runtime
 	Log     *slog.Logger
 	Name    layout.VolumeName
 	IsCache bool // the file system is a cache, which evicts files
-	// PageSize and SaveLog are as in node.Config.
-	PageSize int
-	SaveLog  func(inode files.Inode, log []byte, saved int)
+	// PageSize, SaveLog and SaveLocks are as in node.Config.
+	PageSize  int
+	SaveLog   func(inode files.Inode, log []byte, saved int)
+	SaveLocks func(inode files.Inode, l *suspended.Locks)
 
 	Tasks   *tasks.Group
 	Conn    *connection.Conn

@@ -63,3 +63,10 @@ type Handle struct {
 	// of an owner to one handle.
 	Ranges locks.Set
 }
+
+// Locks is what a node records of a file's advisory locks, for the process after a crash.
+type Locks struct {
+	Held, Lost locks.Set `json:",omitempty"`
+	// ByHandle has both kinds, by the numbers that the node's user has given to their handles.
+	ByHandle map[uint64]locks.Set
+}

@@ -348,21 +348,18 @@ def crash_of_a_file_system():
     assert f'pid {pid}"'.encode() in strake("fs", "show", "runs").stdout
     unsynced = os.open("a/unsynced", os.O_WRONLY | os.O_CREAT)
     standby_of(pid)
-    os.write(unsynced, b"lost")
+    os.write(unsynced, b"kept")
 
     crash(pid)
 
     assert os.read(reader, 100) == b"input"
     assert f'pid {pid}"'.encode() not in strake("fs", "show", "runs").stdout, "the former session is still there"
-    stored = read("a/unsynced")
-    assert stored == read("b/unsynced")
-    if stored != b"lost":  # A slow machine may have committed it.
-        assert error_of(os.write, unsynced, b"more") == errno.EIO
-        assert error_of(os.rename, "a/unsynced", "a/published") == errno.EIO
-        assert error_of(os.close, unsynced) == errno.EIO
-    assert error_of(write, "a/new", b"under a lost lock") == errno.EIO
-    error_of(os.close, lock)
-    until(lambda: error_of(write, "a/new", b"new") == 0)  # The kernel reports the last close a moment later.
+    os.write(unsynced, b" and more")
+    os.close(unsynced)
+    assert read("b/unsynced") == b"kept and more"
+    write("a/new", b"new")
+    assert is_locked("b/lock") and waiter.poll() is None
+    os.close(lock)
     assert read("b/new") == b"new"
     os.write(synced, b" and more")
     os.close(synced)
@@ -466,6 +463,37 @@ def write_in_a_thread(descriptor, data):
     until(lambda: not os.path.exists(f"/proc/{thread.native_id}"))
 
 
+def crash_and_lose(pid, standby, lock):
+    """Kills a mount's process, and holds its standby up until another node has had a lock."""
+    os.kill(standby, signal.SIGSTOP)
+    kill(pid)
+    with open(lock) as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+    os.kill(standby, signal.SIGCONT)
+
+
+def a_lost_lock_stops_exactly_its_holders():
+    pid = mount("runs", "a")
+    mount("runs", "b")
+    os.mkdir("a/other")
+
+    def opening(path):
+        return f"file = os.open('{path}', os.O_RDWR | os.O_CREAT); os.dup(file)"
+
+    worker = Program(opening("a/.lock") + "; fcntl.flock(file, fcntl.LOCK_EX); os.fork() and os._exit(0)")
+    worker.process.wait()  # Its launcher has exited.
+    assert worker.run(opening("a/.lock")) == 0
+    others = [Program(opening(path)) for path in ("a/.lock", "a/other/.lock", "b/.lock", ".lock")]
+    crash_and_lose(pid, standby_of(pid), "b/.lock")
+
+    save = "open('a/result', 'w').close()"
+    assert worker.run(save) == errno.EIO
+    for other in others:
+        assert other.run(save + "; os.write(file, b'x')") == 0
+        other.end()
+    worker.process.communicate()
+
+
 def exited_threads_belong_to_their_process():
     pid = mount("runs", "a")
     mount("runs", "b")
@@ -474,7 +502,7 @@ def exited_threads_belong_to_their_process():
     holder.stdout.readline()
     log = os.open("a/log", os.O_WRONLY | os.O_CREAT)
     write_in_a_thread(log, b"one ")
-    kill(pid)
+    crash_and_lose(pid, standby, "b/unrelated")
     os.write(log, b"two")
     os.close(log)
     assert read("a/log") == b"one two"
@@ -486,6 +514,7 @@ def exited_threads_belong_to_their_process():
     os.kill(second_standby, signal.SIGSTOP)
     kill(standby)
     committed = read("b/guarded")  # That is nothing, except on a slow machine.
+    fcntl.flock(os.open("b/own lock", os.O_RDONLY), fcntl.LOCK_EX)
     os.kill(second_standby, signal.SIGCONT)
     assert read("a/guarded") == committed
 

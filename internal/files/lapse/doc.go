@@ -1,0 +1,10 @@
+// Package lapse keeps a name server's proof that the advisory locks of an ended session were not
+// missed. A lock has lapsed from the end of its session until its node reclaims it. If nothing that
+// the lock would have prevented has happened meanwhile, no program can tell that from a lock that was
+// held all along.
+//
+// The proof is only in memory, because a name server of an earlier release would not keep stored
+// records up to date. Forgetting it is always safe: the lock is then lost.
+//
+// The package does no I/O, keeps no time, and is not safe for concurrent use.
+package lapse
