@@ -7,6 +7,7 @@ import (
 	"strake/chunkd/internal/admission"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/frame"
 )
 
 // refusalLogInterval is the least time between two log lines about refused connections.
@@ -45,7 +46,7 @@ func (ds *devices) waitsInCrowd(flow admission.Flow) (waits bool) {
 func (c *conn) assign(r *request) error {
 	c.entry.Used(r.received)
 	r.reply.Crowded = c.srv.table.Crowded()
-	flow := r.flow()
+	flow := c.countedFlow(r)
 	if flow == c.flow {
 		return nil
 	}
@@ -63,6 +64,23 @@ func (c *conn) assign(r *request) error {
 	}
 	return errs.New(errs.Unavailable, "", "the server has too many connections; its limit is %d", c.srv.limits.Connections).
 		WithHint(connectionsHint)
+}
+
+// countedFlow returns the flow towards which the connection counts from this request on. Clients of every class send
+// lists and probes in the inference class. Connections that carry nothing else count as a class of their own,
+// or those of a crowd would make inference the largest flow, which is the one that is refused.
+func (c *conn) countedFlow(r *request) admission.Flow {
+	flow := r.flow()
+	switch {
+	case r.Kind == frame.Hello:
+	case !r.isService() || r.Class != layout.ClassInference:
+		c.hasWorked = true
+	case c.hasWorked:
+		return c.flow
+	default:
+		flow.Class = layout.ClassDefault
+	}
+	return flow
 }
 
 const connectionsHint = "let the programs of a node share an agent, or raise the chunk server's open-file limit and --memory"

@@ -40,6 +40,8 @@ type conn struct {
 	number uint64               // unique in the server
 	entry  admission.Connection // in the server's table
 	flow   admission.Flow       // towards which the table counts it
+	// hasWorked says that it has carried more than lists and probes.
+	hasWorked bool
 
 	slots chan struct{}  // request slots: one element per request that was handed over
 	jobs  sync.WaitGroup // counts asynchronous reads and goroutines

@@ -242,3 +242,32 @@ func TestInferenceDoesNotWaitBehindTheProbesOfACrowd(t *testing.T) {
 		}
 	})
 }
+
+func TestTheListsAndProbesOfACrowdTakeNoConnectionFromInference(t *testing.T) {
+	for _, kind := range []frame.Kind{frame.List, frame.Read} {
+		synctest.Test(t, func(t *testing.T) {
+			const limit = 8
+			_, connect := serveInMemory(t, Limits{Connections: limit}, Device{ID: testDevice, Store: storeForCrowd(t)})
+			read, block := frame.Request{Kind: frame.Read, Class: layout.ClassInference}, readMeta(crowdShard, frame.ReadRange{Length: 4096})
+			service, meta := frame.Request{Kind: frame.Read, Class: layout.ClassInference, Flags: frame.NoCRCs}, block
+			if kind == frame.List {
+				service, meta = frame.Request{Kind: frame.List, Class: layout.ClassInference}, (&frame.ListBody{Shard: crowdShard, Most: 4096}).AppendTo(nil)
+			}
+			wantServed := func(who string, p *peer, r frame.Request, meta []byte) {
+				p.nc.Write(p.encode(r, meta, nil))
+				if reply, _, _, err := p.next(); err != nil || reply.Status != errs.OK {
+					t.Fatalf("beside requests of kind %v, %s got %v (%v)", kind, who, reply.Status, err)
+				}
+				time.Sleep(time.Millisecond)
+			}
+			oldest := connect()
+			wantServed("the first client", oldest, read, block)
+			wantServed("the first client", oldest, service, meta)
+			for range limit - 1 {
+				wantServed("the crowd", connect(), service, meta)
+			}
+			wantServed("a new inference client", connect(), read, block)
+			wantServed("the oldest inference client", oldest, read, block)
+		})
+	}
+}
