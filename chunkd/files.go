@@ -32,7 +32,7 @@ type fileBudget struct {
 // divideFiles gives half of what exceeds the minimum to the devices, and the rest to connections.
 // A device takes less if its drive is small.
 func divideFiles(limit, devices int) (fileBudget, error) {
-	least := ownFiles + leastConnections + devices*store.LeastFiles
+	least := leastFiles(devices)
 	if limit < least {
 		return fileBudget{}, errs.New(errs.InvalidArgument, "start chunk server", "the open-file limit is %d, and this server needs at least %d", limit, least).
 			WithHint("raise it to %d or more: `ulimit -n`, or LimitNOFILE= in the systemd unit", ampleFiles(devices))
@@ -54,6 +54,9 @@ func (b fileBudget) connections(setting int, memory int64) int {
 // a third of them is left for the index and the log.
 func (b fileBudget) dataFiles() int { return b.device / 3 }
 
+// leastFiles returns the lowest limit with which a server starts.
+func leastFiles(devices int) int { return ownFiles + leastConnections + devices*store.LeastFiles }
+
 // ampleFiles returns the lowest limit at which devices keep the default number of files open.
 func ampleFiles(devices int) int {
 	return ownFiles + leastConnections + devices*(2*store.MostFiles-store.LeastFiles)
@@ -61,13 +64,17 @@ func ampleFiles(devices int) int {
 
 // budgetFiles fits the server into its open-file limit.
 func (c *Config) budgetFiles() (err error) {
-	if c.OpenFiles == 0 {
-		var limit unix.Rlimit
-		if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
-			return errs.Wrap(err, "read the open-file limit")
-		}
-		c.OpenFiles = int(min(limit.Cur, math.MaxInt32))
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+		return errs.Wrap(err, "read the open-file limit")
 	}
+	most := int(min(limit.Cur, math.MaxInt32))
+	if c.OpenFiles > most {
+		c.Logger.Warn("the open-files setting exceeds the process's limit: using the limit", "setting", c.OpenFiles, "limit", most,
+			"hint", "raise it with `ulimit -n`, or LimitNOFILE= in the systemd unit")
+		c.OpenFiles = min(c.OpenFiles, max(most, leastFiles(len(c.Devices)))) // A setting that is high enough never prevents the start.
+	}
+	c.OpenFiles = cmp.Or(c.OpenFiles, most)
 	if c.files, err = divideFiles(c.OpenFiles, len(c.Devices)); err != nil {
 		return err
 	}
