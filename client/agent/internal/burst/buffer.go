@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,13 +33,13 @@ type Buffer struct {
 	cfg   Config
 	dir   *os.File // locked
 	space *semaphore.Weighted
-	wake  chan struct{}
-	stop  context.CancelFunc
-	done  sync.WaitGroup
 
-	mu    sync.Mutex
-	last  uint64  // guarded by mu: the highest number of a part
-	queue []*Part // guarded by mu: closed parts, oldest first
+	drains sync.WaitGroup // Add under mu
+
+	mu      sync.Mutex // guards all below
+	last    uint64     // the highest number of a part
+	tenants map[string]*tenant
+	closed  bool
 }
 
 // Open opens a buffer and resumes draining it. Errors: Busy if another agent has it,
@@ -50,7 +49,7 @@ func Open(cfg Config) (_ *Buffer, err error) {
 	if cfg.Bytes <= 0 {
 		return nil, errs.New(errs.InvalidArgument, op, "its size is %d", cfg.Bytes)
 	}
-	b := &Buffer{cfg: cfg, space: semaphore.NewWeighted(cfg.Bytes), wake: make(chan struct{}, 1)}
+	b := &Buffer{cfg: cfg, space: semaphore.NewWeighted(cfg.Bytes), tenants: map[string]*tenant{}}
 	if err = os.MkdirAll(cfg.Dir, 0o700); err == nil {
 		b.dir, err = os.Open(cfg.Dir)
 	}
@@ -61,11 +60,8 @@ func Open(cfg Config) (_ *Buffer, err error) {
 		return nil, errors.Join(errs.New(errs.Busy, op, "another agent is using it"), b.dir.Close())
 	}
 	if err := b.load(); err != nil {
-		return nil, errors.Join(errs.Wrap(err, "%s", op), b.dir.Close())
+		return nil, errors.Join(errs.Wrap(err, "%s", op), b.Close())
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	b.stop = stop
-	b.done.Go(func() { b.drainAll(ctx) })
 	return b, nil
 }
 
@@ -85,10 +81,11 @@ func (b *Buffer) load() error {
 		b.last = max(b.last, number)
 		switch err := p.readRecord(); {
 		case err == nil:
-			if b.space.TryAcquire(p.Size) { // a buffer that was made smaller still drains all it has
-				p.reserved = p.Size
+			p.tenant = b.tenantOf(p.Tenant)
+			if p.tenant.space.TryAcquire(p.Size) {
+				p.reserve() // A buffer that was made smaller still drains all that it has.
 			}
-			b.queue = append(b.queue, p)
+			p.tenant.enqueue(p)
 		case errors.Is(err, fs.ErrNotExist):
 			p.remove()
 		case errors.Is(err, errs.Corrupt):
@@ -107,26 +104,36 @@ func (b *Buffer) newPart(number uint64) *Part {
 
 // Close stops draining. The next Open continues.
 func (b *Buffer) Close() error {
-	b.stop()
-	b.done.Wait()
+	b.mu.Lock()
+	b.closed = true
+	for _, t := range b.tenants {
+		t.stop()
+	}
+	b.mu.Unlock()
+	b.drains.Wait()
 	return b.dir.Close()
 }
 
-// Create begins a part, and waits until the buffer has room for all of it. It returns
-// TooLarge if it never will, and NoSpace if the drive is full.
+// Create begins a part, and waits until its tenant's earlier parts leave room for all of it. It returns
+// TooLarge if they never will, and NoSpace if other tenants have that room or the drive is full.
 func (b *Buffer) Create(ctx context.Context, id ID, size int64) (_ *Part, err error) {
 	op := fmt.Sprintf("buffer rank %d of checkpoint %s", id.Rank, id.Save)
 	if size > b.cfg.Bytes {
 		return nil, errs.New(errs.TooLarge, op, "it has %d bytes, and the buffer %d", size, b.cfg.Bytes)
 	}
-	if err := b.space.Acquire(ctx, size); err != nil {
+	t := b.tenantOf(id.Tenant)
+	if err := t.space.Acquire(ctx, size); err != nil {
 		return nil, errs.Wrap(err, "%s: wait for earlier checkpoints to drain", op)
 	}
 	b.mu.Lock()
 	b.last++
 	p := b.newPart(b.last)
 	b.mu.Unlock()
-	p.record, p.reserved = record{Version: version, ID: id, Size: size}, size
+	p.record, p.tenant = record{Version: version, ID: id, Size: size}, t
+	p.reserve()
+	if !p.reserved {
+		return nil, errs.New(errs.NoSpace, op, "the checkpoints of other tenants leave no room")
+	}
 	if p.file, err = os.OpenFile(p.path+".data", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err == nil {
 		if err = unix.Fallocate(int(p.file.Fd()), 0, 0, size); err == nil || errors.Is(err, unix.EOPNOTSUPP) {
 			return p, nil
@@ -144,34 +151,14 @@ func driveError(err error, op string) error {
 	return errs.As(err, errs.Unavailable, "%s", op)
 }
 
-// enqueue hands a closed part to drainAll.
-func (b *Buffer) enqueue(p *Part) {
-	b.mu.Lock()
-	b.queue = append(b.queue, p)
-	b.mu.Unlock()
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
-
-func (b *Buffer) queued() []*Part {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Clone(b.queue)
-}
-
-func (b *Buffer) dequeue(p *Part) {
-	p.remove()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.queue = slices.DeleteFunc(b.queue, func(other *Part) bool { return other == p })
-}
-
 // Pending returns the bytes of the parts that wait to be drained.
 func (b *Buffer) Pending() (bytes int64) {
-	for _, p := range b.queued() {
-		bytes += p.Size
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, t := range b.tenants {
+		for _, p := range t.queued() {
+			bytes += p.Size
+		}
 	}
 	return bytes
 }

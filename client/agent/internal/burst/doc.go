@@ -10,6 +10,7 @@
 //     the start, and data with it is drained, so a crash loses only parts still being written.
 //   - Only bytes that match their checksums reach the cell.
 //   - A part is deleted only once the cell has it, or its save is gone.
-//   - Parts drain in the order in which they were closed, unless one fails.
+//   - A tenant's parts drain in the order in which they were closed, unless one fails.
 //   - Space is reserved before a part is written, so only Create ever waits for it.
+//   - No part waits for another tenant, neither for space nor to be drained.
 package burst

@@ -20,11 +20,11 @@ const (
 // errLost marks data that the local drive did not keep.
 var errLost = errors.New("the buffered data is lost")
 
-// drainAll drains the queue until ctx ends.
-func (b *Buffer) drainAll(ctx context.Context) {
+// drainAll drains a tenant's queue until ctx ends.
+func (b *Buffer) drainAll(ctx context.Context, t *tenant) {
 	for pause := firstRetry; ; {
 		var retry <-chan time.Time
-		if b.drainRound(ctx) {
+		if b.drainRound(ctx, t) {
 			pause = firstRetry
 		} else {
 			retry, pause = time.After(pause), min(2*pause, lastRetry)
@@ -32,16 +32,16 @@ func (b *Buffer) drainAll(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.wake:
+		case <-t.wake:
 		case <-retry:
 		}
 	}
 }
 
 // drainRound tries each queued part once, and reports whether all are done.
-func (b *Buffer) drainRound(ctx context.Context) bool {
+func (b *Buffer) drainRound(ctx context.Context, t *tenant) bool {
 	done := true
-	for _, p := range b.queued() {
+	for _, p := range t.queued() {
 		switch err := p.drain(ctx); {
 		case ctx.Err() != nil:
 			return false
@@ -49,7 +49,7 @@ func (b *Buffer) drainRound(ctx context.Context) bool {
 			b.cfg.Log.Warn("cannot drain a buffered checkpoint, retrying", "checkpoint", p.Save, "rank", p.Rank, "err", err)
 			done = false
 		default:
-			b.dequeue(p)
+			t.dequeue(p)
 		}
 	}
 	return done

@@ -20,7 +20,8 @@ type Part struct {
 
 	buffer   *Buffer
 	path     string // without the extension
-	reserved int64  // of the buffer's space
+	tenant   *tenant
+	reserved bool // it holds Size bytes of the buffer's space, and of the tenant's
 
 	writing sync.RWMutex // held by writes for reading, and by Close
 	file    *os.File     // nil once it is closed
@@ -31,6 +32,14 @@ type Part struct {
 }
 
 func (p *Part) op() string { return fmt.Sprintf("buffer rank %d of checkpoint %s", p.Rank, p.Save) }
+
+// reserve takes the buffer's space for a part that has its tenant's. If there is none, it gives that back.
+func (p *Part) reserve() {
+	p.reserved = p.buffer.space.TryAcquire(p.Size)
+	if !p.reserved {
+		p.tenant.space.Release(p.Size)
+	}
+}
 
 // WriteAt writes a range, which must lie within the part and not overlap an earlier one.
 func (p *Part) WriteAt(data []byte, offset int64) error {
@@ -89,7 +98,7 @@ func (p *Part) Close() error {
 		p.remove()
 		return err
 	}
-	p.buffer.enqueue(p)
+	p.tenant.enqueue(p)
 	return nil
 }
 
@@ -127,5 +136,8 @@ func (p *Part) remove() {
 			p.buffer.cfg.Log.Warn("cannot delete a file of the burst buffer", "err", err)
 		}
 	}
-	p.buffer.space.Release(p.reserved)
+	if p.reserved {
+		p.buffer.space.Release(p.Size) // This comes first, so that the tenant's next part finds it free.
+		p.tenant.space.Release(p.Size)
+	}
 }
