@@ -19,9 +19,8 @@ func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, e
 	return v.read(ctx, v.h.Class(), off, p)
 }
 
-// ReadIn is like ReadAtContext, but uses the named QoS class for this read. Extent map
-// pages still load in the handle's class. Errors: ErrInvalidArgument for an unknown
-// class, and those of ReadAtContext.
+// ReadIn is like ReadAtContext, but uses the named QoS class for this read.
+// Errors: ErrInvalidArgument for an unknown class, and those of ReadAtContext.
 func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) (int, error) {
 	number, err := v.h.ReadClass(ctx, class)
 	if err != nil {
@@ -37,8 +36,9 @@ func (v *Volume) Readv(ctx context.Context, bufs [][]byte, off int64) (int, erro
 
 func (v *Volume) read(ctx context.Context, class layout.Class, off int64, bufs ...[]byte) (int, error) {
 	timer := v.h.TimeCall(ctx, class)
-	n, err := v.h.Reader.Read(ctx, class, off, bufs...)
-	timer.Stop(buffer.Vec(bufs).Size(), err)
+	size := buffer.Vec(bufs).Size()
+	n, err := v.h.Reader.Read(v.h.WithClassAt(ctx, class, off, size), class, off, bufs...)
+	timer.Stop(size, err)
 	return n, err
 }
 
@@ -77,7 +77,7 @@ func (v *Volume) ReadBatchIn(ctx context.Context, class string, ranges []Range) 
 
 func (v *Volume) readBatch(ctx context.Context, class layout.Class, ranges []Range) error {
 	timer := v.h.TimeCall(ctx, class)
-	err := reader.ReadBatch(ctx, &v.h.Reader, class, ranges)
+	err := reader.ReadBatch(v.h.WithClass(ctx, class), &v.h.Reader, class, ranges)
 	total := 0
 	for _, r := range ranges {
 		total += len(r.Buf)

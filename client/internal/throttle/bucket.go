@@ -13,6 +13,9 @@ import (
 // below the rate.
 const burst = 100 * time.Millisecond
 
+// sliceTime is how much of a rate one request takes before others get a turn.
+const sliceTime = 2 * time.Millisecond
+
 // Bucket admits requests in order, at a rate that may change while they wait. The zero value has no limit.
 // It is not safe for concurrent use.
 type Bucket struct {
@@ -51,6 +54,14 @@ func (b *Bucket) Take(now time.Duration, n int64) (position int64) {
 func (b *Bucket) Delay(now time.Duration, position int64) time.Duration {
 	b.advance(now)
 	return b.credit.Delay(float64(position-b.queued), float64(b.rate))
+}
+
+// slice returns how many of n units to take in one turn.
+func (b *Bucket) slice(n int64) int64 {
+	if b.rate == 0 {
+		return n
+	}
+	return min(n, max(1, int64(float64(b.rate)*sliceTime.Seconds())))
 }
 
 // refund returns the units of a request that has given up.

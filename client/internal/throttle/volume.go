@@ -6,10 +6,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/client/internal/readclass"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/internal/task"
 	"strake/proto/pb"
 )
 
@@ -33,6 +35,7 @@ type Volume struct {
 
 	mu         sync.Mutex // guards all below
 	limit      qos.Rate
+	lines      map[string]*task.Semaphore // by the class of reads; "" has the writes
 	bytes, ops Bucket
 	active     bool // it has been used since it last reported no demand
 	reported   time.Duration
@@ -46,26 +49,43 @@ func (v *Volume) Class() layout.Class { return layout.Class(v.class.Load()) }
 func (v *Volume) Limited() bool { return v != nil && v.limited.Load() }
 
 // Wait blocks until the limit allows some work, or the volume is closed. That time does not count towards an I/O timeout.
+//
+// The reads of each class form a line, and so do the writes. Only the first request of a line is in the buckets,
+// one slice at a time, so a long line does not hold up the others.
 func (v *Volume) Wait(ctx context.Context, work qos.Rate) error {
-	s := v.all.session
-	position, first := v.take(work)
-	if first {
-		v.all.wake()
+	const op = "wait for the volume's rate limit"
+	defer iotimeout.Pause(ctx)(false)
+	line := v.lineOf(readclass.Of(ctx))
+	if err := line.Acquire(ctx); err != nil {
+		return errs.Wrap(err, op)
 	}
-	delay := v.delay(position)
-	if delay > 0 {
-		defer iotimeout.Pause(ctx)(false)
-	}
-	for ; delay > 0 && s.Context().Err() == nil; delay = v.delay(position) {
-		if err := s.RT.Sleep(ctx, min(max(delay, time.Millisecond), maxSleep)); err != nil {
-			v.refund(work)
-			return errs.Wrap(err, "wait for the volume's rate limit")
+	defer line.Release()
+	for !work.IsZero() && v.all.session.Context().Err() == nil {
+		slice, position, first := v.take(work)
+		if first {
+			v.all.wake()
 		}
+		if err := v.await(ctx, position); err != nil {
+			v.refund(slice)
+			return errs.Wrap(err, op)
+		}
+		work.Bytes -= slice.Bytes
+		work.Ops -= slice.Ops
 	}
 	return nil
 }
 
-func (v *Volume) take(work qos.Rate) (position qos.Rate, first bool) {
+func (v *Volume) lineOf(class string) *task.Semaphore {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.lines[class] == nil {
+		v.lines[class] = task.NewSemaphore(v.all.session.RT, 1)
+	}
+	return v.lines[class]
+}
+
+// take queues the next slice of some work. first says that the volume was not in use.
+func (v *Volume) take(work qos.Rate) (slice, position qos.Rate, first bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := v.all.now()
@@ -73,7 +93,19 @@ func (v *Volume) take(work qos.Rate) (position qos.Rate, first bool) {
 	if first {
 		v.active, v.reported = true, now
 	}
-	return qos.Rate{Bytes: v.bytes.Take(now, work.Bytes), Ops: v.ops.Take(now, work.Ops)}, first
+	slice = qos.Rate{Bytes: v.bytes.slice(work.Bytes), Ops: v.ops.slice(work.Ops)}
+	return slice, qos.Rate{Bytes: v.bytes.Take(now, slice.Bytes), Ops: v.ops.Take(now, slice.Ops)}, first
+}
+
+// await sleeps until everything before a position is admitted, or the session ends.
+func (v *Volume) await(ctx context.Context, position qos.Rate) error {
+	s := v.all.session
+	for delay := v.delay(position); delay > 0 && s.Context().Err() == nil; delay = v.delay(position) {
+		if err := s.RT.Sleep(ctx, min(max(delay, time.Millisecond), maxSleep)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (v *Volume) delay(position qos.Rate) time.Duration {

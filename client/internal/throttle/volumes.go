@@ -10,6 +10,7 @@ import (
 	"strake/client/internal/session"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/internal/task"
 	"strake/proto/pb"
 )
 
@@ -39,7 +40,7 @@ func (t *Volumes) Hold(info *pb.Volume) *Volume {
 	id := layout.VolumeID(info.Id)
 	v, known := t.open[id]
 	if !known {
-		v = &Volume{all: t, id: id}
+		v = &Volume{all: t, id: id, lines: map[string]*task.Semaphore{}}
 		t.open[id] = v
 	}
 	v.handles++

@@ -53,6 +53,7 @@ type Map struct {
 	err      error                      // why the writer failed
 	root     []byte                     // of a snapshot, as it was first loaded
 	charged  int64                      // bytes of tree that the Budget counts
+	scratch  []extent.Extent            // for Missing
 }
 
 // role says how a Map stays up to date.

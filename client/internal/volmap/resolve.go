@@ -121,11 +121,17 @@ func (m *Map) Lookup(ctx context.Context, r layout.Range) (list []extent.Extent,
 	return list, nil
 }
 
+// maxScratch bounds the extents for which Missing keeps memory.
+const maxScratch = 64
+
 // Missing returns the pages that a Lookup of r would load next.
 func (m *Map) Missing(r layout.Range) []extent.PageRef {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, need := m.tree.Lookup(r, nil)
+	extents, need := m.tree.Lookup(r, m.scratch[:0])
+	if cap(extents) <= maxScratch {
+		m.scratch = extents
+	}
 	return need
 }
 

@@ -10,6 +10,7 @@ import (
 	"strake/client/internal/extent"
 	"strake/client/internal/fill"
 	"strake/client/internal/gc"
+	"strake/client/internal/readclass"
 	"strake/client/internal/reader"
 	"strake/client/internal/takeover"
 	"strake/client/internal/throttle"
@@ -133,13 +134,48 @@ func (h *Handle) ReadClass(ctx context.Context, name string) (layout.Class, erro
 	return class, err
 }
 
+// WithClass returns the context for a read in a class. The usual read needs no new one, and allocates nothing.
+func (h *Handle) WithClass(ctx context.Context, class layout.Class) context.Context {
+	if class == h.Class() && !h.Reader.Limit.Limited() {
+		return ctx
+	}
+	return readclass.With(ctx, h.set.Session.ClassName(class))
+}
+
+// WithClassAt is WithClass for n bytes at off. It also does without a new context if their map pages are loaded.
+func (h *Handle) WithClassAt(ctx context.Context, class layout.Class, off int64, n int) context.Context {
+	if h.Reader.Limit.Limited() || class != h.Class() && h.lacksPages(off, n) {
+		return h.WithClass(ctx, class)
+	}
+	return ctx
+}
+
+func (h *Handle) lacksPages(off int64, n int) bool {
+	end := min(off+int64(n), h.Map.Size())
+	if off < 0 || off >= end {
+		return false
+	}
+	first, last := off/layout.BlockSize, (end-1)/layout.BlockSize
+	return len(h.Map.Missing(layout.Range{Start: layout.BlockNumber(first), Count: layout.BlockCount(last - first + 1)})) > 0
+}
+
+// pageClass returns the class of the read that needs a page, or else the handle's.
+func (h *Handle) pageClass(ctx context.Context) layout.Class {
+	if name := readclass.Of(ctx); name != "" {
+		if class, err := h.ReadClass(ctx, name); err == nil { // The read itself reports a wrong name.
+			return class
+		}
+	}
+	return h.Class()
+}
+
 // Fetch reads an extent from the chunk servers, in the handle's class.
 func (h *Handle) Fetch(ctx context.Context, dst []byte, e extent.Extent) error {
 	return h.Reader.Fetch(ctx, h.Class(), buffer.Vec{dst}, []reader.Piece{{Extent: e}})
 }
 
 func (h *Handle) readPage(ctx context.Context, dst []byte, where extent.Extent) error {
-	err := h.Reader.Fetch(ctx, h.Class(), buffer.Vec{dst}, []reader.Piece{{Extent: where, Page: true}})
+	err := h.Reader.Fetch(ctx, h.pageClass(ctx), buffer.Vec{dst}, []reader.Piece{{Extent: where, Page: true}})
 	if err == nil {
 		h.Stats.MapPages.Add(1)
 	}

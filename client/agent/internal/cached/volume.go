@@ -8,6 +8,7 @@ import (
 
 	"strake/client"
 	"strake/client/agent/internal/cache"
+	"strake/client/internal/readclass"
 	"strake/internal/errs"
 )
 
@@ -103,7 +104,7 @@ func (s *Volume) ReadBatchIn(ctx context.Context, class string, ranges []client.
 	// Hits count towards the class's latency objective too. An empty batch does no I/O, but lets the
 	// volume claim the call (see package calltime). Its errors matter only to a miss, which gets them again.
 	_ = s.Volume.ReadBatchIn(ctx, class, nil)
-	pieces, err := s.split(ctx, ranges)
+	pieces, err := s.split(readclass.With(ctx, class), ranges)
 	if err != nil {
 		return errs.Wrap(err, "read %s", s.Name())
 	}

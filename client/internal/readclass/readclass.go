@@ -1,0 +1,21 @@
+// Package readclass carries a read's class in its context, to the things that all classes share: the
+// pages of a handle's extent map, and a volume's rate limit. The read then waits for no other class there.
+package readclass
+
+import "context"
+
+type key struct{}
+
+// With returns a context for a read in the named class. An empty name changes nothing.
+func With(ctx context.Context, name string) context.Context {
+	if name == "" {
+		return ctx
+	}
+	return context.WithValue(ctx, key{}, name)
+}
+
+// Of returns the name that With has recorded, or "".
+func Of(ctx context.Context) string {
+	name, _ := ctx.Value(key{}).(string)
+	return name
+}
