@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"time"
@@ -32,6 +33,8 @@ type cleaning struct {
 	left   map[layout.VolumeID]cleanState   // as their last cleaning left them: nothing more is to be had
 	began  map[layout.VolumeID]compactState // when their cleaning was first planned
 	former map[layout.VolumeID]uint64       // their FormerBytes at that time
+	// repackable has the volumes with narrow or small segments that could be repacked now.
+	repackable map[layout.VolumeID]repackState
 	// Where the next plan goes on, and which of the three lists have ended since idle.passed.
 	after  [3]state.Volume
 	passed [3]bool
@@ -82,7 +85,7 @@ func (c cleanState) retry(v *state.Volume) time.Duration {
 
 func newCleaning() cleaning {
 	return cleaning{idle: newSightings[layout.VolumeID](), ended: map[layout.VolumeID]bool{}, left: map[layout.VolumeID]cleanState{},
-		began: map[layout.VolumeID]compactState{}, former: map[layout.VolumeID]uint64{},
+		began: map[layout.VolumeID]compactState{}, former: map[layout.VolumeID]uint64{}, repackable: map[layout.VolumeID]repackState{},
 		outlived: map[layout.VolumeID]state.Outlived{}, weighed: map[layout.VolumeID]stand{}}
 }
 
@@ -140,6 +143,7 @@ func (pl *plan) cleans() {
 			left := pl.cleanState(&v)
 			left.compact, left.former = c.began[id], c.former[id]
 			c.left[id] = left
+			pl.postponeRepacking(id)
 		}
 		delete(c.began, id)
 		delete(c.former, id)
@@ -149,7 +153,8 @@ func (pl *plan) cleans() {
 	for i := range page {
 		v := &page[i]
 		pl.noteChange(v)
-		reason := pl.wantsCleaning(v)
+		pl.noteRepackable(v)
+		reason := cmp.Or(pl.wantsCleaning(v), pl.wantsRepacking(v))
 		if reason != "" {
 			delete(c.left, v.ID)
 		}
@@ -170,6 +175,7 @@ func (pl *plan) cleans() {
 		forgetGone(pl.view, c.began)
 		forgetGone(pl.view, c.former)
 		forgetGone(pl.view, c.left)
+		forgetGone(pl.view, c.repackable)
 	}
 }
 
@@ -265,7 +271,7 @@ func (p *Planner) WillClean(view *state.View, v *state.Volume) bool {
 
 // wantsCleaning says why a janitor should look after a volume; empty: it should not.
 func (pl *plan) wantsCleaning(v *state.Volume) string {
-	if v.Holder != 0 || v.Unsealed > 0 || !v.Closed {
+	if !atRest(v) {
 		return ""
 	}
 	garbage, least, share, short := v.Garbage(), pl.p.limits.GarbageLeast, uint64(garbageShare), pl.p.short(v)

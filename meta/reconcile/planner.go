@@ -15,6 +15,9 @@ type Planner struct {
 	// then collected at once, however little there is.
 	ShortOfSpace func(*state.Volume) bool
 
+	// Repackable, if set, reports whether a volume has narrow or small segments that its collector could repack now.
+	Repackable func(*state.View, *state.Volume) bool
+
 	// InMaintenance, if set, reports whether a server's absence should start no rebuild now.
 	InMaintenance func(*state.View, layout.ServerID) bool
 

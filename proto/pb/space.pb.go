@@ -235,6 +235,8 @@ type ReportSpaceReply struct {
 	DataShards    uint32                 `protobuf:"varint,6,opt,name=data_shards,json=dataShards,proto3" json:"data_shards,omitempty"`       // that the servers which are up allow a new segment
 	DownPermille  uint32                 `protobuf:"varint,7,opt,name=down_permille,json=downPermille,proto3" json:"down_permille,omitempty"` // of the tier's space, on devices that are down
 	Unpaced       bool                   `protobuf:"varint,8,opt,name=unpaced,proto3" json:"unpaced,omitempty"`                               // with collect: its share of the garbage is too small to slow its writes for
+	FullWidth     bool                   `protobuf:"varint,9,opt,name=full_width,json=fullWidth,proto3" json:"full_width,omitempty"`          // relocations can count on the volume's geometry: rewrite narrow segments
+	SmallShard    uint64                 `protobuf:"varint,10,opt,name=small_shard,json=smallShard,proto3" json:"small_shard,omitempty"`      // segments with shorter shards are worth merging; 0: none are now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -323,6 +325,20 @@ func (x *ReportSpaceReply) GetUnpaced() bool {
 		return x.Unpaced
 	}
 	return false
+}
+
+func (x *ReportSpaceReply) GetFullWidth() bool {
+	if x != nil {
+		return x.FullWidth
+	}
+	return false
+}
+
+func (x *ReportSpaceReply) GetSmallShard() uint64 {
+	if x != nil {
+		return x.SmallShard
+	}
+	return 0
 }
 
 type ListHeldSegmentsRequest struct {
@@ -1093,7 +1109,7 @@ const file_space_proto_rawDesc = "" +
 	"\fvolume_stamp\x18\x0e \x01(\x04R\vvolumeStamp\"A\n" +
 	"\rSnapshotSpace\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xf8\x01\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xb8\x02\n" +
 	"\x10ReportSpaceReply\x12\x12\n" +
 	"\x04room\x18\x01 \x01(\x04R\x04room\x12\x1a\n" +
 	"\bheadroom\x18\x02 \x01(\x04R\bheadroom\x12\x18\n" +
@@ -1105,7 +1121,12 @@ const file_space_proto_rawDesc = "" +
 	"\vdata_shards\x18\x06 \x01(\rR\n" +
 	"dataShards\x12#\n" +
 	"\rdown_permille\x18\a \x01(\rR\fdownPermille\x12\x18\n" +
-	"\aunpaced\x18\b \x01(\bR\aunpaced\"G\n" +
+	"\aunpaced\x18\b \x01(\bR\aunpaced\x12\x1d\n" +
+	"\n" +
+	"full_width\x18\t \x01(\bR\tfullWidth\x12\x1f\n" +
+	"\vsmall_shard\x18\n" +
+	" \x01(\x04R\n" +
+	"smallShard\"G\n" +
 	"\x17ListHeldSegmentsRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"\x8e\x02\n" +

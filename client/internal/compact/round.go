@@ -24,6 +24,7 @@ type Round struct {
 	Victims     []layout.SegmentID
 	Class       layout.Class      // of its writes
 	BatchBlocks layout.BlockCount // the most that one stripe holds
+	FullWidth   bool              // the round fails with Frozen rather than write narrow copies
 	Read        Reader
 }
 
@@ -39,6 +40,9 @@ type round struct {
 // Error: Busy if a snapshot was opened or taken at the wrong moment.
 func (c *Compactor) Compact(ctx context.Context, plan Round) (moved int64, err error) {
 	r := c.newRound(ctx, plan)
+	if plan.FullWidth {
+		r.data.leastK = c.cfg.Writer.Geometry().K
+	}
 	if err := r.finish(ctx, r.prepare(ctx)); err != nil {
 		return 0, err
 	}

@@ -29,6 +29,7 @@ type Request struct {
 	Geometry    layout.Geometry      // the widest that copies can get now
 	Busy        bool                 // the application writes: do not measure what that changes again
 	Reshaping   bool                 // measure however little garbage there is
+	Shape       collect.Shape        // measure also if it selects any segments
 }
 
 // Survey describes the segments that snapshots hold.
@@ -37,6 +38,10 @@ type Survey struct {
 	Segments []collect.Segment
 	// Former can too, and have a former geometry of the volume.
 	Former []collect.Segment
+	// Repackable are all data segments that can, if the request's Shape selects any.
+	Repackable []collect.Segment
+	// MapCost is the most that new maps for all snapshots take.
+	MapCost int64
 	// InUse cannot, because one of their snapshots may not get a new map now.
 	InUse map[layout.SegmentID]bool
 	// Exclusive is what each snapshot alone refers to, as of Stamp. It is nil if that is next to nothing.
@@ -73,6 +78,13 @@ func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error)
 			dataUnused += unused
 		}
 	}
+	s.MapCost = c.mapCost(r.Pages, g)
+	if list := c.movableData(s.InUse); len(r.Shape.Narrow(list))+len(r.Shape.Small(list)) > 0 {
+		if err := c.measureData(ctx, head, r.Busy); err != nil {
+			return s, err
+		}
+		s.Repackable = c.movableData(s.InUse)
+	}
 	if dataUnused+pagesUnused <= r.Least && !r.Reshaping {
 		return s, nil
 	}
@@ -91,7 +103,7 @@ func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error)
 			seg.Stored = min(seg.Stored, collect.Needs(seg.Live, r.Geometry))
 		}
 	}
-	if garbage, _ := collect.Garbage(s.Segments, g); garbage <= c.mapCost(r.Pages, g) {
+	if garbage, _ := collect.Garbage(s.Segments, g); garbage <= s.MapCost {
 		s.Segments = nil
 	}
 	return s, err
@@ -241,18 +253,33 @@ func (c *Compactor) measurePages(ctx context.Context) error {
 	return nil
 }
 
+// describe returns a held segment with the live data blocks that were last measured.
+func (c *Compactor) describe(s *pb.HeldSegment) collect.Segment {
+	return collect.Segment{ID: layout.SegmentID(s.Id), Live: c.measured[s.Id].live, Stored: int64(s.Stored), Shards: int(s.Shards), Last: layout.Seq(s.LastSeq),
+		Compact: true, Cloned: slices.ContainsFunc(c.holders(s), func(h *pb.HoldingSnapshot) bool { return h.Dependents > 0 })}
+}
+
+// movableData lists the data segments that are not in use.
+func (c *Compactor) movableData(inUse map[layout.SegmentID]bool) (list []collect.Segment) {
+	for _, s := range c.segments {
+		if !s.Map && !inUse[layout.SegmentID(s.Id)] {
+			list = append(list, c.describe(s))
+		}
+	}
+	return list
+}
+
 // compactable lists the measured segments that are not in use. A map page counts once for each
 // view that has it, because each gets its own copy.
 func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout.SegmentID]uint64, withPages bool) (list, former []collect.Segment) {
 	for _, s := range c.segments {
-		out := collect.Segment{ID: layout.SegmentID(s.Id), Live: c.measured[s.Id].live, Stored: int64(s.Stored), Shards: int(s.Shards), Last: layout.Seq(s.LastSeq), Compact: true}
+		out := c.describe(s)
 		if s.Map {
 			out.Live, out.Last = layout.BlockCount(head[out.ID]), c.covers
 			for _, holder := range c.holders(s) {
 				out.Live += layout.BlockCount(c.pages[holder.Id][out.ID])
 			}
 		}
-		out.Cloned = slices.ContainsFunc(c.holders(s), func(h *pb.HoldingSnapshot) bool { return h.Dependents > 0 })
 		if s.Former && !inUse[out.ID] {
 			former = append(former, out)
 		}

@@ -233,7 +233,8 @@ func (c *Collector) collect(ctx context.Context, s *collection) error {
 // runRounds runs rounds until there is nothing left to do.
 func (c *Collector) runRounds(ctx context.Context, s *collection) error {
 	for {
-		if !s.busy && !s.reordered && c.core.Level() < backpressure.Short {
+		narrow := s.background && c.core.Target() != c.core.Geometry // Reordering would allocate a segment only to reject it.
+		if !s.busy && !s.reordered && !narrow && c.core.Level() < backpressure.Short {
 			interrupted, err := c.reorder(ctx, &s.report)
 			if err != nil {
 				return err

@@ -1,6 +1,6 @@
 // Package gc reclaims the space of a volume's overwritten and discarded blocks
 // (docs/internals/space.md#garbage-collection). It also flattens clones, evacuates lost
-// segments and rewrites those of a former geometry, which take the same steps.
+// segments and rewrites those that are narrow, small or of a former geometry, which all take the same steps.
 //
 // A [Collector] runs in the process that holds the volume's lease, and is the shell of package
 // collect, which makes its decisions. It works in rounds: count the live blocks of each segment,

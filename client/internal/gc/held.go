@@ -29,7 +29,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *collection, info *p
 	var found compact.Survey
 	if err == nil {
 		found, err = c.cfg.Compactor.Survey(ctx, compact.Request{Version: info.SnapshotsStamp, Data: u.data, Pages: u.pages,
-			Least: c.core.LeastGarbage(), Geometry: target, Busy: s.busy, Reshaping: info.Reshaping})
+			Least: c.core.LeastGarbage(), Geometry: target, Busy: s.busy, Reshaping: info.Reshaping, Shape: c.core.Shape()})
 	}
 	switch kind := errs.KindOf(err); {
 	case kind == errs.Version: // until all metadata servers are upgraded
@@ -59,7 +59,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *collection, info *p
 
 // compact runs a round whose victims are held by snapshots.
 func (c *Collector) compact(ctx context.Context, r *round, report *Report) (moved int64, err error) {
-	moved, err = c.cfg.Compactor.Compact(ctx, compact.Round{Victims: collect.IDs(r.Victims), Class: c.class(r), BatchBlocks: c.batchBlocks(),
+	moved, err = c.cfg.Compactor.Compact(ctx, compact.Round{Victims: collect.IDs(r.Victims), Class: c.class(r), BatchBlocks: c.batchBlocks(), FullWidth: r.Widens,
 		Read: func(ctx context.Context, batch []clean.Live) (*buffer.Buffer, error) {
 			var bytes int64
 			for _, e := range batch {

@@ -43,13 +43,20 @@ func (c *Collector) assess(ctx context.Context, s *collection) (u usage, err err
 			continue
 		}
 		c.describe(&u, info)
+		surveyed := c.core.Shape()
 		u.Stripes, u.Busy, u.pressed = stripes, s.busy, info.Pressed
 		if err := c.report(ctx, s, c.core.Report(&u.Usage, c.cfg.Writer.Starved()), &u); err != nil {
 			return u, err
 		}
 		if c.core.OwesSpace() {
 			seal = c.unneeded()
-		} else if c.core.Target() == target {
+			continue
+		}
+		if c.core.Target() != target || u.Stamp != 0 && c.core.Shape().Exceeds(surveyed) {
+			continue
+		}
+		seal = c.core.SealNarrow(c.cfg.RT.Now(), &u.Usage, c.unsealed())
+		if len(seal) == 0 {
 			return u, nil
 		}
 	}
@@ -68,7 +75,8 @@ func (c *Collector) report(ctx context.Context, s *collection, r backpressure.Re
 		return err
 	}
 	fail := c.core.Answered(backpressure.Answer{Room: int64(reply.Room), Headroom: int64(reply.Headroom), Collect: reply.Collect, Unpaced: reply.Unpaced,
-		Shortage: reply.Shortage, Reclaiming: reply.Reclaiming, DataShards: uint8(reply.DataShards), DownPermille: int64(reply.DownPermille)})
+		Shortage: reply.Shortage, Reclaiming: reply.Reclaiming, DataShards: uint8(reply.DataShards), DownPermille: int64(reply.DownPermille),
+		FullWidth: reply.FullWidth, SmallShard: layout.ShardOffset(reply.SmallShard)})
 	short := c.core.Level() >= backpressure.Short
 	c.short.Store(short)
 	c.avoiding = (short || r.Waiting) && c.cfg.Writer.UseLateServers()
@@ -87,7 +95,7 @@ func (c *Collector) unneeded() []layout.SegmentID {
 func (c *Collector) unsealed() (list []collect.Unsealed) {
 	data, pages := c.cfg.Writer.Unsealed()
 	for i, s := range slices.Concat(data, pages) {
-		list = append(list, collect.Unsealed{ID: s.ID, Written: s.Written, Unused: s.Unused, Map: i >= len(data)})
+		list = append(list, collect.Unsealed{ID: s.ID, Written: s.Written, Unused: s.Unused, Map: i >= len(data), Shards: s.Geometry.Shards()})
 	}
 	return list
 }

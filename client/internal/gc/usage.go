@@ -29,7 +29,8 @@ func (c *Collector) describe(u *usage, info *pb.Volume) {
 	u.Compactable, u.Stamp, u.FailedSurveys = u.survey.Segments, info.SnapshotsStamp, c.failedSurveys
 	u.Lost, u.Evacuate = segmentIDs(info.LostSegments), segmentIDs(info.Evacuate)
 	u.Flatten = info.Flattening && info.Origin != 0
-	for _, s := range u.Compactable {
+	u.Repackable, u.MapCost = u.survey.Repackable, u.survey.MapCost
+	for _, s := range slices.Concat(u.Compactable, u.Repackable) {
 		u.Newest = max(u.Newest, s.ID)
 	}
 	if !info.Reshaping {
@@ -97,7 +98,7 @@ func (c *Collector) measure(ctx context.Context, held layout.Held) (u usage, err
 				u.InheritedPages = append(u.InheritedPages, s.Segment)
 			}
 		case info.sealed:
-			u.Pages = append(u.Pages, collect.Pages{ID: s.Segment, Live: layout.BlockCount(s.Blocks), Stored: info.stored})
+			u.Pages = append(u.Pages, collect.Pages{ID: s.Segment, Live: layout.BlockCount(s.Blocks), Stored: info.stored, Shards: info.shards})
 		default:
 			u.UnsealedPages += layout.BlockCount(s.Blocks)
 		}

@@ -1,5 +1,7 @@
 package backpressure
 
+import "strake/internal/layout"
+
 // Level says how scarce space is for one volume.
 type Level uint8
 
@@ -59,8 +61,12 @@ type Answer struct {
 	Unpaced      bool   // with Collect: it has too little of the garbage to have its writes slowed
 	Shortage     uint64 // not 0 while some writer is stuck
 	Reclaiming   bool   // for a stuck writer: space may still be freed elsewhere
-	DataShards   uint8  // the k that the servers which are up allow
+	DataShards   uint8  // the k that the servers which are up allow; while space is ample, the healthy ones
 	DownPermille int64  // the part of the tier that is on devices which are down
+	// FullWidth means that relocations can count on the volume's own geometry, so narrow segments are worth rewriting.
+	FullWidth bool
+	// SmallShard is the shard length below which segments are worth merging, or 0 if none are now.
+	SmallShard layout.ShardOffset
 }
 
 // Level returns the level of the volume that got the answer.

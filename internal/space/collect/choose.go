@@ -135,6 +135,7 @@ type Pages struct {
 	ID     layout.SegmentID
 	Live   layout.BlockCount
 	Stored int64
+	Shards int
 }
 
 // Vacate gives the map segments to move all pages out of, the emptiest first: as

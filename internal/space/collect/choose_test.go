@@ -139,7 +139,9 @@ func TestCleaningEndsAndReachesItsGoal(t *testing.T) {
 
 func TestMapSegmentsAreVacatedWhileHalfOfThemIsGarbage(t *testing.T) {
 	const blocks = 8000
-	one := func(id layout.SegmentID, live layout.BlockCount) Pages { return Pages{id, live, Needs(blocks, wide)} }
+	one := func(id layout.SegmentID, live layout.BlockCount) Pages {
+		return Pages{ID: id, Live: live, Stored: Needs(blocks, wide)}
+	}
 	list := []Pages{one(1, blocks), one(2, 100), one(3, 3000), one(4, 0)}
 	if got := Vacate(list, wide, 100, MinGarbage); len(got) != 2 || got[0] != 4 || got[1] != 2 {
 		t.Errorf("vacates %v, want 4 and 2", got)

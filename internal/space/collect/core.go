@@ -36,20 +36,22 @@ type Core struct {
 	// Geometry is the volume's. The shell changes it between rounds.
 	Geometry layout.Geometry
 
-	cfg      Config
-	target   layout.Geometry     // that relocated blocks get
-	report   backpressure.Report // the last, with what was really found reclaimable
-	answer   backpressure.Answer // to that report
-	returned uint64              // the shortage for which all unused space was returned
-	stuck    bool                // writes depended on the last collection, and no round has succeeded since it failed
-	limit    int64               // of the application's writes, in bytes a second; 0 means none
-	pace     Pace
-	skipped  skipList
-	run      collection
+	cfg       Config
+	target    layout.Geometry     // that relocated blocks get
+	report    backpressure.Report // the last, with what was really found reclaimable
+	answer    backpressure.Answer // to that report
+	returned  uint64              // the shortage for which all unused space was returned
+	stuck     bool                // writes depended on the last collection, and no round has succeeded since it failed
+	limit     int64               // of the application's writes, in bytes a second; 0 means none
+	pace      Pace
+	skipped   skipList
+	repacking repacking
+	run       collection
 }
 
 // collection is what one collection carries from round to round.
 type collection struct {
+	number     int  // from 1
 	background bool // no caller waits for the result
 	rounds     int  // that were started
 	pass       pass
@@ -68,7 +70,7 @@ func New(cfg Config, g layout.Geometry) *Core {
 
 // Begin starts a collection.
 func (c *Core) Begin(background bool) {
-	c.run = collection{background: background, tried: map[attempt]bool{}, compacted: maxCompacted}
+	c.run = collection{number: c.run.number + 1, background: background, tried: map[attempt]bool{}, compacted: maxCompacted}
 }
 
 // Level returns how scarce space is, by the leader's last answer.
@@ -95,6 +97,7 @@ type Unsealed struct {
 	ID              layout.SegmentID
 	Written, Unused int64
 	Map             bool
+	Shards          int
 }
 
 // Unneeded returns the segments that keep space from others, which in a new shortage are all.
@@ -202,7 +205,7 @@ func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
 		}
 		return true
 	}
-	nobodyWaits := r == nil && c.run.background && c.Level() != backpressure.Urgent
+	nobodyWaits := r == nil && c.run.background && c.Level() != backpressure.Urgent || r != nil && r.kind == repack
 	if errs.KindOf(o.Err) != errs.NoSpace || nobodyWaits {
 		return false
 	}

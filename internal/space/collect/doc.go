@@ -27,10 +27,19 @@
 // themselves. The weight goes only from one half to one and a half, so that a young segment full of
 // garbage always comes before an old one with little.
 //
+// # Repacking
+//
+// Failovers leave segments that are narrow or small, but hold too little garbage for any goal. When no
+// garbage is due and space is not short, they are emptied too, at the lowest rate: narrow ones while the
+// leader promises the full width, and small ones when there are more than backpressure.SmallSegments.
+// Those that snapshots hold are compacted, if they store more than the snapshots' new maps may take.
+//
 // # Invariants
 //
 //   - I1 Choose returns each segment once, and none that gains less than a twentieth of what it
 //     stores. So the garbage falls with each round.
 //   - I2 A collection of a volume that does not change ends: it tries each segment once in each of
 //     at most maxPasses passes, and waits for room for a limited time.
+//   - I3 Repacking leaves the headroom alone. A collection that does not finish it tries each segment once,
+//     and none that it wrote itself. The next attempt follows after a pause, which doubles.
 package collect

@@ -26,10 +26,10 @@ const (
 	MaxUnreadable = 8
 )
 
-// Plan chooses the next round: for garbage, else an evacuation, else a step of a change of geometry
-// or of flattening. It returns nil if nothing is left. Error: NoSpace if a flatten has no room.
+// Plan chooses the next round: for garbage, else an evacuation, else a step of a change of geometry,
+// of repacking or of flattening. It returns nil if nothing is left. Error: NoSpace if a flatten has no room.
 func (c *Core) Plan(now time.Time, u *Usage) (*Round, error) {
-	for _, plan := range []func(time.Time, *Usage) Round{c.planInPass, c.planEvacuation, c.planReshaping} {
+	for _, plan := range []func(time.Time, *Usage) Round{c.planInPass, c.planEvacuation, c.planReshaping, c.planMerging, c.planWidening} {
 		if r := plan(now, u); !r.empty() {
 			return &r, nil
 		}

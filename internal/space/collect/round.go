@@ -15,6 +15,7 @@ const (
 	evacuating
 	reshaping
 	flattening
+	repack
 )
 
 // Round is the work up to the next map root. The zero value moves nothing, at the lowest rate.
@@ -24,6 +25,7 @@ type Round struct {
 	MapSegments []layout.SegmentID // whose pages are written again
 	Compact     bool               // snapshots hold the victims, and get new maps too
 	Flat        bool               // the root declares the clone independent of its ancestors
+	Widens      bool               // it is of use only for the width of its copies
 	// Level is how pressing the round is. From backpressure.Short on, it must follow Next.
 	Level backpressure.Level
 	// Geometry is what the relocated blocks must get for the round to be of use, or zero if any will do.

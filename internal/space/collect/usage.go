@@ -29,6 +29,10 @@ type Usage struct {
 	// rewritten because the volume's geometry was changed.
 	Former, FormerHeld []Segment
 	FormerPages        []layout.SegmentID
+	// Repackable are the data segments that snapshots hold and that can be compacted, if some are narrow or
+	// many are small. MapCost is the most that the snapshots' new maps would take.
+	Repackable []Segment
+	MapCost    int64
 	// Inherited and InheritedPages are the segments of ancestors with live blocks. With Flatten they
 	// are to be emptied.
 	Inherited      []Segment

@@ -22,6 +22,7 @@ type Core struct {
 	reports map[layout.VolumeID]Reported
 	scopes  map[Scope]*scopeState
 	work    [len(layout.Tiers)]workState
+	healthy [len(layout.Tiers)]healthySince
 }
 
 // Reported is the last report of a volume's collector.

@@ -35,7 +35,7 @@ type Grant struct {
 func (c *Core) Grant(now time.Time, all *Limits) Grant {
 	v, tier := &all.Volume, &all.List[0]
 	own, reported := c.Last(v.ID, v.Epoch)
-	longest := backpressure.LongestShard(all.Tier.Size() / int64(max(len(all.Tier.Cell.Devices), 1)))
+	longest := all.Tier.longestShard()
 	g := Grant{Longest: longest, Data: longest, Least: longest, Bytes: math.MaxInt64, Ahead: math.MaxInt64,
 		width: widthOf(all), index: v.Index, lastResort: own.room == 0 && !tier.outgrown, fullK: DataShards(v.Geometry, all.Tier.Servers)}
 	for i := range all.List {

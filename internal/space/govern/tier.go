@@ -167,6 +167,10 @@ func (t *Tier) Size() (bytes int64) {
 	return bytes
 }
 
+func (t *Tier) longestShard() layout.ShardOffset {
+	return backpressure.LongestShard(t.Size() / int64(max(len(t.Cell.Devices), 1)))
+}
+
 // DataShards returns the k that so many servers allow a geometry. With m or fewer it is the
 // geometry's own, because no segment can be placed at all.
 func DataShards(g layout.Geometry, servers int) uint8 {

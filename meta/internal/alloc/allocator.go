@@ -37,6 +37,7 @@ type Allocator struct {
 	chunks *fleet.Client
 	prober *fleet.Prober
 	space  *space.Governor
+	paced  pacer
 
 	began   time.Time // the origin of the placers' clock
 	placers [len(layout.Tiers)]tierPlacer
@@ -71,6 +72,9 @@ func (al *Allocator) Allocate(ctx context.Context, r *pb.AllocateSegmentsRequest
 		job.purpose = layout.ForNeed
 	case r.GetCleaning() || job.copies:
 		job.purpose = layout.ForUpkeep
+	}
+	if err := job.pace(ctx); err != nil {
+		return nil, 0, err
 	}
 	defer al.release(job)
 	var err error

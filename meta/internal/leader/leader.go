@@ -105,6 +105,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Blocked.View = store.View
 	l.Barriers = session.NewBarriers(store, l.Sessions)
 	l.Space = space.New(store, l.Alive, l.Sessions, l.Planner.WillClean)
+	l.Space.FaultyLink = l.Links.Faulty
 	l.OldReaders = oldreaders.New(store)
 	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober, l.Space)
 	l.Allocator.Avoid = l.Links.FaultyServers
@@ -131,6 +132,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 	defer l.Planner.End()
 	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
 		p.ShortOfSpace, p.InMaintenance = l.Space.Short, l.holdsOffRebuild
+		p.Repackable = l.Space.Repackable
 		p.KeepsMap = oldreaders.Keep
 		p.FaultyLink = l.Links.Faulty
 	})

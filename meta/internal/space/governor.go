@@ -22,6 +22,8 @@ type Governor struct {
 	// CachesCanGiveWay is told of a writer that a tier, or else a tenant's quota, has refused. It reports whether caches
 	// are freeing space for it. It may be nil, and is set before the first call.
 	CachesCanGiveWay func(view *state.View, tier layout.Tier, tenant string) bool
+	// FaultyLink, if set likewise, reports whether placement avoids a server because it is hard to reach.
+	FaultyLink func(layout.ServerID) bool
 
 	store    *consensus.Store
 	alive    *fleet.Liveness
@@ -67,12 +69,17 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 	report := backpressure.Report{Needed: bounded(r.GetNeeded()), Garbage: bounded(r.GetGarbage()), Reclaimable: bounded(r.GetReclaimable()),
 		WriteLimit: int64(r.GetWriteLimit()), Waiting: r.GetWaiting(), Unmeasured: r.GetUnmeasured(), Shortage: r.GetShortage(),
 		Stamp: r.GetVolumeStamp(), DataShards: uint8(r.GetDataShards())}
+	healthy := g.noteHealthy(view, v.Tier)
 	g.mu.Lock()
 	g.core.Record(g.now(), v.ID, v.Epoch, scopesOf(v), report)
 	g.noteExclusive(v, r)
 	limits := g.limits(view, v)
 	a, shortageBegins := g.core.Answer(g.now(), limits)
+	a.FullWidth, a.SmallShard = g.core.Repacking(g.now(), limits, view.Cell().ShardLength)
 	g.mu.Unlock()
+	if a.Level() == backpressure.Ample { // Placement then prefers a narrow segment to an unhealthy server.
+		a.DataShards = min(a.DataShards, govern.DataShards(v.Geometry, healthy))
+	}
 	if shortageBegins {
 		g.wakeWriters(view, 0, func(other *state.Volume) bool { return inScope(other, limits.Refusing().Scope) })
 	}
@@ -80,7 +87,7 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 		a.Reclaiming = !plantedbug.Is(plantedbug.RefusedWhileReclaiming) && (a.Reclaiming || g.keepsWaiting(view, limits))
 	}
 	return &pb.ReportSpaceReply{Room: uint64(a.Room), Headroom: uint64(a.Headroom), Collect: a.Collect, Unpaced: a.Unpaced, Shortage: a.Shortage,
-		Reclaiming: a.Reclaiming, DataShards: uint32(a.DataShards), DownPermille: uint32(a.DownPermille)}
+		Reclaiming: a.Reclaiming, DataShards: uint32(a.DataShards), DownPermille: uint32(a.DownPermille), FullWidth: a.FullWidth, SmallShard: uint64(a.SmallShard)}
 }
 
 // keepsWaiting reports whether a stuck writer may still get a segment, from work that no collector reports.
@@ -181,6 +188,9 @@ func (g *Governor) Finalized(s *state.Segment) {
 
 // Tick asks the writers that compete for scarce space to report. The leader calls it every second.
 func (g *Governor) Tick(view *state.View) {
+	for _, tier := range layout.Tiers {
+		g.noteHealthy(view, tier)
+	}
 	g.mu.Lock()
 	anyShort := g.core.Tick(g.now())
 	g.forgetExclusive(view)

@@ -163,7 +163,7 @@ func checkDerived(t *Tables) (err error) {
 	volumes := make(map[layout.VolumeID]*Volume)
 	t.Volumes.Scan(func(id layout.VolumeID, v *Volume) bool {
 		c := *v
-		c.Segments, c.Unsealed, c.StoredBytes, c.RetiredBytes, c.ReservedBytes, c.FormerSegments, c.FormerBytes = 0, 0, 0, 0, 0, 0, 0
+		c.Segments, c.Unsealed, c.StoredBytes, c.RetiredBytes, c.ReservedBytes, c.FormerSegments, c.FormerBytes, c.NarrowSegments = 0, 0, 0, 0, 0, 0, 0, 0
 		volumes[id] = &c
 		return true
 	})
@@ -178,7 +178,7 @@ func checkDerived(t *Tables) (err error) {
 		c := volumes[id]
 		w.PutVolume(c)
 		if c.Segments != v.Segments || c.Unsealed != v.Unsealed || c.StoredBytes != v.StoredBytes || c.RetiredBytes != v.RetiredBytes || c.ReservedBytes != v.ReservedBytes ||
-			c.FormerSegments != v.FormerSegments || c.FormerBytes != v.FormerBytes {
+			c.FormerSegments != v.FormerSegments || c.FormerBytes != v.FormerBytes || c.NarrowSegments != v.NarrowSegments {
 			err = broken("I10: volume %d counts %d segments, %d unsealed, %d and %d bytes; it has %d, %d, %d, %d", id,
 				v.Segments, v.Unsealed, v.StoredBytes, v.ReservedBytes, c.Segments, c.Unsealed, c.StoredBytes, c.ReservedBytes)
 		}

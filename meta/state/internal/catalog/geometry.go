@@ -33,18 +33,24 @@ func (t *Tables) SetGeometry(of *Volume, g layout.Geometry) {
 		}
 		leased := v.LeasedGeometry()
 		v.Geometry, v.LeasedK, v.LeasedM, v.ReshapedAt = g, leased.K, leased.M, t.Last.Segment
-		v.FormerSegments, v.FormerBytes = 0, 0
+		v.FormerSegments, v.FormerBytes, v.NarrowSegments = 0, 0, 0
 		t.ByVolume.Ascend(uint64(v.ID), 0, func(id uint64) bool {
-			v.countFormer(t.Segment(layout.SegmentID(id)), 1)
+			v.countGeometry(t.Segment(layout.SegmentID(id)), 1)
 			return true
 		})
 		t.PutVolume(v)
 	}
 }
 
-// countFormer is count for the segments with a former geometry.
-func (v *Volume) countFormer(s *Segment, one uint64) {
-	if s.State == Dropped || !v.HasFormerGeometry(s) {
+// countGeometry is count for the segments with a narrow or a former geometry.
+func (v *Volume) countGeometry(s *Segment, one uint64) {
+	if s.State == Dropped {
+		return
+	}
+	if !s.Map && s.Geometry.Shards() < v.Geometry.Shards() {
+		v.NarrowSegments += one
+	}
+	if !v.HasFormerGeometry(s) {
 		return
 	}
 	v.FormerSegments += one

@@ -204,7 +204,7 @@ func (v *Volume) count(s *Segment, one uint64) {
 		return
 	}
 	v.Segments += one
-	v.countFormer(s, one)
+	v.countGeometry(s, one)
 	if s.Unsealed() {
 		v.Unsealed += one
 		v.ReservedBytes += one * uint64(s.ShardLength) * uint64(s.Geometry.Shards())

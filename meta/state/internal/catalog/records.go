@@ -219,6 +219,7 @@ type Volume struct {
 
 	FormerSegments uint64 `cbor:"-"` // segments that have a former geometry
 	FormerBytes    uint64 `cbor:"-"` // in those that are sealed
+	NarrowSegments uint64 `cbor:"-"` // data segments with fewer shards than Geometry
 	Segments       uint64 `cbor:"-"` // segments that are neither dropped nor deleted
 	Unsealed       uint64 `cbor:"-"` // of these, allocated or open
 	StoredBytes    uint64 `cbor:"-"` // in sealed segments, parity included
