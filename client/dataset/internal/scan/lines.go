@@ -24,6 +24,8 @@ func scanLines(in *input, kind Kind, found func(Sample)) error {
 				return ErrDocument
 			}
 			return fmt.Errorf("it starts as JSON Lines, but the line at byte %d is not an object; get an intact copy, or name it *.jsonl", l.start)
+		case kind == JSONLines && !hasSamples && l.leavesValueOpen():
+			return errors.New("its first JSON value spans several lines; put each on one line with `jq -c .`, or `jq -c '.[]'` for an array")
 		case l.end-l.start > MaxSampleBytes:
 			return errTooLarge
 		}
@@ -39,6 +41,11 @@ type line struct {
 	first, last byte  // not counting white space; 0 in a blank line
 	// firstReturn is the offset of the first carriage return in the file's first line, or else -1.
 	firstReturn int64
+}
+
+// leavesValueOpen reports whether the line looks like the first of an indented object or array.
+func (l *line) leavesValueOpen() bool {
+	return (l.first == '{' || l.first == '[') && (l.last == '{' || l.last == '[' || l.last == ',')
 }
 
 // readLine consumes a line and its ending.
