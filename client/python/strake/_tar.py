@@ -52,7 +52,10 @@ def _members(source: io.BufferedReader, name: str, wanted: Callable[[str], bool]
         except (errors.Error, MemoryError):
             raise
         except Exception as error:  # each decompressor has errors of its own
-            raise errors.CorruptError(f"{name} is not a valid tar file: {error}", "import an intact copy") from None
+            hint = "import an intact copy"
+            if not name.lower().endswith(ENDINGS):
+                hint += "; for lines of JSONL or text, import with --index and use strake.torch.Samples"
+            raise errors.CorruptError(f"{name} is not a valid tar file: {error}", hint) from None
 
 
 def _decompress(stream: io.BufferedReader, name: str) -> IO[bytes]:

@@ -78,10 +78,10 @@ def write_files(directory, files, links=()):
         os.symlink(target, os.path.join(directory, link))
 
 
-def import_files(name, files, links=()):
+def import_files(name, files, links=(), flags=()):
     with tempfile.TemporaryDirectory() as directory:
         write_files(directory, files, links)
-        command("dataset", "import", name, directory)
+        command("dataset", "import", name, directory, *flags)
     return name
 
 

@@ -122,6 +122,8 @@ def test_mistakes_are_named(laion):
         list(ShardDataset(f"{laion}/train", extensions=["gif"]))
     with pytest.raises(strake.NotFoundError, match="selects no file"):
         ShardDataset(f"{laion}/damaged")
+    with pytest.raises(strake.CorruptError, match="use strake.torch.Samples"):
+        list(ShardDataset(f"{laion}/train/stats.json"))
     with pytest.warns(UserWarning, match="ShardDataset"):
         Dataset(f"{laion}/train", group=True)
 
@@ -214,3 +216,31 @@ def test_a_pass_that_began_before_set_epoch_gets_a_warning(laion, workers):
     ds.set_epoch(1)
     with pytest.raises(UserWarning, match=r"began before set_epoch\(1\)"):
         list(batches)
+
+
+@pytest.fixture
+def become_rank(monkeypatch):
+    """Start a real process group and its store, and return a function that poses as one of three ranks in it."""
+    store = torch.distributed.TCPStore("127.0.0.1", 0, is_master=True, use_libuv=False)
+    torch.distributed.init_process_group("gloo", store=store, rank=0, world_size=1)
+    monkeypatch.setattr("strake.torch._attendance._GRACE_SECONDS", 0)
+    yield lambda rank: monkeypatch.setattr("strake.torch._shards.process_group", lambda: (3, rank))
+    torch.distributed.destroy_process_group()
+
+
+@pytest.mark.filterwarnings("error:rank")
+@pytest.mark.parametrize("workers", [0, 2])
+def test_a_rank_that_reads_alone_gets_one_warning(laion, become_rank, workers):
+    def read(**options):
+        return list(DataLoader(ShardDataset(f"{laion}/train", **options), None, num_workers=workers))
+
+    become_rank(0)
+    assert read(num_replicas=3, rank=0)
+    with pytest.raises(UserWarning, match="rank 0 has read its 1/3"):
+        read()
+    assert read()
+
+    unfinished = iter(ShardDataset(f"{laion}/train", shuffle=2))
+    next(unfinished)
+    become_rank(1)
+    assert read(shuffle=2) and list(unfinished)

@@ -10,6 +10,7 @@ import random
 import sys
 import zlib
 from collections.abc import Callable, Iterable, Iterator
+from multiprocessing.context import get_spawning_popen
 from typing import Any, NamedTuple
 
 import torch
@@ -22,6 +23,7 @@ from .._file import File
 from .._handle import integer
 from .._selection import Names, select_files
 from ._accelerate import Division, calling_prepared, hidden_by_thread
+from ._attendance import Address, store_address, warn_if_alone
 from ._batched import transformed
 from ._counter import EpochCounter
 from ._epoch import Epoch
@@ -58,6 +60,7 @@ class ShardDataset(IterableDataset[Any]):
     """
 
     _inherited_division: Division | None = None  # that of the prepared loader which pickled it for a worker
+    _inherited_store: Address | None = None  # that of the process which spawned this worker
     _epoch_counter = EpochCounter()
 
     def __init__(
@@ -91,7 +94,10 @@ class ShardDataset(IterableDataset[Any]):
 
     def __getstate__(self) -> dict[str, Any]:
         # A spawned worker has neither the process group nor the loader.
-        return {**vars(self), "_inherited": process_group() or self._inherited, "_inherited_division": self._division()}
+        return {
+            **vars(self), "_inherited": process_group() or self._inherited, "_inherited_division": self._division(),
+            "_inherited_store": store_address() if get_spawning_popen() else None,
+        }
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
@@ -161,7 +167,19 @@ class ShardDataset(IterableDataset[Any]):
             samples = self._check_resume(samples, division.resumes_after)
         if self.shuffle:
             samples = _mix(samples, self.shuffle, random.Random(f"{order} {rank} {worker}"))
+        if ranks > 1 and worker == 0 and self._given is None:
+            samples = self._check_other_ranks(samples, reader)
         return samples
+
+    def _check_other_ranks(self, samples: Iterator[Sample], reader: _Reader) -> Iterator[Sample]:
+        address = store_address() or self._inherited_store
+        if address is None:
+            return samples
+        return warn_if_alone(
+            samples, address, _checksum(self.shards, self.shuffle), reader.rank,
+            f"rank {reader.rank} has read its 1/{reader.ranks} of the ShardDataset, and no other rank has begun to "
+            "read the rest; to read all samples on one rank, pass num_replicas=1, rank=0",
+        )
 
     def _transformed(self, sample: Sample) -> Any:
         return transformed(self.transform, sample, lambda: f"{sample.get('__key__')} of {sample.get('__url__')}")

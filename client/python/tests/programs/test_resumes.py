@@ -7,7 +7,7 @@ import torch
 from torch.utils.data import BatchSampler, DataLoader
 
 from conftest import import_files
-from strake.torch import DistributedSampler, ShardDataset
+from strake.torch import DistributedSampler, Samples, ShardDataset
 from test_shards import shard
 
 SAMPLES = 40
@@ -23,13 +23,17 @@ any_workers = pytest.mark.parametrize("options", [
 @pytest.fixture(scope="module")
 def build(cell):
     """Returns a function that makes a loader, and what has its set_epoch."""
-    name = import_files("resumed@v1", {f"{n}.tar": shard(range(n, SAMPLES, 3)) for n in range(3)})
+    name = import_files("resumed@v1", {f"{n}.tar": shard(range(n, SAMPLES, 3)) for n in range(3)}, flags=["--index"])
 
     def build(source, stateful=True, **options):
         cls = pytest.importorskip("torchdata.stateful_dataloader").StatefulDataLoader if stateful else DataLoader
         if source == "shards":
             shards = ShardDataset(name, lambda sample: int(sample["__key__"]), shuffle=5, samples_per_rank=SAMPLES)
             return cls(shards, BATCH, **options), shards
+        if source == "samples":
+            samples = Samples(name, lambda sample: int(sample["__key__"]))
+            sampler = DistributedSampler(samples, order="computed")
+            return cls(samples, BATCH, sampler=sampler, **options), sampler
         sampler = DistributedSampler(range(SAMPLES))
         if source == "batch sampler":
             return cls(range(SAMPLES), batch_sampler=BatchSampler(sampler, BATCH, False), **options), sampler
@@ -51,7 +55,7 @@ def uninterrupted(loader, ordered, epochs):
 
 
 @any_workers
-@pytest.mark.parametrize("source", ["shards", "sampler", "batch sampler"])
+@pytest.mark.parametrize("source", ["shards", "samples", "sampler", "batch sampler"])
 def test_a_stateful_loader_resumes_within_and_between_epochs(build, source, options):
     got, state = [], {}
     for epoch, steps in (0, 3), (0, 2), (0, None), (1, STEPS), (1, None), (2, 1), (2, None):
@@ -133,6 +137,7 @@ def fit(loader, ordered, directory, *, resume=None, every=None, forgetful=False)
 @pytest.mark.parametrize("source, stateful, every", [
     ("sampler", False, None), ("sampler", False, 13), ("sampler", True, None), ("sampler", True, 13),
     ("sampler", True, STEPS), ("shards", False, None), ("shards", True, None), ("shards", True, 13),
+    ("samples", False, 13), ("samples", True, 13),
 ])
 def test_lightning_trains_and_resumes(build, tmp_path, source, stateful, every, options):
     want, step = uninterrupted(*build(source, False, **options), 3), every or STEPS
