@@ -110,13 +110,14 @@ func TestAnOpenSeesEachCloseWhileOtherProgramsCacheTheName(t *testing.T) {
 }
 
 func TestAListingWithCachedNamesLooksItsEntriesUp(t *testing.T) {
-	r := rigWith(t, mount.Options{CacheNames: time.Hour}, true)
 	const names = 300
-	for i := range names {
-		h, err := r.other.Open(t.Context(), fmt.Sprint(i), os.O_WRONLY|os.O_CREATE, 0o644)
-		must(t, err)
-		must(t, h.Close(t.Context()))
-	}
+	r := rigWith(t, mount.Options{CacheNames: time.Hour}, true, func(r *rig) { // A mount does not cache what has just changed.
+		for i := range names {
+			h, err := r.other.Open(t.Context(), fmt.Sprint(i), os.O_WRONLY|os.O_CREATE, 0o644)
+			must(t, err)
+			must(t, h.Close(t.Context()))
+		}
+	})
 	calls := r.count(func(request *filespb.Request) bool { return request.GetLookup() != nil || request.GetGetAttr() != nil })
 	shell(t, r.dir, fmt.Sprintf(`test $(ls -l | grep -c ^-rw-r--r--) = %d`, names))
 	if calls.Load() > names/10 {

@@ -62,7 +62,7 @@ func rigOf(t *testing.T, timeout time.Duration, shared bool) *rig {
 	return rigWith(t, mount.Options{Timeout: timeout}, shared)
 }
 
-func rigWith(t *testing.T, o mount.Options, shared bool) *rig {
+func rigWith(t *testing.T, o mount.Options, shared bool, beforeMounting ...func(*rig)) *rig {
 	needFUSE(t)
 	c := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true})
 	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", client.FileSystemOptions{Size: 1 << 30})
@@ -75,6 +75,9 @@ func rigWith(t *testing.T, o mount.Options, shared bool) *rig {
 	}
 	r := &rig{t: t, dir: filepath.Join(t.TempDir(), "mount")}
 	r.other = paths.Walker{FS: open(files.CellOf(c.Dial())), User: paths.User{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}}
+	for _, prepare := range beforeMounting {
+		prepare(r)
+	}
 	cell := files.CellOf(c.Dial())
 	if !shared {
 		cell = unshared{cell}

@@ -191,7 +191,9 @@ func (p through) Call(ctx context.Context, address string, r *filespb.Request) (
 }
 
 // routine reports whether a node makes a request whatever its programs do.
-func routine(r *filespb.Request) bool { return r.GetHeartbeat() != nil || r.GetWatch() != nil }
+func routine(r *filespb.Request) bool {
+	return r.GetHeartbeat() != nil || r.GetWatch() != nil || r.GetGetChanges() != nil
+}
 
 // unshared is a files.Cell whose node does not share its locks, like one that was mounted before the servers' upgrade.
 type unshared struct{ files.Cell }

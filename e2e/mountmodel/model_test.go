@@ -25,6 +25,7 @@ var witnesses = map[coherence.Rule]struct {
 }{
 	coherence.UncachedNames:         {"rotation", 1},
 	coherence.VerifiedPath:          {"rotation", 2},
+	coherence.NoticedChanges:        {"status", 1},
 	coherence.OpenAhead:             {"rotation", 2},
 	coherence.RecalledLookup:        {"directories", 1},
 	coherence.DirectoryAlias:        {"directories", 1},

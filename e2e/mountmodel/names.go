@@ -47,6 +47,44 @@ func playRotation(w *world) {
 	w.wait()
 }
 
+// playStatus has programs keep looking at a file whose name is cached for an hour, while another node
+// extends, replaces or sets aside that file.
+func playStatus(w *world) {
+	w.delays.longest = min(w.delays.longest, 30*time.Millisecond)
+	ctx, d := context.Background(), newDocument(w)
+	k, least, done := w.boot(1, setup{cacheNames: time.Hour})[0], 0, false
+	for range 2 {
+		w.start(k, func(t linux.Thread) {
+			for !done {
+				want := least
+				size, err := t.Stat(file)
+				if w.ok(err) && size < want {
+					w.violate("names", "stat shows %d bytes a second after the file had %d", size, want)
+				}
+				w.sleep(w.upTo(100 * time.Millisecond))
+			}
+		})
+	}
+	for i := range 8 {
+		d.want = append(d.want, 2)
+		if w.chance(30) {
+			_, err := w.outside.Link(ctx, d.inode, files.RootInode, fmt.Sprint("old", i))
+			must(err)
+		}
+		if w.chance(50) {
+			d.writeElsewhere(d.want, 0)
+		} else {
+			d.inode = w.create("new", d.want)
+			must(w.outside.Rename(ctx, files.RootInode, "new", files.RootInode, file, false))
+		}
+		size := len(d.want)
+		w.rt.After(time.Second, func() { least = size })
+		w.sleep(w.upTo(3 * time.Second))
+	}
+	done = true
+	w.wait()
+}
+
 // playDirectories looks a directory up after another node has moved it, and during an outage.
 func playDirectories(w *world) {
 	ctx := context.Background()

@@ -120,6 +120,11 @@ func (k processKernel) Invalidate(node uint64, offset, length int64) {
 	}
 }
 
+func (k processKernel) ExpireName(dir uint64, name string) {
+	defer k.p.schedule()
+	k.Kernel.ExpireName(dir, name)
+}
+
 func (k processKernel) Store(node, offset uint64, data []byte) {
 	defer k.p.schedule()
 	k.Kernel.Store(node, offset, data)

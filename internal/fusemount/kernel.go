@@ -38,6 +38,14 @@ func (k *Kernel) Invalidate(node uint64, offset, length int64) {
 	_ = k.send(0, -fuse.NOTIFY_INVAL_INODE, bytesOf(&body)) // The kernel may have forgotten the node.
 }
 
+// ExpireName makes the kernel look a name up again before its next use. It waits for the directory's
+// lock. Linux before 6.2 drops the name instead, which also detaches any mount on it.
+func (k *Kernel) ExpireName(dir uint64, name string) {
+	const expireOnly = 1
+	body := fuse.NotifyInvalEntryOut{Parent: dir, NameLen: uint32(len(name)), Flags: expireOnly}
+	_ = k.send(0, -fuse.NOTIFY_INVAL_ENTRY, bytesOf(&body), []byte(name+"\x00")) // The kernel may have forgotten it.
+}
+
 // Store has the kernel put bytes into a node's pages.
 func (k *Kernel) Store(node, offset uint64, data []byte) {
 	body := fuse.NotifyStoreOut{Nodeid: node, Offset: offset, Size: uint32(len(data))}

@@ -3,6 +3,7 @@ package linux
 import (
 	"math"
 	"slices"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -42,6 +43,15 @@ func (k *Kernel) Invalidate(node uint64, offset, length int64) {
 	k.notify("an invalidation", node, func(in *inode) {
 		in.invalidate()
 		in.drop(int(offset), end)
+	})
+}
+
+// ExpireName implements mount.Kernel.
+func (k *Kernel) ExpireName(dir uint64, last string) {
+	k.notify("the expiry of "+last, dir, func(*inode) {
+		if d := k.dentries[name{dir, last}]; d != nil {
+			d.validUntil = time.Time{}
+		}
 	})
 }
 

@@ -11,6 +11,9 @@ const (
 	// VerifiedPath has an open make every lookup that the kernel may have left out, on any path to
 	// the file. Unless all find what the kernel has, the open restarts with fresh lookups.
 	VerifiedPath Rule = "verified-path"
+	// NoticedChanges has a mount that caches names ask what other nodes have changed, and make the
+	// kernel drop those names and attributes.
+	NoticedChanges Rule = "noticed-changes"
 	// OpenAhead has the lookup of a restarted open also open the file, and its CREATE open a file
 	// that exists. So the second attempt succeeds, or fails as on a local disk (one-restart).
 	OpenAhead Rule = "open-ahead"
@@ -93,7 +96,7 @@ const (
 // Rules returns all rules.
 func Rules() []Rule {
 	return []Rule{
-		UncachedNames, VerifiedPath, OpenAhead, RecalledLookup, DirectoryAlias, OneNodeDatabase,
+		UncachedNames, VerifiedPath, NoticedChanges, OpenAhead, RecalledLookup, DirectoryAlias, OneNodeDatabase,
 		FreshAttributes, FreshPages, ExactSize, RefreshOnLock, RefreshOnOpen, RefreshSoon,
 		GrowthByRefresh, RaiseBeforeTruncation,
 		WriteThroughPages, OvertakenPages, GuardedWrite, AppendAtEnd, DirectAppend, WholeAppend, OrderedPieces,

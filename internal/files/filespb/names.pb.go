@@ -348,6 +348,7 @@ type Request struct {
 	//	*Request_GetXattrs
 	//	*Request_SetXattr
 	//	*Request_Reclaim
+	//	*Request_GetChanges
 	Op            isRequest_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -641,6 +642,15 @@ func (x *Request) GetReclaim() *Reclaim {
 	return nil
 }
 
+func (x *Request) GetGetChanges() *GetChanges {
+	if x != nil {
+		if x, ok := x.Op.(*Request_GetChanges); ok {
+			return x.GetChanges
+		}
+	}
+	return nil
+}
+
 type isRequest_Op interface {
 	isRequest_Op()
 }
@@ -743,6 +753,10 @@ type Request_Reclaim struct {
 	Reclaim *Reclaim `protobuf:"bytes,33,opt,name=reclaim,proto3,oneof"`
 }
 
+type Request_GetChanges struct {
+	GetChanges *GetChanges `protobuf:"bytes,36,opt,name=get_changes,json=getChanges,proto3,oneof"`
+}
+
 func (*Request_OpenSession) isRequest_Op() {}
 
 func (*Request_CloseSession) isRequest_Op() {}
@@ -791,6 +805,8 @@ func (*Request_SetXattr) isRequest_Op() {}
 
 func (*Request_Reclaim) isRequest_Op() {}
 
+func (*Request_GetChanges) isRequest_Op() {}
+
 type Reply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Errno   uint32                 `protobuf:"varint,1,opt,name=errno,proto3" json:"errno,omitempty"`     // Linux's generic number
@@ -820,6 +836,7 @@ type Reply struct {
 	LockedFiles    []*LockedFile     `protobuf:"bytes,26,rep,name=locked_files,json=lockedFiles,proto3" json:"locked_files,omitempty"`
 	Xattrs         []*Xattr          `protobuf:"bytes,27,rep,name=xattrs,proto3" json:"xattrs,omitempty"`
 	Ended          uint64            `protobuf:"varint,28,opt,name=ended,proto3" json:"ended,omitempty"` // the session that a Reclaim has found open, and whose write leases it has passed on
+	Changes        *Changes          `protobuf:"bytes,33,opt,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1034,6 +1051,13 @@ func (x *Reply) GetEnded() uint64 {
 		return x.Ended
 	}
 	return 0
+}
+
+func (x *Reply) GetChanges() *Changes {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
 }
 
 type Attr struct {
@@ -3225,6 +3249,112 @@ func (x *Evict) GetInode() uint64 {
 	return 0
 }
 
+// GetChanges asks which inodes other sessions have changed after a clock.
+type GetChanges struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetChanges) Reset() {
+	*x = GetChanges{}
+	mi := &file_names_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetChanges) ProtoMessage() {}
+
+func (x *GetChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetChanges.ProtoReflect.Descriptor instead.
+func (*GetChanges) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *GetChanges) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+// Changes are complete up to the clock of their reply.
+type Changes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Unknown       bool                   `protobuf:"varint,1,opt,name=unknown,proto3" json:"unknown,omitempty"`        // the name server no longer knows, so any inode may have changed or lost a name
+	Changed       []uint64               `protobuf:"varint,2,rep,packed,name=changed,proto3" json:"changed,omitempty"` // those with other attributes
+	Unnamed       []uint64               `protobuf:"varint,3,rep,packed,name=unnamed,proto3" json:"unnamed,omitempty"` // those that have lost a name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Changes) Reset() {
+	*x = Changes{}
+	mi := &file_names_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Changes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Changes) ProtoMessage() {}
+
+func (x *Changes) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Changes.ProtoReflect.Descriptor instead.
+func (*Changes) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Changes) GetUnknown() bool {
+	if x != nil {
+		return x.Unknown
+	}
+	return false
+}
+
+func (x *Changes) GetChanged() []uint64 {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *Changes) GetUnnamed() []uint64 {
+	if x != nil {
+		return x.Unnamed
+	}
+	return nil
+}
+
 // ListNodes asks for the sessions. It needs none itself.
 type ListNodes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3234,7 +3364,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3376,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3389,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{39}
+	return file_names_proto_rawDescGZIP(), []int{41}
 }
 
 type Node struct {
@@ -3276,7 +3406,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_names_proto_msgTypes[40]
+	mi := &file_names_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3418,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[40]
+	mi := &file_names_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3431,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{40}
+	return file_names_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Node) GetSession() uint64 {
@@ -3360,7 +3490,7 @@ const file_names_proto_rawDesc = "" +
 	"\x15StopNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13StopNameServerReply\"\xb7\v\n" +
+	"\x13StopNameServerReply\"\xf7\v\n" +
 	"\aRequest\x12\x1f\n" +
 	"\vfile_system\x18\x01 \x01(\x04R\n" +
 	"fileSystem\x12\x16\n" +
@@ -3396,8 +3526,10 @@ const file_names_proto_rawDesc = "" +
 	"\n" +
 	"get_xattrs\x18\x1f \x01(\v2\x1a.strake.files.v1.GetXattrsH\x00R\tgetXattrs\x128\n" +
 	"\tset_xattr\x18  \x01(\v2\x19.strake.files.v1.SetXattrH\x00R\bsetXattr\x124\n" +
-	"\areclaim\x18! \x01(\v2\x18.strake.files.v1.ReclaimH\x00R\areclaimB\x04\n" +
-	"\x02op\"\xc6\a\n" +
+	"\areclaim\x18! \x01(\v2\x18.strake.files.v1.ReclaimH\x00R\areclaim\x12>\n" +
+	"\vget_changes\x18$ \x01(\v2\x1b.strake.files.v1.GetChangesH\x00R\n" +
+	"getChangesB\x04\n" +
+	"\x02op\"\xfa\a\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
@@ -3426,7 +3558,8 @@ const file_names_proto_rawDesc = "" +
 	"\aclaimed\x18\x19 \x01(\bR\aclaimed\x12>\n" +
 	"\flocked_files\x18\x1a \x03(\v2\x1b.strake.files.v1.LockedFileR\vlockedFiles\x12.\n" +
 	"\x06xattrs\x18\x1b \x03(\v2\x16.strake.files.v1.XattrR\x06xattrs\x12\x14\n" +
-	"\x05ended\x18\x1c \x01(\x04R\x05ended\"\x9c\x02\n" +
+	"\x05ended\x18\x1c \x01(\x04R\x05ended\x122\n" +
+	"\achanges\x18! \x01(\v2\x18.strake.files.v1.ChangesR\achanges\"\x9c\x02\n" +
 	"\x04Attr\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x10\n" +
@@ -3608,7 +3741,14 @@ const file_names_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\"5\n" +
 	"\x05Evict\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x04R\x06blocks\x12\x14\n" +
-	"\x05inode\x18\x02 \x01(\x04R\x05inode\"\v\n" +
+	"\x05inode\x18\x02 \x01(\x04R\x05inode\"\"\n" +
+	"\n" +
+	"GetChanges\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\"W\n" +
+	"\aChanges\x12\x18\n" +
+	"\aunknown\x18\x01 \x01(\bR\aunknown\x12\x18\n" +
+	"\achanged\x18\x02 \x03(\x04R\achanged\x12\x18\n" +
+	"\aunnamed\x18\x03 \x03(\x04R\aunnamed\"\v\n" +
 	"\tListNodes\"\xa1\x01\n" +
 	"\x04Node\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
@@ -3635,7 +3775,7 @@ func file_names_proto_rawDescGZIP() []byte {
 }
 
 var file_names_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_names_proto_goTypes = []any{
 	(Commit_Stage)(0),              // 0: strake.files.v1.Commit.Stage
 	(AwaitLock_Mode)(0),            // 1: strake.files.v1.AwaitLock.Mode
@@ -3678,8 +3818,10 @@ var file_names_proto_goTypes = []any{
 	(*LockedFile)(nil),             // 38: strake.files.v1.LockedFile
 	(*Grant)(nil),                  // 39: strake.files.v1.Grant
 	(*Evict)(nil),                  // 40: strake.files.v1.Evict
-	(*ListNodes)(nil),              // 41: strake.files.v1.ListNodes
-	(*Node)(nil),                   // 42: strake.files.v1.Node
+	(*GetChanges)(nil),             // 41: strake.files.v1.GetChanges
+	(*Changes)(nil),                // 42: strake.files.v1.Changes
+	(*ListNodes)(nil),              // 43: strake.files.v1.ListNodes
+	(*Node)(nil),                   // 44: strake.files.v1.Node
 }
 var file_names_proto_depIdxs = []int32{
 	14, // 0: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
@@ -3696,7 +3838,7 @@ var file_names_proto_depIdxs = []int32{
 	29, // 11: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
 	39, // 12: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
 	40, // 13: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
-	41, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
+	43, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
 	31, // 15: strake.files.v1.Request.watch:type_name -> strake.files.v1.Watch
 	30, // 16: strake.files.v1.Request.release:type_name -> strake.files.v1.Release
 	34, // 17: strake.files.v1.Request.await_lock:type_name -> strake.files.v1.AwaitLock
@@ -3706,44 +3848,46 @@ var file_names_proto_depIdxs = []int32{
 	27, // 21: strake.files.v1.Request.get_xattrs:type_name -> strake.files.v1.GetXattrs
 	28, // 22: strake.files.v1.Request.set_xattr:type_name -> strake.files.v1.SetXattr
 	36, // 23: strake.files.v1.Request.reclaim:type_name -> strake.files.v1.Reclaim
-	8,  // 24: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
-	9,  // 25: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
-	11, // 26: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
-	12, // 27: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
-	10, // 28: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
-	13, // 29: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
-	42, // 30: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
-	32, // 31: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
-	33, // 32: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
-	38, // 33: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
-	26, // 34: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
-	8,  // 35: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	10, // 36: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	10, // 37: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	26, // 38: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
-	9,  // 39: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	11, // 40: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 41: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	25, // 42: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
-	25, // 43: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
-	33, // 44: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
-	1,  // 45: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
-	33, // 46: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
-	33, // 47: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
-	38, // 48: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
-	33, // 49: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
-	33, // 50: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
-	2,  // 51: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	4,  // 52: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	6,  // 53: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	3,  // 54: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	5,  // 55: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	7,  // 56: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	54, // [54:57] is the sub-list for method output_type
-	51, // [51:54] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	41, // 24: strake.files.v1.Request.get_changes:type_name -> strake.files.v1.GetChanges
+	8,  // 25: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
+	9,  // 26: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
+	11, // 27: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
+	12, // 28: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
+	10, // 29: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
+	13, // 30: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
+	44, // 31: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
+	32, // 32: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
+	33, // 33: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
+	38, // 34: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
+	26, // 35: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
+	42, // 36: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
+	8,  // 37: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	10, // 38: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	10, // 39: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	26, // 40: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
+	9,  // 41: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	11, // 42: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 43: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	25, // 44: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
+	25, // 45: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
+	33, // 46: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 47: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	33, // 48: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	33, // 49: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	38, // 50: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
+	33, // 51: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	33, // 52: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	2,  // 53: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 54: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 55: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 56: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 57: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 58: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	56, // [56:59] is the sub-list for method output_type
+	53, // [53:56] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }
@@ -3776,6 +3920,7 @@ func file_names_proto_init() {
 		(*Request_GetXattrs)(nil),
 		(*Request_SetXattr)(nil),
 		(*Request_Reclaim)(nil),
+		(*Request_GetChanges)(nil),
 	}
 	file_names_proto_msgTypes[23].OneofWrappers = []any{}
 	file_names_proto_msgTypes[27].OneofWrappers = []any{}
@@ -3785,7 +3930,7 @@ func file_names_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_names_proto_rawDesc), len(file_names_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

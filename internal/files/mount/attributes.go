@@ -63,6 +63,7 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 		return fuse.EIO
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		askedAt := f.rt.Now()
 		a, linked, err := f.getAttr(ctx, f.ids.Inode(in.NodeId))
 		if err != nil && err != syscall.ESTALE {
 			return err
@@ -79,7 +80,10 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 		if !linked {
 			out.Nlink = 0
 		}
-		out.SetTimeout(f.inodes.described(a))
+		lifetime := f.inodes.described(a)
+		if !f.mayHaveMissedNotice(askedAt) {
+			out.SetTimeout(lifetime)
+		}
 		f.reportSize(ctx, a)
 		return nil
 	})

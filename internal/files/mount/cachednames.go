@@ -52,6 +52,9 @@ func (c *inodes) cacheName(in *inode, a node.Attr) time.Duration {
 	if a.Mode&syscall.S_IFMT == syscall.S_IFDIR {
 		return min(c.cacheNames, maxDirectoryLifetime)
 	}
+	if c.isNoticed(a.Inode) {
+		return 0
+	}
 	return c.cacheNames
 }
 

@@ -145,6 +145,7 @@ func (f *fileSystem) listWithAttributes(in *fuse.ReadIn, out *fuse.DirEntryList,
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		// A page from before one of the node's own changes would bring back what that has replaced.
 		usable := d.last.attributes && d.last.ownChanges == f.fs.OwnChanges() && f.rt.Now().Sub(d.last.at) < lifetime/2
+		usable = usable && !f.mayHaveMissedNotice(d.last.at)
 		if !usable && in.Offset < uint64(len(d.entries)) {
 			d.cut(in.Offset)
 		}
@@ -159,6 +160,7 @@ func (f *fileSystem) listWithAttributes(in *fuse.ReadIn, out *fuse.DirEntryList,
 			}
 			if i >= max(d.last.first, dots) && left > 0 {
 				describe(d.entries[i], left, entry)
+				f.expireIfLate(d.last.at, entry)
 			}
 		}
 		return nil

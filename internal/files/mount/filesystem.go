@@ -69,6 +69,9 @@ type fileSystem struct {
 	restarts      *reopen.Table
 	lastLookups   reopen.LastLookups[entryName]
 	writeBackRoom *semaphore.Weighted // in bytes
+	expirations   *task.Semaphore     // counts the tasks that make the kernel drop names
+	life          context.Context     // ends with the mount
+	end           context.CancelFunc
 	background    *background.Work
 	records       *records // nil unless another process can take the mount over
 
@@ -109,6 +112,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		fs:            fs,
 		rt:            h.RT,
 		requests:      h.Requests,
+		expirations:   task.NewSemaphore(h.RT, expirationsAtOnce),
 		background:    background.New(h.RT),
 		waits:         kernelwait.New(h.RT, o.Logger),
 		programOf:     h.ProgramOf,
@@ -120,6 +124,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		killed:        map[uint64]bool{},
 		dirs:          map[uint64]*directory{},
 	}
+	f.life, f.end = context.WithCancel(context.Background())
 	f.policy = &coherence.Policy{Lifetime: max(attrTimeout, o.CacheNames), Leases: fs.UsesLeases(),
 		PageSize: uint64(fs.PageSize()), Without: h.Without}
 	f.inodes = newInodes(h.RT, f.policy, o.top(), f.invalidateAttributes, o.CacheNames)
@@ -142,6 +147,7 @@ func (f *fileSystem) connect(k Kernel) {
 	f.policy.UnlocksEarly = k.Minor() >= unlocksEarlySince
 	f.policy.MapsDirect = k.Offers(fuse.CAP_DIRECT_IO_ALLOW_MMAP)
 	f.refreshWrittenFiles()
+	f.followChanges()
 	if f.records != nil {
 		f.records.start(f.rt, f.recordWrittenFiles)
 	}
@@ -156,6 +162,7 @@ func (f *fileSystem) invalidateAttributes(inode files.Inode) {
 
 // ended runs after the last request.
 func (f *fileSystem) ended() {
+	f.end()
 	f.records.stop()
 	f.restarts.Close()
 	f.requests.Close()

@@ -16,11 +16,15 @@ import (
 // late-write-back.
 const unlocksEarlySince, writesBackInPlaceSince = 34, 44
 
+// expiresNamesSince is the one from which Kernel.ExpireName does no harm to a name that is still right.
+const expiresNamesSince = 38
+
 // Kernel is what the mount needs of a fusemount.Kernel, which documents the methods.
 type Kernel interface {
 	Offers(capability uint64) bool
 	Minor() uint32
 	Invalidate(node uint64, offset, length int64)
+	ExpireName(dir uint64, name string)
 	Store(node, offset uint64, data []byte)
 	Retrieve(node, offset uint64, length uint32) (data []byte, ok bool)
 	AwaitWriteBacks(node uint64)

@@ -37,6 +37,7 @@ type inodes struct {
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
 	byName   map[entryName]*inode // has the last name of each inode, and those that are cached
+	notices
 }
 
 // entryName is a name in a directory.
@@ -86,7 +87,8 @@ type inode struct {
 func newInodes(rt task.Runtime, p *coherence.Policy, top node.Attr, invalidate func(number files.Inode), cacheNames time.Duration) *inodes {
 	root := &inode{lookups: unknownLookups, attr: top, cache: coherence.New(p)} // the kernel never looks it up
 	return &inodes{rt: rt, policy: p, invalidate: invalidate, cacheNames: cacheNames,
-		byNumber: map[files.Inode]*inode{top.Inode: root}, byName: map[entryName]*inode{}}
+		byNumber: map[files.Inode]*inode{top.Inode: root}, byName: map[entryName]*inode{},
+		notices: notices{noticedAt: map[files.Inode]time.Time{}, expiring: map[files.Inode]map[string]files.Inode{}}}
 }
 
 // held returns an inode that a request names. The kernel names only those that it holds, but a
@@ -148,7 +150,7 @@ func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
 	if in.cache.HasStaleLease() {
 		c.revoke(in)
 	}
-	return in.cache.Lease(c.rt.Now(), newest)
+	return c.lease(in, newest)
 }
 
 // described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It
@@ -158,7 +160,15 @@ func (c *inodes) described(a node.Attr) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(a.Inode)
-	return in.cache.Lease(c.rt.Now(), c.report(in, a))
+	return c.lease(in, c.report(in, a))
+}
+
+// lease returns the lifetime of the attributes in a reply. The caller holds mu.
+func (c *inodes) lease(in *inode, newest bool) time.Duration {
+	if c.isNoticed(in.attr.Inode) {
+		return 0
+	}
+	return in.cache.Lease(c.rt.Now(), newest)
 }
 
 // report is observe for attributes that the node has just got from the name server.

@@ -37,6 +37,7 @@ func (f *fileSystem) nameAt(at nodeid.Place) entryName {
 // entry serves a request that finds or creates a name.
 func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, get func(context.Context) (node.Attr, error)) fuse.Status {
 	return f.requests.Run(in, func(ctx context.Context) error {
+		defer f.expireIfLate(f.rt.Now(), out)
 		a, err := get(ctx)
 		if err == nil {
 			f.describe(ctx, nodeid.At(in.NodeId, name), a, out)

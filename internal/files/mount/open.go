@@ -138,6 +138,7 @@ func isRegular(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFR
 
 func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		defer f.expireIfLate(f.rt.Now(), &out.EntryOut)
 		at := nodeid.At(in.NodeId, name)
 		opened, err := f.create(ctx, in, name)
 		if err != nil {

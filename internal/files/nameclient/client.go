@@ -86,7 +86,7 @@ func (c *Client) Send(ctx context.Context, r *filespb.Request, awaitNewer bool) 
 		default:
 			return nil, false, err
 		}
-		routine := r.GetHeartbeat() != nil || r.GetWatch() != nil
+		routine := r.GetHeartbeat() != nil || r.GetWatch() != nil || r.GetGetChanges() != nil
 		if waited := rt.Now().Sub(began); waited > notice && !routine {
 			c.cfg.Log.Warn("waiting for the name server", "for", waited.Round(time.Second), "err", err)
 			notice = waited + noticeEvery

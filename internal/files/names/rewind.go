@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"strake/internal/files"
+	"strake/internal/files/changefeed"
 )
 
 // Rewound makes a state safe to continue from after it was set back, by a metadata restore or an accepted loss. Nodes and
@@ -39,5 +40,6 @@ func (s *State) Rewound(floor uint64, now int64) bool {
 		s.lastVolume = max(s.lastVolume, files.VolumeNumber(floor))
 		s.put(headerRow, s.header.encode()) // a transaction that writes nothing would be undone
 	})
+	s.Feed = changefeed.New(s.clock)
 	return true
 }

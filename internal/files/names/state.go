@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/internal/files"
+	"strake/internal/files/changefeed"
 	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
 	"strake/internal/files/lapse"
@@ -24,19 +25,22 @@ type State struct {
 	CacheLimit uint64
 	// NoRoom says that the cell or the quota has no room for the index to grow. New names and attributes are then refused.
 	NoRoom bool
+	// Feed has the last changes, including those that are not durable yet.
+	Feed *changefeed.Feed
 
 	relocked []files.Inode // the files whose locks have changed since TakeRelocked
 	// lapsed is not undone with a transaction, so it changes only when that can no longer fail.
 	lapsed lapse.Table
 
-	now  int64      // the time of the current request, in Unix nanoseconds
-	log  []byte     // the encoded entries of all transactions since Take
-	undo []kv.Entry // the entries that reverse the current transaction, in the order of its changes
+	author files.Session // whose kernel knows what the current transaction does, or 0
+	now    int64         // the time of the current request, in Unix nanoseconds
+	log    []byte        // the encoded entries of all transactions since Take
+	undo   []kv.Entry    // the entries that reverse the current transaction, in the order of its changes
 }
 
 // NewState returns a State that continues from a View.
 func NewState(v *View) *State {
-	return &State{View: v.clone(), Cleaning: map[files.VolumeNumber]bool{}}
+	return &State{View: v.clone(), Cleaning: map[files.VolumeNumber]bool{}, Feed: changefeed.New(v.clock)}
 }
 
 func (v *View) clone() View { return View{v.Settings, v.header, v.tree.Copy()} }
@@ -100,6 +104,8 @@ func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 			s.tree.Apply(e)
 		}
 		s.log = s.log[:logged]
+	} else {
+		s.noteChanges()
 	}
 	if len(s.log) == logged {
 		s.header = before
@@ -169,7 +175,11 @@ func (s *State) executeOnce(r *filespb.Request) *filespb.Reply {
 
 func (s *State) execute(r *filespb.Request) *filespb.Reply {
 	reply := &filespb.Reply{}
+	if !s.Cache { // There, a request can also evict files.
+		s.author = files.Session(r.Session)
+	}
 	errno := s.transact(func() syscall.Errno { return s.dispatch(r, reply) })
+	s.author = 0
 	if errno != 0 {
 		return &filespb.Reply{Errno: uint32(errno), Holder: reply.Holder}
 	}

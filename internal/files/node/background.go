@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"time"
 
 	"strake/internal/errs"
@@ -79,4 +80,23 @@ func (fs *FS) watch() {
 		}
 		fs.mu.Unlock()
 	}
+}
+
+// FollowChanges calls seen at an interval with what other nodes have changed since the last call, until
+// ctx ends or the node is closed. A node that continues another process begins with all changes.
+// The argument is nil if the name server cannot tell.
+func (fs *FS) FollowChanges(ctx context.Context, interval time.Duration, seen func(*filespb.Changes)) {
+	var after files.Clock
+	if fs.cfg.Predecessor == nil {
+		after = files.Clock(fs.conn.CurrentSession()) // That is the clock of its opening.
+	}
+	fs.tasks.Go(func() {
+		for fs.cfg.RT.Sleep(fs.tasks.Context(), interval) == nil && ctx.Err() == nil {
+			changes, until, err := fs.conn.Changes(fs.tasks.Context(), after)
+			if err == nil { // Otherwise the name server is too old, or the heartbeats meet the same error.
+				after = until
+			}
+			seen(changes)
+		}
+	})
 }

@@ -27,6 +27,8 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 		return s.listNodes(ctx, maxPathsListed)
 	case r.GetListLocks() != nil:
 		return s.listLocks(ctx)
+	case r.GetGetChanges() != nil:
+		return s.changes(ctx, files.Session(r.Session), files.Clock(r.GetGetChanges().After))
 	case identity.FromContext(ctx).ReadOnly && !s.admitReadOnly(r):
 		return &filespb.Reply{Errno: uint32(syscall.EROFS)}, nil
 	case r.GetWatch() != nil:
@@ -41,6 +43,17 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	}
 	s.raiseVersions(reply)
 	return reply, nil
+}
+
+// changes answers a GetChanges. It lists only what is durable, and so what a lookup would find.
+func (s *Server) changes(ctx context.Context, session files.Session, after files.Clock) (*filespb.Reply, error) {
+	if err := s.confirm(ctx); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	until := s.durable.Load().Clock()
+	return &filespb.Reply{Clock: uint64(until), Changes: s.state.Feed.Between(after, until, session)}, nil
 }
 
 // serving waits until the index is loaded. It fails if that has failed, or if the server has ended.

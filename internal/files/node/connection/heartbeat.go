@@ -72,3 +72,15 @@ func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
 	reply, _, err := c.send(ctx, r)
 	return reply, err
 }
+
+// Changes returns what other nodes have changed after a clock, and the clock up to which that is complete.
+// It fails with Version if the name server is of a release before 0.6.0.
+func (c *Conn) Changes(ctx context.Context, after files.Clock) (*filespb.Changes, files.Clock, error) {
+	session, err := c.Connect(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	r := &filespb.Request{Session: uint64(session), Op: &filespb.Request_GetChanges{GetChanges: &filespb.GetChanges{After: uint64(after)}}}
+	reply, _, err := c.server.Send(ctx, r, false)
+	return reply.GetChanges(), files.Clock(reply.GetClock()), err
+}

@@ -1,0 +1,60 @@
+package changefeed
+
+import (
+	"slices"
+	"sort"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// kept is how many changes a Feed has at least, and half of how many it has at most.
+const kept = 1 << 16
+
+// Change is that of one inode.
+type Change struct {
+	Clock   files.Clock
+	By      files.Session // 0 for the name server itself
+	Inode   files.Inode
+	Unnamed bool // it has lost a name
+}
+
+// Feed has the last changes of a file system.
+type Feed struct {
+	changes []Change    // in the order of their clocks
+	from    files.Clock // it has all later ones
+}
+
+// New returns a Feed that begins after a clock.
+func New(from files.Clock) *Feed { return &Feed{from: from} }
+
+// Add appends a change.
+func (f *Feed) Add(c Change) {
+	if len(f.changes) == 2*kept {
+		f.from = f.changes[kept-1].Clock
+		f.changes = slices.Delete(f.changes, 0, kept)
+	}
+	f.changes = append(f.changes, c)
+}
+
+// Between returns the changes after one clock and up to another, except those of a session. An inode
+// may come several times.
+func (f *Feed) Between(after, until files.Clock, except files.Session) *filespb.Changes {
+	if after < f.from || after > until { // The latter follows a restore.
+		return &filespb.Changes{Unknown: true}
+	}
+	past := func(clock files.Clock) int {
+		return sort.Search(len(f.changes), func(i int) bool { return f.changes[i].Clock > clock })
+	}
+	out := &filespb.Changes{}
+	for _, c := range f.changes[past(after):past(until)] {
+		switch {
+		case c.By == except:
+		case c.Unnamed:
+			out.Unnamed = append(out.Unnamed, uint64(c.Inode))
+		default:
+			out.Changed = append(out.Changed, uint64(c.Inode))
+		}
+	}
+	return out
+}
