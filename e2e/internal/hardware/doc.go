@@ -14,7 +14,7 @@
 // # Drives
 //
 // A [Drive] transfers one request at a time, and overlaps the latencies of all. Only the files of shards
-// take time. The index and the log of small appends take none, so the model says nothing about small writes.
+// take time, so the model says nothing about small writes, unless it has AllFiles.
 //
 // With a [FlashModel], a request also takes its turn on some dies. A write is acknowledged from a buffer, so it looks
 // cheap to its caller, while the reads that follow wait for its pages to be programmed, and now and then for an erase.

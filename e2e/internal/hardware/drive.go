@@ -15,6 +15,8 @@ type DriveModel struct {
 	// Latency is added to each read and write, and SyncTime is the duration of a sync.
 	Latency, SyncTime time.Duration
 	Flash             FlashModel
+	// AllFiles makes the log and the index take time too. The test must then let fake time pass under a mutex.
+	AllFiles bool
 }
 
 // Drive is a chunk server's file system with the timing of a model. It is safe for concurrent use.
@@ -24,7 +26,8 @@ type Drive struct {
 	transfer timeline
 	flash    flash
 
-	read, written atomic.Int64 // bytes of shards
+	read, written atomic.Int64 // bytes of the files that take time
+	pausedUntil   atomic.Int64 // Unix ns
 
 	mu     sync.Mutex
 	inodes map[string]*inode // of the shards, by path; guarded by mu
@@ -48,8 +51,10 @@ func NewDrive(fs vfs.FS, model DriveModel) *Drive {
 // SetModel changes the timing of later requests.
 func (d *Drive) SetModel(model DriveModel) { d.model.Store(&model) }
 
-// Pause holds up the drive's transfers for some time.
-func (d *Drive) Pause(length time.Duration) { d.transfer.reserve(length) }
+// Pause holds up the drive's transfers and syncs for some time.
+func (d *Drive) Pause(length time.Duration) {
+	d.pausedUntil.Store(time.Now().Add(d.transfer.reserve(length)).UnixNano())
+}
 
 // BytesRead returns how much has been read from shards.
 func (d *Drive) BytesRead() int64 { return d.read.Load() }
@@ -58,7 +63,22 @@ func (d *Drive) BytesRead() int64 { return d.read.Load() }
 func (d *Drive) BytesWritten() int64 { return d.written.Load() }
 
 // TakesTime reports whether the model delays the I/O at or below a path. A store asks that about its index.
-func (d *Drive) TakesTime(path string) bool { return strings.HasPrefix(path+"/", "shards/") }
+func (d *Drive) TakesTime(path string) bool {
+	return d.model.Load().AllFiles || strings.HasPrefix(path+"/", "shards/")
+}
+
+// SyncDir implements vfs.FS.
+func (d *Drive) SyncDir(path string) error {
+	if d.model.Load().AllFiles {
+		d.sync()
+	}
+	return d.FS.SyncDir(path)
+}
+
+// sync waits for the end of a pause, and for the time of a sync.
+func (d *Drive) sync() {
+	time.Sleep(max(time.Until(time.Unix(0, d.pausedUntil.Load())), 0) + d.model.Load().SyncTime)
+}
 
 // Create implements vfs.FS.
 func (d *Drive) Create(path string) (vfs.File, error) { return d.open(path, d.FS.Create) }
@@ -143,7 +163,7 @@ func (f shardFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 }
 
 func (f shardFile) Sync() error {
-	time.Sleep(f.drive.model.Load().SyncTime)
+	f.drive.sync()
 	return f.File.Sync()
 }
 

@@ -60,6 +60,12 @@ func (h *Host) SetRate(link Rate) { h.rate.Store(int64(link)) }
 // Pause holds up what the host sends for some time, as a wait for retransmissions would.
 func (h *Host) Pause(d time.Duration) { h.out.reserve(d) }
 
+// Freeze holds up what the host sends and receives for some time. To others, it looks like a stopped process.
+func (h *Host) Freeze(d time.Duration) {
+	h.in.reserve(d)
+	h.out.reserve(d)
+}
+
 // Sent returns the bytes that have left the host.
 func (h *Host) Sent() int64 { return h.sent.Load() }
 

@@ -27,6 +27,8 @@ type Machines struct {
 	// Connection is the most that one connection moves.
 	ServerLink, NodeLink, Connection hardware.Rate
 	Drive                            hardware.DriveModel
+	// DriveBytes is the capacity of a drive. Zero means 1 TiB.
+	DriveBytes int64
 }
 
 // Rig is a running cell on modelled hardware.
@@ -34,6 +36,8 @@ type Rig struct {
 	Cell   *inprocess.Cell
 	Hosts  []*hardware.Host  // of the chunk servers
 	Drives []*hardware.Drive // the first of each
+	// DrivesOf has all drives, by server.
+	DrivesOf [][]*hardware.Drive
 
 	machines Machines
 	sw       *hardware.Switch
@@ -47,27 +51,30 @@ func Start(t inprocess.T, m Machines, o inprocess.Options) *Rig {
 	r := &Rig{machines: m, sw: hardware.NewSwitch(wires, m.Connection)}
 	for range m.Servers {
 		r.Hosts = append(r.Hosts, r.sw.AddHost(m.ServerLink))
-		r.Drives = append(r.Drives, r.newDrive())
+		drives := r.newDrives()
+		r.Drives, r.DrivesOf = append(r.Drives, drives[0]), append(r.DrivesOf, drives)
 	}
 	// A bubble must not end while a piece still crosses a link.
 	t.Cleanup(func() { time.Sleep(time.Minute) })
 	o.Network, o.Direct, o.Host = wires, true, r.sw.AddHost(0)
 	o.Timing = server.Timing{Control: time.Second} // The zero value would select the short times of tests.
-	o.Chunkds, o.Disks = m.Servers, r.disksOf
+	o.Chunkds, o.Disks, o.DiskBytes = m.Servers, r.disksOf, m.DriveBytes
 	o.ChunkdHost = func(server int) network.Network { return r.Hosts[server] }
 	r.Cell = inprocess.Start(t, o)
 	r.Cell.WaitUp(r.Dial(r.AddNode()), m.Servers)
 	return r
 }
 
-func (r *Rig) newDrive() *hardware.Drive {
-	return hardware.NewDrive(memfs.New(memfs.Options{}), r.machines.Drive)
+func (r *Rig) newDrives() (drives []*hardware.Drive) {
+	for range 1 + r.machines.MoreDrives {
+		drives = append(drives, hardware.NewDrive(memfs.New(memfs.Options{Capacity: r.machines.DriveBytes}), r.machines.Drive))
+	}
+	return drives
 }
 
-func (r *Rig) disksOf(server int) []vfs.FS {
-	disks := []vfs.FS{r.Drives[server]}
-	for range r.machines.MoreDrives {
-		disks = append(disks, r.newDrive())
+func (r *Rig) disksOf(server int) (disks []vfs.FS) {
+	for _, drive := range r.DrivesOf[server] {
+		disks = append(disks, drive)
 	}
 	return disks
 }

@@ -1,0 +1,126 @@
+//go:build faults
+
+package faults
+
+import (
+	"fmt"
+	"time"
+
+	"strake/client"
+	"strake/e2e/internal/hardware"
+)
+
+// fault is what goes wrong in a scene. It lasts until world.end. begin does not block.
+type fault struct {
+	name  string
+	begin func(*world)
+}
+
+func both(a, b fault) fault {
+	return fault{a.name + "+" + b.name, func(w *world) {
+		a.begin(w)
+		b.begin(w)
+	}}
+}
+
+// repeat calls f now, and then at an interval until the scene ends.
+func (w *world) repeat(interval time.Duration, f func()) {
+	go func() {
+		for ; time.Now().Before(w.end); time.Sleep(interval) {
+			f()
+		}
+	}()
+}
+
+func (w *world) atEnd(f func()) { time.AfterFunc(time.Until(w.end), f) }
+
+func slowerBy(extra time.Duration) fault {
+	return fault{fmt.Sprint("slow-", extra), func(w *world) {
+		drive, model := w.driveAt(w.victim()), w.model
+		model.Latency += extra
+		model.SyncTime += extra
+		drive.SetModel(model)
+		w.atEnd(func() { drive.SetModel(w.model) })
+	}}
+}
+
+// One part is to blame for these.
+var (
+	hung   = fault{"hung", func(w *world) { w.driveAt(w.victim()).Pause(time.Until(w.end)) }}
+	stalls = fault{"stalling", func(w *world) {
+		drive := w.driveAt(w.victim())
+		w.repeat(2*time.Second, func() { drive.Pause(200 * ms) })
+	}}
+	stallsOnce = fault{"one-stall", func(w *world) { w.driveAt(w.victim()).Pause(60 * ms) }}
+	paused     = fault{"paused", func(w *world) { w.Hosts[w.victim().server].Freeze(time.Until(w.end)) }}
+	flapping   = fault{"flapping", func(w *world) {
+		host := w.Hosts[w.victim().server]
+		w.repeat(3*time.Second, func() { host.Freeze(time.Second) })
+	}}
+	// A deaf server goes on sending heartbeats.
+	deaf = fault{"deaf", func(w *world) {
+		host := w.Hosts[w.victim().server]
+		host.SetFault(hardware.Fault{Inbound: func(string) bool { return true }})
+		w.atEnd(func() { host.SetFault(hardware.Fault{}) })
+	}}
+	slowLink = fault{"slow-link", func(w *world) { w.limitLinks(10*hardware.Mbit, w.Hosts[w.victim().server]) }}
+	// An election takes about this long.
+	noLeader = fault{"no-leader", func(w *world) {
+		w.must(w.Cell.Metas[0].Stop())
+		time.AfterFunc(2*time.Second, w.Cell.Metas[0].Start)
+	}}
+)
+
+func (w *world) limitLinks(rate hardware.Rate, hosts ...*hardware.Host) {
+	for _, host := range hosts {
+		host.SetRate(rate)
+		w.atEnd(func() { host.SetRate(0) })
+	}
+}
+
+// Nobody is to blame for these.
+var (
+	fullLinks    = fault{"full-links", func(w *world) { w.limitLinks(100*hardware.Mbit, w.Hosts...) }}
+	fullNodeLink = fault{"full-node-link", func(w *world) { w.limitLinks(40*hardware.Mbit, w.nodes...) }}
+	throttled    = fault{"throttled", func(w *world) {
+		class, err := w.admin.Class(w.t.Context(), "training")
+		w.must(err)
+		class.Limit = client.Rate{Bytes: 16 * mib}
+		_, err = w.admin.SetClass(w.t.Context(), class)
+		w.must(err)
+	}}
+	pausedClient = fault{"paused-client", func(w *world) { w.freezeOften(w.nodes) }}
+	allStall     = fault{"all-stall", func(w *world) { w.freezeOften(w.Hosts) }}
+	// Lost packets, or a client without CPU time, make the servers seem to pause in turn.
+	pausesInTurn = fault{"pauses-in-turn", func(w *world) {
+		w.repeat(1500*ms, func() {
+			for _, i := range w.random.Perm(w.servers)[:w.servers/2] {
+				w.Hosts[i].Pause(1200 * ms)
+			}
+		})
+	}}
+	// All drives of a noisy cell stall now and then, as they do on a shared machine.
+	noise = fault{"noise", func(w *world) {
+		w.repeat(150*ms, func() { w.Drives[w.random.IntN(w.servers)].Pause(time.Duration(w.random.Int64N(int64(60 * ms)))) })
+	}}
+)
+
+// overload makes all drives slower than the load needs them to be.
+func overload(rate hardware.Rate) fault {
+	return fault{"overload", func(w *world) {
+		model := w.model
+		model.Read, model.Write = rate, rate
+		w.eachDrive(func(p part) {
+			w.driveAt(p).SetModel(model)
+			w.atEnd(func() { w.driveAt(p).SetModel(w.model) })
+		})
+	}}
+}
+
+func (w *world) freezeOften(hosts []*hardware.Host) {
+	w.repeat(5*time.Second, func() {
+		for _, host := range hosts {
+			host.Freeze(1500 * ms)
+		}
+	})
+}
