@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -12,8 +13,13 @@ import (
 )
 
 const (
-	// probeEvery is the probe interval. A device suspected of being slow is also probed at each heartbeat.
-	probeEvery = 2 * time.Second
+	// probeEvery is the mean probe interval. It is random, or a periodic stall could escape all probes.
+	probeEvery = time.Second
+	// A device is probed suspectTimes as often for suspectFor after the leader has named it as suspected.
+	suspectTimes = 4
+	suspectFor   = 2 * time.Second
+	// checkEvery is the interval at which the device's directory is checked.
+	checkEvery = 2 * time.Second
 	// A probe writes and reads probeBytes. Successive probes cycle through a file of probeFile bytes.
 	probeBytes = 4096
 	probeFile  = 16 * probeBytes
@@ -28,24 +34,24 @@ const (
 // prober measures the latency of a small durable write and a small read on one device, under its current load.
 // The metadata leader compares the results with those of other servers' devices.
 type prober struct {
-	device    *device
-	triggered chan struct{} // capacity 1: requests an immediate probe
+	device *device
 
-	mu         sync.Mutex
-	write      time.Duration       // guarded by mu: write latency of the last successful probe
-	read       time.Duration       // guarded by mu: its read latency
-	inFlight   *iotimeout.Watchdog // guarded by mu: times the probe in flight; nil if none
-	unreported bool                // guarded by mu: a probe has succeeded since the last report
-	counted    uint64              // guarded by mu: total bytes transferred at the last report
-	at         time.Time           // guarded by mu: time of the last report
+	mu             sync.Mutex
+	inFlight       *iotimeout.Watchdog // guarded by mu: times the probe in flight; nil if none
+	unreported     []*pb.DeviceLatency // guarded by mu: the latest successful probes since the last report
+	suspectedUntil time.Time           // guarded by mu
+	counted        uint64              // guarded by mu: total bytes transferred at the last report
+	at             time.Time           // guarded by mu: time of the last report
 }
 
-func newProber(d *device) *prober { return &prober{device: d, triggered: make(chan struct{}, 1)} }
+func newProber(d *device) *prober { return &prober{device: d} }
 
 // run probes until ctx ends or the device fails.
 func (p *prober) run(ctx context.Context) {
-	ticker := time.NewTicker(probeEvery)
-	defer ticker.Stop()
+	checks := time.NewTicker(checkEvery)
+	defer checks.Stop()
+	due := time.NewTimer(p.interval())
+	defer due.Stop()
 	var trial *store.Trial
 	defer func() {
 		if trial != nil {
@@ -59,12 +65,13 @@ func (p *prober) run(ctx context.Context) {
 			return
 		case <-p.device.store.Failed():
 			return
-		case <-ticker.C:
-		case <-p.triggered:
+		case <-checks.C:
+			p.checkDirectory()
+			continue
+		case <-due.C:
 		}
+		due.Reset(p.interval())
 		p.begin()
-		p.device.store.CheckDirectory()
-		p.device.condition.tryCreate(p.device.dir)
 		if trial == nil {
 			var err error
 			if trial, err = p.device.store.NewTrial(probeFile, func() bool { return false }); err != nil {
@@ -74,6 +81,23 @@ func (p *prober) run(ctx context.Context) {
 		}
 		p.probe(trial, b, round*probeBytes%probeFile)
 	}
+}
+
+func (p *prober) interval() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	mean := probeEvery
+	if time.Now().Before(p.suspectedUntil) {
+		mean /= suspectTimes
+	}
+	return mean/2 + rand.N(mean)
+}
+
+func (p *prober) checkDirectory() {
+	p.begin()
+	defer p.end()
+	p.device.store.CheckDirectory()
+	p.device.condition.tryCreate(p.device.dir)
 }
 
 // begin starts the clock of a probe, or starts it again.
@@ -116,34 +140,37 @@ func (p *prober) probe(t *store.Trial, b []byte, at int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil { // a failed probe yields no sample; the store detects device failures itself
-		p.write, p.read, p.unreported = write, read, true
+		p.unreported = append(p.unreported, &pb.DeviceLatency{ReadNs: uint64(read), WriteNs: uint64(write)})
+		p.unreported = p.unreported[max(len(p.unreported)-suspectTimes, 0):]
 	}
 }
 
-// report returns the latency for a heartbeat, or nil if there is no new result and no overdue probe.
-func (p *prober) report(now time.Time) *pb.DeviceLatency {
+// report returns the new results for a heartbeat, or else an overdue probe.
+func (p *prober) report(now time.Time) []*pb.DeviceLatency {
 	moved, inFlightFor := p.device.store.Counters(), p.inFlightFor()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := &pb.DeviceLatency{Device: uint64(p.device.store.Superblock().Device), ReadNs: uint64(p.read), WriteNs: uint64(p.write)}
+	results := p.unreported
 	if inFlightFor > overdue {
-		out.ReadNs, out.WriteNs = 0, uint64(inFlightFor)
-	} else if !p.unreported {
+		results = []*pb.DeviceLatency{{WriteNs: uint64(inFlightFor)}}
+	}
+	if len(results) == 0 {
 		return nil
 	}
-	p.unreported = false
-	bytes := moved.DataBytes + moved.LogBytes + moved.ReadBytes
-	if seconds := now.Sub(p.at).Seconds(); !p.at.IsZero() && seconds > 0 {
-		out.BytesPerS = uint64(float64(bytes-p.counted) / seconds)
+	bytes, seconds := moved.DataBytes+moved.LogBytes+moved.ReadBytes, now.Sub(p.at).Seconds()
+	for _, result := range results {
+		result.Device = uint64(p.device.store.Superblock().Device)
+		if !p.at.IsZero() && seconds > 0 {
+			result.BytesPerS = uint64(float64(bytes-p.counted) / seconds)
+		}
 	}
-	p.counted, p.at = bytes, now
-	return out
+	p.unreported, p.counted, p.at = nil, bytes, now
+	return results
 }
 
-// trigger requests an immediate probe. It does not block.
-func (p *prober) trigger() {
-	select {
-	case p.triggered <- struct{}{}:
-	default:
-	}
+// suspect makes probes more frequent for a while.
+func (p *prober) suspect() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.suspectedUntil = time.Now().Add(suspectFor)
 }

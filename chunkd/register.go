@@ -202,9 +202,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 	s.link.report(req, s.rdma.Load(), now)
 	req.Transport = s.transport(now)
 	for _, p := range s.probers {
-		if l := p.report(now); l != nil {
-			req.Latencies = append(req.Latencies, l)
-		}
+		req.Latencies = append(req.Latencies, p.report(now)...)
 	}
 	var reply *pb.HeartbeatReply
 	err = s.once(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
@@ -234,7 +232,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 func (s *Server) probe(ids []uint64) {
 	for _, p := range s.probers {
 		if slices.Contains(ids, uint64(p.device.store.Superblock().Device)) {
-			p.trigger()
+			p.suspect()
 		}
 	}
 }

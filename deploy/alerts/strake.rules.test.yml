@@ -84,6 +84,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cell: a}
             exp_annotations: {summary: "cell a: 2 devices have failed or take no shards", action: "strake status", runbook_url: "docs/runbook.md#strakedevicefailed"}
+  # Device 3 is slow again and again, and device 4 only once.
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_slow_device{cell="a",device="3",server="2",path="/d"}', values: '1 1 stale 1 1 1 stale 1x10'}
+      - {series: 'strake_cell_slow_device{cell="a",device="4",server="2",path="/e"}', values: '1 1 stale'}
+    alert_rule_test:
+      - alertname: StrakeDeviceSlow
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: a, device: "3", server: "2", path: /d}
+            exp_annotations: {summary: "cell a: device 3 (/d on server 2) is slow", action: "check the drive; if it stays slow, strake device drain 3", runbook_url: "docs/runbook.md#strakedeviceslow"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_bytes{cell="a",what="free"}', values: '50 50 10x70'}

@@ -58,6 +58,14 @@ groups:
           summary: "cell {{ $labels.cell }}: {{ $value }} devices have failed or take no shards"
           action: "strake status"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedevicefailed'
+      - alert: StrakeDeviceSlow
+        expr: max by (cell, device, server, path) (max_over_time(strake_cell_slow_device[4m]))
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "cell {{ $labels.cell }}: device {{ $labels.device }} ({{ $labels.path }} on server {{ $labels.server }}) is slow"
+          action: "check the drive; if it stays slow, strake device drain {{ $labels.device }}"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedeviceslow'
       - alert: StrakeSpaceLow
         expr: max by (cell) (strake_cell_bytes{what="free"} / ignoring (what) strake_cell_bytes{what="total"}) < 0.2
         for: 15m

@@ -3,37 +3,34 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It owns the rule and the evidence of one leader's term; it owns no clock, no state
-// of the cell and no consequence. Words of clients and measurements of chunk servers
-// go in, verdicts come out; the leader records them, and placement does the rest.
+// A Judge holds the evidence of one leader's term, and returns verdicts. It reads no clock, and takes no
+// action. The leader records a verdict, and then keeps new segments and writers away from the device.
+// A verdict never marks a shard lost.
 //
 // # Evidence
 //
-// A client says that reads of a device took much longer than those of others, time
-// after time; its word counts for a while, and it may take it back. A chunk server
-// measures its own devices with a small read and a small durable write now and then:
-// one that takes several times the median of the other servers' devices is slow,
-// unless it moved much more than they did, for then it is busy.
+// Each chunk server probes its devices with a small durable write and a small read, and does so more
+// often while a device is suspected. A probe is slow if it takes several times the median of the other
+// servers' devices, unless the device has moved much more data than they have. Clients report a
+// device whose requests are much slower than those of others. A report expires, or is withdrawn.
 //
-// A device limps when two witnesses say so, of which its own server may be one; or
-// when its own server has said so for long enough, which harms nobody else. One
-// client alone convicts nobody, and one that blames more than a quarter of the cell
-// counts for nothing: the trouble is its own.
+// A device is slow in any of three cases:
 //
-// # Return
+//   - Many probes in a row were slow.
+//   - A much larger share of its recent probes was slow than on the other servers (see history).
+//   - Two witnesses agree. Its own server is one after a few slow probes in a row. All sessions of a tenant
+//     count as one, and a session that blames more than a quarter of the devices does not count.
 //
-// A device that limps is measured more often. It is up again when nobody complains
-// and it was quick for as long as its hold, which doubles each time that it limps
-// again soon after, so that a device that comes and goes is left alone longer and
-// longer. Quick is less than slow is not: between the two nothing changes.
+// # Recovery
+//
+// A slow device is up again once it has been fast, without a report, for its hold. The hold doubles with
+// each quick relapse. The limit for a fast probe is lower than that for a slow one, which gives hysteresis.
 //
 // # Invariants
 //
-//	I1  At most one verdict on a device in one look, and it differs from the last.
-//	I2  A device that limps was blamed by Witnesses witnesses at once, or was slow
-//	    OwnAlone times in a row, or limped when the term began.
-//	I3  Words and devices are bounded: one word for each witness and device, at
-//	    most maxWords of a device.
+//	I1  Look returns at most one verdict for a device, and it differs from the previous one.
+//	I2  A slow device has met one of the three cases, or was slow when the term began.
+//	I3  A device keeps one report for each session, and at most maxReports.
 //
 // A Judge is not safe for concurrent use.
 package limping

@@ -8,56 +8,57 @@ import (
 	"strake/internal/layout"
 )
 
-// Limits are the rule's figures.
+// Limits are the thresholds of a Judge.
 type Limits struct {
-	Slow       time.Duration // 10 ms: whatever takes less is not slow
+	Slow       time.Duration // 10 ms: a shorter probe is never slow
 	Times      int           // 6: a slow device takes more than so many times the others' median
-	SoundTimes int           // 3: a quick one at most so many times, or half of Slow
-	Witnesses  int           // 2: who must say so
-	Fresh      time.Duration // 15 s: how long a word or a measurement counts
-	OwnStreak  int           // 3: slow measurements in a row that make a server a witness
-	OwnAlone   int           // 10: and that are enough alone
-	Quick      int           // 5: quick ones in a row that make a device sound
-	Hold       time.Duration // 30 s: how long it must stay so
-	MostHold   time.Duration // 15 min: that doubles up to this
-	Forget     time.Duration // 1 h: after so long up, it begins anew
+	SoundTimes int           // 3: a fast one takes at most so many times, or half of Slow
+	Witnesses  int           // 2: how many must agree
+	Fresh      time.Duration // 15 s: how long a report or a probe counts
+	OwnStreak  int           // 3: slow probes in a row that make a server a witness
+	OwnAlone   int           // 10: slow probes in a row that need no other witness
+	Quick      int           // 5: fast probes in a row that start the hold
+	Hold       time.Duration // 30 s: how long a slow device must stay fast
+	MostHold   time.Duration // 15 min: the limit of the doubled hold
+	Forget     time.Duration // 1 h: the time without a relapse that resets the hold
 	Busy       uint64        // 4 MiB: a device that moves fewer bytes a second is not busy
 }
 
-// DefaultLimits gives the figures above.
+// DefaultLimits returns the values above.
 func DefaultLimits() Limits {
 	return Limits{Slow: 10 * time.Millisecond, Times: 6, SoundTimes: 3, Witnesses: 2, Fresh: 15 * time.Second, OwnStreak: 3, OwnAlone: 10,
 		Quick: 5, Hold: 30 * time.Second, MostHold: 15 * time.Minute, Forget: time.Hour, Busy: 4 << 20}
 }
 
-// Device is a device that serves, as the state has it.
+// Device is a device in service.
 type Device struct {
 	ID     layout.DeviceID
 	Server layout.ServerID
-	Limps  bool // on record
+	Limps  bool // the replicated state records it as slow
 }
 
-// Word is what a witness says of a device.
+// Word is a client's report of a slow device.
 type Word struct {
-	Took, Others time.Duration // what its reads take, and those of others
-	Sound        bool          // it takes back what it said
+	Took, Others time.Duration // the latency of its requests, and that of other devices
+	Sound        bool          // withdraws an earlier report
+	Tenant       string        // that the client is confined to, if any
 }
 
-// Measure is what a chunk server measured of a device; 0: nothing of that kind.
+// Measure is the result of a probe. A latency of 0 is unknown.
 type Measure struct {
 	Read, Write time.Duration
-	Bytes       uint64 // a second, moved for others meanwhile
+	Bytes       uint64 // the device's throughput meanwhile, in bytes a second
 }
 
-// Verdict says that a device limps from now on, or no more.
+// Verdict says that a device has become slow, or has recovered.
 type Verdict struct {
 	Device layout.DeviceID
 	Limps  bool
 	Why    string // for people
 }
 
-// maxWords bounds the words kept of one device.
-const maxWords = 16
+// maxReports bounds the reports on one device.
+const maxReports = 16
 
 // Judge holds the evidence of a term.
 type Judge struct {
@@ -66,25 +67,27 @@ type Judge struct {
 	order   []layout.DeviceID // of the last look, ascending
 }
 
-// record is what is known of a device that a look has seen.
+// record is the evidence on one device.
 type record struct {
-	server layout.ServerID
-	words  map[uint64]said
+	server  layout.ServerID
+	reports map[uint64]report
 
 	measured   Measure
 	measuredAt time.Duration
-	slow       int // measurements in a row
-	quick      int // the same
+	slow       int // slow probes in a row; those of one heartbeat count once
+	fast       int // fast probes in a row
 	slowText   string
+	history    history
+	stalls     string // from history, if a probe since the last Look has found that
 
-	limps bool
-	why   string
-	calm  time.Duration // while it limps: since when nothing speaks against it
-	hold  time.Duration // how long that must last
-	upAt  time.Duration // while it doesn't: since when
+	limps      bool
+	why        string
+	cleanSince time.Duration // while it is slow: when the last evidence against it came
+	hold       time.Duration // how long that must last
+	upAt       time.Duration // when it last recovered
 }
 
-type said struct {
+type report struct {
 	Word
 	at time.Duration
 }
@@ -92,87 +95,97 @@ type said struct {
 // New makes a judge without evidence.
 func New(l Limits) *Judge { return &Judge{limits: l, devices: map[layout.DeviceID]*record{}} }
 
-// Say takes in a witness's word on a device that a look has seen; others are
-// nobody's.
+// Say records a session's report. It ignores a device that Look has not seen.
 func (j *Judge) Say(witness uint64, id layout.DeviceID, w Word, now time.Duration) {
 	r := j.devices[id]
 	if r == nil {
 		return
 	}
 	if w.Sound {
-		delete(r.words, witness)
+		delete(r.reports, witness)
 		return
 	}
-	if _, again := r.words[witness]; again || len(r.words) < maxWords {
-		r.words[witness] = said{w, now}
+	if _, again := r.reports[witness]; again || len(r.reports) < maxReports {
+		r.reports[witness] = report{w, now}
 	}
 }
 
-// Measured takes in what a server measured of its device.
+// Measured records a probe. Those of one heartbeat have the same time.
 func (j *Judge) Measured(id layout.DeviceID, m Measure, now time.Duration) {
 	r := j.devices[id]
 	if r == nil {
 		return
 	}
+	sameHeartbeat := now == r.measuredAt
 	r.measured, r.measuredAt = m, now
-	var others []Measure
-	if max(m.Read, m.Write) > j.limits.Slow/2 { // else it is quick beside any others
+	var others []*record
+	if max(m.Read, m.Write) > j.limits.Slow/2 { // Otherwise it is fast, whatever the others take.
 		others = j.others(r.server, now)
 	}
-	switch text, slow, quick := j.compare(m, others); {
-	case slow && !j.busy(m, others):
-		r.slow, r.quick, r.slowText = r.slow+1, 0, text
-	case quick:
-		r.slow, r.quick = 0, r.quick+1
+	text, slow, fast := j.compare(m, others)
+	slow = slow && !j.busy(m, others)
+	r.history.add(slow, now)
+	if r.slow >= j.limits.OwnAlone { // Steady slowness must not count against the device once it has ended.
+		r.history = history{}
+	}
+	if slow {
+		r.stalls = r.history.stalls(others)
+	}
+	switch {
+	case slow && sameHeartbeat && r.slow > 0:
+	case slow:
+		r.slow, r.fast, r.slowText = r.slow+1, 0, text
+	case fast:
+		r.slow, r.fast = 0, r.fast+1
 	default:
-		r.slow, r.quick = 0, 0
+		r.slow, r.fast = 0, 0
 	}
 }
 
 // maxOthers bounds the devices with which a measurement is compared.
 const maxOthers = 64
 
-// others are the fresh measurements of the other servers' devices, or of a sample of them.
-func (j *Judge) others(but layout.ServerID, now time.Duration) (list []Measure) {
+// others returns the other servers' healthy devices that have a recent probe, or a sample of them.
+func (j *Judge) others(but layout.ServerID, now time.Duration) (list []*record) {
 	step := uint64(1)
 	if len(j.order) > maxOthers {
 		step = 2654435761 // a prime, so that the sample is not the same slot of each server
 	}
 	for i := range uint64(min(len(j.order), maxOthers)) {
 		if r := j.devices[j.order[i*step%uint64(len(j.order))]]; r.server != but && r.measuredAt > 0 && now-r.measuredAt <= j.limits.Fresh && !r.limps {
-			list = append(list, r.measured)
+			list = append(list, r)
 		}
 	}
 	return list
 }
 
-// compare holds a measurement against the others'.
-func (j *Judge) compare(m Measure, others []Measure) (text string, slow, quick bool) {
-	quick = true
+// compare compares a probe with those of other devices.
+func (j *Judge) compare(m Measure, others []*record) (text string, slow, fast bool) {
+	fast = true
 	for _, kind := range []struct {
 		name string
 		of   func(Measure) time.Duration
 	}{{"reads", func(m Measure) time.Duration { return m.Read }}, {"writes", func(m Measure) time.Duration { return m.Write }}} {
 		own := kind.of(m)
-		median, ok := middle(others, kind.of)
+		median, ok := medianOf(others, kind.of)
 		if own == 0 || !ok {
-			quick = quick && own < j.limits.Slow
+			fast = fast && own < j.limits.Slow
 			continue
 		}
 		if own >= j.limits.Slow && own > time.Duration(j.limits.Times)*median {
 			slow = true
 			text = fmt.Sprintf("its own server: small %s take %v, those of others %v", kind.name, round(own), round(median))
 		}
-		quick = quick && own <= max(j.limits.Slow/2, time.Duration(j.limits.SoundTimes)*median)
+		fast = fast && own <= max(j.limits.Slow/2, time.Duration(j.limits.SoundTimes)*median)
 	}
-	return text, slow, quick && !slow
+	return text, slow, fast && !slow
 }
 
-// middle is the lower median of what two or more others measured.
-func middle(others []Measure, of func(Measure) time.Duration) (time.Duration, bool) {
+// medianOf is the lower median of what two or more others measured.
+func medianOf(others []*record, of func(Measure) time.Duration) (time.Duration, bool) {
 	var list []time.Duration
 	for _, o := range others {
-		if d := of(o); d > 0 {
+		if d := of(o.measured); d > 0 {
 			list = append(list, d)
 		}
 	}
@@ -183,11 +196,11 @@ func middle(others []Measure, of func(Measure) time.Duration) (time.Duration, bo
 	return list[(len(list)-1)/2], true
 }
 
-// busy tells whether a device moves much more than the others: it may take longer.
-func (j *Judge) busy(m Measure, others []Measure) bool {
+// busy reports whether a device moves much more data than the others, which excuses its latency.
+func (j *Judge) busy(m Measure, others []*record) bool {
 	var list []uint64
 	for _, o := range others {
-		list = append(list, o.Bytes)
+		list = append(list, o.measured.Bytes)
 	}
 	if m.Bytes < j.limits.Busy || len(list) == 0 {
 		return false
@@ -196,7 +209,7 @@ func (j *Judge) busy(m Measure, others []Measure) bool {
 	return m.Bytes > 2*list[(len(list)-1)/2]
 }
 
-// Limps tells the latest verdict on a device, and why.
+// Limps returns the latest verdict on a device, and its reason.
 func (j *Judge) Limps(id layout.DeviceID) (limps bool, why string) {
 	if r := j.devices[id]; r != nil && r.limps {
 		return true, r.why
@@ -204,17 +217,16 @@ func (j *Judge) Limps(id layout.DeviceID) (limps bool, why string) {
 	return false, ""
 }
 
-// Knows tells whether a look has seen the device in this term: what is on record
-// counts until then.
+// Knows reports whether Look has seen the device in this term. Until then, the replicated state counts.
 func (j *Judge) Knows(id layout.DeviceID) bool { return j.devices[id] != nil }
 
-// Suspected tells whether a device is to be measured more often.
+// Suspected reports whether a device should be probed more often.
 func (j *Judge) Suspected(id layout.DeviceID) bool {
 	r := j.devices[id]
-	return r != nil && (r.limps || r.slow > 0 || len(r.words) > 0)
+	return r != nil && (r.limps || r.slow > 0 || r.history.recentlySlow() || len(r.reports) > 0)
 }
 
-// round leaves three digits or so.
+// round rounds to three significant digits.
 func round(d time.Duration) time.Duration {
 	unit := time.Microsecond
 	for d >= 1000*unit {

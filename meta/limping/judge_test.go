@@ -9,7 +9,7 @@ import (
 )
 
 // TestOneBadClientConvictsNobody lets a client say anything of devices that are
-// quick, under as many sessions as it likes but one at a time.
+// fast, under as many sessions as it likes but one at a time.
 func TestOneBadClientConvictsNobody(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -39,7 +39,7 @@ func TestTimesAreToldInThreeDigits(t *testing.T) {
 	}
 }
 
-// TestEvidenceIsBounded floods a judge with words of ever new witnesses on devices
+// TestEvidenceIsBounded floods a judge with reports of ever new witnesses on devices
 // that are there and on others.
 func TestEvidenceIsBounded(t *testing.T) {
 	j := New(DefaultLimits())
@@ -48,8 +48,8 @@ func TestEvidenceIsBounded(t *testing.T) {
 	for i := range uint64(10_000) {
 		j.Say(i, layout.DeviceID(i%100), Word{Took: time.Second}, time.Second)
 	}
-	if len(j.devices) != 2 || len(j.devices[1].words) > maxWords {
-		t.Errorf("%d devices, %d words", len(j.devices), len(j.devices[1].words))
+	if len(j.devices) != 2 || len(j.devices[1].reports) > maxReports {
+		t.Errorf("%d devices, %d reports", len(j.devices), len(j.devices[1].reports))
 	}
 	if j.Look(devices[:1], time.Second); len(j.devices) != 1 {
 		t.Errorf("%d devices are kept, one is there", len(j.devices))

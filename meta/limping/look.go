@@ -10,35 +10,39 @@ import (
 	"strake/internal/layout"
 )
 
-// Look judges the devices that serve, in the order of their ids, and gives the
+// Look judges the devices in service, in the order of their IDs, and returns the
 // verdicts that are new.
 func (j *Judge) Look(devices []Device, now time.Duration) (list []Verdict) {
-	j.meet(devices, now)
-	heard := j.credible(now)
+	j.track(devices, now)
+	trusted := j.credible(now)
 	for _, id := range j.order {
 		r := j.devices[id]
-		parts := r.against(heard, &j.limits)
+		parts := r.against(trusted, &j.limits)
+		stalls := r.stalls != ""
+		if stalls {
+			parts, r.stalls = append(parts, r.stalls), ""
+		}
 		switch {
-		case !r.limps && (len(parts) >= j.limits.Witnesses || r.slow >= j.limits.OwnAlone):
-			j.fell(r, parts, now)
+		case !r.limps && (stalls || len(parts) >= j.limits.Witnesses || r.slow >= j.limits.OwnAlone):
+			j.markSlow(r, parts, now)
 			list = append(list, Verdict{id, true, r.why})
-		case r.limps && j.rose(r, len(parts) > 0, now):
-			list = append(list, Verdict{id, false, fmt.Sprintf("it was fast, with no slow reads reported, for %v", now-r.calm)})
+		case r.limps && j.tryRecover(r, len(parts) > 0, now):
+			list = append(list, Verdict{id, false, fmt.Sprintf("it was fast, with no slow reads reported, for %v", now-r.cleanSince)})
 		}
 	}
 	return list
 }
 
-// meet takes in which devices there are.
-func (j *Judge) meet(devices []Device, now time.Duration) {
+// track updates the set of devices.
+func (j *Judge) track(devices []Device, now time.Duration) {
 	j.order = j.order[:0]
 	for _, d := range devices {
 		r := j.devices[d.ID]
 		if r == nil {
-			r = &record{words: map[uint64]said{}, upAt: -j.limits.Forget}
+			r = &record{reports: map[uint64]report{}, upAt: -j.limits.Forget}
 			j.devices[d.ID] = r
 			if d.Limps { // by the last leader's judgement
-				r.limps, r.calm, r.hold, r.why = true, now, j.limits.Hold, "it was marked slow when this leader took over"
+				r.limps, r.cleanSince, r.hold, r.why = true, now, j.limits.Hold, "it was marked slow when this leader took over"
 			}
 		}
 		r.server = d.Server
@@ -54,55 +58,57 @@ func (j *Judge) meet(devices []Device, now time.Duration) {
 	})
 }
 
-// credible forgets old words, and tells who is to be heard: whoever blames more
-// than a quarter of the devices is not.
+// credible drops expired reports, and returns the sessions that count. One that blames more
+// than a quarter of the devices does not.
 func (j *Judge) credible(now time.Duration) map[uint64]bool {
 	blames := map[uint64]int{}
 	for _, r := range j.devices {
-		maps.DeleteFunc(r.words, func(_ uint64, w said) bool { return now-w.at > j.limits.Fresh })
-		for witness := range r.words {
+		maps.DeleteFunc(r.reports, func(_ uint64, w report) bool { return now-w.at > j.limits.Fresh })
+		for witness := range r.reports {
 			blames[witness]++
 		}
 	}
-	heard := map[uint64]bool{}
+	trusted := map[uint64]bool{}
 	for witness, n := range blames {
-		heard[witness] = n <= max(1, len(j.order)/4)
+		trusted[witness] = n <= max(1, len(j.order)/4)
 	}
-	return heard
+	return trusted
 }
 
-// against gives what speaks against a device, a part for each witness.
-func (r *record) against(heard map[uint64]bool, l *Limits) (parts []string) {
+// against describes the evidence against a device, with one entry for each witness.
+func (r *record) against(trusted map[uint64]bool, l *Limits) (parts []string) {
 	if r.slow >= l.OwnStreak {
 		parts = append(parts, r.slowText)
 	}
-	if len(r.words) == 0 {
+	if len(r.reports) == 0 {
 		return parts
 	}
-	for _, witness := range slices.Sorted(maps.Keys(r.words)) {
-		if w := r.words[witness]; heard[witness] {
-			parts = append(parts, fmt.Sprintf("session %d: reads take %v, those of others %v", witness, round(w.Took), round(w.Others)))
+	counted := map[string]bool{}
+	for _, witness := range slices.Sorted(maps.Keys(r.reports)) {
+		if w := r.reports[witness]; trusted[witness] && !counted[w.Tenant] {
+			counted[w.Tenant] = w.Tenant != ""
+			parts = append(parts, fmt.Sprintf("session %d: requests take %v, those of others %v", witness, round(w.Took), round(w.Others)))
 		}
 	}
 	return parts
 }
 
-// fell makes a device one that limps.
-func (j *Judge) fell(r *record, parts []string, now time.Duration) {
+// markSlow marks a device as slow, and sets its hold.
+func (j *Judge) markSlow(r *record, parts []string, now time.Duration) {
 	if now-r.upAt >= j.limits.Forget {
 		r.hold = 0
 	}
 	r.hold = min(max(2*r.hold, j.limits.Hold), j.limits.MostHold)
-	r.limps, r.calm, r.quick, r.why = true, now, 0, strings.Join(parts, "; ")
+	r.limps, r.cleanSince, r.fast, r.why = true, now, 0, strings.Join(parts, "; ")
 }
 
-// rose tells whether a device that limps is up again, and makes it so.
-func (j *Judge) rose(r *record, blamed bool, now time.Duration) bool {
-	unmeasured := now-r.measuredAt > j.limits.Fresh // by a server that measures nothing
-	if blamed || r.slow > 0 || r.quick < j.limits.Quick && !unmeasured {
-		r.calm = now
+// tryRecover marks a slow device as up if its hold has passed, and reports whether it did.
+func (j *Judge) tryRecover(r *record, blamed bool, now time.Duration) bool {
+	unmeasured := now-r.measuredAt > j.limits.Fresh // its server sends no probes
+	if blamed || r.slow > 0 || r.fast < j.limits.Quick && !unmeasured {
+		r.cleanSince = now
 	}
-	if now-r.calm < r.hold {
+	if now-r.cleanSince < r.hold {
 		return false
 	}
 	r.limps, r.upAt, r.why = false, now, ""

@@ -21,6 +21,8 @@ type Grant struct {
 	// AwaitsGarbage means that data is not narrowed for lack of space. The writer can wait for a
 	// full-width segment, and a narrow one would add to the garbage.
 	AwaitsGarbage bool
+	// Ample means that the volume can afford a narrower segment to avoid a slow device.
+	Ample bool
 
 	width     width
 	emergency bool  // data may use the emergency reserve
@@ -58,6 +60,7 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 	// Only the leader keeps a release to its part, so its figures must already show the devices full.
 	g.emergency = v.Release != Unreleased && tier.Free < tier.reserve+tier.Headroom
 	g.AwaitsGarbage = reported && tier.Free < tier.Headroom && tier.freesSegment(v.Geometry)
+	g.Ample = all.Tightest().Level() == backpressure.Ample
 	return g
 }
 

@@ -44,11 +44,14 @@ type Allocator struct {
 
 	mu       sync.Mutex
 	creating map[layout.SegmentID]*allocation // guarded by mu: segments that a call works on
+	// unavoidable has the first segment that each slow device got while it was slow. mu guards it.
+	unavoidable map[layout.DeviceID]layout.SegmentID
 }
 
 // New returns an Allocator. It reports failed creates to prober.
 func New(store *consensus.Store, alive *fleet.Liveness, chunks *fleet.Client, prober *fleet.Prober, governor *space.Governor) *Allocator {
-	al := &Allocator{store: store, alive: alive, chunks: chunks, prober: prober, space: governor, began: store.Runtime.Now(), creating: map[layout.SegmentID]*allocation{}}
+	al := &Allocator{store: store, alive: alive, chunks: chunks, prober: prober, space: governor, began: store.Runtime.Now(), creating: map[layout.SegmentID]*allocation{},
+		unavoidable: map[layout.DeviceID]layout.SegmentID{}}
 	for _, tier := range layout.Tiers {
 		al.placers[tier].tier = tier
 	}
@@ -237,6 +240,7 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 			todo = append(todo, seg)
 		}
 	}
+	a.noteUnavoidable(view, todo)
 	failed := a.chunks.CreateShards(ctx, view, todo, a.createFor)
 	if len(failed) > 0 && task.Expired(ctx, a.store.Runtime) { // the devices are not to blame
 		return nil, errs.Wrap(cmp.Or(ctx.Err(), context.DeadlineExceeded), "create shards")

@@ -83,7 +83,7 @@ func (a *allocation) place(t *tierPlacer, view *state.View, v *state.Volume) (li
 		case a.purpose == layout.ForData && int64(taken+bytes) > a.grant.Bytes:
 			err = a.space.ErrLimit(view, a.grant.LimitedBy)
 		default:
-			p, err = a.placeOne(t, view, &req, source)
+			p, err = a.placeAvoidingSlow(t, view, req, source)
 			if v.Tier != layout.Hot || view.Tiered() {
 				err = errs.Wrap(err, "%v tier", v.Tier)
 			}

@@ -11,8 +11,12 @@ import (
 	"strake/proto/pb"
 )
 
-// maxDeviceReports limits the devices of one report by a client.
-const maxDeviceReports = 64
+const (
+	// maxDeviceReports limits the devices of one report by a client.
+	maxDeviceReports = 64
+	// maxProbes limits the results in one heartbeat.
+	maxProbes = 4 * state.MaxServerDevices
+)
 
 // Links has the verdicts on chunk servers' network links. To a client, a bad link looks like a slow device.
 type Links interface {
@@ -78,9 +82,10 @@ func (s *SlowDevices) Evaluate(view *state.View, alive *Liveness) []limping.Verd
 func (s *SlowDevices) Measured(srv *state.Server, latencies []*pb.DeviceLatency) (suspected []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, l := range latencies[:min(len(latencies), state.MaxServerDevices)] {
+	now := s.clock()
+	for _, l := range latencies[:min(len(latencies), maxProbes)] {
 		if id := layout.DeviceID(l.GetDevice()); slices.Contains(srv.Devices, id) {
-			s.judge.Measured(id, limping.Measure{Read: time.Duration(l.GetReadNs()), Write: time.Duration(l.GetWriteNs()), Bytes: l.GetBytesPerS()}, s.clock())
+			s.judge.Measured(id, limping.Measure{Read: time.Duration(l.GetReadNs()), Write: time.Duration(l.GetWriteNs()), Bytes: l.GetBytesPerS()}, now)
 		}
 	}
 	for _, id := range srv.Devices {
@@ -93,7 +98,8 @@ func (s *SlowDevices) Measured(srv *state.Server, latencies []*pb.DeviceLatency)
 
 // Reported takes a client's latency reports. It ignores a caller without a session, and complaints that a link may explain.
 func (s *SlowDevices) Reported(view *state.View, session layout.SessionID, reports []*pb.DeviceReport) {
-	if _, ok := view.Session(session); !ok {
+	reporter, ok := view.Session(session)
+	if !ok {
 		return
 	}
 	s.mu.Lock()
@@ -103,6 +109,6 @@ func (s *SlowDevices) Reported(view *state.View, session layout.SessionID, repor
 			continue
 		}
 		s.judge.Say(uint64(session), layout.DeviceID(r.GetDevice()), limping.Word{
-			Took: time.Duration(r.GetTookNs()), Others: time.Duration(r.GetOthersNs()), Sound: r.GetSound()}, s.clock())
+			Took: time.Duration(r.GetTookNs()), Others: time.Duration(r.GetOthersNs()), Sound: r.GetSound(), Tenant: reporter.Tenant}, s.clock())
 	}
 }

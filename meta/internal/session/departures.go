@@ -24,8 +24,7 @@ func (d *departures) advance(now time.Duration) {
 	}
 }
 
-// paid reports whether the cell has already paid for leaving a server. That never holds in a cell of
-// fewer than ten servers, where each is too large a share of it.
+// paid reports whether the cell has already paid for leaving a server.
 func (d *departures) paid(id layout.ServerID, servers int) bool {
 	moves, rank := d.from[id], 0
 	for _, others := range d.from {
@@ -33,5 +32,5 @@ func (d *departures) paid(id layout.ServerID, servers int) bool {
 			rank++
 		}
 	}
-	return moves > 0 && rank <= int(math.Round(cellMovesShare*float64(servers)))
+	return moves > 0 && rank <= max(int(math.Round(cellMovesShare*float64(servers))), 1)
 }

@@ -60,7 +60,7 @@ func TestASlowServerCostsTheCellOneMove(t *testing.T) {
 }
 
 func TestAnOverloadLetsWritersLeaveOnlyAFewServers(t *testing.T) {
-	for servers, want := range map[int]int{6: 0, 18: 1, 96: 5} {
+	for servers, want := range map[int]int{6: 1, 18: 1, 96: 5} {
 		m, abandoned := newMovers(t, servers), 0
 		for id := range layout.ServerID(servers) {
 			if m.leave(id+1, 100) == 100 {

@@ -185,7 +185,8 @@ func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
 		}
 		if d.State == state.DeviceLimping {
 			_, why := rp.Slow.Slow(&d)
-			c.problem(kindDeviceSlow, "device %d of server %d is slow (limping) and gets no new segments: %s", d.ID, d.Server, why)
+			c.problem(kindDeviceSlow, "device %d of server %d is slow (limping), and writers avoid it while the cell has room: %s\n"+
+				"check the drive %s and its machine's kernel log; if it stays slow, run `strake device drain %d`", d.ID, d.Server, why, d.Path, d.ID)
 		}
 		if d.State == state.DeviceDown || d.State == state.DeviceDead && !replaced(view, &d) {
 			text := fmt.Sprintf("device %d of server %d is %s%s", d.ID, d.Server, d.State, afterDevice(view, &d, loss))

@@ -1,0 +1,58 @@
+package alloc
+
+import (
+	"slices"
+
+	"strake/internal/layout"
+	"strake/meta/placement"
+	"strake/meta/state"
+)
+
+// mostNarrowing is how many data shards a segment gives up to avoid slow devices.
+const mostNarrowing = 2
+
+// placeAvoidingSlow is placeOne, but prefers a narrower segment to one on a slow device while space is ample.
+func (a *allocation) placeAvoidingSlow(t *tierPlacer, view *state.View, req placement.Request, source placement.Source) (state.PlacedSegment, error) {
+	p, err := a.placeOne(t, view, &req, source)
+	if err != nil || !a.grant.Ample || !slices.ContainsFunc(p.Devices, func(id layout.DeviceID) bool { return isSlow(view, id) }) {
+		return p, err
+	}
+	for d := range view.AllDevices() {
+		if d.State == state.DeviceLimping {
+			req.AvoidDevices = append(req.AvoidDevices, d.ID)
+		}
+	}
+	if other, err := a.placeOne(t, view, &req, source); err == nil && other.Geometry.K+mostNarrowing >= req.Geometry.K {
+		return other, nil
+	}
+	return p, nil
+}
+
+func isSlow(view *state.View, id layout.DeviceID) bool {
+	d, _ := view.Device(id)
+	return d.State == state.DeviceLimping
+}
+
+// noteUnavoidable records the slow devices that new segments had to use.
+func (al *Allocator) noteUnavoidable(view *state.View, segments []state.Segment) {
+	al.mu.Lock()
+	defer al.mu.Unlock()
+	for i := range segments {
+		for _, p := range segments[i].Placements {
+			if !isSlow(view, p.Device) {
+				delete(al.unavoidable, p.Device)
+			} else if al.unavoidable[p.Device] == 0 {
+				al.unavoidable[p.Device] = segments[i].ID
+			}
+		}
+	}
+}
+
+// ShouldLeave reports whether a writer should seal a segment because one of its devices is slow. It should not
+// if the segment was placed there in spite of that, because the next would be too.
+func (al *Allocator) ShouldLeave(segment layout.SegmentID, slow layout.DeviceID) bool {
+	al.mu.Lock()
+	defer al.mu.Unlock()
+	first := al.unavoidable[slow]
+	return first == 0 || segment < first
+}

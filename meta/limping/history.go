@@ -1,0 +1,51 @@
+package limping
+
+import (
+	"fmt"
+	"math"
+	"time"
+)
+
+const (
+	// A probe loses half of its weight in historyHalfLife.
+	historyHalfLife = time.Minute
+	// A device stalls if at least leastStalls of its probes were slow, and if that share is above
+	// both leastStallShare and stallFactor times the share on the other servers.
+	leastStalls     = 10
+	leastStallShare = 0.04
+	stallFactor     = 4
+)
+
+// history counts a device's recent probes. It reveals a device that is slow only now and then.
+type history struct {
+	all, slow float64
+	at        time.Duration
+}
+
+func (h *history) add(slow bool, now time.Duration) {
+	weight := math.Exp2(-float64(now-h.at) / float64(historyHalfLife))
+	h.all, h.slow, h.at = h.all*weight+1, h.slow*weight, now
+	if slow {
+		h.slow++
+	}
+}
+
+// recentlySlow reports whether a probe was slow within about one half-life.
+func (h *history) recentlySlow() bool { return h.slow >= 0.5 }
+
+// stalls describes how a device stalls, or returns "" if its history is like that of the others.
+func (h *history) stalls(others []*record) string {
+	if h.slow < leastStalls {
+		return ""
+	}
+	usual := history{all: 1, slow: 1} // Few probes of the others prove little.
+	for _, other := range others {
+		usual.all += other.history.all
+		usual.slow += other.history.slow
+	}
+	share := h.slow / h.all
+	if share < max(leastStallShare, stallFactor*usual.slow/usual.all) {
+		return ""
+	}
+	return fmt.Sprintf("its own server: %.0f%% of its recent probes were slow, and %.0f%% of those of others", 100*share, 100*(usual.slow-1)/usual.all)
+}

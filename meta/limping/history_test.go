@@ -1,0 +1,62 @@
+package limping
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"strake/internal/layout"
+)
+
+// firstVerdict probes six devices as their servers would. Each is slow for a share of the time.
+func firstVerdict(seed uint64, length time.Duration, shares [6]float64) (layout.DeviceID, time.Duration) {
+	j, random := New(DefaultLimits()), rand.New(rand.NewPCG(seed, 3))
+	var devices []Device
+	for i := range shares {
+		devices = append(devices, Device{ID: layout.DeviceID(i + 1), Server: layout.ServerID(i + 1)})
+	}
+	for now := time.Second; now <= length; now += time.Second {
+		for i, d := range devices {
+			for probe := 0; probe == 0 || probe < 4 && j.Suspected(d.ID); probe++ {
+				m := Measure{Write: time.Millisecond}
+				if random.Float64() < shares[i] {
+					m.Write *= 100
+				}
+				j.Measured(d.ID, m, now)
+			}
+		}
+		if verdicts := j.Look(devices, now); len(verdicts) > 0 {
+			return verdicts[0].Device, now
+		}
+	}
+	return 0, 0
+}
+
+func TestADeviceThatIsSlowATenthOfTheTimeIsNamedWithinTwoMinutes(t *testing.T) {
+	for seed := range uint64(200) {
+		if device, at := firstVerdict(seed, 2*time.Minute, [6]float64{2: 0.1}); device != 3 {
+			t.Fatalf("seed %d: device %d was named after %v", seed, device, at)
+		}
+	}
+}
+
+func TestNoiseThatAllDevicesHaveNamesNone(t *testing.T) {
+	for _, p := range []float64{0.002, 0.01, 0.02, 0.05, 0.2} {
+		for seed := range uint64(10) {
+			if device, at := firstVerdict(seed, time.Hour, [6]float64{p, p, p, p, p, p}); device != 0 {
+				t.Errorf("share %v, seed %d: device %d was named after %v", p, seed, device, at)
+			}
+		}
+	}
+}
+
+func TestTheSessionsOfOneTenantAreOneWitness(t *testing.T) {
+	j, devices := New(DefaultLimits()), []Device{{ID: 1, Server: 1}, {ID: 2, Server: 2}}
+	j.Look(devices, time.Second)
+	for session, tenant := range []string{"a", "a", "a", "b"} {
+		j.Say(uint64(session), 1, Word{Took: time.Second, Tenant: tenant}, time.Second)
+		if verdicts := j.Look(devices, time.Second); (len(verdicts) > 0) != (tenant == "b") {
+			t.Errorf("after the report of session %d, the verdicts are %v", session, verdicts)
+		}
+	}
+}
