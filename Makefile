@@ -59,6 +59,7 @@ CHOSEN_PACKAGES = $(filter-out $(if $(filter 1,$(ALL)),,$(SLOW_PACKAGES)),$(TEST
 LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long|testing\.Short|etcdtest\.Start' . | sed 's,^\.,strake,; s,/[^/]*$$,,'),$(TEST_PACKAGES))
 TESTED_PACKAGES = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
 RACE_PACKAGES   = $(if $(ONLY),$(addprefix strake/,$(ONLY)),$(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(TESTED_PACKAGES)))
+FAULTS_TEST = cd e2e/faults && $(GO) test -vet=off -tags faults -ldflags=-checklinkname=0 -timeout 0
 SECONDS ?= 20
 SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
@@ -187,7 +188,7 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
 	$(GO) mod tidy -diff
 	$(GO) vet ./...
-	$(GO) tool staticcheck -tags chromium ./...
+	$(GO) tool staticcheck -tags chromium,faults ./...
 
 vulncheck: ## known vulnerabilities in the code that strake calls; needs the internet
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
@@ -313,6 +314,9 @@ sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one; FILES=1 for
 test-the-tester: ## plants known bugs one after another; each must be caught by random seeds
 	$(GO) run -tags planted ./e2e/sim/tester
 
+test-faults: ## the scenes of bench-faults within their bounds, an hour of flapping, and each rule switched off: [RUN=test]
+	$(FAULTS_TEST) $(if $(RUN),-run '$(RUN)')
+
 test-crash: ## the store under every kind of power cut and disk error at every disk operation
 	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive
 
@@ -395,6 +399,9 @@ bench-links: build ## only the real servers on shaped links; needs root: [SERVER
 
 bench-qos: ## inference beside training, checkpoints, a hot start and a rebuild in a simulated cell: [CASES=pattern] [SEED=1] [PAUSE=30m]
 	cd e2e/qos && $(GO) test -cpu 1 -run 'Report/$(CASES)' -timeout 0 -args -report -report.seed=$(or $(SEED),1) -report.pause=$(or $(PAUSE),30m)
+
+bench-faults: ## what one slow part costs in simulated cells, as one table: [CASES=pattern] [SEED=1] [DRAWN=10]
+	$(FAULTS_TEST) -run 'Scenes/$(CASES)' -args -report -seed=$(or $(SEED),1) -drawn=$(or $(DRAWN),10)
 
 bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
 	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 60m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)

@@ -64,12 +64,14 @@ var (
 		w.atEnd(func() { host.SetFault(hardware.Fault{}) })
 	}}
 	slowLink = fault{"slow-link", func(w *world) { w.limitLinks(10*hardware.Mbit, w.Hosts[w.victim().server]) }}
-	// An election takes about this long.
-	noLeader = fault{"no-leader", func(w *world) {
-		w.must(w.Cell.Metas[0].Stop())
-		time.AfterFunc(2*time.Second, w.Cell.Metas[0].Start)
-	}}
 )
+
+func noLeader(length time.Duration) fault {
+	return fault{fmt.Sprint("no-leader-", length), func(w *world) {
+		w.must(w.Cell.Metas[0].Stop())
+		time.AfterFunc(length, w.Cell.Metas[0].Start)
+	}}
+}
 
 func (w *world) limitLinks(rate hardware.Rate, hosts ...*hardware.Host) {
 	for _, host := range hosts {
@@ -82,7 +84,21 @@ func (w *world) limitLinks(rate hardware.Rate, hosts ...*hardware.Host) {
 var (
 	fullLinks    = fault{"full-links", func(w *world) { w.limitLinks(100*hardware.Mbit, w.Hosts...) }}
 	fullNodeLink = fault{"full-node-link", func(w *world) { w.limitLinks(40*hardware.Mbit, w.nodes...) }}
-	throttled    = fault{"throttled", func(w *world) {
+	// The backlog gathers at the link that is slower.
+	unevenLinks = fault{"uneven-links", func(w *world) {
+		w.limitLinks(1000*hardware.Mbit, w.Hosts[1:]...)
+		w.limitLinks(150*hardware.Mbit, w.Hosts[0])
+	}}
+	// More and more readers of another program want the same block.
+	hotDrive = fault{"hot-drive", func(w *world) {
+		v, err := w.admin.Open(w.t.Context(), "data", client.OpenOptions{})
+		w.must(err)
+		w.repeat(100*ms, func() {
+			p := make([]byte, 4*kib)
+			w.repeat(0, func() { w.must(readStamped(v, p, 0)) })
+		})
+	}}
+	throttled = fault{"throttled", func(w *world) {
 		class, err := w.admin.Class(w.t.Context(), "training")
 		w.must(err)
 		class.Limit = client.Rate{Bytes: 16 * mib}

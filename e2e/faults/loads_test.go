@@ -29,7 +29,7 @@ type load struct {
 
 var (
 	busyVolume      = load{name: "1-busy", callers: commits(1, 0), every: 4 * ms}
-	idleVolume      = load{name: "1-idle", callers: commits(1, 0), every: 333 * ms}
+	idleVolume      = load{name: "1-idle", callers: commits(1, 0), every: 310 * ms}
 	busyVolumes     = load{name: "100-busy", callers: commits(100, 0), every: 150 * ms}
 	idleVolumes     = load{name: "100-idle", callers: commits(100, 0), every: 2000 * ms}
 	unflushed       = load{name: "100-unflushed", callers: commits(100, mib), every: 3000 * ms}

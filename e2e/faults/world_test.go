@@ -21,6 +21,8 @@ const (
 	mib = 1 << 20
 	ms  = time.Millisecond
 
+	// Shards are short, so that a stream goes through many segments, and no single placement decides its rate.
+	shardLength = 8 * mib
 	// smallDrive is the size of each drive in a cell that is 80% full.
 	smallDrive = 1024 * mib
 )
@@ -77,7 +79,7 @@ func newWorld(t *testing.T, c cell, seed uint64) *world {
 		machines.DriveBytes = smallDrive
 	}
 	w := &world{cell: c, t: t, random: rand.New(rand.NewPCG(seed, 0)), model: c.drive()}
-	w.Rig = rig.Start(t, machines, inprocess.Options{ShardLength: 64 * mib, Seed: seed})
+	w.Rig = rig.Start(t, machines, inprocess.Options{ShardLength: shardLength, Seed: seed})
 	w.admin = w.Dial(w.AddNode())
 	if c.full {
 		w.fill("ballast", int64(c.servers)*smallDrive*80/100*4/6/(4*mib)*(4*mib))

@@ -56,7 +56,7 @@ var mayImport = map[string][]string{
 	"chunkd/sched":                      {"internal/errs", "internal/layout", "internal/latency", "internal/qos", "chunkd/sched/"},
 	"chunkd":                            {"internal/", "chunkd/", "proto/"},
 	"client/internal/extent":            {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/internal/writer/write":      {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/fifo", "client/internal/writer/straggler", "internal/latency"},
+	"client/internal/writer/write":      {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/fifo"},
 	"client/internal/reader/read":       {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},

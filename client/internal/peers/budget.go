@@ -1,5 +1,11 @@
 package peers
 
+import (
+	"time"
+
+	"strake/client/internal/peers/lateness"
+)
+
 const (
 	// The budget gains one extra request for every hedgeEvery normal ones. It starts at
 	// newExtra and holds at most maxExtra. Replacing one unit takes k extra requests.
@@ -9,6 +15,9 @@ const (
 	// It also gains one byte for every hedgeBytesEvery that are read, and holds at most maxExtraBytes.
 	hedgeBytesEvery = 32
 	maxExtraBytes   = 32 << 20
+	// trialAfter is the least wait before a hedge beyond the budget.
+	trialAfter      = 50 * time.Millisecond
+	longestTrialGap = 2 * time.Second
 )
 
 // hedgeBudget limits the load that hedges add. Every hedge costs requests. That of a large read also costs
@@ -16,6 +25,8 @@ const (
 type hedgeBudget struct {
 	requests int // times hedgeEvery
 	bytes    int
+	trialAt  time.Time
+	trialGap time.Duration
 }
 
 // earn counts a normal request.
@@ -27,17 +38,27 @@ func (b *hedgeBudget) earn(bytes int) {
 // reserve pays for the first request of a hedge, if the budget allows one. Reads that become late together
 // therefore cannot all spend the same balance.
 func (b *hedgeBudget) reserve(bytes int) bool {
-	if b.requests < hedgeEvery || bytes >= largeRead && b.bytes < 0 {
+	if b.requests < hedgeEvery || bytes >= lateness.Large && b.bytes < 0 {
 		return false
 	}
 	b.spend(1, bytes)
 	return true
 }
 
+// trial allows a hedge beyond the budget now and then. A reader that waits for a dead server would otherwise
+// earn nothing, and hear from no peer that could be a witness. Trials get rarer until a hedge wins.
+func (b *hedgeBudget) trial(waited time.Duration, now time.Time) bool {
+	if waited < trialAfter || now.Sub(b.trialAt) < b.trialGap {
+		return false
+	}
+	b.trialAt, b.trialGap = now, min(max(2*b.trialGap, 2*trialAfter), longestTrialGap)
+	return true
+}
+
 // spend pays for some requests of one size.
 func (b *hedgeBudget) spend(requests, bytes int) {
 	b.requests -= requests * hedgeEvery
-	if bytes >= largeRead {
+	if bytes >= lateness.Large {
 		b.bytes -= requests * bytes
 	}
 }

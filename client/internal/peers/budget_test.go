@@ -11,9 +11,9 @@ func TestSmallRequestsDoNotPayForLargeHedges(t *testing.T) {
 	p, now := NewHealth(), time.Unix(1, 0)
 	hedged := 0
 	for read := 1; read <= 1000; read++ {
-		p.Sent(1, 4096, false)
-		p.Sent(1, unit, false)
-		if granted, _, _ := p.MayHedge(1, unit, now, now); granted {
+		p.Earn(4096)
+		p.Earn(unit)
+		if granted := p.MayHedge(unit, Verdict{}, now); granted {
 			p.Spend(k, unit)
 			hedged += k
 		}
@@ -28,10 +28,23 @@ func TestSmallRequestsDoNotPayForLargeHedges(t *testing.T) {
 
 func TestReadsThatAreLateTogetherShareTheBudget(t *testing.T) {
 	p, now := NewHealth(), time.Unix(1, 0)
-	first, _, _ := p.MayHedge(1, 1<<20, now, now)
-	second, _, _ := p.MayHedge(1, 1<<20, now, now)
-	small, _, _ := p.MayHedge(1, 4096, now, now)
+	first := p.MayHedge(1<<20, Verdict{}, now)
+	second := p.MayHedge(1<<20, Verdict{}, now)
+	small := p.MayHedge(4096, Verdict{}, now)
 	if !first || second || !small {
 		t.Errorf("granted: the first large hedge %v, the second %v, a small one %v", first, second, small)
+	}
+}
+
+func TestTrialsGetRarerWhileAllRequestsWait(t *testing.T) {
+	var empty hedgeBudget
+	began, trials := time.Now(), 0
+	for waited := time.Duration(0); waited < 10*time.Second; waited += time.Millisecond {
+		if empty.trial(waited, began.Add(waited)) {
+			trials++
+		}
+	}
+	if trials != 9 {
+		t.Errorf("a stall of 10 s allowed %d trials, want 9", trials)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"strake/client/internal/peers/lateness"
 	"strake/internal/backlog"
 	"strake/internal/layout"
 	"strake/proto/transport"
@@ -55,7 +56,7 @@ func (s *Peers) DeliverRead(ctx context.Context, t Target, lane transport.Lane, 
 // are busy and another would help, it also returns the pool for that.
 func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane transport.Lane, bytes int) (best transport.Conn, toOpen Pool) {
 	meter, measured := first.(backlog.Meter)
-	if bytes < largeRead || !measured {
+	if bytes < lateness.Large || !measured {
 		return first, nil
 	}
 	state := meter.Backlog()

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -25,10 +24,12 @@ const (
 	limitKnown = 10 * time.Second
 	// ThrottledFor is how long the answer to a ping is valid.
 	ThrottledFor = 250 * time.Millisecond
-	// A read polls for that answer every pollEvery. It gives up after pingWait, since a
+	// A late request polls for that answer every pollEvery. It gives up after pingWait, since a
 	// stopped server never answers, unless its class was throttled lately.
 	pollEvery = 5 * time.Millisecond
 	pingWait  = 50 * time.Millisecond
+	// A server that does not answer a ping within pingTimeout is unresponsive.
+	pingTimeout = time.Second
 	// maxAnswers limits the cached answers.
 	maxAnswers = 4096
 )
@@ -65,11 +66,6 @@ func (s *Peers) NoteReply(class layout.Class, r *frame.Reply, now time.Time) {
 	if r.Reading && class == layout.ClassBackground {
 		s.readAt.Store(now.UnixNano())
 	}
-}
-
-// RecentlyThrottled reports whether any server has throttled the class lately.
-func (s *Peers) RecentlyThrottled(class layout.Class, now time.Time) bool {
-	return s.limits.throttled(class, now)
 }
 
 // Slowed reports whether a reply says that its class is throttled while it has a ceiling, which protects another class's latency.
@@ -113,18 +109,23 @@ func (l *limits) throttled(class layout.Class, now time.Time) bool {
 	return now.UnixNano()-l.classes[class].throttled.Load() < int64(limitKnown)
 }
 
-// AskThrottled pings a server to ask whether it is throttling a flow. A server that is
-// only slow still answers; otherwise it is unresponsive.
-func (s *Peers) AskThrottled(ctx context.Context, flow Flow) (throttled, unresponsive bool) {
-	reply, err := s.ping(ctx, flow)
-	if err != nil {
-		return false, errs.KindOf(err) == errs.Deadline
-	}
-	s.limits.note(flow.Class, &reply, s.Session.RT.Now())
-	return reply.Throttled, false
+// Unresponsive reports whether a server fails to answer a ping in time. One that is only slow answers.
+func (s *Peers) Unresponsive(ctx context.Context, server layout.ServerID) bool {
+	_, err := s.ping(ctx, Flow{Server: server, Class: layout.ClassInference})
+	return errs.KindOf(err) == errs.Deadline
 }
 
-// Throttled is AskThrottled without blocking. It returns 0 if the flow is not throttled,
+// askThrottled pings a server to ask whether it is throttling a flow.
+func (s *Peers) askThrottled(flow Flow) bool {
+	reply, err := s.ping(s.Session.Context(), flow)
+	if err != nil {
+		return false
+	}
+	s.limits.note(flow.Class, &reply, s.Session.RT.Now())
+	return reply.Throttled
+}
+
+// Throttled is askThrottled without blocking. It returns 0 if the flow is not throttled,
 // and otherwise, or while a ping is pending, when to ask again.
 func (s *Peers) Throttled(flow Flow, now time.Time) (again time.Duration) {
 	l := &s.limits
@@ -152,7 +153,7 @@ func (s *Peers) Throttled(flow Flow, now time.Time) (again time.Duration) {
 	}
 	a.at = now
 	a.pending = s.Go(func() {
-		throttled, _ := s.AskThrottled(s.Session.Context(), flow)
+		throttled := s.askThrottled(flow)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		a.pending, a.throttled, a.at = false, throttled, s.Session.RT.Now()
@@ -166,7 +167,7 @@ func (s *Peers) ping(ctx context.Context, flow Flow) (frame.Reply, error) {
 	if !ok {
 		return frame.Reply{}, errs.New(errs.Unavailable, "", "no address is known")
 	}
-	ctx, cancel := s.Session.RT.WithTimeout(ctx, write.PingTimeout)
+	ctx, cancel := s.Session.RT.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	conn, err := s.pool.GetLane(ctx, a.Data, pingLane)
 	if err != nil {
@@ -180,6 +181,3 @@ func (s *Peers) ping(ctx context.Context, flow Flow) (frame.Reply, error) {
 	}
 	return call.Reply, err
 }
-
-// Unlimited reports whether recent replies say that the class has no rate limit.
-func (s *Peers) Unlimited(class layout.Class, now time.Time) bool { return s.limits.none(class, now) }

@@ -38,7 +38,7 @@ type Peers struct {
 	limits   limits
 	refusals sync.Map     // by server: why the last attempt to connect failed
 	uploads  sync.Map     // by server: its *upload
-	tasks    task.Scope   // calls that wait for a connection, probes and read-ahead
+	tasks    task.Scope   // calls that wait for a connection, pings and read-ahead
 	readAt   atomic.Int64 // Unix ns: when a server last reported foreground reads
 
 	// fastLinks says that a core may have been the limit of the last connection that was judged.
@@ -49,7 +49,7 @@ type Peers struct {
 type Target struct {
 	Server  layout.ServerID
 	Segment layout.SegmentID
-	Device  layout.DeviceID // of an append or a sync
+	Device  layout.DeviceID
 }
 
 // New returns Peers that connect over t on first use.
@@ -294,9 +294,4 @@ func (s *Peers) DoWithin(ctx context.Context, d time.Duration, t Target, call *t
 	ctx, cancel := s.Session.RT.WithTimeout(ctx, d)
 	defer cancel()
 	return s.Do(ctx, t, call)
-}
-
-// InOrder sorts some shards of a segment by how soon they are likely to answer.
-func (s *Peers) InOrder(seg *session.Segment, set layout.Mask) []layout.ShardIndex {
-	return s.Health.InOrder(seg, set)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"strake/client/internal/peers/lateness"
 	"strake/internal/backlog"
 	"strake/internal/layout"
 	"strake/proto/transport"
@@ -70,7 +71,7 @@ func (s *Peers) sendWrite(conn transport.Conn, t Target, call *transport.Call) e
 		return err
 	}
 	meter, measured := conn.(backlog.Meter)
-	if bytes < largeRead || !measured || meter.Backlog().RDMA || meter.Backlog().Crowded {
+	if bytes < lateness.Large || !measured || meter.Backlog().RDMA || meter.Backlog().Crowded {
 		return nil
 	}
 	further := s.uploadTo(t.Server).sent(bytes, s.Session.RT.Now())

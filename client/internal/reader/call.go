@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"strake/client/internal/peers"
+	"strake/client/internal/peers/lateness"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
-	"strake/internal/backlog"
 	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -46,8 +46,6 @@ type shardCall struct {
 	revision blocksum.Revision // in its reply
 	sentAt   time.Time
 	lateAt   time.Time
-	allowed  time.Duration      // after which it is late, apart from its time on the link
-	silent   time.Duration      // the longest that it was seen to wait, likewise
 	retries  int                // after Overloaded
 	late     bool               // it has been hedged
 	answered bool               // it has been taken back
@@ -55,7 +53,6 @@ type shardCall struct {
 
 	mu       sync.Mutex
 	conn     transport.Conn // guarded by mu: where it was submitted; nil before
-	transfer peers.Transfer // guarded by mu
 	canceled bool           // guarded by mu; written only by the reading goroutine
 }
 
@@ -74,7 +71,7 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 		return
 	}
 	c.segment, c.sentAt = s, f.rt.Now()
-	c.to = peers.Target{Server: s.Shards[r.Shard].Server, Segment: r.Segment}
+	c.to = peers.Target{Server: s.Shards[r.Shard].Server, Segment: r.Segment, Device: s.Shards[r.Shard].Device}
 	c.body = frame.ReadBody{Shard: s.Ref(r.Shard), Ranges: r.Ranges}
 	if plantedbug.Is(plantedbug.ShiftedReply) && r.Ranges[0].Offset > 0 {
 		c.body.Ranges = slices.Clone(r.Ranges)
@@ -109,11 +106,10 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 			c.Into = f.dest.slice(c.Into, int(g.Offset), g.Length)
 		}
 	}
-	c.allowed = f.peers.Health.Sent(c.to.Server, r.Bytes(), r.Degraded())
-	if size := c.judgedSize(); size != r.Bytes() {
-		c.allowed = f.peers.Health.LateAfter(c.to.Server, size)
+	if !r.Degraded() {
+		f.peers.Health.Earn(r.Bytes())
 	}
-	c.lateAt = c.sentAt.Add(c.allowed)
+	c.lateAt = c.sentAt.Add(lateness.MinLate)
 	f.submit(ctx, c, n)
 }
 
@@ -125,7 +121,7 @@ func (f *fetcher) newCall(r *read.Request) *shardCall {
 	c := f.calls.Get().(*shardCall)
 	c.f, c.id, c.req, c.own, c.Err, c.Reply = f, r.ID, r, nil, nil, frame.Reply{}
 	c.conn, c.canceled, c.stop = nil, false, nil
-	c.retries, c.silent, c.late, c.answered = 0, 0, false, false
+	c.retries, c.late, c.answered = 0, false, false
 	f.sent[r.ID] = c
 	f.inFlight++
 	return c
@@ -201,30 +197,11 @@ func (c *shardCall) try(conn transport.Conn) error {
 	if c.canceled {
 		return errs.New(errs.Canceled, "", "no longer needed")
 	}
-	if meter, ok := conn.(backlog.Meter); ok {
-		c.transfer.Offer(meter, c.req.Bytes())
-	}
 	if err := c.f.peers.Send(conn, c.to.Segment, &c.Call); err != nil {
 		return err
 	}
 	c.conn = conn
 	return nil
-}
-
-// onLink returns how much of the call's time so far its link explains, and the part of that which it
-// has waited behind other replies.
-func (c *shardCall) onLink(now time.Time) (excused, behind time.Duration) {
-	c.mu.Lock()
-	transfer := c.transfer
-	c.mu.Unlock()
-	excused = min(c.f.peers.Health.Links.Excused(c.to.Server, transfer, now), now.Sub(c.sentAt))
-	return excused, transfer.Behind(excused, c.req.Bytes())
-}
-
-// countsFrom returns the time from which the call's lateness is counted.
-func (c *shardCall) countsFrom(now time.Time) time.Time {
-	excused, _ := c.onLink(now)
-	return c.sentAt.Add(excused)
 }
 
 // disconnected reports whether the connection that carried a finished call has failed.
@@ -246,26 +223,14 @@ func (f *fetcher) cancel(ctx context.Context, id int) {
 	} else if c.stop != nil {
 		c.stop()
 	}
-	suspect := false
-	switch health, now := f.peers.Health, f.rt.Now(); {
-	case now.Sub(c.sentAt) < health.Queues.Usual(f.class, now): // it may have been queued
+	switch {
+	case ctx.Err() == context.DeadlineExceeded:
+		f.judge(c, f.rt.Now())
+		f.peers.Health.Expired(c.judged())
 	case c.late:
-		suspect = health.Overtaken(c.to.Server, c.judgedSize(), now.Sub(c.countsFrom(now)), now)
-	case ctx.Err() == context.DeadlineExceeded && !f.peers.RecentlyThrottled(f.class, now):
-		suspect = health.TimedOut(c.to.Server, c.judgedSize(), c.sentAt, now)
+		f.judge(c, f.rt.Now()) // The hedge is a witness.
+		f.peers.Health.HedgeWon()
 	}
-	if suspect {
-		f.probe(c)
-	}
-}
-
-// probe starts probing a server that this call made suspect.
-func (f *fetcher) probe(c *shardCall) {
-	var device layout.DeviceID
-	if s := f.segment(c.to.Segment); s != nil && int(c.body.Shard.Shard) < len(s.Shards) {
-		device = s.Shards[c.body.Shard.Shard].Device
-	}
-	f.peers.Probe(c.to, device, c.body.Shard, c.body.Ranges[0])
 }
 
 // fail finishes a call that was not submitted.

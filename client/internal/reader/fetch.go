@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
 	"strake/internal/blockmismatch"
@@ -70,7 +69,7 @@ func (f *fetcher) reset() {
 	f.late.Store(false)
 }
 
-// run makes one attempt. With avoid, it leaves out the shards on suspect servers.
+// run makes one attempt. With avoid, it leaves out the shards on suspect devices.
 func (f *fetcher) run(ctx context.Context, pieces []Piece, avoid bool) error {
 	if err := f.place(ctx, pieces, avoid); err != nil {
 		return err
@@ -119,7 +118,7 @@ func (f *fetcher) place(ctx context.Context, pieces []Piece, avoid bool) error {
 		piece := read.Piece{Segment: s.ID, Volume: s.Volume, Geometry: s.Geometry, Offset: p.Place.Offset,
 			Shape: p.Place.Shape, Index: layout.BlockCount(p.Place.Index), Count: p.Count, Tag: p.tag(), Into: int64(p.At)}
 		if avoid {
-			piece.Down = f.peers.Health.Avoid(s)
+			piece.Down = f.peers.Avoid(s)
 		}
 		if f.reader.Salvage {
 			piece.Down |= f.session.Places.Down(s)
@@ -336,7 +335,6 @@ func (f *fetcher) drain() {
 		if c != nil {
 			c.mu.Lock()
 			c.f, c.req, c.own, c.conn, c.stop = nil, nil, nil, nil, nil
-			c.transfer = peers.Transfer{}
 			c.mu.Unlock()
 			clear(c.Into)
 			poison.Released(c.room[:cap(c.room)])

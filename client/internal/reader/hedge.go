@@ -5,79 +5,70 @@ import (
 	"time"
 
 	"strake/client/internal/peers"
+	"strake/client/internal/peers/lateness"
 	"strake/client/internal/reader/read"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
+const (
+	// After recheckAfter, a late call's shard may have moved.
+	recheckAfter = 100 * time.Millisecond
+	// After avoidedFor, a read that is still late tries the suspect devices too.
+	avoidedFor = time.Second
+)
+
 // pending reports whether the read is still waiting for this call, which may be nil.
 func (c *shardCall) pending() bool { return c != nil && !c.answered && !c.canceled }
 
-func (c *shardCall) judgedSize() int { return peers.JudgedSize(c.req.Bytes(), c.f.largest) }
+// judged describes the call to the estimator. It counts as large as its read's largest request: it shares
+// the links with that, and the reader gains nothing if it finishes sooner.
+func (c *shardCall) judged() lateness.Request {
+	return lateness.Request{Server: c.to.Server, Device: c.to.Device, Class: c.f.class, Op: lateness.Read, Bytes: c.f.largest, SentAt: c.sentAt}
+}
+
+func (f *fetcher) judge(c *shardCall, now time.Time) peers.Verdict {
+	return f.peers.Judge(c.judged(), f.reader.Tenant, now)
+}
 
 // hedgeLateCalls handles the calls that are late, and schedules the next check.
 func (f *fetcher) hedgeLateCalls(ctx context.Context) {
 	now := f.rt.Now()
 	for id, n := 0, len(f.sent); id < n && !f.over; id++ {
-		switch c := f.sent[id]; {
-		case !c.pending() || now.Before(c.lateAt):
-		case c.late:
-			f.stillLate(ctx, c, now)
-		default:
-			f.hedge(ctx, c, now)
+		if c := f.sent[id]; c.pending() && !now.Before(c.lateAt) {
+			f.check(ctx, c, now)
 		}
 	}
 	f.setLate()
 }
 
-// hedge asks other shards for a late call's bytes. It postpones that while the call waits
-// for its link or its class's rate limit, while other servers pause as long or are silent too, or while the hedge budget is used up.
-func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
-	allowed := max(c.allowed, f.peers.Health.Pauses.Usual(c.to.Server, c.judgedSize(), now))
-	from := c.countsFrom(now)
-	c.silent = max(c.silent, now.Sub(from))
-	if due := from.Add(allowed); now.Before(due) {
-		c.lateAt = due
-		return
+// check hedges a call if it is late, and either its device is suspect or the budget allows that.
+func (f *fetcher) check(ctx context.Context, c *shardCall, now time.Time) {
+	health, verdict := f.peers.Health, f.judge(c, now)
+	// A call that has waited long is checked less often, because a stall can hold up thousands.
+	c.lateAt = now.Add(max(verdict.NotBefore, min(max(verdict.Waited/16, lateness.MinLate), recheckAfter)))
+	switch {
+	case verdict.NotBefore > 0:
+	case !c.late && verdict.Suspect:
+		f.hedge(ctx, c)
+	case !c.late && health.MayHedge(f.largest, verdict, now):
+		health.Spend(f.hedge(ctx, c), f.largest)
+	case verdict.Waited >= recheckAfter:
+		f.stillLate(ctx, c, verdict.Waited)
 	}
-	if again := f.peers.Throttled(peers.Flow{Server: c.to.Server, Class: f.class, Tenant: f.reader.Tenant}, now); again > 0 {
-		c.lateAt = now.Add(again)
-		return
-	}
-	health := f.peers.Health
-	granted, suspect, again := f.mayHedge(c, now)
-	if !granted {
-		c.lateAt = now.Add(again)
-		return
-	}
-	if suspect {
-		f.probe(c)
-	}
-	if health.Suspect(c.to.Server) && health.Stalled(f.segment(c.req.Segment), c.judgedSize(), now.Sub(c.sentAt)) {
-		f.stillLate(ctx, c, now)
-		return
-	}
-	c.late, c.lateAt = true, now.Add(peers.MinUnresponsive)
+}
+
+// hedge asks other shards for a call's bytes, and returns how many requests that took.
+func (f *fetcher) hedge(ctx context.Context, c *shardCall) (requests int) {
+	c.late = true
 	if !f.hedged {
 		f.hedged = true
 		f.reader.Stats.HedgedReads.Add(1)
 		f.reader.Stats.Tally(f.class).Hedged()
 	}
-	before, bytes := f.extra, c.judgedSize()
+	before := f.extra
 	f.act(ctx, f.op.Late(c.id))
-	if !health.Suspect(c.to.Server) { // otherwise the requests replace that server's share
-		health.Spend(f.extra-before, bytes)
-	}
-}
-
-// mayHedge is Health.MayHedge, except that a wait which the class's queues explain does not make a server
-// unresponsive, and so gives no hedge beyond the budget.
-func (f *fetcher) mayHedge(c *shardCall, now time.Time) (granted, suspect bool, again time.Duration) {
-	health := f.peers.Health
-	if left := health.Queues.Usual(f.class, now) - now.Sub(c.sentAt); left > 0 {
-		return health.MayRetry(c.to.Server, c.judgedSize()), false, left
-	}
-	return health.MayHedge(c.to.Server, c.judgedSize(), c.countsFrom(now), now)
+	return f.extra - before
 }
 
 // LeastBusy implements read.Load.
@@ -85,16 +76,17 @@ func (f *fetcher) LeastBusy(id layout.SegmentID, set layout.Mask) layout.ShardIn
 	return f.peers.Health.LeastBusy(f.segment(id), set)
 }
 
-// stillLate handles a call that hedging could not replace. If its shard has moved, the
-// call would wait forever, so the attempt is aborted.
-func (f *fetcher) stillLate(ctx context.Context, c *shardCall, now time.Time) {
-	if f.seen.Has(read.Moved) || f.session.Places.Outdated(f.segment(c.req.Segment)) {
+// stillLate handles a call that no hedge has replaced. It aborts the attempt if another may do better.
+func (f *fetcher) stillLate(ctx context.Context, c *shardCall, waited time.Duration) {
+	switch {
+	case f.seen.Has(read.Moved) || f.session.Places.Outdated(f.segment(c.req.Segment)):
 		f.seen |= read.Moved
 		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d is unresponsive and its shards have moved", c.to.Server)))
-		return
+	case c.late && f.seen.Has(read.Avoided) && !f.reader.Salvage && waited >= avoidedFor:
+		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d is unresponsive", c.to.Server)))
+	default:
+		f.session.Recheck(c.req.Segment)
 	}
-	f.session.Recheck(c.req.Segment)
-	c.lateAt = now.Add(peers.MinUnresponsive)
 }
 
 // setLate publishes to the watch when the next call is late.

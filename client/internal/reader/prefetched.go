@@ -2,13 +2,16 @@ package reader
 
 import (
 	"context"
+	"time"
 
 	"strake/client/internal/extent"
-	"strake/client/internal/peers"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/poison"
 )
+
+// nearDeadline is the time left below which a read does not wait for a prefetch.
+const nearDeadline = 100 * time.Millisecond
 
 // keptPart is a part of a read that a chunk may hold.
 type keptPart struct {
@@ -48,7 +51,7 @@ func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
 // handle's class: the read is in another class, or its deadline is near.
 func (rd *Reader) hurried(ctx context.Context, r *request) bool {
 	end, ok := ctx.Deadline()
-	return r.class != rd.Class() || ok && end.Sub(rd.Shared.rt.Now()) < peers.DefaultLate
+	return r.class != rd.Class() || ok && end.Sub(rd.Shared.rt.Now()) < nearDeadline
 }
 
 // fetched reports whether the prefetch has ended.

@@ -17,7 +17,7 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 		return
 	}
 	kind := errs.KindOf(c.Err)
-	f.noteHealth(c, kind)
+	f.noteHealth(c)
 	if peers.Slowed(&c.Reply) {
 		calltime.NoteThrottled(ctx)
 	}
@@ -44,26 +44,16 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	f.act(ctx, f.op.Replied(c.id, verdict))
 }
 
-// noteHealth records what a finished call says about its server.
-func (f *fetcher) noteHealth(c *shardCall, kind errs.Kind) {
-	health, now := f.peers.Health, f.rt.Now()
+// noteHealth records what a finished call says about its device.
+func (f *fetcher) noteHealth(c *shardCall) {
+	now := f.rt.Now()
 	if c.Reply.Kind != 0 {
 		f.peers.NoteReply(f.class, &c.Reply, now)
 		f.reader.Stats.Tally(f.class).Reply(c.Reply.Queue, c.Reply.Throttled)
 	}
-	switch {
-	case kind == errs.OK && !c.Reply.Throttled:
-		health.Queues.Note(f.class, c.Reply.Queue, now)
-		// A deep window must not raise the latency that counts as usual, or a dead server is noticed later.
-		excused, behind := c.onLink(now)
-		latency := peers.Latency{Took: now.Sub(c.sentAt) - behind, Queue: c.Reply.Queue, Link: excused - behind, Silent: c.silent}
-		if health.Answered(c.to.Server, c.req.Bytes(), latency, now) {
-			f.probe(c)
-		}
-	case kind == errs.OK, kind == errs.Overloaded && c.retries < overloadBackoff.Tries, c.Reply.Status == errs.Deadline:
-		health.Alive(c.to.Server, now)
-	case kind != errs.Deadline && kind != errs.Canceled:
-		health.Clear(c.to.Server, now)
+	// The small edge of a large read would make its server look fast.
+	if isEdge := !c.req.Degraded() && c.req.Bytes() < f.largest/2; !isEdge {
+		f.peers.Ended(c.judged(), c.Reply, c.Err, now)
 	}
 }
 
@@ -99,7 +89,7 @@ func (f *fetcher) missedDeadline(ctx context.Context, c *shardCall) (handled boo
 	case c.Reply.Status != errs.Deadline || c.Request.Deadline == 0:
 		c.Err = errs.As(c.Err, errs.Unavailable, "")
 	case c.req.Degraded() || c.late: // other shards have been asked already
-	case health.MayRetry(c.to.Server, 0): // The read would otherwise fail, so its bytes are free.
+	case health.MayHedge(0, peers.Verdict{}, f.rt.Now()): // The read would otherwise fail, so its bytes are free.
 		before := f.extra
 		f.act(ctx, f.op.Replied(c.id, c.req.Check(read.Reply{}, c.Err)))
 		health.Spend(f.extra-before, 0)

@@ -6,17 +6,20 @@ import (
 	"sync"
 	"time"
 
-	"strake/client/internal/peers"
 	"strake/internal/task"
 )
 
-// watchLinger is how many ticks without a read pass before the watch goes to sleep.
-const watchLinger = 500
+const (
+	// watchTick is the resolution with which a request is found to be late.
+	watchTick = 2 * time.Millisecond
+	// watchLinger is how many ticks without a read pass before the watch goes to sleep.
+	watchLinger = 500
+)
 
 // watch wakes a read when one of its calls is late, or when its context ends while it reads
 // a connection. A timer per read would cost more than the rest of a small read, because
 // setting one makes the Go runtime wake a thread. So one task checks all reads every
-// peers.Tick, and sleeps while there are none.
+// watchTick, and sleeps while there are none.
 type watch struct {
 	rt     task.Runtime
 	began  time.Time
@@ -39,7 +42,7 @@ func (w *watch) start(rt task.Runtime) {
 	}
 	w.tasks.Go(func() {
 		for rt.Wait(ctx, w.wake) == nil {
-			for idle := 0; rt.Sleep(ctx, peers.Tick) == nil && w.check(&idle, linger); {
+			for idle := 0; rt.Sleep(ctx, watchTick) == nil && w.check(&idle, linger); {
 			}
 		}
 	})

@@ -115,7 +115,7 @@ func (w *Writer) act(a *write.Action) (j job, ok bool) {
 		return w.stripeJob(a), true
 	case write.Retry:
 		return w.stripeJob(a), true
-	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove, write.Ping:
+	case write.SendSync, write.Allocate, write.SealSegment:
 		return requestJob(w.core, a), true
 	case write.Flushed:
 		w.m.Flushed(a.Seq, w.core.Free)

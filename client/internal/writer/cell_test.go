@@ -15,6 +15,7 @@ import (
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/client/internal/peers"
+	"strake/client/internal/peers/lateness"
 	"strake/client/internal/reader"
 	"strake/client/internal/session"
 	"strake/client/internal/volmap"
@@ -172,11 +173,17 @@ func (c *memCell) Do(_ context.Context, _ peers.Target, call *transport.Call) er
 func (*memCell) InOrder(*session.Segment, layout.Mask) []layout.ShardIndex {
 	return []layout.ShardIndex{2}
 }
-func (*memCell) AskThrottled(context.Context, peers.Flow) (bool, bool) { return true, false }
 
-func (*memCell) ConnectError(layout.ServerID) error              { return nil }
-func (*memCell) NoteReply(layout.Class, *frame.Reply, time.Time) {}
-func (*memCell) Unlimited(layout.Class, time.Time) bool          { return false }
+func (*memCell) Judge(lateness.Request, layout.TenantID, time.Time) peers.Verdict {
+	return peers.Verdict{NotBefore: time.Hour}
+}
+
+func (*memCell) ConnectError(layout.ServerID) error                    { return nil }
+func (*memCell) NoteReply(layout.Class, *frame.Reply, time.Time)       {}
+func (*memCell) Unresponsive(context.Context, layout.ServerID) bool    { return false }
+func (*memCell) Ended(lateness.Request, frame.Reply, error, time.Time) {}
+func (*memCell) Abandoned(lateness.Request, time.Time)                 {}
+func (*memCell) SuspectServers(time.Time) (_, _ []layout.ServerID)     { return nil, nil }
 
 // fetch reads an extent from the data shards.
 func (c *memCell) fetch(_ context.Context, dst []byte, e extent.Extent) error {

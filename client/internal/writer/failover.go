@@ -1,87 +1,125 @@
 package writer
 
 import (
+	"slices"
 	"time"
 
-	"strake/client/internal/peers"
+	"strake/client/internal/peers/lateness"
 	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 )
 
-// avoidEvery is how often the writer checks on a server that it left as unresponsive.
-const avoidEvery = write.AvoidFor / 4
+// A failover sends all unflushed stripes again, and uses up segments. So the rules are:
+//
+//   - New stripes go to segments without a suspect server, as soon as there are any. That moves nothing.
+//   - A late request leaves a suspect server at once, if little is unflushed and a spare is ready.
+//   - Every other failover needs the cell's budget, unless the server does not even answer a ping.
+//   - A writer that lacks space or gets no segment uses the servers that are merely slow.
 
-// requestMove decides, in the background, whether a stripe may leave a server that is late.
-func (w *Writer) requestMove(c core, server layout.ServerID) {
-	w.tasks.Go(func() {
-		granted, retry := w.mayMove(server)
-		w.input(func(now time.Duration) { c.MoveGranted(now, server, granted, retry) })
-		if granted {
-			w.avoid(server)
-		}
-	})
+const (
+	// A request fails over after minWait at the earliest. After maxWait it does so even if no device stands out.
+	minWait = 20 * time.Millisecond
+	maxWait = 2 * time.Second
+	// littleUnflushed is the most payload that a failover may move without the budget.
+	littleUnflushed = 4 << 20
+	// askAgain is the time after which a refused failover is requested again, and a missing segment is overdue.
+	askAgain = 250 * time.Millisecond
+)
+
+// failover is guarded by the writer's lock.
+type failover struct {
+	// asking has the servers for which the budget is being asked, or has just refused.
+	asking []layout.ServerID
+	// Until then, the writer cannot do without servers that are merely slow.
+	useSlowUntil time.Duration
 }
 
-// mayMove refuses a move if the server is only enforcing the class's QoS limit. Otherwise the
-// move needs the cell's budget, which keeps moves from making an overload worse. A server that
-// does not even answer a ping is left without the budget. mayMove pings at most once, because
-// that takes long if the server is unresponsive.
-func (w *Writer) mayMove(server layout.ServerID) (granted bool, retry time.Duration) {
-	unlimited := w.cfg.Peers.Unlimited(w.cfg.Class(), w.rt.Now())
-	if unlimited {
-		granted, retry = w.budgetedMove(server)
-		if granted {
-			return true, 0
+// watch judges a core's outstanding requests, and leaves the servers that hold them up. The lock is held.
+func (w *Writer) watch(c core, now time.Duration) {
+	for _, o := range c.Scan(now) {
+		verdict := w.cfg.Peers.Judge(w.judged(o), w.tenant, w.began.Add(now))
+		if verdict.Waited < minWait {
+			continue
+		}
+		w.shareSuspects(c, now)
+		switch avoidable := c.CanAvoid(o.Server); {
+		case avoidable && c.Unflushed() <= littleUnflushed && c.HasSpare(now):
+			w.leave(c, o, now)
+		case avoidable || verdict.Waited >= maxWait:
+			w.requestMove(c, o)
 		}
 	}
-	switch throttled, unresponsive := w.askThrottled(server); {
-	case throttled:
-		return false, peers.ThrottledFor
-	case unresponsive || unlimited:
-		return unresponsive, retry
+	if server, waited, _ := w.core.Waits(now); server == 0 && waited >= askAgain {
+		w.failover.useSlowUntil = now + write.AvoidFor
 	}
-	return w.budgetedMove(server)
+	w.shareSuspects(c, now)
+}
+
+// judged describes a request to the estimator.
+func (w *Writer) judged(o write.Outstanding) lateness.Request {
+	r := lateness.Request{Server: o.Server, Device: o.Device, Class: w.cfg.Class(), Op: lateness.Append, Bytes: o.Bytes, SentAt: w.began.Add(o.SentAt)}
+	if o.Sync {
+		r.Op = lateness.Sync
+	}
+	return r
+}
+
+// shareSuspects tells a core which servers to avoid. The lock is held.
+func (w *Writer) shareSuspects(c core, now time.Duration) {
+	suspects, slow := w.cfg.Peers.SuspectServers(w.began.Add(now))
+	if now >= w.failover.useSlowUntil {
+		suspects = append(suspects, slow...)
+	}
+	c.SetSuspects(suspects)
+}
+
+// leave fails over if a request is still outstanding. The lock is held.
+func (w *Writer) leave(c core, o write.Outstanding, now time.Duration) {
+	if c.Leave(now, o) {
+		w.cfg.Peers.Abandoned(w.judged(o), w.began.Add(now))
+	}
+}
+
+// requestMove asks for the budget in the background, and fails over if it may. The lock is held.
+func (w *Writer) requestMove(c core, o write.Outstanding) {
+	f := &w.failover
+	if slices.Contains(f.asking, o.Server) {
+		return
+	}
+	f.asking = append(f.asking, o.Server)
+	w.tasks.Go(func() {
+		granted := w.budgetedMove(o.Server) || w.cfg.Peers.Unresponsive(w.ctx, o.Server)
+		if !granted {
+			_ = w.rt.Sleep(w.ctx, askAgain) // It ends early only when the writer does.
+		}
+		w.input(func(now time.Duration) {
+			f.asking = slices.DeleteFunc(f.asking, func(id layout.ServerID) bool { return id == o.Server })
+			if granted {
+				w.leave(c, o, now)
+			}
+		})
+	})
 }
 
 // budgetedMove asks the metadata service for a move, unless its budget is known to be empty.
-func (w *Writer) budgetedMove(server layout.ServerID) (granted bool, retry time.Duration) {
-	if wait := time.Duration(w.noMovesUntil.Load()) - w.now(); wait > 0 {
-		return false, wait
+func (w *Writer) budgetedMove(server layout.ServerID) bool {
+	if w.now() < time.Duration(w.noMovesUntil.Load()) {
+		return false
 	}
-	granted, retry = w.cfg.Lease.RequestMove(w.ctx, server)
+	granted, retry := w.cfg.Lease.RequestMove(w.ctx, server)
 	if !granted {
-		w.noMovesUntil.Store(int64(w.now() + retry))
+		w.noMovesUntil.Store(int64(w.now() + min(retry, maxWait)))
 	}
-	return granted, retry
+	return granted
 }
 
-func (w *Writer) askThrottled(server layout.ServerID) (throttled, unresponsive bool) {
-	return w.cfg.Peers.AskThrottled(w.ctx, peers.Flow{Server: server, Class: w.cfg.Class(), Tenant: w.tenant})
-}
-
-// ping tells the core, in the background, whether a server answers at all.
-func (w *Writer) ping(c core, server layout.ServerID) {
-	w.tasks.Go(func() {
-		_, unresponsive := w.askThrottled(server)
-		w.input(func(now time.Duration) { c.Pinged(now, server, unresponsive) })
-		if unresponsive {
-			w.avoid(server)
-		}
+// UseLateServers stops avoiding the servers that are merely slow, for a while. That is for a shortage of
+// space, which narrower segments would make worse. It reports whether other servers are still avoided.
+func (w *Writer) UseLateServers() (avoiding bool) {
+	w.inputBoth(func(c core, now time.Duration) {
+		w.failover.useSlowUntil = now + write.AvoidFor
+		w.shareSuspects(c, now)
+		avoiding = w.core.Avoiding(now)
 	})
-}
-
-// avoid excludes an unresponsive server until the requests that are outstanding now end, which they
-// do when it comes back or its connection fails. Otherwise segments that were granted earlier would
-// lead back to it, and leaving it again would cost a move each time. Later requests do not count:
-// a writer that is short of space returns to the server as soon as it answers.
-func (w *Writer) avoid(server layout.ServerID) {
-	timeout := w.outstanding.timedOut(server)
-	for w.outstanding.overdue(timeout) && w.rt.Sleep(w.ctx, avoidEvery) == nil && w.outstanding.overdue(timeout) {
-		w.m.Lock()
-		draining := w.core.Draining(w.now(), server)
-		w.m.Unlock()
-		if !draining {
-			w.ServerDown(server)
-		}
-	}
+	return avoiding
 }

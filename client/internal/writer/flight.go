@@ -41,11 +41,10 @@ type flight struct {
 // appendCall is the append to one participant.
 type appendCall struct {
 	transport.Call
-	sentAt time.Duration
-	f      *flight
-	shard  layout.ShardIndex
-	sent   period
-	meta   []byte
+	f     *flight
+	shard layout.ShardIndex
+	sent  write.Outstanding
+	meta  []byte
 }
 
 // newFlight returns a flight to which the caller adds the parts.
@@ -120,7 +119,7 @@ func (c *appendCall) send(shard layout.ShardIndex) {
 	if f.s.Durable {
 		c.Request.Flags |= frame.Durable
 	}
-	c.sent, c.sentAt = w.outstanding.sent(at.Server), w.now()
+	c.sent = write.Outstanding{Server: at.Server, Device: at.Device, Bytes: int(f.s.Header.Shape.Unit), SentAt: f.s.SentAt}
 	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: at.Server, Segment: ref.Segment, Device: at.Device}, &c.Call)
 }
 
@@ -128,17 +127,31 @@ func (c *appendCall) send(shard layout.ShardIndex) {
 func (c *appendCall) replied() {
 	f := c.f
 	w, to, err := f.w, f.core, c.Err
-	reply := write.Reply{Seq: f.s.Seq(), Copy: f.s.Copy, Shard: c.shard, Incarnation: c.Reply.Incarnation,
-		Server: f.s.Segment.Shards[c.shard].Server, SentAt: c.sentAt}
+	reply := write.Reply{Seq: f.s.Seq(), Copy: f.s.Copy, Shard: c.shard, Incarnation: c.Reply.Incarnation}
 	if c.Reply.Kind != 0 {
 		w.cfg.Peers.NoteReply(c.Request.Class, &c.Reply, w.rt.Now())
 		w.cfg.Stats.Tally(c.Request.Class).Reply(c.Reply.Queue, c.Reply.Throttled)
 	}
-	w.outstanding.ended(c.sent)
+	ended := outcome{c.sent, c.Reply, err}
 	if f.left.Add(-1) == 0 {
 		f.free()
 	}
-	w.input(func(now time.Duration) { to.Appended(now, reply, err) })
+	w.input(func(now time.Duration) {
+		w.note(ended, now)
+		to.Appended(now, reply, err)
+	})
+}
+
+// outcome is a request that has ended.
+type outcome struct {
+	write.Outstanding
+	reply frame.Reply
+	err   error
+}
+
+// note passes an outcome to the estimator. The lock is held, so that this comes after a failover that abandoned the request.
+func (w *Writer) note(o outcome, now time.Duration) {
+	w.cfg.Peers.Ended(w.judged(o.Outstanding), o.reply, o.err, w.began.Add(now))
 }
 
 // free releases the flight's memory after the last reply.
@@ -163,7 +176,7 @@ type syncCall struct {
 	transport.Call
 	w    *Writer
 	core core
-	sent period
+	sent write.Outstanding
 	id   write.SyncID
 	meta []byte
 }
@@ -179,7 +192,7 @@ func (w *Writer) sendSync(to core, s *write.Sync) {
 	c.meta = body.AppendTo(c.meta[:0])
 	c.w, c.core, c.id = w, to, s.ID
 	c.Meta, c.Request = c.meta, w.request(frame.Sync)
-	c.sent = w.outstanding.sent(s.Server)
+	c.sent = write.Outstanding{Server: s.Server, Device: s.Device, Sync: true, SentAt: s.SentAt}
 	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: s.Server, Segment: s.Shards[0].Segment, Device: s.Device}, &c.Call)
 }
 
@@ -191,10 +204,13 @@ func newSyncCall() *syncCall {
 
 func (c *syncCall) replied() {
 	w, to, id, err := c.w, c.core, c.id, c.Err
-	w.outstanding.ended(c.sent)
+	ended := outcome{c.sent, c.Reply, err}
 	c.w, c.core = nil, nil
 	w.cfg.Shared.syncCalls.Put(c)
-	w.input(func(now time.Duration) { to.Synced(now, id, err) })
+	w.input(func(now time.Duration) {
+		w.note(ended, now)
+		to.Synced(now, id, err)
+	})
 }
 
 // request returns the header of a request to a chunk server.

@@ -6,7 +6,6 @@ import (
 
 	"strake/client/internal/fifo"
 	"strake/client/internal/writer/write"
-	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/proto/stripe"
 )
@@ -27,12 +26,11 @@ type job struct {
 	sync       *write.Sync
 	allocation *write.Allocation
 	seal       *stripe.Seal
-	server     layout.ServerID
 }
 
 // requestJob returns the job of an action that sends no stripe.
 func requestJob(c core, a *write.Action) job {
-	return job{kind: a.Kind, core: c, sync: a.Sync, allocation: a.Allocation, seal: a.Seal, server: a.Server}
+	return job{kind: a.Kind, core: c, sync: a.Sync, allocation: a.Allocation, seal: a.Seal}
 }
 
 func (j *job) small() bool { return j.flight == nil || j.flight.bytes() <= smallJob }
@@ -48,10 +46,6 @@ func (w *Writer) perform(j *job) {
 		w.allocate(j.core, j.allocation)
 	case write.SealSegment:
 		w.seal(j.core, j.seal)
-	case write.RequestMove:
-		w.requestMove(j.core, j.server)
-	case write.Ping:
-		w.ping(j.core, j.server)
 	}
 }
 

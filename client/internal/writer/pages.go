@@ -53,7 +53,7 @@ func (w *Writer) takeMapActions() (jobs []job) {
 			p.cut = append(p.cut, a.Stripe)
 		case write.Retry:
 			jobs = append(jobs, w.pageStripeJob(a.Kind, a.Stripe, a.Shards))
-		case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove, write.Ping:
+		case write.SendSync, write.Allocate, write.SealSegment:
 			jobs = append(jobs, requestJob(w.maps, a))
 		case write.Flushed:
 			p.flushed(a.Seq)

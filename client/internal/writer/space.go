@@ -57,13 +57,6 @@ func (w *Writer) StopWaiting(seq layout.Seq) {
 	w.input(func(now time.Duration) { w.core.StopWaiting(now, seq) })
 }
 
-// UseLateServers is write.Core.UseLateServers.
-func (w *Writer) UseLateServers() (avoiding bool) {
-	w.m.Lock()
-	defer w.m.Unlock()
-	return w.core.UseLateServers(w.now())
-}
-
 // Collect asks the volume's garbage collector to look at it now.
 func (w *Writer) Collect() { task.Notify(w.collect) }
 

@@ -7,6 +7,7 @@ import (
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/peers"
+	"strake/client/internal/peers/lateness"
 	"strake/client/internal/session"
 	"strake/client/internal/throttle"
 	"strake/client/internal/volmap"
@@ -29,13 +30,16 @@ type Peers interface {
 	ConnectError(server layout.ServerID) error
 	// Submit sends a call without blocking. The call's Done runs exactly once.
 	Submit(ctx context.Context, to peers.Target, call *transport.Call)
-	// AskThrottled pings a server. It reports whether the server holds the flow's requests
-	// back for their QoS limit, or does not answer.
-	AskThrottled(ctx context.Context, flow peers.Flow) (throttled, unresponsive bool)
+	// Unresponsive reports whether a server fails to answer a ping in time.
+	Unresponsive(ctx context.Context, server layout.ServerID) bool
 	// NoteReply records what a reply says about its class's limit.
 	NoteReply(class layout.Class, r *frame.Reply, now time.Time)
-	// Unlimited reports whether a class is known to have no limit.
-	Unlimited(class layout.Class, now time.Time) bool
+	// Judge says whether a request is late, and Ended records its outcome. Neither blocks.
+	Judge(r lateness.Request, tenant layout.TenantID, now time.Time) peers.Verdict
+	Ended(r lateness.Request, reply frame.Reply, err error, now time.Time)
+	// Abandoned and SuspectServers are those of the process's lateness.Estimator.
+	Abandoned(r lateness.Request, now time.Time)
+	SuspectServers(now time.Time) (unanswered, slow []layout.ServerID)
 }
 
 // Config is what a Writer is made from.
@@ -100,13 +104,13 @@ type Writer struct {
 	scratch  [1]stripe.Range
 	throttle throttle.Bucket // for lack of space
 	discards bool            // were submitted since the last map checkpoint began
+	failover failover
 
 	locks       rangeLock
 	checkpoints checkpointer
 	jobs        jobQueue
 	timer       *timer
 	tasks       task.Scope
-	outstanding outstanding
 	collect     chan struct{} // wakes the garbage collector
 	throttled   atomic.Bool   // the throttle has a limit
 
@@ -120,8 +124,12 @@ type core interface {
 	Appended(now time.Duration, r write.Reply, err error)
 	Synced(now time.Duration, id write.SyncID, err error)
 	Sealed(now time.Duration, segment layout.SegmentID, err error)
-	MoveGranted(now time.Duration, server layout.ServerID, granted bool, retryAfter time.Duration)
-	Pinged(now time.Duration, server layout.ServerID, silent bool)
+	Scan(now time.Duration) []write.Outstanding
+	Leave(now time.Duration, o write.Outstanding) bool
+	SetSuspects(servers []layout.ServerID)
+	CanAvoid(server layout.ServerID) bool
+	HasSpare(now time.Duration) bool
+	Unflushed() int64
 	ServerDown(now time.Duration, server layout.ServerID)
 	Vacate(now time.Duration, segments []layout.SegmentID)
 	LeaseLost(now time.Duration, err error)
@@ -144,6 +152,7 @@ func New(cfg Config) *Writer {
 	w.SetGeometry(geometry)
 	coreCfg.LastSeq, coreCfg.MemoryCap = 0, mapMemory
 	w.maps = write.NewMap(coreCfg)
+	w.shareSuspects(w.core, 0)
 	w.acked.Store(uint64(cfg.LastSeq))
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.checkpoints = checkpointer{roots: volmap.NewRoots(cfg.Map, cfg.View), slot: task.NewSemaphore(w.rt, 1), due: make(chan struct{}, 1)}
@@ -204,6 +213,7 @@ func (w *Writer) Lose(err error) {
 
 func (w *Writer) tick() {
 	w.inputBoth(func(c core, now time.Duration) {
+		w.watch(c, now)
 		c.Tick(now)
 		if next, ok := c.NextTick(); w.cfg.Observe != nil && ok && next <= now {
 			must(errs.New(errs.Internal, "tick", "the next is due at %v, and it is %v: the client would spin", next, now))

@@ -168,33 +168,6 @@ func TestARelocationDropsOverwrittenBlocksThoughAMapPageIsMissing(t *testing.T) 
 	})
 }
 
-func TestOnlyRequestsFromBeforeATimeoutKeepAServerAvoided(t *testing.T) {
-	for _, answered := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newMemCell()
-			w := c.open(t, 1)
-			startSync := func() {
-				c.holdSyncs(true)
-				mustWrite(t, w, 0, 2*block, 1)
-				go w.Flush(t.Context())
-				synctest.Wait()
-			}
-			startSync()
-			go w.avoid(3)
-			time.Sleep(avoidEvery - time.Millisecond)
-			if answered {
-				c.holdSyncs(false)
-				synctest.Wait()
-				startSync()
-			}
-			time.Sleep(2 * time.Millisecond)
-			if avoided := w.UseLateServers(); avoided == answered {
-				t.Errorf("the server has answered: %v, and is avoided: %v", answered, avoided)
-			}
-		})
-	}
-}
-
 func TestARootRetiresASegmentOnlyOnceItsSealIsConfirmed(t *testing.T) {
 	c, ctx, first := newMemCell(), t.Context(), []layout.SegmentID{1}
 	c.losesSealReplies = true

@@ -54,8 +54,9 @@ type Stripe struct {
 	// Appended of this copy. The core reads them for the segment's seal when the stripe is flushed.
 	Header  *stripe.Header
 	Segment *Segment
-	Pieces  []Piece // in payload order; writes without payload have none
-	Durable bool    // the appends carry frame.Durable
+	Pieces  []Piece       // in payload order; writes without payload have none
+	Durable bool          // the appends carry frame.Durable
+	SentAt  time.Duration // when the core handed the copy out
 
 	shared bool // Ranges and Pieces belong to another copy too
 }
@@ -80,6 +81,7 @@ type Sync struct {
 	Device      layout.DeviceID
 	Incarnation layout.Incarnation
 	Shards      []frame.ShardRef // valid until Synced
+	SentAt      time.Duration    // of the first attempt
 
 	covers []mark // the appends that are durable if the sync succeeds
 }
@@ -112,11 +114,6 @@ const (
 	// SealSegment: call SealSegments with Seal, report Sealed. Stripes must not wait for the call. The core
 	// retries until it succeeds. Field: Seal.
 	SealSegment
-	// RequestMove: ask the metadata service's budget for a failover on timeout, report MoveGranted. If the
-	// service is unreachable, report a refusal. Field: Server.
-	RequestMove
-	// Ping: see whether Server answers within PingTimeout, report Pinged. Field: Server.
-	Ping
 	// Acked: all stripes up to Seq are acknowledged. Field: Seq.
 	Acked
 	// Flushed: all stripes up to Seq are flushed. Their payload buffers may be freed, and their locations in
@@ -172,7 +169,6 @@ type Action struct {
 	Allocation *Allocation
 	Seal       *stripe.Seal
 	Lists      []stripe.Seal
-	Server     layout.ServerID
 	Seq        layout.Seq
 	Write      WriteID
 	Flush      FlushID
@@ -186,7 +182,4 @@ type Reply struct {
 	Copy        Copy
 	Shard       layout.ShardIndex
 	Incarnation layout.Incarnation
-	// Server and SentAt are for the reply to an abandoned copy, which the core has forgotten.
-	Server layout.ServerID
-	SentAt time.Duration
 }

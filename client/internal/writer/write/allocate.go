@@ -40,11 +40,11 @@ func (c *Core) allocate(now time.Duration) {
 		needed = 1
 	}
 	if !c.mapped && !c.releasing && c.ordSubmit > 0 && spare && len(c.allocations) == 0 {
-		healthy, length := c.healthySpares(now)
+		healthy, length := c.wantedSpares(now)
 		want := c.wantSpares(now, healthy, length)
 		ahead = max(0, want-healthy)
 		if healthy >= want || len(c.spares)+needed+ahead > MaxSpare {
-			c.returnUnhealthy(now)
+			c.returnUnwanted(now)
 		}
 	}
 	if c.need && c.spareRoom() == 0 && len(c.spares) > 0 { // no spare fits, so make room for one that does
@@ -112,10 +112,10 @@ func (c *Core) wantSpares(now time.Duration, healthy int, ahead layout.ShardOffs
 	return min(max(n, MinSpare+c.sparesToWiden()), MaxSpare)
 }
 
-// healthySpares counts the spares that can be used, and their length.
-func (c *Core) healthySpares(now time.Duration) (n int, length layout.ShardOffset) {
+// wantedSpares counts the spares that need no replacement, and their length.
+func (c *Core) wantedSpares(now time.Duration) (n int, length layout.ShardOffset) {
 	for _, s := range c.spares {
-		if s.healthy(now) {
+		if c.wanted(now, s) {
 			n++
 			length += s.pub.Length
 		}
@@ -123,10 +123,10 @@ func (c *Core) healthySpares(now time.Duration) (n int, length layout.ShardOffse
 	return n, length
 }
 
-// returnUnhealthy closes the spares on avoided servers, so that they are sealed empty.
-func (c *Core) returnUnhealthy(now time.Duration) {
+// returnUnwanted closes the other spares, so that they are sealed empty.
+func (c *Core) returnUnwanted(now time.Duration) {
 	for i := len(c.spares) - 1; i >= 0; i-- {
-		if s := c.spares[i]; !s.healthy(now) {
+		if s := c.spares[i]; !c.wanted(now, s) {
 			c.close(s, abandoned)
 		}
 	}
@@ -159,6 +159,9 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 	for _, g := range segments {
 		s := c.newSegment(g)
 		s.knownFailures = asked.failures
+		if g.Geometry.K < c.cfg.Geometry.K {
+			s.narrowedFor = asked.Avoid
+		}
 		c.spares = append(c.spares, s)
 		c.lastLength, c.lastK = g.Length, g.Geometry.K
 	}

@@ -19,7 +19,6 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 	}
 	e := c.entry(r.Seq)
 	if e == nil || e.seg == nil || e.stripe.Copy != r.Copy || r.Shard >= layout.MaxShards || !(e.parts &^ e.stored).Has(r.Shard) {
-		c.staleReply(now, requestKey{append: r}, f)
 		return // the reply is for a copy that no longer counts
 	}
 	sh := &e.seg.shards[r.Shard]
@@ -31,12 +30,6 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 	case !c.checkIncarnation(now, sh, r.Incarnation):
 		c.abandonSegments(now, func(s *segment) bool { return s == e.seg })
 	case e.seg != nil: // checkIncarnation may have just abandoned the segment
-		c.peers.answered(sh.device.server, e.sentAt)
-		c.timeoutFloor.answered(now, e.sentAt)
-		c.congestion.answered(now, sh.device.server, now-e.sentAt)
-		sh.device.server.appends.add(now, now-e.sentAt)
-		c.noteStored(now, e, sh.device)
-		sh.device.stored(now, e.sentAt)
 		c.store(e, sh, r.Shard)
 	}
 	c.step(now)

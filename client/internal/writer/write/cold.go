@@ -34,7 +34,7 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 	}
 	if s := c.cold.segment; s != nil {
 		ready = now >= c.pauseUntil && c.moving.Len() == 0 && s.flight < min(max(coldInFlight, c.coldDepth()), c.cfg.InFlight) &&
-			c.unflushed() < c.cfg.MemoryCap // writes that wait for space may fill the cap
+			c.Unflushed() < c.cfg.MemoryCap // writes that wait for space may fill the cap
 		return s.pub.Geometry, s.room(), ready, nil
 	}
 	err, c.cold.refused = c.cold.refused, nil

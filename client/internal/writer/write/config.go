@@ -28,10 +28,6 @@ const (
 	DefaultInFlight     = 16                    // stripes in flight per open segment
 	CutAfter            = time.Millisecond      // longest time that pending writes are batched
 	SyncAfter           = time.Second           // stripe age that triggers an automatic flush
-	MinLate             = 20 * time.Millisecond // shortest request timeout
-	MaxLate             = 2 * time.Second       // longest request timeout, counted from timerStart
-	MaxBehind           = 2 * MaxLate           // timeout from sending, however many requests are ahead
-	PingTimeout         = time.Second           // after this, a pinged server counts as unresponsive
 	GatherLeast         = 256 << 10             // pending bytes that are cut when an in-flight slot frees up
 	EagerMost           = 256 << 10             // largest write that is made durable ahead of its Flush
 	MaxOpen             = 4                     // open segments of a writer that is not wide, excluding the cold one
@@ -41,7 +37,6 @@ const (
 	MaxSpare            = 64                    // most spare segments, usable or not
 	maxAllocations      = 4                     // allocations in flight, excluding the cold one
 	MaxSegmentStripes   = 1 << 16               // stripes at which a segment is full
-	maxMoveRetry        = time.Second / 4       // longest wait before a RequestMove is retried
 	AvoidFor            = 10 * time.Second      // how long new segments avoid a failed server
 	scanEvery           = 5 * time.Millisecond  // interval between scans for late participants
 	openAfter           = 20 * time.Millisecond // how long open segments are saturated before another opens

@@ -63,12 +63,10 @@ type Core struct {
 	autoGoal layout.Seq // seq up to which the core flushes without a Flush call
 
 	// Failover.
-	moves        int           // failovers since acked or flushed last advanced
-	failures     int           // server failures so far
-	pauseUntil   time.Duration // no stripe is placed before this time
-	timeoutFloor timeoutFloor
-	congestion   congestion
-	scanAt       time.Duration // time of the next scan for late participants
+	moves      int           // failovers since acked or flushed last advanced
+	failures   int           // server failures so far
+	pauseUntil time.Duration // no stripe is placed before this time
+	scanAt     time.Duration // time of the next scan for late participants
 
 	waiting    bool // Wait was emitted, and no Resume since
 	releasing  bool

@@ -34,10 +34,6 @@ func describe(a write.Action) string {
 		return s
 	case write.SealSegment:
 		return fmt.Sprintf("seal segment %d at %d stripes, seq %d to %d", a.Seal.Segment, a.Seal.Count, a.Seal.First, a.Seal.Last)
-	case write.RequestMove:
-		return fmt.Sprintf("ask to move from server %d", a.Server)
-	case write.Ping:
-		return fmt.Sprintf("ping server %d", a.Server)
 	case write.Acked:
 		return fmt.Sprintf("acknowledged to seq %d", a.Seq)
 	case write.Flushed:

@@ -33,12 +33,8 @@
 // abandoned segment is sealed at its flushed stripes, with retries until the metadata service accepts the
 // seal. After more than three failovers without progress the core pauses, longer each time.
 //
-// A participant is late when a reply takes over four times its recent p99, and at least 20 ms, while another
-// server has answered a request that is no older. After 2 s it is late regardless (see overdue, timerStart
-// and timeoutFloor), unless the link is congested (see congestion). A rejection for overload is retried, and does not itself make a participant late. The
-// core asks for permission to leave a late server (RequestMove), even right after another failover. The
-// budget allows one per second, but leaving an unresponsive server needs no budget. A server is pinged once a
-// request has been outstanding for a second, so that the result is known by the time it is late.
+// The core does not judge latencies. The shell looks at the outstanding requests (Scan), says which servers to
+// avoid (SetSuspects), and decides on a failover (Leave). A rejection for overload is retried, and stays outstanding.
 //
 // # Segments
 //
@@ -46,7 +42,7 @@
 // The core also opens another, up to four, when all in-flight slots have been taken
 // for 20 ms while a full stripe was pending. From the first write on it keeps 2 to 64 spares: enough for ten
 // seconds at the rate of the last ten seconds or the last minute, whichever is higher. Spares on a server
-// that failed in the last 10 s are not used (see healthy), and are returned (sealed empty) once replaced. A
+// that is suspect, or failed in the last 10 s, are not used (see healthy), and are returned (sealed empty) once replaced. A
 // request for a segment that is needed now does not queue behind one that may hang on such a server. Segments
 // on a draining device, or with a corrupt shard, are closed as if they were full (Vacate).
 //
@@ -73,8 +69,6 @@
 //     can then share stripes and syncs. While asynchronous writes are in flight, it uses Flush.
 //   - Failed servers are avoided most recent first. If too few others remain, the list is
 //     halved repeatedly; dropping all of it would pick the server that just stopped.
-//   - A refused failover is requested again within 250 ms, so that a server that stops
-//     while the budget is exhausted is still pinged soon.
 //   - In a full cell, a discard or a displaced stripe gets a segment from the reserve. That segment is sized
 //     for the displaced stripes, or has one row for a discard, so that new data cannot use up the reserve.
 //   - Map segments have their own seqs and are never recovered by fencing: only a recorded

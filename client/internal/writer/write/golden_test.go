@@ -32,6 +32,8 @@ type golden struct {
 	now    time.Duration
 	copies map[layout.Seq][]*write.Stripe // in the order sent
 	out    strings.Builder
+
+	outstanding []write.Outstanding
 }
 
 func (g *golden) run(t *testing.T, d *datadriven.TestData) string {
@@ -40,6 +42,7 @@ func (g *golden) run(t *testing.T, d *datadriven.TestData) string {
 		g.open(t, d)
 	case "at":
 		g.now = duration(t, d.CmdArgs[0].Key)
+		g.outstanding = g.c.Scan(g.now)
 		g.c.Tick(g.now)
 	default:
 		for _, line := range strings.Split(d.Input, "\n") {
@@ -106,12 +109,20 @@ func (g *golden) line(t *testing.T, f []string) error {
 		g.c.Sealed(g.now, layout.SegmentID(arg(1)), nil)
 	case "not-sealed":
 		g.c.Sealed(g.now, layout.SegmentID(arg(1)), kind(f[2]))
-	case "move-granted":
-		g.c.MoveGranted(g.now, layout.ServerID(arg(1)), true, 0)
-	case "move-refused":
-		g.c.MoveGranted(g.now, layout.ServerID(arg(1)), false, duration(t, f[2]))
-	case "pinged": // pinged SERVER silent|answers
-		g.c.Pinged(g.now, layout.ServerID(arg(1)), f[2] == "silent")
+	case "leave": // leave SERVER, for a request that the last "at" found outstanding
+		for _, o := range g.outstanding {
+			if o.Server == layout.ServerID(arg(1)) {
+				g.c.Leave(g.now, o)
+			}
+		}
+	case "suspects":
+		var ids []layout.ServerID
+		for i := range f[1:] {
+			ids = append(ids, layout.ServerID(arg(i+1)))
+		}
+		g.c.SetSuspects(ids)
+	case "can-avoid":
+		fmt.Fprintln(&g.out, g.c.CanAvoid(layout.ServerID(arg(1))))
 	case "down":
 		g.c.ServerDown(g.now, layout.ServerID(arg(1)))
 	case "waits":

@@ -174,8 +174,6 @@ func (m *mapShell) act(a write.Action) {
 		}
 		m.sealed[a.Seal.Segment] = true
 		m.w.Sealed(m.now, a.Seal.Segment, m.cell.SealSegment(1, a.Seal))
-	case write.RequestMove:
-		m.w.MoveGranted(m.now, a.Server, true, 0)
 	case write.Checkpointed:
 		m.onCheckpointed(a.Lists)
 	case write.Aborted:

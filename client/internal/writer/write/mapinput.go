@@ -30,17 +30,26 @@ func (w *MapWriter) Sealed(now time.Duration, segment layout.SegmentID, err erro
 	w.step(now)
 }
 
-// MoveGranted answers a RequestMove.
-func (w *MapWriter) MoveGranted(now time.Duration, server layout.ServerID, granted bool, retryAfter time.Duration) {
-	w.c.MoveGranted(now, server, granted, retryAfter)
-	w.step(now)
+// Scan is Core.Scan.
+func (w *MapWriter) Scan(now time.Duration) []Outstanding { return w.c.Scan(now) }
+
+// Leave is Core.Leave.
+func (w *MapWriter) Leave(now time.Duration, o Outstanding) bool {
+	defer w.step(now)
+	return w.c.Leave(now, o)
 }
 
-// Pinged answers a Ping.
-func (w *MapWriter) Pinged(now time.Duration, server layout.ServerID, silent bool) {
-	w.c.Pinged(now, server, silent)
-	w.step(now)
-}
+// SetSuspects is Core.SetSuspects.
+func (w *MapWriter) SetSuspects(ids []layout.ServerID) { w.c.SetSuspects(ids) }
+
+// CanAvoid is Core.CanAvoid.
+func (w *MapWriter) CanAvoid(id layout.ServerID) bool { return w.c.CanAvoid(id) }
+
+// HasSpare is Core.HasSpare.
+func (w *MapWriter) HasSpare(now time.Duration) bool { return w.c.HasSpare(now) }
+
+// Unflushed is Core.Unflushed.
+func (w *MapWriter) Unflushed() int64 { return w.c.Unflushed() }
 
 // ServerDown reports that a server is down.
 func (w *MapWriter) ServerDown(now time.Duration, server layout.ServerID) {

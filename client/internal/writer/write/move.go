@@ -12,7 +12,7 @@ type fault uint8
 
 const (
 	none            fault = iota
-	retryable             // retry until the request is overdue
+	retryable             // retry until the shell leaves the server
 	shardGone             // the shard accepts no more appends: abandon its segment
 	deviceRestarted       // the device lost unsynced data: abandon its segments
 	deviceFailed          // abandon the device's segments and avoid its server
@@ -50,6 +50,7 @@ func (c *Core) fault(now time.Duration, f fault, sh *shard, seg *segment) {
 		c.avoid(now, sh.device.server)
 		c.abandonSegments(now, func(s *segment) bool { return s.onDevice(sh.device) })
 	case serverFailed:
+		c.avoid(now, sh.device.server)
 		c.abandonServer(now, sh.device.server)
 	}
 }
@@ -65,14 +66,18 @@ func (s *segment) onDevice(d *device) bool {
 }
 
 func (c *Core) avoid(now time.Duration, s *server) {
-	c.failures++
-	s.failure, s.avoidUntil, s.caughtUp = c.failures, now+AvoidFor, false
+	s.avoidUntil = now + AvoidFor
+	c.noteFailure(s)
 }
 
-// abandonServer avoids a server and abandons the segments in use on it. It drops the server's outstanding
+func (c *Core) noteFailure(s *server) {
+	c.failures++
+	s.failure = c.failures
+}
+
+// abandonServer abandons the segments in use on a server. It drops the server's outstanding
 // syncs from the round, because they cover only copies that no longer count.
 func (c *Core) abandonServer(now time.Duration, v *server) {
-	c.avoid(now, v)
 	for i := 0; i < len(c.round); {
 		if d := c.round[i]; d.server == v {
 			d.sync = nil
@@ -140,6 +145,7 @@ func (c *Core) displace() {
 // ServerDown reports that a server is down, according to the metadata service or a failed connection.
 func (c *Core) ServerDown(now time.Duration, id layout.ServerID) {
 	if s := c.peers.servers[id]; s != nil && c.err == nil {
+		c.avoid(now, s)
 		c.abandonServer(now, s)
 		c.step(now)
 	}

@@ -80,7 +80,7 @@ func (c *Core) forNew(now time.Duration) *segment {
 			best = s
 		}
 	}
-	if best == nil && c.warm() == 0 && c.unflushed() < c.movable() {
+	if best == nil && c.warm() == 0 && c.Unflushed() < c.movable() {
 		best = c.openSpare(now, 0, c.lastSeq+1, 0)
 		c.need = best == nil
 	}
@@ -91,7 +91,7 @@ func (c *Core) forNew(now time.Duration) *segment {
 // MaxPlace instead. A wide writer's open segments hold more than a failover is sure to find room for, so
 // for it that limit applies to each stripe, and not only when a segment opens.
 func (c *Core) takes(s *segment) bool {
-	return !s.cold && s.flight < c.cfg.InFlight && (c.unflushed() < c.movable() || c.Width() == 1)
+	return !s.cold && s.flight < c.cfg.InFlight && (c.Unflushed() < c.movable() || c.Width() == 1)
 }
 
 // oldestWarm returns the oldest open segment for client writes. One must exist.
@@ -122,7 +122,7 @@ func (c *Core) openSpare(now time.Duration, n layout.BlockCount, seq layout.Seq,
 // limited opens another segment if the open ones have been saturated for openAfter, and reports whether it
 // did. They are saturated when all their in-flight slots are taken and a full stripe is pending.
 func (c *Core) limited(now time.Duration) bool {
-	limited := c.warm() > 0 && !c.mapped && c.pendBlocks >= fullStripe(c.oldestWarm().pub.Geometry) && c.unflushed() < c.movable()
+	limited := c.warm() > 0 && !c.mapped && c.pendBlocks >= fullStripe(c.oldestWarm().pub.Geometry) && c.Unflushed() < c.movable()
 	for _, s := range c.open {
 		limited = limited && !c.takes(s)
 	}
@@ -157,7 +157,7 @@ func (c *Core) assign(now time.Duration, e *entry, st *Stripe, s *segment, shape
 		h.Flushed = c.flushed
 	}
 	h.Offset = s.take(h.Seq, shape.Unit)
-	st.Segment = s.pub
+	st.Segment, st.SentAt = s.pub, now
 	e.stripe, e.seg, e.parts = st, s, h.Participants()
 	e.stored, e.durable, e.resend, e.sentAt = 0, 0, 0, now
 	c.flight = append(c.flight, e)

@@ -36,6 +36,7 @@ type segment struct {
 	end           layout.ShardOffset // where the next row begins
 	last          layout.Seq         // highest seq placed here; later ones are higher
 	knownFailures int                // Core.failures when the segment was requested
+	narrowedFor   []layout.ServerID  // the servers that its request avoided, if it is narrow
 	stripes       int                // stripes placed here, including those that moved away
 	live          int                // unflushed stripes whose current copy is here
 	flight        int                // live stripes that some participant has not stored yet
@@ -82,7 +83,7 @@ func (s *segment) onServer(v *server) bool {
 // requested: the request listed those servers, so the metadata service had no better placement.
 func (s *segment) healthy(now time.Duration) bool {
 	for i := range s.shards {
-		if v := s.shards[i].device.server; v.avoidUntil > now && s.knownFailures < v.failure {
+		if v := s.shards[i].device.server; v.avoided(now) && s.knownFailures < v.failure {
 			return false
 		}
 	}

@@ -60,8 +60,8 @@ func (c *Core) movable() int64 {
 	return movableShards * int64(c.lastLength)
 }
 
-// unflushed returns the payload of the stripes that a failover would move.
-func (c *Core) unflushed() int64 { return c.held - c.pendBlocks.Bytes() }
+// Unflushed returns the payload of the stripes that a failover would move.
+func (c *Core) Unflushed() int64 { return c.held - c.pendBlocks.Bytes() }
 
 // SyncAll makes the core flush every stripe that has a seq, and returns the last. Unlike Flush
 // it does not wait for pending writes, which may themselves wait for space.

@@ -43,8 +43,8 @@ type steady struct {
 	flush   write.FlushID
 	width   int                         // that grants allow
 	dealt   map[layout.SegmentID]uint32 // if not nil, counts the blocks that are cut
-	// If delay is not nil, it gives the time of each append, and no two segments share a server.
-	delay func(layout.ServerID) time.Duration
+	// With apart, no two segments share a server.
+	apart bool
 }
 
 func newSteady(t testing.TB) *steady {
@@ -92,9 +92,6 @@ func (s *steady) do(a write.Action) {
 		}
 		for p := a.Shards; p != 0; p &= p - 1 {
 			i, _ := p.Nth(0)
-			if s.delay != nil {
-				s.now += s.delay(a.Stripe.Segment.Shards[i].Server)
-			}
 			s.c.Appended(s.now, write.Reply{Seq: h.Seq, Copy: 1, Shard: i, Incarnation: 1}, nil)
 		}
 	case write.SendSync:
@@ -110,7 +107,7 @@ func (s *steady) do(a write.Action) {
 			s.seg++
 			g := write.Segment{ID: s.seg, Geometry: layout.Geometry{K: 4, M: 2}, Length: layout.MaxShardLength, Width: s.width}
 			for i := range 6 {
-				if s.delay != nil {
+				if s.apart {
 					i += 6 * int(s.seg-1)
 				}
 				g.Shards = append(g.Shards, write.Shard{Server: layout.ServerID(i + 1), Device: layout.DeviceID(i + 1), Generation: 1})

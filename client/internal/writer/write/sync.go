@@ -27,7 +27,7 @@ func (c *Core) sync(now time.Duration) {
 		}
 	}
 	for _, d := range c.round {
-		d.sentAt, d.resendAt = now, 0
+		d.sync.SentAt, d.resendAt = now, 0
 		c.do(Action{Kind: SendSync, Sync: d.sync})
 	}
 }
@@ -39,7 +39,7 @@ func (c *Core) autoFlush(now time.Duration) {
 	if c.autoGoal > c.flushed || c.log.Len() == 0 {
 		return
 	}
-	large := c.held >= min(c.cfg.MemoryCap/2, max(SyncBytes, int64(c.Width())*syncBytesPerSegment)) || c.unflushed() >= c.movable()/2
+	large := c.held >= min(c.cfg.MemoryCap/2, max(SyncBytes, int64(c.Width())*syncBytesPerSegment)) || c.Unflushed() >= c.movable()/2
 	if large || now-(*c.log.At(0)).cutAt >= SyncAfter || c.releasing {
 		c.autoGoal = c.lastSeq
 	}
@@ -123,7 +123,6 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 	}
 	d := c.syncing(id)
 	if d == nil {
-		c.staleReply(now, requestKey{sync: id}, f)
 		return // the server was abandoned in the meantime
 	}
 	if f == retryable {
@@ -134,9 +133,6 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 	d.sync, c.round = nil, remove(c.round, d)
 	first := s.covers[0]
 	if f == none {
-		c.peers.answered(d.server, d.sentAt)
-		c.timeoutFloor.answered(now, d.sentAt)
-		d.server.syncs.add(now, now-d.sentAt)
 		for _, m := range s.covers {
 			sh := &m.seg.shards[m.shard]
 			sh.synced = max(sh.synced, m.stored)

@@ -1,6 +1,9 @@
 package write
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Tick runs the timers that have expired.
 func (c *Core) Tick(now time.Duration) {
@@ -8,7 +11,8 @@ func (c *Core) Tick(now time.Duration) {
 		return
 	}
 	if now >= c.scanAt {
-		c.scan(now)
+		c.scanAt = now + scanEvery
+		c.replaceUnwanted(now)
 	}
 	c.resend(now)
 	c.endIdleBurst(now)
@@ -26,7 +30,9 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 			at, ok = t, true
 		}
 	}
-	if len(c.flight) > 0 || len(c.round) > 0 {
+	// The end of a suspicion may make a spare usable.
+	awaitsSuspect := c.need && slices.ContainsFunc(c.peers.order, func(s *server) bool { return s.suspect })
+	if len(c.flight) > 0 || len(c.round) > 0 || awaitsSuspect {
 		want(c.scanAt)
 	}
 	for _, e := range c.flight {

@@ -1,10 +1,8 @@
 package write
 
 import (
-	"slices"
 	"time"
 
-	"strake/client/internal/writer/straggler"
 	"strake/internal/layout"
 )
 
@@ -37,12 +35,11 @@ var defaultWidening = Widening{Large: layout.MaxUnit, Step: 32 << 20}
 
 // wide is the state of a burst of large writes.
 type wide struct {
-	allowed    int           // by the latest grant
-	bytes      int64         // of large writes in this burst
-	latest     time.Duration // when the last of them was submitted
-	turn       *segment      // whose turn it is; may be nil
-	turnUsed   int64         // the payload that it has taken in this turn
-	stragglers straggler.Tracker
+	allowed  int           // by the latest grant
+	bytes    int64         // of large writes in this burst
+	latest   time.Duration // when the last of them was submitted
+	turn     *segment      // whose turn it is; may be nil
+	turnUsed int64         // the payload that it has taken in this turn
 }
 
 // Width returns how many segments large writes should be dealt to now.
@@ -97,7 +94,7 @@ func (c *Core) forWide(now time.Duration) *segment {
 		return s
 	}
 	// The last spares are kept for a failover, whose stripes no segment with higher seqs can take.
-	if spares, _ := c.healthySpares(now); c.warm() < c.Width() && spares > MinSpare {
+	if spares, _ := c.wantedSpares(now); c.warm() < c.Width() && spares > MinSpare {
 		c.openSpare(now, 0, c.lastSeq+1, 0)
 	}
 	w.turn, w.turnUsed = c.nextInTurn(now), 0
@@ -105,11 +102,10 @@ func (c *Core) forWide(now time.Duration) *segment {
 }
 
 // nextInTurn returns the segment that has waited longest, among those with the least backlog and
-// without a server that rests.
+// without an avoided server.
 func (c *Core) nextInTurn(now time.Duration) (next *segment) {
-	rests := func(sh shard) bool { return c.wide.stragglers.Rests(now, sh.Server) }
 	for _, s := range c.open {
-		if !c.takes(s) || slices.ContainsFunc(s.shards, rests) {
+		if !c.takes(s) || !s.healthy(now) {
 			continue
 		}
 		if next == nil || s.flight < next.flight || s.flight == next.flight && s.last < next.last {
@@ -117,26 +113,6 @@ func (c *Core) nextInTurn(now time.Duration) (next *segment) {
 		}
 	}
 	return next
-}
-
-// noteStored takes a server's reply to an append. The writer leaves a straggler as it would a device that
-// is drained: no stripe moves, so that needs no budget.
-func (c *Core) noteStored(now time.Duration, e *entry, d *device) {
-	if c.Width() == 1 || e.seg.cold || e.blocks().Bytes() < c.cfg.Widening.Large {
-		return
-	}
-	v := d.server
-	leave := c.wide.stragglers.Replied(now, v.id, e.sentAt, max(e.sentAt, d.lastStored))
-	if !leave || len(c.peers.avoided(now)) >= straggler.Most { // Avoiding many would leave too few for a segment.
-		return
-	}
-	c.avoid(now, v)
-	v.caughtUp = true
-	for _, s := range slices.Clone(c.open) {
-		if s.onServer(v) && !s.cold {
-			c.close(s, full)
-		}
-	}
 }
 
 // noteCut counts a stripe towards its segment's turn.

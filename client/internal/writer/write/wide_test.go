@@ -3,7 +3,6 @@ package write_test
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"strake/client/internal/writer/write"
 	"strake/internal/layout"
@@ -99,18 +98,19 @@ func TestAWideWriterReturnsToOneSegment(t *testing.T) {
 	}
 }
 
-// The server stays below every timeout, but would hold up one write in sixteen.
-func TestAWideWriterTriesASteadilySlowServerOnlyTwice(t *testing.T) {
+func TestAWideWriterPassesOverASuspectServer(t *testing.T) {
 	const segment, lastServer = 10, 60
 	s := newWide(16)
-	s.delay = func(server layout.ServerID) time.Duration {
-		if server == lastServer {
-			return 10 * time.Millisecond
-		}
-		return 100 * time.Microsecond
+	s.apart = true
+	s.deal(t, 200, 4*mibBlocks)
+	if s.deal(t, 16, 4*mibBlocks)[segment] == 0 {
+		t.Fatal("the segment is not in use")
 	}
-	stripes := s.deal(t, 1000, 4*mibBlocks)[segment] / (4 * mibBlocks)
-	if open := s.inUse(); stripes != 2 || slices.Contains(open, segment) || len(open) != 16 {
-		t.Errorf("its segment got %d stripes, and these are open: %v", stripes, open)
+	s.c.SetSuspects([]layout.ServerID{lastServer})
+	blocks := s.deal(t, 32, 4*mibBlocks)[segment]
+	s.c.Tick(s.now)
+	blocks += s.deal(t, 32, 4*mibBlocks)[segment]
+	if open := s.inUse(); blocks != 0 || slices.Contains(open, segment) || len(open) != 16 {
+		t.Errorf("its segment got %d blocks, and these are open: %v", blocks, open)
 	}
 }

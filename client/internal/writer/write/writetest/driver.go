@@ -127,6 +127,7 @@ func (d *Driver) Tick(most time.Duration) {
 		step = max(at-d.Now, 0)
 	}
 	d.Now += step
+	d.watch()
 	d.Core.Tick(d.Now)
 	if at, ok := d.Core.NextTick(); ok && at <= d.Now {
 		d.bad("after a tick at %v the next is due at %v: a shell would spin", d.Now, at)
@@ -192,10 +193,6 @@ func (d *Driver) act(a write.Action) {
 		d.onAllocate(a.Allocation)
 	case write.SealSegment:
 		d.onSeal(a.Seal)
-	case write.RequestMove:
-		d.onRequestMove(a.Server)
-	case write.Ping:
-		d.onPing(a.Server)
 	case write.Acked:
 		d.onAcked(a.Seq)
 	case write.Flushed:
@@ -265,18 +262,20 @@ func (d *Driver) onAllocate(a *write.Allocation) {
 	})
 }
 
-// onPing reports a server as unresponsive at random, because safety must not depend on failover timing.
-func (d *Driver) onPing(id layout.ServerID) {
-	d.Cell.send(nil, func() {
-		d.Core.Pinged(d.Now, id, d.granted && d.Cell.Rand.IntN(2) == 0)
-		d.take()
-	})
-}
-
-func (d *Driver) onRequestMove(id layout.ServerID) {
-	d.Cell.send(nil, func() {
-		granted := d.granted && !d.Cell.Away && d.Epoch == d.Cell.Epoch
-		d.Core.MoveGranted(d.Now, id, granted, 50*time.Millisecond)
-		d.take()
-	})
+// watch suspects and leaves servers at random, because safety must not depend on when that happens.
+func (d *Driver) watch() {
+	outstanding := d.Core.Scan(d.Now)
+	if len(outstanding) == 0 {
+		if d.Cell.Rand.IntN(16) == 0 {
+			d.Core.SetSuspects(nil)
+		}
+		return
+	}
+	o := outstanding[d.Cell.Rand.IntN(len(outstanding))]
+	switch chance := d.Cell.Rand.IntN(64); {
+	case chance == 0:
+		d.Core.SetSuspects([]layout.ServerID{o.Server})
+	case d.granted && (chance == 1 || d.Now-o.SentAt > 2*time.Second):
+		d.Cell.send(nil, func() { d.Do(func(c *write.Core) { c.Leave(d.Now, o) }) })
+	}
 }

@@ -1,0 +1,25 @@
+// Package lateness decides when a request to a chunk server is late, and which devices a process should
+// avoid. The readers and writers of a process share one [Estimator]. It is pure, and not safe for concurrent use.
+//
+// It never compares a device with its own past or with a fixed time, but only with its peers: the other servers,
+// as they answer requests of the same class, operation and size. Full links, an overload, a noisy machine and a
+// stalled client slow the peers too, and so need no rule of their own. A dead server answers nothing, and excuses nobody.
+//
+// # Rules
+//
+//	R1  A request's clock starts when it is sent, and again whenever its server completes an earlier
+//	    large request. A backlog always gathers at one server, which is not that server's fault.
+//	R2  A request is late when its clock shows several times what the peers have lately needed at worst.
+//	R3  A late request is charged to its device only if there is a witness: a fast peer that has answered
+//	    a request which is no older. If several servers are silent, the witness must have come well after
+//	    the silence began. Time that the servers' queues explain is not charged.
+//	R4  Charges add up, and fade. A device is suspect when it has several times the charges of its peers.
+//	R5  A suspect device is avoided for a hold, which doubles with each quick relapse. If a writer has left it,
+//	    it is also avoided until it answers.
+//
+// There are no probes. After the hold, ordinary requests try the device, and cost at most one more threshold.
+//
+// The callers decide what follows. A reader hedges a late request within a budget, and reads around a suspect
+// device without one (package peers). A writer leaves a suspect device (package writer). Nothing here marks
+// a shard lost. Package e2e/faults switches off each rule in turn, and names the scene that notices.
+package lateness

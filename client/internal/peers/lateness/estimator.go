@@ -1,0 +1,126 @@
+package lateness
+
+import (
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	// factor is by how many times a latency or a device's charges must exceed those of the peers.
+	factor = 4
+	// A request is never late before MinLate, and always after maxLate. Without peers, it is after defaultLate.
+	MinLate     = 5 * time.Millisecond
+	maxLate     = 10 * time.Second
+	defaultLate = 100 * time.Millisecond
+	// The first replies over slow links may take this long.
+	firstReplyWithin = 2 * time.Second
+	// Requests are compared within size classes, which start at 0, Large and huge.
+	Large = 64 << 10
+	huge  = 512 << 10
+)
+
+// SizeClass returns 0, 1 or 2.
+func SizeClass(bytes int) int { return min(bytes/Large, 1) + min(bytes/huge, 1) }
+
+// Op is an operation of a chunk server.
+type Op uint8
+
+// The operations whose latencies are compared.
+const (
+	Read Op = iota
+	Append
+	Sync
+)
+
+// Request describes a request that has been sent.
+type Request struct {
+	Server layout.ServerID
+	Device layout.DeviceID
+	Class  layout.Class
+	Op     Op
+	Bytes  int
+	SentAt time.Time
+}
+
+// Estimator holds what a process knows of its devices. Its times must not go back.
+type Estimator struct {
+	groups   map[kind]*group
+	servers  map[layout.ServerID]*server
+	devices  map[layout.DeviceID]*device
+	suspects []*device // in the order in which they became suspect; the hold of some may have ended
+}
+
+// New returns an Estimator without samples.
+func New() *Estimator {
+	return &Estimator{groups: map[kind]*group{}, servers: map[layout.ServerID]*server{}, devices: map[layout.DeviceID]*device{}}
+}
+
+// Clock returns when a request's clock has started, and how long it may run before the request is late (R1, R2).
+func (e *Estimator) Clock(r Request) (start time.Time, limit time.Duration) {
+	start = e.serverOf(r).progressAhead(r.Class, e.waitsSince(r))
+	usual, known := e.Usual(r, start)
+	if !known {
+		return start, defaultLate
+	}
+	return start, min(max(factor*usual, MinLate), maxLate)
+}
+
+// Usual returns what the peers of a request's server had lately needed at worst, as of some time.
+func (e *Estimator) Usual(r Request, at time.Time) (_ time.Duration, known bool) {
+	return e.groupOf(r).usual(e.serverOf(r).slot, at, func(p *peer) time.Duration { return p.worst.valueAt(at, worstHalfLife) })
+}
+
+// Waiting records that a late request has no reply yet. The caller repeats that about every MinLate.
+// It reports whether the wait is excused: by the servers' queues, or because no peer has answered yet.
+func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
+	g := e.groupOf(r)
+	g.peers[e.serverOf(r).slot].silentAt = now
+	if now.Sub(start) < factor*g.queue.valueAt(start, worstHalfLife) {
+		return true
+	}
+	e.charge(r, start, now)
+	_, known := e.Usual(r, start)
+	return !known && now.Sub(start) < firstReplyWithin
+}
+
+// Answered records a reply, and the part of its time that the request spent in the server's queue.
+func (e *Estimator) Answered(r Request, queued time.Duration, now time.Time) {
+	g, s, d := e.groupOf(r), e.serverOf(r), e.deviceOf(r)
+	d.ended()
+	if now.Sub(r.SentAt)-queued >= MinLate {
+		start, limit := e.Clock(r)
+		start = later(start, r.SentAt.Add(queued))
+		if now.Sub(start) >= limit {
+			e.charge(r, start, now)
+		}
+	}
+	if !d.suspect(now) { // A slow device causes its own queue.
+		g.queue.raise(queued, now)
+	}
+	g.peers[s.slot].answered(r.SentAt, d.charges, now)
+	if r.Bytes >= Large {
+		s.completed(r, now)
+	}
+}
+
+// Failed records an error or a refusal, whose latency says nothing.
+func (e *Estimator) Failed(r Request) { e.deviceOf(r).ended() }
+
+// Expired records that a read's deadline has passed. Until the device answers, later reads continue
+// its clock. Otherwise a caller with short deadlines would never find a hung device.
+func (e *Estimator) Expired(r Request) { e.deviceOf(r).expiredSince = e.waitsSince(r) }
+
+func (e *Estimator) waitsSince(r Request) time.Time {
+	if since := e.deviceOf(r).expiredSince; r.Op == Read && !since.IsZero() && since.Before(r.SentAt) {
+		return since
+	}
+	return r.SentAt
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,181 @@
+package lateness
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	ms    = time.Millisecond
+	fast  = ms / 5
+	never = time.Hour
+)
+
+// model is a client whose servers have one device each, with the same number.
+type model struct {
+	*Estimator
+	now time.Time
+}
+
+func newModel(servers int) *model {
+	m := &model{New(), time.Unix(1, 0)}
+	m.round(slices.Repeat([]time.Duration{fast}, servers)...)
+	return m
+}
+
+func (m *model) request(i int) Request {
+	return Request{Server: layout.ServerID(i), Device: layout.DeviceID(i), Bytes: 4096, SentAt: m.now}
+}
+
+func (m *model) poll(r Request) {
+	if start, limit := m.Clock(r); m.now.Sub(start) >= limit {
+		m.Waiting(r, start, m.now)
+	}
+}
+
+// round sends one request to each device, which takes the given time. It returns how long the client
+// has waited, which is until each has answered or is suspect, and at most 5 s.
+func (m *model) round(takes ...time.Duration) time.Duration {
+	var waiting []Request
+	for i := range takes {
+		waiting = append(waiting, m.request(i))
+	}
+	began := m.now
+	for len(waiting) > 0 && m.now.Sub(began) < 5*time.Second {
+		step := MinLate
+		for _, r := range waiting {
+			step = min(step, takes[r.Device]-m.now.Sub(began))
+		}
+		m.now = m.now.Add(step)
+		waiting = slices.DeleteFunc(waiting, func(r Request) bool {
+			if m.now.Sub(began) == takes[r.Device] {
+				m.Answered(r, 0, m.now)
+				return true
+			}
+			m.poll(r)
+			return m.Suspect(r.Device, m.now)
+		})
+	}
+	return m.now.Sub(began)
+}
+
+func (m *model) expect(t *testing.T, want ...int) {
+	t.Helper()
+	var got []int
+	for i := range len(m.devices) {
+		if m.Suspect(layout.DeviceID(i), m.now) {
+			got = append(got, i)
+		}
+	}
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Fatalf("the suspects are %v, want %v", got, want)
+	}
+}
+
+// All devices change their speed together, by up to 4,000 times, and differ by up to three times. Then some go bad.
+func TestExactlyTheDevicesThatStandOutBecomeSuspect(t *testing.T) {
+	for seed := range uint64(50) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		takes := make([]time.Duration, 4+random.IntN(slots-4))
+		m := newModel(len(takes))
+		draw := func(base time.Duration) {
+			for i := range takes {
+				takes[i] = base + time.Duration(random.Int64N(int64(2*base)))
+			}
+		}
+		for range 10 {
+			draw(fast << random.IntN(13))
+			m.round(takes...)
+			m.expect(t)
+		}
+		m.now = m.now.Add(time.Minute)
+		draw(fast)
+		bad := random.Perm(len(takes))[:1+random.IntN(2)]
+		for _, i := range bad {
+			takes[i] = []time.Duration{15 * ms, 50 * ms, never}[random.IntN(3)]
+		}
+		if lost := m.round(takes...) + m.round(takes...) + m.round(takes...); lost > 70*ms {
+			t.Fatalf("seed %d: three rounds took %v", seed, lost)
+		}
+		m.expect(t, bad...)
+	}
+}
+
+func TestManyDeadServersDoNotExcuseEachOther(t *testing.T) {
+	m := newModel(9)
+	dead := []Request{m.request(0), m.request(1), m.request(2), m.request(3), m.request(4)}
+	for range 50 {
+		r := m.request(8)
+		m.now = m.now.Add(ms)
+		m.Answered(r, 0, m.now)
+		for _, r := range dead {
+			m.poll(r)
+		}
+	}
+	m.expect(t, 0, 1, 2, 3, 4)
+}
+
+func TestAStallThatBeginsBetweenTwoRepliesBlamesNobody(t *testing.T) {
+	m := newModel(6)
+	m.round(fast, never, never, never, never, never)
+	m.expect(t)
+}
+
+func TestAPauseOfTheClientBlamesNobody(t *testing.T) {
+	m := newModel(3)
+	first, second := m.request(0), m.request(1)
+	m.Answered(first, 0, m.now.Add(fast))
+	m.now = m.now.Add(time.Second)
+	m.poll(second)
+	m.Answered(second, 0, m.now.Add(ms))
+	m.expect(t)
+}
+
+func TestTheHoldDoublesWithEachQuickRelapse(t *testing.T) {
+	m := newModel(3)
+	hold := func() time.Duration {
+		m.round(never, fast, fast)
+		began := m.now
+		for m.Suspect(0, m.now) {
+			m.now = m.now.Add(ms)
+		}
+		return m.now.Sub(began).Round(time.Second)
+	}
+	for _, want := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
+		if got := hold(); got != want*time.Second {
+			t.Fatalf("the hold is %v, want %d s", got, want)
+		}
+	}
+	m.now = m.now.Add(2 * time.Minute)
+	if got := hold(); got != firstHold {
+		t.Errorf("after a long time without a relapse, the hold is %v", got)
+	}
+}
+
+func TestAnAbandonedDeviceIsAvoidedUntilItAnswers(t *testing.T) {
+	m := newModel(3)
+	r := m.request(1)
+	m.Abandoned(r, m.now)
+	m.now = m.now.Add(30 * time.Second)
+	if unanswered, _ := m.SuspectServers(m.now); !slices.Equal(unanswered, []layout.ServerID{1}) {
+		t.Errorf("the servers %v owe a reply", unanswered)
+	}
+	m.Answered(r, 0, m.now)
+	m.expect(t)
+}
+
+func TestHealthyDevicesDoNotHideASlowNeighbor(t *testing.T) {
+	m := newModel(3)
+	for range 3 {
+		m.round(15*ms, fast, fast)
+		neighbor := m.request(3)
+		neighbor.Server = 0
+		m.Answered(neighbor, 0, m.now)
+	}
+	m.expect(t, 0)
+}

@@ -1,0 +1,151 @@
+package lateness
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	// In a cell with more than so many servers, several count as one peer. That bounds the cost of a comparison.
+	slots = 32
+	// A worst latency halves in worstHalfLife, and also loses one part in worstSamples with each reply. For a
+	// busy client it is therefore a high percentile, and a single stall is soon forgotten.
+	worstHalfLife = 2 * time.Second
+	worstSamples  = 32
+	// remembered is how many of a server's large replies can restart a clock.
+	remembered = 16
+)
+
+// kind is what comparable requests have in common.
+type kind struct {
+	class layout.Class
+	op    Op
+	size  uint8
+}
+
+// group is how the servers answer requests of one kind.
+type group struct {
+	peers [slots]peer
+	queue fading // the worst wait in any server's queue
+}
+
+// peer is how one server answers.
+type peer struct {
+	worst    fading    // its time is that of the latest reply
+	newest   time.Time // when the newest request that it has answered was sent
+	silentAt time.Time // when it last had a late request, if it has not answered since
+	charges  fading    // of the device that answered last, at that time
+}
+
+func (e *Estimator) groupOf(r Request) *group {
+	k := kind{r.Class, r.Op, uint8(SizeClass(r.Bytes))}
+	g := e.groups[k]
+	if g == nil {
+		g = &group{}
+		e.groups[k] = g
+	}
+	return g
+}
+
+func (p *peer) answered(sentAt time.Time, charges fading, now time.Time) {
+	p.worst.raise(now.Sub(sentAt), now)
+	p.newest, p.silentAt, p.charges = later(p.newest, sentAt), time.Time{}, charges
+}
+
+// usual returns the highest figure of a server's peers, without the worst quarter of those in use, and at
+// least without the worst one. Two bad parts therefore never excuse each other, while the busy servers of one
+// segment do, however idle the rest of the cell is.
+func (g *group) usual(own int, at time.Time, figure func(*peer) time.Duration) (_ time.Duration, known bool) {
+	figures, inUse := make([]time.Duration, 0, slots), 0
+	for i := range g.peers {
+		if p := &g.peers[i]; i != own && !p.worst.at.IsZero() {
+			figures = append(figures, figure(p))
+			if at.Sub(p.worst.at) < worstHalfLife {
+				inUse++
+			}
+		}
+	}
+	if len(figures) == 0 {
+		return 0, false
+	}
+	slices.Sort(figures)
+	return figures[max(len(figures)-1-max(inUse/4, 1), 0)], true
+}
+
+// hasWitness is R3, for a request whose clock has run since start.
+func (g *group) hasWitness(own int, sentAt, start, now time.Time) bool {
+	silent, waited := 0, now.Sub(start)
+	var newest time.Time
+	for i := range g.peers {
+		switch p := &g.peers[i]; {
+		case i == own:
+		case p.silentAt.After(start):
+			silent++
+		case factor*p.worst.valueAt(start, worstHalfLife) <= waited:
+			newest = later(newest, p.newest)
+		}
+	}
+	if silent > 1 {
+		return newest.After(start.Add(waited / 2))
+	}
+	return !newest.Before(sentAt)
+}
+
+// server has a chunk server's latest large replies.
+type server struct {
+	slot   int // in each group
+	latest [remembered]completion
+	next   int // the oldest of them
+}
+
+type completion struct {
+	class      layout.Class // each has its own connection
+	sentAt, at time.Time
+}
+
+func (e *Estimator) serverOf(r Request) *server {
+	s := e.servers[r.Server]
+	if s == nil {
+		s = &server{slot: len(e.servers) % slots}
+		e.servers[r.Server] = s
+	}
+	return s
+}
+
+func (s *server) completed(r Request, now time.Time) {
+	s.latest[s.next] = completion{r.Class, r.SentAt, now}
+	s.next = (s.next + 1) % remembered
+}
+
+// progressAhead is R1.
+func (s *server) progressAhead(class layout.Class, sentAt time.Time) time.Time {
+	start := sentAt
+	for _, c := range s.latest {
+		if c.class == class && !c.sentAt.After(sentAt) {
+			start = later(start, c.at)
+		}
+	}
+	return start
+}
+
+// fading is a duration that halves again and again, from some time on.
+type fading struct {
+	value time.Duration
+	at    time.Time
+}
+
+func (f fading) valueAt(now time.Time, halfLife time.Duration) time.Duration {
+	if f.value == 0 || !now.After(f.at) {
+		return f.value
+	}
+	return time.Duration(float64(f.value) * math.Exp2(-float64(now.Sub(f.at))/float64(halfLife)))
+}
+
+// raise takes a sample into a worst latency.
+func (f *fading) raise(sample time.Duration, now time.Time) {
+	old := f.valueAt(now, worstHalfLife)
+	*f = fading{max(sample, old-old/worstSamples), now}
+}

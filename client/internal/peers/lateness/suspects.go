@@ -1,0 +1,114 @@
+package lateness
+
+import (
+	"slices"
+	"time"
+
+	"strake/internal/layout"
+)
+
+const (
+	// A device is suspect when its charges exceed factor times those of its peers by threshold.
+	threshold = 30 * time.Millisecond
+	// One observation charges at most maxCharge, so a pause of the client itself cannot reach the threshold.
+	maxCharge = threshold / 2
+	// Charges halve in this time, and so does the hold that a relapse doubles.
+	chargesHalfLife = 10 * time.Second
+	firstHold       = time.Second
+	longestHold     = time.Minute
+)
+
+// device is what is held against one device.
+type device struct {
+	server  layout.ServerID
+	charges fading // its time is the end of the last period that was charged
+	hold    fading // its time is the end of the hold
+	// unansweredUntil bounds the wait for a request that a writer has abandoned. It is zero after any reply.
+	unansweredUntil time.Time
+	expiredSince    time.Time // see Expired
+}
+
+func (e *Estimator) deviceOf(r Request) *device {
+	d := e.devices[r.Device]
+	if d == nil {
+		d = &device{}
+		e.devices[r.Device] = d
+	}
+	d.server = r.Server
+	return d
+}
+
+func (d *device) ended() { d.unansweredUntil, d.expiredSince = time.Time{}, time.Time{} }
+
+func (d *device) suspect(now time.Time) bool {
+	return now.Before(d.hold.at) || now.Before(d.unansweredUntil)
+}
+
+// charge is R3 and R4. Requests that wait at the same time count once.
+func (e *Estimator) charge(r Request, start, now time.Time) {
+	g, slot, d := e.groupOf(r), e.serverOf(r).slot, e.deviceOf(r)
+	if d.suspect(now) || !g.hasWitness(slot, e.waitsSince(r), start, now) {
+		return
+	}
+	lost := min(max(now.Sub(later(start, d.charges.at)), 0), maxCharge)
+	d.charges = fading{d.charges.valueAt(now, chargesHalfLife) + lost, now}
+	usual, _ := g.usual(slot, start, func(p *peer) time.Duration { return p.charges.valueAt(now, chargesHalfLife) })
+	if d.charges.value >= threshold+factor*usual {
+		e.beginHold(d, now)
+	}
+}
+
+// beginHold is R5.
+func (e *Estimator) beginHold(d *device, now time.Time) {
+	e.dropCleared(now)
+	hold := min(max(2*d.hold.valueAt(now, chargesHalfLife), firstHold), longestHold)
+	d.hold, e.suspects = fading{hold, now.Add(hold)}, append(e.suspects, d)
+}
+
+func (e *Estimator) dropCleared(now time.Time) {
+	e.suspects = slices.DeleteFunc(e.suspects, func(d *device) bool { return !d.suspect(now) })
+}
+
+// Abandoned records that a writer has left a device while a request is outstanding.
+func (e *Estimator) Abandoned(r Request, now time.Time) {
+	d := e.deviceOf(r)
+	if !d.suspect(now) {
+		e.beginHold(d, now)
+	}
+	d.unansweredUntil = now.Add(longestHold)
+}
+
+// Suspect reports whether a device should be avoided.
+func (e *Estimator) Suspect(id layout.DeviceID, now time.Time) bool {
+	d := e.devices[id]
+	return d != nil && d.suspect(now)
+}
+
+// Relapsed reports whether a device is suspect, and was so a short time ago too.
+func (e *Estimator) Relapsed(id layout.DeviceID, now time.Time) bool {
+	return e.Suspect(id, now) && e.devices[id].hold.value > firstHold
+}
+
+// AnySuspect reports whether any device is suspect.
+func (e *Estimator) AnySuspect(now time.Time) bool {
+	e.dropCleared(now)
+	return len(e.suspects) > 0
+}
+
+// SuspectServers lists the servers that writers should avoid. A server stores the appends of a connection in
+// order, so one bad device holds up those to its neighbors too. unanswered has the servers that owe a writer
+// a reply. slow has the others, but only a few, or too few servers would be left for a segment.
+func (e *Estimator) SuspectServers(now time.Time) (unanswered, slow []layout.ServerID) {
+	for _, d := range e.suspects {
+		if now.Before(d.unansweredUntil) && !slices.Contains(unanswered, d.server) {
+			unanswered = append(unanswered, d.server)
+		}
+	}
+	room := max(len(e.servers)/4, 2) - len(unanswered)
+	for _, d := range e.suspects {
+		if len(slow) < room && d.suspect(now) && !slices.Contains(unanswered, d.server) && !slices.Contains(slow, d.server) {
+			slow = append(slow, d.server)
+		}
+	}
+	return unanswered, slow
+}
