@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"slices"
+
 	"strake/internal/layout"
 	"strake/meta/state"
 )
@@ -13,13 +15,19 @@ const flattenShare = 4
 type stand struct {
 	origin    layout.SnapshotID
 	root      layout.RootNumber
-	snapshots int // of the origin's family: others may need the same
-	branches  int // that stand on the origin
+	snapshots int  // of the origin's family: others may need the same
+	branches  int  // that stand on the origin
+	released  int  // hidden snapshots that would go with the origin, including itself
+	neighbors int  // snapshots on the branch of the last of those, which an eviction changes
+	lasting   bool // see hasLastingTag
 }
 
 // flattens has the branches flattened that stand on a snapshot which people removed,
 // once what only the snapshot holds is worth the copies: what a rollback left behind,
 // and what the branches have overwritten since. Nothing else gives it back.
+//
+// The branches' snapshots keep the origin beside the copies until they are removed. So while a
+// tag is not expected to go, the copies must be small compared with the origin.
 func (pl *plan) flattens(page []state.Volume) {
 	for i := range page {
 		v := &page[i]
@@ -29,19 +37,77 @@ func (pl *plan) flattens(page []state.Volume) {
 			continue
 		}
 		branches, read := pl.view.StandOn(f.ID)
-		now := stand{v.Origin, v.Root.Number, pl.view.CountSnapshots(f.Family), len(branches)}
-		if read || pl.p.cleaning.weighed[v.ID] == now {
+		if read || slices.ContainsFunc(branches, pl.mayDouble) {
+			continue
+		}
+		released := pl.releasedWith(f)
+		now := stand{
+			origin: v.Origin, root: v.Root.Number, snapshots: pl.view.CountSnapshots(f.Family), branches: len(branches),
+			released: len(released), neighbors: pl.snapshotsOn(released[len(released)-1].Volume),
+			lasting: slices.ContainsFunc(branches, pl.hasLastingTag),
+		}
+		if pl.p.cleaning.weighed[v.ID] == now {
 			continue
 		}
 		pl.p.cleaning.weighed[v.ID] = now
-		copied := uint64(0)
-		for i := range branches {
-			copied += copies(&branches[i])
-		}
-		if held := pl.view.Holds(&f); held >= copied+max(copied/flattenShare, pl.p.limits.GarbageLeast) {
+		if pl.worthFlattening(branches, released, now.lasting) {
 			pl.add(Flatten{Volume: v.ID})
 		}
 	}
+}
+
+func (pl *plan) worthFlattening(branches []state.Volume, released []state.Frozen, lasting bool) bool {
+	var copied, held uint64
+	for i := range branches {
+		copied += copies(&branches[i])
+	}
+	for i := range released {
+		held += pl.view.Holds(&released[i])
+	}
+	if lasting && copied > held/flattenShare {
+		return false
+	}
+	return held >= copied+max(copied/flattenShare, pl.p.limits.GarbageLeast)
+}
+
+// mayDouble reports whether a branch has a snapshot, and no root of its own. What it inherits is
+// then unknown, and may seem to be nothing although it is all of the origin.
+func (pl *plan) mayDouble(v state.Volume) bool {
+	return !v.Purged && !v.Counted() && v.Flat == 0 && pl.snapshotsOn(v.ID) > 0
+}
+
+// hasLastingTag reports whether a branch has a tag, and its tags are not being removed in turn.
+func (pl *plan) hasLastingTag(v state.Volume) bool {
+	if pl.p.cleaning.outlived[v.ID].Tag != 0 && pl.p.Held(pl.view, v.ID).Outlived != 0 {
+		return false
+	}
+	for f := range pl.view.NewestFirst(v.ID) {
+		if f.Kind == state.TagSnapshot && (v.Flat == 0 || f.Root.Number < v.Flat) {
+			return true
+		}
+	}
+	return false
+}
+
+// releasedWith returns a hidden snapshot, and the hidden origins below it that nothing else keeps.
+func (pl *plan) releasedWith(f state.Frozen) []state.Frozen {
+	branch, _ := pl.view.Volume(f.Volume)
+	origin, ok := pl.view.SnapshotByID(branch.Origin)
+	if !ok || !origin.Removed || !branch.Purged || pl.snapshotsOn(branch.ID) > 1 {
+		return []state.Frozen{f}
+	}
+	if branches, read := pl.view.StandOn(origin.ID); read || len(branches) > 1 {
+		return []state.Frozen{f}
+	}
+	return append([]state.Frozen{f}, pl.releasedWith(origin)...)
+}
+
+// snapshotsOn counts a branch's snapshots, including hidden ones.
+func (pl *plan) snapshotsOn(branch layout.VolumeID) (n int) {
+	for range pl.view.NewestFirst(branch) {
+		n++
+	}
+	return n
 }
 
 // copies is what the flattening of a branch stores anew, in bytes on all shards.
