@@ -40,15 +40,6 @@ func TestAStandbyHasTheSamplesOfEveryVersion(t *testing.T) {
 	})
 }
 
-func TestAnEarlierBaseCanBeEvictedAfterAnImport(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.importDataset("d@v1", random(1, mib))
-		w.importDataset("d@v2", random(2, mib))
-		w.must(second(dataset.Import(w.Context(), w.cell, "d@v3", dataset.ImportOptions{Base: "d@v1"})))
-		w.must(w.evict("d@v1"))
-	})
-}
-
 func TestAVolumeThatWasRolledBackIsNotCalledAClone(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.importDataset("d@v1", random(1, mib))

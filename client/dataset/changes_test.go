@@ -39,6 +39,35 @@ func TestImportCountsChangesByTheirBytes(t *testing.T) {
 	check(t, cell, "other@v1", v2)
 }
 
+func TestAVersionSharesItsFilesWithAnEarlierBase(t *testing.T) {
+	cell := startCell(t)
+	v1 := tree{"a": random(1, 1<<20), "b": random(2, 1<<20), "c": random(3, 1<<20)}
+	v2 := tree{"b": random(4, 1<<20)}
+	mustImport(t, cell, "ds@v1", stream(v1.tar(t)))
+	mustImport(t, cell, "ds@v2", stream(v2.tar(t)))
+	r := importWith(t, cell, "ds@v3", ImportOptions{Base: "ds@v1"}, stream(tree{"d": "new"}.tar(t)))
+	if r.WrittenBytes > 64<<10 {
+		t.Errorf("%+v, want only the new file written", r)
+	}
+	if snapshots, _, err := cell.Snapshots(t.Context(), "ds", 0, 0, false); len(snapshots) != 3 {
+		t.Errorf("got the snapshots %+v, %v; want only the versions", snapshots, err)
+	}
+	check(t, cell, "ds@v1", v1)
+	must(t, cell.RemoveSnapshot(t.Context(), "ds@v1"))
+	v1["d"] = "new"
+	check(t, cell, "ds@v2", v2)
+	check(t, cell, "ds@v3", v1)
+
+	// A rollback must not discard what another program has written.
+	vol, err := cell.Open(t.Context(), "ds", client.OpenOptions{Write: true})
+	must(t, err)
+	_, err = vol.WriteAt([]byte("foreign"), 50_000)
+	must(t, err)
+	must(t, vol.Close())
+	_, err = Import(t.Context(), cell, "ds@v4", ImportOptions{Base: "ds@v2"})
+	wantError(t, err, client.ErrConflict, "was modified")
+}
+
 func TestPathInReadsAnFS(t *testing.T) {
 	cell := startCell(t)
 	dir := tree{"d/a": "a", "d/e/b": "b", "p.tgz": string(gzipped(tree{"member": "m"}.tar(t)))}.dir(t)

@@ -41,7 +41,8 @@ type ImportOptions struct {
 	Dereference bool
 	// Base is a version, volume@tag, whose entries the new one has too, unless an input has a file
 	// or link of the same name. There may then be no inputs. The files of a version in the same
-	// volume are neither read nor written, if they are still in place.
+	// volume are neither read nor written. If later imports have changed them, the volume is first
+	// rolled back to Base, which gives it a new ID. A cell that is not finalized stores them again.
 	Base string
 	// Exclude leaves out the entries of the inputs and of Base whose paths in the dataset match a
 	// pattern, and all below them. Patterns are those of path.Match, with ** for any number of
@@ -291,7 +292,7 @@ func (im *importer) begin(ctx context.Context, tag string) (err error) {
 	}
 	if im.base == nil {
 		im.latest = openLatest(ctx, t, im.o.Class)
-	} else if err := im.base.compare(ctx, t); err != nil {
+	} else if err := im.alignWithBase(ctx, tag); err != nil {
 		return err
 	}
 	im.changes.earlier = cmp.Or(im.base, im.latest)

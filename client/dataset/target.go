@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 
 	"strake/client"
@@ -95,7 +96,8 @@ func (t *target) checkUnmodified(ctx context.Context) error {
 	if sum != t.trailer.FirstBlock {
 		return modified
 	}
-	err = t.cell.Diff(ctx, t.vol.Name()+"@"+t.trailer.TagName(), t.vol.Name(), func(_, _ int64) error { return modified })
+	volume, _, _ := strings.Cut(t.vol.Name(), "@")
+	err = t.cell.Diff(ctx, volume+"@"+t.trailer.TagName(), t.vol.Name(), func(_, _ int64) error { return modified })
 	if errors.Is(err, errs.NotFound) {
 		return nil
 	}

@@ -98,8 +98,15 @@ func TestTheLatestReleaseOpensWhatTheUpgradedCellWrote(t *testing.T) {
 		m := c.mount(c.current, "files")
 		m.addFiles(local, "new")
 		m.unmount()
+		if written := c.importOnAnEarlierBase("copied"); written < mib {
+			t.Errorf("an import wrote only %d bytes, although the cell is not finalized", written)
+		}
+		if s := c.status(); s.Finalized || s.RollbackTo != "0.5.0" {
+			t.Errorf("before finalizing, the status is %+v", s)
+		}
 
 		c.crashInto(c.old)
+		c.run(c.old, "dataset verify copied@v3")
 		c.verify([]string{c.current, c.old})
 		c.run(c.old, "tag verify data@new")
 		m = c.mount(c.old, "files")

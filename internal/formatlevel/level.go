@@ -11,8 +11,10 @@ const (
 	BlockHashes Level = 12
 	// ReplicaRenames lets a standby rename the snapshots and tags of its replicas.
 	ReplicaRenames Level = 12
+	// Rewinds lets a dataset's new version share data with a base that later imports have changed.
+	Rewinds Level = 13
 	// Newest is the highest level that this program supports.
-	Newest = BlockHashes
+	Newest = Rewinds
 )
 
 // features lists what waits for each level above LastAutomatic. Scripts read the names.
@@ -22,6 +24,7 @@ var features = []struct {
 }{
 	{BlockHashes, "block hashes"},
 	{ReplicaRenames, "reused names in standbys"},
+	{Rewinds, "sharing with earlier dataset versions"},
 }
 
 // Off returns the names of this program's features that are off at level l.
@@ -41,6 +44,8 @@ func (l Level) OldestRelease() string {
 		return "0.3.0"
 	case l == LastAutomatic:
 		return "0.4.0"
+	case l == BlockHashes:
+		return "0.5.0"
 	}
-	return "0.5.0"
+	return "0.6.0"
 }

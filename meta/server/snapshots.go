@@ -205,7 +205,7 @@ func (s *Server) CloneVolume(ctx context.Context, r *pb.CloneVolumeRequest) (*pb
 func (s *Server) RollbackVolume(ctx context.Context, r *pb.RollbackVolumeRequest) (*pb.RollbackVolumeReply, error) {
 	ref := wire.RefIn(r.GetTenant(), r.GetVolume(), 0)
 	result, err := s.proposeReserved(ctx, state.RollbackVolume{ID: state.CommandID(r.GetCommand()), Volume: ref,
-		Snapshot: r.GetSnapshot(), AtUnix: s.nowUnix()}, rolledBack(ref, r.GetSnapshot()))
+		Snapshot: r.GetSnapshot(), AtUnix: s.nowUnix(), RewindEpoch: layout.Epoch(r.GetRewindEpoch())}, rolledBack(ref, r.GetSnapshot()))
 	if err != nil {
 		return nil, err
 	}

@@ -66,7 +66,7 @@ func (c RollbackVolume) check() error {
 }
 
 // apply gives the volume's name to a new branch of the snapshot. The previous contents are kept as an
-// automatic snapshot of the old branch.
+// automatic snapshot of the old branch, which a rewind removes at once.
 func (c RollbackVolume) apply(t *machine, r *Result) error {
 	f, err := t.ResolveOnFlash("roll back volume", c.Volume, c.Snapshot)
 	if err != nil {
@@ -98,6 +98,12 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 	if err := tenant.AdmitResize(t.View(), op, old, f.SizeBytes); err != nil {
 		return err
 	}
+	rewinds := c.RewindEpoch != 0
+	if rewinds {
+		if err := t.Rewindable(op, old, c.RewindEpoch, f); err != nil {
+			return err
+		}
+	}
 	// Check for a writer last, so that a caller does not evict one only to be refused for another reason.
 	switch {
 	case old.Holder != 0:
@@ -106,7 +112,12 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 		return errs.New(errs.Busy, op, "its writer has exited and it is not recovered yet").WithHint("retry later")
 	}
 	kept := t.takeSnapshot(old, name, AutomaticSnapshot, old.LastSeq, c.AtUnix, r)
-	v := t.branch(f, max(old.Epoch, f.Epoch))
+	origin, size := f, f.SizeBytes
+	if rewinds {
+		origin, size = t.HiddenCopy(f), max(size, old.SizeBytes)
+	}
+	v := t.branch(origin, max(old.Epoch, origin.Epoch))
+	v.SizeBytes = size
 	v.Tenant, v.Name, v.Class, v.Family = old.Tenant, old.Name, old.Class, old.FamilyID()
 	v.LimitBytes, v.LimitOps = old.LimitBytes, old.LimitOps
 	if old.LeasedK != 0 { // older branches may still have a former geometry
@@ -117,6 +128,9 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 	t.PutVolume(v)
 	r.Volume, r.Snapshot = v.ID, kept.ID
 	r.emit(VolumeRolledBack{Volume: v.ID, Old: old.ID, Snapshot: f.ID, Kept: kept.ID})
+	if rewinds {
+		t.removeSnapshot(kept, r)
+	}
 	return nil
 }
 

@@ -62,7 +62,7 @@ func samples() []Command {
 		CreateSnapshots{ID: 1, Items: []SnapshotItem{{Volume: ref, Name: "s", Epoch: 2, Seq: 3}}, Tag: true, AtUnix: 77},
 		RemoveSnapshot{ID: 1, Volume: ref, Name: "s"},
 		CloneVolume{ID: 1, Volume: ref, Snapshot: "s", Tenant: "t", Name: "w", Origin: 4},
-		RollbackVolume{ID: 1, Volume: ref, Snapshot: "s", AtUnix: 77},
+		RollbackVolume{ID: 1, Volume: ref, Snapshot: "s", AtUnix: 77, RewindEpoch: 2},
 		PinSnapshot{ID: 1, Session: 2, Volume: ref, Name: "s", Snapshot: 4},
 		UnpinSnapshot{ID: 1, Session: 2, Snapshot: 4},
 		HoldTag{ID: 1, Volume: ref, Name: "s", By: "job", Release: true},

@@ -446,6 +446,9 @@ type RollbackVolume struct {
 	Volume   VolumeRef `cbor:"2,keyasint"`
 	Snapshot string    `cbor:"3,keyasint"`
 	AtUnix   uint64    `cbor:"4,keyasint,omitempty"` // the leader's clock, for display only
+	// RewindEpoch, if not 0, makes the rollback a rewind, and must be the volume's epoch. A rewind discards the
+	// previous contents, does not shrink the volume, and leaves the snapshot free to be evicted.
+	RewindEpoch layout.Epoch `cbor:"5,keyasint,omitempty" since:"13"`
 }
 
 // PinSnapshot keeps a snapshot readable until UnpinSnapshot or the end of the session. The snapshot is

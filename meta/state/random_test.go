@@ -234,6 +234,9 @@ func (g *commander) freeze(v *View, vol Volume) Command {
 		}
 		return CloneVolume{ID: g.id, Volume: ref, Snapshot: name, Name: fmt.Sprintf("v%d", g.rnd.Intn(6))}
 	case 8:
+		if g.id%2 == 0 {
+			return RollbackVolume{ID: g.id, Volume: ref, Snapshot: name, RewindEpoch: vol.Epoch}
+		}
 		return RollbackVolume{ID: g.id, Volume: ref, Snapshot: name}
 	case 9:
 		return PinSnapshot{Session: g.session(v), Volume: ref, Name: name}

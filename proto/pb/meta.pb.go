@@ -6537,11 +6537,14 @@ func (x *CloneVolumeReply) GetVolume() *Volume {
 }
 
 type RollbackVolumeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
-	Snapshot      string                 `protobuf:"bytes,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Command  uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
+	Tenant   string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Volume   string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	Snapshot string                 `protobuf:"bytes,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// If set, it must be the volume's epoch. The previous content is then not kept, the volume does not
+	// shrink, and the snapshot can still be evicted. That needs format level 13.
+	RewindEpoch   uint64 `protobuf:"varint,5,opt,name=rewind_epoch,json=rewindEpoch,proto3" json:"rewind_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6602,6 +6605,13 @@ func (x *RollbackVolumeRequest) GetSnapshot() string {
 		return x.Snapshot
 	}
 	return ""
+}
+
+func (x *RollbackVolumeRequest) GetRewindEpoch() uint64 {
+	if x != nil {
+		return x.RewindEpoch
+	}
+	return 0
 }
 
 type RollbackVolumeReply struct {
@@ -12498,12 +12508,13 @@ const file_meta_proto_rawDesc = "" +
 	"\ato_name\x18\x06 \x01(\tR\x06toName\x12\x16\n" +
 	"\x06origin\x18\a \x01(\x04R\x06origin\"=\n" +
 	"\x10CloneVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"}\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"\xa0\x01\n" +
 	"\x15RollbackVolumeRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x1a\n" +
-	"\bsnapshot\x18\x04 \x01(\tR\bsnapshot\"i\n" +
+	"\bsnapshot\x18\x04 \x01(\tR\bsnapshot\x12!\n" +
+	"\frewind_epoch\x18\x05 \x01(\x04R\vrewindEpoch\"i\n" +
 	"\x13RollbackVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12'\n" +
 	"\x04kept\x18\x02 \x01(\v2\x13.strake.v1.SnapshotR\x04kept\"~\n" +

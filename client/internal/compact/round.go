@@ -133,7 +133,9 @@ func (r *round) prepare(ctx context.Context) error {
 		snapshots = append(snapshots, r.snapshots[view])
 	}
 	r.result.Unused = slices.Clone(r.Victims)
-	return r.rewriteAll(ctx, snapshots, newest.Id, func(context.Context, []layout.SegmentID) ([]layout.SegmentID, []volmap.Move, error) {
+	// The hidden copy that a rewind makes of an older snapshot has a higher ID than the newest.
+	lastAdded := slices.MaxFunc(r.snapshots, func(a, b *pb.HoldingSnapshot) int { return cmp.Compare(a.Id, b.Id) })
+	return r.rewriteAll(ctx, snapshots, lastAdded.Id, func(context.Context, []layout.SegmentID) ([]layout.SegmentID, []volmap.Move, error) {
 		return r.Victims, r.result.Moves, nil
 	})
 }

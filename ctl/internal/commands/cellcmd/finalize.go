@@ -11,6 +11,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
 )
@@ -85,7 +86,9 @@ func (f finalization) print(w io.Writer) {
 		fmt.Fprintf(w, "the cell can be finalized; that would rule out a rollback, and turn on: %s\n", features)
 	default:
 		fmt.Fprintf(w, "finalized the cell, and turned on: %s\n", features)
-		fmt.Fprintln(w, "to add block hashes to the existing data:  strake scrub start --deep")
+		if formatlevel.Level(f.PreviousLevel) < formatlevel.BlockHashes {
+			fmt.Fprintln(w, "to add block hashes to the existing data:  strake scrub start --deep")
+		}
 	}
 	for _, id := range f.Skipped {
 		fmt.Fprintf(w, "chunk server %d is down; it uses the new formats once it runs the new release\n", id)

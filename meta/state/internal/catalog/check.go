@@ -232,13 +232,15 @@ func checkSnapshots(t *Tables) (err error) {
 	t.Snapshots.Scan(func(id layout.SnapshotID, f *Frozen) bool {
 		v, ok := t.Volumes.Get(f.Volume)
 		was := last[f.Volume]
-		last[f.Volume] = f
+		if was == nil || was.Seq <= f.Seq {
+			last[f.Volume] = f
+		}
 		switch {
 		case f.Check() != nil:
 			err = f.Check()
 		case !ok || v.FamilyID() != f.Family || f.Seq > v.LastSeq && v.Unsealed == 0 || f.Epoch > v.Epoch || f.Root.Number > v.Root.Number:
 			err = broken("I12: snapshot %d of volume %d is none of its history", id, f.Volume)
-		case was != nil && (was.Seq > f.Seq || was.Root.Number > f.Root.Number || was.Root.Covers > f.Root.Covers):
+		case was != nil && was.Seq > f.Seq && !(f.Removed && v.Purged): // A rewind adds such a copy of an older snapshot.
 			err = broken("I12: snapshot %d lies before snapshot %d", id, was.ID)
 		case f.Removed && !t.Branches.Owns(uint64(id)) && !t.Pinned.Owns(uint64(id)):
 			err = broken("I12: nothing stands on snapshot %d, which is removed", id)
@@ -248,6 +250,9 @@ func checkSnapshots(t *Tables) (err error) {
 	t.Volumes.Scan(func(id layout.VolumeID, v *Volume) bool {
 		if f, ok := t.Snapshots.Get(v.Origin); err == nil && v.Origin != 0 && (!ok || f.Seq > v.LastSeq || f.Epoch > v.Epoch) {
 			err = broken("I12: volume %d began at snapshot %d, which is gone or later", id, v.Origin)
+		}
+		if err == nil {
+			err = checkRootOrder(t, id)
 		}
 		return err == nil
 	})
@@ -260,6 +265,19 @@ func checkSnapshots(t *Tables) (err error) {
 		return err == nil
 	})
 	return err
+}
+
+// checkRootOrder verifies that the roots of a branch's snapshots do not decrease in the order of BySeq.
+func checkRootOrder(t *Tables, branch layout.VolumeID) error {
+	was := &Frozen{}
+	for id := range t.SnapshotTree.BySeq.From(branch, 0) {
+		f, ok := t.Snapshots.Get(id)
+		if !ok || was.Root.Number > f.Root.Number || was.Root.Covers > f.Root.Covers {
+			return broken("I12: snapshot %d is gone, or lies before snapshot %d", id, was.ID)
+		}
+		was = f
+	}
+	return nil
 }
 
 // Check verifies the invariants that involve only the snapshot's record.

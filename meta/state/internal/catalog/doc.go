@@ -28,7 +28,8 @@
 //	    exists.
 //	I12 A snapshot lies in its branch's history. Within a branch, a later snapshot never has a lower seq
 //	    or an older root. A removed snapshot exists only while a branch or reader depends on it. Every
-//	    branch's origin and every pinned snapshot exists.
+//	    branch's origin and every pinned snapshot exists. A hidden copy counts as taken right after the
+//	    other snapshots at its seq, whatever its ID.
 //	I13 A segment is needed if and only if the head (the volume's current contents) or a snapshot refers
 //	    to it.
 //

@@ -124,7 +124,7 @@ func (t *Tables) Adoptable(id layout.SnapshotID, mayBeClone bool) (*Frozen, *Vol
 }
 
 // SpareOriginTag moves a branch that stands on a tag to a hidden copy of that tag, so that the tag can still be evicted. It does
-// nothing unless the tag is the newest snapshot of its own branch, because the copy must not lie before another (I12).
+// nothing unless the tag is the newest snapshot of its own branch, because before version 13 a copy must not lie before another.
 func (t *Tables) SpareOriginTag(branch layout.VolumeID) {
 	v := t.Volume(branch)
 	origin := t.SnapshotOf(v.Origin)
@@ -134,11 +134,7 @@ func (t *Tables) SpareOriginTag(branch layout.VolumeID) {
 	if newest := t.Newest(origin.Volume); newest.Seq != origin.Seq || newest.Root.Number != origin.Root.Number {
 		return
 	}
-	t.Last.Snapshot++
-	hidden := &Frozen{ID: t.Last.Snapshot, Family: origin.Family, Name: origin.Name, SizeBytes: origin.SizeBytes, AtUnix: origin.AtUnix, Removed: true}
-	hidden.takePlace(origin)
-	t.PutSnapshot(hidden)
-	v.Origin = hidden.ID
+	v.Origin = t.HiddenCopy(origin).ID
 	t.PutVolume(v)
 }
 

@@ -118,7 +118,7 @@ func (v *View) Dependents(f *Frozen) (n int, movable bool) {
 func (v *Volume) hasHead(s *Segment) bool { return !v.Purged || v.Holder != 0 && s.Epoch == v.Epoch }
 
 // snapshotTree indexes each branch's snapshots in two orders. BySeq finds those that need a data segment, and
-// ByRoot those that need a map segment. Within a branch, neither key decreases as the ID grows.
+// ByRoot those that need a map segment. Within a branch, the root does not decrease in the order of BySeq.
 type snapshotTree struct {
 	BySeq, ByRoot index.Order
 }

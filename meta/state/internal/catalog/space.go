@@ -153,24 +153,15 @@ func (v *View) records(vol *Volume) []layout.VolumeID {
 		return list // never rolled back
 	}
 	seen := map[layout.VolumeID]bool{vol.ID: true}
-	add := func(id layout.SnapshotID) (origin layout.SnapshotID) {
+	add := func(id layout.SnapshotID) { // It follows origins, which may be hidden snapshots.
 		f, ok := v.t.Snapshots.Get(id)
-		if !ok || f.Family != vol.Family {
-			return 0
+		for ok && f.Family == vol.Family && !seen[f.Volume] {
+			seen[f.Volume] = true
+			list = append(list, f.Volume)
+			f, ok = v.t.Snapshots.Get(v.t.Volume(f.Volume).Origin)
 		}
-		of, ok := v.t.Volumes.Get(f.Volume)
-		if !ok {
-			return 0
-		}
-		if !seen[of.ID] {
-			seen[of.ID] = true
-			list = append(list, of.ID)
-		}
-		return of.Origin
 	}
-	for origin := vol.Origin; origin != 0; { // hidden snapshots too
-		origin = add(origin)
-	}
+	add(vol.Origin)
 	v.t.ofFamily.Ascend(uint64(vol.Family), 0, func(id uint64) bool { add(layout.SnapshotID(id)); return true })
 	return list
 }
