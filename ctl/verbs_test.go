@@ -191,6 +191,7 @@ var verbs = []string{
 	"status", "health", "cell ls", "cell show", "cell set", "cell finalize", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
 	"device replace", "rebuild status", "rebalance start", "rebalance status", "rebalance stop", "scrub start", "scrub status",
 	"fs create", "fs ls", "fs show", "fs usage", "fs locks", "fs set", "fs upgrade", "fs rm", "fs check", "fs repair",
+	"fs quota set", "fs quota ls", "fs quota rm",
 	"volume create", "volume ls", "volume show", "volume set", "volume resize", "volume rm", "volume undelete",
 	"volume import", "volume export", "volume clone", "volume flatten", "volume move",
 	"dataset import", "dataset ls", "dataset show", "dataset cat", "dataset diff", "dataset verify", "dataset rm", "mount", "remount",

@@ -109,6 +109,9 @@ func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *
 	if lost, err = j.restoreFiles(ctx, view, fs, salvage); err != nil {
 		return nil, err
 	}
+	if err := j.restoreQuotas(ctx); err != nil {
+		return nil, err
+	}
 	if len(lost) > 0 {
 		j.markSalvaged()
 		result.Name = j.to.String()

@@ -38,6 +38,20 @@ func (j *restorer) restoreReservation(ctx context.Context) {
 	}
 }
 
+// restoreQuotas gives a new file system its quotas, unless the cell cannot have any yet.
+func (j *restorer) restoreQuotas(ctx context.Context) error {
+	archived := settings.Decode(j.manifest.Settings)
+	if len(archived.Quotas) == 0 { // An empty file system that was prepared for the restore keeps its own.
+		return nil
+	}
+	err := archived.RestoreQuotas(ctx, j.cell, j.to)
+	if errors.Is(err, errs.Version) {
+		j.dropped = append(j.dropped, "quotas (they need `strake cell finalize`)")
+		return nil
+	}
+	return err
+}
+
 func (j *restorer) droppedSettings() string {
 	if len(j.dropped) == 0 {
 		return ""

@@ -20,7 +20,7 @@ func Kind(errno syscall.Errno) errs.Kind {
 		return errs.ReadOnly
 	case syscall.EFBIG:
 		return errs.TooLarge
-	case syscall.ENOSPC:
+	case syscall.ENOSPC, syscall.EDQUOT:
 		return errs.NoSpace
 	case syscall.EBUSY:
 		return errs.Busy

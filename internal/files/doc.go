@@ -6,6 +6,7 @@
 //	journal    stores that map on the index volume
 //	locks      the rules of advisory locks
 //	lapse      the proof that the locks of an ended session can be reclaimed
+//	quota      what users and groups take, and may take
 //	changefeed the inodes that have changed of late
 //	dirlease   the rules of the leases on directories
 //	redo       the log of a file's uncommitted changes

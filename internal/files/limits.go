@@ -32,8 +32,9 @@ const (
 	MaxOpen       = 1 << 16  // files on one node
 	MaxLinks      = 65000    // names of one inode
 	MaxXattrBytes = 32 << 10 // the names and values of one inode's extended attributes
-	MaxReclaimed  = 50_000   // the advisory locks that a node can take into its next session
-	MaxLocks      = 1024     // the advisory locks of one node on one file
+	MaxQuotas     = 10_000
+	MaxReclaimed  = 50_000 // the advisory locks that a node can take into its next session
+	MaxLocks      = 1024   // the advisory locks of one node on one file
 )
 
 // The sizes of the volumes, which are thin and count towards no quota.
@@ -41,6 +42,12 @@ const (
 	IndexVolumeBytes = 16 << 30
 	DataVolumeBytes  = 64 << 40
 )
+
+// QuotasAtOnce bounds the quotas that one call sets.
+const QuotasAtOnce = 500
+
+// QuotaXattr is an extended attribute that a mount makes up for each of its files. It has the quotas of the user who reads it.
+const QuotaXattr = "strake.quota"
 
 // Slots is the number of changes that a node can have in flight.
 const Slots = 64

@@ -13,6 +13,8 @@ const (
 	ReplicaRenames Level = 12
 	// Rewinds lets a dataset's new version share data with a base that later imports have changed.
 	Rewinds Level = 13
+	// FileQuotas lets a file system limit its users and groups.
+	FileQuotas Level = 13
 	// Newest is the highest level that this program supports.
 	Newest = Rewinds
 )
@@ -25,6 +27,7 @@ var features = []struct {
 	{BlockHashes, "block hashes"},
 	{ReplicaRenames, "reused names in standbys"},
 	{Rewinds, "sharing with earlier dataset versions"},
+	{FileQuotas, "quotas in file systems"},
 }
 
 // Off returns the names of this program's features that are off at level l.

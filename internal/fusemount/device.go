@@ -50,7 +50,7 @@ func mountDirectly(dir string, o Options) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	flags := uintptr(unix.MS_NOSUID | unix.MS_NODEV)
+	flags := uintptr(unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOATIME)
 	if !o.Writable {
 		flags |= unix.MS_RDONLY
 	}
@@ -76,7 +76,7 @@ func mountByHelper(dir string, o Options) (int, error) {
 	}
 	defer unix.Close(sockets[0])
 	theirs := os.NewFile(uintptr(sockets[1]), "socket")
-	options := append(kernelOptions(o), "subtype="+subtype)
+	options := append(kernelOptions(o), "subtype="+subtype, "noatime")
 	if o.Name != "" {
 		options = append(options, "fsname="+strings.NewReplacer(`\`, `\\`, `,`, `\,`).Replace(o.Name))
 	}

@@ -46,6 +46,8 @@ var methods = map[string]Policy{
 	"FileSystems/ReportFileSystem": {meta, chunk, Refused, routine},
 	"FileSystems/SetDataVolume":    {meta, chunk, Refused, routine},
 
+	"FileSystems/ListQuotas":        {meta, users, OwnVolume, reading},
+	"FileSystems/SetQuotas":         {meta, users, OwnVolume, lasting},
 	"FileSystems/UpgradeFileSystem": {meta, users, OwnVolume, lasting},
 
 	"Issuer/CreateJoinToken":  {meta, admins, Refused, lasting},

@@ -741,6 +741,214 @@ func (*UpgradeFileSystemReply) Descriptor() ([]byte, []int) {
 	return file_filesystems_proto_rawDescGZIP(), []int{8}
 }
 
+type SetQuotasRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
+	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	Quotas        []*Quota               `protobuf:"bytes,4,rep,name=quotas,proto3" json:"quotas,omitempty"` // one that is left without limits is removed
+	Merge         bool                   `protobuf:"varint,5,opt,name=merge,proto3" json:"merge,omitempty"`  // an absent limit stays as it is
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetQuotasRequest) Reset() {
+	*x = SetQuotasRequest{}
+	mi := &file_filesystems_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetQuotasRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetQuotasRequest) ProtoMessage() {}
+
+func (x *SetQuotasRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetQuotasRequest.ProtoReflect.Descriptor instead.
+func (*SetQuotasRequest) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *SetQuotasRequest) GetCommand() uint64 {
+	if x != nil {
+		return x.Command
+	}
+	return 0
+}
+
+func (x *SetQuotasRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *SetQuotasRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *SetQuotasRequest) GetQuotas() []*Quota {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
+func (x *SetQuotasRequest) GetMerge() bool {
+	if x != nil {
+		return x.Merge
+	}
+	return false
+}
+
+type SetQuotasReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetQuotasReply) Reset() {
+	*x = SetQuotasReply{}
+	mi := &file_filesystems_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetQuotasReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetQuotasReply) ProtoMessage() {}
+
+func (x *SetQuotasReply) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetQuotasReply.ProtoReflect.Descriptor instead.
+func (*SetQuotasReply) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{10}
+}
+
+type ListQuotasRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Volume        string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListQuotasRequest) Reset() {
+	*x = ListQuotasRequest{}
+	mi := &file_filesystems_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListQuotasRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListQuotasRequest) ProtoMessage() {}
+
+func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListQuotasRequest.ProtoReflect.Descriptor instead.
+func (*ListQuotasRequest) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListQuotasRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ListQuotasRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+type ListQuotasReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Quotas        []*Quota               `protobuf:"bytes,1,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListQuotasReply) Reset() {
+	*x = ListQuotasReply{}
+	mi := &file_filesystems_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListQuotasReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListQuotasReply) ProtoMessage() {}
+
+func (x *ListQuotasReply) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListQuotasReply.ProtoReflect.Descriptor instead.
+func (*ListQuotasReply) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListQuotasReply) GetQuotas() []*Quota {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
 type ReportFileSystemRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -750,14 +958,15 @@ type ReportFileSystemRequest struct {
 	Floor uint64 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`
 	// HeldBySnapshots is sent only after a reply with takes_held, because leaders of release 0.3.0 refuse it.
 	Held          *HeldBySnapshots `protobuf:"bytes,5,opt,name=held,proto3" json:"held,omitempty"`
-	IsSetBack     bool             `protobuf:"varint,6,opt,name=is_set_back,json=isSetBack,proto3" json:"is_set_back,omitempty"` // it has done what set_back_to asked
+	IsSetBack     bool             `protobuf:"varint,6,opt,name=is_set_back,json=isSetBack,proto3" json:"is_set_back,omitempty"`  // it has done what set_back_to asked
+	QuotaStamp    uint64           `protobuf:"varint,7,opt,name=quota_stamp,json=quotaStamp,proto3" json:"quota_stamp,omitempty"` // of the quotas that it has
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportFileSystemRequest) Reset() {
 	*x = ReportFileSystemRequest{}
-	mi := &file_filesystems_proto_msgTypes[9]
+	mi := &file_filesystems_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +978,7 @@ func (x *ReportFileSystemRequest) String() string {
 func (*ReportFileSystemRequest) ProtoMessage() {}
 
 func (x *ReportFileSystemRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[9]
+	mi := &file_filesystems_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +991,7 @@ func (x *ReportFileSystemRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFileSystemRequest.ProtoReflect.Descriptor instead.
 func (*ReportFileSystemRequest) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{9}
+	return file_filesystems_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReportFileSystemRequest) GetId() uint64 {
@@ -827,6 +1036,13 @@ func (x *ReportFileSystemRequest) GetIsSetBack() bool {
 	return false
 }
 
+func (x *ReportFileSystemRequest) GetQuotaStamp() uint64 {
+	if x != nil {
+		return x.QuotaStamp
+	}
+	return 0
+}
+
 // HeldBySnapshots is the data of files that only snapshots have, in bytes without parity.
 type HeldBySnapshots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -838,7 +1054,7 @@ type HeldBySnapshots struct {
 
 func (x *HeldBySnapshots) Reset() {
 	*x = HeldBySnapshots{}
-	mi := &file_filesystems_proto_msgTypes[10]
+	mi := &file_filesystems_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -850,7 +1066,7 @@ func (x *HeldBySnapshots) String() string {
 func (*HeldBySnapshots) ProtoMessage() {}
 
 func (x *HeldBySnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[10]
+	mi := &file_filesystems_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -863,7 +1079,7 @@ func (x *HeldBySnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldBySnapshots.ProtoReflect.Descriptor instead.
 func (*HeldBySnapshots) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{10}
+	return file_filesystems_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HeldBySnapshots) GetTotal() uint64 {
@@ -896,14 +1112,17 @@ type ReportFileSystemReply struct {
 	Format          uint32   `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`                        // as in FileSystem
 	IndexFull       bool     `protobuf:"varint,11,opt,name=index_full,json=indexFull,proto3" json:"index_full,omitempty"` // the room that the index has left is needed for removing files
 	// If not empty, the server must give the file system the content of this snapshot, its newest, before it serves.
-	SetBackTo     string `protobuf:"bytes,12,opt,name=set_back_to,json=setBackTo,proto3" json:"set_back_to,omitempty"`
+	SetBackTo string `protobuf:"bytes,12,opt,name=set_back_to,json=setBackTo,proto3" json:"set_back_to,omitempty"`
+	// The stamp changes with the quotas to enforce, which are listed only if the request had another.
+	QuotaStamp    uint64   `protobuf:"varint,13,opt,name=quota_stamp,json=quotaStamp,proto3" json:"quota_stamp,omitempty"`
+	Quotas        []*Quota `protobuf:"bytes,14,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportFileSystemReply) Reset() {
 	*x = ReportFileSystemReply{}
-	mi := &file_filesystems_proto_msgTypes[11]
+	mi := &file_filesystems_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +1134,7 @@ func (x *ReportFileSystemReply) String() string {
 func (*ReportFileSystemReply) ProtoMessage() {}
 
 func (x *ReportFileSystemReply) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[11]
+	mi := &file_filesystems_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +1147,7 @@ func (x *ReportFileSystemReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFileSystemReply.ProtoReflect.Descriptor instead.
 func (*ReportFileSystemReply) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{11}
+	return file_filesystems_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportFileSystemReply) GetSizeBytes() uint64 {
@@ -1015,6 +1234,20 @@ func (x *ReportFileSystemReply) GetSetBackTo() string {
 	return ""
 }
 
+func (x *ReportFileSystemReply) GetQuotaStamp() uint64 {
+	if x != nil {
+		return x.QuotaStamp
+	}
+	return 0
+}
+
+func (x *ReportFileSystemReply) GetQuotas() []*Quota {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
 type IndexSnapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1026,7 +1259,7 @@ type IndexSnapshot struct {
 
 func (x *IndexSnapshot) Reset() {
 	*x = IndexSnapshot{}
-	mi := &file_filesystems_proto_msgTypes[12]
+	mi := &file_filesystems_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1271,7 @@ func (x *IndexSnapshot) String() string {
 func (*IndexSnapshot) ProtoMessage() {}
 
 func (x *IndexSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[12]
+	mi := &file_filesystems_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1284,7 @@ func (x *IndexSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexSnapshot.ProtoReflect.Descriptor instead.
 func (*IndexSnapshot) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{12}
+	return file_filesystems_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *IndexSnapshot) GetId() uint64 {
@@ -1088,7 +1321,7 @@ type SetDataVolumeRequest struct {
 
 func (x *SetDataVolumeRequest) Reset() {
 	*x = SetDataVolumeRequest{}
-	mi := &file_filesystems_proto_msgTypes[13]
+	mi := &file_filesystems_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1333,7 @@ func (x *SetDataVolumeRequest) String() string {
 func (*SetDataVolumeRequest) ProtoMessage() {}
 
 func (x *SetDataVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[13]
+	mi := &file_filesystems_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1346,7 @@ func (x *SetDataVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetDataVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{13}
+	return file_filesystems_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetDataVolumeRequest) GetId() uint64 {
@@ -1152,7 +1385,7 @@ type SetDataVolumeReply struct {
 
 func (x *SetDataVolumeReply) Reset() {
 	*x = SetDataVolumeReply{}
-	mi := &file_filesystems_proto_msgTypes[14]
+	mi := &file_filesystems_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1164,7 +1397,7 @@ func (x *SetDataVolumeReply) String() string {
 func (*SetDataVolumeReply) ProtoMessage() {}
 
 func (x *SetDataVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[14]
+	mi := &file_filesystems_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1177,14 +1410,14 @@ func (x *SetDataVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetDataVolumeReply) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{14}
+	return file_filesystems_proto_rawDescGZIP(), []int{18}
 }
 
 var File_filesystems_proto protoreflect.FileDescriptor
 
 const file_filesystems_proto_rawDesc = "" +
 	"\n" +
-	"\x11filesystems.proto\x12\x0fstrake.files.v1\"\xd4\x05\n" +
+	"\x11filesystems.proto\x12\x0fstrake.files.v1\x1a\x10filequotas.proto\"\xd4\x05\n" +
 	"\n" +
 	"FileSystem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -1250,21 +1483,35 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\x18\n" +
-	"\x16UpgradeFileSystemReply\"\xe0\x01\n" +
+	"\x16UpgradeFileSystemReply\"\xa2\x01\n" +
+	"\x10SetQuotasRequest\x12\x18\n" +
+	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\x12.\n" +
+	"\x06quotas\x18\x04 \x03(\v2\x16.strake.files.v1.QuotaR\x06quotas\x12\x14\n" +
+	"\x05merge\x18\x05 \x01(\bR\x05merge\"\x10\n" +
+	"\x0eSetQuotasReply\"C\n" +
+	"\x11ListQuotasRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\tR\x06volume\"A\n" +
+	"\x0fListQuotasReply\x12.\n" +
+	"\x06quotas\x18\x01 \x03(\v2\x16.strake.files.v1.QuotaR\x06quotas\"\x81\x02\n" +
 	"\x17ReportFileSystemRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
 	"\x06server\x18\x03 \x01(\v2\x1b.strake.files.v1.NameServerR\x06server\x12\x14\n" +
 	"\x05floor\x18\x04 \x01(\x04R\x05floor\x124\n" +
 	"\x04held\x18\x05 \x01(\v2 .strake.files.v1.HeldBySnapshotsR\x04held\x12\x1e\n" +
-	"\vis_set_back\x18\x06 \x01(\bR\tisSetBack\"\xa4\x01\n" +
+	"\vis_set_back\x18\x06 \x01(\bR\tisSetBack\x12\x1f\n" +
+	"\vquota_stamp\x18\a \x01(\x04R\n" +
+	"quotaStamp\"\xa4\x01\n" +
 	"\x0fHeldBySnapshots\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12A\n" +
 	"\x05alone\x18\x02 \x03(\v2+.strake.files.v1.HeldBySnapshots.AloneEntryR\x05alone\x1a8\n" +
 	"\n" +
 	"AloneEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xb7\x03\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x88\x04\n" +
 	"\x15ReportFileSystemReply\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x04R\tsizeBytes\x12\x14\n" +
@@ -1281,7 +1528,10 @@ const file_filesystems_proto_rawDesc = "" +
 	" \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
 	"index_full\x18\v \x01(\bR\tindexFull\x12\x1e\n" +
-	"\vset_back_to\x18\f \x01(\tR\tsetBackTo\"E\n" +
+	"\vset_back_to\x18\f \x01(\tR\tsetBackTo\x12\x1f\n" +
+	"\vquota_stamp\x18\r \x01(\x04R\n" +
+	"quotaStamp\x12.\n" +
+	"\x06quotas\x18\x0e \x03(\v2\x16.strake.files.v1.QuotaR\x06quotas\"E\n" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
@@ -1291,12 +1541,15 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06exists\x18\x03 \x01(\bR\x06exists\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\x14\n" +
-	"\x12SetDataVolumeReply2\xd7\x04\n" +
+	"\x12SetDataVolumeReply2\xfc\x05\n" +
 	"\vFileSystems\x12S\n" +
 	"\rGetFileSystem\x12%.strake.files.v1.GetFileSystemRequest\x1a\x1b.strake.files.v1.FileSystem\x12a\n" +
 	"\x0fListFileSystems\x12'.strake.files.v1.ListFileSystemsRequest\x1a%.strake.files.v1.ListFileSystemsReply\x12d\n" +
 	"\x10RemoveFileSystem\x12(.strake.files.v1.RemoveFileSystemRequest\x1a&.strake.files.v1.RemoveFileSystemReply\x12g\n" +
-	"\x11UpgradeFileSystem\x12).strake.files.v1.UpgradeFileSystemRequest\x1a'.strake.files.v1.UpgradeFileSystemReply\x12d\n" +
+	"\x11UpgradeFileSystem\x12).strake.files.v1.UpgradeFileSystemRequest\x1a'.strake.files.v1.UpgradeFileSystemReply\x12O\n" +
+	"\tSetQuotas\x12!.strake.files.v1.SetQuotasRequest\x1a\x1f.strake.files.v1.SetQuotasReply\x12R\n" +
+	"\n" +
+	"ListQuotas\x12\".strake.files.v1.ListQuotasRequest\x1a .strake.files.v1.ListQuotasReply\x12d\n" +
 	"\x10ReportFileSystem\x12(.strake.files.v1.ReportFileSystemRequest\x1a&.strake.files.v1.ReportFileSystemReply\x12[\n" +
 	"\rSetDataVolume\x12%.strake.files.v1.SetDataVolumeRequest\x1a#.strake.files.v1.SetDataVolumeReplyB\x1fZ\x1dstrake/internal/files/filespbb\x06proto3"
 
@@ -1312,7 +1565,7 @@ func file_filesystems_proto_rawDescGZIP() []byte {
 	return file_filesystems_proto_rawDescData
 }
 
-var file_filesystems_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_filesystems_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_filesystems_proto_goTypes = []any{
 	(*FileSystem)(nil),               // 0: strake.files.v1.FileSystem
 	(*NameServer)(nil),               // 1: strake.files.v1.NameServer
@@ -1323,38 +1576,50 @@ var file_filesystems_proto_goTypes = []any{
 	(*RemoveFileSystemReply)(nil),    // 6: strake.files.v1.RemoveFileSystemReply
 	(*UpgradeFileSystemRequest)(nil), // 7: strake.files.v1.UpgradeFileSystemRequest
 	(*UpgradeFileSystemReply)(nil),   // 8: strake.files.v1.UpgradeFileSystemReply
-	(*ReportFileSystemRequest)(nil),  // 9: strake.files.v1.ReportFileSystemRequest
-	(*HeldBySnapshots)(nil),          // 10: strake.files.v1.HeldBySnapshots
-	(*ReportFileSystemReply)(nil),    // 11: strake.files.v1.ReportFileSystemReply
-	(*IndexSnapshot)(nil),            // 12: strake.files.v1.IndexSnapshot
-	(*SetDataVolumeRequest)(nil),     // 13: strake.files.v1.SetDataVolumeRequest
-	(*SetDataVolumeReply)(nil),       // 14: strake.files.v1.SetDataVolumeReply
-	nil,                              // 15: strake.files.v1.HeldBySnapshots.AloneEntry
+	(*SetQuotasRequest)(nil),         // 9: strake.files.v1.SetQuotasRequest
+	(*SetQuotasReply)(nil),           // 10: strake.files.v1.SetQuotasReply
+	(*ListQuotasRequest)(nil),        // 11: strake.files.v1.ListQuotasRequest
+	(*ListQuotasReply)(nil),          // 12: strake.files.v1.ListQuotasReply
+	(*ReportFileSystemRequest)(nil),  // 13: strake.files.v1.ReportFileSystemRequest
+	(*HeldBySnapshots)(nil),          // 14: strake.files.v1.HeldBySnapshots
+	(*ReportFileSystemReply)(nil),    // 15: strake.files.v1.ReportFileSystemReply
+	(*IndexSnapshot)(nil),            // 16: strake.files.v1.IndexSnapshot
+	(*SetDataVolumeRequest)(nil),     // 17: strake.files.v1.SetDataVolumeRequest
+	(*SetDataVolumeReply)(nil),       // 18: strake.files.v1.SetDataVolumeReply
+	nil,                              // 19: strake.files.v1.HeldBySnapshots.AloneEntry
+	(*Quota)(nil),                    // 20: strake.files.v1.Quota
 }
 var file_filesystems_proto_depIdxs = []int32{
 	1,  // 0: strake.files.v1.FileSystem.server:type_name -> strake.files.v1.NameServer
 	0,  // 1: strake.files.v1.ListFileSystemsReply.file_systems:type_name -> strake.files.v1.FileSystem
-	1,  // 2: strake.files.v1.ReportFileSystemRequest.server:type_name -> strake.files.v1.NameServer
-	10, // 3: strake.files.v1.ReportFileSystemRequest.held:type_name -> strake.files.v1.HeldBySnapshots
-	15, // 4: strake.files.v1.HeldBySnapshots.alone:type_name -> strake.files.v1.HeldBySnapshots.AloneEntry
-	12, // 5: strake.files.v1.ReportFileSystemReply.snapshots:type_name -> strake.files.v1.IndexSnapshot
-	2,  // 6: strake.files.v1.FileSystems.GetFileSystem:input_type -> strake.files.v1.GetFileSystemRequest
-	3,  // 7: strake.files.v1.FileSystems.ListFileSystems:input_type -> strake.files.v1.ListFileSystemsRequest
-	5,  // 8: strake.files.v1.FileSystems.RemoveFileSystem:input_type -> strake.files.v1.RemoveFileSystemRequest
-	7,  // 9: strake.files.v1.FileSystems.UpgradeFileSystem:input_type -> strake.files.v1.UpgradeFileSystemRequest
-	9,  // 10: strake.files.v1.FileSystems.ReportFileSystem:input_type -> strake.files.v1.ReportFileSystemRequest
-	13, // 11: strake.files.v1.FileSystems.SetDataVolume:input_type -> strake.files.v1.SetDataVolumeRequest
-	0,  // 12: strake.files.v1.FileSystems.GetFileSystem:output_type -> strake.files.v1.FileSystem
-	4,  // 13: strake.files.v1.FileSystems.ListFileSystems:output_type -> strake.files.v1.ListFileSystemsReply
-	6,  // 14: strake.files.v1.FileSystems.RemoveFileSystem:output_type -> strake.files.v1.RemoveFileSystemReply
-	8,  // 15: strake.files.v1.FileSystems.UpgradeFileSystem:output_type -> strake.files.v1.UpgradeFileSystemReply
-	11, // 16: strake.files.v1.FileSystems.ReportFileSystem:output_type -> strake.files.v1.ReportFileSystemReply
-	14, // 17: strake.files.v1.FileSystems.SetDataVolume:output_type -> strake.files.v1.SetDataVolumeReply
-	12, // [12:18] is the sub-list for method output_type
-	6,  // [6:12] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	20, // 2: strake.files.v1.SetQuotasRequest.quotas:type_name -> strake.files.v1.Quota
+	20, // 3: strake.files.v1.ListQuotasReply.quotas:type_name -> strake.files.v1.Quota
+	1,  // 4: strake.files.v1.ReportFileSystemRequest.server:type_name -> strake.files.v1.NameServer
+	14, // 5: strake.files.v1.ReportFileSystemRequest.held:type_name -> strake.files.v1.HeldBySnapshots
+	19, // 6: strake.files.v1.HeldBySnapshots.alone:type_name -> strake.files.v1.HeldBySnapshots.AloneEntry
+	16, // 7: strake.files.v1.ReportFileSystemReply.snapshots:type_name -> strake.files.v1.IndexSnapshot
+	20, // 8: strake.files.v1.ReportFileSystemReply.quotas:type_name -> strake.files.v1.Quota
+	2,  // 9: strake.files.v1.FileSystems.GetFileSystem:input_type -> strake.files.v1.GetFileSystemRequest
+	3,  // 10: strake.files.v1.FileSystems.ListFileSystems:input_type -> strake.files.v1.ListFileSystemsRequest
+	5,  // 11: strake.files.v1.FileSystems.RemoveFileSystem:input_type -> strake.files.v1.RemoveFileSystemRequest
+	7,  // 12: strake.files.v1.FileSystems.UpgradeFileSystem:input_type -> strake.files.v1.UpgradeFileSystemRequest
+	9,  // 13: strake.files.v1.FileSystems.SetQuotas:input_type -> strake.files.v1.SetQuotasRequest
+	11, // 14: strake.files.v1.FileSystems.ListQuotas:input_type -> strake.files.v1.ListQuotasRequest
+	13, // 15: strake.files.v1.FileSystems.ReportFileSystem:input_type -> strake.files.v1.ReportFileSystemRequest
+	17, // 16: strake.files.v1.FileSystems.SetDataVolume:input_type -> strake.files.v1.SetDataVolumeRequest
+	0,  // 17: strake.files.v1.FileSystems.GetFileSystem:output_type -> strake.files.v1.FileSystem
+	4,  // 18: strake.files.v1.FileSystems.ListFileSystems:output_type -> strake.files.v1.ListFileSystemsReply
+	6,  // 19: strake.files.v1.FileSystems.RemoveFileSystem:output_type -> strake.files.v1.RemoveFileSystemReply
+	8,  // 20: strake.files.v1.FileSystems.UpgradeFileSystem:output_type -> strake.files.v1.UpgradeFileSystemReply
+	10, // 21: strake.files.v1.FileSystems.SetQuotas:output_type -> strake.files.v1.SetQuotasReply
+	12, // 22: strake.files.v1.FileSystems.ListQuotas:output_type -> strake.files.v1.ListQuotasReply
+	15, // 23: strake.files.v1.FileSystems.ReportFileSystem:output_type -> strake.files.v1.ReportFileSystemReply
+	18, // 24: strake.files.v1.FileSystems.SetDataVolume:output_type -> strake.files.v1.SetDataVolumeReply
+	17, // [17:25] is the sub-list for method output_type
+	9,  // [9:17] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_filesystems_proto_init() }
@@ -1362,6 +1627,7 @@ func file_filesystems_proto_init() {
 	if File_filesystems_proto != nil {
 		return
 	}
+	file_filequotas_proto_init()
 	file_filesystems_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1369,7 +1635,7 @@ func file_filesystems_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_filesystems_proto_rawDesc), len(file_filesystems_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

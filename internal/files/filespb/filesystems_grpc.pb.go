@@ -25,6 +25,8 @@ const (
 	FileSystems_ListFileSystems_FullMethodName   = "/strake.files.v1.FileSystems/ListFileSystems"
 	FileSystems_RemoveFileSystem_FullMethodName  = "/strake.files.v1.FileSystems/RemoveFileSystem"
 	FileSystems_UpgradeFileSystem_FullMethodName = "/strake.files.v1.FileSystems/UpgradeFileSystem"
+	FileSystems_SetQuotas_FullMethodName         = "/strake.files.v1.FileSystems/SetQuotas"
+	FileSystems_ListQuotas_FullMethodName        = "/strake.files.v1.FileSystems/ListQuotas"
 	FileSystems_ReportFileSystem_FullMethodName  = "/strake.files.v1.FileSystems/ReportFileSystem"
 	FileSystems_SetDataVolume_FullMethodName     = "/strake.files.v1.FileSystems/SetDataVolume"
 )
@@ -39,6 +41,9 @@ type FileSystemsClient interface {
 	RemoveFileSystem(ctx context.Context, in *RemoveFileSystemRequest, opts ...grpc.CallOption) (*RemoveFileSystemReply, error)
 	// UpgradeFileSystem allows the newest format, unless that is done already. It fails while there are old chunk servers.
 	UpgradeFileSystem(ctx context.Context, in *UpgradeFileSystemRequest, opts ...grpc.CallOption) (*UpgradeFileSystemReply, error)
+	// SetQuotas fails until the cell is finalized for release 0.6.0.
+	SetQuotas(ctx context.Context, in *SetQuotasRequest, opts ...grpc.CallOption) (*SetQuotasReply, error)
+	ListQuotas(ctx context.Context, in *ListQuotasRequest, opts ...grpc.CallOption) (*ListQuotasReply, error)
 	// ReportFileSystem is for a name server. It succeeds only while that holds the index volume's lease.
 	ReportFileSystem(ctx context.Context, in *ReportFileSystemRequest, opts ...grpc.CallOption) (*ReportFileSystemReply, error)
 	// SetDataVolume is for a name server. It creates or purges a data volume, unless that is done already.
@@ -93,6 +98,26 @@ func (c *fileSystemsClient) UpgradeFileSystem(ctx context.Context, in *UpgradeFi
 	return out, nil
 }
 
+func (c *fileSystemsClient) SetQuotas(ctx context.Context, in *SetQuotasRequest, opts ...grpc.CallOption) (*SetQuotasReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetQuotasReply)
+	err := c.cc.Invoke(ctx, FileSystems_SetQuotas_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *fileSystemsClient) ListQuotas(ctx context.Context, in *ListQuotasRequest, opts ...grpc.CallOption) (*ListQuotasReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListQuotasReply)
+	err := c.cc.Invoke(ctx, FileSystems_ListQuotas_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *fileSystemsClient) ReportFileSystem(ctx context.Context, in *ReportFileSystemRequest, opts ...grpc.CallOption) (*ReportFileSystemReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportFileSystemReply)
@@ -123,6 +148,9 @@ type FileSystemsServer interface {
 	RemoveFileSystem(context.Context, *RemoveFileSystemRequest) (*RemoveFileSystemReply, error)
 	// UpgradeFileSystem allows the newest format, unless that is done already. It fails while there are old chunk servers.
 	UpgradeFileSystem(context.Context, *UpgradeFileSystemRequest) (*UpgradeFileSystemReply, error)
+	// SetQuotas fails until the cell is finalized for release 0.6.0.
+	SetQuotas(context.Context, *SetQuotasRequest) (*SetQuotasReply, error)
+	ListQuotas(context.Context, *ListQuotasRequest) (*ListQuotasReply, error)
 	// ReportFileSystem is for a name server. It succeeds only while that holds the index volume's lease.
 	ReportFileSystem(context.Context, *ReportFileSystemRequest) (*ReportFileSystemReply, error)
 	// SetDataVolume is for a name server. It creates or purges a data volume, unless that is done already.
@@ -148,6 +176,12 @@ func (UnimplementedFileSystemsServer) RemoveFileSystem(context.Context, *RemoveF
 }
 func (UnimplementedFileSystemsServer) UpgradeFileSystem(context.Context, *UpgradeFileSystemRequest) (*UpgradeFileSystemReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpgradeFileSystem not implemented")
+}
+func (UnimplementedFileSystemsServer) SetQuotas(context.Context, *SetQuotasRequest) (*SetQuotasReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetQuotas not implemented")
+}
+func (UnimplementedFileSystemsServer) ListQuotas(context.Context, *ListQuotasRequest) (*ListQuotasReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListQuotas not implemented")
 }
 func (UnimplementedFileSystemsServer) ReportFileSystem(context.Context, *ReportFileSystemRequest) (*ReportFileSystemReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportFileSystem not implemented")
@@ -248,6 +282,42 @@ func _FileSystems_UpgradeFileSystem_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _FileSystems_SetQuotas_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetQuotasRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FileSystemsServer).SetQuotas(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: FileSystems_SetQuotas_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FileSystemsServer).SetQuotas(ctx, req.(*SetQuotasRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _FileSystems_ListQuotas_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListQuotasRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FileSystemsServer).ListQuotas(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: FileSystems_ListQuotas_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FileSystemsServer).ListQuotas(ctx, req.(*ListQuotasRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _FileSystems_ReportFileSystem_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReportFileSystemRequest)
 	if err := dec(in); err != nil {
@@ -306,6 +376,14 @@ var FileSystems_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UpgradeFileSystem",
 			Handler:    _FileSystems_UpgradeFileSystem_Handler,
+		},
+		{
+			MethodName: "SetQuotas",
+			Handler:    _FileSystems_SetQuotas_Handler,
+		},
+		{
+			MethodName: "ListQuotas",
+			Handler:    _FileSystems_ListQuotas_Handler,
 		},
 		{
 			MethodName: "ReportFileSystem",

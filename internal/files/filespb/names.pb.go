@@ -322,6 +322,8 @@ type Request struct {
 	// A request with a number is done once. The numbers of a slot rise, and it has one request in flight.
 	Slot   uint32 `protobuf:"varint,4,opt,name=slot,proto3" json:"slot,omitempty"`
 	Number uint64 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	// The node checks its writes against the quotas. It says so only when it repeats a request after over_quota.
+	ChecksQuotas bool `protobuf:"varint,6,opt,name=checks_quotas,json=checksQuotas,proto3" json:"checks_quotas,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Request_OpenSession
@@ -348,6 +350,8 @@ type Request struct {
 	//	*Request_GetXattrs
 	//	*Request_SetXattr
 	//	*Request_Reclaim
+	//	*Request_ReportGrowth
+	//	*Request_GetBalances
 	//	*Request_GetChanges
 	Op            isRequest_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
@@ -417,6 +421,13 @@ func (x *Request) GetNumber() uint64 {
 		return x.Number
 	}
 	return 0
+}
+
+func (x *Request) GetChecksQuotas() bool {
+	if x != nil {
+		return x.ChecksQuotas
+	}
+	return false
 }
 
 func (x *Request) GetOp() isRequest_Op {
@@ -642,6 +653,24 @@ func (x *Request) GetReclaim() *Reclaim {
 	return nil
 }
 
+func (x *Request) GetReportGrowth() *ReportGrowth {
+	if x != nil {
+		if x, ok := x.Op.(*Request_ReportGrowth); ok {
+			return x.ReportGrowth
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetGetBalances() *GetBalances {
+	if x != nil {
+		if x, ok := x.Op.(*Request_GetBalances); ok {
+			return x.GetBalances
+		}
+	}
+	return nil
+}
+
 func (x *Request) GetGetChanges() *GetChanges {
 	if x != nil {
 		if x, ok := x.Op.(*Request_GetChanges); ok {
@@ -753,6 +782,14 @@ type Request_Reclaim struct {
 	Reclaim *Reclaim `protobuf:"bytes,33,opt,name=reclaim,proto3,oneof"`
 }
 
+type Request_ReportGrowth struct {
+	ReportGrowth *ReportGrowth `protobuf:"bytes,34,opt,name=report_growth,json=reportGrowth,proto3,oneof"`
+}
+
+type Request_GetBalances struct {
+	GetBalances *GetBalances `protobuf:"bytes,35,opt,name=get_balances,json=getBalances,proto3,oneof"`
+}
+
 type Request_GetChanges struct {
 	GetChanges *GetChanges `protobuf:"bytes,36,opt,name=get_changes,json=getChanges,proto3,oneof"`
 }
@@ -805,6 +842,10 @@ func (*Request_SetXattr) isRequest_Op() {}
 
 func (*Request_Reclaim) isRequest_Op() {}
 
+func (*Request_ReportGrowth) isRequest_Op() {}
+
+func (*Request_GetBalances) isRequest_Op() {}
+
 func (*Request_GetChanges) isRequest_Op() {}
 
 type Reply struct {
@@ -817,6 +858,8 @@ type Reply struct {
 	Names   uint64                 `protobuf:"varint,6,opt,name=names,proto3" json:"names,omitempty"`
 	// If not 0, the directories in replies with this number stay as they are for files.DirectoryLease. It never falls.
 	DirectoryLease uint64            `protobuf:"varint,7,opt,name=directory_lease,json=directoryLease,proto3" json:"directory_lease,omitempty"`
+	HasQuotas      bool              `protobuf:"varint,8,opt,name=has_quotas,json=hasQuotas,proto3" json:"has_quotas,omitempty"`
+	OwnGrowth      uint64            `protobuf:"varint,9,opt,name=own_growth,json=ownGrowth,proto3" json:"own_growth,omitempty"` // the part of used that this session has reported as the growth of removed files
 	Attr           *Attr             `protobuf:"bytes,10,opt,name=attr,proto3" json:"attr,omitempty"`
 	HasExtents     bool              `protobuf:"varint,11,opt,name=has_extents,json=hasExtents,proto3" json:"has_extents,omitempty"` // extents is the whole file
 	Extents        []*Extent         `protobuf:"bytes,12,rep,name=extents,proto3" json:"extents,omitempty"`
@@ -835,10 +878,15 @@ type Reply struct {
 	Claimed        bool              `protobuf:"varint,25,opt,name=claimed,proto3" json:"claimed,omitempty"`  // see SetLocks.claim
 	LockedFiles    []*LockedFile     `protobuf:"bytes,26,rep,name=locked_files,json=lockedFiles,proto3" json:"locked_files,omitempty"`
 	Xattrs         []*Xattr          `protobuf:"bytes,27,rep,name=xattrs,proto3" json:"xattrs,omitempty"`
-	Ended          uint64            `protobuf:"varint,28,opt,name=ended,proto3" json:"ended,omitempty"` // the session that a Reclaim has found open, and whose write leases it has passed on
-	Changes        *Changes          `protobuf:"bytes,33,opt,name=changes,proto3" json:"changes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Ended          uint64            `protobuf:"varint,28,opt,name=ended,proto3" json:"ended,omitempty"`                          // the session that a Reclaim has found open, and whose write leases it has passed on
+	OverQuota      bool              `protobuf:"varint,29,opt,name=over_quota,json=overQuota,proto3" json:"over_quota,omitempty"` // with ENOSPC: a request without checks_quotas is refused for a quota
+	Balances       []*Balance        `protobuf:"bytes,30,rep,name=balances,proto3" json:"balances,omitempty"`
+	// These answer GetBalances.
+	Removed       uint64   `protobuf:"varint,31,opt,name=removed,proto3" json:"removed,omitempty"`   // the part of used in removed files that are still being written
+	Retained      uint64   `protobuf:"varint,32,opt,name=retained,proto3" json:"retained,omitempty"` // other blocks that are kept only for open files; they are not part of used
+	Changes       *Changes `protobuf:"bytes,33,opt,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reply) Reset() {
@@ -916,6 +964,20 @@ func (x *Reply) GetNames() uint64 {
 func (x *Reply) GetDirectoryLease() uint64 {
 	if x != nil {
 		return x.DirectoryLease
+	}
+	return 0
+}
+
+func (x *Reply) GetHasQuotas() bool {
+	if x != nil {
+		return x.HasQuotas
+	}
+	return false
+}
+
+func (x *Reply) GetOwnGrowth() uint64 {
+	if x != nil {
+		return x.OwnGrowth
 	}
 	return 0
 }
@@ -1049,6 +1111,34 @@ func (x *Reply) GetXattrs() []*Xattr {
 func (x *Reply) GetEnded() uint64 {
 	if x != nil {
 		return x.Ended
+	}
+	return 0
+}
+
+func (x *Reply) GetOverQuota() bool {
+	if x != nil {
+		return x.OverQuota
+	}
+	return false
+}
+
+func (x *Reply) GetBalances() []*Balance {
+	if x != nil {
+		return x.Balances
+	}
+	return nil
+}
+
+func (x *Reply) GetRemoved() uint64 {
+	if x != nil {
+		return x.Removed
+	}
+	return 0
+}
+
+func (x *Reply) GetRetained() uint64 {
+	if x != nil {
+		return x.Retained
 	}
 	return 0
 }
@@ -3249,6 +3339,197 @@ func (x *Evict) GetInode() uint64 {
 	return 0
 }
 
+// ReportGrowth replaces what the session has reported before, and asks for the balances that result.
+type ReportGrowth struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // rises with each report
+	Files         []*Growth              `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	Accounts      []*Account             `protobuf:"bytes,3,rep,name=accounts,proto3" json:"accounts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportGrowth) Reset() {
+	*x = ReportGrowth{}
+	mi := &file_names_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportGrowth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportGrowth) ProtoMessage() {}
+
+func (x *ReportGrowth) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportGrowth.ProtoReflect.Descriptor instead.
+func (*ReportGrowth) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *ReportGrowth) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ReportGrowth) GetFiles() []*Growth {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ReportGrowth) GetAccounts() []*Account {
+	if x != nil {
+		return x.Accounts
+	}
+	return nil
+}
+
+// Growth describes an open file that takes more space than the index shows.
+type Growth struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Uid           uint32                 `protobuf:"varint,3,opt,name=uid,proto3" json:"uid,omitempty"`
+	Gid           uint32                 `protobuf:"varint,4,opt,name=gid,proto3" json:"gid,omitempty"`
+	Blocks        uint64                 `protobuf:"varint,5,opt,name=blocks,proto3" json:"blocks,omitempty"` // all that it has
+	Added         uint64                 `protobuf:"varint,6,opt,name=added,proto3" json:"added,omitempty"`   // by how many it has grown since that version
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Growth) Reset() {
+	*x = Growth{}
+	mi := &file_names_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Growth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Growth) ProtoMessage() {}
+
+func (x *Growth) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Growth.ProtoReflect.Descriptor instead.
+func (*Growth) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Growth) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *Growth) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Growth) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *Growth) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
+func (x *Growth) GetBlocks() uint64 {
+	if x != nil {
+		return x.Blocks
+	}
+	return 0
+}
+
+func (x *Growth) GetAdded() uint64 {
+	if x != nil {
+		return x.Added
+	}
+	return 0
+}
+
+// GetBalances needs no session. Without accounts, it asks for all that have files or a quota.
+type GetBalances struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Accounts      []*Account             `protobuf:"bytes,1,rep,name=accounts,proto3" json:"accounts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetBalances) Reset() {
+	*x = GetBalances{}
+	mi := &file_names_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetBalances) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetBalances) ProtoMessage() {}
+
+func (x *GetBalances) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetBalances.ProtoReflect.Descriptor instead.
+func (*GetBalances) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *GetBalances) GetAccounts() []*Account {
+	if x != nil {
+		return x.Accounts
+	}
+	return nil
+}
+
 // GetChanges asks which inodes other sessions have changed after a clock.
 type GetChanges struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3259,7 +3540,7 @@ type GetChanges struct {
 
 func (x *GetChanges) Reset() {
 	*x = GetChanges{}
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3552,7 @@ func (x *GetChanges) String() string {
 func (*GetChanges) ProtoMessage() {}
 
 func (x *GetChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3565,7 @@ func (x *GetChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChanges.ProtoReflect.Descriptor instead.
 func (*GetChanges) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{39}
+	return file_names_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetChanges) GetAfter() uint64 {
@@ -3306,7 +3587,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_names_proto_msgTypes[40]
+	mi := &file_names_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3318,7 +3599,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[40]
+	mi := &file_names_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3331,7 +3612,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{40}
+	return file_names_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Changes) GetUnknown() bool {
@@ -3364,7 +3645,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_names_proto_msgTypes[41]
+	mi := &file_names_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3657,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[41]
+	mi := &file_names_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3670,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{41}
+	return file_names_proto_rawDescGZIP(), []int{44}
 }
 
 type Node struct {
@@ -3406,7 +3687,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_names_proto_msgTypes[42]
+	mi := &file_names_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3699,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[42]
+	mi := &file_names_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3712,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{42}
+	return file_names_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Node) GetSession() uint64 {
@@ -3480,7 +3761,7 @@ var File_names_proto protoreflect.FileDescriptor
 
 const file_names_proto_rawDesc = "" +
 	"\n" +
-	"\vnames.proto\x12\x0fstrake.files.v1\"l\n" +
+	"\vnames.proto\x12\x0fstrake.files.v1\x1a\x10filequotas.proto\"l\n" +
 	"\x16StartNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -3490,14 +3771,15 @@ const file_names_proto_rawDesc = "" +
 	"\x15StopNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13StopNameServerReply\"\xf7\v\n" +
+	"\x13StopNameServerReply\"\xa5\r\n" +
 	"\aRequest\x12\x1f\n" +
 	"\vfile_system\x18\x01 \x01(\x04R\n" +
 	"fileSystem\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x18\n" +
 	"\asession\x18\x03 \x01(\x04R\asession\x12\x12\n" +
 	"\x04slot\x18\x04 \x01(\rR\x04slot\x12\x16\n" +
-	"\x06number\x18\x05 \x01(\x04R\x06number\x12E\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\x12#\n" +
+	"\rchecks_quotas\x18\x06 \x01(\bR\fchecksQuotas\x12E\n" +
 	"\fopen_session\x18\n" +
 	" \x01(\v2 .strake.files.v1.OpenNodeSessionH\x00R\vopenSession\x12H\n" +
 	"\rclose_session\x18\v \x01(\v2!.strake.files.v1.CloseNodeSessionH\x00R\fcloseSession\x12>\n" +
@@ -3526,10 +3808,12 @@ const file_names_proto_rawDesc = "" +
 	"\n" +
 	"get_xattrs\x18\x1f \x01(\v2\x1a.strake.files.v1.GetXattrsH\x00R\tgetXattrs\x128\n" +
 	"\tset_xattr\x18  \x01(\v2\x19.strake.files.v1.SetXattrH\x00R\bsetXattr\x124\n" +
-	"\areclaim\x18! \x01(\v2\x18.strake.files.v1.ReclaimH\x00R\areclaim\x12>\n" +
+	"\areclaim\x18! \x01(\v2\x18.strake.files.v1.ReclaimH\x00R\areclaim\x12D\n" +
+	"\rreport_growth\x18\" \x01(\v2\x1d.strake.files.v1.ReportGrowthH\x00R\freportGrowth\x12A\n" +
+	"\fget_balances\x18# \x01(\v2\x1c.strake.files.v1.GetBalancesH\x00R\vgetBalances\x12>\n" +
 	"\vget_changes\x18$ \x01(\v2\x1b.strake.files.v1.GetChangesH\x00R\n" +
 	"getChangesB\x04\n" +
-	"\x02op\"\xfa\a\n" +
+	"\x02op\"\xc3\t\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
@@ -3537,7 +3821,11 @@ const file_names_proto_rawDesc = "" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x12\x12\n" +
 	"\x04used\x18\x05 \x01(\x04R\x04used\x12\x14\n" +
 	"\x05names\x18\x06 \x01(\x04R\x05names\x12'\n" +
-	"\x0fdirectory_lease\x18\a \x01(\x04R\x0edirectoryLease\x12)\n" +
+	"\x0fdirectory_lease\x18\a \x01(\x04R\x0edirectoryLease\x12\x1d\n" +
+	"\n" +
+	"has_quotas\x18\b \x01(\bR\thasQuotas\x12\x1d\n" +
+	"\n" +
+	"own_growth\x18\t \x01(\x04R\townGrowth\x12)\n" +
 	"\x04attr\x18\n" +
 	" \x01(\v2\x15.strake.files.v1.AttrR\x04attr\x12\x1f\n" +
 	"\vhas_extents\x18\v \x01(\bR\n" +
@@ -3558,7 +3846,12 @@ const file_names_proto_rawDesc = "" +
 	"\aclaimed\x18\x19 \x01(\bR\aclaimed\x12>\n" +
 	"\flocked_files\x18\x1a \x03(\v2\x1b.strake.files.v1.LockedFileR\vlockedFiles\x12.\n" +
 	"\x06xattrs\x18\x1b \x03(\v2\x16.strake.files.v1.XattrR\x06xattrs\x12\x14\n" +
-	"\x05ended\x18\x1c \x01(\x04R\x05ended\x122\n" +
+	"\x05ended\x18\x1c \x01(\x04R\x05ended\x12\x1d\n" +
+	"\n" +
+	"over_quota\x18\x1d \x01(\bR\toverQuota\x124\n" +
+	"\bbalances\x18\x1e \x03(\v2\x18.strake.files.v1.BalanceR\bbalances\x12\x18\n" +
+	"\aremoved\x18\x1f \x01(\x04R\aremoved\x12\x1a\n" +
+	"\bretained\x18  \x01(\x04R\bretained\x122\n" +
 	"\achanges\x18! \x01(\v2\x18.strake.files.v1.ChangesR\achanges\"\x9c\x02\n" +
 	"\x04Attr\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
@@ -3741,7 +4034,20 @@ const file_names_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\"5\n" +
 	"\x05Evict\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x04R\x06blocks\x12\x14\n" +
-	"\x05inode\x18\x02 \x01(\x04R\x05inode\"\"\n" +
+	"\x05inode\x18\x02 \x01(\x04R\x05inode\"\x8b\x01\n" +
+	"\fReportGrowth\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12-\n" +
+	"\x05files\x18\x02 \x03(\v2\x17.strake.files.v1.GrowthR\x05files\x124\n" +
+	"\baccounts\x18\x03 \x03(\v2\x18.strake.files.v1.AccountR\baccounts\"\x8a\x01\n" +
+	"\x06Growth\x12\x14\n" +
+	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x10\n" +
+	"\x03uid\x18\x03 \x01(\rR\x03uid\x12\x10\n" +
+	"\x03gid\x18\x04 \x01(\rR\x03gid\x12\x16\n" +
+	"\x06blocks\x18\x05 \x01(\x04R\x06blocks\x12\x14\n" +
+	"\x05added\x18\x06 \x01(\x04R\x05added\"C\n" +
+	"\vGetBalances\x124\n" +
+	"\baccounts\x18\x01 \x03(\v2\x18.strake.files.v1.AccountR\baccounts\"\"\n" +
 	"\n" +
 	"GetChanges\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"W\n" +
@@ -3775,7 +4081,7 @@ func file_names_proto_rawDescGZIP() []byte {
 }
 
 var file_names_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_names_proto_goTypes = []any{
 	(Commit_Stage)(0),              // 0: strake.files.v1.Commit.Stage
 	(AwaitLock_Mode)(0),            // 1: strake.files.v1.AwaitLock.Mode
@@ -3818,10 +4124,15 @@ var file_names_proto_goTypes = []any{
 	(*LockedFile)(nil),             // 38: strake.files.v1.LockedFile
 	(*Grant)(nil),                  // 39: strake.files.v1.Grant
 	(*Evict)(nil),                  // 40: strake.files.v1.Evict
-	(*GetChanges)(nil),             // 41: strake.files.v1.GetChanges
-	(*Changes)(nil),                // 42: strake.files.v1.Changes
-	(*ListNodes)(nil),              // 43: strake.files.v1.ListNodes
-	(*Node)(nil),                   // 44: strake.files.v1.Node
+	(*ReportGrowth)(nil),           // 41: strake.files.v1.ReportGrowth
+	(*Growth)(nil),                 // 42: strake.files.v1.Growth
+	(*GetBalances)(nil),            // 43: strake.files.v1.GetBalances
+	(*GetChanges)(nil),             // 44: strake.files.v1.GetChanges
+	(*Changes)(nil),                // 45: strake.files.v1.Changes
+	(*ListNodes)(nil),              // 46: strake.files.v1.ListNodes
+	(*Node)(nil),                   // 47: strake.files.v1.Node
+	(*Balance)(nil),                // 48: strake.files.v1.Balance
+	(*Account)(nil),                // 49: strake.files.v1.Account
 }
 var file_names_proto_depIdxs = []int32{
 	14, // 0: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
@@ -3838,7 +4149,7 @@ var file_names_proto_depIdxs = []int32{
 	29, // 11: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
 	39, // 12: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
 	40, // 13: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
-	43, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
+	46, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
 	31, // 15: strake.files.v1.Request.watch:type_name -> strake.files.v1.Watch
 	30, // 16: strake.files.v1.Request.release:type_name -> strake.files.v1.Release
 	34, // 17: strake.files.v1.Request.await_lock:type_name -> strake.files.v1.AwaitLock
@@ -3848,46 +4159,52 @@ var file_names_proto_depIdxs = []int32{
 	27, // 21: strake.files.v1.Request.get_xattrs:type_name -> strake.files.v1.GetXattrs
 	28, // 22: strake.files.v1.Request.set_xattr:type_name -> strake.files.v1.SetXattr
 	36, // 23: strake.files.v1.Request.reclaim:type_name -> strake.files.v1.Reclaim
-	41, // 24: strake.files.v1.Request.get_changes:type_name -> strake.files.v1.GetChanges
-	8,  // 25: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
-	9,  // 26: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
-	11, // 27: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
-	12, // 28: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
-	10, // 29: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
-	13, // 30: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
-	44, // 31: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
-	32, // 32: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
-	33, // 33: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
-	38, // 34: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
-	26, // 35: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
-	42, // 36: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
-	8,  // 37: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	10, // 38: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	10, // 39: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	26, // 40: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
-	9,  // 41: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	11, // 42: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 43: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	25, // 44: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
-	25, // 45: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
-	33, // 46: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
-	1,  // 47: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
-	33, // 48: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
-	33, // 49: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
-	38, // 50: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
-	33, // 51: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
-	33, // 52: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
-	2,  // 53: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	4,  // 54: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	6,  // 55: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	3,  // 56: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	5,  // 57: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	7,  // 58: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	56, // [56:59] is the sub-list for method output_type
-	53, // [53:56] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	41, // 24: strake.files.v1.Request.report_growth:type_name -> strake.files.v1.ReportGrowth
+	43, // 25: strake.files.v1.Request.get_balances:type_name -> strake.files.v1.GetBalances
+	44, // 26: strake.files.v1.Request.get_changes:type_name -> strake.files.v1.GetChanges
+	8,  // 27: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
+	9,  // 28: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
+	11, // 29: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
+	12, // 30: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
+	10, // 31: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
+	13, // 32: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
+	47, // 33: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
+	32, // 34: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
+	33, // 35: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
+	38, // 36: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
+	26, // 37: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
+	48, // 38: strake.files.v1.Reply.balances:type_name -> strake.files.v1.Balance
+	45, // 39: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
+	8,  // 40: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	10, // 41: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	10, // 42: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	26, // 43: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
+	9,  // 44: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	11, // 45: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 46: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	25, // 47: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
+	25, // 48: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
+	33, // 49: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 50: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	33, // 51: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	33, // 52: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	38, // 53: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
+	33, // 54: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	33, // 55: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	42, // 56: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
+	49, // 57: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
+	49, // 58: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
+	2,  // 59: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 60: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 61: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 62: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 63: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 64: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	62, // [62:65] is the sub-list for method output_type
+	59, // [59:62] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }
@@ -3895,6 +4212,7 @@ func file_names_proto_init() {
 	if File_names_proto != nil {
 		return
 	}
+	file_filequotas_proto_init()
 	file_names_proto_msgTypes[4].OneofWrappers = []any{
 		(*Request_OpenSession)(nil),
 		(*Request_CloseSession)(nil),
@@ -3920,6 +4238,8 @@ func file_names_proto_init() {
 		(*Request_GetXattrs)(nil),
 		(*Request_SetXattr)(nil),
 		(*Request_Reclaim)(nil),
+		(*Request_ReportGrowth)(nil),
+		(*Request_GetBalances)(nil),
 		(*Request_GetChanges)(nil),
 	}
 	file_names_proto_msgTypes[23].OneofWrappers = []any{}
@@ -3930,7 +4250,7 @@ func file_names_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_names_proto_rawDesc), len(file_names_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   43,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

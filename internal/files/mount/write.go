@@ -127,14 +127,15 @@ func (f *fileSystem) dropPrivileges(ctx context.Context, h *handle) error {
 	return h.DropPrivileges(ctx)
 }
 
-// Fallocate only extends a file. No space can be reserved, because every write takes new blocks.
+// Fallocate checks that the range would fit now, and extends the file.
+// No space can be reserved, because every write takes new blocks.
 func (f *fileSystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	if in.Mode&^unix.FALLOC_FL_KEEP_SIZE != 0 {
 		return fuse.ENOTSUP
 	}
 	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error {
-		if in.Mode != 0 {
-			return nil
+		if err := h.CheckRoom(ctx, in.Offset, in.Length); err != nil || in.Mode != 0 {
+			return err
 		}
 		defer f.recordFile(h.inode)
 		size := in.Offset + in.Length

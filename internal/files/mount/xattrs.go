@@ -17,6 +17,9 @@ import (
 // whether that has any extended ones.
 
 func (f *fileSystem) GetXAttr(_ <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
+	if name == files.QuotaXattr {
+		return f.showQuotas(in, dest)
+	}
 	if !strings.HasPrefix(name, files.XattrPrefix) {
 		return 0, fuse.ENOTSUP
 	}

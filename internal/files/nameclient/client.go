@@ -118,6 +118,12 @@ func (c *Client) attempt(ctx context.Context, server *filespb.NameServer, r *fil
 	if r.GetCommit() != nil {
 		return c.attemptCommit(ctx, server, addressed)
 	}
+	reply, err := c.cfg.Cell.Call(ctx, server.Address, addressed)
+	if !reply.GetOverQuota() {
+		return reply, err
+	}
+	addressed = proto.CloneOf(addressed)
+	addressed.ChecksQuotas = true // Only now is the name server known to accept that field.
 	return c.cfg.Cell.Call(ctx, server.Address, addressed)
 }
 

@@ -46,7 +46,11 @@ func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.
 		s.unlock(session, in.number)
 	}
 	reply.Attr = in.attr()
-	return s.enforceLimits(&before, &in)
+	errno = s.enforceLimits(&before, &in)
+	if errno == 0 {
+		s.Books.Committed(session, in.number)
+	}
+	return errno
 }
 
 // enforceLimits refuses a commit that has grown a file past a limit. One that frees space always succeeds, so that a

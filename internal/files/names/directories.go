@@ -118,6 +118,9 @@ func (s *State) create(session files.Session, r *filespb.Create, reply *filespb.
 	if dir.mode&syscall.S_ISGID != 0 {
 		in.gid = dir.gid
 	}
+	if !s.mayName(&in) || in.is(syscall.S_IFREG) && !s.mayLock(&in) {
+		return syscall.EDQUOT
+	}
 	if errno := s.initialize(session, &in, &dir, r.Target); errno != 0 {
 		return errno
 	}
@@ -178,6 +181,8 @@ func (s *State) addLink(r *filespb.Link, reply *filespb.Reply) syscall.Errno {
 		return syscall.EMLINK
 	case s.full() || s.NoRoom:
 		return syscall.ENOSPC
+	case !s.mayName(&in):
+		return syscall.EDQUOT
 	}
 	s.names++
 	in.extraLinks++

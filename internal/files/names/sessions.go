@@ -67,6 +67,7 @@ func (s *State) endSession(session files.Session) {
 	}
 	s.endSharing(session)
 	s.delete(sessionKey(session))
+	s.Books.EndSession(session)
 }
 
 // endSharing removes the rows that only a session which shares its locks has.

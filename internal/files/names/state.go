@@ -11,6 +11,7 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
 	"strake/internal/files/lapse"
+	"strake/internal/files/quota"
 	"strake/internal/plantedbug"
 )
 
@@ -25,6 +26,8 @@ type State struct {
 	CacheLimit uint64
 	// NoRoom says that the cell or the quota has no room for the index to grow. New names and attributes are then refused.
 	NoRoom bool
+	// Books follow the rows. The name server gives them the quotas.
+	Books *quota.Books
 	// Feed has the last changes, including those that are not durable yet.
 	Feed *changefeed.Feed
 
@@ -32,15 +35,16 @@ type State struct {
 	// lapsed is not undone with a transaction, so it changes only when that can no longer fail.
 	lapsed lapse.Table
 
-	author files.Session // whose kernel knows what the current transaction does, or 0
-	now    int64         // the time of the current request, in Unix nanoseconds
-	log    []byte        // the encoded entries of all transactions since Take
-	undo   []kv.Entry    // the entries that reverse the current transaction, in the order of its changes
+	author       files.Session // whose kernel knows what the current transaction does, or 0
+	checksQuotas bool          // as in the current request
+	now          int64         // the time of the current request, in Unix nanoseconds
+	log          []byte        // the encoded entries of all transactions since Take
+	undo         []kv.Entry    // the entries that reverse the current transaction, in the order of its changes
 }
 
 // NewState returns a State that continues from a View.
 func NewState(v *View) *State {
-	return &State{View: v.clone(), Cleaning: map[files.VolumeNumber]bool{}, Feed: changefeed.New(v.clock)}
+	return &State{View: v.clone(), Cleaning: map[files.VolumeNumber]bool{}, Books: v.countFiles(), Feed: changefeed.New(v.clock)}
 }
 
 func (v *View) clone() View { return View{v.Settings, v.header, v.tree.Copy()} }
@@ -89,7 +93,7 @@ func (s *State) putInode(in *inode)    { s.put(inodeKey(in.number), in.encode())
 func (s *State) putVolume(v volume)    { s.put(volumeKey(v.number), v.encode()) }
 
 func (s *State) apply(e kv.Entry) {
-	s.undo = append(s.undo, s.tree.Apply(e))
+	s.undo = append(s.undo, s.store(e))
 	s.log = e.Append(s.log)
 }
 
@@ -101,7 +105,7 @@ func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 	errno := change()
 	if errno != 0 {
 		for _, e := range slices.Backward(s.undo) {
-			s.tree.Apply(e)
+			s.store(e)
 		}
 		s.log = s.log[:logged]
 	} else {
@@ -135,7 +139,7 @@ func Numbered(r *filespb.Request) bool {
 // Change carries out a request that is not one for Read, at a time in Unix nanoseconds. The reply may be sent
 // once the state is durable.
 func (s *State) Change(r *filespb.Request, now int64) *filespb.Reply {
-	s.now = now
+	s.now, s.checksQuotas = now, r.ChecksQuotas
 	_, open := s.Owner(files.Session(r.Session))
 	switch {
 	case !open && r.GetOpenSession() == nil:
@@ -165,7 +169,9 @@ func (s *State) executeOnce(r *filespb.Request) *filespb.Reply {
 		if proto.Unmarshal([]byte(stored.text()), reply) != nil {
 			return refusal(syscall.EIO)
 		}
-		return reply
+		if asksAnew := reply.OverQuota && r.ChecksQuotas; !asksAnew {
+			return reply
+		}
 	}
 	reply := s.execute(r)
 	encoded, _ := proto.Marshal(reply) // It has no text that could be invalid.
@@ -180,6 +186,9 @@ func (s *State) execute(r *filespb.Request) *filespb.Reply {
 	}
 	errno := s.transact(func() syscall.Errno { return s.dispatch(r, reply) })
 	s.author = 0
+	if errno == syscall.EDQUOT && !r.ChecksQuotas { // Releases before 0.6.0 do not know that error.
+		return &filespb.Reply{Errno: uint32(syscall.ENOSPC), OverQuota: true}
+	}
 	if errno != 0 {
 		return &filespb.Reply{Errno: uint32(errno), Holder: reply.Holder}
 	}

@@ -59,6 +59,9 @@ func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *fi
 	if errno != 0 {
 		return errno
 	}
+	if in.writer != session && !s.mayLock(&in) {
+		return syscall.EDQUOT
+	}
 	if holder := s.keptFrom(session, &in); holder != 0 {
 		reply.Holder = s.Holder(holder, in.number)
 		return syscall.EBUSY

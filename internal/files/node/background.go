@@ -26,6 +26,7 @@ func (fs *FS) heartbeats() {
 			fs.cfg.Log.Error("the file system was removed", "err", err)
 			return
 		}
+		_ = fs.open.ReportGrowth(fs.tasks.Context()) // It is repeated after the next heartbeat.
 	}
 }
 

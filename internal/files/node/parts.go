@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"syscall"
 
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/locktable"
@@ -12,6 +14,7 @@ import (
 	"strake/internal/files/node/connection"
 	"strake/internal/files/node/openfile"
 	"strake/internal/files/node/suspended"
+	"strake/internal/files/quota"
 )
 
 // This file passes on what a node's users need of its parts, which document it.
@@ -84,4 +87,18 @@ func (fs *FS) LastUsage() Usage {
 // Stage is [blockio.IO.Stage].
 func (fs *FS) Stage(ctx context.Context, data []byte) (*Staged, error) {
 	return fs.blocks.Stage(ctx, data)
+}
+
+// Balances returns what some accounts use, and their limits. It fails with EOPNOTSUPP on a snapshot, and
+// if the name server knows no quotas.
+func (fs *FS) Balances(ctx context.Context, accounts []quota.Account) ([]*filespb.Balance, error) {
+	r := &filespb.GetBalances{}
+	for _, a := range accounts {
+		r.Accounts = append(r.Accounts, a.Message())
+	}
+	reply, err := fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_GetBalances{GetBalances: r}}, nil)
+	if err == syscall.EROFS || errs.KindOf(err) == errs.Version {
+		return nil, syscall.EOPNOTSUPP
+	}
+	return reply.GetBalances(), err
 }

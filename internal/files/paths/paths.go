@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"strake/internal/errs"
 	"strake/internal/files/node"
 )
 
@@ -37,6 +38,9 @@ type Walker struct {
 	// StrictLinks makes a link whose target ends with a slash lead only to a directory, as in Linux.
 	// Released calls ignore that slash.
 	StrictLinks bool
+	// LinkOwner, if not nil, returns the rights of a link's owner. The rest of a path after another
+	// user's link then needs those too.
+	LinkOwner func(link node.Attr) User
 }
 
 // may checks that the user has some rights to an inode.
@@ -74,12 +78,16 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 	dirs := []node.Attr{root} // from the top down to where the walk is
 	parts := split(path)      // what is left of the path
 	links := 0
+	var guides []User // the other users whose links the walk has followed
 	for len(parts) > 0 {
 		p := place{dir: dirs[len(dirs)-1], name: parts[0]}
 		parts = parts[1:]
 		last := len(parts) == 0
 		if p.name == "." {
 			continue
+		}
+		if err := mayAllSearch(guides, p.dir); err != nil {
+			return place{}, err
 		}
 		if p.name == ".." {
 			if len(dirs) == 1 {
@@ -96,6 +104,9 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 			return place{}, err
 		case is(p.attr, syscall.S_IFLNK) && (follow || !last):
 			links++
+			if w.LinkOwner != nil && p.attr.UID != w.User.UID {
+				guides = append(guides, w.LinkOwner(p.attr))
+			}
 			parts, err = w.follow(ctx, p.attr, parts, links)
 			if err != nil {
 				return place{}, err
@@ -109,6 +120,16 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 		}
 	}
 	return place{attr: dirs[len(dirs)-1]}, nil
+}
+
+func mayAllSearch(linkOwners []User, dir node.Attr) error {
+	for _, owner := range linkOwners {
+		if owner.may(dir, search) != nil {
+			return errs.New(errs.PermissionDenied, "", "a symbolic link of user %d leads through a directory which that user may not enter", owner.UID).
+				WithHint("if that is intended, give the path without the link")
+		}
+	}
+	return nil
 }
 
 func (w Walker) lookup(ctx context.Context, dir node.Attr, name string) (node.Attr, error) {

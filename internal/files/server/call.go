@@ -42,6 +42,7 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 		reply.DirectoryLease = s.leaseDirectories(r, reply)
 	}
 	s.raiseVersions(reply)
+	s.addSpace(files.Session(r.Session), reply)
 	return reply, nil
 }
 
@@ -141,6 +142,8 @@ func (s *Server) confirmFormat(ctx context.Context, version uint32) error {
 func (s *Server) changeOrWait(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, flushed <-chan struct{}, err error) {
 	session := files.Session(r.Session)
 	switch {
+	case r.GetGetBalances() != nil:
+		reply, err = s.getBalances(ctx, r.GetGetBalances().Accounts)
 	case r.GetAwaitLock() != nil:
 		reply, err = s.awaitLock(ctx, session, r.GetAwaitLock())
 	case r.GetOpen().GetWrite() && s.durable.Load().UsesWriteLeases(session):
@@ -167,6 +170,8 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	}
 	apply := func() { reply = s.state.Change(r, s.cfg.RT.Now().UnixNano()) }
 	switch {
+	case r.GetReportGrowth() != nil:
+		reply = s.reportGrowth(id, r.GetReportGrowth())
 	case r.GetSetLocks() != nil:
 		reply = s.setLocks(r, s.cfg.RT.Now())
 	default:

@@ -74,7 +74,7 @@ func (s *Server) reportIfDue() func() {
 func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileSystemReply, error) {
 	began := s.cfg.RT.Now()
 	request := &filespb.ReportFileSystemRequest{Id: s.cfg.ID, Epoch: s.epoch, Server: s.status(), Floor: floor}
-	request.Held = s.held.Load()
+	request.Held, request.QuotaStamp = s.held.Load(), s.quotaStamp()
 	if !s.lastReply().GetTakesHeld() {
 		omitNewFields(request)
 	}
@@ -93,6 +93,9 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fromCell = reply
+	if reply.QuotaStamp != request.QuotaStamp {
+		s.learnQuotas(reply)
+	}
 	s.settings = names.Settings{Bytes: reply.SizeBytes, Cache: reply.Cache, AllowedFormat: reply.Format}
 	if s.state != nil {
 		s.applyReport()
@@ -140,7 +143,7 @@ func (s *Server) status() *filespb.NameServer {
 	}
 	if view := s.durable.Load(); view != nil {
 		out.Ready = true
-		out.UsedBytes = view.UsedBytes()
+		out.UsedBytes = view.UsedBytes() + s.state.Books.Removed()*files.BlockSize
 		out.Names = view.Names()
 		out.IndexBytes = uint64(view.Tree().Bytes())
 		out.Format = view.Format()

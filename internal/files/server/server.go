@@ -74,6 +74,7 @@ type Server struct {
 	problem     string                         // why the server cannot load or write the index, for the reports
 	fromCell    *filespb.ReportFileSystemReply // the leader's reply to the last report
 	settings    names.Settings                 // from that reply
+	quotas      knownQuotas
 }
 
 // New returns a Server that ends with ctx. The caller must call Run.
@@ -155,11 +156,13 @@ func (s *Server) start(index files.Volume) error {
 
 // install makes a loaded index the server's state. Each session in it gets its full time to find the new server.
 func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
+	view := names.NewView(tree, names.Settings{})
+	state := names.NewState(view) // It counts all files, which must not hold the reports up.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	view := names.NewView(tree, s.settings)
-	s.journal = j
-	s.state = names.NewState(view)
+	view.Settings, state.Settings = s.settings, s.settings
+	s.journal, s.state = j, state
+	state.Books.SetQuotas(s.quotas.list)
 	s.applyReport()
 	s.rewind = s.fromCell.Rewind
 	if s.state.Rewound(s.rewind, s.cfg.RT.Now().UnixNano()) {

@@ -155,5 +155,5 @@ func (s *Server) admitReadOnly(r *filespb.Request) bool {
 	ofReader := !open || strings.HasPrefix(owner, readOnlyMark)
 	beat := r.GetHeartbeat()
 	onlySession := r.GetCloseSession() != nil || beat != nil && len(beat.Discarded) == 0
-	return names.Reads(r) || ofReader && onlySession
+	return names.Reads(r) || r.GetGetBalances() != nil || ofReader && onlySession
 }

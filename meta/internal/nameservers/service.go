@@ -162,6 +162,7 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache, TakesHeld: true, Format: c.format(view, v)}
 	reply.IndexFull, reply.SetBackTo = c.leader.Space.IndexFull(view, v), setBackTo
 	c.addDamage(view, v, reply)
+	addQuotas(view, v, r.GetQuotaStamp(), reply)
 	if v.FileSystem.Cache && r.GetServer().GetReady() {
 		reply.CacheLimitBytes = c.cacheLimit(view, v, r.GetServer().GetUsedBytes())
 	}

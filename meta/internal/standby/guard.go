@@ -50,6 +50,8 @@ func usesOf(view *state.View, request any) (uses []use) {
 		return named(r.Tenant, r.Name, creates)
 	case *pb.ResizeVolumeRequest:
 		return named(r.Tenant, r.Name, changes)
+	case *filespb.SetQuotasRequest:
+		return named(r.Tenant, r.Volume, changes)
 	case *pb.RollbackVolumeRequest:
 		return named(r.Tenant, r.Volume, changes)
 	case *pb.AdoptSnapshotRequest:

@@ -74,6 +74,8 @@ func typed(err error, op string) error {
 		e.Hint = "a snapshot cannot be changed"
 	case syscall.ENOSPC:
 		e.Hint = "remove files, or raise the size with `strake fs set`"
+	case syscall.EDQUOT:
+		e.Hint = "remove files, or raise the owner's quota with `strake fs quota set`"
 	case syscall.EBUSY:
 		e.Hint = "a file is written by one node at a time; the agent's log names the other"
 	case syscall.EXDEV:

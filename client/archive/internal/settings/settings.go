@@ -17,6 +17,8 @@ type Settings struct {
 	Tenant   *Tenant         `json:"tenant,omitempty"`
 	Classes  []client.Class  `json:"classes,omitempty"`  // that those use, unless they are built in
 	Policies []client.Policy `json:"policies,omitempty"` // the one that covers it
+	// Quotas is empty but not nil for a file system that has none.
+	Quotas []Quota `json:"quotas,omitzero"`
 	// ByTenant says that a tenant has written them, which may not read policies.
 	ByTenant bool `json:"by_tenant,omitempty"`
 }
@@ -59,6 +61,9 @@ func Record(ctx context.Context, cell *client.Cell, n layout.VolumeName, isRun b
 	n.Snapshot = ""
 	if v, err := cell.Volume(ctx, n.String()); err == nil && !isRun {
 		s.Volume, policy, used = Volume{v.K, v.M, v.Class, v.Tier, v.Limit, v.GuaranteedBytes > 0}, v.Name, []string{v.Class}
+		if v.FileSystem {
+			s.Quotas = quotasOf(ctx, cell, n)
+		}
 	}
 	if t, err := cell.LookUpTenant(ctx, n.Tenant); err == nil {
 		s.Tenant, used = OfTenant(t), append(used, t.Classes...)

@@ -2,6 +2,7 @@ package standby
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
 	"google.golang.org/grpc"
@@ -10,7 +11,9 @@ import (
 	"strake/client/archive/internal/filetree"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
+	"strake/client/archive/internal/settings"
 	"strake/client/archive/internal/transfer"
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
@@ -60,6 +63,10 @@ func (t target) updateVolume(ctx context.Context, a archived, earlier []archived
 }
 
 func (t target) updateFileSystem(ctx context.Context, a archived, earlier []archived) error {
+	// A cell that is not finalized gets the files now, and the quotas with a later step.
+	if err := settings.Decode(a.Settings).RestoreQuotas(ctx, t.cell, t.name); err != nil && !errors.Is(err, errs.Version) {
+		return err
+	}
 	if len(earlier) > 0 && earlier[0].Images[0].Digest == a.Images[0].Digest && earlier[0].FileSystem.Size == a.FileSystem.Size {
 		return nil
 	}

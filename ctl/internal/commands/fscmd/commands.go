@@ -24,7 +24,7 @@ type app struct{ *cli.App }
 func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{cli.Group("fs", "manage file systems that many nodes read and write",
-		a.createCommand(), a.listCommand(), a.showCommand(), a.usageCommand(), a.locksCommand(), a.setCommand(), a.upgradeCommand(),
+		a.createCommand(), a.listCommand(), a.showCommand(), a.usageCommand(), a.quotaCommand(), a.locksCommand(), a.setCommand(), a.upgradeCommand(),
 		a.removeCommand(), a.checkCommand(), a.repairCommand())}
 }
 
@@ -143,6 +143,9 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 		return err
 	}
 	out := shown{FileSystemInfo: fs, NodeList: listNodes(ctx, cell, fs)}
+	if out.NodeList != nil {
+		out.openSpace = openSpaceIn(askBalances(ctx, cell, fs))
+	}
 	return a.Print(out, func(w io.Writer) {
 		lines := [][2]string{
 			{"name", fs.Name}, {"kind", kind(fs)}, {"size", sizeText(fs.Size)}, {"used", reported(fs, sizeText(fs.UsedBytes))},
@@ -150,6 +153,7 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 			{"snapshots", fmt.Sprint(fs.Snapshots)}, {"geometry", fmt.Sprintf("%d+%d", fs.K, fs.M)}, {"class", fs.Class}, {"tier", fs.Tier},
 			{"format", formatText(fs)}, {"health", fs.Health}, {"state", fs.State}, {"name server", reported(fs, fmt.Sprint("on chunk server ", fs.Server))},
 		}
+		lines = append(lines, out.openSpace.lines()...)
 		if fs.Problem != "" {
 			lines = append(lines, [2]string{"problem", fs.Problem})
 		}

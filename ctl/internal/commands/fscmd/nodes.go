@@ -21,6 +21,7 @@ const nameServerTimeout = 10 * time.Second
 // shown is the result of strake fs show.
 type shown struct {
 	client.FileSystemInfo
+	openSpace
 	// NodeList is null if the name server does not answer, or is of a release that cannot list its nodes.
 	NodeList []shownNode `json:"node_list"`
 }

@@ -19,6 +19,7 @@ import (
 const usageHelp = `Show the space and the names below a directory, by owner and by subdirectory, largest first.
 As in du, USED leaves out the holes of sparse files, and a file with several hard links counts once.
 APPARENT is the sum of the files' sizes. Each file counts as of its last commit.
+Quotas, and removed files that are still open, are those of the whole file system.
 
 The command reads the index into its own memory, so it needs no mount and does not load the name server.
 A/B is the directory B of the file system A if A exists, and otherwise the file system B of the
@@ -37,6 +38,13 @@ func (a *app) usageCommand() *cobra.Command {
 				report, err := a.measure(ctx, cell, at, depth)
 				if err != nil {
 					return err
+				}
+				if !strings.Contains(at.name, "@") {
+					fs, err := cell.FileSystem(ctx, at.name)
+					if err != nil {
+						return err
+					}
+					report.addBalances(askBalances(ctx, cell, fs))
 				}
 				return a.Print(report, report.print)
 			})

@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os/user"
 	"path"
 	"slices"
 	"strconv"
 	"unicode/utf8"
 
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/layout"
 )
@@ -20,6 +21,7 @@ type usageReport struct {
 	Name string   `json:"name"`
 	Path fullPath `json:"path"`
 	usage
+	openSpace
 	Users       []userUsage      `json:"users"`
 	Directories []directoryUsage `json:"directories"`
 }
@@ -36,6 +38,30 @@ type userUsage struct {
 	UID  uint32 `json:"uid"`
 	User string `json:"user"` // empty unless this machine's /etc/passwd has it
 	usage
+	// These are of the whole file system. A quota of 0 is none.
+	RemovedBytes uint64 `json:"removed_bytes"`
+	QuotaBytes   uint64 `json:"quota_bytes"`
+	QuotaNames   uint64 `json:"quota_names"`
+}
+
+// openSpace is what a file system keeps for open files, and no name leads to.
+type openSpace struct {
+	RemovedBytes  uint64 `json:"removed_bytes"`
+	RetainedBytes uint64 `json:"retained_bytes"`
+}
+
+func openSpaceIn(r *filespb.Reply) openSpace {
+	return openSpace{r.GetRemoved() * files.BlockSize, r.GetRetained() * files.BlockSize}
+}
+
+func (s openSpace) lines() (list [][2]string) {
+	if s.RemovedBytes > 0 {
+		list = append(list, [2]string{"removed", sizeText(s.RemovedBytes) + " in removed files that are still being written, which counts towards the size"})
+	}
+	if s.RetainedBytes > 0 {
+		list = append(list, [2]string{"retained", sizeText(s.RetainedBytes) + " of removed or replaced data that is still open, which counts only towards the tenant"})
+	}
+	return list
 }
 
 type directoryUsage struct {
@@ -57,11 +83,7 @@ func (p fullPath) MarshalText() ([]byte, error) {
 func newUsageReport(name, top string, tree names.TreeUsage) *usageReport {
 	r := &usageReport{Name: name, Path: fullPath(top), usage: usage(tree.Total), Users: []userUsage{}, Directories: []directoryUsage{}}
 	for uid, u := range tree.Users {
-		row := userUsage{UID: uid, usage: usage(*u)}
-		if account, err := user.LookupId(fmt.Sprint(uid)); err == nil {
-			row.User = account.Username
-		}
-		r.Users = append(r.Users, row)
+		r.Users = append(r.Users, userUsage{UID: uid, User: nameOf("user", uid), usage: usage(*u)})
 	}
 	for _, dir := range tree.Directories {
 		r.Directories = append(r.Directories, directoryUsage{fullPath(path.Join(top, dir.Path)), usage(dir.Usage)})
@@ -73,6 +95,24 @@ func newUsageReport(name, top string, tree names.TreeUsage) *usageReport {
 	return r
 }
 
+// addBalances takes the name server's reply, which may be nil.
+func (r *usageReport) addBalances(reply *filespb.Reply) {
+	r.openSpace = openSpaceIn(reply)
+	for _, b := range reply.GetBalances() {
+		uid := b.Account.GetId()
+		i := slices.IndexFunc(r.Users, func(u userUsage) bool { return u.UID == uid })
+		if b.Account.GetKind() != filespb.Account_USER || i < 0 && b.RemovedBytes == 0 {
+			continue
+		}
+		if i < 0 {
+			i = len(r.Users)
+			r.Users = append(r.Users, userUsage{UID: uid, User: nameOf("user", uid)})
+		}
+		u := &r.Users[i]
+		u.RemovedBytes, u.QuotaBytes, u.QuotaNames = b.RemovedBytes, b.LimitBytes, b.LimitNames
+	}
+}
+
 func largerFirst(a, b usage) int {
 	return cmp.Or(cmp.Compare(b.UsedBytes, a.UsedBytes), cmp.Compare(b.Names, a.Names))
 }
@@ -80,24 +120,33 @@ func largerFirst(a, b usage) int {
 func (r *usageReport) print(w io.Writer) {
 	fmt.Fprintf(w, "%s: %s used by %s, %s\n", printable(path.Join(r.Name, string(r.Path))), sizeText(r.UsedBytes),
 		layout.CountText(r.Files, "file", "files"), layout.CountText(r.Names, "name", "names"))
+	cli.Pairs(w, r.lines())
 	var users, directories [][]string
+	var further []string
+	if slices.ContainsFunc(r.Users, func(u userUsage) bool { return u.RemovedBytes > 0 || u.QuotaBytes > 0 || u.QuotaNames > 0 }) {
+		further = []string{"REMOVED", "QUOTA", "NAME QUOTA"}
+	}
 	for _, u := range r.Users {
-		users = append(users, u.row(fmt.Sprint(u.UID), cmp.Or(u.User, "-")))
+		row := u.row(fmt.Sprint(u.UID), cmp.Or(u.User, "-"))
+		if further != nil {
+			row = append(row, sizeText(u.RemovedBytes), bytesLimitText(u.QuotaBytes), namesLimitText(u.QuotaNames))
+		}
+		users = append(users, row)
 	}
 	for _, dir := range r.Directories {
 		directories = append(directories, dir.row(printable(string(dir.Path))))
 	}
-	printUsageTable(w, users, "UID", "USER")
-	printUsageTable(w, directories, "DIRECTORY")
+	printUsageTable(w, users, []string{"UID", "USER"}, further)
+	printUsageTable(w, directories, []string{"DIRECTORY"}, nil)
 }
 
 func (u usage) row(labels ...string) []string {
 	return append(labels, sizeText(u.UsedBytes), sizeText(u.ApparentBytes), fmt.Sprint(u.Files), fmt.Sprint(u.Names))
 }
 
-func printUsageTable(w io.Writer, rows [][]string, labels ...string) {
+func printUsageTable(w io.Writer, rows [][]string, labels, further []string) {
 	if len(rows) > 0 {
 		fmt.Fprintln(w)
-		cli.Table(w, append(labels, "USED", "APPARENT", "FILES", "NAMES"), rows)
+		cli.Table(w, slices.Concat(labels, []string{"USED", "APPARENT", "FILES", "NAMES"}, further), rows)
 	}
 }

@@ -2,6 +2,9 @@ package subdir
 
 import (
 	"context"
+	"fmt"
+	"os/user"
+	"strconv"
 	"syscall"
 
 	"strake/internal/files/node"
@@ -21,6 +24,7 @@ func Find(ctx context.Context, w paths.Walker, path string, c *fusemount.Connect
 		_, err = c.Ledger.GetJSON(topKey, &top)
 		return top, err
 	}
+	w.LinkOwner = ownerOf // The modes of the directories above the top do not apply to the mount's programs.
 	top, err = w.Stat(ctx, path, true)
 	if err == nil && top.Mode&syscall.S_IFMT != syscall.S_IFDIR {
 		err = syscall.ENOTDIR
@@ -29,4 +33,20 @@ func Find(ctx context.Context, w paths.Walker, path string, c *fusemount.Connect
 		return top, paths.Explain(err, path)
 	}
 	return top, c.Ledger.PutJSON(topKey, top)
+}
+
+// ownerOf returns the owner of a link, with the link's group and those that this machine lists.
+func ownerOf(link node.Attr) paths.User {
+	owner := paths.User{UID: link.UID, GID: link.GID}
+	account, err := user.LookupId(fmt.Sprint(link.UID))
+	if err != nil {
+		return owner
+	}
+	groups, _ := account.GroupIds() // Without them, the owner has fewer rights.
+	for _, text := range groups {
+		if group, err := strconv.ParseUint(text, 10, 32); err == nil {
+			owner.Groups = append(owner.Groups, uint32(group))
+		}
+	}
+	return owner
 }

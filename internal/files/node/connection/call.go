@@ -108,13 +108,18 @@ func (c *Conn) takeSlot(ctx context.Context, r *filespb.Request) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lastNumber++
-	r.Number = c.lastNumber
+	r.Number = c.NextNumber()
 	last := len(c.freeSlots) - 1
 	r.Slot = c.freeSlots[last]
 	c.freeSlots = c.freeSlots[:last]
 	c.directories.Begin(r)
 	return nil
+}
+
+// NextNumber returns one that is higher than any that the session has used. The caller holds mu.
+func (c *Conn) NextNumber() uint64 {
+	c.lastNumber++
+	return c.lastNumber
 }
 
 func (c *Conn) returnSlot(slot uint32) {
@@ -169,8 +174,8 @@ func inDirectory(r *filespb.Request) bool {
 // send delivers a request to the current name server, and reports whether that took several attempts.
 //
 // A node that shares its locks waits while the name server is on an old chunk server, because no other
-// was up. But it can do without a former session's locks.
+// was up. But it can do without a former session's locks, and without quotas.
 func (c *Conn) send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
-	optional := r.GetCloseSession().GetSuccessor() != 0 || r.GetReclaim() != nil
+	optional := r.GetCloseSession().GetSuccessor() != 0 || r.GetReclaim() != nil || r.GetReportGrowth() != nil || r.GetGetBalances() != nil
 	return c.server.Send(ctx, r, c.shared && !optional)
 }

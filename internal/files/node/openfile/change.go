@@ -176,7 +176,7 @@ func (h *Handle) WriteStaged(ctx context.Context, s *blockio.Staged, from, n, of
 		if end > files.MaxFileBytes {
 			return syscall.EFBIG
 		}
-		if err := f.admit(ctx, blocksAdded(f.size(), off, end)); err != nil {
+		if err := f.admit(ctx, off, end); err != nil {
 			return err
 		}
 		if err := f.reserveLog(ctx, redo.MaxBytes+1); err != nil { // Staged data is not logged.

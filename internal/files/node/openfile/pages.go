@@ -3,6 +3,7 @@ package openfile
 import (
 	"context"
 	"slices"
+	"syscall"
 	"time"
 
 	"strake/internal/errs"
@@ -172,10 +173,15 @@ func (h *Handle) tryWriteBack(ctx context.Context, p []byte, off uint64) error {
 		p = p[:min(uint64(len(p)), untilEnd)]
 		differ := f.pages.Differs(off, len(p))
 		f.table.mu.Unlock()
+		var err error
 		if differ {
-			return f.merge(ctx, p, off)
+			err = f.merge(ctx, p, off)
+		} else {
+			_, err = f.write(ctx, p, off)
 		}
-		_, err := f.write(ctx, p, off)
+		if err == syscall.EDQUOT { // The file is about to fail, which must not cost the writes that were accepted.
+			_ = f.commit(filespb.Commit_WRITING) // Its writers get an error in any case.
+		}
 		return err
 	})
 }

@@ -19,6 +19,7 @@ type ProgramOf func(locks.Lock) locktable.Program
 // Resume takes over the files of a state, and returns its handles. No task may be running yet.
 func (t *Table) Resume(s *suspended.Node) (handles []*Handle) {
 	t.mu.Lock()
+	t.hasReported = true
 	for _, saved := range s.Files {
 		t.hold(saved.Attr.Inode).resume(saved)
 	}

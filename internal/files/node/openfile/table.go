@@ -20,6 +20,7 @@ import (
 	"strake/internal/files/node/tasks"
 	"strake/internal/files/node/volumes"
 	"strake/internal/files/node/writebuf"
+	"strake/internal/files/quota"
 	"strake/internal/layout"
 	"strake/internal/task"
 )
@@ -49,6 +50,7 @@ type Table struct {
 	ctx      context.Context // that of the tasks
 	adoption *adoption       // nil except between BeginAdoption and FinishAdoption
 
+	reporting  *task.Semaphore // is held while a ReportGrowth is in flight
 	bigBuffers writebuf.Quota
 	logBytes   atomic.Int64 // the data in all redo logs
 
@@ -64,7 +66,9 @@ type Table struct {
 	losers   []locktable.Program
 	creating int // counts the calls in flight that create a file
 
-	growth      int64  // the blocks by which open files have grown since their commits
+	growth      int64 // the blocks by which open files have grown since their commits
+	allowance   quota.Allowance
+	hasReported bool   // the name server may have a report that lists files
 	generations uint64 // the last generation that a file was given
 }
 
@@ -73,6 +77,7 @@ func New(cfg Config, mu *sync.Mutex) *Table {
 	return &Table{
 		Config:    cfg,
 		ctx:       cfg.Tasks.Context(),
+		reporting: task.NewSemaphore(cfg.RT, 1),
 		mu:        mu,
 		files:     map[files.Inode]*file{},
 		recent:    map[files.Inode]lookedUp{},

@@ -21,7 +21,7 @@ func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err erro
 	if end > files.MaxFileBytes {
 		return 0, syscall.EFBIG
 	}
-	if err := f.admit(ctx, blocksAdded(size, off, end)); err != nil {
+	if err := f.admit(ctx, off, end); err != nil {
 		return 0, err
 	}
 	if err := f.reserveLog(ctx, len(p)); err != nil {
@@ -54,13 +54,6 @@ func (f *file) writeBuffer(ctx context.Context, p []byte, off uint64) (n int, er
 		f.counted = files.Blocks(f.buffer.End())
 	}
 	return n, nil
-}
-
-// blocksAdded returns how many blocks a write of a range of bytes adds past the end of a file of some size.
-// Blocks that fill a hole can be refused only by the commit.
-func blocksAdded(size, from, to uint64) int64 {
-	firstNew := max(files.Blocks(size), from/files.BlockSize)
-	return max(0, int64(files.Blocks(to))-int64(firstNew))
 }
 
 // noteWrite records a write that ends at an offset, before its blocks are mapped. Those from a
@@ -114,36 +107,6 @@ func (f *file) grow(blocks int64) {
 	f.growth += blocks
 	f.table.growth += blocks
 	f.attr.Blocks = uint64(max(0, int64(f.attr.Blocks)+blocks))
-}
-
-// admit refuses blocks that would not fit, so that the error comes from the write rather than from the close.
-func (f *file) admit(ctx context.Context, blocks int64) error {
-	if blocks == 0 || f.fits(blocks) {
-		return nil
-	}
-	// Other nodes may have removed files since the last reply, or the size may have been raised.
-	if _, err := f.table.Conn.Usage(ctx); err != nil {
-		return err
-	}
-	switch {
-	case f.fits(blocks):
-		return nil
-	case f.table.IsCache:
-		return syscall.EFBIG
-	}
-	return syscall.ENOSPC
-}
-
-// fits reports whether the file system has room for more blocks of the file, as far as the node knows.
-func (f *file) fits(blocks int64) bool {
-	t := f.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	used := int64(t.Conn.LastUsage().Used) + t.growth
-	if t.IsCache { // It evicts all other files if it must.
-		used = int64(f.attr.Blocks)
-	}
-	return used+blocks <= int64(t.Conn.LastUsage().Blocks)
 }
 
 // truncate sets the size. The caller holds busy.

@@ -1,0 +1,59 @@
+package datasetcmd
+
+import (
+	"os"
+	"testing"
+
+	"strake/internal/skiptest"
+)
+
+func TestQuotasAreSetListedAndSeenThroughTheMount(t *testing.T) {
+	needFUSE(t)
+	setUp(t, nil)
+	unmountAtEnd(t, "a")
+	shell(t, refuses+`
+		export LC_ALL=C; me=$(id -u)
+		strake fs create runs --size 64MiB; strake fs create kv --size 64MiB --cache; strake mount runs a
+		grep " $PWD/a " /proc/mounts | grep -q noatime
+		refuses 1 "No space" fallocate -l 65M a/file
+		truncate -s 1G a/file
+		refuses 0 "no quotas" strake fs quota ls runs
+		strake fs quota set runs --default --bytes 2MiB --names 5
+		refuses 0 "bytes unlimited, names 5" strake fs quota set runs --user 61001 --bytes 0
+		strake fs quota set runs --user "$(id -un)" --names 2
+		refuses 0 "bytes 1.0 MiB, names 2" strake fs quota set runs --user $me --bytes 1M
+		refuses 0 61001 strake fs quota ls runs
+		refuses 1 "quota exceeded" fallocate -l 2M a/file
+		refuses 1 "quota exceeded" dd if=/dev/zero of=a/file bs=64k count=17
+		refuses 1 "quota exceeded" mkdir a/second a/third
+		refuses 0 '"used_bytes": 1048576' strake fs quota ls ./a -o json
+		refuses 0 '"quota_bytes": 1048576' strake fs usage runs -o json
+		exec 3<a/file; rm a/file
+		until strake fs show runs | grep "retained *1.0 MiB"; do :; done
+		exec 3<&-
+		strake fs quota rm runs --user $me; strake fs quota ls runs; mkdir a/third a/fourth
+
+		refuses 1 "there is no quota of user" strake fs quota rm runs --user $me
+		refuses 1 "knows no group" strake fs quota set runs --group no-such-group --names 1
+		refuses 1 "a cache has no quotas" strake fs quota set kv --default --names 1
+		refuses 1 "not in the mount" strake fs quota ls /
+		refuses 2 "exactly one" strake fs quota set runs --user 1 --default --names 1
+		refuses 2 "--bytes" strake fs quota set runs --default`)
+}
+
+func TestASubdirectoryIsNotReachedByALinkThatItsOwnerCannotFollow(t *testing.T) {
+	needFUSE(t)
+	if os.Geteuid() != 0 {
+		skiptest.Missing(t, "it needs root")
+	}
+	setUp(t, nil)
+	unmountAtEnd(t, "a")
+	unmountAtEnd(t, "b")
+	shell(t, refuses+`
+		strake fs create runs --size 64MiB; strake mount runs a
+		install -d -o 61002 -m 700 a/private; mkdir -p a/private/jobs/one
+		link() { ln -s $1 a/$2; chown -h $3:$3 a/$2; }
+		link private/jobs direct 61001; link private above 61001; link private/jobs own 61002; link own indirect 61001
+		for path in direct above/jobs indirect; do refuses 1 "link of user 61001" strake mount runs b --subdir $path; done
+		strake mount runs b --subdir own; test -d b/one`)
+}

@@ -1,0 +1,189 @@
+package filesystems
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/e2e/inprocess"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/node"
+	"strake/internal/files/paths"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+const ada, bob, team = 1001, 1002, 2000
+
+func inSmallWorld(t *testing.T, size int64, test func(*world)) {
+	inWorld(t, inprocess.Options{Direct: true, Chunkds: 3}, client.FileSystemOptions{Size: size}, test)
+}
+
+// limit sets a quota, and waits until the nodes know it.
+func (w *world) limit(kind filespb.Account_Kind, id uint32, bytes, names uint64) {
+	w.t.Helper()
+	q := &filespb.Quota{Account: &filespb.Account{Kind: kind, Id: id}, Bytes: &bytes, Names: &names}
+	_, err := files.CellOf(w.admin).Meta().SetQuotas(w.ctx, &filespb.SetQuotasRequest{Command: task.Real.Uint64() | 1, Volume: "fs", Quotas: []*filespb.Quota{q}})
+	must(w.t, err)
+	time.Sleep(2 * time.Second)
+}
+
+// as returns the same node for a user of the team.
+func (p *peer) as(uid uint32) *peer {
+	other := *p
+	other.User = paths.User{UID: uid, GID: team}
+	return &other
+}
+
+// fill appends pieces at some interval until that is refused, and returns the bytes that were accepted.
+func (p *peer) fill(h *node.Handle, interval time.Duration, want error) (bytes int) {
+	for piece := pattern(1, 64<<10); ; time.Sleep(interval) {
+		n, err := h.Append(p.w.ctx, piece)
+		if err != nil {
+			if err != want {
+				p.w.t.Errorf("after %d bytes, got %v, want %v", bytes, err, want)
+			}
+			return bytes
+		}
+		bytes += n
+	}
+}
+
+func TestAQuotaStopsOnlyItsOwnerAndLosesNoAcceptedByte(t *testing.T) {
+	inSmallWorld(t, 64*mib, func(w *world) {
+		root := w.node()
+		a := root.as(ada)
+		w.limit(filespb.Account_DEFAULT, 0, 2*mib, 3)
+		h := a.open("big", create)
+		if got := a.fill(h, 300*time.Millisecond, syscall.EDQUOT); got != 2*mib {
+			w.t.Errorf("%d bytes were accepted", got)
+		}
+		w.limit(filespb.Account_USER, ada, mib, 3)
+		a.write(h, []byte("overwritten"), 0)
+		must(w.t, h.Close(w.ctx))
+		root.as(bob).save("other", pattern(2, 2*mib))
+		root.save("root's", pattern(3, 3*mib))
+
+		w.crashNameServer()
+		fails(w.t, w.node().as(ada).trySave("empty", []byte("x")), syscall.EDQUOT)
+		must(w.t, a.Mkdir(w.ctx, "third", 0o755))
+		fails(w.t, a.Mkdir(w.ctx, "fourth", 0o755), syscall.EDQUOT)
+		big, _ := h.Attr()
+		_, err := a.FS.Link(w.ctx, big.Inode, files.RootInode, "fourth")
+		fails(w.t, err, syscall.EDQUOT)
+		a.save("big", pattern(4, 2*mib)) // It only replaces what it truncates.
+		must(w.t, errors.Join(a.Rename(w.ctx, "big", "old"), a.Remove(w.ctx, "old")))
+		a.save("new", pattern(5, mib))
+		w.check()
+	})
+}
+
+func TestNodesThatWriteAtOnceOvershootAGroupsQuotaByTwoSecondsAtMost(t *testing.T) {
+	inSmallWorld(t, 64*mib, func(w *world) {
+		const nodes, limit, perSecond = 3, 8 * mib, 4 * 64 << 10
+		w.limit(filespb.Account_GROUP, team, limit, 0)
+		var total atomic.Int64
+		var writers sync.WaitGroup
+		for i := range uint32(nodes) {
+			p := w.node().as(ada + i)
+			h := p.open(fmt.Sprint(i), create)
+			writers.Go(func() {
+				total.Add(int64(p.fill(h, time.Second/4, syscall.EDQUOT)))
+				must(w.t, h.Close(w.ctx))
+			})
+		}
+		writers.Wait()
+		if got := total.Load(); got < limit || got > limit+(nodes-1)*2*perSecond {
+			w.t.Errorf("%d bytes were accepted", got)
+		}
+	})
+}
+
+// beforeQuotas is a files.Cell whose node, like one of release 0.5.0, ignores what replies say of quotas.
+type beforeQuotas struct{ files.Cell }
+
+func (c beforeQuotas) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
+	reply, err := c.Cell.Call(ctx, address, r)
+	if err == nil {
+		reply.HasQuotas, reply.OverQuota = false, false
+	}
+	return reply, err
+}
+
+func TestAReleasedNodeIsRefusedOnlyNewNamesAndWriteLeases(t *testing.T) {
+	inSmallWorld(t, 64*mib, func(w *world) {
+		old := w.nodeOf(layout.VolumeName{Volume: "fs"}, func(cell files.Cell) files.Cell { return beforeQuotas{cell} }).as(ada)
+		w.limit(filespb.Account_USER, ada, mib, 0)
+		old.save("big", pattern(1, 2*mib))
+		time.Sleep(time.Second) // A heartbeat releases the lease.
+		fails(w.t, old.trySave("new", nil), syscall.ENOSPC)
+		_, err := old.open("big", os.O_WRONLY).Append(w.ctx, []byte("x"))
+		fails(w.t, err, syscall.ENOSPC)
+		old.sees("big", pattern(1, 2*mib))
+		must(w.t, old.Remove(w.ctx, "big"))
+		old.save("new", []byte("x"))
+	})
+}
+
+func TestARemovedFileThatIsBeingWrittenCountsOnceOnAllNodes(t *testing.T) {
+	for refusal, limit := range map[error]uint64{syscall.ENOSPC: 0, syscall.EDQUOT: 4 * mib} {
+		t.Run(refusal.Error(), func(t *testing.T) {
+			inSmallWorld(t, int64(4*mib+limit), func(w *world) {
+				a, b := w.node().as(ada), w.node().as(ada)
+				if limit > 0 {
+					w.limit(filespb.Account_USER, ada, limit, 0)
+				}
+				h := a.open("temporary", create)
+				a.write(h, pattern(1, mib), 0)
+				must(w.t, errors.Join(h.Sync(w.ctx), a.Remove(w.ctx, "temporary")))
+				if got := a.fill(h, time.Second, refusal); got != 3*mib {
+					w.t.Errorf("%d more bytes were accepted", got)
+				}
+				time.Sleep(2 * time.Second)
+				if used := w.info().UsedBytes; used != 4*mib {
+					w.t.Errorf("%d bytes are shown as used", used)
+				}
+				fails(w.t, b.trySave("other", []byte("x")), refusal)
+				must(w.t, h.Close(w.ctx))
+				a.save("other", pattern(2, 4*mib))
+			})
+		})
+	}
+}
+
+func TestHolesNeedRoomWhenTheyAreFilledOrAllocated(t *testing.T) {
+	inSmallWorld(t, 4*mib, func(w *world) {
+		a := w.node()
+		h := a.open("sparse", create)
+		must(w.t, h.Truncate(w.ctx, 100*mib))
+		a.write(h, pattern(1, 4*mib-1), 0)
+		a.write(h, []byte("x"), 4*mib-1)
+		must(w.t, h.CheckRoom(w.ctx, 0, 4*mib))
+		fails(w.t, h.CheckRoom(w.ctx, 0, 4*mib+1), syscall.ENOSPC)
+		_, err := h.WriteAt(w.ctx, []byte("x"), 50*mib)
+		fails(w.t, err, syscall.ENOSPC)
+		must(w.t, h.Close(w.ctx))
+	})
+}
+
+func TestAMappedPageBeyondAQuotaCostsNoAcceptedWrite(t *testing.T) {
+	inSmallWorld(t, 4*mib, func(w *world) {
+		w.limit(filespb.Account_USER, ada, files.BlockSize, 0)
+		a, page := w.node().as(ada), pattern(1, files.BlockSize)
+		h := a.open("mapped", create)
+		must(w.t, h.Truncate(w.ctx, 2*files.BlockSize))
+		a.write(h, page, 0)
+		fails(w.t, h.WriteBack(w.ctx, page, files.BlockSize), syscall.EDQUOT)
+		h.Fail(syscall.EDQUOT)
+		fails(w.t, h.Close(w.ctx), syscall.EDQUOT)
+		a.sees("mapped", append(page, make([]byte, files.BlockSize)...))
+	})
+}

@@ -1,0 +1,83 @@
+package server
+
+import (
+	"context"
+
+	"strake/internal/errs"
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/quota"
+)
+
+// maxBalances bounds a list of them, so that it fits into a reply.
+const maxBalances = 100_000
+
+// addSpace completes a reply with what only the books know.
+func (s *Server) addSpace(session files.Session, reply *filespb.Reply) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	books := s.state.Books
+	reply.Used += books.Removed()
+	reply.HasQuotas, reply.OwnGrowth = books.HasQuotas(), books.AddedToRemoved(session)
+}
+
+// reportGrowth answers a ReportGrowth. The caller holds mu.
+func (s *Server) reportGrowth(session files.Session, r *filespb.ReportGrowth) *filespb.Reply {
+	if _, open := s.state.Owner(session); !open {
+		return &filespb.Reply{Expired: true}
+	}
+	s.state.ReportGrowth(session, r)
+	return s.balances(r.Accounts)
+}
+
+// balances describes some accounts. The caller holds mu.
+func (s *Server) balances(accounts []*filespb.Account) *filespb.Reply {
+	reply := &filespb.Reply{More: len(accounts) > maxBalances}
+	for _, a := range accounts[:min(len(accounts), maxBalances)] {
+		reply.Balances = append(reply.Balances, s.state.Books.Balance(quota.AccountOf(a)))
+	}
+	return reply
+}
+
+// getBalances answers a GetBalances. For all accounts it first asks the leader, so that a command
+// finds the quota that it has just set.
+func (s *Server) getBalances(ctx context.Context, accounts []*filespb.Account) (*filespb.Reply, error) {
+	if len(accounts) > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.balances(accounts), nil
+	}
+	if _, err := s.report(ctx, 0); err != nil {
+		return nil, errs.New(errs.Unavailable, "", "the name server cannot reach the metadata leader: %v", err)
+	}
+	s.mu.Lock()
+	for _, a := range s.state.Books.Accounts() {
+		accounts = append(accounts, a.Message())
+	}
+	reply, counted := s.balances(accounts), s.state.Books.RemovedFiles()
+	reply.Removed = s.state.Books.Removed()
+	s.mu.Unlock()
+	reply.Retained = s.durable.Load().Retained(s.holders(0), counted)
+	return reply, nil
+}
+
+// knownQuotas are those that the leader has last listed.
+type knownQuotas struct {
+	stamp uint64
+	list  []*filespb.Quota
+}
+
+func (s *Server) quotaStamp() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.quotas.stamp
+}
+
+// learnQuotas takes a reply that lists them. If it has overtaken a newer one, the next report corrects
+// that. The caller holds mu.
+func (s *Server) learnQuotas(reply *filespb.ReportFileSystemReply) {
+	s.quotas = knownQuotas{reply.QuotaStamp, reply.Quotas}
+	if s.state != nil {
+		s.state.Books.SetQuotas(reply.Quotas)
+	}
+}
