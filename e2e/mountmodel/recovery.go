@@ -52,10 +52,6 @@ func playJobs(w *world) {
 // playTakeovers is playLocks with troubles that end no session, so that all locks hold. Only the
 // stores of mappings can be lost.
 func playTakeovers(w *world) {
-	// A restart waits for the start of the task that keeps the ledger, and sends no heartbeats meanwhile.
-	if w.delays.longest > pastExpiry/2 {
-		w.delays.percent[taskStart] = 0
-	}
 	d, m := newDocument(w), w.bootTroubled()
 	w.mayLose = w.chance(30)
 	d.neverStores = !w.mayLose
