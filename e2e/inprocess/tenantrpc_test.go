@@ -75,7 +75,7 @@ func (r *rawClient) send(t *testing.T, m protoreflect.MethodDescriptor, request 
 // decide whether it can name something of another tenant, and if so, check it in the RPC's rule.
 var (
 	naming = strings.Fields(`tenant to_tenant with name volume volumes snapshot tag job id ids origin session segment segments retired retired_map released unused settled`)
-	inert  = strings.Fields(`command epoch after most owner janitor wait_ms seen_event size_bytes k m class overcommit removed shrink now
+	inert  = strings.Fields(`command epoch rewind_epoch after most owner janitor wait_ms seen_event size_bytes k m class overcommit removed shrink now
 		url stage tier tags barrier seq digest digest_v2 blocks blocks_v2 to_name stop by release force token resume resume_seq last_seq first_seq abandon
 		map count shard_length avoid_servers urgent cleaning ahead length cut undecided accept_loss accept_after number covers page
 		live_blocks own_blocks map_blocks flat server shard generation device kind offset detail mismatch took_ns others_ns sound ms reason
