@@ -24,9 +24,9 @@ const (
 
 var rules = []rule{
 	{"progress", estimator + "peers.go", "c.class == class", "$ && !OFF", "uneven-links,writer,6x1"},
-	{"peers", estimator + "estimator.go", "if !known", "if OFF { usual = 0 }; $", "overload,large-reads,7x1"},
+	{"peers", estimator + "estimator.go", "if !known", "if OFF { usual = 0 }; $", "full-node-link,writer,7x1"},
 	{"witness", estimator + "suspects.go", "!g.hasWitness(", "!OFF && $", "all-stall,large-reads,6x1"},
-	{"queues", estimator + "estimator.go", "now.Sub(start) < factor*g.queue", "!OFF && $", "hot-drive,small-reads,7x1-weak"},
+	{"queues", estimator + "estimator.go", "e.Suspect(r.Device, now)", "OFF || $", "hot-drive,small-reads,7x1-weak"},
 	{"charges-add-up", estimator + "suspects.go", "lost := ", "if OFF { d.charges.value = 0 }; $", "slow-15ms,small-reads,6x1"},
 	{"charges-of-peers", estimator + "suspects.go", "if d.charges.value >=", "if OFF { usual = 0 }; $", "noise,1-busy,7x1"},
 	{"doubling", estimator + "suspects.go", "d.hold, e.suspects =", "if OFF { hold = firstHold }; $", "slow-link,stream-reader,24x1"},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/client/internal/peers/lateness"
+	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -50,6 +51,7 @@ func (s *Peers) Judge(r lateness.Request, tenant layout.TenantID, now time.Time)
 	h := s.Health
 	h.mu.Lock()
 	start, limit := h.estimator.Clock(r)
+	limit = max(limit, h.estimator.Queued(r, start, now))
 	h.mu.Unlock()
 	if left := limit - now.Sub(start); left > 0 {
 		return Verdict{NotBefore: left}
@@ -68,8 +70,11 @@ func (s *Peers) Ended(r lateness.Request, reply frame.Reply, err error, now time
 	h := s.Health
 	h.mu.Lock()
 	defer h.unlock(now)
+	// An abandoned append may find its shard sealed or deleted. It has crossed the link all the same.
+	kind := errs.KindOf(err)
+	arrived := r.Op == lateness.Append && (kind == errs.Sealed || kind == errs.NotHere || kind == errs.StaleGeneration)
 	switch {
-	case err != nil:
+	case err != nil && !arrived:
 		h.estimator.Failed(r)
 	case reply.Throttled:
 		h.estimator.Answered(r, now.Sub(r.SentAt), now)

@@ -9,10 +9,11 @@
 //
 //	R1  A request's clock starts when it is sent, and again whenever its server completes an earlier
 //	    large request. A backlog always gathers at one server, which is not that server's fault.
-//	R2  A request is late when its clock shows several times what the peers have lately needed at worst.
+//	R2  A request is late when its clock shows several times what the peers have lately needed at worst,
+//	    and several times the worst recent wait in a server's queue.
 //	R3  A late request is charged to its device only if there is a witness: a fast peer that has answered
 //	    a request which is no older. If several servers are silent, the witness must have come well after
-//	    the silence began. Time that the servers' queues explain is not charged.
+//	    the silence began.
 //	R4  Charges add up, and fade. A device is suspect when it has several times the charges of its peers.
 //	R5  A suspect device is avoided for a hold, which doubles with each quick relapse. If a writer has left it,
 //	    it is also avoided until it answers.

@@ -71,14 +71,20 @@ func (e *Estimator) Usual(r Request, at time.Time) (_ time.Duration, known bool)
 	return e.groupOf(r).usual(e.serverOf(r).slot, at, func(p *peer) time.Duration { return p.worst.valueAt(at, worstHalfLife) })
 }
 
-// Waiting records that a late request has no reply yet. The caller repeats that about every MinLate.
-// It reports whether the wait is excused: by the servers' queues, or because no peer has answered yet.
-func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
+// Queued returns how long the servers' queues can explain that a request has no reply. A hedge would wait
+// as long, and use up k times as much of its class's share.
+func (e *Estimator) Queued(r Request, start, now time.Time) time.Duration {
 	g := e.groupOf(r)
-	g.peers[e.serverOf(r).slot].silentAt = now
-	if now.Sub(start) < factor*g.queue.valueAt(start, worstHalfLife) {
-		return true
+	if e.Suspect(r.Device, now) {
+		return 0
 	}
+	return min(factor*g.queue.valueAt(start, g.queueHalfLife()), maxLate)
+}
+
+// Waiting records that a late request has no reply yet. The caller repeats that about every MinLate.
+// It reports whether the wait is excused because no peer has answered yet.
+func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
+	e.groupOf(r).peers[e.serverOf(r).slot].silentAt = now
 	e.charge(r, start, now)
 	_, known := e.Usual(r, start)
 	return !known && now.Sub(start) < firstReplyWithin
@@ -96,7 +102,7 @@ func (e *Estimator) Answered(r Request, queued time.Duration, now time.Time) {
 		}
 	}
 	if !d.suspect(now) { // A slow device causes its own queue.
-		g.queue.raise(queued, now)
+		g.queue.raise(queued, now, g.queueHalfLife())
 	}
 	g.peers[s.slot].answered(r.SentAt, d.charges, now)
 	if r.Bytes >= Large {

@@ -50,8 +50,11 @@ func (e *Estimator) groupOf(r Request) *group {
 	return g
 }
 
+// queueHalfLife grows with the wait, because a class that others outweigh seldom gets a reply that renews it.
+func (g *group) queueHalfLife() time.Duration { return max(worstHalfLife, factor*g.queue.value) }
+
 func (p *peer) answered(sentAt time.Time, charges fading, now time.Time) {
-	p.worst.raise(now.Sub(sentAt), now)
+	p.worst.raise(now.Sub(sentAt), now, worstHalfLife)
 	p.newest, p.silentAt, p.charges = later(p.newest, sentAt), time.Time{}, charges
 }
 
@@ -145,7 +148,7 @@ func (f fading) valueAt(now time.Time, halfLife time.Duration) time.Duration {
 }
 
 // raise takes a sample into a worst latency.
-func (f *fading) raise(sample time.Duration, now time.Time) {
-	old := f.valueAt(now, worstHalfLife)
+func (f *fading) raise(sample time.Duration, now time.Time, halfLife time.Duration) {
+	old := f.valueAt(now, halfLife)
 	*f = fading{max(sample, old-old/worstSamples), now}
 }
