@@ -41,6 +41,8 @@ type Verdict struct {
 	// Waited is how long a late request has seen no progress, and Suspect whether its device is suspect.
 	Waited  time.Duration
 	Suspect bool
+	// Fresh says that this request has just made it so.
+	Fresh bool
 	// Excused says that a healthy device may well take as long.
 	Excused bool
 }
@@ -61,8 +63,10 @@ func (s *Peers) Judge(r lateness.Request, tenant layout.TenantID, now time.Time)
 	}
 	h.mu.Lock()
 	defer h.unlock(now)
+	was := h.estimator.Suspect(r.Device, now)
 	excused := h.estimator.Waiting(r, start, now)
-	return Verdict{Waited: now.Sub(start), Suspect: h.estimator.Suspect(r.Device, now), Excused: excused}
+	is := h.estimator.Suspect(r.Device, now)
+	return Verdict{Waited: now.Sub(start), Suspect: is, Fresh: is && !was, Excused: excused}
 }
 
 // Ended records the reply to a request, or its error.

@@ -9,6 +9,7 @@ import (
 	"strake/client/internal/reader/read"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/frame"
 )
 
 const (
@@ -28,7 +29,12 @@ func (c *shardCall) judged() lateness.Request {
 }
 
 func (f *fetcher) judge(c *shardCall, now time.Time) peers.Verdict {
-	return f.peers.Judge(c.judged(), f.reader.Tenant, now)
+	verdict := f.peers.Judge(c.judged(), f.reader.Tenant, now)
+	if verdict.Fresh {
+		request := frame.Request{Kind: frame.Read, Class: f.class, Tenant: f.reader.Tenant, Job: f.reader.Job}
+		f.peers.Repeat(c.judged(), request, c.body.Shard, c.body.Ranges[0])
+	}
+	return verdict
 }
 
 // hedgeLateCalls handles the calls that are late, and schedules the next check.

@@ -17,10 +17,12 @@
 //	R4  Charges add up, and fade. A device is suspect when it has several times the charges of its peers.
 //	R5  A suspect device is avoided for a hold, which doubles with each quick relapse. If a writer has left it,
 //	    it is also avoided until it answers.
+//	R6  A suspect device is cleared by a read that has mostly waited in the server's queue, and was then served in
+//	    time. Hedges cancel the reads that would show that, so a reader repeats one when a device becomes suspect.
 //
-// There are no probes. After the hold, ordinary requests try the device, and cost at most one more threshold.
+// After the hold, ordinary requests try the device, and cost at most one more threshold.
 //
 // The callers decide what follows. A reader hedges a late request within a budget, and reads around a suspect
 // device without one (package peers). A writer leaves a suspect device (package writer). Nothing here marks
-// a shard lost. Package e2e/faults switches off each rule in turn, and names the scene that notices.
+// a shard lost. Package e2e/faults has the scenes.
 package lateness

@@ -94,11 +94,13 @@ func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
 func (e *Estimator) Answered(r Request, queued time.Duration, now time.Time) {
 	g, s, d := e.groupOf(r), e.serverOf(r), e.deviceOf(r)
 	d.ended()
-	if now.Sub(r.SentAt)-queued >= MinLate {
+	if now.Sub(r.SentAt) >= MinLate {
 		start, limit := e.Clock(r)
 		start = later(start, r.SentAt.Add(queued))
-		if now.Sub(start) >= limit {
+		if atDevice := now.Sub(start); atDevice >= limit {
 			e.charge(r, start, now)
+		} else if d.suspect(now) && r.Op == Read && queued > atDevice {
+			d.charges, d.hold = fading{}, fading{} // R6
 		}
 	}
 	if !d.suspect(now) { // A slow device causes its own queue.

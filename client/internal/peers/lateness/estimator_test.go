@@ -179,3 +179,14 @@ func TestHealthyDevicesDoNotHideASlowNeighbor(t *testing.T) {
 	}
 	m.expect(t, 0)
 }
+
+func TestOnlyAReadThatHasWaitedInTheQueueClearsASuspect(t *testing.T) {
+	for queued, want := range map[time.Duration][]int{0: {0}, 60 * ms: {0}, 99 * ms: nil} {
+		m := newModel(3)
+		m.round(never, fast, fast)
+		r := m.request(0)
+		m.now = m.now.Add(100 * ms)
+		m.Answered(r, queued, m.now)
+		m.expect(t, want...)
+	}
+}
