@@ -87,8 +87,8 @@ tests:
   # Device 3 is slow again and again, and device 4 only once.
   - interval: 1m
     input_series:
-      - {series: 'strake_cell_slow_device{cell="a",device="3",server="2",path="/d"}', values: '1 1 stale 1 1 1 stale 1x10'}
-      - {series: 'strake_cell_slow_device{cell="a",device="4",server="2",path="/e"}', values: '1 1 stale'}
+      - {series: 'strake_cell_slow_device{cell="a",device="3",server="2",path="/d"}', values: '1 1 0 1 1 1 0 1x10'}
+      - {series: 'strake_cell_slow_device{cell="a",device="4",server="2",path="/e"}', values: '1 1 0x15'}
     alert_rule_test:
       - alertname: StrakeDeviceSlow
         eval_time: 12m

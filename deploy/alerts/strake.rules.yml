@@ -59,7 +59,7 @@ groups:
           action: "strake status"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedevicefailed'
       - alert: StrakeDeviceSlow
-        expr: max by (cell, device, server, path) (max_over_time(strake_cell_slow_device[4m]))
+        expr: max by (cell, device, server, path) (max_over_time(strake_cell_slow_device[4m])) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:

@@ -34,7 +34,7 @@ func newCellMetrics(s *Reporter) *cellMetrics {
 	m.servers = desc("cell_chunk_servers", "Chunk servers, by state.", "state")
 	m.members = desc("cell_metadata_servers", "Metadata servers, by whether the leader can reach them.", "state")
 	m.devices = desc("cell_devices", "Devices, by state. Those of a server that is down are down; replaced ones are not counted.", "state")
-	m.slow = desc("cell_slow_device", "1 for each device that the cell has found to be slow (limping).", "device", "server", "path")
+	m.slow = desc("cell_slow_device", "1 if the cell has found a device to be slow (limping), else 0.", "device", "server", "path")
 	m.bytes = desc("cell_bytes", "Space of the cell: total = used + reserved + other + free. A shared file system counts once.", "what")
 	m.relocated = desc("janitor_relocated_bytes_total", "Live data that garbage collection has relocated since this server started.")
 	return m
@@ -68,9 +68,11 @@ func (m *cellMetrics) collect(ch chan<- prometheus.Metric, view *state.View, lea
 	gauge(m.segments, r.SegmentsAtRisk, "at_risk")
 	gauge(m.segments, r.SegmentsLost, "lost")
 	for d := range view.AllDevices() {
+		var slow uint64
 		if d.State == state.DeviceLimping {
-			gauge(m.slow, 1, fmt.Sprint(d.ID), fmt.Sprint(d.Server), d.Path)
+			slow = 1
 		}
+		gauge(m.slow, slow, fmt.Sprint(d.ID), fmt.Sprint(d.Server), d.Path)
 	}
 	gauge(m.badShards, uint64(m.s.Reports.Count()))
 	gauge(m.servers, uint64(r.ServersUp), "up")
