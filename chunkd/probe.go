@@ -50,7 +50,7 @@ func newProber(d *device) *prober { return &prober{device: d} }
 func (p *prober) run(ctx context.Context) {
 	checks := time.NewTicker(checkEvery)
 	defer checks.Stop()
-	due := time.NewTimer(p.interval())
+	due := time.NewTimer(checkEvery) // A new device first creates the file for its calibration.
 	defer due.Stop()
 	var trial *store.Trial
 	defer func() {
