@@ -7,6 +7,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/meta/internal/objective/clients"
+	"strake/meta/internal/repair"
 	"strake/meta/internal/session"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/wire"
@@ -53,7 +54,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 			removed = append(removed, uint64(pin))
 		}
 	}
-	vacate := append(s.leader.Reports.ToVacate(view, id), s.names.ToSeal(view, id)...)
+	vacate := append(repair.ToVacateOrLeave(view, id, &s.leader.Reports, s.leader.Allocator.ShouldLeave), s.names.ToSeal(view, id)...)
 	return &pb.KeepSessionReply{RemovedPins: removed, Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(vacate),
 		QosChanges: view.VolumeQoSChanges(), Objectives: clients.Objectives(view)}, nil
 }

@@ -108,7 +108,6 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Space.FaultyLink = l.Links.Faulty
 	l.OldReaders = oldreaders.New(store)
 	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober, l.Space)
-	l.Reports.ShouldLeave = l.Allocator.ShouldLeave
 	l.Allocator.Avoid = l.Links.FaultyServers
 	l.Allocator.Misplaced = l.Planner.TierChanged
 	l.Shards = repair.NewShards(store, l.Chunks, &l.Reports)

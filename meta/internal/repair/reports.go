@@ -19,9 +19,6 @@ const MaxReports = 4096
 // segments are sealed and they can be marked lost. A new leader starts with none; the next
 // scrub finds them again. The zero value is ready, and safe for concurrent use.
 type Reports struct {
-	// ShouldLeave, if set before the first call, reports whether an open segment should leave a slow device.
-	ShouldLeave func(layout.SegmentID, layout.DeviceID) bool
-
 	mu  sync.Mutex
 	bad map[layout.ShardKey]errs.Kind // guarded by mu
 }
@@ -127,25 +124,28 @@ func placedIn(view *state.View, shard *pb.ShardRef) (state.Segment, bool) {
 const maxVacate = 4096
 
 // ToVacate returns a session's open segments that have a corrupt shard, or one on a device
-// that is drained, replaced or slow. No task moves open segments, so their writers must seal them.
+// that is drained or replaced. No task moves open segments, so their writers must seal them.
 // The list is computed for each renewal: an event would be lost with its leader, and would
 // miss an allocation in flight.
-func (r *Reports) ToVacate(view *state.View, id layout.SessionID) (list []layout.SegmentID) {
+func (r *Reports) ToVacate(view *state.View, id layout.SessionID) []layout.SegmentID {
+	return ToVacateOrLeave(view, id, r, func(layout.SegmentID, layout.DeviceID) bool { return false })
+}
+
+// ToVacateOrLeave is Reports.ToVacate, and adds the open segments that should leave a slow device.
+func ToVacateOrLeave(view *state.View, id layout.SessionID, r *Reports, shouldLeave func(layout.SegmentID, layout.DeviceID) bool) (list []layout.SegmentID) {
 	for _, volume := range view.Held(id) {
 		for seg := range view.AllUnsealed(volume) {
 			if len(list) == maxVacate {
 				return list
 			}
-			unwanted := func(p state.Placement) bool { return r.unwanted(view, seg.ID, p.Device) }
+			unwanted := func(p state.Placement) bool {
+				d, _ := view.Device(p.Device)
+				return d.Wish != state.WishNone || d.State == state.DeviceLimping && shouldLeave(seg.ID, d.ID)
+			}
 			if seg.State == state.Open && (slices.ContainsFunc(seg.Placements, unwanted) || len(r.Corrupt(seg)) > 0) {
 				list = append(list, seg.ID)
 			}
 		}
 	}
 	return list
-}
-
-func (r *Reports) unwanted(view *state.View, segment layout.SegmentID, device layout.DeviceID) bool {
-	d, _ := view.Device(device)
-	return d.Wish != state.WishNone || d.State == state.DeviceLimping && r.ShouldLeave != nil && r.ShouldLeave(segment, device)
 }
