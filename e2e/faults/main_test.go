@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	for _, name := range []string{"sync.Mutex.Lock", "sync.RWMutex.RLock", "sync.RWMutex.Lock"} {
 		reason := slices.Index(waitReasonNames[:], name)
 		if reason < 0 {
-			log.Fatalf("%s has no wait reason %q", runtime.Version(), name)
+			log.Panicf("%s has no wait reason %q", runtime.Version(), name)
 		}
 		letsTimePass[reason] = true
 	}
