@@ -149,7 +149,8 @@ func (f *fileSystem) connect(k Kernel) {
 	f.refreshWrittenFiles()
 	f.followChanges()
 	if f.records != nil {
-		f.records.start(f.rt, f.recordWrittenFiles)
+		// A suspended mount sends no heartbeats, so it must not have to wait for this task to end.
+		f.records.start(f.rt, func() { f.background.UnlessStopped(f.recordWrittenFiles) })
 	}
 }
 

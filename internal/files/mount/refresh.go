@@ -12,6 +12,8 @@ type refreshes struct {
 	queued    bool          // the last one has yet to begin
 	scheduled bool          // a timer will look whether one is needed
 	raised    chan struct{} // closed when the last raise of the size is over; may be nil
+	dropping  int           // counts those that have begun, and have yet to tell the node of the dropped pages
+	postponed bool          // a timer has left its look to the last of those
 }
 
 // catchUp waits until the kernel shows the newest version of which the node has heard.
@@ -69,10 +71,18 @@ func (f *fileSystem) refreshSoon(h *handle) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		in.scheduled = false
-		if c.needsRefresh(in) {
-			f.background.UnlessStopped(func() { f.startRefresh(in) })
-		}
+		f.background.UnlessStopped(func() { f.refreshIfNeeded(in) })
 	})
+}
+
+// refreshIfNeeded does not decide during another refresh, because the pages count as outdated until
+// that is over. A needless refresh would begin just as the waiters for the other one go on, and could
+// discard the reply that tells them of a truncation (discarded-replies). The caller holds inodes.mu.
+func (f *fileSystem) refreshIfNeeded(in *inode) {
+	in.postponed = in.dropping > 0
+	if !in.postponed && f.inodes.needsRefresh(in) {
+		f.startRefresh(in)
+	}
 }
 
 // refreshWrittenFiles makes up for the refreshes that did not happen while no process served the
@@ -117,6 +127,7 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	h, id := in.handles[0], uint64(in.attr.Inode)
 	tracked, _, mark := h.CachedPages()
 	refresh := in.cache.BeginRefresh()
+	in.dropping++
 	c.revoke(in)
 	c.mu.Unlock()
 
@@ -133,6 +144,13 @@ func (f *fileSystem) runRefresh(in *inode, done chan<- struct{}) {
 	close(done)
 	_ = f.await(context.Background(), writtenBack) // The node needs to know the old pages until it has merged them.
 	h.PagesDropped(mark, f.kernel.Minor() < writesBackInPlaceSince)
+
+	c.mu.Lock()
+	in.dropping--
+	if in.postponed {
+		f.refreshIfNeeded(in)
+	}
+	c.mu.Unlock()
 	f.recordFile(in)
 }
 

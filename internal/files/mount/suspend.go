@@ -99,7 +99,6 @@ func (f *fileSystem) Suspend(ctx context.Context, next fusemount.Abilities) erro
 		return errs.Wrap(err, "commit the open files")
 	}
 	f.recordWrittenFiles()
-	f.records.stop()
 	// The node has stopped, so there is no way back. Without the state, the next process goes on as
 	// after a crash.
 	var encoded bytes.Buffer
