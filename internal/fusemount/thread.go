@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -48,6 +49,18 @@ func Killed(thread uint32) bool {
 
 // Ending reports whether a thread has been killed or is exiting, but is not gone yet.
 func Ending(thread uint32) bool { return fateOf(thread) != running }
+
+// HasRunnableThread reports whether any thread of a process is running, or waits for a CPU.
+func HasRunnableThread(process uint32) bool {
+	var threads []os.DirEntry
+	_ = AsOriginalUser(func() (err error) { // A process that is gone has none.
+		threads, err = os.ReadDir(fmt.Sprintf("/proc/%d/task", process))
+		return err
+	})
+	return slices.ContainsFunc(threads, func(thread os.DirEntry) bool {
+		return strings.HasPrefix(labeled(readProc(process, "task/"+thread.Name()+"/status"))["State"], "R")
+	})
+}
 
 func fateOf(thread uint32) fate {
 	status := statusOf(thread)

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"strake/internal/skiptest"
 )
 
@@ -35,5 +37,22 @@ func TestAMountForAnotherUserSeesProcessesThatProcHidesFromThatUser(t *testing.T
 	}
 	if os.Geteuid() != user {
 		t.Errorf("the mount has stayed user %d", os.Geteuid())
+	}
+}
+
+func TestOnlyAProcessThatRunsHasARunnableThread(t *testing.T) {
+	if !HasRunnableThread(uint32(os.Getpid())) {
+		t.Error("the thread that asks is not found")
+	}
+	child := exec.Command("true")
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer child.Wait()
+	if err := unix.Waitid(unix.P_PID, child.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil); err != nil {
+		t.Fatal(err)
+	}
+	if HasRunnableThread(uint32(child.Process.Pid)) {
+		t.Error("a zombie has one")
 	}
 }

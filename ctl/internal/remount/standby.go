@@ -163,7 +163,8 @@ func awaitEnd(ctx context.Context, pid int, lifeline *os.File) {
 		case <-looks.C:
 		}
 		ending++
-		if !fusemount.Ending(uint32(pid)) {
+		// A thread that only waits for a CPU may be about to notify the kernel of an old size.
+		if !fusemount.Ending(uint32(pid)) || fusemount.HasRunnableThread(uint32(pid)) {
 			ending = 0
 		}
 	}
