@@ -36,7 +36,7 @@ func (d *document) changed(err error) {
 }
 
 func (d *document) expect(guarantee string, got, want []byte) {
-	if !d.unknown && !bytes.Equal(got, want) {
+	if !d.unknown && !d.zeroedLate && !bytes.Equal(got, want) {
 		d.violate(guarantee, "got %s, want %s", runs(got), runs(want))
 	}
 }

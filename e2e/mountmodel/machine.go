@@ -42,7 +42,11 @@ func (w *world) kernelConfig(machine rune) linux.Config {
 			w.trace("%c: %s", machine, fmt.Sprintf(format, args...))
 		}
 	}
-	return linux.Config{Version: w.linux, PageSize: w.pageSize, RT: w.rt, Delay: w.delay, Trace: trace}
+	zeroedLate := func() {
+		trace("a page is used that was zeroed late, so the file's content is no longer predicted")
+		w.zeroedLate = true
+	}
+	return linux.Config{Version: w.linux, PageSize: w.pageSize, RT: w.rt, Delay: w.delay, Trace: trace, ZeroedLate: zeroedLate}
 }
 
 // boot returns some machines, each with a real node and a real mount under a model of the kernel.

@@ -104,6 +104,7 @@ func (m *troubled) replaceProcess(after time.Duration) {
 	m.stopReading()
 	m.current.stop()
 	m.current.kill()
+	m.kernel.ProcessEnded()
 	m.nodes = slices.DeleteFunc(m.nodes, func(fs *node.FS) bool { return fs == m.current.fs })
 	m.sleep(after)
 	m.startProcess()

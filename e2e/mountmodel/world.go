@@ -53,6 +53,8 @@ type world struct {
 	cellDown bool
 	// mayLose says that any program's changes may be lost, which it must learn by EIO.
 	mayLose bool
+	// zeroedLate says that a kernel has called linux.Config.ZeroedLate.
+	zeroedLate bool
 	// oldServer makes new nodes work as with a name server of release 0.3.0.
 	oldServer bool
 	// namesChange says that another node replaces the files that programs open.

@@ -58,7 +58,7 @@ func (f *File) Truncate(size int) error {
 	resized := in.size != int(out.Size)
 	in.set(&out.Attr, out.Timeout())
 	if resized {
-		in.cut(int(out.Size))
+		in.cut(int(out.Size), false)
 		in.drop(0, math.MaxInt)
 	}
 	return nil

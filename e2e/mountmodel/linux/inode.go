@@ -20,6 +20,7 @@ type inode struct {
 	validUntil time.Time // the end of their lifetime
 	sizeStale  bool      // a write has ended the lifetime of the size alone
 	resizing   bool      // a write or a truncation is changing the size
+	writtenTo  int       // the highest end of a write into the pages since a reply has shortened the file
 
 	locked bool // by a write, a truncation or a sync
 	files  []*File
@@ -62,6 +63,10 @@ func (in *inode) apply(a *fuse.Attr, lifetime time.Duration, sentAt uint64) {
 		return
 	}
 	resized, modified := int(a.Size) != in.size, !a.ModTime().Equal(in.mtime)
+	shortened := int(a.Size) < in.size
+	if shortened {
+		in.writtenTo = 0
+	}
 	in.set(a, lifetime)
 	if resized {
 		// A stall here that lasts until another thread has opened and written the file is a known
@@ -69,7 +74,7 @@ func (in *inode) apply(a *fuse.Attr, lifetime time.Duration, sentAt uint64) {
 		if slices.ContainsFunc(in.files, (*File).writesPages) {
 			in.k.cfg.Delay(Preemption)
 		}
-		in.cut(int(a.Size))
+		in.cut(int(a.Size), shortened)
 	}
 	if resized || modified {
 		in.k.cfg.Delay(Preemption)

@@ -46,6 +46,11 @@ type Config struct {
 	// Deliver, if not nil, calls serve once a process reads the request, and again for each process
 	// that takes it over.
 	Deliver func(serve func() fuse.Status) fuse.Status
+	// ZeroedLate is called when the bytes of a page are used, after a thread has zeroed a write in it
+	// for an earlier reply that shortened the file (tail-zeroing). No mount can prevent that. It must let
+	// a reader's thread apply the smaller size, and it learns neither when that thread has finished, nor
+	// of a write before its bytes are in the page.
+	ZeroedLate func()
 	// HoldsWriteBacks makes write-backs wait outside the queue, as behind a full window of
 	// read-ahead.
 	HoldsWriteBacks bool
@@ -76,6 +81,7 @@ type Kernel struct {
 
 	inodes   map[uint64]*inode
 	dentries map[name]*dentry
+	crashes  int    // counts the calls of ProcessEnded
 	unique   uint64 // the number of the last request
 	version  uint64 // counts the changes of all inodes' attributes
 	// These have the numbers of the unanswered write-backs and direct appends.

@@ -16,10 +16,15 @@ func (k *Kernel) Offers(capability uint64) bool {
 // Minor implements mount.Kernel.
 func (k *Kernel) Minor() uint32 { return k.cfg.Minor }
 
+// ProcessEnded cancels the notifications that have yet to begin. Those that wait in the kernel go on.
+// A standby takes over only when each thread of the former process is gone or waits.
+func (k *Kernel) ProcessEnded() { k.crashes++ }
+
 // notify runs a notification, unless the kernel does not hold its inode.
 func (k *Kernel) notify(what string, node uint64, run func(*inode)) {
+	crashes := k.crashes
 	k.cfg.Delay(Notification)
-	if in := k.inodes[node]; in != nil {
+	if in := k.inodes[node]; in != nil && crashes == k.crashes {
 		k.cfg.Trace("%s begins", what)
 		run(in)
 		k.cfg.Trace("%s ends", what)

@@ -14,6 +14,15 @@ type page struct {
 	offset               int
 	data                 []byte
 	valid, dirty, locked bool
+	zeroedLate           bool // see Config.ZeroedLate
+}
+
+// bytes returns a page's data to a read, a write or a write-back.
+func (in *inode) bytes(p *page) []byte {
+	if p.zeroedLate {
+		in.k.cfg.ZeroedLate()
+	}
+	return p.data
 }
 
 func (p *page) index() int { return p.offset / len(p.data) }
@@ -69,14 +78,16 @@ func (in *inode) remove(p *page) {
 	delete(in.pages, p.index())
 }
 
-// cut discards what the pages have past a size.
-func (in *inode) cut(size int) {
+// cut discards what the pages have past a size. shortened says that a reply has lowered the size
+// without the inode's lock.
+func (in *inode) cut(size int, shortened bool) {
 	in.visit(in.within(size, math.MaxInt), func(p *page) {
 		if p.offset >= size {
 			in.remove(p)
 		} else {
 			in.k.cfg.Trace("page %d is zeroed from %d", p.index(), size)
 			clear(p.data[size-p.offset:])
+			p.zeroedLate = p.zeroedLate || shortened && in.writtenTo > size
 		}
 	})
 }
@@ -117,7 +128,7 @@ func (in *inode) awaitWriteBack(p *page) {
 func (in *inode) startWriteBack(p *page) {
 	k := in.k
 	p.dirty = false
-	data := p.data
+	data := in.bytes(p)
 	if k.cfg.WritesBackCopies {
 		data = slices.Clone(data)
 	}

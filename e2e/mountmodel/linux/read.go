@@ -26,7 +26,7 @@ func (f *File) Read(offset, length int) (data []byte, err error) {
 		}
 		k.cfg.Delay(Preemption) // late-size-check
 		to := max(at, min(end, in.size, p.offset+len(p.data)))
-		data = append(data, p.data[at-p.offset:to-p.offset]...)
+		data = append(data, in.bytes(p)[at-p.offset:to-p.offset]...)
 	}
 	return data, nil
 }

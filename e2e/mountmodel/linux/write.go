@@ -28,6 +28,7 @@ func (f *File) WriteVector(data []byte, offset, bufferSize int) error {
 		return f.writeDirect(data, offset, fusemount.MaxRequest/k.cfg.PageSize*bufferSize)
 	}
 	in.resizing = offset+len(data) > in.size
+	in.writtenTo = max(in.writtenTo, offset+len(data))
 	var err error
 	end := 0
 	for len(data) > 0 && err == nil {
@@ -65,7 +66,7 @@ func (f *File) writePages(data []byte, offset int) (n int, err error) {
 	}
 	err = f.send(f.header(), offset, n, func() (held []byte) {
 		for _, p := range pages {
-			held = append(held, p.data[max(0, offset-p.offset):min(len(p.data), offset+n-p.offset)]...)
+			held = append(held, in.bytes(p)[max(0, offset-p.offset):min(len(p.data), offset+n-p.offset)]...)
 		}
 		return held
 	})
