@@ -215,6 +215,36 @@ func TestACrowdThatHasAllConnectionsLocksOutOnlyItself(t *testing.T) {
 	})
 }
 
+func TestAFullServerTakesAFewConnectionsThatReplaceOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 8
+		_, connect := serveInMemory(t, Limits{Connections: limit}, Device{ID: testDevice, Store: storeForCrowd(t)})
+		greet := func(successor bool) (p *peer, accepted bool) {
+			p = connect()
+			hello := frame.Request{Kind: frame.Hello, Class: crowdFlow.Class, Tenant: crowdFlow.Tenant, Successor: successor}
+			reply, _, _ := p.call(hello, (&frame.HelloBody{Cell: testCell}).AppendTo(nil), nil)
+			return p, reply.Status == errs.OK
+		}
+		oldest, _ := greet(false)
+		for range limit - 1 {
+			greet(false)
+		}
+		for i, want := range []bool{true, true, false} {
+			if _, accepted := greet(true); accepted != want {
+				t.Fatalf("successor %d: accepted is %v, want %v", i, accepted, want)
+			}
+		}
+		oldest.nc.Close()
+		synctest.Wait()
+		if _, accepted := greet(false); accepted {
+			t.Error("an ordinary connection was accepted beyond the limit")
+		}
+		if _, accepted := greet(true); !accepted {
+			t.Error("a successor was refused after a predecessor had closed")
+		}
+	})
+}
+
 // Clients of every class send their probes and lists in the inference class.
 func TestInferenceDoesNotWaitBehindTheProbesOfACrowd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

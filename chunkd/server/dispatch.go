@@ -70,6 +70,7 @@ func (c *conn) hello(r *request) error {
 		if first {
 			c.job, c.window.ClientLimits = h.Job, r.LimitsWindow
 		}
+		c.entry.Successor = c.entry.Successor || r.Successor
 		body.Handle, err = c.access.Hello(h.Token)
 	}
 	if err != nil {

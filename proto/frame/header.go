@@ -74,6 +74,9 @@ const replyBit = 0x80
 // limitsWindowFlag on a Hello stands for Request.LimitsWindow. Older servers ignore it.
 const limitsWindowFlag = 32
 
+// successorFlag on a Hello stands for Request.Successor. Older servers ignore it.
+const successorFlag = 64
+
 // The flags of a reply, each for the field of that name.
 const (
 	readingFlag   = 1
@@ -113,6 +116,8 @@ type Request struct {
 
 	// LimitsWindow on a connection's first Hello says that the client's kernel can apply Reply.Window safely.
 	LimitsWindow bool
+	// Successor on a Hello is HelloBody.Successor.
+	Successor bool
 }
 
 // Reply is the header of a reply.
@@ -145,7 +150,7 @@ type Reply struct {
 	// Slowed says that the request's class has a ceiling, which protects another class's latency.
 	Slowed bool
 	// Crowded says that the client competes with others for the server's memory or connections. It should
-	// do without further connections.
+	// do without further connections, and without read-ahead that it may not use.
 	Crowded bool
 }
 
@@ -158,6 +163,9 @@ func (r *Request) Encode(b, meta []byte) {
 	b[12], b[13] = byte(r.Class), byte(r.Flags)
 	if r.LimitsWindow {
 		b[13] |= limitsWindowFlag
+	}
+	if r.Successor {
+		b[13] |= successorFlag
 	}
 	le.PutUint16(b[14:], r.Late)
 	le.PutUint64(b[24:], uint64(r.Epoch))
@@ -234,7 +242,8 @@ func DecodeRequest(b []byte) (Request, error) {
 		r.Sums, r.Digest, r.Acked = true, le.Uint32(b[32:]), 0
 	}
 	if r.Kind == Hello {
-		r.LimitsWindow, r.Flags = r.Flags&limitsWindowFlag != 0, r.Flags&^limitsWindowFlag
+		r.LimitsWindow, r.Successor = r.Flags&limitsWindowFlag != 0, r.Flags&successorFlag != 0
+		r.Flags &^= limitsWindowFlag | successorFlag
 	}
 	return r, nil
 }

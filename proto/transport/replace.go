@@ -63,7 +63,9 @@ func (p *Pool) dialReplacement(r *replacement, key laneKey, forRDMA bool) {
 	r.cancel = cancel
 	p.dials.Go(func() {
 		defer cancel()
-		c, err := p.transport.Dial(ctx, key.addr, p.options.LaneHello(key.addr, key.lane))
+		hello := p.options.LaneHello(key.addr, key.lane)
+		hello.Successor = true
+		c, err := p.transport.Dial(ctx, key.addr, hello)
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		r.cancel = nil

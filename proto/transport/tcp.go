@@ -106,7 +106,7 @@ func (t *TCP) Counters() Counters { return t.counters.read() }
 // helloHeader returns the header of a connection's first call.
 func helloHeader(c net.Conn, body frame.HelloBody) frame.Request {
 	window := network.NewReceiveWindow(c)
-	return frame.Request{Kind: frame.Hello, Class: body.Class, Tenant: body.Tenant, LimitsWindow: window.CanLimit()}
+	return frame.Request{Kind: frame.Hello, Class: body.Class, Tenant: body.Tenant, LimitsWindow: window.CanLimit(), Successor: body.Successor}
 }
 
 // hello is the first call of every connection.

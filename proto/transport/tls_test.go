@@ -50,8 +50,10 @@ func TestABusyConnectionIsReplacedBeforeItsKeysHaveCarried128GiB(t *testing.T) {
 			t.Fatal(err)
 		}
 		unanswered := make(chan transporttest.ReplyFunc, 1)
+		successors := make(chan bool, 2)
 		s := transporttest.Serve(batching{l}, func(r frame.Request, meta, payload []byte, reply transporttest.ReplyFunc) {
 			if r.Kind == frame.Hello {
+				successors <- r.Successor
 				hello(r, meta, payload, reply)
 			} else {
 				unanswered <- reply
@@ -77,6 +79,9 @@ func TestABusyConnectionIsReplacedBeforeItsKeysHaveCarried128GiB(t *testing.T) {
 			if c, open := pool.Peek(s.Addr(), transport.Shared); !open || (c != first) != replaced {
 				t.Fatalf("open: %v; replaced: %v, want %v", open, c != first, replaced)
 			}
+		}
+		if older, newer := <-successors, <-successors; older || !newer {
+			t.Errorf("the hellos call their connections successors: %v and %v, want only the second", older, newer)
 		}
 		(<-unanswered)(frame.Reply{}, nil)
 		if err := <-done; err != nil {

@@ -23,6 +23,8 @@ type Connection struct {
 	io.Closer
 	// Busy reports whether requests are in flight. It must not block.
 	Busy func() bool
+	// Successor says that its client will close another connection in exchange. It may be set until Connections.Assign.
+	Successor bool
 
 	lastUsed atomic.Int64 // Unix ns
 
@@ -46,7 +48,8 @@ func (c *Connection) Used(now time.Time) { c.lastUsed.Store(now.UnixNano()) }
 // replaces one of the tenant that has the most, in the class that has the most. If that is its own flow,
 // it can only replace an idle connection of any flow, and is otherwise refused.
 //
-// The flow is not known when a connection is accepted, so a few may exceed the limit until it is.
+// The flow is not known when a connection is accepted, so a few may exceed the limit until it is. So may a few
+// successors. A client could otherwise never replace a connection whose TLS keys are worn out.
 type Connections struct {
 	limit int
 	count atomic.Int64 // of those that are counted; changes under mu
@@ -100,8 +103,9 @@ func (t *Connections) Assign(c *Connection, flow Flow, now time.Time) (dropped *
 	if c.state == gone { // It was dropped, and is being closed.
 		return nil, false
 	}
+	hadPlace := c.state == counted
 	t.remove(c)
-	if int(t.count.Load()) >= t.limit {
+	if !hadPlace && int(t.count.Load()) >= t.limitFor(c) {
 		dropped, idle = t.victim(flow, now)
 		if dropped == nil {
 			return c, false
@@ -110,6 +114,13 @@ func (t *Connections) Assign(c *Connection, flow Flow, now time.Time) (dropped *
 	}
 	t.insert(c, flow)
 	return dropped, idle
+}
+
+func (t *Connections) limitFor(c *Connection) int {
+	if c.Successor {
+		return t.limit + max(t.limit/64, 2)
+	}
+	return t.limit
 }
 
 // Remove forgets a connection that has ended.
