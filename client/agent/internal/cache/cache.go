@@ -33,6 +33,7 @@ type Cache struct {
 	lock        vfs.Lock
 	data, index vfs.File
 	buffers     bufferPool
+	turns       turns
 
 	fills   chan *Fill
 	writers sync.WaitGroup

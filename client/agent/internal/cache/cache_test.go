@@ -47,7 +47,7 @@ func read(t *testing.T, c *Cache, segment uint64, off, n int) (hit int) {
 		s := Span{Key{1, segment, uint64(off / SlotSize)}, off % SlotSize, min(off%SlotSize+end-off, SlotSize), 0}
 		got := make([]byte, s.Len())
 		switch cached, fill := c.Lookup(segment, s); {
-		case cached && c.Read(s, got):
+		case cached && c.Read(t.Context(), "training", s, got):
 			if hit += s.Len(); !bytes.Equal(got, content(s)) {
 				t.Fatalf("wrong data for %+v", s)
 			}
@@ -299,7 +299,7 @@ func TestABlockThatAWrongExtentNamesIsAMiss(t *testing.T) {
 	defer c.Close()
 	read(t, c, 1, 0, SlotSize)
 	shifted := Span{Key: Key{1, 1, 0}, End: BlockSize, Origin: BlockSize}
-	if cached, _ := c.Lookup(1, shifted); !cached || c.Read(shifted, make([]byte, BlockSize)) {
+	if cached, _ := c.Lookup(1, shifted); !cached || c.Read(t.Context(), "training", shifted, make([]byte, BlockSize)) {
 		t.Errorf("block 0 was returned for block 1, or was not cached (%v)", cached)
 	}
 }

@@ -17,8 +17,9 @@
 //	    block's identity. Nothing but the pins is ever synced: whatever a crash loses,
 //	    tears or reorders is a miss.
 //	C2  A slot is not reassigned while a read or a fill uses it, nor while it is pinned.
-//	C3  Reads never wait for a fill, and wait for the disk no longer than diskTimeout.
+//	C3  Reads never wait for a fill, and wait for a disk that hangs no longer than diskTimeout.
 //	    No disk error reaches an application.
+//	C4  A read waits behind only a bounded number of bytes of each other tenant and class.
 //
 // policy.go describes what is admitted once the cache is full.
 //

@@ -2,6 +2,7 @@ package cache
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"math/bits"
@@ -57,8 +58,13 @@ func (c *Cache) locate(snapshot uint64, s Span, now time.Time, force bool) (i in
 	return i, c.slots[i].valid&s.touched() == s.touched()
 }
 
-// Read copies s to dst and reports whether it could. If not, dst is unchanged.
-func (c *Cache) Read(s Span, dst []byte) bool {
+// Read copies s to dst for a reader of some class, and reports whether it could. If not, dst is unchanged.
+func (c *Cache) Read(ctx context.Context, class string, s Span, dst []byte) bool {
+	own, err := c.turns.take(ctx, flow{s.Cell, class}, s.Len())
+	if err != nil {
+		return false
+	}
+	defer c.turns.release(own)
 	c.mu.Lock()
 	i, ok := c.byKey[s.Key]
 	cached := ok && c.slots[i].valid&s.touched() == s.touched()
@@ -72,7 +78,7 @@ func (c *Cache) Read(s Span, dst []byte) bool {
 	if !ok {
 		return false
 	}
-	err := c.readWithTimeout(i, s, dst)
+	err = c.readWithTimeout(i, s, dst)
 	c.finishRead(i, s, err)
 	return err == nil
 }

@@ -1,6 +1,7 @@
 package cached
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -119,12 +120,12 @@ func (s *Volume) ReadBatchIn(ctx context.Context, class string, ranges []client.
 		}
 	}
 	if len(hits) == 1 && len(misses) == 0 { // a small read needs no goroutines
-		if s.store.Read(hits[0].span, hits[0].Buf) {
+		if s.store.Read(ctx, cmp.Or(class, s.class), hits[0].span, hits[0].Buf) {
 			return nil
 		}
 		return s.fetch(ctx, class, hits)
 	}
-	wait := s.readHits(ctx, hits)
+	wait := s.readHits(ctx, cmp.Or(class, s.class), hits)
 	err = s.fetch(ctx, class, misses)
 	if failed := wait(); err == nil {
 		err = s.fetch(ctx, class, failed)
@@ -133,14 +134,14 @@ func (s *Volume) ReadBatchIn(ctx context.Context, class string, ranges []client.
 }
 
 // readHits starts to read pieces from the cache. wait returns those that were not read.
-func (s *Volume) readHits(ctx context.Context, hits []piece) (wait func() []piece) {
+func (s *Volume) readHits(ctx context.Context, class string, hits []piece) (wait func() []piece) {
 	var group sync.WaitGroup
 	var next atomic.Int64
 	read := make([]bool, len(hits))
 	for range min(len(hits), hitParallelism) {
 		group.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(hits)) && ctx.Err() == nil; i = next.Add(1) - 1 {
-				read[i] = s.store.Read(hits[i].span, hits[i].Buf)
+				read[i] = s.store.Read(ctx, class, hits[i].span, hits[i].Buf)
 			}
 		})
 	}
