@@ -107,3 +107,47 @@ func TestACrowdThatOverloadsTheDrivesGetsTheirRateInFairShares(t *testing.T) {
 		c.t.Logf("%.0f MiB/s, and %.2f for the slowest", rate, slowest)
 	})
 }
+
+// The scheduler shares a drive among tenants, however many readers each has.
+func TestALoneReaderOfAnotherTenantIsNotPartOfTheCrowd(t *testing.T) {
+	skiptest.Long(t, "it moves several gigabytes")
+	s := scene{servers: 3, drive: hardware.DriveModel{Read: 50 * mib, Write: hardware.GB}, seed: 1, objective: 5 * time.Millisecond}
+	s.play(t, func(c *cluster) {
+		const dataset = "other/dataset"
+		c.must(c.write(c.admin, dataset, "training", int64(c.servers)*datasetBytes))
+		lone := &crowd{volumes: []*client.Volume{c.open(c.Dial(c.AddNode()), dataset, "training")}, read: make([]atomic.Int64, 1)}
+		defer c.startReading(c.newCrowd(16))()
+		time.Sleep(time.Second)
+		defer c.startReading(lone)()
+		const seconds = 5
+		time.Sleep(seconds * time.Second)
+		bytes, _ := lone.take()
+		share := float64(bytes) / seconds / float64(int64(c.servers)*int64(c.drive.Read))
+		if share < 0.35 {
+			c.t.Errorf("it got %.2f of the drives, want nearly half", share)
+		}
+		c.t.Logf("it got %.2f of the drives", share)
+	})
+}
+
+func TestAReaderOfShortSlicesDoesNotReadAheadInACrowd(t *testing.T) {
+	skiptest.Long(t, "it moves several gigabytes")
+	s := scene{servers: 3, drive: hardware.DriveModel{Read: 50 * mib, Write: hardware.GB}, seed: 1, objective: 5 * time.Millisecond}
+	s.play(t, func(c *cluster) {
+		v := c.open(c.Dial(c.AddNode()), "dataset", "training")
+		readSlice := func(start int64) (ahead uint64) {
+			before, p := v.Stats().AheadBytes, make([]byte, 128<<10)
+			for at := start; at < start+mib; at += int64(len(p)) {
+				c.read(v, p, at)
+			}
+			time.Sleep(time.Second)
+			return v.Stats().AheadBytes - before
+		}
+		alone := readSlice(32 * mib)
+		defer c.startReading(c.newCrowd(16))()
+		time.Sleep(time.Second)
+		if crowded := readSlice(64 * mib); alone == 0 || crowded != 0 {
+			c.t.Errorf("it has read %d bytes ahead alone, and %d in the crowd", alone, crowded)
+		}
+	})
+}

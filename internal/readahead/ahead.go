@@ -24,6 +24,8 @@ const (
 	Idle = 10 * time.Second
 	// ThrottledFor is how long a stream counts as throttled after a reply that says so. It spans the replies of other servers.
 	ThrottledFor = 250 * time.Millisecond
+	// CrowdedFor is how long a stream counts as part of a crowd after a reply that says so. Replies are rare in a crowd.
+	CrowdedFor = 2 * time.Second
 )
 
 // Start is where reading ahead begins, before anything was seen of the stream.
@@ -79,6 +81,8 @@ type Request struct {
 	Cores int
 	// Throttled says that a server has held back a read of this class within ThrottledFor, while the class had a ceiling.
 	Throttled bool
+	// Crowded says that a server has reported a crowd to this class within CrowdedFor.
+	Crowded bool
 }
 
 // Fetch is a range to prefetch, which may be empty.
@@ -110,12 +114,16 @@ func (d *Detector) Read(r Request, start Start, k int, size layout.BlockNumber) 
 	}
 	row := layout.BlockCount(k) * Chunk
 	ordinary, end := min(rows*row, Most), d.boundary(s, start, size)
-	s.wide.advance(s.progress(r, ordinary))
+	progress := s.progress(r, ordinary)
+	s.wide.advance(progress)
 	if wide := s.giveWide(r.Room, d.sliceEnd(s, end)); wide.Count > 0 {
 		return Fetch{Range: wide, Wide: true}
 	}
 	if r.Count >= row || r.Busy*2 >= max(s.window, start.First) {
 		return Fetch{}
+	}
+	if r.Crowded { // I7
+		ordinary = min(ordinary, progress.most-progress.most%r.Count)
 	}
 	return Fetch{Range: s.give(max(start.First, 2*r.Count), ordinary, end)}
 }

@@ -26,6 +26,32 @@ func TestRandomReadsFetchNothing(t *testing.T) {
 	}
 }
 
+// TestInACrowdOnlyLongStreamsAreReadAhead (I7).
+func TestInACrowdOnlyLongStreamsAreReadAhead(t *testing.T) {
+	for _, c := range []struct {
+		start       layout.BlockNumber
+		mib         int
+		crowded     bool
+		least, most layout.BlockCount
+	}{
+		{start: 1 << 30, mib: 8, least: 4 * Chunk, most: Most},
+		{start: 1 << 30, mib: 8, crowded: true},
+		{start: 1 << 30, mib: 256, crowded: true, least: 4 * Chunk, most: Most},
+		{start: 0, mib: 8, crowded: true, least: 4 * Chunk, most: Most},
+	} {
+		var d Detector
+		at, given := c.start, c.start
+		for range c.mib {
+			read := Request{Range: layout.Range{Start: at, Count: Chunk}, Crowded: c.crowded}
+			at = read.End()
+			given = max(given, at, d.Read(read, StartOf(layout.ClassTraining), 4, 1<<40).End())
+		}
+		if ahead := layout.BlockCount(given - at); ahead < c.least || ahead > c.most {
+			t.Errorf("%+v: %d blocks are fetched ahead", c, ahead)
+		}
+	}
+}
+
 // TestInvariants over walks that mix streams, jumps and overtaking.
 func TestInvariants(t *testing.T) {
 	for seed := range uint64(200) {

@@ -24,6 +24,10 @@
 // A throttled stream makes no trial. Its rate follows its ceiling, so a trial would seem to succeed whenever
 // that rises, and the memory and the bursts of a wide window would delay the class that the ceiling protects.
 //
+// In a crowd, wasted bytes are taken from other readers, so the ordinary window obeys the same bounds, and a short
+// slice gets none. A long stream keeps its window: it wastes little, and nodes that load one model together
+// need wide windows to reach the servers that are not crowded.
+//
 // # Invariants
 //
 //	I1  A fetched range begins at or after the end of the read that caused it, and no block is
@@ -33,4 +37,5 @@
 //	I4  A wide range is no larger than the memory that the caller has offered.
 //	I5  No window reaches past the place where another stream began, before its reader does.
 //	I6  A wide window does not grow while its stream is throttled.
+//	I7  In a crowd, an ordinary window is no larger than a wide one may become.
 package readahead

@@ -43,8 +43,9 @@ type limits struct {
 }
 
 // classLimit holds when the latest reply in a class came, the latest that mentioned a
-// limit, the latest that had waited for it, and the latest that was Slowed. Times are Unix ns; 0 means never.
-type classLimit struct{ any, limited, throttled, slowed atomic.Int64 }
+// limit, the latest that had waited for it, the latest that was Slowed, and the latest that reported
+// a crowd. Times are Unix ns; 0 means never.
+type classLimit struct{ any, limited, throttled, slowed, crowded atomic.Int64 }
 
 // Flow is one tenant's requests in one class to one server.
 type Flow struct {
@@ -77,6 +78,11 @@ func (s *Peers) SinceSlowed(class layout.Class, now time.Time) time.Duration {
 	return time.Duration(now.UnixNano() - s.limits.classes[class].slowed.Load())
 }
 
+// SinceCrowded returns how long ago a reply in the class last reported a crowd.
+func (s *Peers) SinceCrowded(class layout.Class, now time.Time) time.Duration {
+	return time.Duration(now.UnixNano() - s.limits.classes[class].crowded.Load())
+}
+
 // note records what a reply says about its class.
 func (l *limits) note(class layout.Class, r *frame.Reply, now time.Time) {
 	s := &l.classes[class]
@@ -89,6 +95,9 @@ func (l *limits) note(class layout.Class, r *frame.Reply, now time.Time) {
 	}
 	if Slowed(r) {
 		s.slowed.Store(now.UnixNano())
+	}
+	if r.Crowded {
+		s.crowded.Store(now.UnixNano())
 	}
 }
 

@@ -58,7 +58,9 @@ func (a *readAhead) begin(rd *Reader, off int64, n int) {
 	defer a.mu.Unlock()
 	read := readahead.Request{Range: r, Now: rd.Shared.uptime(), Busy: layout.Blocks(busy), Cores: rd.Shared.cores,
 		Room: layout.BlockCount(membudget.Process().Free() / layout.BlockSize)}
-	read.Throttled = rd.Shared.peers.SinceSlowed(rd.Class(), rd.Shared.watch.began.Add(read.Now)) < readahead.ThrottledFor
+	now := rd.Shared.watch.began.Add(read.Now)
+	read.Throttled = rd.Shared.peers.SinceSlowed(rd.Class(), now) < readahead.ThrottledFor
+	read.Crowded = rd.Shared.peers.SinceCrowded(rd.Class(), now) < readahead.CrowdedFor
 	next := a.detector.Read(read, readahead.StartOf(rd.Class()), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())))
 	for next.Count > 0 && !a.closed {
 		a.start(rd, next.TakeChunk(), next.Wide)
