@@ -55,11 +55,12 @@ func (s *Peers) Judge(r lateness.Request, tenant layout.TenantID, now time.Time)
 	start, limit := h.estimator.Clock(r)
 	limit = max(limit, h.estimator.Queued(r, start, now))
 	h.mu.Unlock()
-	if left := limit - now.Sub(start); left > 0 {
-		return Verdict{NotBefore: left}
+	left := limit - now.Sub(start)
+	if left <= min(limit/2, pingWait) { // The ping starts early, so that a stopped server costs less than both waits.
+		left = max(left, s.Throttled(Flow{Server: r.Server, Class: r.Class, Tenant: tenant}, now))
 	}
-	if again := s.Throttled(Flow{Server: r.Server, Class: r.Class, Tenant: tenant}, now); again > 0 {
-		return Verdict{NotBefore: again}
+	if left > 0 {
+		return Verdict{NotBefore: left}
 	}
 	h.mu.Lock()
 	defer h.unlock(now)

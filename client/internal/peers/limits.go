@@ -25,7 +25,7 @@ const (
 	// ThrottledFor is how long the answer to a ping is valid.
 	ThrottledFor = 250 * time.Millisecond
 	// A late request polls for that answer every pollEvery. It gives up after pingWait, since a
-	// stopped server never answers, unless its class was throttled lately.
+	// stopped server never answers.
 	pollEvery = 5 * time.Millisecond
 	pingWait  = 50 * time.Millisecond
 	// A server that does not answer a ping within pingTimeout is unresponsive.
@@ -43,9 +43,8 @@ type limits struct {
 }
 
 // classLimit holds when the latest reply in a class came, the latest that mentioned a
-// limit, the latest that had waited for it, the latest that was Slowed, and the latest that reported
-// a crowd. Times are Unix ns; 0 means never.
-type classLimit struct{ any, limited, throttled, slowed, crowded atomic.Int64 }
+// limit, the latest that was Slowed, and the latest that reported a crowd. Times are Unix ns; 0 means never.
+type classLimit struct{ any, limited, slowed, crowded atomic.Int64 }
 
 // Flow is one tenant's requests in one class to one server.
 type Flow struct {
@@ -90,9 +89,6 @@ func (l *limits) note(class layout.Class, r *frame.Reply, now time.Time) {
 	if r.Limited {
 		s.limited.Store(now.UnixNano())
 	}
-	if r.Throttled {
-		s.throttled.Store(now.UnixNano())
-	}
 	if Slowed(r) {
 		s.slowed.Store(now.UnixNano())
 	}
@@ -111,11 +107,6 @@ func (l *limits) has(class layout.Class) bool {
 // none reports whether the class is known to have no limit.
 func (l *limits) none(class layout.Class, now time.Time) bool {
 	return !l.has(class) && now.UnixNano()-l.classes[class].any.Load() < int64(limitKnown)
-}
-
-// throttled reports whether any server has throttled the class lately.
-func (l *limits) throttled(class layout.Class, now time.Time) bool {
-	return now.UnixNano()-l.classes[class].throttled.Load() < int64(limitKnown)
 }
 
 // Unresponsive reports whether a server fails to answer a ping in time. One that is only slow answers.
@@ -151,7 +142,7 @@ func (s *Peers) Throttled(flow Flow, now time.Time) (again time.Duration) {
 		}
 		a = &throttleAnswer{}
 		l.answers[flow] = a
-	case a.pending && (now.Sub(a.at) < pingWait || l.throttled(flow.Class, now)):
+	case a.pending && now.Sub(a.at) < pingWait:
 		return pollEvery
 	case a.pending:
 		return 0

@@ -22,8 +22,8 @@ func TestAPingWithoutAnAnswerHoldsNoReadUpForLong(t *testing.T) {
 		t.Error("a silent server is waited for")
 	}
 	s.limits.note(flow.Class, &frame.Reply{Limited: true, Throttled: true}, now)
-	if s.Throttled(flow, now.Add(pingWait)) == 0 {
-		t.Error("a class that is at its limit spends it on hedges before the server has answered")
+	if s.Throttled(flow, now.Add(pingWait)) != 0 {
+		t.Error("a silent server is waited for, because others have throttled the class")
 	}
 }
 
