@@ -52,7 +52,7 @@ func TestEveryCaseRunsAndFillsTheContract(t *testing.T) {
 	if names := namesOf(r); !slices.Equal(sorted(names), sorted(want)) {
 		t.Errorf("cases %v,\nwant %v", names, want)
 	}
-	if got := gapsOf(r); !slices.Equal(got, []string{"gap-kill", "gap-stop", "gap-leader", "gap-writer"}) {
+	if got := gapsOf(r); !slices.Equal(got, []string{"gap-kill", "gap-stop", "gap-stop-idle", "gap-leader", "gap-writer"}) {
 		t.Errorf("the faults %v were made", got)
 	}
 	for _, c := range r.Cases {

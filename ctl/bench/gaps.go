@@ -11,12 +11,16 @@ import (
 )
 
 // gapLoads are the two loads that run through a fault.
-func gapLoads() []cases.Case {
-	return []cases.Case{
-		{Name: "gap-write", Block: 4 * cases.KiB, Depth: 2, Write: true, Random: true, Flush: true},
-		{Name: "gap-read", Block: 4 * cases.KiB, Depth: 2, Random: true, Class: "inference"},
+func gapLoads(fault string) []cases.Case {
+	write := cases.Case{Name: "gap-write", Block: 4 * cases.KiB, Depth: 2, Write: true, Random: true, Flush: true}
+	if fault == cases.GapStopIdle {
+		write.Depth, write.Rate = 1, 3
 	}
+	return []cases.Case{write, {Name: "gap-read", Block: 4 * cases.KiB, Depth: 2, Random: true, Class: "inference"}}
 }
+
+// pauses reports whether a fault pauses its server instead of killing it.
+func pauses(fault string) bool { return fault == cases.GapStop || fault == cases.GapStopIdle }
 
 // gap makes a fault as often as asked for, all under the same clients.
 func (b *bench) gap(ctx context.Context, name string) (err error) {
@@ -31,7 +35,7 @@ func (b *bench) gap(ctx context.Context, name string) (err error) {
 	g := report.Gap{Name: name, Writes: []float64{}, Reads: []float64{}, WriteStalls: []float64{}, ReadStalls: []float64{}}
 	once := b.oneWriter
 	if name != cases.GapWriter {
-		loads, err := b.gapWorkers(ctx)
+		loads, err := b.gapWorkers(ctx, name)
 		if err != nil {
 			return err
 		}

@@ -35,9 +35,9 @@ type gapWorkers struct {
 }
 
 // gapWorkers has them open their volumes. Dismiss the team.
-func (b *bench) gapWorkers(ctx context.Context) (*gapWorkers, error) {
+func (b *bench) gapWorkers(ctx context.Context, fault string) (*gapWorkers, error) {
 	var jobs []*worker.Job
-	for _, c := range gapLoads() {
+	for _, c := range gapLoads(fault) {
 		one, _, err := b.jobs(ctx, c)
 		if err != nil {
 			return nil, err
@@ -76,7 +76,11 @@ func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
 	if err != nil {
 		return err
 	}
-	addGap(g, reports[0].Tally.Gap, reports[1].Tally.Slowest, machine)
+	stall := reports[0].Tally.Gap
+	if g.Name == cases.GapStopIdle {
+		stall = reports[0].Tally.Slowest
+	}
+	addGap(g, stall, reports[1].Tally.Slowest, machine)
 	if g.Name == cases.GapLeader {
 		g.Backs = append(g.Backs, millisOf(back))
 	}
@@ -91,7 +95,7 @@ func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
 // kills the leader, back is the time until a volume can be opened again.
 func (t *gapWorkers) through(ctx context.Context, name string, server *cluster.Process) (reports []worker.Reply, back time.Duration, err error) {
 	fault := server.Kill
-	if name == cases.GapStop {
+	if pauses(name) {
 		fault = server.Pause
 	}
 	var group errgroup.Group
@@ -207,7 +211,7 @@ func (b *bench) incarnations(ctx context.Context, p *cluster.Process) (sum layou
 // bringBack undoes the fault and waits until the server takes part again.
 func (b *bench) bringBack(ctx context.Context, name string, p *cluster.Process, before layout.Incarnation) error {
 	again := func() error { return p.Restart() }
-	if name == cases.GapStop {
+	if pauses(name) {
 		again = p.Resume
 	}
 	if err := again(); err != nil {

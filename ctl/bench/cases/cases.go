@@ -202,6 +202,8 @@ const (
 	GapStop   = "gap-stop"   // its process is stopped: connections stay, nothing answers
 	GapLeader = "gap-leader" // the metadata leader is killed
 	GapWriter = "gap-writer" // a volume's writer is killed, and another process opens it
+
+	GapStopIdle = "gap-stop-idle" // GapStop, with a writer that commits only three times a second
 )
 
-func gapNames() []string { return []string{GapKill, GapStop, GapLeader, GapWriter} }
+func gapNames() []string { return []string{GapKill, GapStop, GapStopIdle, GapLeader, GapWriter} }

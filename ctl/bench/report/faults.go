@@ -17,7 +17,7 @@ type Fault struct {
 
 // Gap is what clients felt of a fault, each time it was made. One process writes
 // 4 KiB blocks and makes each durable, another reads them. In gap-writer nobody
-// reads, and the writer is who dies.
+// reads, and the writer is who dies. In gap-stop-idle, the slowest write counts as the gap.
 type Gap struct {
 	Name         string    `json:"name"`
 	Faults       int       `json:"faults"`
@@ -39,10 +39,11 @@ type gapTarget struct{ write, read, back float64 }
 
 func targetOf(name string) gapTarget {
 	return map[string]gapTarget{
-		cases.GapKill:   {write: 500, read: 100},
-		cases.GapStop:   {write: 2500, read: 250},
-		cases.GapLeader: {back: 5000},
-		cases.GapWriter: {back: 10000},
+		cases.GapKill:     {write: 500, read: 100},
+		cases.GapStop:     {write: 200, read: 250},
+		cases.GapStopIdle: {write: 200, read: 250},
+		cases.GapLeader:   {back: 5000},
+		cases.GapWriter:   {back: 10000},
 	}[name]
 }
 
