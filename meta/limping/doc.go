@@ -23,8 +23,9 @@
 //
 // # Recovery
 //
-// A slow device is up again once it has been fast, without a report, for its hold. The hold doubles with
-// each quick relapse. The limit for a fast probe is lower than that for a slow one, which gives hysteresis.
+// A slow device is up again once it has been fast, and has met none of those cases, for its hold. One witness
+// therefore cannot keep it slow either. The hold doubles with each quick relapse. The limit for a fast probe is
+// lower than that for a slow one, which gives hysteresis.
 //
 // # Invariants
 //

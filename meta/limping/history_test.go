@@ -60,3 +60,15 @@ func TestTheSessionsOfOneTenantAreOneWitness(t *testing.T) {
 		}
 	}
 }
+
+func TestOneWitnessCannotKeepADeviceSlow(t *testing.T) {
+	j, devices := New(DefaultLimits()), []Device{{ID: 1, Server: 1, Limps: true}}
+	for now := time.Second; now < time.Minute; now += time.Second {
+		j.Say(1, 1, Word{Took: time.Second}, now)
+		j.Measured(1, Measure{Read: time.Millisecond, Write: time.Millisecond}, now)
+		j.Look(devices, now)
+	}
+	if slow, why := j.Limps(1); slow {
+		t.Errorf("the device is still slow: %s", why)
+	}
+}

@@ -22,12 +22,13 @@ func (j *Judge) Look(devices []Device, now time.Duration) (list []Verdict) {
 		if stalls {
 			parts, r.stalls = append(parts, r.stalls), ""
 		}
+		blamed := stalls || len(parts) >= j.limits.Witnesses || r.slow >= j.limits.OwnAlone
 		switch {
-		case !r.limps && (stalls || len(parts) >= j.limits.Witnesses || r.slow >= j.limits.OwnAlone):
+		case !r.limps && blamed:
 			j.markSlow(r, parts, now)
 			list = append(list, Verdict{id, true, r.why})
-		case r.limps && j.tryRecover(r, len(parts) > 0, now):
-			list = append(list, Verdict{id, false, fmt.Sprintf("it was fast, with no slow reads reported, for %v", now-r.cleanSince)})
+		case r.limps && j.tryRecover(r, blamed, now):
+			list = append(list, Verdict{id, false, fmt.Sprintf("it was fast for %v", now-r.cleanSince)})
 		}
 	}
 	return list
