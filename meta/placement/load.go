@@ -1,5 +1,10 @@
 package placement
 
+import (
+	"cmp"
+	"slices"
+)
+
 // drawsApart is how many groups are drawn for a segment that should share few devices with others.
 const drawsApart = 32
 
@@ -23,4 +28,26 @@ func (p *Placer) load(req *Request, members []int) (sum int) {
 		sum += shards * shards
 	}
 	return sum
+}
+
+// repairByLoad replaces a group's unusable members with the least loaded devices. It returns nil if the request has
+// no load, or the group needs no repair. The next device of the permutation may be among the busiest. It would
+// then make the group useless, and the other members would lack their share of the load.
+func (p *Placer) repairByLoad(group []int, l level, req *Request, usable []bool) []int {
+	unusable := func(i int) bool { return !usable[i] }
+	if len(req.Load) == 0 || !slices.ContainsFunc(group, unusable) {
+		return nil
+	}
+	var candidates []int
+	for i := range usable {
+		if usable[i] {
+			candidates = append(candidates, i)
+		}
+	}
+	slices.SortStableFunc(candidates, func(a, b int) int { return cmp.Compare(req.Load[p.c.Devices[a].ID], req.Load[p.c.Devices[b].ID]) })
+	members, _ := take(slices.DeleteFunc(slices.Clone(group), unusable), candidates, p.domains[l].of, len(group))
+	if len(members) < len(group) {
+		return nil
+	}
+	return members
 }

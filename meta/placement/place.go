@@ -271,7 +271,10 @@ func (p *Placer) pick(l level, n int, req *Request, usable []bool, rnd Source) (
 	sums := make([]uint64, 0, len(sets.groups))
 	var sum uint64
 	for _, g := range sets.groups {
-		members := sets.repair(g, p.domains[l].of, func(i int) bool { return usable[i] })
+		members := p.repairByLoad(g.members, l, req, usable)
+		if members == nil {
+			members = sets.repair(g, p.domains[l].of, func(i int) bool { return usable[i] })
+		}
 		if members == nil {
 			continue
 		}

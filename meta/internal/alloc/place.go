@@ -66,7 +66,7 @@ func (a *allocation) place(t *tierPlacer, view *state.View, v *state.Volume) (li
 	}
 	var beside neighbors
 	if a.wide {
-		beside = neighborsIn(view, v.ID)
+		beside = neighborsIn(view, v.ID, a.avoid)
 	}
 	for i := range uint64(a.cmd.Count) {
 		req := a.request(view, v, i)

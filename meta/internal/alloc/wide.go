@@ -13,10 +13,14 @@ import (
 // oldest first. The busiest device among them limits the writer, and later each reader.
 type neighbors []state.PlacedSegment
 
-// neighborsIn returns the newest unsealed data segments of a volume.
-func neighborsIn(view *state.View, volume layout.VolumeID) (list neighbors) {
+// neighborsIn returns the newest unsealed data segments of a volume, without those on servers that its writer avoids.
+func neighborsIn(view *state.View, volume layout.VolumeID, avoid []uint64) (list neighbors) {
+	avoided := func(p state.Placement) bool {
+		d, _ := view.Device(p.Device)
+		return slices.Contains(avoid, uint64(d.Server))
+	}
 	for seg := range view.AllUnsealed(volume) {
-		if seg.Map {
+		if seg.Map || slices.ContainsFunc(seg.Placements, avoided) {
 			continue
 		}
 		placed := state.PlacedSegment{Geometry: seg.Geometry}

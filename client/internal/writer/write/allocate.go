@@ -43,6 +43,9 @@ func (c *Core) allocate(now time.Duration) {
 		healthy, length := c.wantedSpares(now)
 		want := c.wantSpares(now, healthy, length)
 		ahead = max(0, want-healthy)
+		if healthy >= want && c.Width() > 1 { // Only new segments can use the devices that the unwanted ones leave idle.
+			ahead = len(c.spares) - healthy
+		}
 		if healthy >= want || len(c.spares)+needed+ahead > MaxSpare {
 			c.returnUnwanted(now)
 		}

@@ -147,7 +147,7 @@ func (c *Core) advance(now time.Duration) {
 		waiting := c.acks.Len()
 		c.ackWrites()
 		if e := c.entry(c.acked); e.stripe.Durable {
-			c.groupCommit.acked(now, waiting-c.acks.Len(), now-e.sentAt)
+			c.groupCommit.acked(now, waiting-c.acks.Len(), now-e.stripe.SentAt)
 		}
 	}
 	for c.flushed < c.acked && c.err == nil && (*c.log.At(0)).flushable() {

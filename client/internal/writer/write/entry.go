@@ -15,7 +15,6 @@ type entry struct {
 	durable   layout.Mask // participants on which the append itself was durable
 	resend    layout.Mask // participants to retry at resendAt
 	resendAt  time.Duration
-	sentAt    time.Duration // of the current copy
 	cutAt     time.Duration
 	blocker   layout.ServerID          // the last server whose reply an abandoned copy lacked; 0 if none
 	blockedAt time.Duration            // when the stripe began to wait for blocker
@@ -30,7 +29,7 @@ func (e *entry) complete() bool { return e.seg != nil && e.stored == e.parts }
 // reply outstanding. ok is false if all participants have the current copy.
 func (e *entry) blockedOn() (server layout.ServerID, since time.Duration, ok bool) {
 	if e.seg == nil && e.blocker == 0 {
-		return 0, e.sentAt, true
+		return 0, e.stripe.SentAt, true
 	}
 	if e.seg == nil {
 		return e.blocker, e.blockedAt, true
@@ -43,7 +42,7 @@ func (e *entry) blockedOn() (server layout.ServerID, since time.Duration, ok boo
 	if server == e.blocker {
 		return server, e.blockedAt, true
 	}
-	return server, e.sentAt, true
+	return server, e.stripe.SentAt, true
 }
 
 // flushable reports whether the stripe is durable on all participants, in the incarnation that stored it.

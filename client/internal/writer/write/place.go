@@ -104,19 +104,24 @@ func (c *Core) oldestWarm() *segment {
 
 // openSpare opens the first healthy spare that is newer than segment after and fits a stripe of n blocks.
 func (c *Core) openSpare(now time.Duration, n layout.BlockCount, seq layout.Seq, after layout.SegmentID) *segment {
-	for i, s := range c.spares {
+	for _, s := range c.spares {
 		if s.pub.ID < after || !s.healthy(now) || !s.fits(n, seq) {
 			continue
 		}
-		if c.warm() == c.mostOpen() {
-			c.close(c.oldestWarm(), full)
-		}
-		c.spares = slices.Delete(c.spares, i, i+1)
-		s.state = open
-		c.open = append(c.open, s)
+		c.startUsing(s)
 		return s
 	}
 	return nil
+}
+
+// startUsing opens a spare, in the place of the oldest open segment if there are too many.
+func (c *Core) startUsing(s *segment) {
+	if c.warm() == c.mostOpen() {
+		c.close(c.oldestWarm(), full)
+	}
+	c.spares = remove(c.spares, s)
+	s.state = open
+	c.open = append(c.open, s)
 }
 
 // limited opens another segment if the open ones have been saturated for openAfter, and reports whether it
@@ -159,7 +164,7 @@ func (c *Core) assign(now time.Duration, e *entry, st *Stripe, s *segment, shape
 	h.Offset = s.take(h.Seq, shape.Unit)
 	st.Segment, st.SentAt = s.pub, now
 	e.stripe, e.seg, e.parts = st, s, h.Participants()
-	e.stored, e.durable, e.resend, e.sentAt = 0, 0, 0, now
+	e.stored, e.durable, e.resend = 0, 0, 0
 	c.flight = append(c.flight, e)
 	if !s.cold {
 		c.rate.add(now, layout.ShardOffset(shape.Unit))

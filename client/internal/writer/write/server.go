@@ -25,6 +25,7 @@ type device struct {
 	inc      layout.Incarnation // highest one seen; 0: none yet
 	sync     *Sync              // in flight or awaiting a retry
 	resendAt time.Duration      // when to retry sync; 0 while it is in flight
+	load     int                // valid only while segments are compared; see resetLoads
 }
 
 // peers are the servers and devices that segments were granted on.

@@ -27,11 +27,11 @@ func (c *Core) Scan(now time.Duration) []Outstanding {
 
 func (c *Core) sentBy(at time.Duration) (list []Outstanding) {
 	for _, e := range c.flight { // in the order in which they were sent
-		for p := e.parts &^ e.stored; p != 0 && e.sentAt <= at; p &= p - 1 {
+		for p := e.parts &^ e.stored; p != 0 && e.stripe.SentAt <= at; p &= p - 1 {
 			i, _ := p.Nth(0)
 			sh := &e.seg.shards[i]
 			if !slices.ContainsFunc(list, func(o Outstanding) bool { return o.Device == sh.Device }) {
-				list = append(list, Outstanding{Server: sh.Server, Device: sh.Device, Bytes: int(e.stripe.Header.Shape.Unit), SentAt: e.sentAt})
+				list = append(list, Outstanding{Server: sh.Server, Device: sh.Device, Bytes: int(e.stripe.Header.Shape.Unit), SentAt: e.stripe.SentAt})
 			}
 		}
 	}

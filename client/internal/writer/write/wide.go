@@ -1,6 +1,7 @@
 package write
 
 import (
+	"slices"
 	"time"
 
 	"strake/internal/layout"
@@ -94,25 +95,84 @@ func (c *Core) forWide(now time.Duration) *segment {
 		return s
 	}
 	// The last spares are kept for a failover, whose stripes no segment with higher seqs can take.
-	if spares, _ := c.wantedSpares(now); c.warm() < c.Width() && spares > MinSpare {
-		c.openSpare(now, 0, c.lastSeq+1, 0)
+	if spares, _ := c.wantedSpares(now); c.warm() < c.Width() && spares > MinSpare && !c.awaitsReplacements() {
+		c.widen(now, spares-MinSpare)
 	}
 	w.turn, w.turnUsed = c.nextInTurn(now), 0
 	return w.turn
 }
 
-// nextInTurn returns the segment that has waited longest, among those with the least backlog and
-// without an avoided server.
+// awaitsReplacements reports whether the first spares that avoid a newly failed server are on their way.
+func (c *Core) awaitsReplacements() bool {
+	placedSince := func(s *segment) bool { return s.knownFailures == c.failures }
+	return len(c.allocations) > 0 && !slices.ContainsFunc(c.spares, placedSince)
+}
+
+// widen opens one of the oldest wanted spares: the one that shares the least with the open segments. The metadata service
+// places segments so that consecutive ones complement each other, but a failover leaves gaps in that order.
+func (c *Core) widen(now time.Duration, choices int) {
+	c.resetLoads()
+	for _, s := range c.open {
+		s.addLoad(s.pub.Geometry.DataMask() | s.pub.Geometry.ParityMask())
+	}
+	var best *segment
+	for _, s := range c.spares {
+		if choices == 0 || !c.wanted(now, s) {
+			continue
+		}
+		choices--
+		if best == nil || s.load() < best.load() {
+			best = s
+		}
+	}
+	c.startUsing(best)
+}
+
+// nextInTurn returns the segment that has waited longest, among those whose devices have the least backlog and
+// whose servers are not avoided. Some devices are in more open segments than others.
 func (c *Core) nextInTurn(now time.Duration) (next *segment) {
+	c.resetLoads()
+	for _, e := range c.flight {
+		e.seg.addLoad(e.parts &^ e.stored)
+	}
 	for _, s := range c.open {
 		if !c.takes(s) || !s.healthy(now) {
 			continue
 		}
-		if next == nil || s.flight < next.flight || s.flight == next.flight && s.last < next.last {
+		if next == nil || s.load() < next.load() || s.load() == next.load() && s.last < next.last {
 			next = s
 		}
 	}
 	return next
+}
+
+// resetLoads begins a comparison of open or spare segments.
+func (c *Core) resetLoads() {
+	for _, list := range [...][]*segment{c.open, c.spares} {
+		for _, s := range list {
+			for i := range s.shards {
+				s.shards[i].device.load = 0
+			}
+		}
+	}
+}
+
+// addLoad counts one for the device of each of some shards.
+func (s *segment) addLoad(shards layout.Mask) {
+	for i := range s.shards {
+		if shards.Has(layout.ShardIndex(i)) {
+			s.shards[i].device.load++
+		}
+	}
+}
+
+// load adds up the squares of the loads of a segment's devices, because the busiest one limits the writer.
+func (s *segment) load() (sum int) {
+	for i := range s.shards {
+		load := s.shards[i].device.load
+		sum += load * load
+	}
+	return sum
 }
 
 // noteCut counts a stripe towards its segment's turn.
