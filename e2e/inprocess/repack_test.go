@@ -1,6 +1,10 @@
 package inprocess
 
 import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -123,32 +127,45 @@ func TestManySmallSegmentsAreMerged(t *testing.T) {
 	}
 }
 
-func TestAWriterThatNeverMergesIsPacedUntilItDoes(t *testing.T) {
+func TestAWriterThatNeverMergesIsPacedAndThenStoppedUntilTheCellMerges(t *testing.T) {
 	long(t)
 	bubble(t, func(t *testing.T) {
-		const most = 2600
+		const most = 3000
 		c := start(t, Options{Chunkds: 2, Client: unattended})
-		cell, written := c.Dial(), 0
+		cell, written, paced := c.Dial(), 0, 0
 		create(t, cell, "v", 2*most*block, 1, 1)
-		addSegment := func() time.Duration { // of fake time
+		addSegment := func() (time.Duration, error) { // of fake time
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
 			began, v := time.Now(), open(t, cell, "v", writing)
-			write(t, v, pattern(1, block), int64(written*block))
-			closed(t, v)
-			written++
-			return time.Since(began)
+			_, err := v.WriteAtContext(ctx, pattern(1, block), int64(written*block))
+			return time.Since(began), errors.Join(err, v.CloseContext(ctx))
 		}
-		for took := time.Duration(0); written < most && took < time.Second; {
-			took = addSegment()
+		for ; written < most; written++ {
+			took, err := addSegment()
+			if err != nil {
+				t.Logf("after %d segments, of which %d were paced: %v", written, paced, err)
+				break
+			}
+			if took >= time.Second {
+				paced++
+			}
 		}
-		if written < 1000 || written == most {
-			t.Fatalf("%d tiny segments were granted without delay", written)
+		if written < 1000 || written == most || paced == 0 {
+			t.Fatalf("%d tiny segments were granted, and %d of them were paced", written, paced)
 		}
-		v := open(t, cell, "v", writing)
-		succeeds(t, errOf(v.Clean(t.Context())))
-		closed(t, v)
+		nextSegment(t, c, cell, "another")
+
+		c.Within(10*time.Minute, "the cell merges the segments", func() error {
+			if n := countSegments(t, c, "v", 1); n.data > written/2 {
+				return fmt.Errorf("%+v", n)
+			}
+			return nil
+		})
 		time.Sleep(30 * time.Second)
-		if took := addSegment(); took >= time.Second {
-			t.Errorf("a write takes %v after the segments were merged", took)
+		if took, err := addSegment(); err != nil || took >= time.Second {
+			t.Errorf("a write takes %v after the segments were merged: %v", took, err)
 		}
+		holds(t, open(t, cell, "v", client.OpenOptions{}), bytes.Repeat(pattern(1, block), written+1), 0)
 	})
 }

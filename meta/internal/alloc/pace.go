@@ -2,8 +2,7 @@ package alloc
 
 import (
 	"context"
-	"maps"
-	"sync"
+	"math"
 	"time"
 
 	"strake/internal/errs"
@@ -20,21 +19,29 @@ const (
 	segmentsPerSnapshot = 4
 	// paceInterval is the time between the segments of a paced volume. It is well below a writer's timeout.
 	paceInterval = time.Second
+	// excessPerDevice is how many segments the paced volumes of one tenant may gain, for each device of the cell.
+	// That is under 1% of the full segments that a drive of 16 TB accounts for.
+	excessPerDevice = 256
 )
 
-// pace slows a volume with far more segments than its data needs to one segment in each paceInterval. Quotas
-// count bytes, so a writer that seals tiny segments and never merges them could otherwise fill the leader's
-// memory quickly. No purpose is exempt, because the writer states it.
+// pace slows a volume with far more segments than its data needs to one segment in each paceInterval, and refuses
+// it once its tenant has gained too many in that way. Quotas count bytes, so a writer that seals tiny segments and
+// never merges them could otherwise fill the leader's memory. No purpose is exempt, because the writer states it.
 func (a *allocation) pace(ctx context.Context) error {
 	view, rt := a.store.View(), a.store.Runtime
 	v, _ := view.Volume(a.cmd.Volume)
-	if !a.hasTooMany(view, &v) || len(existing(view, &a.cmd)) > 0 {
+	if a.excessOf(view, v.ID) == 0 || len(existing(view, &a.cmd)) > 0 {
 		return nil
 	}
 	a.ahead -= min(a.ahead, uint64(a.cmd.Count-1))
 	a.cmd.Count = 1
 	for {
-		wait := a.paced.admit(rt.Now(), v.ID)
+		view = a.store.View()
+		wait, gained := a.paced.admit(rt.Now(), v.Tenant, v.ID, func(id layout.VolumeID) uint64 { return a.excessOf(view, id) })
+		if gained >= a.mostGained(view) {
+			return errs.New(errs.Overloaded, "allocate segments", "volume %s has %d segments for only %s, and its tenant may have no more small ones",
+				v.FullName(), v.Segments, layout.SizeText(v.StoredBytes)).WithHint("close the volume, and the cell merges its segments")
+		}
 		if wait == 0 {
 			return nil
 		}
@@ -44,11 +51,27 @@ func (a *allocation) pace(ctx context.Context) error {
 	}
 }
 
-func (al *Allocator) hasTooMany(view *state.View, v *state.Volume) bool {
-	if v.Segments <= spareSegments {
-		return false
+// mostGained returns the gain of a tenant from which this call is refused. Merging needs new segments too, so
+// data may use only half of the limit, and the cell's own collectors have none.
+func (a *allocation) mostGained(view *state.View) uint64 {
+	_, devices := view.FleetSize()
+	most := uint64(excessPerDevice * devices)
+	switch holder, _ := view.Session(a.cmd.Session); {
+	case holder.Janitor && holder.Tenant == "":
+		return math.MaxUint64
+	case a.purpose == layout.ForData:
+		return most / 2
 	}
-	small := backpressure.SmallShard(min(view.Cell().ShardLength, al.space.Grant(view, v).Longest))
+	return most
+}
+
+// excessOf returns how many segments a volume has beyond those that it gets without pacing.
+func (al *Allocator) excessOf(view *state.View, id layout.VolumeID) uint64 {
+	v, _ := view.Volume(id)
+	if v.Segments <= spareSegments {
+		return 0
+	}
+	small := backpressure.SmallShard(min(view.Cell().ShardLength, al.space.Grant(view, &v).Longest))
 	allowed := spareSegments + backpressure.SegmentsFor(v.StoredBytes, v.Geometry, small)
 	for range view.NewestFirst(v.ID) {
 		if v.Segments <= allowed {
@@ -56,26 +79,5 @@ func (al *Allocator) hasTooMany(view *state.View, v *state.Volume) bool {
 		}
 		allowed += segmentsPerSnapshot
 	}
-	return v.Segments > allowed
-}
-
-// pacer admits one call for each volume in each paceInterval. The zero value is ready.
-type pacer struct {
-	mu   sync.Mutex
-	next map[layout.VolumeID]time.Time // guarded by mu
-}
-
-// admit returns 0 if the caller may proceed, and otherwise how long to wait before it asks again.
-func (p *pacer) admit(now time.Time, id layout.VolumeID) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if next := p.next[id]; next.After(now) {
-		return next.Sub(now)
-	}
-	if p.next == nil {
-		p.next = map[layout.VolumeID]time.Time{}
-	}
-	maps.DeleteFunc(p.next, func(_ layout.VolumeID, next time.Time) bool { return !next.After(now) })
-	p.next[id] = now.Add(paceInterval)
-	return 0
+	return v.Segments - min(v.Segments, allowed)
 }
