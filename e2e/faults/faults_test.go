@@ -23,6 +23,11 @@ func both(a, b fault) fault {
 	}}
 }
 
+// after begins a fault later.
+func after(delay time.Duration, f fault) fault {
+	return fault{"later-" + f.name, func(w *world) { time.AfterFunc(delay, func() { f.begin(w) }) }}
+}
+
 // repeat calls f now, and then at an interval until the scene ends.
 func (w *world) repeat(interval time.Duration, f func()) {
 	go func() {
@@ -52,6 +57,7 @@ var (
 		w.repeat(2*time.Second, func() { drive.Pause(200 * ms) })
 	}}
 	stallsOnce = fault{"one-stall", func(w *world) { w.driveAt(w.victim()).Pause(60 * ms) }}
+	recovers   = fault{"recovers", func(w *world) { w.driveAt(w.victim()).Pause(2 * time.Second) }}
 	paused     = fault{"paused", func(w *world) { w.Hosts[w.victim().server].Freeze(time.Until(w.end)) }}
 	flapping   = fault{"flapping", func(w *world) {
 		host := w.Hosts[w.victim().server]
@@ -80,6 +86,15 @@ func (w *world) limitLinks(rate hardware.Rate, hosts ...*hardware.Host) {
 	}
 }
 
+// limitClass sets the rate limit of the loads' class, in bytes a second.
+func (w *world) limitClass(rate int64) {
+	class, err := w.admin.Class(w.t.Context(), "training")
+	w.must(err)
+	class.Limit = client.Rate{Bytes: rate}
+	_, err = w.admin.SetClass(w.t.Context(), class)
+	w.must(err)
+}
+
 // Nobody is to blame for these.
 var (
 	fullLinks    = fault{"full-links", func(w *world) { w.limitLinks(100*hardware.Mbit, w.Hosts...) }}
@@ -98,15 +113,23 @@ var (
 			w.repeat(0, func() { w.must(readStamped(v, p, 0)) })
 		})
 	}}
-	throttled = fault{"throttled", func(w *world) {
-		class, err := w.admin.Class(w.t.Context(), "training")
+	// A class of much higher weight suddenly fills one drive's queue.
+	outweighed = fault{"outweighed", func(w *world) {
+		v, err := w.admin.Open(w.t.Context(), "data", client.OpenOptions{Class: "inference"})
 		w.must(err)
-		class.Limit = client.Rate{Bytes: 16 * mib}
-		_, err = w.admin.SetClass(w.t.Context(), class)
-		w.must(err)
+		for range 64 {
+			p := make([]byte, 4*kib)
+			w.repeat(0, func() { w.must(readStamped(v, p, 0)) })
+		}
 	}}
+	throttled    = fault{"throttled", func(w *world) { w.limitClass(16 * mib) }}
 	pausedClient = fault{"paused-client", func(w *world) { w.freezeOften(w.nodes) }}
 	allStall     = fault{"all-stall", func(w *world) { w.freezeOften(w.Hosts) }}
+	allStallOnce = fault{"all-stall-once", func(w *world) {
+		for _, host := range w.Hosts {
+			host.Freeze(2500 * ms)
+		}
+	}}
 	// Lost packets, or a client without CPU time, make the servers seem to pause in turn.
 	pausesInTurn = fault{"pauses-in-turn", func(w *world) {
 		w.repeat(1500*ms, func() {

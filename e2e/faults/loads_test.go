@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"strake/client"
 	"strake/client/filesys"
+	"strake/internal/errs"
 )
 
 // call is what one caller does again and again.
@@ -29,6 +31,7 @@ type load struct {
 
 var (
 	busyVolume      = load{name: "1-busy", callers: commits(1, 0), every: 4 * ms}
+	throttledVolume = load{name: "1-throttled", callers: commitsAfterThrottling, every: 4 * ms}
 	idleVolume      = load{name: "1-idle", callers: commits(1, 0), every: 310 * ms}
 	busyVolumes     = load{name: "100-busy", callers: commits(100, 0), every: 150 * ms}
 	idleVolumes     = load{name: "100-idle", callers: commits(100, 0), every: 2000 * ms}
@@ -36,6 +39,9 @@ var (
 	halfLoadCommits = load{name: "half-load-commits", callers: commits(30, 0)}
 	halfLoadReads   = load{name: "half-load-reads", callers: reads(4*kib, 32)}
 	smallReads      = load{name: "small-reads", callers: reads(4*kib, 1), every: 2 * ms}
+	hastyReads      = load{name: "reads-with-deadlines", callers: readsWithin(3 * ms), every: 10 * ms}
+	edgeReads       = load{name: "unaligned-reads", callers: unalignedReads, every: 200 * ms}
+	opens           = load{name: "opens", callers: opensVolume, every: 500 * ms}
 	largeReads      = load{name: "large-reads", callers: reads(mib, 16), every: 400 * ms}
 	wideWriter      = load{name: "wide-writer", callers: writeBursts(256 * mib), every: 1500 * ms, streams: true}
 	shortWriter     = load{name: "writer", callers: writeBursts(32 * mib), every: 1000 * ms, streams: true}
@@ -55,6 +61,15 @@ func commits(volumes, before int) func(*world) []call {
 		}
 		return callers
 	}
+}
+
+// commitsAfterThrottling has one volume, whose program has just been held up by its class's limit.
+func commitsAfterThrottling(w *world) []call {
+	w.limitClass(64 * mib)
+	time.Sleep(3 * time.Second) // The limit reaches the servers.
+	v := w.create(w.program(), "v", 32*mib)
+	w.must(newStream(4).write(v, 0, v.Size()))
+	return []call{w.committer(v, 0)}
 }
 
 func (w *world) committer(v *client.Volume, before int) call {
@@ -102,6 +117,42 @@ func reads(size int64, depth int) func(*world) []call {
 		}
 		return callers
 	}
+}
+
+// readsWithin repeats a small read until it meets a deadline.
+func readsWithin(deadline time.Duration) func(*world) []call {
+	return func(w *world) []call {
+		v, p := w.openData(), make([]byte, 4*kib)
+		return []call{func(random *rand.Rand) error {
+			for at := random.Int64N(dataSize/mib) * mib; ; time.Sleep(ms) {
+				ctx, cancel := context.WithTimeout(w.t.Context(), deadline)
+				_, err := v.ReadAtContext(ctx, p, at)
+				cancel()
+				if errs.KindOf(err) != errs.Deadline {
+					return err
+				}
+			}
+		}}
+	}
+}
+
+// unalignedReads take one block from one unit, and the rest from the next.
+func unalignedReads(w *world) []call {
+	v, p := w.openData(), make([]byte, mib)
+	return []call{func(random *rand.Rand) error { return readStamped(v, p, random.Int64N(dataSize/mib-1)*mib+mib-4*kib) }}
+}
+
+// opensVolume opens a volume whose few stripes are in no map checkpoint, so that their headers must be listed.
+func opensVolume(w *world) []call {
+	w.fill("data", 16*mib)
+	program, p := w.program(), make([]byte, 4*mib)
+	return []call{func(*rand.Rand) error {
+		v, err := program.Open(w.t.Context(), "data", client.OpenOptions{})
+		if err != nil {
+			return err
+		}
+		return errors.Join(readStamped(v, p, 0), v.Close())
+	}}
 }
 
 // A stream at the speed of this hardware would take hours to simulate, so it comes in bursts.

@@ -31,7 +31,7 @@ var rules = []rule{
 	{"charges-of-peers", estimator + "suspects.go", "if d.charges.value >=", "if OFF { usual = 0 }; $", "noise,1-busy,7x1"},
 	{"doubling", estimator + "suspects.go", "d.hold, e.suspects =", "if OFF { hold = firstHold }; $", "slow-link,stream-reader,24x1"},
 	{"unanswered", estimator + "suspects.go", "d.unansweredUntil = now.Add(longestHold)", "if !OFF { $ }", "hung,writer,6x1"},
-	{"throttling", "client/internal/peers/health.go", "again > 0", "$ && !OFF", "throttled,large-reads,6x1"},
+	{"throttling", "client/internal/peers/health.go", "left <= min(limit/2, pingWait)", "$ && !OFF", "throttled,large-reads,6x1"},
 	{"hedge-budget", "client/internal/peers/hedge.go", "h.budget.reserve(bytes)", "OFF || $", "all-stall,large-reads,6x1"},
 	{"trials", "client/internal/peers/budget.go", "waited < trialAfter", "OFF || $", "paused,small-reads,6x8"},
 	{"lone-straggler", failover, "c.HasSpare(now)", "$ && !OFF", "hung+paused,100-idle,24x1"},

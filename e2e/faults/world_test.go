@@ -21,8 +21,7 @@ const (
 	mib = 1 << 20
 	ms  = time.Millisecond
 
-	// Shards are short, so that a stream goes through many segments, and no single placement decides its rate.
-	shardLength = 8 * mib
+	shardLength = 64 * mib // the default of a real cell
 	// smallDrive is the size of each drive in a cell that is 80% full.
 	smallDrive = 1024 * mib
 )
