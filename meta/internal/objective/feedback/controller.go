@@ -48,8 +48,6 @@ type Controller struct {
 	// debt counts the late requests beyond those that were harmless, from 0 to engageAt.
 	// Timely requests pay it off.
 	debt float64
-	// serverDebt is the same for requests that were late by the servers' clocks, from 0 to confirmAt.
-	serverDebt float64
 	// confirmed says that the servers' own clocks have shown a miss since slowing began. That lowers the floors.
 	confirmed bool
 	// timelyRun counts the requests since the last step that had a late one, in the steps in which a class waited for its ceiling.

@@ -24,8 +24,6 @@ const (
 	clientSteps = 5
 	// stepDebt is the most that one step adds to the debt. A stall can make any number of requests late, and must not slow a class.
 	stepDebt = (engageAt - 0.2) / stallSteps
-	// confirmAt is the debt by the servers' own clocks at which a miss counts as confirmed.
-	confirmAt = 1.5
 	// calmRun is the number of timely requests in a row that shows that there is room to spare.
 	calmRun = 3 / budget
 	// minStepRun is the least that a step without a late request adds to a run. A trickle of requests therefore
@@ -87,8 +85,7 @@ func (c *Controller) step(now time.Duration) {
 	requests := c.endTenantSteps(now, settled)
 	c.lastStep = now
 
-	c.serverDebt = clamp(c.serverDebt+requests.serverLate-allowed*requests.requests, confirmAt)
-	if c.serverDebt == confirmAt {
+	if requests.serverLate > allowed*requests.requests {
 		c.confirmed = true
 	}
 	if !settled {
@@ -119,7 +116,7 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 	if requests.late > 0 || slices.ContainsFunc(c.lower, (*class).throttled) {
 		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally, requests.leniency())
 	}
-	c.debt = clamp(c.debt+min(requests.late-requests.harmless(), stepDebt), engageAt)
+	c.debt = min(max(0, c.debt+min(requests.late-requests.harmless(), stepDebt)), engageAt)
 	change, isSteep := c.change(requests), c.lastingExcess(requests) > steepExcess
 	c.previous = [stallSteps]float64{c.previous[1], requests.excess()}
 
@@ -159,9 +156,6 @@ func (c *Controller) standDown() {
 		s.involved = false
 	}
 }
-
-// clamp limits a debt to the range from 0 to most.
-func clamp(debt, most float64) float64 { return min(max(0, debt), most) }
 
 // extendTimelyRun returns the length of a run of timely requests after one more step, which counts weight times.
 // A late request ends the run.
