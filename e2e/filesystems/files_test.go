@@ -100,7 +100,7 @@ func TestDirectoriesCostNoCallsAndAreNeverStale(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			must(w.t, stat(c.path))
 			before := a.calls.Load()
-			if fails(w.t, stat(c.path+"/none"), syscall.ENOENT); a.calls.Load() != before+1 {
+			if fails(w.t, stat(c.path+"/none"), syscall.ENOENT); a.calls.Load() > before+1 {
 				w.t.Errorf("a lookup below %s took %d calls", c.path, a.calls.Load()-before)
 			}
 			must(w.t, c.change())

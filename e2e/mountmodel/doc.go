@@ -8,8 +8,10 @@
 //
 //   - bytes: what a sync, a close or an unlock has acknowledged is in the file, whole and in its place.
 //   - view: a program sees its own changes, and after an open or a lock those of all others.
-//   - names: an open reaches the file that its path names, and no lookup loses a directory. With
-//     cached names and without long stalls, stat shows a change within a second.
+//   - names: an open reaches the file that its path names, and no lookup loses a directory. A lookup
+//     sees each change that has returned or that another has seen, also on a node that was paused or
+//     cut off, and after a failover. With names cached in the kernel and without long stalls, stat
+//     shows a change within a second.
 //   - exclusion: a lock has one holder, and a database's shared memory is on one node.
 //   - success: a call fails only with the error of a timeout, and only if stalls can last for seconds.
 //   - progress: there is no deadlock.

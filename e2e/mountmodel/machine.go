@@ -27,7 +27,7 @@ type setup struct {
 
 func (w *world) nodeConfig() node.Config {
 	name := layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}
-	return node.Config{RT: w.rt, Log: slog.New(slog.DiscardHandler), Cell: w.cell, Name: name, PageSize: w.pageSize}
+	return node.Config{RT: w.rt, Log: slog.New(slog.DiscardHandler), Cell: w.cell, Name: name, PageSize: w.pageSize, Without: w.without}
 }
 
 func (w *world) openNode(cfg node.Config) *node.FS {

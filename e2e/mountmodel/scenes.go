@@ -22,7 +22,7 @@ func scenes() []scene {
 		{"locks", playLocks}, {"opens", playOpens}, {"tail", playTail},
 		{"truncation", playTruncation}, {"watcher", playWatcher},
 		{"rotation", playRotation}, {"directories", playDirectories}, {"database", playDatabase},
-		{"status", playStatus}, {"jobs", playJobs}, {"takeovers", playTakeovers}, {"losses", playLosses},
+		{"status", playStatus}, {"leases", playLeases}, {"jobs", playJobs}, {"takeovers", playTakeovers}, {"losses", playLosses},
 	}
 }
 

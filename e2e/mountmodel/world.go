@@ -77,7 +77,7 @@ func (h history) run() outcome {
 
 	ended := false
 	w.rt.Go(func() {
-		w.cell = filestest.NewOn(w.rt, 1<<30)
+		w.cell = filestest.NewOn(w.rt, 1<<30, w.without)
 		w.cell.SetFaults(filestest.Faults{Call: w.carry})
 		w.outside = w.openNode(w.nodeConfig())
 		h.scene.play(w)

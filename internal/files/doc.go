@@ -8,11 +8,11 @@
 //	lapse      the proof that the locks of an ended session can be reclaimed
 //	quota      what users and groups take, and may take
 //	changefeed the inodes that have changed of late
-//	dirlease   the rules of the leases on directories
+//	namelease  the rules of the leases on names
 //	redo       the log of a file's uncommitted changes
 //	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
 //	server     the name server
-//	dircache   the directories that a node may resolve without a call
+//	namecache  the names and attributes that a node may use without a call
 //	fsck       the check of an index and its files' blocks
 //	nameclient delivers a node's requests to the name server
 //	locktable  who holds the advisory locks of a file on one node

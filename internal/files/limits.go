@@ -52,11 +52,17 @@ const QuotaXattr = "strake.quota"
 // Slots is the number of changes that a node can have in flight.
 const Slots = 64
 
-// DirectoryLease is how long a node may use the directories that it knows, from the start of a call that renews it.
+// PageEntries is the most entries that one List returns.
+const PageEntries = 1024
+
+// NameLease is the longest lease on a node's cached names, and so how long a paused node can delay a change.
+const NameLease = 500 * time.Millisecond
+
+// DirectoryLease is the shortest such lease, and that of every node before release 0.6.0.
 const DirectoryLease = 50 * time.Millisecond
 
-// DirectoryAge is how long a node may use one directory, from the start of the call that has found it.
-// Name servers rely on it, so it can never grow.
+// DirectoryAge is how long a node may show a directory's times without holding its listing, from the start of the call
+// that has found it. Name servers before release 0.6.0 rely on it, so it can never grow.
 const DirectoryAge = 500 * time.Millisecond
 
 // LogStalled is the problem that a name server reports while a write of its log hangs. The leader acts on this text, so it does not change.

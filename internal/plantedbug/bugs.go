@@ -47,6 +47,7 @@ const (
 	UnlockBeforeCommit          // a lock is released before what was written under it is committed
 	TurnOnOldContent            // a node that gets its turn keeps the content that it had
 	ReplayOverConflict          // a node replays its redo log over what another node has written meanwhile
+	ChangeUnderLease            // a name server changes a name while another node may answer from its cache
 	last
 )
 
@@ -59,7 +60,7 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"wrong extent", "shifted reply", "stale read buffer", "stale write buffer", "misdirected write",
 	"file committed before its flush", "name change answered before its log", "name change done twice", "open file freed", "file of a snapshot freed",
 	"replaced name server answers", "lock granted twice", "lost lock ignored", "unlock before commit", "turn on old content",
-	"replay over a conflict"}
+	"replay over a conflict", "change under a lease"}
 
 // String names it.
 func (b Bug) String() string { return names[b] }

@@ -31,6 +31,8 @@
 //   - saves: nodes that each save one small file leave one whole version, unless a save takes two seconds.
 //   - trouble: one mount is killed, or paused for up to 40 s, while all nodes write lines. A job's own log never fails. Other
 //     descriptors fail only with an expired session. Each line of one that has not failed arrives exactly once.
+//   - releases: directories change so rarely that the nodes cache them, and mounts are paused for about a lease. No listing,
+//     stat, open or missing name is older than a change that had returned.
 //
 // # Excuses
 //

@@ -44,6 +44,7 @@ type history struct {
 	Locks    []lockCall
 	Saves    []save
 	Batches  []batch
+	Releases []release
 	trouble  trouble
 	// CachedStats counts the stats of a path on the nodes that cache names.
 	CachedStats  int
@@ -62,13 +63,14 @@ func (h *history) add(other history) {
 	h.Locks = append(h.Locks, other.Locks...)
 	h.Saves = append(h.Saves, other.Saves...)
 	h.Batches = append(h.Batches, other.Batches...)
+	h.Releases = append(h.Releases, other.Releases...)
 	h.CachedStats += other.CachedStats
 	h.StalledOpens += other.StalledOpens
 	h.Faults = append(h.Faults, other.Faults...)
 }
 
 func (h *history) calls() int {
-	n := len(h.Names) + len(h.Records) + len(h.Tails) + len(h.Bytes) + len(h.Visits) + len(h.Locks) + len(h.Saves)
+	n := len(h.Names) + len(h.Records) + len(h.Tails) + len(h.Bytes) + len(h.Visits) + len(h.Locks) + len(h.Saves) + len(h.Releases)
 	for _, s := range h.Sessions {
 		n += len(s.Accesses)
 	}

@@ -25,7 +25,7 @@ type Options struct {
 	Dirs []string
 	// CachingNames lists the nodes whose mounts cache names.
 	CachingNames []int
-	// Mounts, if not nil, adds a scene in which a mount is killed or paused.
+	// Mounts, if not nil, adds a scene in which a mount is killed or paused, and pauses mounts in another.
 	Mounts Mounts
 	// Processes is the number of processes on each node.
 	Processes int
@@ -142,6 +142,9 @@ func play(o Options, processes []*process, t task, excused excuses) (all history
 	if s.name == troubleScene {
 		all.trouble = planTrouble(t)
 		err = errors.Join(err, all.trouble.inflict(o.Mounts))
+	}
+	if s.name == releasesScene && o.Mounts != nil {
+		err = errors.Join(err, pauseNodes(t, o.Mounts))
 	}
 	for i, p := range processes {
 		var h history

@@ -30,6 +30,7 @@ func scenes() []scene {
 		{"locks", map[string]int{lockedFile: 0}, takeLocks, checkLocks},
 		{"saves", nil, saveVersions, checkSaves},
 		{troubleScene, lineFiles(), writeLines, checkLines},
+		{releasesScene, nil, makeReleases, checkReleases},
 	}
 }
 

@@ -6,7 +6,7 @@ type Rule string
 // The rules for names.
 const (
 	// UncachedNames gives no name a lifetime unless the user asks for that, so each step of a path
-	// is a lookup. The node answers most of those for directories itself.
+	// is a lookup. The node answers most of those from its own cache.
 	UncachedNames Rule = "uncached-names"
 	// VerifiedPath has an open make every lookup that the kernel may have left out, on any path to
 	// the file. Unless all find what the kernel has, the open restarts with fresh lookups.
@@ -25,6 +25,25 @@ const (
 	DirectoryAlias Rule = "directory-alias"
 	// OneNodeDatabase lets only one node at a time write or lock a database's shared memory.
 	OneNodeDatabase Rule = "one-node-database"
+)
+
+// The rules for the node's own cache of names. Packages namelease and namecache have the protocol.
+const (
+	// LeasedNames has a node answer from its cache only during its lease, because a node that is
+	// paused or cut off hears of no change.
+	LeasedNames Rule = "leased-names"
+	// RecalledLease has a change wait until each node that holds what it affects has dropped that,
+	// or has no lease.
+	RecalledLease Rule = "recalled-lease"
+	// FreshTerm has a node empty its cache for each new term.
+	FreshTerm Rule = "fresh-term"
+	// GuardedChange has a node bypass, and then drop, what its own change affects.
+	GuardedChange Rule = "guarded-change"
+	// CurrentGrant leases nothing that has changed since the state which the reply shows. Reads see
+	// only what is durable, so that includes each change that waits for the log.
+	CurrentGrant Rule = "current-grant"
+	// BoundedLease ends each lease before the next name server can begin to serve.
+	BoundedLease Rule = "bounded-lease"
 )
 
 // The rules for showing other nodes' changes.
@@ -97,6 +116,7 @@ const (
 func Rules() []Rule {
 	return []Rule{
 		UncachedNames, VerifiedPath, NoticedChanges, OpenAhead, RecalledLookup, DirectoryAlias, OneNodeDatabase,
+		LeasedNames, RecalledLease, FreshTerm, GuardedChange, CurrentGrant, BoundedLease,
 		FreshAttributes, FreshPages, ExactSize, RefreshOnLock, RefreshOnOpen, RefreshSoon,
 		GrowthByRefresh, RaiseBeforeTruncation,
 		WriteThroughPages, OvertakenPages, GuardedWrite, AppendAtEnd, DirectAppend, WholeAppend, OrderedPieces,

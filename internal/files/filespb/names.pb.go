@@ -70,7 +70,7 @@ func (x Commit_Stage) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Commit_Stage.Descriptor instead.
 func (Commit_Stage) EnumDescriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{27, 0}
+	return file_names_proto_rawDescGZIP(), []int{30, 0}
 }
 
 type AwaitLock_Mode int32
@@ -119,7 +119,7 @@ func (x AwaitLock_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AwaitLock_Mode.Descriptor instead.
 func (AwaitLock_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{32, 0}
+	return file_names_proto_rawDescGZIP(), []int{35, 0}
 }
 
 type StartNameServerRequest struct {
@@ -324,6 +324,8 @@ type Request struct {
 	Number uint64 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
 	// The node checks its writes against the quotas. It says so only when it repeats a request after over_quota.
 	ChecksQuotas bool `protobuf:"varint,6,opt,name=checks_quotas,json=checksQuotas,proto3" json:"checks_quotas,omitempty"`
+	// The node takes a NameLease instead of directory_lease. Name servers before release 0.6.0 refuse it.
+	Cache *NameCache `protobuf:"bytes,7,opt,name=cache,proto3" json:"cache,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Request_OpenSession
@@ -428,6 +430,13 @@ func (x *Request) GetChecksQuotas() bool {
 		return x.ChecksQuotas
 	}
 	return false
+}
+
+func (x *Request) GetCache() *NameCache {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
 }
 
 func (x *Request) GetOp() isRequest_Op {
@@ -882,9 +891,11 @@ type Reply struct {
 	OverQuota      bool              `protobuf:"varint,29,opt,name=over_quota,json=overQuota,proto3" json:"over_quota,omitempty"` // with ENOSPC: a request without checks_quotas is refused for a quota
 	Balances       []*Balance        `protobuf:"bytes,30,rep,name=balances,proto3" json:"balances,omitempty"`
 	// These answer GetBalances.
-	Removed       uint64   `protobuf:"varint,31,opt,name=removed,proto3" json:"removed,omitempty"`   // the part of used in removed files that are still being written
-	Retained      uint64   `protobuf:"varint,32,opt,name=retained,proto3" json:"retained,omitempty"` // other blocks that are kept only for open files; they are not part of used
-	Changes       *Changes `protobuf:"bytes,33,opt,name=changes,proto3" json:"changes,omitempty"`
+	Removed       uint64     `protobuf:"varint,31,opt,name=removed,proto3" json:"removed,omitempty"`   // the part of used in removed files that are still being written
+	Retained      uint64     `protobuf:"varint,32,opt,name=retained,proto3" json:"retained,omitempty"` // other blocks that are kept only for open files; they are not part of used
+	Changes       *Changes   `protobuf:"bytes,33,opt,name=changes,proto3" json:"changes,omitempty"`
+	Lease         *NameLease `protobuf:"bytes,40,opt,name=lease,proto3" json:"lease,omitempty"`
+	Recalled      *Term      `protobuf:"bytes,41,opt,name=recalled,proto3" json:"recalled,omitempty"` // answers a Watch: the node must drop this term
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1146,6 +1157,20 @@ func (x *Reply) GetRetained() uint64 {
 func (x *Reply) GetChanges() *Changes {
 	if x != nil {
 		return x.Changes
+	}
+	return nil
+}
+
+func (x *Reply) GetLease() *NameLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *Reply) GetRecalled() *Term {
+	if x != nil {
+		return x.Recalled
 	}
 	return nil
 }
@@ -1471,11 +1496,16 @@ func (x *VolumePosition) GetSeq() uint64 {
 }
 
 type Entry struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Inode         uint64                 `protobuf:"varint,2,opt,name=inode,proto3" json:"inode,omitempty"`
-	Mode          uint32                 `protobuf:"varint,3,opt,name=mode,proto3" json:"mode,omitempty"` // only the type
-	Attr          *Attr                  `protobuf:"bytes,4,opt,name=attr,proto3" json:"attr,omitempty"`  // if the List asked for it
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Inode uint64                 `protobuf:"varint,2,opt,name=inode,proto3" json:"inode,omitempty"`
+	Mode  uint32                 `protobuf:"varint,3,opt,name=mode,proto3" json:"mode,omitempty"` // only the type
+	Attr  *Attr                  `protobuf:"bytes,4,opt,name=attr,proto3" json:"attr,omitempty"`  // if the List asked for it
+	// In a leased listing, this says that the lease also covers attr and the fields below, which are as in a Lookup's reply.
+	Leased        bool      `protobuf:"varint,5,opt,name=leased,proto3" json:"leased,omitempty"`
+	HasExtents    bool      `protobuf:"varint,6,opt,name=has_extents,json=hasExtents,proto3" json:"has_extents,omitempty"`
+	Extents       []*Extent `protobuf:"bytes,7,rep,name=extents,proto3" json:"extents,omitempty"`
+	Target        []byte    `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1538,6 +1568,218 @@ func (x *Entry) GetAttr() *Attr {
 	return nil
 }
 
+func (x *Entry) GetLeased() bool {
+	if x != nil {
+		return x.Leased
+	}
+	return false
+}
+
+func (x *Entry) GetHasExtents() bool {
+	if x != nil {
+		return x.HasExtents
+	}
+	return false
+}
+
+func (x *Entry) GetExtents() []*Extent {
+	if x != nil {
+		return x.Extents
+	}
+	return nil
+}
+
+func (x *Entry) GetTarget() []byte {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
+// Term identifies all that a node was leased since it last emptied its cache. See package namelease.
+type Term struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the name server's lease on the index volume
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Term) Reset() {
+	*x = Term{}
+	mi := &file_names_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Term) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Term) ProtoMessage() {}
+
+func (x *Term) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Term.ProtoReflect.Descriptor instead.
+func (*Term) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Term) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Term) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+// NameCache describes the cache of the node that makes a request.
+type NameCache struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Dropped *Term                  `protobuf:"bytes,1,opt,name=dropped,proto3" json:"dropped,omitempty"` // it will never again use this term, or an earlier one
+	// If not 0, a List asks for a lease on its page, and a Lookup for its directory's listing if that has no more entries.
+	Entries       uint32   `protobuf:"varint,2,opt,name=entries,proto3" json:"entries,omitempty"`
+	Guarded       []uint64 `protobuf:"varint,3,rep,packed,name=guarded,proto3" json:"guarded,omitempty"` // it does not use these inodes during the request, and drops them afterwards
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameCache) Reset() {
+	*x = NameCache{}
+	mi := &file_names_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameCache) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameCache) ProtoMessage() {}
+
+func (x *NameCache) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameCache.ProtoReflect.Descriptor instead.
+func (*NameCache) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *NameCache) GetDropped() *Term {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+func (x *NameCache) GetEntries() uint32 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
+func (x *NameCache) GetGuarded() []uint64 {
+	if x != nil {
+		return x.Guarded
+	}
+	return nil
+}
+
+// NameLease lets a node use all of a term for some time from the start of its call, and adds to the term.
+type NameLease struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Term          *Term                  `protobuf:"bytes,1,opt,name=term,proto3" json:"term,omitempty"`
+	Nanoseconds   int64                  `protobuf:"varint,2,opt,name=nanoseconds,proto3" json:"nanoseconds,omitempty"`
+	Directories   []*Attr                `protobuf:"bytes,3,rep,name=directories,proto3" json:"directories,omitempty"`
+	Listing       bool                   `protobuf:"varint,4,opt,name=listing,proto3" json:"listing,omitempty"` // the reply's entries
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameLease) Reset() {
+	*x = NameLease{}
+	mi := &file_names_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameLease) ProtoMessage() {}
+
+func (x *NameLease) ProtoReflect() protoreflect.Message {
+	mi := &file_names_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameLease.ProtoReflect.Descriptor instead.
+func (*NameLease) Descriptor() ([]byte, []int) {
+	return file_names_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *NameLease) GetTerm() *Term {
+	if x != nil {
+		return x.Term
+	}
+	return nil
+}
+
+func (x *NameLease) GetNanoseconds() int64 {
+	if x != nil {
+		return x.Nanoseconds
+	}
+	return 0
+}
+
+func (x *NameLease) GetDirectories() []*Attr {
+	if x != nil {
+		return x.Directories
+	}
+	return nil
+}
+
+func (x *NameLease) GetListing() bool {
+	if x != nil {
+		return x.Listing
+	}
+	return false
+}
+
 type LockHolder struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -1551,7 +1793,7 @@ type LockHolder struct {
 
 func (x *LockHolder) Reset() {
 	*x = LockHolder{}
-	mi := &file_names_proto_msgTypes[11]
+	mi := &file_names_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1805,7 @@ func (x *LockHolder) String() string {
 func (*LockHolder) ProtoMessage() {}
 
 func (x *LockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[11]
+	mi := &file_names_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1818,7 @@ func (x *LockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockHolder.ProtoReflect.Descriptor instead.
 func (*LockHolder) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{11}
+	return file_names_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LockHolder) GetSession() uint64 {
@@ -1625,7 +1867,7 @@ type OpenNodeSession struct {
 
 func (x *OpenNodeSession) Reset() {
 	*x = OpenNodeSession{}
-	mi := &file_names_proto_msgTypes[12]
+	mi := &file_names_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1879,7 @@ func (x *OpenNodeSession) String() string {
 func (*OpenNodeSession) ProtoMessage() {}
 
 func (x *OpenNodeSession) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[12]
+	mi := &file_names_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1892,7 @@ func (x *OpenNodeSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenNodeSession.ProtoReflect.Descriptor instead.
 func (*OpenNodeSession) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{12}
+	return file_names_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *OpenNodeSession) GetOwner() string {
@@ -1677,7 +1919,7 @@ type CloseNodeSession struct {
 
 func (x *CloseNodeSession) Reset() {
 	*x = CloseNodeSession{}
-	mi := &file_names_proto_msgTypes[13]
+	mi := &file_names_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1931,7 @@ func (x *CloseNodeSession) String() string {
 func (*CloseNodeSession) ProtoMessage() {}
 
 func (x *CloseNodeSession) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[13]
+	mi := &file_names_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1944,7 @@ func (x *CloseNodeSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseNodeSession.ProtoReflect.Descriptor instead.
 func (*CloseNodeSession) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{13}
+	return file_names_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CloseNodeSession) GetSuccessor() uint64 {
@@ -1728,7 +1970,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_names_proto_msgTypes[14]
+	mi := &file_names_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1982,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[14]
+	mi := &file_names_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1995,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{14}
+	return file_names_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NodeHeartbeat) GetSeen() uint64 {
@@ -1815,7 +2057,7 @@ type Lookup struct {
 
 func (x *Lookup) Reset() {
 	*x = Lookup{}
-	mi := &file_names_proto_msgTypes[15]
+	mi := &file_names_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +2069,7 @@ func (x *Lookup) String() string {
 func (*Lookup) ProtoMessage() {}
 
 func (x *Lookup) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[15]
+	mi := &file_names_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +2082,7 @@ func (x *Lookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lookup.ProtoReflect.Descriptor instead.
 func (*Lookup) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{15}
+	return file_names_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Lookup) GetDir() uint64 {
@@ -1866,7 +2108,7 @@ type GetAttr struct {
 
 func (x *GetAttr) Reset() {
 	*x = GetAttr{}
-	mi := &file_names_proto_msgTypes[16]
+	mi := &file_names_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +2120,7 @@ func (x *GetAttr) String() string {
 func (*GetAttr) ProtoMessage() {}
 
 func (x *GetAttr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[16]
+	mi := &file_names_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +2133,7 @@ func (x *GetAttr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAttr.ProtoReflect.Descriptor instead.
 func (*GetAttr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{16}
+	return file_names_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetAttr) GetInode() uint64 {
@@ -1912,7 +2154,7 @@ type List struct {
 
 func (x *List) Reset() {
 	*x = List{}
-	mi := &file_names_proto_msgTypes[17]
+	mi := &file_names_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2166,7 @@ func (x *List) String() string {
 func (*List) ProtoMessage() {}
 
 func (x *List) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[17]
+	mi := &file_names_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2179,7 @@ func (x *List) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use List.ProtoReflect.Descriptor instead.
 func (*List) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{17}
+	return file_names_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *List) GetDir() uint64 {
@@ -1975,7 +2217,7 @@ type Open struct {
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_names_proto_msgTypes[18]
+	mi := &file_names_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1987,7 +2229,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[18]
+	mi := &file_names_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2000,7 +2242,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{18}
+	return file_names_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Open) GetInode() uint64 {
@@ -2046,7 +2288,7 @@ type Create struct {
 
 func (x *Create) Reset() {
 	*x = Create{}
-	mi := &file_names_proto_msgTypes[19]
+	mi := &file_names_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2300,7 @@ func (x *Create) String() string {
 func (*Create) ProtoMessage() {}
 
 func (x *Create) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[19]
+	mi := &file_names_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2313,7 @@ func (x *Create) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Create.ProtoReflect.Descriptor instead.
 func (*Create) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{19}
+	return file_names_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Create) GetDir() uint64 {
@@ -2128,7 +2370,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_names_proto_msgTypes[20]
+	mi := &file_names_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2382,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[20]
+	mi := &file_names_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2395,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{20}
+	return file_names_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Link) GetInode() uint64 {
@@ -2188,7 +2430,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_names_proto_msgTypes[21]
+	mi := &file_names_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2442,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[21]
+	mi := &file_names_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2455,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{21}
+	return file_names_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Remove) GetDir() uint64 {
@@ -2250,7 +2492,7 @@ type Rename struct {
 
 func (x *Rename) Reset() {
 	*x = Rename{}
-	mi := &file_names_proto_msgTypes[22]
+	mi := &file_names_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2504,7 @@ func (x *Rename) String() string {
 func (*Rename) ProtoMessage() {}
 
 func (x *Rename) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[22]
+	mi := &file_names_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2517,7 @@ func (x *Rename) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rename.ProtoReflect.Descriptor instead.
 func (*Rename) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{22}
+	return file_names_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Rename) GetDir() uint64 {
@@ -2327,7 +2569,7 @@ type SetAttr struct {
 
 func (x *SetAttr) Reset() {
 	*x = SetAttr{}
-	mi := &file_names_proto_msgTypes[23]
+	mi := &file_names_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2581,7 @@ func (x *SetAttr) String() string {
 func (*SetAttr) ProtoMessage() {}
 
 func (x *SetAttr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[23]
+	mi := &file_names_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2594,7 @@ func (x *SetAttr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAttr.ProtoReflect.Descriptor instead.
 func (*SetAttr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{23}
+	return file_names_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetAttr) GetInode() uint64 {
@@ -2407,7 +2649,7 @@ type Xattr struct {
 
 func (x *Xattr) Reset() {
 	*x = Xattr{}
-	mi := &file_names_proto_msgTypes[24]
+	mi := &file_names_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2419,7 +2661,7 @@ func (x *Xattr) String() string {
 func (*Xattr) ProtoMessage() {}
 
 func (x *Xattr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[24]
+	mi := &file_names_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2432,7 +2674,7 @@ func (x *Xattr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Xattr.ProtoReflect.Descriptor instead.
 func (*Xattr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{24}
+	return file_names_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Xattr) GetName() []byte {
@@ -2459,7 +2701,7 @@ type GetXattrs struct {
 
 func (x *GetXattrs) Reset() {
 	*x = GetXattrs{}
-	mi := &file_names_proto_msgTypes[25]
+	mi := &file_names_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2713,7 @@ func (x *GetXattrs) String() string {
 func (*GetXattrs) ProtoMessage() {}
 
 func (x *GetXattrs) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[25]
+	mi := &file_names_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2726,7 @@ func (x *GetXattrs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetXattrs.ProtoReflect.Descriptor instead.
 func (*GetXattrs) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{25}
+	return file_names_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetXattrs) GetInode() uint64 {
@@ -2507,7 +2749,7 @@ type SetXattr struct {
 
 func (x *SetXattr) Reset() {
 	*x = SetXattr{}
-	mi := &file_names_proto_msgTypes[26]
+	mi := &file_names_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2761,7 @@ func (x *SetXattr) String() string {
 func (*SetXattr) ProtoMessage() {}
 
 func (x *SetXattr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[26]
+	mi := &file_names_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2774,7 @@ func (x *SetXattr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetXattr.ProtoReflect.Descriptor instead.
 func (*SetXattr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{26}
+	return file_names_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetXattr) GetInode() uint64 {
@@ -2593,7 +2835,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_names_proto_msgTypes[27]
+	mi := &file_names_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2605,7 +2847,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[27]
+	mi := &file_names_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2618,7 +2860,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{27}
+	return file_names_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Commit) GetInode() uint64 {
@@ -2709,7 +2951,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_names_proto_msgTypes[28]
+	mi := &file_names_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2963,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[28]
+	mi := &file_names_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2976,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{28}
+	return file_names_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Release) GetInode() uint64 {
@@ -2760,7 +3002,7 @@ type Watch struct {
 
 func (x *Watch) Reset() {
 	*x = Watch{}
-	mi := &file_names_proto_msgTypes[29]
+	mi := &file_names_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +3014,7 @@ func (x *Watch) String() string {
 func (*Watch) ProtoMessage() {}
 
 func (x *Watch) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[29]
+	mi := &file_names_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +3027,7 @@ func (x *Watch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Watch.ProtoReflect.Descriptor instead.
 func (*Watch) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{29}
+	return file_names_proto_rawDescGZIP(), []int{32}
 }
 
 // Wanted names a file's write lock, or the claim on its advisory locks. It is repeated for as long as it is wanted.
@@ -2800,7 +3042,7 @@ type Wanted struct {
 
 func (x *Wanted) Reset() {
 	*x = Wanted{}
-	mi := &file_names_proto_msgTypes[30]
+	mi := &file_names_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +3054,7 @@ func (x *Wanted) String() string {
 func (*Wanted) ProtoMessage() {}
 
 func (x *Wanted) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[30]
+	mi := &file_names_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +3067,7 @@ func (x *Wanted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wanted.ProtoReflect.Descriptor instead.
 func (*Wanted) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{30}
+	return file_names_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Wanted) GetInode() uint64 {
@@ -2866,7 +3108,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_names_proto_msgTypes[31]
+	mi := &file_names_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2878,7 +3120,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[31]
+	mi := &file_names_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2891,7 +3133,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{31}
+	return file_names_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Lock) GetSession() uint64 {
@@ -2963,7 +3205,7 @@ type AwaitLock struct {
 
 func (x *AwaitLock) Reset() {
 	*x = AwaitLock{}
-	mi := &file_names_proto_msgTypes[32]
+	mi := &file_names_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3217,7 @@ func (x *AwaitLock) String() string {
 func (*AwaitLock) ProtoMessage() {}
 
 func (x *AwaitLock) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[32]
+	mi := &file_names_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3230,7 @@ func (x *AwaitLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitLock.ProtoReflect.Descriptor instead.
 func (*AwaitLock) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{32}
+	return file_names_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AwaitLock) GetInode() uint64 {
@@ -3026,7 +3268,7 @@ type SetLocks struct {
 
 func (x *SetLocks) Reset() {
 	*x = SetLocks{}
-	mi := &file_names_proto_msgTypes[33]
+	mi := &file_names_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3280,7 @@ func (x *SetLocks) String() string {
 func (*SetLocks) ProtoMessage() {}
 
 func (x *SetLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[33]
+	mi := &file_names_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3293,7 @@ func (x *SetLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLocks.ProtoReflect.Descriptor instead.
 func (*SetLocks) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{33}
+	return file_names_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetLocks) GetInode() uint64 {
@@ -3094,7 +3336,7 @@ type Reclaim struct {
 
 func (x *Reclaim) Reset() {
 	*x = Reclaim{}
-	mi := &file_names_proto_msgTypes[34]
+	mi := &file_names_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3348,7 @@ func (x *Reclaim) String() string {
 func (*Reclaim) ProtoMessage() {}
 
 func (x *Reclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[34]
+	mi := &file_names_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3361,7 @@ func (x *Reclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reclaim.ProtoReflect.Descriptor instead.
 func (*Reclaim) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{34}
+	return file_names_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Reclaim) GetFormer() uint64 {
@@ -3145,7 +3387,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_names_proto_msgTypes[35]
+	mi := &file_names_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3157,7 +3399,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[35]
+	mi := &file_names_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3170,7 +3412,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{35}
+	return file_names_proto_rawDescGZIP(), []int{38}
 }
 
 type LockedFile struct {
@@ -3185,7 +3427,7 @@ type LockedFile struct {
 
 func (x *LockedFile) Reset() {
 	*x = LockedFile{}
-	mi := &file_names_proto_msgTypes[36]
+	mi := &file_names_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3197,7 +3439,7 @@ func (x *LockedFile) String() string {
 func (*LockedFile) ProtoMessage() {}
 
 func (x *LockedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[36]
+	mi := &file_names_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3210,7 +3452,7 @@ func (x *LockedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockedFile.ProtoReflect.Descriptor instead.
 func (*LockedFile) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{36}
+	return file_names_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LockedFile) GetInode() uint64 {
@@ -3251,7 +3493,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_names_proto_msgTypes[37]
+	mi := &file_names_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +3505,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[37]
+	mi := &file_names_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +3518,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{37}
+	return file_names_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Grant) GetVolume() uint64 {
@@ -3297,7 +3539,7 @@ type Evict struct {
 
 func (x *Evict) Reset() {
 	*x = Evict{}
-	mi := &file_names_proto_msgTypes[38]
+	mi := &file_names_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3309,7 +3551,7 @@ func (x *Evict) String() string {
 func (*Evict) ProtoMessage() {}
 
 func (x *Evict) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[38]
+	mi := &file_names_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3322,7 +3564,7 @@ func (x *Evict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evict.ProtoReflect.Descriptor instead.
 func (*Evict) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{38}
+	return file_names_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Evict) GetBlocks() uint64 {
@@ -3351,7 +3593,7 @@ type ReportGrowth struct {
 
 func (x *ReportGrowth) Reset() {
 	*x = ReportGrowth{}
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3363,7 +3605,7 @@ func (x *ReportGrowth) String() string {
 func (*ReportGrowth) ProtoMessage() {}
 
 func (x *ReportGrowth) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3376,7 +3618,7 @@ func (x *ReportGrowth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportGrowth.ProtoReflect.Descriptor instead.
 func (*ReportGrowth) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{39}
+	return file_names_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReportGrowth) GetNumber() uint64 {
@@ -3415,7 +3657,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_names_proto_msgTypes[40]
+	mi := &file_names_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3669,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[40]
+	mi := &file_names_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3682,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{40}
+	return file_names_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Growth) GetInode() uint64 {
@@ -3495,7 +3737,7 @@ type GetBalances struct {
 
 func (x *GetBalances) Reset() {
 	*x = GetBalances{}
-	mi := &file_names_proto_msgTypes[41]
+	mi := &file_names_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3749,7 @@ func (x *GetBalances) String() string {
 func (*GetBalances) ProtoMessage() {}
 
 func (x *GetBalances) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[41]
+	mi := &file_names_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3762,7 @@ func (x *GetBalances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBalances.ProtoReflect.Descriptor instead.
 func (*GetBalances) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{41}
+	return file_names_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetBalances) GetAccounts() []*Account {
@@ -3540,7 +3782,7 @@ type GetChanges struct {
 
 func (x *GetChanges) Reset() {
 	*x = GetChanges{}
-	mi := &file_names_proto_msgTypes[42]
+	mi := &file_names_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3552,7 +3794,7 @@ func (x *GetChanges) String() string {
 func (*GetChanges) ProtoMessage() {}
 
 func (x *GetChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[42]
+	mi := &file_names_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3565,7 +3807,7 @@ func (x *GetChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChanges.ProtoReflect.Descriptor instead.
 func (*GetChanges) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{42}
+	return file_names_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetChanges) GetAfter() uint64 {
@@ -3587,7 +3829,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_names_proto_msgTypes[43]
+	mi := &file_names_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3599,7 +3841,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[43]
+	mi := &file_names_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3612,7 +3854,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{43}
+	return file_names_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Changes) GetUnknown() bool {
@@ -3645,7 +3887,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_names_proto_msgTypes[44]
+	mi := &file_names_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3657,7 +3899,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[44]
+	mi := &file_names_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3670,7 +3912,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{44}
+	return file_names_proto_rawDescGZIP(), []int{47}
 }
 
 type Node struct {
@@ -3687,7 +3929,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_names_proto_msgTypes[45]
+	mi := &file_names_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3699,7 +3941,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[45]
+	mi := &file_names_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3712,7 +3954,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{45}
+	return file_names_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Node) GetSession() uint64 {
@@ -3771,7 +4013,7 @@ const file_names_proto_rawDesc = "" +
 	"\x15StopNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13StopNameServerReply\"\xa5\r\n" +
+	"\x13StopNameServerReply\"\xd7\r\n" +
 	"\aRequest\x12\x1f\n" +
 	"\vfile_system\x18\x01 \x01(\x04R\n" +
 	"fileSystem\x12\x16\n" +
@@ -3779,7 +4021,8 @@ const file_names_proto_rawDesc = "" +
 	"\asession\x18\x03 \x01(\x04R\asession\x12\x12\n" +
 	"\x04slot\x18\x04 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06number\x18\x05 \x01(\x04R\x06number\x12#\n" +
-	"\rchecks_quotas\x18\x06 \x01(\bR\fchecksQuotas\x12E\n" +
+	"\rchecks_quotas\x18\x06 \x01(\bR\fchecksQuotas\x120\n" +
+	"\x05cache\x18\a \x01(\v2\x1a.strake.files.v1.NameCacheR\x05cache\x12E\n" +
 	"\fopen_session\x18\n" +
 	" \x01(\v2 .strake.files.v1.OpenNodeSessionH\x00R\vopenSession\x12H\n" +
 	"\rclose_session\x18\v \x01(\v2!.strake.files.v1.CloseNodeSessionH\x00R\fcloseSession\x12>\n" +
@@ -3813,7 +4056,8 @@ const file_names_proto_rawDesc = "" +
 	"\fget_balances\x18# \x01(\v2\x1c.strake.files.v1.GetBalancesH\x00R\vgetBalances\x12>\n" +
 	"\vget_changes\x18$ \x01(\v2\x1b.strake.files.v1.GetChangesH\x00R\n" +
 	"getChangesB\x04\n" +
-	"\x02op\"\xc3\t\n" +
+	"\x02op\"\xa8\n" +
+	"\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
@@ -3852,7 +4096,9 @@ const file_names_proto_rawDesc = "" +
 	"\bbalances\x18\x1e \x03(\v2\x18.strake.files.v1.BalanceR\bbalances\x12\x18\n" +
 	"\aremoved\x18\x1f \x01(\x04R\aremoved\x12\x1a\n" +
 	"\bretained\x18  \x01(\x04R\bretained\x122\n" +
-	"\achanges\x18! \x01(\v2\x18.strake.files.v1.ChangesR\achanges\"\x9c\x02\n" +
+	"\achanges\x18! \x01(\v2\x18.strake.files.v1.ChangesR\achanges\x120\n" +
+	"\x05lease\x18( \x01(\v2\x1a.strake.files.v1.NameLeaseR\x05lease\x121\n" +
+	"\brecalled\x18) \x01(\v2\x15.strake.files.v1.TermR\brecalled\"\x9c\x02\n" +
 	"\x04Attr\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x10\n" +
@@ -3881,12 +4127,29 @@ const file_names_proto_rawDesc = "" +
 	"\x0eVolumePosition\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
-	"\x03seq\x18\x03 \x01(\x04R\x03seq\"p\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\"\xf4\x01\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05inode\x18\x02 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\rR\x04mode\x12)\n" +
-	"\x04attr\x18\x04 \x01(\v2\x15.strake.files.v1.AttrR\x04attr\"\x8b\x01\n" +
+	"\x04attr\x18\x04 \x01(\v2\x15.strake.files.v1.AttrR\x04attr\x12\x16\n" +
+	"\x06leased\x18\x05 \x01(\bR\x06leased\x12\x1f\n" +
+	"\vhas_extents\x18\x06 \x01(\bR\n" +
+	"hasExtents\x121\n" +
+	"\aextents\x18\a \x03(\v2\x17.strake.files.v1.ExtentR\aextents\x12\x16\n" +
+	"\x06target\x18\b \x01(\fR\x06target\"4\n" +
+	"\x04Term\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"p\n" +
+	"\tNameCache\x12/\n" +
+	"\adropped\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\adropped\x12\x18\n" +
+	"\aentries\x18\x02 \x01(\rR\aentries\x12\x18\n" +
+	"\aguarded\x18\x03 \x03(\x04R\aguarded\"\xab\x01\n" +
+	"\tNameLease\x12)\n" +
+	"\x04term\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\x04term\x12 \n" +
+	"\vnanoseconds\x18\x02 \x01(\x03R\vnanoseconds\x127\n" +
+	"\vdirectories\x18\x03 \x03(\v2\x15.strake.files.v1.AttrR\vdirectories\x12\x18\n" +
+	"\alisting\x18\x04 \x01(\bR\alisting\"\x8b\x01\n" +
 	"\n" +
 	"LockHolder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
@@ -4081,7 +4344,7 @@ func file_names_proto_rawDescGZIP() []byte {
 }
 
 var file_names_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_names_proto_goTypes = []any{
 	(Commit_Stage)(0),              // 0: strake.files.v1.Commit.Stage
 	(AwaitLock_Mode)(0),            // 1: strake.files.v1.AwaitLock.Mode
@@ -4096,115 +4359,125 @@ var file_names_proto_goTypes = []any{
 	(*Range)(nil),                  // 10: strake.files.v1.Range
 	(*VolumePosition)(nil),         // 11: strake.files.v1.VolumePosition
 	(*Entry)(nil),                  // 12: strake.files.v1.Entry
-	(*LockHolder)(nil),             // 13: strake.files.v1.LockHolder
-	(*OpenNodeSession)(nil),        // 14: strake.files.v1.OpenNodeSession
-	(*CloseNodeSession)(nil),       // 15: strake.files.v1.CloseNodeSession
-	(*NodeHeartbeat)(nil),          // 16: strake.files.v1.NodeHeartbeat
-	(*Lookup)(nil),                 // 17: strake.files.v1.Lookup
-	(*GetAttr)(nil),                // 18: strake.files.v1.GetAttr
-	(*List)(nil),                   // 19: strake.files.v1.List
-	(*Open)(nil),                   // 20: strake.files.v1.Open
-	(*Create)(nil),                 // 21: strake.files.v1.Create
-	(*Link)(nil),                   // 22: strake.files.v1.Link
-	(*Remove)(nil),                 // 23: strake.files.v1.Remove
-	(*Rename)(nil),                 // 24: strake.files.v1.Rename
-	(*SetAttr)(nil),                // 25: strake.files.v1.SetAttr
-	(*Xattr)(nil),                  // 26: strake.files.v1.Xattr
-	(*GetXattrs)(nil),              // 27: strake.files.v1.GetXattrs
-	(*SetXattr)(nil),               // 28: strake.files.v1.SetXattr
-	(*Commit)(nil),                 // 29: strake.files.v1.Commit
-	(*Release)(nil),                // 30: strake.files.v1.Release
-	(*Watch)(nil),                  // 31: strake.files.v1.Watch
-	(*Wanted)(nil),                 // 32: strake.files.v1.Wanted
-	(*Lock)(nil),                   // 33: strake.files.v1.Lock
-	(*AwaitLock)(nil),              // 34: strake.files.v1.AwaitLock
-	(*SetLocks)(nil),               // 35: strake.files.v1.SetLocks
-	(*Reclaim)(nil),                // 36: strake.files.v1.Reclaim
-	(*ListLocks)(nil),              // 37: strake.files.v1.ListLocks
-	(*LockedFile)(nil),             // 38: strake.files.v1.LockedFile
-	(*Grant)(nil),                  // 39: strake.files.v1.Grant
-	(*Evict)(nil),                  // 40: strake.files.v1.Evict
-	(*ReportGrowth)(nil),           // 41: strake.files.v1.ReportGrowth
-	(*Growth)(nil),                 // 42: strake.files.v1.Growth
-	(*GetBalances)(nil),            // 43: strake.files.v1.GetBalances
-	(*GetChanges)(nil),             // 44: strake.files.v1.GetChanges
-	(*Changes)(nil),                // 45: strake.files.v1.Changes
-	(*ListNodes)(nil),              // 46: strake.files.v1.ListNodes
-	(*Node)(nil),                   // 47: strake.files.v1.Node
-	(*Balance)(nil),                // 48: strake.files.v1.Balance
-	(*Account)(nil),                // 49: strake.files.v1.Account
+	(*Term)(nil),                   // 13: strake.files.v1.Term
+	(*NameCache)(nil),              // 14: strake.files.v1.NameCache
+	(*NameLease)(nil),              // 15: strake.files.v1.NameLease
+	(*LockHolder)(nil),             // 16: strake.files.v1.LockHolder
+	(*OpenNodeSession)(nil),        // 17: strake.files.v1.OpenNodeSession
+	(*CloseNodeSession)(nil),       // 18: strake.files.v1.CloseNodeSession
+	(*NodeHeartbeat)(nil),          // 19: strake.files.v1.NodeHeartbeat
+	(*Lookup)(nil),                 // 20: strake.files.v1.Lookup
+	(*GetAttr)(nil),                // 21: strake.files.v1.GetAttr
+	(*List)(nil),                   // 22: strake.files.v1.List
+	(*Open)(nil),                   // 23: strake.files.v1.Open
+	(*Create)(nil),                 // 24: strake.files.v1.Create
+	(*Link)(nil),                   // 25: strake.files.v1.Link
+	(*Remove)(nil),                 // 26: strake.files.v1.Remove
+	(*Rename)(nil),                 // 27: strake.files.v1.Rename
+	(*SetAttr)(nil),                // 28: strake.files.v1.SetAttr
+	(*Xattr)(nil),                  // 29: strake.files.v1.Xattr
+	(*GetXattrs)(nil),              // 30: strake.files.v1.GetXattrs
+	(*SetXattr)(nil),               // 31: strake.files.v1.SetXattr
+	(*Commit)(nil),                 // 32: strake.files.v1.Commit
+	(*Release)(nil),                // 33: strake.files.v1.Release
+	(*Watch)(nil),                  // 34: strake.files.v1.Watch
+	(*Wanted)(nil),                 // 35: strake.files.v1.Wanted
+	(*Lock)(nil),                   // 36: strake.files.v1.Lock
+	(*AwaitLock)(nil),              // 37: strake.files.v1.AwaitLock
+	(*SetLocks)(nil),               // 38: strake.files.v1.SetLocks
+	(*Reclaim)(nil),                // 39: strake.files.v1.Reclaim
+	(*ListLocks)(nil),              // 40: strake.files.v1.ListLocks
+	(*LockedFile)(nil),             // 41: strake.files.v1.LockedFile
+	(*Grant)(nil),                  // 42: strake.files.v1.Grant
+	(*Evict)(nil),                  // 43: strake.files.v1.Evict
+	(*ReportGrowth)(nil),           // 44: strake.files.v1.ReportGrowth
+	(*Growth)(nil),                 // 45: strake.files.v1.Growth
+	(*GetBalances)(nil),            // 46: strake.files.v1.GetBalances
+	(*GetChanges)(nil),             // 47: strake.files.v1.GetChanges
+	(*Changes)(nil),                // 48: strake.files.v1.Changes
+	(*ListNodes)(nil),              // 49: strake.files.v1.ListNodes
+	(*Node)(nil),                   // 50: strake.files.v1.Node
+	(*Balance)(nil),                // 51: strake.files.v1.Balance
+	(*Account)(nil),                // 52: strake.files.v1.Account
 }
 var file_names_proto_depIdxs = []int32{
-	14, // 0: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
-	15, // 1: strake.files.v1.Request.close_session:type_name -> strake.files.v1.CloseNodeSession
-	16, // 2: strake.files.v1.Request.heartbeat:type_name -> strake.files.v1.NodeHeartbeat
-	17, // 3: strake.files.v1.Request.lookup:type_name -> strake.files.v1.Lookup
-	18, // 4: strake.files.v1.Request.get_attr:type_name -> strake.files.v1.GetAttr
-	19, // 5: strake.files.v1.Request.list:type_name -> strake.files.v1.List
-	20, // 6: strake.files.v1.Request.open:type_name -> strake.files.v1.Open
-	21, // 7: strake.files.v1.Request.create:type_name -> strake.files.v1.Create
-	23, // 8: strake.files.v1.Request.remove:type_name -> strake.files.v1.Remove
-	24, // 9: strake.files.v1.Request.rename:type_name -> strake.files.v1.Rename
-	25, // 10: strake.files.v1.Request.set_attr:type_name -> strake.files.v1.SetAttr
-	29, // 11: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
-	39, // 12: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
-	40, // 13: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
-	46, // 14: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
-	31, // 15: strake.files.v1.Request.watch:type_name -> strake.files.v1.Watch
-	30, // 16: strake.files.v1.Request.release:type_name -> strake.files.v1.Release
-	34, // 17: strake.files.v1.Request.await_lock:type_name -> strake.files.v1.AwaitLock
-	35, // 18: strake.files.v1.Request.set_locks:type_name -> strake.files.v1.SetLocks
-	37, // 19: strake.files.v1.Request.list_locks:type_name -> strake.files.v1.ListLocks
-	22, // 20: strake.files.v1.Request.link:type_name -> strake.files.v1.Link
-	27, // 21: strake.files.v1.Request.get_xattrs:type_name -> strake.files.v1.GetXattrs
-	28, // 22: strake.files.v1.Request.set_xattr:type_name -> strake.files.v1.SetXattr
-	36, // 23: strake.files.v1.Request.reclaim:type_name -> strake.files.v1.Reclaim
-	41, // 24: strake.files.v1.Request.report_growth:type_name -> strake.files.v1.ReportGrowth
-	43, // 25: strake.files.v1.Request.get_balances:type_name -> strake.files.v1.GetBalances
-	44, // 26: strake.files.v1.Request.get_changes:type_name -> strake.files.v1.GetChanges
-	8,  // 27: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
-	9,  // 28: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
-	11, // 29: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
-	12, // 30: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
-	10, // 31: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
-	13, // 32: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
-	47, // 33: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
-	32, // 34: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
-	33, // 35: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
-	38, // 36: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
-	26, // 37: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
-	48, // 38: strake.files.v1.Reply.balances:type_name -> strake.files.v1.Balance
-	45, // 39: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
-	8,  // 40: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	10, // 41: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	10, // 42: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	26, // 43: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
-	9,  // 44: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	11, // 45: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 46: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	25, // 47: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
-	25, // 48: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
-	33, // 49: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
-	1,  // 50: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
-	33, // 51: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
-	33, // 52: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
-	38, // 53: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
-	33, // 54: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
-	33, // 55: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
-	42, // 56: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
-	49, // 57: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
-	49, // 58: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
-	2,  // 59: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	4,  // 60: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	6,  // 61: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	3,  // 62: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	5,  // 63: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	7,  // 64: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	62, // [62:65] is the sub-list for method output_type
-	59, // [59:62] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	14, // 0: strake.files.v1.Request.cache:type_name -> strake.files.v1.NameCache
+	17, // 1: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
+	18, // 2: strake.files.v1.Request.close_session:type_name -> strake.files.v1.CloseNodeSession
+	19, // 3: strake.files.v1.Request.heartbeat:type_name -> strake.files.v1.NodeHeartbeat
+	20, // 4: strake.files.v1.Request.lookup:type_name -> strake.files.v1.Lookup
+	21, // 5: strake.files.v1.Request.get_attr:type_name -> strake.files.v1.GetAttr
+	22, // 6: strake.files.v1.Request.list:type_name -> strake.files.v1.List
+	23, // 7: strake.files.v1.Request.open:type_name -> strake.files.v1.Open
+	24, // 8: strake.files.v1.Request.create:type_name -> strake.files.v1.Create
+	26, // 9: strake.files.v1.Request.remove:type_name -> strake.files.v1.Remove
+	27, // 10: strake.files.v1.Request.rename:type_name -> strake.files.v1.Rename
+	28, // 11: strake.files.v1.Request.set_attr:type_name -> strake.files.v1.SetAttr
+	32, // 12: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
+	42, // 13: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
+	43, // 14: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
+	49, // 15: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
+	34, // 16: strake.files.v1.Request.watch:type_name -> strake.files.v1.Watch
+	33, // 17: strake.files.v1.Request.release:type_name -> strake.files.v1.Release
+	37, // 18: strake.files.v1.Request.await_lock:type_name -> strake.files.v1.AwaitLock
+	38, // 19: strake.files.v1.Request.set_locks:type_name -> strake.files.v1.SetLocks
+	40, // 20: strake.files.v1.Request.list_locks:type_name -> strake.files.v1.ListLocks
+	25, // 21: strake.files.v1.Request.link:type_name -> strake.files.v1.Link
+	30, // 22: strake.files.v1.Request.get_xattrs:type_name -> strake.files.v1.GetXattrs
+	31, // 23: strake.files.v1.Request.set_xattr:type_name -> strake.files.v1.SetXattr
+	39, // 24: strake.files.v1.Request.reclaim:type_name -> strake.files.v1.Reclaim
+	44, // 25: strake.files.v1.Request.report_growth:type_name -> strake.files.v1.ReportGrowth
+	46, // 26: strake.files.v1.Request.get_balances:type_name -> strake.files.v1.GetBalances
+	47, // 27: strake.files.v1.Request.get_changes:type_name -> strake.files.v1.GetChanges
+	8,  // 28: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
+	9,  // 29: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
+	11, // 30: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
+	12, // 31: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
+	10, // 32: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
+	16, // 33: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
+	50, // 34: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
+	35, // 35: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
+	36, // 36: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
+	41, // 37: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
+	29, // 38: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
+	51, // 39: strake.files.v1.Reply.balances:type_name -> strake.files.v1.Balance
+	48, // 40: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
+	15, // 41: strake.files.v1.Reply.lease:type_name -> strake.files.v1.NameLease
+	13, // 42: strake.files.v1.Reply.recalled:type_name -> strake.files.v1.Term
+	8,  // 43: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	9,  // 44: strake.files.v1.Entry.extents:type_name -> strake.files.v1.Extent
+	13, // 45: strake.files.v1.NameCache.dropped:type_name -> strake.files.v1.Term
+	13, // 46: strake.files.v1.NameLease.term:type_name -> strake.files.v1.Term
+	8,  // 47: strake.files.v1.NameLease.directories:type_name -> strake.files.v1.Attr
+	10, // 48: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	10, // 49: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	29, // 50: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
+	9,  // 51: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	11, // 52: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 53: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	28, // 54: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
+	28, // 55: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
+	36, // 56: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 57: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	36, // 58: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	36, // 59: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	41, // 60: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
+	36, // 61: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	36, // 62: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	45, // 63: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
+	52, // 64: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
+	52, // 65: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
+	2,  // 66: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 67: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 68: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 69: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 70: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 71: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	69, // [69:72] is the sub-list for method output_type
+	66, // [66:69] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }
@@ -4242,15 +4515,15 @@ func file_names_proto_init() {
 		(*Request_GetBalances)(nil),
 		(*Request_GetChanges)(nil),
 	}
-	file_names_proto_msgTypes[23].OneofWrappers = []any{}
-	file_names_proto_msgTypes[27].OneofWrappers = []any{}
+	file_names_proto_msgTypes[26].OneofWrappers = []any{}
+	file_names_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_names_proto_rawDesc), len(file_names_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   46,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -15,6 +15,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/filespb"
 	"strake/internal/files/server"
 	"strake/internal/task"
@@ -42,8 +43,10 @@ type Faults struct {
 
 // Cell implements files.Cell. It is safe for concurrent use.
 type Cell struct {
-	t     *testing.T
-	bytes uint64
+	t       *testing.T // nil in a simulation
+	rt      task.Runtime
+	without coherence.Rule
+	bytes   uint64
 
 	mu      sync.Mutex // guards all below, and the volumes
 	volumes map[string]*volume
@@ -53,32 +56,30 @@ type Cell struct {
 
 // New returns a cell with an empty file system of some size, and starts its name server.
 func New(t *testing.T, bytes uint64) *Cell {
-	c := &Cell{t: t, bytes: bytes, volumes: map[string]*volume{Index: newVolume()}}
+	c := &Cell{t: t, rt: task.Real, bytes: bytes, volumes: map[string]*volume{Index: newVolume()}}
 	c.StartServer()
 	return c
 }
 
-// NewOn is New for a simulation. The name server ends with the runtime, and cannot be replaced.
-func NewOn(rt task.Runtime, bytes uint64) *Cell {
-	c := &Cell{bytes: bytes, volumes: map[string]*volume{Index: newVolume()}}
-	c.server = c.newServer(context.Background(), rt)
-	rt.Go(func() { _ = c.server.Run() }) // Its callers get the reason.
+// NewOn is New for a simulation, which may disable a rule. The name servers end with the runtime.
+func NewOn(rt task.Runtime, bytes uint64, without coherence.Rule) *Cell {
+	c := &Cell{rt: rt, without: without, bytes: bytes, volumes: map[string]*volume{Index: newVolume()}}
+	c.StartServer()
 	return c
-}
-
-func (c *Cell) newServer(ctx context.Context, rt task.Runtime) *server.Server {
-	return server.New(ctx, server.Config{RT: rt, Log: slog.New(slog.DiscardHandler), Cell: c, ID: ID, Tenant: Tenant, Name: Name})
 }
 
 // StartServer starts a name server, which takes the index volume from the one before it. That one is not told.
 func (c *Cell) StartServer() *server.Server {
-	s := c.newServer(c.t.Context(), task.Real)
-	ended := make(chan struct{})
-	go func() {
+	ctx, ended := context.Background(), make(chan struct{})
+	if c.t != nil {
+		ctx = c.t.Context()
+		c.t.Cleanup(func() { <-ended })
+	}
+	s := server.New(ctx, server.Config{RT: c.rt, Log: slog.New(slog.DiscardHandler), Cell: c, ID: ID, Tenant: Tenant, Name: Name, Without: c.without})
+	c.rt.Go(func() {
 		defer close(ended)
 		_ = s.Run() // Its callers get the reason.
-	}()
-	c.t.Cleanup(func() { <-ended })
+	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.server = s

@@ -49,6 +49,8 @@ type Client struct {
 	server atomic.Pointer[filespb.NameServer]
 	// refusesCtime is the last value of server that has refused a commit's change time.
 	refusesCtime atomic.Pointer[filespb.NameServer]
+	// refusesCache is the last one that has refused the description of the node's cache.
+	refusesCache atomic.Pointer[filespb.NameServer]
 	gone         atomic.Pointer[error]
 }
 
@@ -114,10 +116,24 @@ func (c *Client) attempt(ctx context.Context, server *filespb.NameServer, r *fil
 	if server == nil {
 		return nil, errs.New(errs.Unavailable, "", "the file system has no name server yet")
 	}
-	addressed := &filespb.Request{FileSystem: c.cfg.ID, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Op: r.Op}
-	if r.GetCommit() != nil {
-		return c.attemptCommit(ctx, server, addressed)
+	address := func(cache *filespb.NameCache) *filespb.Request {
+		return &filespb.Request{FileSystem: c.cfg.ID, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Cache: cache, Op: r.Op}
 	}
+	if r.Cache != nil && c.refusesCache.Load() != server {
+		reply, err := c.call(ctx, server, address(r.Cache))
+		if errs.KindOf(err) != errs.Version {
+			return reply, err
+		}
+		c.refusesCache.Store(server) // It is of a release before 0.6.0.
+	}
+	if r.GetCommit() != nil {
+		return c.attemptCommit(ctx, server, address(nil))
+	}
+	return c.call(ctx, server, address(nil))
+}
+
+// call repeats a request that is refused because the node has not said that it checks quotas.
+func (c *Client) call(ctx context.Context, server *filespb.NameServer, addressed *filespb.Request) (*filespb.Reply, error) {
 	reply, err := c.cfg.Cell.Call(ctx, server.Address, addressed)
 	if !reply.GetOverQuota() {
 		return reply, err

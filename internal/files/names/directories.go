@@ -38,39 +38,6 @@ func (v *View) mayBeWithin(dir, other files.Inode) bool {
 // full reports whether the index has no room for another name or extent.
 func (v *View) full() bool { return v.names >= files.MaxNames || v.tree.Bytes() >= files.MaxIndexBytes }
 
-// ChangedDirectories returns the directories that a request may move or remove, or of which it may
-// change who can use them.
-func (v *View) ChangedDirectories(r *filespb.Request) (list []files.Inode) {
-	var changed, replaced inode
-	switch op := r.Op.(type) {
-	case *filespb.Request_Remove:
-		if !op.Remove.GetDirectory() {
-			return nil
-		}
-		_, changed, _ = v.child(files.Inode(op.Remove.Dir), string(op.Remove.Name))
-		if !v.Cache && v.removable(&changed, true) != 0 { // A cache may first evict what is in it.
-			return nil
-		}
-	case *filespb.Request_Rename:
-		_, changed, _ = v.child(files.Inode(op.Rename.GetDir()), string(op.Rename.GetName()))
-		if changed.is(syscall.S_IFDIR) {
-			_, replaced, _ = v.child(files.Inode(op.Rename.GetToDir()), string(op.Rename.GetToName()))
-		}
-	case *filespb.Request_SetAttr:
-		if a := op.SetAttr; a != nil && (a.Mode != nil || a.Uid != nil || a.Gid != nil) {
-			changed, _ = v.inode(files.Inode(a.Inode))
-		}
-	case *filespb.Request_SetXattr: // Nodes keep a directory's attributes, which say whether it has any.
-		changed, _ = v.inode(files.Inode(op.SetXattr.GetInode()))
-	}
-	for _, in := range []inode{changed, replaced} {
-		if in.is(syscall.S_IFDIR) {
-			list = append(list, in.number)
-		}
-	}
-	return list
-}
-
 // touch records that the entries of a directory have changed.
 func (s *State) touch(dir files.Inode) {
 	in, _ := s.inode(dir)

@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// pageEntries is the most entries that one List returns.
-	pageEntries = 1024
 	// fewExtents is the most extents that a Lookup returns. With them, the node needs no Open.
 	fewExtents = 16
 	// maxChangedExtents is the most extents that an Open returns as changes. More are cheaper to take as a whole.
@@ -62,11 +60,16 @@ func (v *View) lookup(session files.Session, r *filespb.Lookup, reply *filespb.R
 	case in.hiddenFrom(session):
 		return in.hidden()
 	}
+	v.addFound(&in, reply)
+	return 0
+}
+
+// addFound adds all that a lookup says about an inode.
+func (v *View) addFound(in *inode, reply *filespb.Reply) {
 	if in.is(syscall.S_IFREG) && in.stage == visible && in.extents <= fewExtents {
 		v.addExtents(in.number, reply)
 	}
-	v.addAttributes(&in, reply)
-	return 0
+	v.addAttributes(in, reply)
 }
 
 func (v *View) getAttr(number files.Inode, reply *filespb.Reply) syscall.Errno {
@@ -98,7 +101,7 @@ func (v *View) list(session files.Session, r *filespb.List, now int64, reply *fi
 	}
 	first := after(entryKey(dir.number, string(r.After)))
 	for e := range v.entriesFrom(entryPrefix(dir.number), first) {
-		if len(reply.Entries) == pageEntries {
+		if len(reply.Entries) == files.PageEntries {
 			reply.More = true
 			break
 		}

@@ -12,7 +12,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/dircache"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node/attrs"
@@ -48,12 +47,14 @@ func TestSettingADirectorysModeNeitherWaitsForTheNodesOwnLeaseNorEndsLeasing(t *
 	withDirectory(t, func(t *testing.T, cell *filestest.Cell, fs *FS, chmod func(context.Context) error) {
 		began := time.Now()
 		must(t, chmod(t.Context()))
-		if waited := time.Since(began); waited >= dircache.Lease {
+		if waited := time.Since(began); waited > 0 {
 			t.Errorf("the change has waited for %v", waited)
 		}
 		hasMode(t, fs, 0o755)
-		if _, known := fs.conn.KnownDirectory(files.RootInode, "d"); !known {
-			t.Error("the next lookup would need a call")
+		calls := countCalls(cell, fs)
+		hasMode(t, fs, 0o755)
+		if calls.Load() > 0 {
+			t.Error("the next lookup has needed a call")
 		}
 	})
 }
@@ -106,7 +107,7 @@ func TestANodeSeesAChangeOfADirectoryThatArrivesAfterItHasGivenUp(t *testing.T) 
 
 func TestALookupThatTheNodesChangeHasOvertakenIsNotKept(t *testing.T) {
 	withDirectory(t, func(t *testing.T, cell *filestest.Cell, fs *FS, chmod func(context.Context) error) {
-		time.Sleep(dircache.Age)
+		time.Sleep(files.DirectoryAge)
 		var overtaken atomic.Bool
 		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver delivery) (*filespb.Reply, error) {
 			reply, err := deliver()
@@ -183,7 +184,7 @@ func TestChangesOfOtherDirectoriesDoNotMultiplyANodesLookups(t *testing.T) {
 
 // randomPause sleeps for a time around that of a call, of a lease, or of a directory's age.
 func randomPause(random *rand.Rand) {
-	longest := []time.Duration{time.Millisecond, dircache.Lease, 2 * time.Second}[random.IntN(3)]
+	longest := []time.Duration{time.Millisecond, files.NameLease, 2 * time.Second}[random.IntN(3)]
 	time.Sleep(time.Duration(random.Int64N(int64(longest))))
 }
 
@@ -201,7 +202,7 @@ func TestEveryNodeSeesAChangeOfADirectoryOnceThatHasReturned(t *testing.T) {
 		defer done.Store(true)
 		for i, fs := range nodes {
 			readers.Go(func() {
-				for own := rand.New(rand.NewPCG(3, uint64(i))); !done.Load(); time.Sleep(dircache.Lease / 2) {
+				for own := rand.New(rand.NewPCG(3, uint64(i))); !done.Load(); time.Sleep(files.DirectoryLease / 2) {
 					_, _ = fs.Lookup(ctx, files.RootInode, "missing") // This renews the lease.
 					if own.IntN(10) == 0 {
 						_, _ = fs.Lookup(ctx, files.RootInode, names[own.IntN(len(names))])

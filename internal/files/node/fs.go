@@ -11,6 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
+	"strake/internal/files/coherence"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/connection"
@@ -54,6 +55,8 @@ type Config struct {
 	SaveLog func(inode files.Inode, log []byte, saved int)
 	// SaveLocks does the same for a file's advisory locks, which are nil if it has none. It must not block.
 	SaveLocks func(inode files.Inode, l *SavedLocks)
+	// Without is a rule that a simulation disables, to show that it notices.
+	Without coherence.Rule
 }
 
 // FS is an open file system. It is safe for concurrent use.
@@ -115,7 +118,7 @@ func newFS(cfg Config, info *filespb.FileSystem) *FS {
 		wake:    make(chan struct{}, 1),
 	}
 	fs.conn = connection.New(connection.Config{
-		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, Owner: cfg.Owner, RecordSession: cfg.RecordSession,
+		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, Owner: cfg.Owner, RecordSession: cfg.RecordSession, Without: cfg.Without,
 		Lost: fs.loseSession, MayChange: func(ctx context.Context) error { return fs.open.CheckProgram(ctx) },
 		Lapsed:    func() []*filespb.LockedFile { return fs.open.Lapsed() },
 		Reclaimed: func(kept []*filespb.LockedFile) { fs.open.Reclaimed(kept) },
@@ -146,7 +149,7 @@ func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
 	}
 	fs.tasks.Go(fs.heartbeats)
 	if !fs.cfg.Frozen {
-		if fs.conn.SharesLocks() && !fs.open.Adopting() {
+		if !fs.open.Adopting() {
 			fs.tasks.Go(fs.watch)
 		}
 		return nil

@@ -12,9 +12,6 @@ import (
 
 // Lookup returns the inode of a name.
 func (fs *FS) Lookup(ctx context.Context, dir files.Inode, name string) (attr Attr, err error) {
-	if a, ok := fs.conn.KnownDirectory(dir, name); ok {
-		return a, nil
-	}
 	r := &filespb.Request{Op: &filespb.Request_Lookup{Lookup: &filespb.Lookup{Dir: uint64(dir), Name: []byte(name)}}}
 	_, err = fs.conn.CallUntilComplete(ctx, r, func(reply *filespb.Reply) {
 		attr = fs.open.Current(reply.Attr)
@@ -46,7 +43,7 @@ func (fs *FS) List(ctx context.Context, dir files.Inode, after string, attribute
 		page = make([]Entry, len(reply.Entries))
 		for i, e := range reply.Entries {
 			page[i] = Entry{string(e.Name), Attr{Inode: files.Inode(e.Inode), Mode: e.Mode}}
-			if e.Attr != nil {
+			if e.Attr != nil && attributes {
 				page[i].Attr = fs.open.Current(e.Attr)
 			}
 		}
@@ -136,9 +133,6 @@ func (fs *FS) Rename(ctx context.Context, dir files.Inode, name string, toDir fi
 
 // Top returns the attributes of the top directory, as Lookup does for others.
 func (fs *FS) Top(ctx context.Context) (Attr, error) {
-	if a, ok := fs.conn.KnownDirectory(0, ""); ok {
-		return a, nil
-	}
 	a, _, err := fs.GetAttr(ctx, files.RootInode)
 	return a, err
 }

@@ -82,7 +82,5 @@ func (fs *FS) FinishAdoption() {
 		return
 	}
 	fs.open.FinishAdoption()
-	if fs.conn.SharesLocks() {
-		fs.tasks.Go(fs.watch)
-	}
+	fs.tasks.Go(fs.watch)
 }

@@ -6,8 +6,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/dirlease"
 	"strake/internal/files/filespb"
+	"strake/internal/files/namelease"
 	"strake/internal/files/names"
 	"strake/internal/identity"
 	"strake/internal/plantedbug"
@@ -32,18 +32,24 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	case identity.FromContext(ctx).ReadOnly && !s.admitReadOnly(r):
 		return &filespb.Reply{Errno: uint32(syscall.EROFS)}, nil
 	case r.GetWatch() != nil:
-		return s.watch(ctx, files.Session(r.Session))
+		return s.watch(ctx, r)
 	}
 	reply, err := s.answer(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil {
-		reply.DirectoryLease = s.leaseDirectories(r, reply)
-	}
+	s.complete(r, reply)
 	s.raiseVersions(reply)
-	s.addSpace(files.Session(r.Session), reply)
 	return reply, nil
+}
+
+// complete adds all that a reply needs of the state under mu.
+func (s *Server) complete(r *filespb.Request, reply *filespb.Reply) {
+	directories := s.proposeDirectories(r, reply)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lease(r, reply, directories)
+	s.addSpace(files.Session(r.Session), reply)
 }
 
 // changes answers a GetChanges. It lists only what is durable, and so what a lookup would find.
@@ -85,6 +91,9 @@ func (s *Server) raiseVersions(reply *filespb.Reply) {
 	for _, e := range reply.Entries {
 		raise(e.Attr)
 	}
+	for _, a := range reply.Lease.GetDirectories() {
+		raise(a)
+	}
 }
 
 // answer serves a read from the durable state. A read of an unknown session takes the path of a change, which answers
@@ -94,8 +103,8 @@ func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply
 		if err := s.confirm(ctx); err != nil {
 			return nil, err
 		}
-		if s.knows(files.Session(r.Session)) {
-			return s.durable.Load().ReadAt(r, s.cfg.RT.Now().UnixNano()), nil
+		if reply := s.read(r); reply != nil {
+			return reply, nil
 		}
 	}
 	return s.answerChange(ctx, r)
@@ -175,7 +184,7 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	case r.GetSetLocks() != nil:
 		reply = s.setLocks(r, s.cfg.RT.Now())
 	default:
-		if err := s.changeAfterLeases(ctx, func() dirlease.Change { return s.changeOf(r) }, apply); err != nil {
+		if err := s.changeAfterLeases(ctx, func() namelease.Change { return s.changeOf(r) }, apply); err != nil {
 			return nil, err
 		}
 	}
@@ -184,8 +193,10 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 		s.addSession(files.Session(reply.Session), files.Clock(reply.Session))
 	case r.GetCloseSession() != nil && reply.Errno == 0:
 		delete(s.sessions, id)
+		s.forgetLeases(id)
 	case reply.Ended != 0:
 		delete(s.sessions, files.Session(reply.Ended))
+		s.forgetLeases(files.Session(reply.Ended))
 	case reply.Holder != nil && r.GetOpen() != nil:
 		s.askHolder(files.Inode(r.GetOpen().Inode), reply.Holder)
 	case reply.Holder != nil:

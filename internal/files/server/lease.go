@@ -16,7 +16,7 @@ const (
 	// tick is the period of the server's tasks.
 	tick = 500 * time.Millisecond
 	// readLease is how long the server answers after it last proved that it has the index volume. Its
-	// successor waits for leaseWait, which covers the last lease of directories, and clocks of different speeds.
+	// successor waits for leaseWait, which covers the last lease on names, and clocks of different speeds.
 	readLease = time.Second
 	leaseWait = readLease + files.DirectoryLease + readLease/10
 	// idleReportTicks is the period of reports while no node has a session.

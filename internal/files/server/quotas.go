@@ -12,10 +12,8 @@ import (
 // maxBalances bounds a list of them, so that it fits into a reply.
 const maxBalances = 100_000
 
-// addSpace completes a reply with what only the books know.
+// addSpace completes a reply with what only the books know. The caller holds mu.
 func (s *Server) addSpace(session files.Session, reply *filespb.Reply) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	books := s.state.Books
 	reply.Used += books.Removed()
 	reply.HasQuotas, reply.OwnGrowth = books.HasQuotas(), books.AddedToRemoved(session)

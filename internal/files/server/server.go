@@ -9,10 +9,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/dirlease"
+	"strake/internal/files/coherence"
 	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
 	"strake/internal/files/kv"
+	"strake/internal/files/namelease"
 	"strake/internal/files/names"
 	"strake/internal/task"
 )
@@ -24,7 +25,7 @@ const (
 	reloadDelay = 30 * time.Second
 )
 
-// Config describes a name server. All fields but the last are required.
+// Config describes a name server. All fields but the last two are required.
 type Config struct {
 	RT           task.Runtime
 	Log          *slog.Logger
@@ -35,6 +36,8 @@ type Config struct {
 	Secret       []byte
 	// CheckpointBytes is the length of the log below which no checkpoint is due. Default: 512 KiB.
 	CheckpointBytes uint64
+	// Without is a rule that a simulation disables, to show that it notices.
+	Without coherence.Rule
 }
 
 // Server is a name server. It is safe for concurrent use.
@@ -68,7 +71,8 @@ type Server struct {
 	sessions    map[files.Session]*session
 	renumbered  renumberings
 	queues      map[files.Inode]*queue
-	directories *dirlease.Table
+	leases      *namelease.Table
+	termEnded   chan struct{}                  // closed, and replaced, when a term ends for which a change may wait
 	validUntil  time.Time                      // no other name server serves before this time
 	appendingAt time.Time                      // when the write of the log that is in flight began; zero if there is none
 	problem     string                         // why the server cannot load or write the index, for the reports
@@ -80,16 +84,17 @@ type Server struct {
 // New returns a Server that ends with ctx. The caller must call Run.
 func New(ctx context.Context, cfg Config) *Server {
 	s := &Server{
-		cfg:         cfg,
-		tasks:       task.Scope{RT: cfg.RT},
-		ready:       make(chan struct{}),
-		wakeLog:     make(chan struct{}, 1),
-		confirming:  task.NewSemaphore(cfg.RT, 1),
-		next:        make(chan struct{}),
-		sessions:    map[files.Session]*session{},
-		renumbered:  renumberings{},
-		queues:      map[files.Inode]*queue{},
-		directories: dirlease.New(),
+		cfg:        cfg,
+		tasks:      task.Scope{RT: cfg.RT},
+		ready:      make(chan struct{}),
+		wakeLog:    make(chan struct{}, 1),
+		confirming: task.NewSemaphore(cfg.RT, 1),
+		next:       make(chan struct{}),
+		sessions:   map[files.Session]*session{},
+		renumbered: renumberings{},
+		queues:     map[files.Inode]*queue{},
+		leases:     namelease.New(cfg.Without),
+		termEnded:  make(chan struct{}),
 	}
 	s.ctx, s.stop = context.WithCancelCause(ctx)
 	return s

@@ -27,6 +27,7 @@ type session struct {
 	seen files.Clock
 	open []uint64 // the files that it has open, as in its heartbeat: an inode, its version, the next inode, and so on
 
+	readOnly bool // a caller with read-only access has opened it
 	unshared bool // it may write, and does not share its locks
 	// What other nodes want of it, by inode, until its next Watch. asked gets a signal with each entry.
 	wantedFiles, wantedDelegations map[uint64]*filespb.Wanted
@@ -38,7 +39,8 @@ func (s *Server) addSession(id files.Session, seen files.Clock) {
 	owner, _ := s.state.Owner(id)
 	s.sessions[id] = &session{
 		seen:              seen,
-		unshared:          !s.state.SharesLocks(id) && !strings.HasPrefix(owner, readOnlyMark),
+		unshared:          !s.state.SharesLocks(id) && !isReadOnly(owner),
+		readOnly:          isReadOnly(owner),
 		wantedFiles:       map[uint64]*filespb.Wanted{},
 		wantedDelegations: map[uint64]*filespb.Wanted{},
 		asked:             make(chan struct{}, 1),
@@ -60,12 +62,6 @@ func (s *Server) isSilent(id files.Session) bool {
 	return node != nil && node.silent()
 }
 
-func (s *Server) knows(id files.Session) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.sessions[id] != nil
-}
-
 // expireSessions is one tick of the sessions. It also lets a cache catch up with its size.
 func (s *Server) expireSessions() {
 	s.update(func(state *names.State) {
@@ -81,7 +77,7 @@ func (s *Server) expireSessions() {
 		}
 		state.Evict(now)
 		s.forgetWaiters(s.cfg.RT.Now())
-		s.directories.Prune(s.durable.Load().Clock(), s.cfg.RT.Now())
+		s.leases.Prune(s.durable.Load().Clock(), s.cfg.RT.Now())
 	})
 }
 
@@ -141,6 +137,8 @@ func (s *Server) inUse() error {
 // readOnlyMark begins the owner of a session that a caller with read-only access has opened.
 const readOnlyMark = "read-only: "
 
+func isReadOnly(owner string) bool { return strings.HasPrefix(owner, readOnlyMark) }
+
 // admitReadOnly reports whether a caller with read-only access may make a request. It must not touch a writer's session.
 // Nor may it hold writers up, so its locks stay on its own node.
 func (s *Server) admitReadOnly(r *filespb.Request) bool {
@@ -152,8 +150,11 @@ func (s *Server) admitReadOnly(r *filespb.Request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	owner, open := s.state.Owner(files.Session(r.Session))
-	ofReader := !open || strings.HasPrefix(owner, readOnlyMark)
+	ofReader := !open || isReadOnly(owner)
 	beat := r.GetHeartbeat()
-	onlySession := r.GetCloseSession() != nil || beat != nil && len(beat.Discarded) == 0
+	onlySession := r.GetCloseSession() != nil || r.GetWatch() != nil || beat != nil && len(beat.Discarded) == 0
+	if !ofReader { // It must not drop a writer's term.
+		r.Cache = nil
+	}
 	return names.Reads(r) || r.GetGetBalances() != nil || ofReader && onlySession
 }

@@ -72,21 +72,24 @@ func (s *Server) ask(id files.Session, wanted *filespb.Wanted) {
 	task.Notify(node.asked)
 }
 
-// watch returns what a node was asked for. A reply that is lost costs only retryInterval.
-func (s *Server) watch(ctx context.Context, id files.Session) (*filespb.Reply, error) {
+// watch returns what a node was asked for. A reply that is lost costs only retryInterval, or the rest of a lease on names.
+func (s *Server) watch(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
 	s.mu.Lock()
-	node := s.sessions[id]
+	s.noteDropped(r, s.cfg.RT.Now())
+	node, recalled := s.sessions[files.Session(r.Session)], s.recalled(r)
 	s.mu.Unlock()
 	if node == nil { // The node learns from its next heartbeat that its session has ended.
 		return &filespb.Reply{}, s.cfg.RT.Sleep(ctx, retryInterval)
 	}
-	task.WaitFor(ctx, s.cfg.RT, node.asked, pollTime)
+	if recalled == nil {
+		task.WaitFor(ctx, s.cfg.RT, node.asked, pollTime)
+	}
 	if err := s.ended(ctx); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	reply := &filespb.Reply{}
+	reply := &filespb.Reply{Recalled: s.recalled(r)}
 	for _, list := range []map[uint64]*filespb.Wanted{node.wantedFiles, node.wantedDelegations} {
 		for _, file := range slices.Sorted(maps.Keys(list)) {
 			reply.Wanted = append(reply.Wanted, list[file])

@@ -20,6 +20,14 @@ var RetryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Mill
 // Call runs an operation. If it succeeds, install gets the reply under mu, before any heartbeat can say that the node
 // does not need what it grants. install may be nil. A request that has a session is made only in that one.
 func (c *Conn) Call(ctx context.Context, r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
+	if reply, err := c.answerFromCache(r, install); reply != nil {
+		return reply, err
+	}
+	return c.callServer(ctx, r, install)
+}
+
+// callServer is Call without the cache.
+func (c *Conn) callServer(ctx context.Context, r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
 	if c.index != nil {
 		if !names.Reads(r) {
 			return nil, syscall.EROFS
@@ -35,6 +43,7 @@ func (c *Conn) Call(ctx context.Context, r *filespb.Request, install func(*files
 	if r.GetAwaitLock() == nil { // That waits long, and its reply grants nothing.
 		defer c.Unmark(c.Mark())
 	}
+	c.describeCache(r)
 	only := files.Session(r.Session)
 	for {
 		session, err := c.sessionFor(ctx, r, only)
@@ -48,7 +57,7 @@ func (c *Conn) Call(ctx context.Context, r *filespb.Request, install func(*files
 			return nil, err
 		}
 		if !reply.Expired {
-			c.learnDirectories(r, reply, began)
+			c.learnNames(r, reply, began)
 			return c.finish(r, reply, install)
 		}
 		c.expire(session)
@@ -112,7 +121,6 @@ func (c *Conn) takeSlot(ctx context.Context, r *filespb.Request) error {
 	last := len(c.freeSlots) - 1
 	r.Slot = c.freeSlots[last]
 	c.freeSlots = c.freeSlots[:last]
-	c.directories.Begin(r)
 	return nil
 }
 

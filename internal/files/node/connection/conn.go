@@ -7,15 +7,16 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/dircache"
+	"strake/internal/files/coherence"
 	"strake/internal/files/filespb"
+	"strake/internal/files/namecache"
 	"strake/internal/files/nameclient"
 	"strake/internal/files/names"
 	"strake/internal/layout"
 	"strake/internal/task"
 )
 
-// Config configures New. All fields but RecordSession are required.
+// Config configures New. All fields but RecordSession and Without are required.
 type Config struct {
 	RT    task.Runtime
 	Log   *slog.Logger
@@ -32,6 +33,8 @@ type Config struct {
 	Reclaimed func(kept []*filespb.LockedFile)
 	// MayChange can refuse a program's request to change a file or a name.
 	MayChange func(ctx context.Context) error
+	// Without is a rule that a simulation disables.
+	Without coherence.Rule
 }
 
 // Conn is a node's connection to its name server. It is safe for concurrent use.
@@ -58,8 +61,8 @@ type Conn struct {
 	clock files.Clock         // the highest in any reply
 	marks map[files.Clock]int // counts the calls in flight by the clock at their start; see Mark
 
-	directories dircache.Cache
-	usage       Usage // as of the newest reply
+	cache namecache.Cache
+	usage Usage // as of the newest reply
 }
 
 // New returns a Conn that has no session yet.
@@ -69,6 +72,7 @@ func New(cfg Config, mu *sync.Mutex, info *filespb.FileSystem) *Conn {
 		connecting: task.NewSemaphore(cfg.RT, 1),
 		slots:      task.NewSemaphore(cfg.RT, files.Slots),
 		mu:         mu,
+		cache:      namecache.Cache{Without: cfg.Without},
 		marks:      map[files.Clock]int{},
 	}
 	for slot := range uint32(files.Slots) {

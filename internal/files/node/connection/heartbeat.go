@@ -2,6 +2,7 @@ package connection
 
 import (
 	"context"
+	"syscall"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -66,11 +67,25 @@ func (c *Conn) Unmark(clock files.Clock) {
 	}
 }
 
-// Watch waits until other nodes want something of this one, or for some time.
+// Watch waits until other nodes want something of this one, or for some time. It drops the cached names if those are
+// wanted, which the next Watch confirms.
 func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
-	r := &filespb.Request{Session: uint64(c.CurrentSession()), Op: &filespb.Request_Watch{Watch: &filespb.Watch{}}}
+	c.mu.Lock()
+	r := &filespb.Request{Session: uint64(c.session), Cache: c.cache.Dropped(), Op: &filespb.Request_Watch{Watch: &filespb.Watch{}}}
+	c.mu.Unlock()
 	reply, _, err := c.send(ctx, r)
-	return reply, err
+	if err != nil {
+		return nil, err
+	}
+	if reply.Errno != 0 { // A name server before release 0.6.0 refuses a node with read-only access.
+		return nil, syscall.Errno(reply.Errno)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if reply.Recalled != nil && files.Session(r.Session) == c.session {
+		c.cache.Recall(reply.Recalled)
+	}
+	return reply, nil
 }
 
 // Changes returns what other nodes have changed after a clock, and the clock up to which that is complete.

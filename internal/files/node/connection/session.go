@@ -151,6 +151,7 @@ func (c *Conn) expire(session files.Session) {
 // loseSession records that the session has ended. The caller holds mu.
 func (c *Conn) loseSession(why error) {
 	c.session, c.former = 0, cmp.Or(c.session, c.former)
+	c.cache.LoseSession()
 	c.cfg.Lost(why)
 }
 

@@ -103,8 +103,11 @@ func TestAnOlderNameServerGetsCommitsWithoutAChangeTime(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		fs, refusals := openNode(t, cell), 0
 		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
-			if commit := r.GetCommit(); commit != nil && commit.Ctime != nil {
+			hasCtime := r.GetCommit() != nil && r.GetCommit().Ctime != nil
+			if hasCtime {
 				refusals++
+			}
+			if hasCtime || r.Cache != nil {
 				return nil, errs.New(errs.Version, "", "the request has a field that this server does not know")
 			}
 			return deliver()

@@ -1,0 +1,126 @@
+package namecache
+
+import (
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/coherence"
+	"strake/internal/files/filespb"
+)
+
+const (
+	// maxSize bounds the names, inodes and extents together. Each takes about 200 bytes.
+	maxSize = 1 << 17
+	// These keep the node below what the name server gives it.
+	maxListings, maxDirectories = 1 << 12, 1 << 13
+	// maxListed bounds the names of one listing.
+	maxListed = 1 << 14
+	// longestTerm is how long the cache keeps what it may no longer need. Fetching the rest again costs little.
+	longestTerm = time.Minute
+)
+
+// The numbers of Linux, which the messages have too.
+const (
+	kindBits, directoryKind = 0o170000, 0o040000
+	noSuchName              = 2
+)
+
+// Cache is what a node holds. The zero value is empty.
+type Cache struct {
+	// Without is a rule that a simulation disables.
+	Without coherence.Rule
+
+	term    term
+	since   time.Time // when the term began
+	until   time.Time // when its lease ends, unless a reply renews it
+	dropped term      // it and all earlier ones are over for good
+	content
+
+	pending []ownChange
+	// settledAt is the clock in the last reply to one of the node's changes. Older replies add nothing.
+	settledAt files.Clock
+}
+
+// term is a filespb.Term. With the epoch 0, its number is the token of a name server before release 0.6.0.
+type term struct{ epoch, number uint64 }
+
+func termOf(t *filespb.Term) term { return term{t.GetEpoch(), t.GetNumber()} }
+
+func (t term) before(other term) bool {
+	return t.epoch < other.epoch || t.epoch == other.epoch && t.number < other.number
+}
+
+// content is all that belongs to one term.
+type content struct {
+	listings map[files.Inode]*listing
+	inodes   map[files.Inode]inode
+	// directories has the names of those that were looked up one by one.
+	directories map[name]files.Inode
+	demand      map[files.Inode]demand
+	// size counts all that was added, whether or not it was dropped since.
+	size int
+}
+
+// name is a name in a directory.
+type name struct {
+	dir  files.Inode
+	name string
+}
+
+// inode has what a lookup would return. The messages are never changed.
+type inode struct {
+	*filespb.Entry
+	positions []*filespb.VolumePosition // include those of its extents
+	clock     files.Clock               // of the reply
+	at        time.Time                 // when that call began
+}
+
+func isDirectory(a *filespb.Attr) bool { return a.GetMode()&kindBits == directoryKind }
+
+// begin empties the cache for a new term.
+func (c *Cache) begin(t term, now time.Time) {
+	keeps := c.Without == coherence.FreshTerm && c.inodes != nil
+	c.term, c.since, c.until = t, now, time.Time{}
+	if !keeps {
+		c.content = content{
+			listings:    map[files.Inode]*listing{},
+			inodes:      map[files.Inode]inode{},
+			directories: map[name]files.Inode{},
+			demand:      map[files.Inode]demand{},
+		}
+	}
+}
+
+// drop ends the terms up to one.
+func (c *Cache) drop(t term) {
+	if c.dropped.before(t) && t.epoch != 0 { // A token comes again after the cache was emptied.
+		c.dropped = t
+	}
+	if !t.before(c.term) {
+		c.begin(term{}, time.Time{})
+	}
+}
+
+// Recall takes the name server's request to drop a term. The next call of Dropped confirms it.
+func (c *Cache) Recall(t *filespb.Term) { c.drop(termOf(t)) }
+
+// Dropped returns what a request says about the terms that are over.
+func (c *Cache) Dropped() *filespb.NameCache {
+	return &filespb.NameCache{Dropped: &filespb.Term{Epoch: c.dropped.epoch, Number: c.dropped.number}}
+}
+
+// LoseSession empties the cache. The replies of that session must no longer be passed to Learn.
+func (c *Cache) LoseSession() {
+	*c = Cache{Without: c.Without, pending: c.pending}
+}
+
+// Trim ends a term that is old or full. Called regularly, it also frees the memory of an idle node.
+func (c *Cache) Trim(now time.Time) {
+	isFull := c.size > maxSize || len(c.listings) >= maxListings || len(c.directories) >= maxDirectories
+	if c.term != (term{}) && (isFull || now.Sub(c.since) > longestTerm) {
+		c.drop(c.term)
+	}
+}
+
+// Size returns how many names, inodes and extents the cache has at most.
+func (c *Cache) Size() int { return c.size }

@@ -1,0 +1,22 @@
+// Package namecache lets a node answer lookups, listings, requests for attributes and opens without a call. It learns from
+// the node's requests and replies, and follows the node's side of the protocol in package namelease.
+//
+// It does no I/O, keeps no time, and is not safe for concurrent use.
+//
+// # Invariants
+//
+//	C1  It answers only during a lease, which counts from the start of the call that has brought it.
+//	C2  All that it has belongs to the term of that lease. It never returns to a term that it has reported as dropped.
+//	C3  It does not answer for the names and inodes of the node's own change while that may take effect. Afterwards it
+//	    has nothing of them that is older than the change.
+//	C4  A directory's times are exact, or at most files.DirectoryAge old. They show the node's own changes.
+//	C5  Its size is at most maxSize, apart from the last reply.
+//
+// # What it asks for
+//
+// A List asks for a lease on its page, so a large directory is held up to some name. A Lookup asks for the whole listing if
+// that is small for the rate of the node's calls in the directory. Shuffled reads of a large tree thus fetch few listings,
+// and none once the cache is nearly full.
+//
+// A name server before release 0.6.0 leases only the directories that it finds, under a token.
+package namecache

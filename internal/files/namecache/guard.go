@@ -1,0 +1,115 @@
+package namecache
+
+import (
+	"slices"
+
+	"strake/internal/files"
+	"strake/internal/files/coherence"
+	"strake/internal/files/filespb"
+)
+
+// ownChange is a request of the node, for which the name server does not end the node's term. Even if the node gives up on
+// it, it can take effect until its slot has had a reply.
+type ownChange struct {
+	slot   uint32
+	names  []name
+	inodes []files.Inode
+}
+
+// guard registers a numbered request, and returns the inodes that it guards.
+func (c *Cache) guard(r *filespb.Request) (inodes []uint64) {
+	change := changeOf(r)
+	if r.GetRemove() != nil || r.GetRename() != nil {
+		for _, n := range change.names {
+			if number, _ := c.inodeOf(n); number != 0 { // If it is held under another name, the name server recalls the term.
+				change.inodes = append(change.inodes, number)
+			}
+		}
+	}
+	if len(change.names)+len(change.inodes) > 0 && c.Without != coherence.GuardedChange {
+		c.pending = append(c.pending, change)
+	}
+	for _, number := range change.inodes {
+		inodes = append(inodes, uint64(number))
+	}
+	return inodes
+}
+
+// changeOf returns the names and inodes that a request has.
+func changeOf(r *filespb.Request) ownChange {
+	change := ownChange{slot: r.Slot}
+	addName := func(dir uint64, text []byte) {
+		change.names = append(change.names, name{files.Inode(dir), string(text)})
+	}
+	addInode := func(number uint64) { change.inodes = append(change.inodes, files.Inode(number)) }
+	switch op := r.Op.(type) {
+	case *filespb.Request_Create:
+		addName(op.Create.Dir, op.Create.Name)
+	case *filespb.Request_Link:
+		addName(op.Link.Dir, op.Link.Name)
+		addInode(op.Link.Inode)
+	case *filespb.Request_Remove:
+		addName(op.Remove.Dir, op.Remove.Name)
+	case *filespb.Request_Rename:
+		addName(op.Rename.Dir, op.Rename.Name)
+		addName(op.Rename.ToDir, op.Rename.ToName)
+	case *filespb.Request_SetAttr:
+		addInode(op.SetAttr.Inode)
+	case *filespb.Request_SetXattr:
+		addInode(op.SetXattr.Inode)
+	case *filespb.Request_Commit:
+		addInode(op.Commit.Inode)
+	}
+	return change
+}
+
+func (c *Cache) guardsName(n name) bool {
+	return slices.ContainsFunc(c.pending, func(p ownChange) bool { return slices.Contains(p.names, n) })
+}
+
+func (c *Cache) guardsInode(number files.Inode) bool {
+	return slices.ContainsFunc(c.pending, func(p ownChange) bool { return slices.Contains(p.inodes, number) })
+}
+
+func (c *Cache) guardsListing(dir files.Inode) bool {
+	isInDir := func(n name) bool { return n.dir == dir }
+	return c.guardsInode(dir) || slices.ContainsFunc(c.pending, func(p ownChange) bool { return slices.ContainsFunc(p.names, isInDir) })
+}
+
+// settle takes the reply to a numbered request. All earlier requests of its slot have taken effect by then, or never will.
+func (c *Cache) settle(slot uint32, clock files.Clock) {
+	inSlot := func(p ownChange) bool { return p.slot == slot }
+	for _, p := range c.pending {
+		if !inSlot(p) {
+			continue
+		}
+		c.settledAt = max(c.settledAt, clock)
+		for _, n := range p.names {
+			c.forgetName(n, clock)
+		}
+		for _, number := range p.inodes {
+			c.forgetInode(number, clock)
+			delete(c.listings, number)
+		}
+	}
+	c.pending = slices.DeleteFunc(c.pending, inSlot)
+}
+
+// forgetName drops what is older than a clock of a name, and of its directory's times.
+func (c *Cache) forgetName(n name, clock files.Clock) {
+	delete(c.directories, n)
+	c.forgetInode(n.dir, clock)
+	if l := c.listings[n.dir]; l != nil && l.clock < clock {
+		if l.unknown == nil {
+			l.unknown = map[string]struct{}{}
+		}
+		l.unknown[n.name] = struct{}{}
+		c.size++
+	}
+}
+
+func (c *Cache) forgetInode(number files.Inode, clock files.Clock) {
+	if c.inodes[number].clock < clock {
+		delete(c.inodes, number)
+	}
+}

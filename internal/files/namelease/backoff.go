@@ -1,0 +1,70 @@
+package namelease
+
+import (
+	"time"
+
+	"strake/internal/files"
+)
+
+const (
+	// quietFor is how long something must have been left alone by other nodes before it is leased with a listing.
+	quietFor = 500 * time.Millisecond
+	// A listing is not leased for shortestBackoff after its first conflict, and for longestBackoff at most.
+	shortestBackoff, longestBackoff = time.Second, time.Minute
+	// A node gets no lease for pauseFactor times as long as it has made a change wait, and for longestPause at most.
+	pauseFactor  = 20
+	longestPause = 4 * time.Second
+)
+
+// lastChange describes the recent changes of one object.
+type lastChange struct {
+	clock files.Clock
+	by    files.Session
+	// at is the time of that change, and otherAt that of the last one by another session.
+	at, otherAt time.Time
+}
+
+func (l lastChange) followedBy(by files.Session, clock files.Clock, now time.Time) lastChange {
+	if by != l.by {
+		l.otherAt = l.at
+	}
+	return lastChange{clock, by, now, l.otherAt}
+}
+
+// isQuiet reports whether no other session has changed the object of late.
+func (l lastChange) isQuiet(session files.Session, now time.Time) bool {
+	if session == l.by {
+		return now.Sub(l.otherAt) >= quietFor
+	}
+	return now.Sub(l.at) >= quietFor
+}
+
+// backoff is a time in which a listing is not leased.
+type backoff struct {
+	until  time.Time
+	length time.Duration
+}
+
+// extended returns the backoff after a conflict. One change may meet many holders, which counts once.
+func (b backoff) extended(now time.Time) backoff {
+	if now.Before(b.until) {
+		return b
+	}
+	length := min(max(2*b.length, shortestBackoff), longestBackoff)
+	return backoff{now.Add(length), length}
+}
+
+// backOff follows the end of a term that was recalled.
+func (h *holder) backOff(now time.Time) {
+	if h.until.Before(now) {
+		now = h.until
+	}
+	h.pause(now.Add(min(pauseFactor*now.Sub(h.recalledAt), longestPause)))
+	h.listsFrom = now.Add(shortestBackoff)
+}
+
+func (h *holder) pause(until time.Time) {
+	if until.After(h.pausedUntil) {
+		h.pausedUntil = until
+	}
+}

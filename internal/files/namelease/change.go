@@ -1,0 +1,141 @@
+package namelease
+
+import (
+	"slices"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/coherence"
+)
+
+// withholdFor is how long no node gets what a change waits for. It is longer than any lease.
+const withholdFor = 2 * files.NameLease
+
+// Change describes what a request would change.
+type Change struct {
+	// Listings has the directories whose names or times change.
+	Listings []files.Inode
+	// Inodes has those that move or go, or whose attributes or extents change, apart from a directory's times.
+	Inodes []files.Inode
+	// OfDirectory says that Inodes has a directory, and Moves that this moves.
+	OfDirectory, Moves bool
+	// By guards the names in its request, and the inodes in Guarded.
+	By      Node
+	Guarded []files.Inode
+}
+
+// objects returns what a change makes wrong, apart from the listings that have its inodes.
+func (c Change) objects() (list []object) {
+	for _, dir := range c.Listings {
+		list = append(list, listingOf(dir))
+	}
+	for _, inode := range c.Inodes {
+		list = append(list, attributesOf(inode))
+	}
+	return list
+}
+
+// conflicts returns the objects that no other node may hold, and those that the change's own node may not.
+func (t *Table) conflicts(c Change) (others, own []object) {
+	for _, dir := range c.Listings {
+		others = append(others, listingOf(dir))
+	}
+	for _, inode := range c.Inodes {
+		first := len(others)
+		others = append(others, attributesOf(inode))
+		for _, dir := range t.listed.dirs[inode] {
+			others = append(others, listingOf(dir))
+		}
+		if !slices.Contains(c.Guarded, inode) {
+			own = append(own, others[first:]...)
+		}
+	}
+	return others, own
+}
+
+// Prepare ends the terms that are in the way of a change, and returns how long the leases of the remaining ones last.
+// If that is not 0, the caller must wake the Watch of each session in recall, wait for that time or until Dropped
+// reports true, and call Prepare again.
+func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []files.Session) {
+	others, own := t.conflicts(c)
+	if h := t.nodes[c.By]; h != nil && c.By.UsesTokens && c.OfDirectory && len(own) > 0 && now.Before(h.pausedUntil) {
+		h.pause(now.Add(shortestBackoff)) // It is probably working through a tree.
+	}
+	if !t.isAnyHeld(others, t.nodes[c.By]) && !t.isAnyHeld(own, nil) {
+		return 0, nil
+	}
+	for n, h := range t.nodes {
+		objects := others
+		if n == c.By {
+			objects = own
+		}
+		if !t.meets(n, h, objects, now) {
+			continue
+		}
+		if n.UsesTokens { // It cannot be recalled, so the next change would wait as well.
+			h.pause(now.Add(shortestBackoff))
+		}
+		if !now.Before(h.until) || t.without == coherence.RecalledLease {
+			t.endTerm(h, now)
+			continue
+		}
+		wait = max(wait, h.until.Sub(now))
+		if h.recalledAt.IsZero() {
+			h.recalledAt = now
+			recall = append(recall, n.Session)
+		}
+	}
+	if wait > 0 {
+		for _, o := range c.objects() {
+			t.withheld[o] = now.Add(withholdFor)
+		}
+	}
+	slices.Sort(recall)
+	return wait, recall
+}
+
+// isAnyHeld reports whether any node holds one of some objects, except one node, which may be nil.
+func (t *Table) isAnyHeld(objects []object, except *holder) bool {
+	return slices.ContainsFunc(objects, func(o object) bool {
+		count := t.holders[o]
+		if except != nil {
+			if _, held := except.holds[o]; held {
+				count--
+			}
+		}
+		return count > 0
+	})
+}
+
+// meets reports whether a node may use one of some objects. The listings among those count as contended.
+func (t *Table) meets(n Node, h *holder, objects []object, now time.Time) (met bool) {
+	for _, o := range objects {
+		until, held := h.holds[o]
+		if !held || n.UsesTokens && !now.Before(until) {
+			continue
+		}
+		met = true
+		if o.listing {
+			t.contended[o.inode] = t.contended[o.inode].extended(now)
+		}
+	}
+	return met
+}
+
+// Record follows the Prepare that has returned 0, and takes the clocks before and after the request. They are equal if that
+// was a repetition, whose node may have stopped guarding it.
+func (t *Table) Record(c Change, before, after files.Clock, now time.Time) {
+	for _, o := range c.objects() {
+		delete(t.withheld, o)
+		if after == before {
+			continue
+		}
+		t.changed[o] = t.changed[o].followedBy(c.By.Session, after, now)
+		if !o.listing { // No node has the inode any more, so its next change need not wait.
+			t.listed.removeInode(o.inode)
+		}
+	}
+	if c.Moves {
+		t.moved = after
+	}
+}

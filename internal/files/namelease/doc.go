@@ -1,0 +1,39 @@
+// Package namelease decides which nodes may answer lookups from their caches, and what a change must wait for. It is
+// the name server's side of the protocol, and package namecache is the node's. It does no I/O and keeps no time.
+//
+// # The protocol
+//
+// A node can hold two things. A directory is its name and its attributes, of which the times may lag. A listing is the
+// names in a directory, the absence of all others, and the attributes, extents and targets of most of their inodes.
+//
+// All that a node holds belongs to one term, which has one lease. Each reply to a read renews the lease, and may add to
+// the term. Heartbeats do not renew it, so an idle node delays nobody, and its next call revalidates all that it holds.
+//
+// A change ends the terms that it would make wrong. If such a term's lease is running, the name server recalls it through
+// the node's Watch, and the change waits until the node confirms or the lease ends. Safety thus rests on the lease, and
+// the recall only shortens the wait. A term ends as a whole, so no list of revocations can have a gap, and a writer that
+// works through a tree meets each reader once. A node's own change ends no term if the node guards what that affects.
+//
+// # Invariants
+//
+//	L1  Nothing changes while a node whose lease is running holds it, unless that node makes the change and guards it.
+//	L2  A term that has ended gets no further lease, and no two terms have the same epoch and number.
+//	L3  What a reply shows as it was before a change is not added to a term.
+//	L4  A lease ends at most files.DirectoryLease after the name server's own, which every release's successor waits out.
+//	L5  The table has at most maxHolds holds and maxListed listed inodes.
+//
+// # Backing off
+//
+// Writers must not pay for readers' caches, so the table leases nothing that is likely to change:
+//
+//   - A listing, or an inode in it, that another node has changed within quietFor.
+//   - A listing whose lease was in the way of a change. That time doubles with each further conflict.
+//   - Any listing, to a node that was just recalled.
+//   - Anything, to a node that has made a change wait, for a multiple of that wait.
+//
+// # Nodes before release 0.6.0
+//
+// These cannot be recalled, and hold only directories, each for files.DirectoryAge. Their term is a token, and they ignore
+// one that is lower than their last. So a token is at most one more than a durable clock, and the next name server's is
+// not lower. They trust an old name again when they next get its directory, so a move raises every token.
+package namelease

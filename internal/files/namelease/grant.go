@@ -1,0 +1,125 @@
+package namelease
+
+import (
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/coherence"
+)
+
+// usedFor allows for a node with tokens whose clock is slower than the name server's.
+const usedFor = files.DirectoryAge * 6 / 5
+
+// Lease lets a node use its term. Its methods add to the term, and must be called before the Table is used otherwise.
+type Lease struct {
+	Term   uint64 // or the token
+	Length time.Duration
+
+	table  *Table
+	node   Node
+	holder *holder
+	clock  files.Clock
+	now    time.Time
+}
+
+// Reply describes a reply that is about to be sent.
+type Reply struct {
+	To Node
+	// Clock is that of the state which the reply shows, and Durable that of the newest durable state.
+	Clock, Durable files.Clock
+	// ServesUntil is when the name server's own lease ends. That has run at some time during the call.
+	ServesUntil time.Time
+	// ReadOnly says that the node has no right to hold writers up, so its lease is short.
+	ReadOnly bool
+}
+
+// Renew returns the lease for a reply, or reports false if that gives none.
+func (t *Table) Renew(r Reply, now time.Time) (_ Lease, ok bool) {
+	h := t.nodes[r.To]
+	if h == nil {
+		h = &holder{floor: r.Durable, until: now, holds: map[object]time.Time{}}
+		t.nodes[r.To] = h
+	}
+	if !h.recalledAt.IsZero() && !now.Before(h.until) {
+		t.endTerm(h, now)
+	}
+	if !h.recalledAt.IsZero() || now.Before(h.pausedUntil) {
+		return Lease{}, false
+	}
+	if r.To.UsesTokens {
+		h.floor = max(h.floor, t.moved)
+		if r.Durable < h.floor {
+			return Lease{}, false
+		}
+		h.term = uint64(h.floor) + 1
+	} else if h.term == 0 {
+		t.lastTerm++
+		h.term = t.lastTerm
+	}
+	length := t.length(r, now)
+	if until := now.Add(length); until.After(h.until) {
+		h.until = until
+	}
+	return Lease{Term: h.term, Length: length, table: t, node: r.To, holder: h, clock: r.Clock, now: now}, true
+}
+
+// length keeps L4. A node counts from the start of its call, so the shortest lease always ends in time.
+func (t *Table) length(r Reply, now time.Time) time.Duration {
+	switch {
+	case r.To.UsesTokens || r.ReadOnly:
+		return files.DirectoryLease
+	case t.without == coherence.BoundedLease:
+		return files.NameLease
+	}
+	return min(max(r.ServesUntil.Sub(now), files.DirectoryLease), files.NameLease)
+}
+
+// isCurrent reports whether the reply shows an object as it is, and no change waits for it (L3).
+func (l Lease) isCurrent(o object) bool {
+	t := l.table
+	outdated := l.clock < max(t.changed[o].clock, t.forgotten) && t.without != coherence.CurrentGrant
+	return !outdated && !l.now.Before(t.withheld[o])
+}
+
+// AddDirectory reports whether the node may keep a directory in the reply.
+func (l Lease) AddDirectory(dir files.Inode) bool {
+	t, o := l.table, attributesOf(dir)
+	_, held := l.holder.holds[o]
+	hasRoom := held || t.holds < maxHolds && len(l.holder.holds) < maxNodeHolds
+	if !hasRoom || !l.isCurrent(o) {
+		return false
+	}
+	t.hold(l.holder, o, l.now.Add(usedFor))
+	return true
+}
+
+// MayList reports whether it is worth adding a listing to the reply to a session.
+func (t *Table) MayList(session files.Session, dir files.Inode, now time.Time) bool {
+	if h := t.nodes[Node{Session: session}]; h != nil {
+		backsOff := !h.recalledAt.IsZero() || now.Before(h.pausedUntil) || now.Before(h.listsFrom)
+		if backsOff || len(h.holds) >= maxNodeHolds/2 {
+			return false
+		}
+	}
+	return t.holds < maxHolds/2 && !now.Before(t.contended[dir].until) && t.isQuiet(listingOf(dir), session, now)
+}
+
+func (t *Table) isQuiet(o object, session files.Session, now time.Time) bool {
+	last, changed := t.changed[o]
+	return !changed || last.isQuiet(session, now)
+}
+
+// AddListing reports whether the node may keep a listing in the reply. It then holds the directory too.
+func (l Lease) AddListing(dir files.Inode) bool {
+	if !l.table.MayList(l.node.Session, dir, l.now) || !l.isCurrent(listingOf(dir)) || !l.AddDirectory(dir) {
+		return false
+	}
+	l.table.hold(l.holder, listingOf(dir), time.Time{})
+	return true
+}
+
+// AddListed reports whether the node may keep an inode of a listing that was just added.
+func (l Lease) AddListed(dir, inode files.Inode) bool {
+	t, o := l.table, attributesOf(inode)
+	return l.isCurrent(o) && t.isQuiet(o, l.node.Session, l.now) && t.listed.add(dir, inode)
+}

@@ -1,0 +1,179 @@
+package namelease
+
+import (
+	"maps"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/coherence"
+)
+
+const (
+	// maxHolds bounds the directories and listings of all nodes. Listings get only half, because directories save more calls.
+	maxHolds = 1 << 20
+	// maxNodeHolds bounds those of one node, so that it cannot take the room of all others.
+	maxNodeHolds = 1 << 15
+	// maxListed bounds the inodes in the listings that any node holds.
+	maxListed = 1 << 19
+	// idleAfter is how long a term outlasts its lease, unless the table is short of room.
+	idleAfter = time.Minute
+)
+
+// Table has the leases of one name server. It is not safe for concurrent use.
+type Table struct {
+	without  coherence.Rule
+	nodes    map[Node]*holder
+	lastTerm uint64
+
+	// holders counts the nodes that hold each object, and holds is the sum of those counts.
+	holders map[object]int
+	holds   int
+	listed  listedInodes
+
+	// changed has the last changes. Any other object has last changed at the clock forgotten, or before.
+	changed   map[object]lastChange
+	forgotten files.Clock
+	moved     files.Clock // of the last move of any directory
+	// withheld has the objects for which a change waits, with the time at which that is given up.
+	withheld  map[object]time.Time
+	contended map[files.Inode]backoff // by directory
+}
+
+// Node identifies a node's cache. A session can pass to a process of another release.
+type Node struct {
+	Session files.Session
+	// UsesTokens says that its release is before 0.6.0.
+	UsesTokens bool
+}
+
+// object is a directory's listing, or else the name and the attributes of an inode.
+type object struct {
+	inode   files.Inode
+	listing bool
+}
+
+func listingOf(dir files.Inode) object      { return object{dir, true} }
+func attributesOf(inode files.Inode) object { return object{inode, false} }
+
+// holder is the state of one node.
+type holder struct {
+	term  uint64      // 0 from the end of one term until the next lease
+	floor files.Clock // with tokens: the next one is higher than this
+	until time.Time   // when its lease ends
+	// holds has the objects of its term. With tokens, each has the time from which the node no longer uses it.
+	holds map[object]time.Time
+
+	recalledAt time.Time // zero unless a change waits for its term to end
+	// It gets no lease before pausedUntil, and no listing before listsFrom.
+	pausedUntil, listsFrom time.Time
+}
+
+// New returns a Table without leases. without is a rule that a simulation disables.
+func New(without coherence.Rule) *Table {
+	return &Table{
+		without:   without,
+		nodes:     map[Node]*holder{},
+		holders:   map[object]int{},
+		listed:    newListedInodes(),
+		changed:   map[object]lastChange{},
+		withheld:  map[object]time.Time{},
+		contended: map[files.Inode]backoff{},
+	}
+}
+
+func (t *Table) hold(h *holder, o object, until time.Time) {
+	if _, held := h.holds[o]; !held {
+		t.holders[o]++
+		t.holds++
+	}
+	h.holds[o] = until
+}
+
+func (t *Table) release(h *holder, o object) {
+	delete(h.holds, o)
+	t.holds--
+	t.holders[o]--
+	if t.holders[o] > 0 {
+		return
+	}
+	delete(t.holders, o)
+	if o.listing {
+		t.listed.removeListing(o.inode)
+	}
+}
+
+// endTerm takes back all that a node holds. The node must have dropped that, or its lease must be over.
+func (t *Table) endTerm(h *holder, now time.Time) {
+	for o := range h.holds {
+		t.release(h, o)
+	}
+	if !h.recalledAt.IsZero() {
+		h.backOff(now)
+	}
+	h.term, h.until, h.recalledAt = 0, now, time.Time{}
+	h.floor++
+	h.holds = map[object]time.Time{} // An emptied map would keep its memory.
+}
+
+// Recalled returns the term that a node should drop, or 0.
+func (t *Table) Recalled(session files.Session) (term uint64) {
+	if h := t.nodes[Node{Session: session}]; h != nil && !h.recalledAt.IsZero() {
+		return h.term
+	}
+	return 0
+}
+
+// Dropped takes a node's promise not to use the terms up to one. It reports whether a change was waiting for that.
+func (t *Table) Dropped(session files.Session, term uint64, now time.Time) (awaited bool) {
+	h := t.nodes[Node{Session: session}]
+	if h == nil || h.term == 0 || term < h.term {
+		return false
+	}
+	awaited = !h.recalledAt.IsZero()
+	t.endTerm(h, now)
+	return awaited
+}
+
+// Forget takes the news that a session's process has closed it or has ended, and so uses nothing.
+func (t *Table) Forget(session files.Session, now time.Time) {
+	for _, n := range []Node{{session, false}, {session, true}} {
+		if h := t.nodes[n]; h != nil {
+			t.endTerm(h, now)
+			delete(t.nodes, n)
+		}
+	}
+}
+
+// Prune drops what no longer matters. It must be called regularly.
+func (t *Table) Prune(durable files.Clock, now time.Time) {
+	idle := idleAfter
+	if t.holds > maxHolds/4 || t.listed.count > maxListed/2 {
+		idle = time.Second
+	}
+	for n, h := range t.nodes {
+		if n.UsesTokens {
+			t.releaseUnused(h, now)
+		}
+		if now.Sub(h.until) > idle && now.After(h.pausedUntil) {
+			t.endTerm(h, now)
+			delete(t.nodes, n)
+		}
+	}
+	for o, last := range t.changed {
+		if last.clock <= durable && now.Sub(last.at) >= quietFor {
+			t.forgotten = max(t.forgotten, last.clock)
+			delete(t.changed, o)
+		}
+	}
+	maps.DeleteFunc(t.withheld, func(_ object, until time.Time) bool { return !now.Before(until) })
+	maps.DeleteFunc(t.contended, func(_ files.Inode, b backoff) bool { return now.Sub(b.until) > longestBackoff })
+}
+
+// releaseUnused releases the directories that are too old for a node with tokens.
+func (t *Table) releaseUnused(h *holder, now time.Time) {
+	for o, until := range h.holds {
+		if !now.Before(until) {
+			t.release(h, o)
+		}
+	}
+}

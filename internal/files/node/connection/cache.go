@@ -1,0 +1,57 @@
+package connection
+
+import (
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+)
+
+// This file passes the node's requests and replies through its cache of names: see package namecache.
+
+// answerFromCache is Call for a request that needs no call. For any other, it returns no reply.
+//
+// It holds mu from the check of the lease until install has returned. So a heartbeat that follows another node's change
+// lists the extents that the answer has.
+func (c *Conn) answerFromCache(r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	reply := c.cache.Answer(r, c.cfg.RT.Now())
+	if reply == nil {
+		return nil, nil
+	}
+	reply.Clock = uint64(c.clock) // The answer is as new as any reply.
+	if reply.Errno != 0 {
+		return reply, syscall.Errno(reply.Errno)
+	}
+	if install != nil {
+		install(reply)
+	}
+	return reply, nil
+}
+
+// describeCache completes a request that is about to be sent.
+func (c *Conn) describeCache(r *filespb.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r.Cache = c.cache.Begin(r, c.cfg.RT.Now())
+}
+
+func (c *Conn) learnNames(r *filespb.Request, reply *filespb.Reply, began time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if files.Session(r.Session) == c.session {
+		c.cache.Learn(r, reply, began)
+	}
+}
+
+// TrimNames frees the cached names if they are old. The caller holds mu.
+func (c *Conn) TrimNames(now time.Time) { c.cache.Trim(now) }
+
+// CachedNames returns the size of the cache, in names, inodes and extents.
+func (c *Conn) CachedNames() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cache.Size()
+}

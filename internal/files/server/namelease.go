@@ -1,0 +1,183 @@
+package server
+
+import (
+	"context"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+	"strake/internal/files/filespb"
+	"strake/internal/files/namelease"
+	"strake/internal/files/names"
+	"strake/internal/plantedbug"
+	"strake/internal/task"
+)
+
+// This file carries out what package namelease decides.
+
+func nodeOf(r *filespb.Request) namelease.Node {
+	return namelease.Node{Session: files.Session(r.Session), UsesTokens: r.Cache == nil}
+}
+
+// listedDirectory returns the directory whose listing a request asks for, or 0.
+func listedDirectory(r *filespb.Request) files.Inode {
+	if r.Cache.GetEntries() == 0 {
+		return 0
+	}
+	return files.Inode(max(r.GetLookup().GetDir(), r.GetList().GetDir()))
+}
+
+// read answers a request from the durable state, or returns nil if its session is unknown. It proposes the listing that
+// the node has asked for, in a lease that complete must confirm.
+func (s *Server) read(r *filespb.Request) *filespb.Reply {
+	session, dir, now := files.Session(r.Session), listedDirectory(r), s.cfg.RT.Now()
+	s.mu.Lock()
+	known := s.sessions[session] != nil
+	mayList := dir != 0 && s.leases.MayList(session, dir, now)
+	s.mu.Unlock()
+	if !known {
+		return nil
+	}
+	view := s.durable.Load()
+	reply := view.ReadAt(r, now.UnixNano())
+	if mayList && view.AddListing(r, reply) {
+		reply.Lease = &filespb.NameLease{Listing: true, Directories: []*filespb.Attr{view.Directory(dir)}}
+	}
+	return reply
+}
+
+// proposeDirectories returns the directories that a node could keep of a reply, apart from one that it lists. After a change
+// of names, those are the parents, whose times have changed.
+func (s *Server) proposeDirectories(r *filespb.Request, reply *filespb.Reply) (list []*filespb.Attr) {
+	isKept := r.GetLookup() != nil || r.GetGetAttr().GetInode() == files.RootInode || r.GetGetAttr() != nil && r.Cache != nil
+	if isKept && reply.Attr.GetMode()&syscall.S_IFMT == syscall.S_IFDIR {
+		return []*filespb.Attr{reply.Attr}
+	}
+	if r.Cache == nil {
+		return nil
+	}
+	parents := []uint64{r.GetCreate().GetDir(), r.GetLink().GetDir(), r.GetRemove().GetDir(), r.GetRename().GetDir(), r.GetRename().GetToDir()}
+	for _, dir := range parents {
+		if dir == 0 {
+			continue
+		}
+		if a := s.durable.Load().Directory(files.Inode(dir)); a != nil {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// lease gives a reply its lease, with those of some directories and of the proposed listing that the node may keep.
+// The caller holds mu.
+func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*filespb.Attr) {
+	proposed, now := reply.Lease, s.cfg.RT.Now()
+	reply.Lease = nil
+	s.noteDropped(r, now)
+	node := s.sessions[files.Session(r.Session)]
+	renews := names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil || len(directories) > 0
+	if node == nil || !renews {
+		return
+	}
+	described := namelease.Reply{
+		To: nodeOf(r), Clock: files.Clock(reply.Clock), Durable: s.durable.Load().Clock(), ServesUntil: s.validUntil, ReadOnly: node.readOnly,
+	}
+	lease, ok := s.leases.Renew(described, now)
+	if !ok {
+		return
+	}
+	out := &filespb.NameLease{Term: &filespb.Term{Epoch: s.epoch, Number: lease.Term}, Nanoseconds: int64(lease.Length)}
+	for _, a := range directories {
+		if lease.AddDirectory(files.Inode(a.Inode)) {
+			out.Directories = append(out.Directories, a)
+		}
+	}
+	if r.Cache == nil {
+		if len(out.Directories) == len(directories) { // A token covers the whole reply.
+			reply.DirectoryLease = lease.Term
+		}
+		return
+	}
+	if dir := listedDirectory(r); proposed != nil && lease.AddListing(dir) {
+		out.Listing, out.Directories = true, append(out.Directories, proposed.Directories...)
+		for _, e := range reply.Entries {
+			e.Leased = e.Leased && lease.AddListed(dir, files.Inode(e.Inode))
+		}
+	}
+	reply.Lease = out
+}
+
+// noteDropped takes what a request says about the terms that its node has dropped. The caller holds mu.
+func (s *Server) noteDropped(r *filespb.Request, now time.Time) {
+	dropped := r.Cache.GetDropped()
+	if dropped.GetEpoch() == s.epoch && s.leases.Dropped(files.Session(r.Session), dropped.GetNumber(), now) {
+		s.wakeChanges()
+	}
+}
+
+// forgetLeases follows the end of a session whose process no longer uses it. The caller holds mu.
+func (s *Server) forgetLeases(session files.Session) {
+	s.leases.Forget(session, s.cfg.RT.Now())
+	s.wakeChanges()
+}
+
+// wakeChanges makes the changes that wait for leases look again. The caller holds mu.
+func (s *Server) wakeChanges() {
+	close(s.termEnded)
+	s.termEnded = make(chan struct{})
+}
+
+// recalled returns the term that the node of a Watch should drop, or nil. The caller holds mu.
+func (s *Server) recalled(r *filespb.Request) *filespb.Term {
+	term := s.leases.Recalled(files.Session(r.Session))
+	if term == 0 || r.Cache == nil {
+		return nil
+	}
+	return &filespb.Term{Epoch: s.epoch, Number: term}
+}
+
+// changeOf describes what a request would change now. A node with tokens that shares locks guards the inode of its SetAttr.
+// Nodes of release 0.3.0 share no locks, and guard nothing. The caller holds mu.
+func (s *Server) changeOf(r *filespb.Request) namelease.Change {
+	c := s.state.ChangeOf(r)
+	c.By = nodeOf(r)
+	for _, inode := range r.Cache.GetGuarded() {
+		c.Guarded = append(c.Guarded, files.Inode(inode))
+	}
+	if c.By.UsesTokens && r.GetSetAttr() != nil && s.state.SharesLocks(c.By.Session) {
+		c.Guarded = c.Inodes
+	}
+	return c
+}
+
+// changeAfterLeases applies a change once no node can use what it affects. That may be something else after each wait.
+// The caller holds mu, which it releases while it waits.
+func (s *Server) changeAfterLeases(ctx context.Context, describe func() namelease.Change, apply func()) error {
+	for {
+		change, now := describe(), s.cfg.RT.Now()
+		wait, recall := s.leases.Prepare(change, now)
+		if wait == 0 || plantedbug.Is(plantedbug.ChangeUnderLease) {
+			before := s.state.Clock()
+			apply()
+			s.leases.Record(change, before, s.state.Clock(), now)
+			return nil
+		}
+		for _, session := range recall {
+			if node := s.sessions[session]; node != nil {
+				task.Notify(node.asked)
+			}
+		}
+		if err := s.awaitTerms(ctx, wait); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitTerms releases mu until a term has ended, or for some time. It also takes mu back if the simulator kills the task.
+func (s *Server) awaitTerms(ctx context.Context, d time.Duration) error {
+	ended := s.termEnded
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	task.WaitFor(ctx, s.cfg.RT, ended, d)
+	return s.ended(ctx)
+}
