@@ -110,7 +110,8 @@ func TestWideWritersUnderFaults(t *testing.T) {
 }
 
 func TestFileSystemSeeds(t *testing.T) {
-	runSeeds(t, Options{Files: true}, 30, []string{"a name server replaced", "a node's session expired", "a file read from a snapshot", "a writer of a file is told of a failure",
+	runSeeds(t, Options{Files: true}, 30, []string{"a missing name answered from a node's cache",
+		"a name server replaced", "a node's session expired", "a file read from a snapshot", "a writer of a file is told of a failure",
 		"a file read after a restore", "a file named as lost after a restore", "files salvaged from a damaged index",
 		"a holder killed", "a name server killed under a holder", "a lock passed to another node", "a lock passed on after its session ended",
 		"a change refused after a lost lock", "a wait for a lock given up", "an append after another node's", "a block merged with another node's",

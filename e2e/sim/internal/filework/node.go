@@ -81,6 +81,8 @@ func (m *Model) Run(machine int, cell *simclient.Client) {
 	if !m.Cache {
 		cell.Go(p.share)
 		cell.Go(p.share)
+		cell.Go(p.postNotices)
+		cell.Go(p.watchNotices)
 	}
 	cell.Go(p.work)
 	p.work()

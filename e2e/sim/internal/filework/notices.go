@@ -1,0 +1,60 @@
+package filework
+
+import (
+	"strconv"
+	"syscall"
+	"time"
+
+	"strake/internal/files"
+)
+
+// The other names change too often for a node to cache them. So the nodes also watch directories that change only once.
+
+const (
+	noticesName, postedName = "notices", "posted"
+	// watchedNotices is how many of the newest notices the nodes look at.
+	watchedNotices = 2
+)
+
+// notice is a directory in which a name will appear.
+type notice struct {
+	dir files.Inode
+	// known says that the name's creation has returned, or that a lookup has found it.
+	known bool
+}
+
+// postNotices ignores errors, which faults excuse.
+func (p *program) postNotices() {
+	for p.pause(5 * time.Second); !p.Resting; p.pause(10 * time.Second) {
+		_, _ = p.fs.Mkdir(background, files.RootInode, noticesName, 0o755, 0, 0)
+		parent, err := p.fs.Lookup(background, files.RootInode, noticesName)
+		if err != nil {
+			continue
+		}
+		dir, err := p.fs.Mkdir(background, parent.Inode, strconv.FormatInt(p.tick(), 10), 0o755, 0, 0)
+		if err != nil {
+			continue
+		}
+		n := &notice{dir: dir.Inode}
+		p.notices = append(p.notices, n)
+		p.pause(2 * time.Second)
+		_, err = p.fs.Mkdir(background, n.dir, postedName, 0o755, 0, 0)
+		n.known = n.known || err == nil
+	}
+}
+
+func (p *program) watchNotices() {
+	for ; !p.Resting; p.pause(400 * time.Millisecond) {
+		for _, n := range p.notices[max(0, len(p.notices)-watchedNotices):] {
+			wasKnown, began := n.known, p.Now
+			_, err := p.fs.Lookup(background, n.dir, postedName)
+			n.known = n.known || err == nil
+			if err == syscall.ENOENT && wasKnown {
+				p.Fail("F-cached: a lookup misses a name in directory %d that was known before it began", n.dir)
+			}
+			if err == syscall.ENOENT && p.Now == began {
+				p.Rare("a missing name answered from a node's cache")
+			}
+		}
+	}
+}
