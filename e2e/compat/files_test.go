@@ -198,6 +198,7 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 		early := c.mount(c.current, "files")
 		early.addFiles(local, "early")
 		early.expect(describeTree(t, local))
+		checkCachedNames(t, oldMount, early)
 		early.unmount()
 		if old.release == release.Third {
 			c.fails("version", c.current, "fs upgrade files --yes")
@@ -213,6 +214,7 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 		oldMount.expect(describeTree(t, local))
 		newMount.expect(describeTree(t, local))
 		takeTurnsAppending(t, "log", oldMount, newMount)
+		checkCachedNames(t, oldMount, newMount)
 		if old.release == release.Third {
 			c.checkMixedLocks(oldMount, newMount)
 		}
@@ -278,6 +280,31 @@ func (c *cell) checkUpgradeOfTheFormat(old, current mount) {
 	c.mount(c.old, "files@upgraded").unmount()
 	c.fails("version", c.old, "fs check files@linked")
 	c.run(c.current, "fs check files --data")
+}
+
+// checkCachedNames checks that each mount sees the other's change of a directory that it has just read.
+func checkCachedNames(t *testing.T, first, second mount) {
+	changes := []func(dir string) error{
+		func(dir string) error { return os.WriteFile(dir+"/sub/new", nil, 0o644) },
+		func(dir string) error { return os.WriteFile(dir+"/sub/file", []byte("longer"), 0o644) },
+		func(dir string) error { return os.Rename(dir+"/sub", dir+"/moved") },
+		func(dir string) error { return os.Chmod(dir+"/sub", 0o700) },
+	}
+	for range 2 {
+		for _, change := range changes {
+			must(t, os.MkdirAll(first.path("cached/sub"), 0o755))
+			must(t, os.WriteFile(first.path("cached/sub/file"), []byte("old"), 0o644))
+			for began := time.Now(); time.Since(began) < 2*time.Second; { // Only a quiet directory is cached.
+				describeTree(t, second.path("cached"))
+			}
+			must(t, change(first.path("cached")))
+			if got, want := describeTree(t, second.path("cached")), describeTree(t, first.path("cached")); !maps.Equal(got, want) {
+				t.Errorf("%s shows %v after a change, want %v", second.process.Name, got, want)
+			}
+			must(t, os.RemoveAll(first.path("cached")))
+		}
+		first, second = second, first
+	}
 }
 
 // takeTurnsAppending checks that each mount sees what the other has closed, and can continue the file.
