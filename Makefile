@@ -374,8 +374,12 @@ bench-samples: build ## shuffled tar samples and lines, opening 100 million line
 	  $(if $(CASES),--cases $(CASES))
 
 bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
-	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -benchtime 1x -timeout 30m
+	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
 	bin/strake bench kv
+
+NAME_BENCHMARKS = Benchmark(Tree|ShuffledReads|WritersBesideReaders|Import|ManyImports)$$
+bench-names: build ## a tree of small files, Python's imports on 1,000 nodes, and writers beside readers; needs root: [BASELINE=binary] [RUN=benchmark]
+	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(NAME_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args -baseline=$(abspath $(BASELINE))
 
 bench-network: build ## inference beside a checkpoint on a shaped link, with marks and with enforcement; needs root: [COUNT=1]
 	STRAKE_BIN=$(abspath bin/strake) $(GO) test ./e2e/network -exec $(abspath e2e/network/inside.sh) -run '^$$' -bench . -benchtime 1x \

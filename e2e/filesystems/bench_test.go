@@ -27,8 +27,9 @@ var binary = flag.String("strake", "../../bin/strake", "the command, for the ben
 // processes is a cell of real processes with the file system "fs".
 type processes struct {
 	*cluster.Cluster
-	b     *testing.B
-	admin *client.Cell
+	b      *testing.B
+	binary string
+	admin  *client.Cell
 }
 
 func startProcesses(b *testing.B, chunkds int) *processes {
@@ -38,7 +39,11 @@ func startProcesses(b *testing.B, chunkds int) *processes {
 		*binary = built
 		b.Cleanup(func() { *binary = "" })
 	}
-	p := &processes{b: b, Cluster: cluster.New(b, cluster.Options{Binary: *binary, Chunkds: chunkds, ChunkdArgs: []string{"--read-cache=0"}})}
+	return startProcessesOf(b, *binary, chunkds)
+}
+
+func startProcessesOf(b *testing.B, binary string, chunkds int) *processes {
+	p := &processes{b: b, binary: binary, Cluster: cluster.New(b, cluster.Options{Binary: binary, Chunkds: chunkds, ChunkdArgs: []string{"--read-cache=0"}})}
 	p.admin = p.dial()
 	_, err := p.admin.CreateFileSystem(b.Context(), "fs", client.FileSystemOptions{Size: 16 << 30, Overcommit: true})
 	must(b, err)
