@@ -116,7 +116,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users use the files as their modes permit (default: only if root mounts without --user)")
 	f.BoolVar(&o.readOnly, "read-only", false, "refuse changes to a file system")
 	f.BoolVar(&o.salvage, "salvage", false, "mount what is left of a file system or snapshot whose index is damaged, read-only")
-	f.DurationVar(&o.cacheNames, "cache-names", 0, "let the kernel cache a file system's names and attributes for this long, such as 1s; an open still sees every closed file's content (default: cache no name)")
+	f.DurationVar(&o.cacheNames, "cache-names", 0, "let the kernel cache a file system's names and attributes for this long, such as 1s; an open still sees every closed file's content (default: the kernel caches no name)")
 	f.StringVar(&o.class, "class", "", "class of its I/O (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
 	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault, in steps of 4KiB: 1MiB for models, 16KiB for random access to mapped files (default 256KiB, or 1MiB for a dataset that is mostly model files)")
