@@ -10,7 +10,7 @@ import (
 	"strake/e2e/internal/hardware"
 )
 
-// fault is what goes wrong in a scene. It lasts until world.end. begin does not block.
+// fault is what goes wrong in a scene. It lasts until world.end. begin has a goroutine of its own.
 type fault struct {
 	name  string
 	begin func(*world)
@@ -88,9 +88,13 @@ func (w *world) limitLinks(rate hardware.Rate, hosts ...*hardware.Host) {
 
 // limitClass sets the rate limit of the loads' class, in bytes a second.
 func (w *world) limitClass(rate int64) {
+	w.changeClass(func(class *client.Class) { class.Limit = client.Rate{Bytes: rate} })
+}
+
+func (w *world) changeClass(change func(*client.Class)) {
 	class, err := w.admin.Class(w.t.Context(), "training")
 	w.must(err)
-	class.Limit = client.Rate{Bytes: rate}
+	change(&class)
 	_, err = w.admin.SetClass(w.t.Context(), class)
 	w.must(err)
 }
@@ -117,6 +121,8 @@ var (
 	outweighed = fault{"outweighed", func(w *world) {
 		v, err := w.admin.Open(w.t.Context(), "data", client.OpenOptions{Class: "inference"})
 		w.must(err)
+		w.changeClass(func(class *client.Class) { class.Weight = 10 })
+		time.Sleep(2 * time.Second) // The weight reaches the servers.
 		for range 64 {
 			p := make([]byte, 4*kib)
 			w.repeat(0, func() { w.must(readStamped(v, p, 0)) })

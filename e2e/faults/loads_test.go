@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"time"
 
 	"strake/client"
@@ -39,7 +40,8 @@ var (
 	halfLoadCommits = load{name: "half-load-commits", callers: commits(30, 0)}
 	halfLoadReads   = load{name: "half-load-reads", callers: reads(4*kib, 32)}
 	smallReads      = load{name: "small-reads", callers: reads(4*kib, 1), every: 2 * ms}
-	hastyReads      = load{name: "reads-with-deadlines", callers: readsWithin(3 * ms), every: 10 * ms}
+	mediumReads     = load{name: "medium-reads", callers: reads(8*kib, 1), every: 3 * ms}
+	hastyReads      = load{name: "reads-with-deadlines", callers: readsWithin(3 * ms), every: 20 * ms}
 	edgeReads       = load{name: "unaligned-reads", callers: unalignedReads, every: 200 * ms}
 	opens           = load{name: "opens", callers: opensVolume, every: 500 * ms}
 	largeReads      = load{name: "large-reads", callers: reads(mib, 16), every: 400 * ms}
@@ -119,12 +121,13 @@ func reads(size int64, depth int) func(*world) []call {
 	}
 }
 
-// readsWithin repeats a small read until it meets a deadline.
+// readsWithin has several callers, which repeat a small read until it meets a deadline.
 func readsWithin(deadline time.Duration) func(*world) []call {
 	return func(w *world) []call {
-		v, p := w.openData(), make([]byte, 4*kib)
-		return []call{func(random *rand.Rand) error {
-			for at := random.Int64N(dataSize/mib) * mib; ; time.Sleep(ms) {
+		v := w.openData()
+		read := func(random *rand.Rand) error {
+			p, at := make([]byte, 4*kib), random.Int64N(dataSize/mib)*mib
+			for ; ; time.Sleep(ms) {
 				ctx, cancel := context.WithTimeout(w.t.Context(), deadline)
 				_, err := v.ReadAtContext(ctx, p, at)
 				cancel()
@@ -132,7 +135,8 @@ func readsWithin(deadline time.Duration) func(*world) []call {
 					return err
 				}
 			}
-		}}
+		}
+		return slices.Repeat([]call{read}, 4)
 	}
 }
 

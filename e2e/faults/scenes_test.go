@@ -75,6 +75,8 @@ var fixedScenes = []scene{
 	{denseSix, smallReads, paused, quick},
 	{six, smallReads, stalls, bounds{length: 2 * time.Minute, worst: 100 * ms, rate: 0.9, named: 2 * time.Minute}},
 	{six, smallReads, recovers, bounds{length: 30 * time.Second, worst: 100 * ms, bytes: 1.15}},
+	// The busy drive takes five times as long as its peers even without its queue, so it counts as slow.
+	{weakSeven, smallReads, outweighed, quick},
 	{six, hastyReads, hung, quick},
 	{six, opens, both(paused, paused), bounds{worst: time.Second, rate: 0.9}},
 	{seven, largeReads, hung, bounds{worst: 200 * ms, rate: 0.9}},
@@ -88,6 +90,7 @@ var fixedScenes = []scene{
 	{large, idleVolumes, both(hung, paused), bounds{worst: time.Second, rate: 0.9}},
 	{seven, busyVolume, both(hung, slowerBy(50*ms)), bounds{worst: time.Second, rate: 0.9}},
 	{large, busyVolume, both(allStallOnce, after(3*time.Second, both(hung, hung))), bounds{worst: 3 * time.Second, rate: 0.9}},
+	{seven, busyVolume, both(deaf, after(3*time.Second, hung)), quick},
 	{six, smallReads, both(hung, hung), bounds{worst: 500 * ms, rate: 0.9}},
 	{six, busyVolume, both(hung, noLeader(2*time.Second)), bounds{worst: 8 * time.Second, rate: 0.9}},
 	{six, smallReads, both(hung, noLeader(2*time.Second)), quick},
@@ -100,9 +103,9 @@ var fixedScenes = []scene{
 	{seven, shortWriter, fullNodeLink, blameless},
 	{six, shortWriter, unevenLinks, bounds{bytes: 1.03}},
 	{weakSeven, smallReads, hotDrive, blameless},
-	{weakSeven, smallReads, outweighed, blameless},
+	{weakSeven, mediumReads, outweighed, blameless},
 	{six, edgeReads, fullLinks, blameless},
-	{six, largeReads, throttled, blameless},
+	{six, largeReads, throttled, bounds{bytes: 1}}, // A hedge would use up the limit.
 	{seven, shortWriter, throttled, blameless},
 	{seven, largeReads, overload(4e6), blameless},
 	{seven, busyVolumes, overload(1e6), bounds{bytes: 1.15, segments: 100}},
@@ -111,6 +114,7 @@ var fixedScenes = []scene{
 	{six, largeReads, allStall, blameless},
 	{seven, shortWriter, allStall, blameless},
 	{large, streamReader, pausesInTurn, blameless},
+	{seven, smallReads, noise, blameless},
 	{seven, busyVolume, noise, bounds{length: time.Minute, bytes: 1.15, segments: 15}},
 }
 
