@@ -3,8 +3,8 @@
 // the lock would have prevented has happened meanwhile, no program can tell that from a lock that was
 // held all along.
 //
-// The proof is only in memory, because a name server of an earlier release would not keep stored
-// records up to date. Forgetting it is always safe: the lock is then lost.
+// The table is in memory. Package names also leaves the undisturbed locks in the index, from which the next
+// name server fills its table. Forgetting a proof is always safe: the lock is then lost.
 //
 // The package does no I/O, keeps no time, and is not safe for concurrent use.
 package lapse

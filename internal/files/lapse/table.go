@@ -47,8 +47,11 @@ type record struct {
 	later   locks.Set // were granted since, and conflict with Held
 }
 
-// Add records the end of a session, at a time in Unix nanoseconds.
-func (t *Table) Add(id files.Session, list []File, now int64) {
+// Empty reports whether the table knows no ended session.
+func (t *Table) Empty() bool { return len(t.sessions) == 0 }
+
+// Add records the end of a session, at a time in Unix nanoseconds. It returns those that have made room.
+func (t *Table) Add(id files.Session, list []File, now int64) (forgotten []files.Session) {
 	if t.byFile == nil {
 		t.byFile = map[files.Inode]map[files.Session]*record{}
 	}
@@ -65,8 +68,10 @@ func (t *Table) Add(id files.Session, list []File, now int64) {
 	t.locks += s.locks
 	for len(t.sessions) > maxSessions || t.locks > maxLocks {
 		t.forgetFiles(t.sessions[0])
+		forgotten = append(forgotten, t.sessions[0].id)
 		t.sessions = t.sessions[1:]
 	}
+	return forgotten
 }
 
 func (t *Table) forgetFiles(s *session) {

@@ -22,6 +22,13 @@ func fileLocksKey(file files.Inode, session files.Session) string {
 	return pack(fileLocksPrefix(file), uint64(session))
 }
 
+// lockerOf returns the session in a fileLocksKey.
+func lockerOf(key string) files.Session {
+	k := keyDecoder(key)
+	k.inode()
+	return k.session()
+}
+
 func sessionLocksPrefix(session files.Session) string { return pack(locksBySession, uint64(session)) }
 
 func sessionLocksKey(session files.Session, file files.Inode) string {
@@ -61,9 +68,10 @@ func (d *decoder) lock(session files.Session) locks.Lock {
 func (v *View) Locks(file files.Inode) iter.Seq[locks.Lock] {
 	return func(yield func(locks.Lock) bool) {
 		for key, value := range v.tree.From(fileLocksPrefix(file), "") {
-			k := keyDecoder(key)
-			k.inode()
-			session := k.session()
+			session := lockerOf(key)
+			if v.hasLapsed(session) {
+				continue
+			}
 			for d := (decoder{value}); d.rest != ""; {
 				if !yield(d.lock(session)) {
 					return
@@ -76,6 +84,9 @@ func (v *View) Locks(file files.Inode) iter.Seq[locks.Lock] {
 // LockedFiles returns the files that have advisory locks or a delegation, in order.
 func (v *View) LockedFiles() (list []files.Inode) {
 	for key := range v.tree.From(locksByFile, "") {
+		if v.hasLapsed(lockerOf(key)) {
+			continue
+		}
 		k := keyDecoder(key)
 		if file := k.inode(); len(list) == 0 || list[len(list)-1] != file {
 			list = append(list, file)
@@ -133,10 +144,10 @@ func (s *State) setLocks(session files.Session, r *filespb.SetLocks, reply *file
 	if conflicts && !plantedbug.Is(plantedbug.LockGrantedTwice) || s.unsharedWriter(file) != 0 {
 		return syscall.EAGAIN
 	}
-	s.lapsed.Granted(file, locks.Of(r.Added))
+	s.noteGrant(file, locks.Of(r.Added).In(session))
 	delegation := locks.Whole(locks.Delegation, 0, true).In(session)
 	if _, shared := s.foreignConflict(file, delegation); r.Claim && !shared && !s.lapsed.Expected(file, s.now) {
-		s.lapsed.Granted(file, delegation)
+		s.noteGrant(file, delegation)
 		set = locks.Set{delegation}
 		reply.Claimed = true
 	}

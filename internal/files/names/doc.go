@@ -20,7 +20,7 @@
 //	o version inode        dir, NAME: the files of a cache, oldest first
 //	s session              OWNER
 //	r session slot         number, REPLY (protobuf)
-//	n session              nothing: the session shares its locks
+//	n session              nothing: the session shares its locks; 1: it has expired, and its locks have lapsed
 //	k session inode        the clock at which it took the write lock
 //	a inode session        kind, flags, owner, first, last, pid, and the same for each further advisory lock
 //	b session inode        nothing: the session has that row of advisory locks
@@ -32,8 +32,8 @@
 //	d volume address       count: to be discarded
 //
 // What is in brackets belongs to format version 2, and so do inodes of pipes and sockets. Release 0.3.0 ignores the rows n, a
-// and b, which end with their session and so mean nothing in a snapshot. Releases before 0.5.0 ignore
-// the time of a close.
+// and b, which mean nothing in a snapshot. Releases 0.4.0 and 0.5.0 ignore the value of n, and remove all three
+// if their session has ended. Releases before 0.5.0 ignore the time of a close.
 //
 // Rows that contradict each other give wrong answers or errors, but no panic and no endless loop. Check finds them.
 package names

@@ -16,7 +16,9 @@ func (s *State) noteLapse(session files.Session) {
 		file := holdingOf[files.Inode](key)
 		list = append(list, lapse.File{Inode: file, Held: s.locksOf(file, session), State: s.stateOf(file)})
 	}
-	s.lapsed.Add(session, list, s.now)
+	for _, forgotten := range s.lapsed.Add(session, list, s.now) {
+		s.dropLocks(forgotten)
+	}
 }
 
 // locksOf returns a session's locks on a file as its node has them, which is without the session.
@@ -28,9 +30,13 @@ func (v *View) locksOf(file files.Inode, session files.Session) (set locks.Set) 
 	return set
 }
 
-// stateOf returns lapse.File.State. A rename sets the change time.
 func (v *View) stateOf(file files.Inode) string {
 	in, _ := v.inode(file)
+	return in.state()
+}
+
+// state returns lapse.File.State. A rename sets the change time.
+func (in inode) state() string {
 	in.writer = 0
 	return in.encode()
 }
@@ -50,6 +56,7 @@ func (s *State) reclaim(session files.Session, r *filespb.Reclaim, reply *filesp
 			s.reclaimFile(former, session, files.Inode(wanted.GetInode()), locks.SetOf(wanted.GetHolders()))
 		}
 		s.lapsed.Reclaimed(former, session)
+		s.dropLocks(former)
 	}
 	for key := range s.tree.From(sessionLocksPrefix(session), "") {
 		file := holdingOf[files.Inode](key)

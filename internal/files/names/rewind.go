@@ -26,6 +26,7 @@ func (s *State) Rewound(floor uint64, now int64) bool {
 		for _, row := range s.rows(sessions, "", all) {
 			s.endSession(sessionOf(row.Key))
 		}
+		s.dropEndedLocks()
 		for _, number := range slices.Sorted(maps.Keys(s.Unfit)) {
 			if v, known := s.volume(number); !known && number <= s.lastVolume {
 				s.putVolume(v) // it was empty and removed after the backup, and is removed again

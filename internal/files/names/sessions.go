@@ -55,8 +55,11 @@ func (s *State) passWriteLeases(session, successor files.Session) {
 // Expire ends a session, at a time in Unix nanoseconds.
 func (s *State) Expire(session files.Session, now int64) {
 	s.now = now
-	s.noteLapse(session)
-	s.do(func() { s.endSession(session) })
+	s.do(func() {
+		s.noteLapse(session)
+		s.markLapsed(session)
+		s.endSession(session)
+	})
 }
 
 func (s *State) endSession(session files.Session) {
@@ -65,32 +68,22 @@ func (s *State) endSession(session files.Session) {
 	for _, row := range s.rows(replyPrefix(session), "", all) {
 		s.delete(row.Key)
 	}
-	s.endSharing(session)
+	if !s.hasLapsed(session) {
+		s.dropLocks(session)
+	}
 	s.delete(sessionKey(session))
 	s.Books.EndSession(session)
 }
 
-// endSharing removes the rows that only a session which shares its locks has.
-func (s *State) endSharing(session files.Session) {
-	if !s.SharesLocks(session) {
+// dropLocks removes the rows that only a session which shares its locks has.
+func (s *State) dropLocks(session files.Session) {
+	if _, found := s.tree.Get(sharerKey(session)); !found {
 		return
 	}
 	for _, row := range s.rows(sessionLocksPrefix(session), "", all) {
 		s.putLocks(holdingOf[files.Inode](row.Key), session, nil)
 	}
 	s.delete(sharerKey(session))
-}
-
-// DropOrphanedLocks removes the advisory locks of the sessions that a name server of release 0.3.0 has ended.
-func (s *State) DropOrphanedLocks() {
-	s.do(func() {
-		for _, row := range s.rows(sharers, "", all) {
-			session := sessionOf(row.Key)
-			if _, open := s.Owner(session); !open {
-				s.endSharing(session)
-			}
-		}
-	})
 }
 
 // heartbeat takes back what a node no longer needs, and gives it garbage to discard if it asks for some.

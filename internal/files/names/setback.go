@@ -13,6 +13,7 @@ func SetBack(present, snapshot *View, now int64) *View {
 		for _, row := range s.rows(sessions, "", all) {
 			s.endSession(sessionOf(row.Key))
 		}
+		s.dropEndedLocks()
 		for _, row := range present.rows(volumes, "", all) {
 			later := volumeOf(row.Key, row.Value)
 			v, _ := s.volume(later.number)

@@ -158,8 +158,8 @@ func (v *View) Owner(session files.Session) (owner string, open bool) {
 
 // SharesLocks reports whether a session keeps its programs' advisory locks in the index.
 func (v *View) SharesLocks(session files.Session) bool {
-	_, shares := v.tree.Get(sharerKey(session))
-	return shares
+	value, found := v.tree.Get(sharerKey(session))
+	return found && value != lapsedMark
 }
 
 // UsesWriteLeases reports whether a session hands a file's write lock over when it is asked to.

@@ -66,7 +66,7 @@ func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *fi
 		reply.Holder = s.Holder(holder, in.number)
 		return syscall.EBUSY
 	}
-	s.lapsed.Written(in.number)
+	s.noteWriter(in.number)
 	if s.Cache && in.stage == visible {
 		s.renumber(&in, r.Truncate)
 	}

@@ -174,7 +174,7 @@ func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
 		s.cfg.Log.Warn("the index was set back by a metadata restore or an accepted loss, and all sessions have ended")
 		task.Notify(s.wakeLog)
 	}
-	s.state.DropOrphanedLocks()
+	s.state.LoadLapsedLocks(s.cfg.RT.Now().UnixNano())
 	j.RequireVersion(view.Format())
 	for id := range s.state.Sessions() {
 		s.addSession(id, 0)

@@ -60,37 +60,50 @@ func TestAReturningNodeReclaimsExactlyTheLocksThatNoOtherHasMissed(t *testing.T)
 			time.Sleep(time.Hour)
 			return errors.Join(lockBriefly(sharedBy(1))(a), lockBriefly(exclusiveBy(1))(a))
 		}, false},
-		"a new name server": {exclusiveBy(1), func(a absence) error {
-			a.cell.StartServer()
-			return nil
-		}, false},
 	}
 	for name, c := range cases {
 		for how, age := range map[string]time.Duration{"delegated": 0, "stored": 2 * advisory.DelegationAge} {
-			t.Run(name+"/"+how, func(t *testing.T) {
-				inCell(t, func(t *testing.T, cell *filestest.Cell) {
-					fs, other := openNode(t, cell), openNode(t, cell)
-					h := create(t, fs, "f", "")
-					elsewhere := openName(t, other, "f", true)
-					tryLock(t, h, c.held, nil)
-					time.Sleep(age)
-					writeText(t, h, "mine", 0)
-					isolate(cell, fs, false, func() { must(t, c.meanwhile(absence{t, cell, other, elsewhere})) })
-					if err := h.Sync(ctx); (err == nil) != c.kept {
-						t.Fatalf("the holder's sync returns %v", err)
-					}
-					wanted := c.held
-					wanted.Exclusive = true
-					if c.kept {
-						sees(t, other, "f", []byte("mine"))
-						tryLock(t, elsewhere, wanted, syscall.EAGAIN)
-						must(t, h.Close(ctx))
-					}
-					tryLock(t, elsewhere, wanted, nil)
+			for _, move := range []string{"never", "before", "after"} {
+				// The index cannot say which locks of a delegation are still undisturbed.
+				forgets := move == "after" && age == 0 && strings.HasPrefix(name, "another")
+				t.Run(name+"/"+how+"/the name server moves "+move, func(t *testing.T) {
+					inCell(t, func(t *testing.T, cell *filestest.Cell) {
+						fs, other := openNode(t, cell), openNode(t, cell)
+						h := create(t, fs, "f", "")
+						elsewhere := openName(t, other, "f", true)
+						tryLock(t, h, c.held, nil)
+						time.Sleep(age)
+						writeText(t, h, "mine", 0)
+						isolate(cell, fs, false, func() {
+							if move == "before" {
+								cell.StartServer()
+							}
+							must(t, c.meanwhile(absence{t, cell, other, elsewhere}))
+							if move == "after" {
+								cell.StartServer()
+							}
+						})
+						checkReclaim(t, h, c.held, c.kept && !forgets, absence{t, cell, other, elsewhere})
+					})
 				})
-			})
+			}
 		}
 	}
+}
+
+// checkReclaim checks whether a handle still has a lock, and the change that it has made under that.
+func checkReclaim(t *testing.T, h *node.Handle, held locks.Lock, kept bool, other absence) {
+	t.Helper()
+	if err := h.Sync(t.Context()); (err == nil) != kept {
+		t.Fatalf("the holder's sync returns %v", err)
+	}
+	held.Exclusive = true
+	if kept {
+		sees(t, other.fs, "f", []byte("mine"))
+		tryLock(t, other.file, held, syscall.EAGAIN)
+		must(t, h.Close(t.Context()))
+	}
+	tryLock(t, other.file, held, nil)
 }
 
 func TestALostLockFailsAndLogsOnlyItsHolder(t *testing.T) {
