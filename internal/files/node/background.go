@@ -60,6 +60,7 @@ func (fs *FS) maintain() {
 		fs.volumes.CloseIdle(now)
 		fs.flights.Trim()
 		fs.conn.TrimNames(now)
+		fs.blocks.Trim(now)
 		fs.mu.Unlock()
 	}
 }

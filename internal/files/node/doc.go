@@ -15,7 +15,7 @@
 //	tasks, writebuf             background work, and the memory of writes
 //	localindex                  the index of a snapshot or a salvage
 //	connection                  the session and its calls
-//	volumes, blockio            the data volumes, and the reads and writes of extents
+//	volumes, neighbors, blockio the data volumes, the small files around one that is read, and the I/O of extents
 //	advisory                    the programs' own locks
 //	openfile                    open files: their content, commits and write leases
 //

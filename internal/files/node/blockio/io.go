@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/files/node/connection"
+	"strake/internal/files/node/neighbors"
 	"strake/internal/files/node/tasks"
 	"strake/internal/files/node/volumes"
 )
@@ -15,17 +16,23 @@ type Config struct {
 	Conn    *connection.Conn
 	Volumes *volumes.Pool
 	Cache   Cache
-	// Evicts says that the file system itself is a cache. Its reads do not use Cache.
+	// Evicts says that the file system itself is a cache. Its reads use neither Cache nor package neighbors.
 	Evicts bool
 }
 
 // IO reads and writes the data of one node. It is safe for concurrent use.
 type IO struct {
-	cfg Config
+	cfg       Config
+	neighbors *neighbors.Cache
 
 	mu        *sync.Mutex // the node's; guards the field below
 	evictedAt time.Time   // when the node last asked a cache to evict
 }
 
 // New returns an IO.
-func New(cfg Config, mu *sync.Mutex) *IO { return &IO{cfg: cfg, mu: mu} }
+func New(cfg Config, mu *sync.Mutex) *IO {
+	return &IO{cfg: cfg, neighbors: neighbors.New(cfg.Tasks.RT, cfg.Volumes.With), mu: mu}
+}
+
+// Trim frees the memory that reads no longer use.
+func (b *IO) Trim(now time.Time) { b.neighbors.Trim(now) }

@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/node/blockmap"
+	"strake/internal/files/node/neighbors"
 	"strake/internal/files/node/tasks"
 )
 
@@ -27,19 +28,23 @@ func (b *IO) Locate(e blockmap.Extent) Stored {
 	return Stored{e.Volume, b.cfg.Volumes.Flushed(e.Volume), e.Address.Offset(), e.Bytes()}
 }
 
-// Read fills the parts of p that lie in some extents. p is for the bytes at an offset of their file.
-// mayCache is asked before each use of the node's cache.
-func (b *IO) Read(ctx context.Context, parts blockmap.Map, p []byte, off uint64, mayCache func() bool) error {
+// Read fills the parts of p that lie in some extents. p is for the bytes at an offset of their file, which has
+// a size. mayCache is asked before each use of a cache.
+func (b *IO) Read(ctx context.Context, parts blockmap.Map, p []byte, off, size uint64, mayCache func() bool) error {
 	return tasks.ForEach(ctx, b.cfg.Tasks.RT, len(parts), func(ctx context.Context, i int) error {
 		e := parts[i]
 		from, to := e.Bounds(p, off)
 		intoExtent := off + from - e.Block*files.BlockSize
 		at := e.Address.Offset() + int64(intoExtent)
-		if b.cfg.Cache != nil && !b.cfg.Evicts && !e.Dirty && mayCache() {
+		cacheable := !b.cfg.Evicts && !e.Dirty && mayCache()
+		if cacheable && b.cfg.Cache != nil {
 			place := Stored{e.Volume, b.cfg.Volumes.Flushed(e.Volume), at, int64(to - from)}
 			if b.cfg.Cache.Read(ctx, place, p[from:to]) {
 				return nil
 			}
+		}
+		if cacheable && size <= neighbors.MaxFileBytes && b.neighbors.Read(ctx, e.Volume, p[from:to], at) {
+			return nil
 		}
 		return b.cfg.Volumes.With(ctx, e.Volume, func(v files.Volume) error { return v.ReadAt(ctx, p[from:to], at) })
 	})

@@ -135,7 +135,7 @@ func (f *file) readMapped(ctx context.Context, p []byte, off uint64, intoPages b
 
 // readExtents fills the parts of p that lie in some extents.
 func (f *file) readExtents(ctx context.Context, parts blockmap.Map, p []byte, off uint64) error {
-	return errs.Wrap(f.table.Blocks.Read(ctx, parts, p, off, f.mayCache), "read inode %d", f.inode)
+	return errs.Wrap(f.table.Blocks.Read(ctx, parts, p, off, f.size(), f.mayCache), "read inode %d", f.inode)
 }
 
 // mayCache keeps a file that is open for writing out of the node's cache, because its blocks may soon

@@ -1,0 +1,48 @@
+package neighbors
+
+import (
+	"math/bits"
+	"slices"
+
+	"strake/internal/files"
+)
+
+const (
+	// watched is how many windows a usage covers, and so about how many programs can read trees at once.
+	watched = 8
+	// leastShare is the inverse of the share of a window from which fetching it pays. One file is always less.
+	leastShare = 3
+)
+
+// usage records which blocks were read of the last windows. The zero value is ready.
+type usage struct {
+	recent []usedWindow // the latest is last
+}
+
+type usedWindow struct {
+	id     windowID
+	blocks uint64 // has a bit for each
+}
+
+// note records a read of a window's bytes from one offset to another, and reports whether the other
+// recent windows were worth fetching.
+func (u *usage) note(id windowID, from, to int64) (dense bool) {
+	current := usedWindow{id: id}
+	if i := slices.IndexFunc(u.recent, func(w usedWindow) bool { return w.id == id }); i >= 0 {
+		current = u.recent[i]
+		u.recent = slices.Delete(u.recent, i, i+1)
+	} else if len(u.recent) == watched {
+		u.recent = slices.Delete(u.recent, 0, 1)
+	}
+	used := 0
+	for _, w := range u.recent {
+		used += bits.OnesCount64(w.blocks)
+	}
+	dense = used*leastShare > len(u.recent)*windowBlocks
+
+	for block := from / files.BlockSize; block*files.BlockSize < to; block++ {
+		current.blocks |= 1 << block
+	}
+	u.recent = append(u.recent, current)
+	return dense
+}
