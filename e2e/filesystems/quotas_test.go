@@ -187,3 +187,39 @@ func TestAMappedPageBeyondAQuotaCostsNoAcceptedWrite(t *testing.T) {
 		a.sees("mapped", append(page, make([]byte, files.BlockSize)...))
 	})
 }
+
+func TestQuotasSurviveFailoversAndAMetadataRestore(t *testing.T) {
+	inWorld(t, smallCell, client.FileSystemOptions{}, func(w *world) {
+		running := w.node().as(ada)
+		w.limit(filespb.Account_USER, ada, 2*mib, 2)
+		running.save("first", pattern(1, mib))
+		applies := func(after string) {
+			w.t.Helper()
+			for _, p := range []*peer{running, w.node().as(ada)} {
+				h := p.open("second", create)
+				if got := p.fill(h, 0, syscall.EDQUOT); got != mib {
+					w.t.Errorf("after %s, %d bytes were accepted", after, got)
+				}
+				fails(w.t, p.Mkdir(w.ctx, "third", 0o755), syscall.EDQUOT)
+				must(w.t, errors.Join(h.Close(w.ctx), p.Remove(w.ctx, "second")))
+			}
+		}
+		w.crashNameServer()
+		applies("a move of the name server")
+		must(w.t, w.Metas[0].Stop())
+		w.Metas[0].Start()
+		applies("an election")
+
+		restore := w.backUp()
+		w.limit(filespb.Account_USER, ada, 8*mib, 0)
+		w.limit(filespb.Account_USER, bob, 0, 1)
+		running.save("later", pattern(2, 3*mib))
+		restore()
+		w.admin = w.Dial()
+		if err := running.Remove(w.ctx, "later"); err != syscall.ENOENT { // The index may have got further than its backup.
+			must(w.t, err)
+		}
+		applies("a restore")
+		must(w.t, errors.Join(running.as(bob).Mkdir(w.ctx, "one", 0o755), running.as(bob).Mkdir(w.ctx, "two", 0o755)))
+	})
+}
