@@ -31,7 +31,8 @@ type descriptor struct {
 func CountOpens(thread uint32, wanted Opened) int {
 	var distinct []descriptor
 	for ; thread > 1; thread = numberIn(statusOf(thread), "PPid") {
-		for _, d := range descriptorsOf(thread, wanted) {
+		list, _ := descriptorsOf(thread, wanted) // Those that the mount may not see are not counted.
+		for _, d := range list {
 			if !slices.ContainsFunc(distinct, d.sharesOpenWith) {
 				distinct = append(distinct, d)
 			}
@@ -40,18 +41,18 @@ func CountOpens(thread uint32, wanted Opened) int {
 	return len(distinct)
 }
 
-func descriptorsOf(thread uint32, wanted Opened) (list []descriptor) {
-	_ = AsOriginalUser(func() error { // Without those rights, no descriptor is seen.
-		entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", thread)) // There are none if the thread is gone.
+func descriptorsOf(thread uint32, wanted Opened) (list []descriptor, _ error) {
+	err := AsOriginalUser(func() error {
+		entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", thread))
 		for _, entry := range entries {
 			number, _ := strconv.Atoi(entry.Name())
 			if d := (descriptor{thread, number}); d.matches(wanted) {
 				list = append(list, d)
 			}
 		}
-		return nil
+		return err
 	})
-	return list
+	return list, err
 }
 
 func (d descriptor) matches(wanted Opened) bool {

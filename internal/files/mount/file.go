@@ -79,6 +79,9 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (resul
 }
 
 func (f *fileSystem) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
+	if f.prober.Intercept(in.Pid, in.Fh) {
+		return fuse.OK
+	}
 	return cmp.Or(f.flushContent(in), f.flushLocks(in))
 }
 
@@ -97,7 +100,7 @@ func (f *fileSystem) flushContent(in *fuse.FlushIn) fuse.Status {
 	}
 	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error {
 		defer f.recordFile(h.inode)
-		return h.Flush(ctx)
+		return f.flushedLog(h, in.Pid, h.Flush(ctx))
 	})
 }
 
@@ -111,14 +114,22 @@ func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 // Release commits what a shared mapping wrote after the last close. No program waits for it, so
 // only the node's log reports a loss.
 func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
-	f.mu.Lock()
-	h, killed := f.handles[in.Fh], f.killed[in.Fh]
-	delete(f.handles, in.Fh)
-	delete(f.killed, in.Fh)
-	f.mu.Unlock()
+	h := f.handle(in.Fh)
 	if h == nil { // An earlier process has closed it, and crashed before its reply.
 		return
 	}
+	if kept := f.keepLog(h); !kept {
+		f.releaseNumber(in.Fh)
+	}
+}
+
+// releaseNumber is release for a handle that is registered.
+func (f *fileSystem) releaseNumber(number uint64) {
+	f.mu.Lock()
+	h, killed := f.handles[number], f.killed[number]
+	delete(f.handles, number)
+	delete(f.killed, number)
+	f.mu.Unlock()
 	f.release(h, killed)
 }
 

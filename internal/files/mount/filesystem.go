@@ -57,6 +57,7 @@ type fileSystem struct {
 	rt        task.Runtime
 	requests  Requests
 	kernel    Kernel
+	connected atomic.Bool // says that kernel is set, so that requests are about to be served
 	policy    *coherence.Policy
 	waits     *kernelwait.Waits
 	onlyUser  *uint32
@@ -73,6 +74,7 @@ type fileSystem struct {
 	life          context.Context     // ends with the mount
 	end           context.CancelFunc
 	background    *background.Work
+	prober        fusemount.Prober
 	records       *records // nil unless another process can take the mount over
 
 	mu      sync.Mutex // guards all below
@@ -144,9 +146,11 @@ func (f *fileSystem) Connect(k *fusemount.Kernel) {
 
 func (f *fileSystem) connect(k Kernel) {
 	f.kernel = k
+	f.connected.Store(true)
 	f.policy.UnlocksEarly = k.Minor() >= unlocksEarlySince
 	f.policy.MapsDirect = k.Offers(fuse.CAP_DIRECT_IO_ALLOW_MMAP)
 	f.refreshWrittenFiles()
+	f.watchKeptLogs()
 	f.followChanges()
 	if f.records != nil {
 		// A suspended mount sends no heartbeats, so it must not have to wait for this task to end.

@@ -37,6 +37,7 @@ type inodes struct {
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
 	byName   map[entryName]*inode // has the last name of each inode, and those that are cached
+	keptLogs int                  // counts the inodes that have one
 	notices
 }
 
@@ -66,6 +67,7 @@ type inode struct {
 
 	handles []*handle
 	writers []*handle // those of them that can write
+	keptLog *handle   // one of those that the kernel has released, or nil
 	// applying is held while a write or a write-back goes into the node and into cache. It exists
 	// from the first open for writing on.
 	applying *task.Semaphore

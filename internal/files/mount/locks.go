@@ -20,12 +20,26 @@ import (
 // The node records each lock in the ledger, but its owner enters the handle's record only as the last
 // step before the reply. After a crash before that, the next process releases the lock and takes it anew.
 
-// mayHaveInherited reports whether a thread has a descriptor of a handle's file that no other open
-// explains.
-func (f *fileSystem) mayHaveInherited(h *handle, thread uint32) bool {
+// hasDescriptor implements guess.Program.Has for a handle.
+func (f *fileSystem) hasDescriptor(h *handle, thread uint32) (has, known bool) {
+	opens := f.opensLike(h)
+	if f.connected.Load() {
+		if has, known := f.prober.Has(thread, opens, h.number, f.startProbe); known {
+			return has, true
+		}
+	}
+	return guess.Inherited(thread, opens, func() []uint32 { return f.inodes.otherOpeners(h) }), false
+}
+
+// startProbe keeps the mount from being suspended during a probe. The node's own tasks ask for some too.
+func (f *fileSystem) startProbe(probe func()) {
+	f.rt.Go(func() { f.background.UnlessStopped(probe) })
+}
+
+// opensLike describes the opens of a handle's file that have the same access.
+func (f *fileSystem) opensLike(h *handle) fusemount.Opened {
 	a, _ := h.Attr()
-	file := fusemount.Opened{Device: f.device, Inode: uint64(a.Inode), Access: accessOf(h.flags)}
-	return guess.Inherited(thread, file, func() []uint32 { return f.inodes.otherOpeners(h) })
+	return fusemount.Opened{Device: f.device, Inode: uint64(a.Inode), Access: accessOf(h.flags)}
 }
 
 // otherOpeners returns the threads that have made the other opens of a handle's file with the same access.
@@ -41,6 +55,10 @@ func (c *inodes) otherOpeners(h *handle) (threads []uint32) {
 }
 
 func (f *fileSystem) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
+	if f.prober.Intercept(in.Pid, in.Fh) {
+		out.Lk.Typ = syscall.F_UNLCK
+		return fuse.OK
+	}
 	h := f.handle(in.Fh)
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		if err := f.beforeLocking(ctx, h); err != nil {
@@ -113,10 +131,10 @@ func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
 	if f.programOf != nil {
 		return f.programOf(l)
 	}
-	holder := guess.Program{Locker: l.PID, Opener: l.PID}
+	holder := guess.Program{Locker: l.PID}
 	if l.Kind == locks.Flock {
 		holder.Opener = h.opener
-		holder.Inherited = func(thread uint32) bool { return f.mayHaveInherited(h, thread) }
+		holder.Has = func(thread uint32) (has, known bool) { return f.hasDescriptor(h, thread) }
 	}
 	return holder
 }

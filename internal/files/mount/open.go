@@ -35,6 +35,8 @@ type handle struct {
 	// The rest is guarded by inodes.mu.
 	opening   bool // no request has come with the handle yet
 	lossNoted bool // the inode has counted the loss of the handle's writes as a change
+	// unreported says that a close has left lines uncommitted, and no program was told: see keptlogs.go.
+	unreported bool
 	// recorded is its record in the ledger. It is nil until the open has succeeded, and after the
 	// close.
 	recorded *record.Handle

@@ -26,7 +26,7 @@ const recordInterval = time.Second
 
 func recordOf(h *handle) *record.Handle {
 	return &record.Handle{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
-		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners()}
+		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners(), Unreported: h.unreported, Kept: h.inode.keptLog == h}
 }
 
 func labelOf(r *record.Handle) node.Label { return node.Label{Number: r.Number, Name: string(r.Name)} }
@@ -105,8 +105,15 @@ func (f *fileSystem) recordOpen(h *handle) {
 	f.inodes.mu.Lock()
 	defer f.inodes.mu.Unlock()
 	f.recordExposure(h.inode)
-	h.recorded = recordOf(h)
-	f.records.put(record.KeyOf(record.HandleKeys, h.number), h.recorded)
+	f.recordHandle(h)
+}
+
+// recordHandle brings the record of a handle up to date. The caller holds inodes.mu.
+func (f *fileSystem) recordHandle(h *handle) {
+	if f.records != nil {
+		h.recorded = recordOf(h)
+		f.records.put(record.KeyOf(record.HandleKeys, h.number), h.recorded)
+	}
 }
 
 func (f *fileSystem) recordClose(h *handle) {
@@ -134,8 +141,7 @@ func (f *fileSystem) recordLocks(h *handle) {
 	for _, other := range h.inode.handles {
 		mayDiffer := other == h || other.recorded != nil && len(other.recorded.Owners) > 0
 		if mayDiffer && !slices.Equal(other.Owners(), other.recorded.Owners) {
-			other.recorded = recordOf(other)
-			f.records.put(record.KeyOf(record.HandleKeys, other.number), other.recorded)
+			f.recordHandle(other)
 		}
 	}
 	f.recordExposure(h.inode) // An unlock commits the file.
@@ -288,12 +294,15 @@ func (f *fileSystem) adoptOrphan(key string, r *record.Handle) (*node.Handle, er
 // restoreHandle registers a handle of an earlier process, before the first request.
 func (f *fileSystem) restoreHandle(r *record.Handle, opened *node.Handle, in *inode) *handle {
 	h := &handle{Handle: opened, number: r.Number, opener: r.Opener, name: entryName{r.Dir, string(r.Name)}, flags: r.Flags, inode: in,
-		direct: r.Direct, recorded: r}
+		direct: r.Direct, unreported: r.Unreported, recorded: r}
 	h.sharedMemory.Store(r.SharedMemory)
 	h.SetLabel(labelOf(r))
 	h.SetPrograms(func(l locks.Lock) node.Program { return f.holderOf(h, l) })
 	f.handles[h.number] = h
 	f.inodes.add(h)
+	if r.Kept {
+		f.inodes.keep(h)
+	}
 	if h.Writable() {
 		in.recorded = &node.Exposure{Version: math.MaxUint64} // That equals no exposure, so the next one is recorded.
 	}

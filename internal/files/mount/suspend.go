@@ -249,6 +249,7 @@ func (f *fileSystem) inherit(o Options) error {
 	default:
 		f.resume(o.Inheritance.state)
 		o.Inheritance.state = nil // It may be large.
+		f.recordWrittenFiles()    // The node has saved the redo logs again, so a crash no longer loses their changes.
 	}
 	if err != nil {
 		return err

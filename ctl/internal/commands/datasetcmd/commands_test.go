@@ -24,6 +24,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/commands/daemoncmd"
 	"strake/ctl/internal/commands/fscmd"
+	"strake/ctl/internal/commands/tenantcmd"
 	"strake/ctl/internal/commands/volumecmd"
 	"strake/ctl/internal/devcell"
 	"strake/ctl/internal/mounthelper"
@@ -34,7 +35,7 @@ import (
 const asProgram = "STRAKE_TEST_AS_PROGRAM"
 
 var program = cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands, volumecmd.Commands, agentcmd.Commands, fscmd.Commands, cellcmd.Commands,
-	benchcmd.Commands, daemoncmd.Commands}}
+	benchcmd.Commands, daemoncmd.Commands, tenantcmd.Commands}}
 
 func TestMain(m *testing.M) {
 	if mounthelper.IsName(os.Args[0]) {

@@ -16,7 +16,7 @@ var (
 	longScenes  = []string{
 		"restarts_under_load", "restart_of_a_cache", "failed_upgrade", "crash_of_read_only_mounts", "crash_of_a_file_system",
 		"logs_that_can_be_read_outlive_a_crash", "exited_threads_belong_to_their_process", "rollback_without_space",
-		"a_lost_lock_stops_exactly_its_holders",
+		"a_lost_lock_stops_exactly_its_holders", "scripts_log_at_a_full_quota",
 		"crashes_without_end", "unmounting_ends_the_standby", "crashes_with_a_broken_configuration", "crashes_during_an_outage",
 		"killed_programs_exit_during_an_outage", "timeouts_during_an_outage", "read_only_mounts_during_an_outage",
 		"outage_during_a_restart", "a_restart_reports_an_outage", "signal_after_a_rename",

@@ -12,12 +12,12 @@ import (
 // belongs to that open file. A shell script opens a lock file, and has flock(1) lock it.
 type Program struct {
 	Locker, Opener uint32
-	// Inherited reports whether a thread has the open file from a parent that may have exited. It
-	// is nil for a process's own lock.
-	Inherited func(thread uint32) bool
+	// Has reports whether a thread or an ancestor has that open file, and whether the answer is more than
+	// a guess. It is nil for a process's own lock.
+	Has func(thread uint32) (has, known bool)
 }
 
-// Made implements node.Program. The processes that those two have started count too.
+// Made implements node.Program. The processes that a holder has started count too.
 func (p Program) Made(ctx context.Context) bool {
 	id, ok := caller.Of(ctx)
 	if !ok {
@@ -27,7 +27,14 @@ func (p Program) Made(ctx context.Context) bool {
 	if id.Returned && fusemount.Exited(thread) { // It may have been any program's.
 		return true
 	}
-	return fusemount.Descends(thread, p.Locker) || fusemount.Descends(thread, p.Opener) || p.Inherited != nil && p.Inherited(thread)
+	if fusemount.Descends(thread, p.Locker) { // A mapping keeps the lock even without a descriptor.
+		return true
+	}
+	if p.Has == nil {
+		return false
+	}
+	has, known := p.Has(thread)
+	return has || !known && fusemount.Descends(thread, p.Opener)
 }
 
 // Inherited reports whether a thread and its ancestors have more opens of a file than they have made

@@ -38,6 +38,9 @@ type Handle struct {
 	Direct        bool         `json:",omitempty"`
 	SharedMemory  bool         `json:",omitempty"`
 	Owners        []locks.Lock `json:",omitempty"`
+	// Unreported says that no program knows of its uncommitted lines. Kept says that only those keep it open.
+	Unreported bool `json:",omitempty"`
+	Kept       bool `json:",omitempty"`
 }
 
 // RedoLogs returns those that a ledger has.

@@ -135,6 +135,20 @@ func (h *Handle) Err() error {
 	return h.f.unsettled
 }
 
+// HasChanges reports whether the file has changes that the node may still commit.
+func (h *Handle) HasChanges() bool {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	return h.f.changed && !h.f.removed() && !h.failed()
+}
+
+// AwaitsSpace reports whether the redo log keeps the file's changes, because their commit was refused.
+func (h *Handle) AwaitsSpace() bool {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	return h.f.state().livesInLog() && isRefusal(h.f.interrupted) && !h.failed()
+}
+
 // failed reports whether a loss has been settled since the handle was opened. The caller holds mu.
 func (h *Handle) failed() bool { return h.losses != h.f.losses }
 

@@ -235,6 +235,22 @@ def rollback_without_space():
     assert read("a/kept") == b"kept"
 
 
+def scripts_log_at_a_full_quota():
+    mount("runs", "a")
+    pid = mount("runs", "b")  # It has no open segment.
+    write("a/job", b"")
+    write("a/filler", os.urandom(24 << 20))
+    strake("tenant", "set", "default", "--quota-stored", "1MiB")
+    subprocess.run(["bash", "-ec", "exec >>b/job; /bin/echo started; echo finished"], check=True)
+    assert remount("b") == pid
+    crash(pid)
+    assert read("b/job") == b"started\nfinished\n"
+
+    strake("tenant", "set", "default", "--quota-stored", "1GiB")
+    until(lambda: read("a/job") == b"started\nfinished\n")
+    until(lambda: b"/job" not in strake("fs", "show", "runs").stdout)  # The mount has closed it.
+
+
 def failed_upgrade():
     """The program true passes its trial, and then exits instead of serving the mount."""
     pid = mount("runs", "a")
@@ -484,13 +500,15 @@ def a_lost_lock_stops_exactly_its_holders():
     worker.process.wait()  # Its launcher has exited.
     assert worker.run(opening("a/.lock")) == 0
     others = [Program(opening(path)) for path in ("a/.lock", "a/other/.lock", "b/.lock", ".lock")]
+    others.append(Program(opening("a/.lock") + "; os.fork() and os._exit(0)"))
+    others[-1].process.wait()  # It differs from the worker only in which open it has inherited.
     crash_and_lose(pid, standby_of(pid), "b/.lock")
 
     save = "open('a/result', 'w').close()"
     assert worker.run(save) == errno.EIO
     for other in others:
         assert other.run(save + "; os.write(file, b'x')") == 0
-        other.end()
+        other.process.communicate()
     worker.process.communicate()
 
 

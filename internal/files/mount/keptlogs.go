@@ -1,0 +1,113 @@
+package mount
+
+import (
+	"syscall"
+	"time"
+
+	"strake/internal/fusemount"
+)
+
+// While there is no space, the node keeps a file's last changes in its redo log, and each close fails.
+// That suits programs which save files, but not the scripts that write logs: their commands close a
+// descriptor which the shell still has, and the shell ends a redirection with a call that reports no error.
+//
+// So for a descriptor that appends, only the last close fails. If any close has left its lines
+// uncommitted without reporting that, the mount keeps the file open until they are committed (F12).
+
+const (
+	// maxKeptLogs bounds the files that are kept open. The lines of further ones are lost.
+	maxKeptLogs = 256
+	// keptLogInterval is how often the mount looks whether the node has committed a kept log.
+	keptLogInterval = time.Second
+)
+
+// flushedLog takes the result of the commit at a thread's close, and returns that of the close.
+func (f *fileSystem) flushedLog(h *handle, thread uint32, err error) error {
+	if h.flags&syscall.O_APPEND == 0 {
+		return err
+	}
+	if err == nil || !h.AwaitsSpace() {
+		f.setUnreported(h, false)
+		return err
+	}
+	if staysOpen := fusemount.CountOpens(thread, f.opensLike(h)) > 0; staysOpen {
+		f.setUnreported(h, true)
+		return nil
+	}
+	if fusemount.DropsCloseError(thread) {
+		f.setUnreported(h, true)
+	}
+	return err
+}
+
+func (f *fileSystem) setUnreported(h *handle, unreported bool) {
+	f.inodes.mu.Lock()
+	defer f.inodes.mu.Unlock()
+	if h.unreported != unreported {
+		h.unreported = unreported
+		f.recordHandle(h)
+	}
+}
+
+// keepLog precedes the release of a handle, and reports whether that has to wait. One handle is
+// enough to keep all changes of its file.
+func (f *fileSystem) keepLog(h *handle) bool {
+	c, in := f.inodes, h.inode
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if in.keptLog == h { // An earlier process has kept it, and crashed before its reply.
+		return true
+	}
+	if !h.unreported || in.keptLog != nil || c.keptLogs == maxKeptLogs || h.HasLocks() || !h.HasChanges() {
+		return false
+	}
+	c.keep(h)
+	in.lookups++ // The inode must outlast the kernel's.
+	f.recordHandle(h)
+	f.closeWhenCommitted(h)
+	return true
+}
+
+// keep makes a handle its file's kept log. The caller holds mu.
+func (c *inodes) keep(h *handle) {
+	h.inode.keptLog = h
+	c.keptLogs++
+}
+
+// endKeeping undoes keep, unless the file still has changes.
+func (c *inodes) endKeeping(h *handle) (ended bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if h.HasChanges() {
+		return false
+	}
+	h.inode.keptLog = nil
+	c.keptLogs--
+	return true
+}
+
+// watchKeptLogs continues to wait for the commits of those that an earlier process has kept.
+func (f *fileSystem) watchKeptLogs() {
+	for _, h := range f.allHandles() {
+		if h.inode.keptLog == h {
+			f.closeWhenCommitted(h)
+		}
+	}
+}
+
+func (f *fileSystem) closeWhenCommitted(h *handle) {
+	closed := false
+	closeIfCommitted := func() {
+		closed = f.inodes.endKeeping(h)
+		if closed {
+			a, _ := h.Attr()
+			f.releaseNumber(h.number)
+			f.inodes.forget(a.Inode, 1)
+		}
+	}
+	f.rt.Go(func() {
+		for !closed && f.rt.Sleep(f.life, keptLogInterval) == nil {
+			f.background.UnlessStopped(closeIfCommitted)
+		}
+	})
+}
