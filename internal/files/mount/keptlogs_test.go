@@ -31,6 +31,14 @@ func TestWithoutSpaceAScriptLosesALineOnlyIfItSeesAnError(t *testing.T) {
 		if out, err := script.CombinedOutput(); (err == nil) != (c.want != "") {
 			t.Fatalf("%s: %v\n%s", c.script, err, out)
 		}
+		for c.want == "" { // The kernel releases the file after the script has ended, and that drops the line.
+			left, err := os.ReadFile(dir + "/a/" + c.file)
+			must(t, err)
+			if len(left) == 0 {
+				break
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
 	}
 	cell.SetFaults(filestest.Faults{})
 	for _, c := range cases {
