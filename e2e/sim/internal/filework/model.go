@@ -42,7 +42,7 @@ type Model struct {
 	files     map[files.Inode]*history
 	calls     []porcupine.Operation
 	snapshots []*snapshot
-	notices []*notice
+	notices   []*notice
 
 	records   [sharedFiles][]*record // of the log and of the slots
 	owners    uint64                 // counts the owners of locks
