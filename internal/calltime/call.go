@@ -74,6 +74,7 @@ type call struct {
 	began     time.Time
 	counter   atomic.Pointer[Counter]
 	throttled atomic.Bool
+	crowded   atomic.Bool
 }
 
 type callKey struct{}
@@ -123,4 +124,17 @@ func NoteThrottled(ctx context.Context) {
 func WasThrottled(ctx context.Context) bool {
 	c := callOf(ctx)
 	return c != nil && c.throttled.Load()
+}
+
+// NoteCrowded records that a server has reported a crowd to a read of the request of ctx.
+func NoteCrowded(ctx context.Context) {
+	if c := callOf(ctx); c != nil {
+		c.crowded.Store(true)
+	}
+}
+
+// WasCrowded reports whether NoteCrowded was called for the request of ctx.
+func WasCrowded(ctx context.Context) bool {
+	c := callOf(ctx)
+	return c != nil && c.crowded.Load()
 }

@@ -105,11 +105,9 @@ func (a *readAhead) start(file File, at span) {
 		ctx = calltime.Begin(ctx, time.Now())             // it is never ended: the reads that it serves count instead
 		c.err = file.Prefetch(ctx, (*c.buf)[:size], from) // a reader fetches what has failed, and reports it
 		c.counter = calltime.CounterOf(ctx)
-		if calltime.WasThrottled(ctx) {
-			a.mu.Lock()
-			a.streams.noteThrottled()
-			a.mu.Unlock()
-		}
+		a.mu.Lock()
+		a.streams.notePressure(calltime.WasThrottled(ctx), calltime.WasCrowded(ctx))
+		a.mu.Unlock()
 		close(c.done)
 		if c.err != nil {
 			a.release(c, size)

@@ -19,7 +19,7 @@ const kernelRequest = 256 << 10
 // asks for begins with its offset.
 type distant struct {
 	direct, prefetched atomic.Int64
-	throttled          atomic.Bool
+	throttled, crowded atomic.Bool
 }
 
 func (d *distant) fill(p []byte, offset int64) {
@@ -38,6 +38,9 @@ func (d *distant) ReadAt(_ context.Context, p []byte, offset int64) (int, error)
 func (d *distant) Prefetch(ctx context.Context, p []byte, offset int64) error {
 	if d.throttled.Load() {
 		calltime.NoteThrottled(ctx)
+	}
+	if d.crowded.Load() {
+		calltime.NoteCrowded(ctx)
 	}
 	d.prefetched.Add(int64(len(p)))
 	d.fill(p, offset)
@@ -122,6 +125,23 @@ func TestAStreamWidensItsWindowOnlyOnceItIsNoLongerThrottled(t *testing.T) {
 		source.throttled.Store(false)
 		if ahead := aheadAfter(part, 2*part); ahead <= ordinary {
 			t.Errorf("afterwards it has only %d MiB fetched ahead", ahead>>20)
+		}
+	})
+}
+
+func TestShortSlicesAreNotReadAheadInACrowd(t *testing.T) {
+	const slice, apart = 6 << 20, 64 << 20
+	withDistantFile(t, 4*apart, func(t *testing.T, source *distant, read func(from, to int64)) {
+		wasteOf := func(from int64) int64 {
+			before := source.direct.Load() + source.prefetched.Load()
+			read(from, from+slice)
+			time.Sleep(time.Second)
+			return source.direct.Load() + source.prefetched.Load() - before - slice
+		}
+		alone := wasteOf(apart)
+		source.crowded.Store(true)
+		if crowded := wasteOf(2 * apart); alone == 0 || crowded != 0 {
+			t.Errorf("a slice has wasted %d bytes alone, and %d in a crowd", alone, crowded)
 		}
 	})
 }

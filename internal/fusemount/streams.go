@@ -26,6 +26,7 @@ type streams struct {
 	cores int // that the process may use
 	// throttledUntil is when the streams stop counting as throttled. They all have the mount's class.
 	throttledUntil time.Duration
+	crowdedUntil   time.Duration // the same for being part of a crowd
 	files          map[uint64]*directions
 	// recent holds the chunks in order, which is a ring. The kernel probably has their data.
 	recent map[chunkKey]bool
@@ -80,11 +81,20 @@ func (s *streams) read(file File, offset int64, n int) iter.Seq[span] {
 
 func (s *streams) request(offset int64, n int) readahead.Request {
 	now := time.Since(s.began)
-	return readahead.Request{Range: blocksAt(offset, int64(n)), Now: now, Cores: s.cores, Throttled: now < s.throttledUntil}
+	return readahead.Request{Range: blocksAt(offset, int64(n)), Now: now, Cores: s.cores,
+		Throttled: now < s.throttledUntil, Crowded: now < s.crowdedUntil}
 }
 
-// noteThrottled records that a server has held back a prefetch.
-func (s *streams) noteThrottled() { s.throttledUntil = time.Since(s.began) + readahead.ThrottledFor }
+// notePressure records whether a server has held back a prefetch, and whether one has reported a crowd.
+func (s *streams) notePressure(throttled, crowded bool) {
+	now := time.Since(s.began)
+	if throttled {
+		s.throttledUntil = now + readahead.ThrottledFor
+	}
+	if crowded {
+		s.crowdedUntil = now + readahead.CrowdedFor
+	}
+}
 
 // awaits reports whether a forward stream that still goes on has yet to read a span.
 func (s *streams) awaits(at span) bool {

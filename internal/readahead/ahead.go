@@ -123,7 +123,7 @@ func (d *Detector) Read(r Request, start Start, k int, size layout.BlockNumber) 
 		return Fetch{}
 	}
 	if r.Crowded { // I7
-		ordinary = min(ordinary, progress.most-progress.most%r.Count)
+		ordinary = min(ordinary, progress.most-progress.most%Chunk)
 	}
 	return Fetch{Range: s.give(max(start.First, 2*r.Count), ordinary, end)}
 }

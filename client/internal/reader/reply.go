@@ -21,6 +21,9 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	if peers.Slowed(&c.Reply) {
 		calltime.NoteThrottled(ctx)
 	}
+	if c.Reply.Crowded {
+		calltime.NoteCrowded(ctx)
+	}
 	if kind == errs.Overloaded && c.retries < overloadBackoff.Tries {
 		f.resend(ctx, c)
 		return
