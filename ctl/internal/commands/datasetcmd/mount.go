@@ -119,7 +119,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f.DurationVar(&o.cacheNames, "cache-names", 0, "let the kernel cache a file system's names and attributes for this long, such as 1s; an open still sees every closed file's content (default: the kernel caches no name)")
 	f.StringVar(&o.class, "class", "", "class of its I/O (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
-	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault, in steps of 4KiB: 1MiB for models, 16KiB for random access to mapped files (default 256KiB, or 1MiB for a dataset that is mostly model files)")
+	f.Var(&o.readAhead, "read-ahead", "what the kernel reads ahead, and around each page fault, in steps of 4KiB: 1MiB for models, 16KiB for random access to mapped files; without this flag, a dataset that is mostly model files gets 1MiB (default 256KiB)")
 	// These two are for the mount helper.
 	f.StringVar(&o.table.Source, "source", "", "name of the mount in the mount table")
 	f.BoolVar(&o.table.NoExec, "noexec", false, "refuse to execute its files")
