@@ -104,11 +104,12 @@ func changes(path string, got, want any, volatile []string) (list []string) {
 // transient are JSON values that appear only while a server has a measurement or a remark.
 var transient = []string{".capacity", ".note", ".problems[]"}
 
-func (c *cell) compareOutputs(setup string, old, current map[string][]string) {
+// compareOutputs checks that the current outputs have all values of the old ones, except some that may be absent.
+func (c *cell) compareOutputs(setup string, old, current map[string][]string, absent ...string) {
 	c.t.Helper()
 	for _, query := range queries {
 		for _, fact := range old[query] {
-			optional := slices.ContainsFunc(transient, func(key string) bool { return strings.Contains(fact, key) })
+			optional := slices.ContainsFunc(slices.Concat(transient, absent), func(key string) bool { return strings.Contains(fact, key) })
 			if !optional && !slices.Contains(current[query], fact) {
 				c.t.Errorf("with %s, `%s -o json` lacks the release's %s", setup, query, fact)
 			}

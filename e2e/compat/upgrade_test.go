@@ -117,9 +117,12 @@ func rollUpgrade(t *testing.T, old baseline, current build) {
 			c.digest(c.old, "nested@mixed")
 		}
 	}
-	c.compareOutputs("the release client and current servers", before, c.outputs(c.old))
-	c.compareOutputs("the current client and current servers", before, c.outputs(c.current))
+	// Every release leaves out "finalized" while that is false, as it is after an upgrade that adds a format level.
+	c.compareOutputs("the release client and current servers", before, c.outputs(c.old), ".finalized")
+	c.compareOutputs("the current client and current servers", before, c.outputs(c.current), ".finalized")
 	c.finalize("")
+	c.compareOutputs("the release client and a finalized cell", before, c.outputs(c.old))
+	c.compareOutputs("the current client and a finalized cell", before, c.outputs(c.current))
 	c.checkUpgraded(digest)
 }
 
