@@ -176,6 +176,7 @@ func (h *Handle) WriteStaged(ctx context.Context, s *blockio.Staged, from, n, of
 		if end > files.MaxFileBytes {
 			return syscall.EFBIG
 		}
+		defer f.endAdmission()
 		if err := f.admit(ctx, off, end); err != nil {
 			return err
 		}

@@ -83,6 +83,7 @@ type changes struct {
 	touched     bool      // attr.Mtime is newer than the name server's
 	truncatedAt uint64    // the lowest block at which the file was truncated, or keepAll
 	growth      int64     // its part of Table.growth
+	admitted    int64     // the blocks that the write in progress has taken of a quota, and has yet to add to growth
 	spills      int       // counts the writes that were started
 	// isNew says that the node has created the file, and that no descriptor of it has been closed or synced yet.
 	isNew    bool

@@ -21,10 +21,13 @@ func (h *Handle) CheckRoom(ctx context.Context, off, n uint64) error {
 	if off+n > files.MaxFileBytes {
 		return syscall.EFBIG
 	}
-	return h.change(ctx, 0, func() error { return h.f.admit(ctx, off, off+n) })
+	return h.change(ctx, 0, func() error {
+		defer h.f.endAdmission()
+		return h.f.admit(ctx, off, off+n)
+	})
 }
 
-// admit precedes a write of a range of bytes. The caller holds busy.
+// admit precedes a write of a range of bytes, which endAdmission must follow. The caller holds busy.
 func (f *file) admit(ctx context.Context, from, to uint64) error {
 	blocks := f.blocksAdded(from, to)
 	if blocks == 0 {
@@ -34,6 +37,12 @@ func (f *file) admit(ctx context.Context, from, to uint64) error {
 		return err
 	}
 	return f.chargeOwners(ctx, blocks)
+}
+
+func (f *file) endAdmission() {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.admitted = 0
 }
 
 // blocksAdded returns how many blocks of a range the file does not have. The caller holds busy.
@@ -99,16 +108,23 @@ func (f *file) fits(blocks int64) bool {
 func (f *file) chargeOwners(ctx context.Context, blocks int64) error {
 	t := f.table
 	t.mu.Lock()
-	owners := quota.OwnersOf(f.attr.UID, f.attr.GID)
+	owners, charged := quota.OwnersOf(f.attr.UID, f.attr.GID), blocks
 	if !f.removed() { // What a truncation has freed counts as used until the commit, and serves this file meanwhile.
-		blocks += min(0, f.growth)
+		charged += min(0, f.growth)
 	}
-	allowed := blocks <= 0 || !t.Conn.LastUsage().HasQuotas || t.allowance.Take(owners, blocks, t.RT.Now())
+	take := func() bool {
+		taken := t.allowance.Take(owners, charged, t.RT.Now())
+		if taken {
+			f.admitted = blocks
+		}
+		return taken
+	}
+	allowed := charged <= 0 || !t.Conn.LastUsage().HasQuotas || take()
 	t.mu.Unlock()
 	if allowed {
 		return nil
 	}
-	err := t.report(ctx, owners[:], func() { allowed = t.allowance.Take(owners, blocks, t.RT.Now()) })
+	err := t.report(ctx, owners[:], func() { allowed = take() })
 	if err == nil && !allowed {
 		return syscall.EDQUOT
 	}
@@ -162,9 +178,10 @@ func (t *Table) growthReport(wanted []quota.Account) *filespb.ReportGrowth {
 	defer t.mu.Unlock()
 	r, hasQuotas := &filespb.ReportGrowth{}, t.Conn.LastUsage().HasQuotas
 	for _, f := range t.files {
-		if a := f.attr; f.removed() && !t.IsCache || f.growth > 0 && hasQuotas {
+		// The report restarts the allowance's count, so it must include the blocks of a write that has just been admitted.
+		if a, growth := f.attr, f.growth+f.admitted; f.removed() && !t.IsCache || growth > 0 && hasQuotas {
 			r.Files = append(r.Files, &filespb.Growth{Inode: uint64(f.inode), Version: uint64(a.Version), Uid: a.UID, Gid: a.GID,
-				Blocks: a.Blocks, Added: uint64(max(0, f.growth))})
+				Blocks: a.Blocks + uint64(f.admitted), Added: uint64(max(0, growth))})
 		}
 	}
 	t.hasReported = t.hasReported || len(r.Files) > 0

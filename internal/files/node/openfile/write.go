@@ -21,6 +21,7 @@ func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err erro
 	if end > files.MaxFileBytes {
 		return 0, syscall.EFBIG
 	}
+	defer f.endAdmission()
 	if err := f.admit(ctx, off, end); err != nil {
 		return 0, err
 	}
@@ -104,6 +105,7 @@ func (f *file) noteUncommitted() time.Time {
 
 // grow counts blocks that the next commit will add, or free if they are negative. The caller holds mu.
 func (f *file) grow(blocks int64) {
+	f.admitted = max(0, f.admitted-max(0, blocks))
 	f.growth += blocks
 	f.table.growth += blocks
 	f.attr.Blocks = uint64(max(0, int64(f.attr.Blocks)+blocks))
